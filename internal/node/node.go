@@ -373,9 +373,7 @@ func (n *Node) followState(ctx context.Context) error {
 		if n.isVantage(st) {
 			ts = st.TargetSet()
 		}
-		if !ts.Same(probed) {
-			n.prober.Set(ts.Targets())
-		}
+		n.prober.Edit(ts.Since(probed))
 		probed = ts // also if the same: the next comparison is then fast, and an old configuration is freed
 		if now := n.leadershipID(); st != last || now != leadership {
 			last, leadership = st, now

@@ -18,16 +18,24 @@ type placedAddress struct {
 	addr  netip.Addr
 }
 
-// add adds the address of the next target.
-func (l *addressList) add(a netip.Addr) {
-	var v4 [4]byte
-	if a.Is4() {
-		v4 = a.As4()
+// changePlaces removes and adds addresses. added returns the new one with a number.
+func (l *addressList) changePlaces(c placeChange, added func(n int) netip.Addr) {
+	l.v4 = changePlaces(l.v4, c, [4]byte{})
+	l.others = slices.DeleteFunc(l.others, func(a placedAddress) bool {
+		_, removed := slices.BinarySearch(c.removed, int(a.place))
+		return removed
+	})
+	for i := range l.others {
+		l.others[i].place = c.after(l.others[i].place)
 	}
-	if v4 == [4]byte{} {
-		l.others = append(l.others, placedAddress{uint32(len(l.v4)), a})
+	for n := range c.added {
+		if a, place := added(n), c.ofAdded(n); a.Is4() && !a.IsUnspecified() {
+			l.v4[place] = a.As4()
+		} else {
+			l.others = append(l.others, placedAddress{uint32(place), a})
+		}
 	}
-	l.v4 = append(l.v4, v4)
+	slices.SortFunc(l.others, func(a, b placedAddress) int { return cmp.Compare(a.place, b.place) })
 }
 
 // at returns the address of the target at a place.

@@ -116,7 +116,7 @@ func TestFindTarget(t *testing.T) {
 	for i := range 100 {
 		ts = append(ts, rota.Target{ID: rota.TargetID(fmt.Sprintf("%03d", 2*i))})
 	}
-	l := newTargetList(ts)
+	l := &targetList{opinions: make([]*rota.Opinion, len(ts))}
 	for i, t := range ts {
 		l.opinions[i] = &rota.Opinion{Target: t.ID}
 	}

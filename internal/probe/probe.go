@@ -80,16 +80,15 @@ type Prober struct {
 	running   atomic.Bool
 	chains    chainCache
 
-	mu             sync.Mutex             // guards what follows
-	wanted         []rota.Target          // set by Set and not yet applied by the scheduler; nil afterwards, since it is large
-	targetsPending bool                   // wanted is not yet applied
-	postFunc       func(func(*scheduler)) // runs a function on the scheduler's goroutine; nil: no scheduler runs
-	changed        chan struct{}          // closed at the next report
-	history        history
-	stats          counters
-	list           *targetList      // of the last Run
-	base           time.Time        // of the offsets in list
-	visibility     visibilityCounts // sums over list
+	mu         sync.Mutex             // guards what follows
+	edits      []pendingEdit          // not yet applied by the scheduler, oldest first
+	postFunc   func(func(*scheduler)) // runs a function on the scheduler's goroutine; nil: no scheduler runs
+	changed    chan struct{}          // closed at the next report
+	history    history
+	stats      counters
+	list       *targetList      // of the last Run
+	base       time.Time        // of the offsets in list
+	visibility visibilityCounts // sums over list
 }
 
 // New returns a prober without targets. It does nothing before Run.
@@ -107,7 +106,7 @@ func New(o Options) *Prober {
 		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
 		changed: make(chan struct{}),
-		history: newHistory(o.History), stats: newCounters(), list: newTargetList(nil),
+		history: newHistory(o.History), stats: newCounters(), list: &targetList{},
 		maxKeptConns: int64(max(DescriptorLimit()/4*3-o.Concurrency, 0)),
 	}
 	p.report.Store(&rota.Report{Vantage: p.vantage, Opinions: []*rota.Opinion{}})
@@ -118,19 +117,36 @@ func New(o Options) *Prober {
 // their streak and their slot, new ones are probed soon, and probes of removed ones are cancelled. Set does not wait,
 // and may be called before Run. The caller must not change the targets afterwards.
 func (p *Prober) Set(targets []rota.Target) {
-	byAgent := func(t rota.Target) bool { return t.Check.Kind == rota.KindAgent }
-	if slices.ContainsFunc(targets, byAgent) {
-		targets = slices.DeleteFunc(slices.Clone(targets), byAgent)
-	}
+	targets = withoutAgents(targets)
 	if !areUnique(targets) {
 		targets = slices.Clone(targets)
 		slices.SortStableFunc(targets, func(a, b rota.Target) int { return cmp.Compare(a.ID, b.ID) })
 		targets = slices.CompactFunc(targets, func(a, b rota.Target) bool { return a.ID == b.ID })
 	}
 	p.mu.Lock()
-	p.wanted, p.targetsPending = targets, true
+	p.edits = []pendingEdit{{rota.TargetEdit{Set: targets}, true}}
 	p.mu.Unlock()
 	p.post((*scheduler).applyTargets)
+}
+
+// Edit is Set for the targets that have changed. With very many others it takes much less time.
+func (p *Prober) Edit(x rota.TargetEdit) {
+	if x.Set = withoutAgents(x.Set); len(x.Set)+len(x.Gone) == 0 {
+		return
+	}
+	p.mu.Lock()
+	p.edits = append(p.edits, pendingEdit{TargetEdit: x})
+	p.mu.Unlock()
+	p.post((*scheduler).applyTargets)
+}
+
+// withoutAgents returns the targets that are not of rota.KindAgent.
+func withoutAgents(targets []rota.Target) []rota.Target {
+	byAgent := func(t rota.Target) bool { return t.Check.Kind == rota.KindAgent }
+	if slices.ContainsFunc(targets, byAgent) {
+		return slices.DeleteFunc(slices.Clone(targets), byAgent)
+	}
+	return targets
 }
 
 // areUnique reports whether targets are sorted by id and each id is there once, as in a state.

@@ -12,12 +12,26 @@ type queue struct {
 
 const never = math.MaxInt64
 
-func newQueue(targets int) queue {
-	q := queue{due: make([]int64, targets), heap: make([]uint32, 0, targets), places: make([]uint32, targets)}
-	for i := range q.due {
-		q.due[i] = never
+// changePlaces changes the numbers of the targets. Removed ones must not be in the queue, and new ones are not.
+func (q *queue) changePlaces(c placeChange) {
+	if c.isEmpty() {
+		return
 	}
-	return q
+	q.due, q.places = changePlaces(q.due, c, never), changePlaces(q.places, c, 0)
+	for i, target := range q.heap {
+		q.heap[i] = c.after(target)
+	}
+	if cap(q.heap) != cap(q.places) {
+		q.heap = append(make([]uint32, 0, cap(q.places)), q.heap...)
+	}
+}
+
+// remove takes a target out of the queue, if it is there.
+func (q *queue) remove(target int) {
+	if q.due[target] != never {
+		q.set(target, math.MinInt64)
+		q.pop(math.MinInt64)
+	}
 }
 
 // set changes the due time of a target. If the target is not in the queue, it is added.

@@ -11,7 +11,8 @@ func TestQueue(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		const all = 60
-		q := newQueue(all)
+		var q queue
+		q.changePlaces(placeChange{added: make([]int, all)})
 		waits := map[int]int64{}
 		now := int64(0)
 		for range 400 {

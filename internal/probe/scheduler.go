@@ -70,7 +70,7 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 	return &scheduler{
 		p: p, ping: ping, base: time.Now(),
 		removedInFlight: map[rota.TargetID]*entry{}, plans: map[string]*checkPlan{}, reasons: reasonInterner{},
-		list: newTargetList(nil), resumedAt: -1, seq: p.report.Load().Seq,
+		list: &targetList{}, resumedAt: -1, seq: p.report.Load().Seq,
 	}
 }
 
@@ -212,168 +212,6 @@ func (s *scheduler) detectPause(expected int64) (now int64) {
 	return now
 }
 
-// applyTargets updates the entries after Set.
-func (s *scheduler) applyTargets() {
-	s.p.mu.Lock()
-	wanted, pending := s.p.wanted, s.p.targetsPending
-	s.p.wanted, s.p.targetsPending = nil, false
-	s.p.mu.Unlock()
-	if !pending && !s.reportedAt.IsZero() {
-		return // they were applied at the start of Run
-	}
-	now := s.now()
-	changes := s.replaceList(wanted)
-	if s.watcher == nil {
-		s.warnNoKeepalive(wanted)
-	}
-	for i, t := range wanted {
-		if t.Lazy != s.list.lazy(i) {
-			s.setLazy(s.list.needEntry(i), t.Lazy, now)
-		}
-	}
-	s.pacer.setTargets(s.list)
-	for _, i := range changes.added { // all of them are fast
-		s.queue.set(i, now+slotOffset(s.list.id(i), s.pacer.fastInterval(s.list.plan(i).check.Timing)))
-	}
-	s.p.mu.Lock()
-	if s.reportedAt.IsZero() {
-		s.p.history.transfer(s.p.list.entries, func(id rota.TargetID) *entry {
-			if i, ok := s.list.find(id); ok {
-				return s.list.needEntry(i)
-			}
-			return nil
-		})
-	}
-	for _, e := range changes.removed {
-		s.p.history.drop(e)
-	}
-	s.p.history.forgotten = nil // only removed entries
-	s.p.list, s.p.base, s.p.visibility = s.list, s.base, visibilityCounts{reason: s.p.visibility.reason}
-	s.p.visibility.addAll(s.list)
-	s.p.stats.targets = len(wanted)
-	s.p.mu.Unlock()
-	if changes.any || s.reportedAt.IsZero() {
-		s.reportOutdated = true
-	}
-	if end := s.now(); end-now >= int64(pauseThreshold) { // adding very many targets takes long: probes in flight may have missed their deadline
-		s.resumedAt = end
-	}
-}
-
-// listChanges says how the targets differ from those before.
-type listChanges struct {
-	any     bool
-	added   []int    // places of new targets, without those whose last probe is still in flight
-	removed []*entry // of removed targets that had one
-}
-
-// replaceList makes a new list and a new queue for these targets. Targets that stay keep their state.
-func (s *scheduler) replaceList(wanted []rota.Target) (changes listChanges) {
-	was, list, queue := s.list, newTargetList(wanted), newQueue(len(wanted))
-	plans, planOf := make(map[string]*checkPlan), map[*rota.Check]*checkPlan{}
-	j := 0
-	remove := func() {
-		changes.any = true
-		if e := was.entry(j); e != nil {
-			changes.removed = append(changes.removed, e)
-		} else {
-			s.pacer.removeSummary(was.summaries[j])
-		}
-		j++
-	}
-	for i, t := range wanted { // both lists are sorted
-		for j < was.len() && was.id(j) < t.ID {
-			remove()
-		}
-		if j < was.len() && was.id(j) == t.ID {
-			if plan := was.plan(j); list.usePlan(plan) {
-				plans[plan.key] = plan // plans in use stay shared
-			}
-			list.copyFrom(was, j, i)
-			if due := s.queue.due[j]; due != never {
-				queue.set(i, due)
-			}
-			j++
-			continue
-		}
-		changes.any = true
-		plan := planOf[t.Check] // finding a plan by its key takes longer, and many targets have the same check
-		if plan == nil {
-			plan = s.planFor(t.Check, plans)
-			planOf[t.Check] = plan
-		}
-		if list.usePlan(plan) {
-			plans[plan.key] = plan
-		}
-		e := s.addEntry(t, plan)
-		list.opinions[i] = e.opinion
-		list.setEntry(i, e)
-		if !e.restarted {
-			changes.added = append(changes.added, i)
-			list.summarize(i)
-		}
-	}
-	for j < was.len() {
-		remove()
-	}
-	for _, e := range changes.removed {
-		s.pacer.setFast(e, false)
-		if e.removed = true; e.inFlight {
-			s.removedInFlight[e.id()] = e
-			if e.cancel != nil {
-				e.cancel()
-			}
-			continue
-		}
-		s.removeEntry(e)
-	}
-	if !changes.any {
-		list.opinions, list.reported = was.opinions, was.reported // for readers, the same slice means that nothing has changed
-	}
-	s.list, s.queue, s.plans = list, queue, plans
-	return changes
-}
-
-// planFor returns the plan of a check. Equal checks share one.
-func (s *scheduler) planFor(c *rota.Check, plans map[string]*checkPlan) *checkPlan {
-	key := c.Key()
-	plan := plans[key]
-	if plan == nil {
-		if plan = s.plans[key]; plan == nil {
-			plan = newCheckPlan(*c)
-			plan.key = key
-		}
-	}
-	return plan
-}
-
-// addEntry returns an entry for a new target. If the target was removed and its last probe is still in flight, it
-// returns the old entry.
-func (s *scheduler) addEntry(t rota.Target, plan *checkPlan) *entry {
-	e := s.removedInFlight[t.ID]
-	if e == nil {
-		e = unusedEntries.Get().(*entry)
-	} else {
-		delete(s.removedInFlight, t.ID)
-		e.removed, e.restarted = false, true
-	}
-	s.p.mu.Lock()
-	e.reset(t, plan)
-	s.p.mu.Unlock()
-	s.pacer.setFast(e, true)
-	return e
-}
-
-// warnNoKeepalive logs once that reuse and watch of checks do not work without the event loop.
-func (s *scheduler) warnNoKeepalive(targets []rota.Target) {
-	needsLoop := func(t rota.Target) bool { return t.Check.Reuse || t.Check.Watch }
-	if i := slices.IndexFunc(targets, needsLoop); i >= 0 && !s.warnedNoKeepalive {
-		s.warnedNoKeepalive = true
-		s.p.log.Warn("reuse and watch of checks need the event loop, which exists only on Linux: each probe opens a new connection",
-			"for_example", targets[i].ID)
-	}
-}
-
 // schedule sets the time of the next probe of e. It marks that probe as early; handleResult corrects this.
 func (s *scheduler) schedule(e *entry, at int64) {
 	e.early = true
@@ -426,11 +264,8 @@ func (s *scheduler) clearState(e *entry) {
 func (s *scheduler) cleanUp() {
 	s.p.mu.Lock()
 	s.p.stats.clearInFlight()
-	if !s.p.targetsPending {
-		s.p.targetsPending = true
-		for i, o := range s.list.opinions {
-			s.p.wanted = append(s.p.wanted, rota.Target{ID: o.Target, Address: s.list.addresses.at(i), Check: &s.list.plan(i).check, Lazy: s.list.lazy(i)})
-		}
+	if len(s.p.edits) == 0 || !s.p.edits[0].all {
+		s.p.edits = slices.Insert(s.p.edits, 0, pendingEdit{rota.TargetEdit{Set: s.list.targets()}, true})
 	}
 	s.p.mu.Unlock()
 	for _, e := range slices.AppendSeq(slices.Clone(s.list.entries), maps.Values(s.removedInFlight)) {

@@ -615,7 +615,7 @@ func TestMissingLoopIsLogged(t *testing.T) {
 // With very many targets, opinions on those that had none are reported together. A failure is reported sooner.
 func TestFirstOpinionsAreReportedTogether(t *testing.T) {
 	s := newScheduler(New(Options{}), nil)
-	s.list = newTargetList(make([]rota.Target, 100_000))
+	s.list = &targetList{opinions: make([]*rota.Opinion, 100_000)}
 	target, e := targets(1)[0], &entry{}
 	e.reset(target, newCheckPlan(*target.Check))
 	for _, step := range []struct {

@@ -1,11 +1,13 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,7 +84,7 @@ func probeEveryTarget(t *testing.T, seed uint64) {
 	fail := func(format string, args ...any) {
 		t.Fatalf("seed %d, after %v: %s", seed, now(), fmt.Sprintf(format, args...))
 	}
-	withoutEntry := 0
+	withoutEntry, byEdits := 0, seed%2 == 1
 	const slack = 1.1
 	due := func(id rota.TargetID, after time.Duration) {
 		by[id] = now() + time.Duration(float64(after)*slack)
@@ -116,13 +118,24 @@ func probeEveryTarget(t *testing.T, seed uint64) {
 				by[target.ID] = min(by[target.ID], now()+time.Duration(float64(timing.Interval)*slack))
 			}
 		}
-		for id := range wanted {
+		var edit rota.TargetEdit
+		for _, id := range slices.Sorted(maps.Keys(wanted)) {
 			if _, ok := next[id]; !ok {
 				delete(by, id)
+				edit.Gone = append(edit.Gone, id)
 			}
 		}
-		wanted = next
-		p.Set(ts)
+		for _, target := range ts {
+			if lazy, known := wanted[target.ID]; !known || lazy != target.Lazy {
+				edit.Set = append(edit.Set, target)
+			}
+		}
+		slices.SortFunc(edit.Set, func(a, b rota.Target) int { return cmp.Compare(a.ID, b.ID) })
+		if wanted = next; byEdits {
+			p.Edit(edit)
+		} else {
+			p.Set(ts)
+		}
 		s.engine.post(s.applyTargets)
 	}
 	end := func(e *entry) {
@@ -166,7 +179,7 @@ func probeEveryTarget(t *testing.T, seed uint64) {
 				turn()
 			}
 			set(func(i int) (bool, bool) { lazy, in := keep[pool[i].ID]; return in, lazy })
-			if !seen { // then nothing has changed
+			if !seen && !byEdits { // then nothing has changed
 				by = till
 			}
 		case 2:

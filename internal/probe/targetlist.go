@@ -1,7 +1,9 @@
 package probe
 
 import (
+	"net/netip"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 
@@ -41,25 +43,83 @@ const (
 // unusedEntries are empty. Without them each probe of a target that has only a summary would make garbage.
 var unusedEntries = sync.Pool{New: func() any { return &entry{} }}
 
-// newTargetList returns a list of these targets, which have neither opinions nor plans yet.
-func newTargetList(targets []rota.Target) *targetList {
-	l := &targetList{
-		opinions: make([]*rota.Opinion, len(targets)), summaries: make([]targetSummary, len(targets)),
-		addresses: addressList{v4: make([][4]byte, 0, len(targets))},
-	}
-	for _, t := range targets {
-		l.addresses.add(t.Address)
-	}
-	return l
-}
-
 func (l *targetList) len() int { return len(l.opinions) }
 
 func (l *targetList) id(i int) rota.TargetID { return l.opinions[i].Target }
 
 // find returns the place of a target, and false if it is not in the list.
-func (l *targetList) find(id rota.TargetID) (int, bool) {
-	return slices.BinarySearchFunc(l.opinions, id, func(o *rota.Opinion, id rota.TargetID) int { return strings.Compare(string(o.Target), string(id)) })
+func (l *targetList) find(id rota.TargetID) (int, bool) { return l.findFrom(0, id) }
+
+// findFrom is find for a target that is not before a place. If it is not in the list, the place is that of the next one.
+func (l *targetList) findFrom(first int, id rota.TargetID) (int, bool) {
+	if first < l.len() && l.id(first) >= id {
+		return first, l.id(first) == id
+	}
+	i, ok := slices.BinarySearchFunc(l.opinions[first:], id, func(o *rota.Opinion, id rota.TargetID) int { return strings.Compare(string(o.Target), string(id)) })
+	return first + i, ok
+}
+
+// targets returns all targets.
+func (l *targetList) targets() []rota.Target {
+	out := make([]rota.Target, l.len())
+	for i := range out {
+		out[i] = rota.Target{ID: l.id(i), Address: l.addresses.at(i), Check: &l.plan(i).check, Lazy: l.lazy(i)}
+	}
+	return out
+}
+
+// without returns the targets that are not among others, which are sorted.
+func (l *targetList) without(others []rota.Target) []rota.TargetID {
+	var out []rota.TargetID
+	for _, o := range l.opinions {
+		for len(others) > 0 && others[0].ID < o.Target {
+			others = others[1:]
+		}
+		if len(others) == 0 || others[0].ID != o.Target {
+			out = append(out, o.Target)
+		}
+	}
+	return out
+}
+
+// placesAfter returns how an edit changes the places, and the targets that it adds.
+func (l *targetList) placesAfter(x rota.TargetEdit) (c placeChange, added []rota.Target) {
+	if l.len() == 0 {
+		return placeChange{added: make([]int, len(x.Set))}, x.Set
+	}
+	at, found := 0, false
+	for _, id := range x.Gone {
+		if at, found = l.findFrom(at, id); found {
+			c.removed = append(c.removed, at)
+			at++
+		}
+	}
+	at = 0
+	for _, t := range x.Set {
+		if at, found = l.findFrom(at, t.ID); found {
+			at++
+		} else {
+			c.added, added = append(c.added, at-sort.SearchInts(c.removed, at)), append(added, t)
+		}
+	}
+	return c, added
+}
+
+// changePlaces removes targets, whose entries must be marked as removed, and makes room for new ones. These have neither opinions nor plans yet.
+func (l *targetList) changePlaces(c placeChange, added []rota.Target) {
+	if c.isEmpty() { // for readers of reports, the same slice means that nothing has changed
+		return
+	}
+	if l.reported {
+		l.opinions, l.reported = append(make([]*rota.Opinion, 0, l.len()+len(added)), l.opinions...), false
+	}
+	l.opinions, l.summaries = changePlaces(l.opinions, c, nil), changePlaces(l.summaries, c, targetSummary{})
+	l.addresses.changePlaces(c, func(n int) netip.Addr { return added[n].Address })
+	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.removed })
+	for i, e := range l.entries {
+		e.place = c.after(e.place)
+		l.summaries[e.place].place = uint32(i)
+	}
 }
 
 // entry returns the entry of a target, or nil if it has none.
@@ -83,14 +143,34 @@ func (l *targetList) plan(i int) *checkPlan {
 	return l.plans[l.summaries[i].place]
 }
 
-// usePlan adds a plan to the list and reports whether it was not there.
-func (l *targetList) usePlan(p *checkPlan) bool {
-	if int(p.place) < len(l.plans) && l.plans[p.place] == p {
-		return false
-	}
+func (l *targetList) addPlan(p *checkPlan) {
 	p.place = uint32(len(l.plans))
 	l.plans = append(l.plans, p)
-	return true
+}
+
+// dropUnusedPlans removes the plans that no target has, and returns them.
+func (l *targetList) dropUnusedPlans() (unused []*checkPlan) {
+	used, was := make([]bool, len(l.plans)), l.plans
+	for i := range l.len() {
+		used[l.plan(i).place] = true
+	}
+	if !slices.Contains(used, false) {
+		return nil
+	}
+	l.plans = nil
+	for i, p := range was {
+		if used[i] {
+			l.addPlan(p)
+		} else {
+			unused = append(unused, p)
+		}
+	}
+	for i := range l.summaries {
+		if x := &l.summaries[i]; x.flags&hasEntry == 0 {
+			x.place = was[x.place].place
+		}
+	}
+	return unused
 }
 
 // setEntry gives the target at i an entry.
@@ -106,17 +186,6 @@ func (l *targetList) setOpinion(e *entry, o *rota.Opinion) {
 		l.opinions, l.reported = slices.Clone(l.opinions), false
 	}
 	e.opinion, l.opinions[e.place] = o, o
-}
-
-// copyFrom copies the state of the target at j in another list to i. The plans of that list must be in use here.
-func (l *targetList) copyFrom(was *targetList, j, i int) {
-	l.opinions[i] = was.opinions[j]
-	if e := was.entry(j); e != nil {
-		l.setEntry(i, e)
-		return
-	}
-	l.summaries[i] = was.summaries[j]
-	l.summaries[i].place = was.plan(j).place
 }
 
 // restore returns the entry that the target at i has according to x.

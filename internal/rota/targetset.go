@@ -55,3 +55,37 @@ func (t TargetSet) New(before TargetSet) []TargetID {
 	})
 	return out
 }
+
+// TargetEdit is the difference between two sets of targets.
+type TargetEdit struct {
+	Set  []Target   // new ones, and those whose Lazy has changed; sorted by id
+	Gone []TargetID // sorted
+}
+
+// Since returns the difference to an earlier set. The cost depends on the number of changes between them.
+func (t TargetSet) Since(before TargetSet) TargetEdit {
+	if before.list.n == 0 {
+		return TargetEdit{Set: t.Targets()}
+	}
+	var out TargetEdit
+	set := func(x *usedTarget) {
+		target := x.target()
+		_, target.Lazy = t.lazy.get(x.id)
+		out.Set = append(out.Set, target)
+	}
+	eachDifference(before.list, t.list, compareTargets, func(was, is *usedTarget) {
+		switch {
+		case was == nil:
+			set(is)
+		case is == nil:
+			out.Gone = append(out.Gone, was.id)
+		}
+	})
+	changedKeys(before.lazy, t.lazy, func(id TargetID) {
+		if x := targetWith(t.list, id); x != nil && before.Has(id) {
+			set(x)
+		}
+	})
+	slices.SortFunc(out.Set, func(a, b Target) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}

@@ -1,0 +1,150 @@
+package probe
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// pendingEdit is what Set or Edit has asked for, until the scheduler applies it.
+type pendingEdit struct {
+	rota.TargetEdit
+	all bool // targets that are not in Set are gone
+}
+
+// applyTargets updates the list after Set and Edit.
+func (s *scheduler) applyTargets() {
+	s.p.mu.Lock()
+	edits := s.p.edits
+	s.p.edits = nil
+	s.p.mu.Unlock()
+	if len(edits) == 0 && !s.reportedAt.IsZero() {
+		return // they were applied at the start of Run
+	}
+	now := s.now()
+	for _, x := range edits {
+		if x.all {
+			x.Gone = s.list.without(x.Set)
+		}
+		s.applyEdit(x.TargetEdit, now)
+	}
+	s.p.mu.Lock()
+	if s.p.list != s.list { // it is that of the last Run
+		s.p.history.transfer(s.p.list.entries, func(id rota.TargetID) *entry {
+			if i, ok := s.list.find(id); ok {
+				return s.list.needEntry(i)
+			}
+			return nil
+		})
+	}
+	s.p.history.forgotten = nil // only removed entries
+	s.p.list, s.p.base, s.p.visibility = s.list, s.base, visibilityCounts{reason: s.p.visibility.reason}
+	s.p.visibility.addAll(s.list)
+	s.p.stats.targets = s.list.len()
+	s.p.mu.Unlock()
+	s.reportOutdated = s.reportOutdated || s.reportedAt.IsZero()
+	if end := s.now(); end-now >= int64(pauseThreshold) { // adding very many targets takes long: probes in flight may have missed their deadline
+		s.resumedAt = end
+	}
+}
+
+// applyEdit removes and adds targets. Those that stay keep their state.
+func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
+	places, added := s.list.placesAfter(x)
+	s.reportOutdated = s.reportOutdated || !places.isEmpty()
+	for _, i := range places.removed {
+		s.removeTarget(i)
+	}
+	s.p.mu.Lock()
+	s.queue.changePlaces(places)
+	s.list.changePlaces(places, added)
+	planOf := map[*rota.Check]*checkPlan{} // finding a plan by its key takes longer, and many targets have the same check
+	for n, t := range added {
+		if planOf[t.Check] == nil {
+			planOf[t.Check] = s.planFor(t.Check)
+		}
+		s.addTarget(places.ofAdded(n), t, planOf[t.Check])
+	}
+	if len(places.removed) > 0 {
+		for _, unused := range s.list.dropUnusedPlans() {
+			delete(s.plans, unused.key)
+		}
+	}
+	at := 0
+	for _, t := range x.Set {
+		if at, _ = s.list.findFrom(at, t.ID); t.Lazy != s.list.lazy(at) {
+			s.setLazy(s.list.needEntry(at), t.Lazy, now)
+		}
+		at++
+	}
+	s.p.mu.Unlock()
+	s.pacer.setTargets(s.list)
+	for n := range added { // all of them are fast
+		if i := places.ofAdded(n); s.list.entry(i) == nil || !s.list.entry(i).restarted {
+			s.queue.set(i, now+slotOffset(s.list.id(i), s.pacer.fastInterval(s.list.plan(i).check.Timing)))
+		}
+	}
+	if s.watcher == nil {
+		s.warnNoKeepalive(added)
+	}
+}
+
+// removeTarget ends all that belongs to the target at i, except its place.
+func (s *scheduler) removeTarget(i int) {
+	s.queue.remove(i)
+	e := s.list.entry(i)
+	if e == nil {
+		s.pacer.removeSummary(s.list.summaries[i])
+		return
+	}
+	s.pacer.setFast(e, false)
+	s.p.mu.Lock()
+	s.p.history.drop(e)
+	s.p.mu.Unlock()
+	if e.removed = true; !e.inFlight {
+		s.removeEntry(e)
+		return
+	}
+	s.removedInFlight[e.id()] = e
+	if e.cancel != nil {
+		e.cancel()
+	}
+}
+
+// planFor returns the plan of a check. Equal checks share one.
+func (s *scheduler) planFor(c *rota.Check) *checkPlan {
+	key := c.Key()
+	plan := s.plans[key]
+	if plan == nil {
+		plan = newCheckPlan(*c)
+		plan.key, s.plans[key] = key, plan
+		s.list.addPlan(plan)
+	}
+	return plan
+}
+
+// addTarget puts a new target at its place. If it was removed and its last probe is still in flight, it gets its old entry. The caller holds the prober's mu.
+func (s *scheduler) addTarget(i int, t rota.Target, plan *checkPlan) {
+	e := s.removedInFlight[t.ID]
+	if e == nil {
+		e = unusedEntries.Get().(*entry)
+	} else {
+		delete(s.removedInFlight, t.ID)
+		e.removed, e.restarted = false, true
+	}
+	e.reset(t, plan)
+	s.pacer.setFast(e, true)
+	s.list.opinions[i] = e.opinion
+	s.list.setEntry(i, e)
+	s.list.summarize(i)
+}
+
+// warnNoKeepalive logs once that reuse and watch of checks do not work without the event loop.
+func (s *scheduler) warnNoKeepalive(targets []rota.Target) {
+	needsLoop := func(t rota.Target) bool { return t.Check.Reuse || t.Check.Watch }
+	if i := slices.IndexFunc(targets, needsLoop); i >= 0 && !s.warnedNoKeepalive {
+		s.warnedNoKeepalive = true
+		s.p.log.Warn("reuse and watch of checks need the event loop, which exists only on Linux: each probe opens a new connection",
+			"for_example", targets[i].ID)
+	}
+}
