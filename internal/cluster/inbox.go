@@ -32,8 +32,9 @@ const (
 
 // Inbox receives the reports of vantages on the leader. All methods may be called at any time from any goroutine.
 type Inbox struct {
-	node  *Node
-	table func(vantage string) *rota.Table
+	node      *Node
+	table     func(vantage string) *rota.Table
+	isVantage func(name string) bool // does not need the table, which takes long to make
 
 	mu      sync.Mutex
 	senders map[string]*sender
@@ -60,19 +61,16 @@ type VantageStats = rota.VantageStats
 // NewInbox returns the inbox of a node. table returns the targets of a vantage, and nil if it is not configured; a
 // report may contain no others. If table is nil, each vantage of the configuration gets all targets.
 func NewInbox(n *Node, table func(vantage string) *rota.Table) *Inbox {
+	in := &Inbox{node: n, table: table, isVantage: func(v string) bool { return table(v) != nil }, senders: map[string]*sender{}}
 	if table == nil {
-		table = n.targetTable
+		in.table, in.isVantage = func(string) *rota.Table { return n.State().Table() }, n.isVantage
 	}
-	return &Inbox{node: n, table: table, senders: map[string]*sender{}}
+	return in
 }
 
-// targetTable returns the table of all targets if the vantage is configured.
-func (n *Node) targetTable(vantage string) *rota.Table {
-	s := n.State()
-	if !slices.ContainsFunc(s.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == vantage }) {
-		return nil
-	}
-	return s.Table()
+// isVantage reports whether a vantage is configured.
+func (n *Node) isVantage(name string) bool {
+	return slices.ContainsFunc(n.State().SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == name })
 }
 
 // Receive accepts a packed report. The caller has checked that it comes from the vantage; from is the sender's address
@@ -80,7 +78,11 @@ func (n *Node) targetTable(vantage string) *rota.Table {
 // above the quorum's max_age (ErrTooOld), is refused. Reports are accepted as soon as the node is elected, so that they
 // are there when it begins to judge. b is not kept.
 func (in *Inbox) Receive(vantage, from string, age time.Duration, b []byte) error {
-	return in.receive(vantage, from, age, func(s *sender, t *rota.Table, at time.Time) (*rota.Report, error) {
+	return in.receive(vantage, from, age, func(s *sender, at time.Time) (*rota.Report, error) {
+		t := in.table(vantage)
+		if t == nil { // it was removed just now
+			return nil, ErrUnknownVantage
+		}
 		e, err := rota.ReadReportHeader(b)
 		if err != nil {
 			return nil, err
@@ -92,7 +94,7 @@ func (in *Inbox) Receive(vantage, from string, age time.Duration, b []byte) erro
 // Take accepts a report of this node's own vantage, which has not been packed. r must not be changed afterwards.
 func (in *Inbox) Take(r *rota.Report) error {
 	e := rota.ReportHeader{Vantage: r.Vantage, Incarnation: r.Incarnation, Seq: r.Seq, Sent: r.Sent}
-	return in.receive(r.Vantage, "this node", 0, func(s *sender, _ *rota.Table, at time.Time) (*rota.Report, error) {
+	return in.receive(r.Vantage, "this node", 0, func(s *sender, at time.Time) (*rota.Report, error) {
 		return s.read(e, r.Vantage, at, 0, func() (*rota.Report, error) {
 			own := *r
 			own.At, own.Abstain = at, rota.CleanReason("%s", r.Abstain)
@@ -101,12 +103,11 @@ func (in *Inbox) Take(r *rota.Report) error {
 	})
 }
 
-func (in *Inbox) receive(vantage, from string, age time.Duration, read func(s *sender, t *rota.Table, at time.Time) (*rota.Report, error)) error {
+func (in *Inbox) receive(vantage, from string, age time.Duration, read func(s *sender, at time.Time) (*rota.Report, error)) error {
 	if !in.node.leading() {
 		return ErrNotLeader
 	}
-	t := in.table(vantage)
-	s := in.sender(vantage, t != nil)
+	s := in.sender(vantage, in.isVantage(vantage))
 	if s == nil {
 		return fmt.Errorf("report of %q: %w", vantage, ErrUnknownVantage)
 	}
@@ -117,7 +118,7 @@ func (in *Inbox) receive(vantage, from string, age time.Duration, read func(s *s
 	err := s.checkLimits(age, maxAge, now)
 	var r *rota.Report
 	if err == nil {
-		r, err = read(s, t, now.Add(-age))
+		r, err = read(s, now.Add(-age))
 	}
 	switch {
 	case err == nil:
@@ -157,7 +158,7 @@ func (in *Inbox) sender(vantage string, configured bool) *sender {
 	defer in.mu.Unlock()
 	s := in.senders[vantage]
 	if configured && s == nil && len(in.senders) >= maxVantages {
-		maps.DeleteFunc(in.senders, func(v string, _ *sender) bool { return in.table(v) == nil })
+		maps.DeleteFunc(in.senders, func(v string, _ *sender) bool { return !in.isVantage(v) })
 	}
 	if !configured || s == nil && len(in.senders) >= maxVantages {
 		delete(in.senders, vantage)

@@ -22,13 +22,13 @@ const (
 // Outbox sends the reports of one vantage to the leader: when they change, regularly when they do not, and at once to a
 // new leader. Each report is complete, so a failed one is not sent again.
 type Outbox struct {
-	Vantage string                                       // name of the vantage
-	Report  func() *rota.Report                          // returns the current report; the Outbox sets its vantage and number
-	Table   func() *rota.Table                           // returns the targets of the vantage
-	Leader  func() string                                // returns the leader; empty: none is known, and nothing is sent. nil: Send finds the leader
-	Send    func(ctx context.Context, b []byte) error    // sends a packed report to the leader
-	Give    func(r *rota.Report) (given bool, err error) // gives the report to the leader if it is in this process; then it needs no packing. nil: it never is
-	Log     *slog.Logger                                 // nil: silent
+	Vantage string                                    // name of the vantage
+	Report  func() *rota.Report                       // returns the current report; the Outbox sets its vantage and number
+	Table   func() *rota.Table                        // returns the targets of the vantage
+	Leader  func() string                             // returns the leader; empty: none is known, and nothing is sent. nil: Send finds the leader
+	Send    func(ctx context.Context, b []byte) error // sends a packed report to the leader
+	Local   func() *Inbox                             // returns the inbox of the leader if it is in this process; then a report needs neither packing nor a table. nil: it never is
+	Log     *slog.Logger                              // nil: silent
 
 	// Each returns a channel that is closed when the result of Report, Table or Leader changes. nil: the result is
 	// checked at each sending.
@@ -38,13 +38,19 @@ type Outbox struct {
 // delivery is a report, its targets and the leader that gets it.
 type delivery struct {
 	report *rota.Report
-	table  *rota.Table
+	table  *rota.Table // nil with local
 	leader string
+	local  *Inbox // of the leader; nil: it is not in this process
+}
+
+// sameTargets reports whether both are for the same targets.
+func (s delivery) sameTargets(o delivery) bool {
+	return s.table == o.table || s.table != nil && o.table != nil && s.table.Fingerprint() == o.table.Fingerprint()
 }
 
 // sameContent reports whether both contain the same opinions about the same targets.
 func (s delivery) sameContent(o delivery) bool {
-	return s.table.Fingerprint() == o.table.Fingerprint() &&
+	return s.sameTargets(o) &&
 		(s.report == o.report || s.report.Abstain == o.report.Abstain && slices.Equal(s.report.Opinions, o.report.Opinions))
 }
 
@@ -76,7 +82,7 @@ func (p *schedule) due(now time.Time, s delivery) (bool, time.Time) {
 	}
 	// After a failure, a changed report waits for the next try. New targets do not wait: they may have been the reason
 	// for the failure.
-	if !p.changed.IsZero() && (p.failures == 0 || s.table.Fingerprint() != p.last.table.Fingerprint()) {
+	if !p.changed.IsZero() && (p.failures == 0 || !s.sameTargets(p.last)) {
 		soon := p.changed.Add(reportGather)
 		if free := p.lastAt.Add(minReportInterval); free.After(soon) {
 			soon = free
@@ -110,7 +116,7 @@ func (o *Outbox) Run(ctx context.Context) error {
 	defer pause.stop()
 	for {
 		reportChanged, tableChanged, leaderChanged := changedChannel(o.ReportChanged), changedChannel(o.TableChanged), changedChannel(o.LeaderChanged)
-		s := delivery{o.Report(), o.Table(), o.leader()}
+		s := o.next()
 		now := time.Now()
 		due, wake := p.due(now, s)
 		if due {
@@ -119,7 +125,7 @@ func (o *Outbox) Run(ctx context.Context) error {
 			r.Vantage, r.Incarnation, r.Seq, r.Sent = o.Vantage, incarnation, seq, now
 			p.begin(now, s)
 			failed := p.failures > 0
-			err := o.send(ctx, s.table, &r, s.leader)
+			err := o.send(ctx, s, &r)
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -154,6 +160,18 @@ func changedChannel(f func() <-chan struct{}) <-chan struct{} {
 	return f()
 }
 
+// next returns what would be sent now.
+func (o *Outbox) next() delivery {
+	s := delivery{report: o.Report(), leader: o.leader()}
+	if o.Local != nil {
+		s.local = o.Local()
+	}
+	if s.local == nil && s.leader != "" { // a new table needs a hash of all targets
+		s.table = o.Table()
+	}
+	return s
+}
+
 func (o *Outbox) leader() string {
 	if o.Leader == nil {
 		return "the leader"
@@ -163,19 +181,17 @@ func (o *Outbox) leader() string {
 
 // send sends a report and waits for the result. When the leader changes, it stops, so that the new leader gets a report
 // at once.
-func (o *Outbox) send(ctx context.Context, t *rota.Table, r *rota.Report, leader string) error {
-	if o.Give != nil {
-		if given, err := o.Give(r); given {
-			return err
-		}
+func (o *Outbox) send(ctx context.Context, s delivery, r *rota.Report) error {
+	if s.local != nil {
+		return s.local.Take(r)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	b, done := t.Pack(r), make(chan error, 1)
+	b, done := s.table.Pack(r), make(chan error, 1)
 	go func() { done <- o.Send(ctx, b) }() // ends soon after ctx; send waits for it
 	for {
 		changed := changedChannel(o.LeaderChanged)
-		if o.leader() != leader {
+		if o.leader() != s.leader {
 			cancel()
 			changed = nil
 		}

@@ -93,7 +93,7 @@ func TestReportSchedule(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				s := delivery{reports[f[1][0]], tables[f[1][1]], strings.Trim(f[1][2:], "-")}
+				s := delivery{report: reports[f[1][0]], table: tables[f[1][1]], leader: strings.Trim(f[1][2:], "-")}
 				now := begin.Add(d)
 				due, wake := p.due(now, s)
 				if due != (f[2] == "sent") {
@@ -258,11 +258,12 @@ func TestOutboxToInbox(t *testing.T) {
 			box := p.box(func(string) {})
 			box.Vantage = name
 			box.Send = func(_ context.Context, packed []byte) error { return in.Receive(name, "", 0, packed) }
-			box.Give = func(r *rota.Report) (bool, error) {
-				if name != "a" {
-					return false, nil
+			if name == "a" {
+				box.Local = func() *Inbox { return in }
+				box.Table = func() *rota.Table {
+					b.Error("a report for this process needs no table")
+					return v.table
 				}
-				return true, in.Take(r)
 			}
 			wg.Go(func() { _ = box.Run(ctx) })
 		}

@@ -37,7 +37,7 @@ func (n *Node) addReport(r *rota.Report) {
 func (n *Node) removableReport(rs []*rota.Report) int {
 	gone := -1
 	for i, r := range rs {
-		if r.Vantage != rota.OwnAgent && n.targetTable(r.Vantage) == nil && (gone < 0 || r.At.Before(rs[gone].At)) {
+		if r.Vantage != rota.OwnAgent && !n.isVantage(r.Vantage) && (gone < 0 || r.At.Before(rs[gone].At)) {
 			gone = i
 		}
 	}

@@ -38,11 +38,11 @@ func (n *Node) sendReports(ctx context.Context) error {
 		Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
 		Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
 		Send: func(ctx context.Context, b []byte) error { return n.sendReport(ctx, "", "", 0, b) },
-		Give: func(r *rota.Report) (bool, error) {
+		Local: func() *cluster.Inbox {
 			if n.leadingTerm.Load() == 0 {
-				return false, nil
+				return nil
 			}
-			return true, n.inbox.Take(r)
+			return n.inbox
 		},
 		Log: n.log.With("component", "vantage"),
 	}

@@ -65,7 +65,7 @@ func (l *lazyTable) get() *Table {
 		for t := range l.targets.all() {
 			ids = append(ids, t.id)
 		}
-		l.table, l.targets = NewTable(ids), sortedList[usedTarget]{}
+		l.table, l.targets = sortedTable(ids), sortedList[usedTarget]{}
 	})
 	return l.table
 }

@@ -38,7 +38,12 @@ func NewTable(ids []TargetID) *Table {
 	if !slices.IsSorted(ids) {
 		ids = slices.Sorted(slices.Values(ids))
 	}
-	t := &Table{ids: slices.Compact(slices.Clone(ids))}
+	return sortedTable(slices.Compact(slices.Clone(ids)))
+}
+
+// sortedTable returns the table of targets that are sorted and differ. It keeps the slice.
+func sortedTable(ids []TargetID) *Table {
+	t := &Table{ids: ids}
 	t.plain = sync.OnceValue(func() []Opinion { // not needed where reports are only packed
 		all := make([]Opinion, len(t.ids))
 		for i, id := range t.ids {
@@ -49,9 +54,12 @@ func NewTable(ids []TargetID) *Table {
 	h := sha256.New()
 	var buf []byte
 	for _, id := range t.ids {
-		buf = append(binary.AppendUvarint(buf[:0], uint64(len(id))), id...)
-		h.Write(buf)
+		if buf = append(binary.AppendUvarint(buf, uint64(len(id))), id...); len(buf) > 16<<10 { // large pieces are hashed faster
+			h.Write(buf)
+			buf = buf[:0]
+		}
 	}
+	h.Write(buf)
 	copy(t.mark[:], h.Sum(nil))
 	return t
 }
