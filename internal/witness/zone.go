@@ -104,23 +104,27 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	for i := range s.Expects {
 		z.expects[s.Expects[i].Key] = &s.Expects[i]
 	}
-	z.keys = slices.Clip(s.Keys)
-	if len(z.expects) > 0 {
-		z.keys = slices.AppendSeq(z.keys, maps.Keys(z.expects))
-		slices.SortFunc(z.keys, compareKeys)
-	}
+	z.keys = mergeKeys(s.Keys, slices.SortedFunc(maps.Keys(z.expects), compareKeys))
 	for _, x := range z.servers {
 		maps.DeleteFunc(x.agreed, func(k rota.Key, _ uint64) bool {
 			_, ok := slices.BinarySearchFunc(z.keys, k, compareKeys)
 			return !ok
 		})
 	}
-	for k, f := range z.tracked {
-		if e := z.expected(k); e != nil {
-			f.Expect.Known = e.Known
-		}
-	}
 	return moved
+}
+
+// mergeKeys returns the keys of two sorted lists. It changes neither, and nor does an insertion into the result.
+func mergeKeys(many, few []rota.Key) []rota.Key {
+	if len(few) == 0 {
+		return slices.Clip(many)
+	}
+	out := make([]rota.Key, 0, len(many)+len(few))
+	for _, k := range few {
+		before, _ := slices.BinarySearchFunc(many, k, compareKeys)
+		out, many = append(append(out, many[:before]...), k), many[before:]
+	}
+	return append(out, many...)
 }
 
 // expected returns what is expected of an RRset, or nil. The caller holds z.mu.
