@@ -3,6 +3,7 @@ package nameserver
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -150,6 +151,19 @@ func TestInterimElsewhere(t *testing.T) {
 	exchangeUDP(t, at, "example.org.")
 	interim.Stop()
 	exchangeUDP(t, at, "example.org.")
+}
+
+// TestStoredFormat fails when names are packed in another way. Then StoredFormat must grow.
+func TestStoredFormat(t *testing.T) {
+	n := preparedName{
+		name: wireName("a.org."), zone: 1, service: true, others: true, below: belowNothing, ttl: 30,
+		sets:  [2]preparedSet{{addresses: []candidate{{addr: netip.MustParseAddr("192.0.2.1"), weight: 7}}, count: 1, weighted: true}},
+		fixed: []preparedAnswer{{qtype: 16, answer: 1, records: []byte("x")}},
+	}
+	got := fmt.Sprintf("%d: %d slots, %x", StoredFormat, groupSlots, n.pack())
+	if want := "2: 64 slots, 0735010000000161036f7267001e00000001020100c00002010700000000000000000100100001000000010078"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
 }
 
 // TestStoredAnswersDamaged: damaged answers are refused without a panic.

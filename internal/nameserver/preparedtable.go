@@ -31,6 +31,35 @@ func newPreparedTable(zones []*preparedZone) *preparedTable {
 	return &preparedTable{groups: make([]atomic.Pointer[preparedGroup], 1), zones: zones}
 }
 
+// preparedTableOf returns a table of names that differ. It takes much less time than put for each. ok is false if the names do not fit into groups.
+func preparedTableOf(zones []*preparedZone, names []packedName) (t *preparedTable, ok bool) {
+	least := 1 + len(names)/namesInGroup
+	for size := least; size <= 64*least; size *= 2 {
+		t = &preparedTable{groups: make([]atomic.Pointer[preparedGroup], size), zones: zones, names: len(names)}
+		if t.fill(names) {
+			return t, true
+		}
+	}
+	return nil, false
+}
+
+// fill puts names into an empty table. It returns false if a group has no room for its names.
+func (t *preparedTable) fill(names []packedName) bool {
+	parts := make([][]packedName, len(t.groups))
+	for _, n := range names {
+		part := &parts[t.group(n.hash())]
+		*part = append(*part, n)
+	}
+	for i, part := range parts {
+		group, ok := groupOf(part)
+		if !ok {
+			return false
+		}
+		t.groups[i].Store(group)
+	}
+	return true
+}
+
 // group returns the index of the group for a hash.
 func (t *preparedTable) group(hash uint64) int {
 	i, _ := bits.Mul64(hash, uint64(len(t.groups)))

@@ -47,12 +47,9 @@ func mix(a, b uint64) uint64 {
 	return high ^ low
 }
 
-// paddedSize returns the size of a name with zeros up to a multiple of wordSize.
-func paddedSize(size int) int { return (size + wordSize - 1) &^ (wordSize - 1) }
-
 // wireName returns the name as in a message, without compression, in lower case. Behind it there are wordSize octets more.
 func wireName(n rota.Name) []byte {
-	buf := make([]byte, maxName+wordSize)
+	buf := make([]byte, len(n)+1+wordSize) // the text has a dot for each length, except for that of the first label
 	size, err := dns.PackDomainName(n.String(), buf, 0, nil, false)
 	if err != nil {
 		panic("bug: the name " + n.String() + " has no wire format: " + err.Error()) // ParseName checked it

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
@@ -27,10 +26,7 @@ import (
 // thousands of services. They are used only if the configuration is the same, and if no event was applied after they were stored.
 const answersFile = "answers"
 
-const (
-	answersFormat = 1
-	answersEvery  = 5 * time.Second // at most
-)
+const answersEvery = 5 * time.Second // at most
 
 // answersHeader is the first line of answersFile. Answers as in nameserver.StoreAnswers and the CRC-32C of everything before follow.
 type answersHeader struct {
@@ -64,7 +60,7 @@ func StartInterim(configuration string, getenv func(string) (string, bool)) (*na
 	switch err := json.Unmarshal(line, &h); {
 	case err != nil:
 		return nil, err
-	case h.Format != answersFormat:
+	case h.Format != nameserver.StoredFormat:
 		return nil, errors.New("another version stored the answers")
 	case h.Index != cluster.AppliedIndex(dir):
 		return nil, errors.New("the process ended before it could store its last answers")
@@ -117,7 +113,7 @@ func (n *Node) storeAnswers(ctx context.Context) {
 		if st := n.answeredState(); st != stored || now.cfg != of {
 			before := n.raft.State().Index()
 			n.dns.Refresh() // the name server may still answer from an earlier state
-			err := n.writeAnswers(answersHeader{answersFormat, before, now.cfg.Sources.List()})
+			err := n.writeAnswers(answersHeader{nameserver.StoredFormat, before, now.cfg.Sources.List()})
 			if err != nil && !failed {
 				n.log.Warn("the answers cannot be stored, so the next start answers later", "err", err)
 			}
@@ -143,9 +139,11 @@ func (n *Node) writeAnswers(h answersHeader) error {
 	r, w := io.Pipe()
 	go func() {
 		sum := crc32.New(castagnoli)
-		b := bufio.NewWriter(io.MultiWriter(w, sum))
-		_, _ = b.Write(append(head, '\n')) // Flush returns the error
-		err := errors.Join(n.dns.StoreAnswers(b), b.Flush())
+		out := io.MultiWriter(w, sum)
+		_, err := out.Write(append(head, '\n'))
+		if err == nil {
+			err = n.dns.StoreAnswers(out)
+		}
 		if err == nil {
 			_, err = w.Write(binary.BigEndian.AppendUint32(nil, sum.Sum32()))
 		}
