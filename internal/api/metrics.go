@@ -44,8 +44,6 @@ type Collector struct {
 	after       uint64     // index of the last event that was counted
 	transitions map[rota.EndpointID]uint64
 	ordered     map[rota.EndpointID]uint64 // of the transitions, those after an override or an edit
-	sized       *rota.State                // the state in which endpoints were counted; nil: none
-	endpoints   int                        // of all services of sized
 
 	dissents dissentCache
 }
@@ -91,21 +89,9 @@ func (c *Collector) count(s *rota.State) map[rota.EndpointID]uint64 {
 	return maps.Clone(c.transitions)
 }
 
-// countEndpoints returns how many endpoints all services have. c.mu must be held.
-func (c *Collector) countEndpoints(s *rota.State) int {
-	if c.sized == nil || !s.SameServices(c.sized) {
-		c.endpoints = 0
-		for svc := range s.AllServices() {
-			c.endpoints += len(svc.Endpoints)
-		}
-	}
-	c.sized = s
-	return c.endpoints
-}
-
 // countNew counts the new events, and forgets endpoints that are no longer configured. c.mu must be held.
 func (c *Collector) countNew(s *rota.State) {
-	if c.countEndpoints(s) > MaxEndpointMetrics { // they have no series, so their counts would only need memory
+	if s.CountAllEndpoints() > MaxEndpointMetrics { // they have no series, so their counts would only need memory
 		clear(c.transitions)
 		clear(c.ordered)
 		c.after = max(c.after, s.Index())
@@ -200,9 +186,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	if v.removed {
 		return // this node was removed from the cluster, so its services are out of date
 	}
-	c.mu.Lock()
-	endpoints := c.countEndpoints(s)
-	c.mu.Unlock()
+	endpoints := s.CountAllEndpoints()
 	reduced := endpoints > MaxEndpointMetrics
 	w.Gauge("rota_services", "Services.", float64(s.CountServices()))
 	w.Gauge("rota_endpoints", "Endpoints of all services.", float64(endpoints))

@@ -23,9 +23,10 @@ type compiled struct {
 	found []DiscoveredService // by sources, sorted by name
 	hosts []*registered
 
-	services sortedList[packedService] // of the configuration, of sources and of registered hosts, sorted by name
-	targets  sortedList[usedTarget]    // all, sorted by id
-	table    *lazyTable                // of the targets
+	services  sortedList[packedService] // of the configuration, of sources and of registered hosts, sorted by name
+	targets   sortedList[usedTarget]    // all, sorted by id
+	table     *lazyTable                // of the targets
+	endpoints int                       // of all services
 
 	sources   []string        // that have found services, sorted
 	aliases   map[Name][]Name // by service: the services with SameAs, sorted
@@ -380,7 +381,7 @@ func (b *compiler) index() *edit {
 	c, before := b.c, b.before
 	e := &edit{next: c, changed: make([]Name, 0, len(b.edits))}
 	c.services, c.targets, c.table = before.services, before.targets, before.table
-	c.aliases, c.hostNames = before.aliases, before.hostNames
+	c.aliases, c.hostNames, c.endpoints = before.aliases, before.hostNames, before.endpoints
 	c.sources = before.sources
 	if !sameSlice(before.found, c.found) {
 		c.sources = nil
@@ -397,6 +398,7 @@ func (b *compiler) index() *edit {
 	services := make([]replacement[packedService], 0, len(b.edits))
 	for _, x := range b.edits {
 		e.changed = append(e.changed, x.name)
+		c.endpoints += x.now.countEndpoints() - x.was.countEndpoints()
 		if x.now != nil {
 			services = append(services, replacement[packedService]{item: *x.now})
 		} else {

@@ -45,6 +45,14 @@ func (p *packedService) unpack() *Service {
 	return &v
 }
 
+// countEndpoints returns how many endpoints the service has, or 0 for nil.
+func (p *packedService) countEndpoints() int {
+	if p == nil {
+		return 0
+	}
+	return len(p.kind.like.Endpoints)
+}
+
 // unpackWith returns the service with these endpoints, which are a copy of those of its kind, and sets their addresses.
 func (p *packedService) unpackWith(endpoints []Endpoint) Service {
 	v := p.kind.like

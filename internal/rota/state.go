@@ -156,6 +156,9 @@ func (s *State) ServicesLike(wanted func(*Service) bool) iter.Seq[*Service] {
 // CountServices returns how many services there are.
 func (s *State) CountServices() int { return s.compiled().services.n }
 
+// CountAllEndpoints returns how many endpoints all services have.
+func (s *State) CountAllEndpoints() int { return s.compiled().endpoints }
+
 // SameServices reports whether two states have the same services, vantages and quorum, because nothing of them was changed in between.
 func (s *State) SameServices(o *State) bool { return s.compiled() == o.compiled() }
 
