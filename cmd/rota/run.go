@@ -72,7 +72,7 @@ func runNode(ctx context.Context, path string, stderr io.Writer, enter func(cont
 	if err := enter(ctx, cfg, log); err != nil {
 		return err
 	}
-	process := node.Process{Load: reader.Load, Pack: reader.Pack, ReopenLog: logs.Reopen, LogTrouble: logs.Trouble, Hangups: signals.Hangups()}
+	process := node.Process{Load: reader.Load, Share: reader.Share, ReopenLog: logs.Reopen, LogTrouble: logs.Trouble, Hangups: signals.Hangups()}
 	if cfg.Cluster.Election == config.Kubernetes {
 		return node.RunReplica(ctx, cfg, log, process)
 	}

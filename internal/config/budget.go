@@ -21,7 +21,7 @@ type loss struct {
 // the dead for a while. Zones are not known before the publisher has found them, so that all of its services are taken together.
 func (b *builder) budgets() {
 	for _, name := range slices.Sorted(maps.Keys(b.publishers)) {
-		total, worst, m := lossOf(b.c.Spec.Services, name)
+		total, worst, m := lossOf(b.c.packed, name)
 		if m.Share >= 1 || total < m.MinRecords {
 			continue
 		}
@@ -39,13 +39,10 @@ func (b *builder) budgets() {
 
 // lossOf counts the records that a publisher keeps, finds the address or site whose death takes most of them out, and returns the smallest
 // budget among its services. What a service would not let go, because too few would be left, does not count.
-func lossOf(services []rota.Service, publisher string) (total int, worst loss, least rota.MaxChange) {
+func lossOf(services rota.ServiceList, publisher string) (total int, worst loss, least rota.MaxChange) {
 	least = rota.MaxChange{Share: 1, Per: time.Minute}
 	addresses, sites := map[string]int{}, map[string]int{}
-	for _, v := range services {
-		if !slices.Contains(v.Publish, publisher) {
-			continue
-		}
+	for v := range services.Scan(func(v *rota.Service) bool { return slices.Contains(v.Publish, publisher) }) {
 		if v.Safety.MaxChange.Share < least.Share {
 			least = v.Safety.MaxChange
 		}

@@ -299,7 +299,7 @@ func (b *builder) ownership() {
 
 // registryNames refuses services whose names leave no room for those of the registry's records.
 func (b *builder) registryNames() {
-	for _, v := range b.c.Spec.Services {
+	for v := range b.c.packed.Scan(nil) {
 		kind := "aaaa"
 		if v.Safety.Fallback != "" {
 			kind = "cname"

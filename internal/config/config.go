@@ -293,7 +293,14 @@ func (o Options) withDefaults() Options {
 
 // Load reads the configuration at path with all it includes. An error about the text is an *Errors that holds all of them;
 // then there is no Config.
-func Load(path string, o Options) (*Config, error) { return NewReader(path, o).Load() }
+func Load(path string, o Options) (*Config, error) { return unpacked(NewReader(path, o).Load()) }
+
+func unpacked(c *Config, err error) (*Config, error) {
+	if err != nil {
+		return nil, err
+	}
+	return c.Unpack(), nil
+}
 
 // Parse is Load for text that was read already; name says where it came from, and relative paths in it start at name's directory.
 func Parse(name string, text []byte, o Options) (*Config, error) {
@@ -301,11 +308,11 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 		l.saw(name, string(text))
 		return string(text), nil
 	})
-	return c, err
+	return unpacked(c, err)
 }
 
 // read reads a configuration in parts, or as a whole if that finds a problem: then its errors are the same whatever was read before. open returns the text of
-// the first file.
+// the first file. The configuration is packed.
 func read(name string, o Options, last *reading, open func(*loader) (string, error)) (*Config, *reading, error) {
 	l := newLoader(o)
 	l.readInParts(last)

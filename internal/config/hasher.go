@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/sha256"
 	"hash/crc32"
+	"hash/maphash"
 )
 
 // hasher computes hashes of texts. To convert a text to bytes copies all of it, so a hasher copies one piece after the other into its buffer.
@@ -32,4 +33,13 @@ func (h *hasher) sum(text string) (out digest) {
 func (h *hasher) checksum(text string) (sum uint32) {
 	h.pieces(text, func(b []byte) { sum = crc32.Update(sum, crc32.IEEETable, b) })
 	return sum
+}
+
+// textHash tells texts apart within one process. It takes a tenth of the time of SHA-256.
+type textHash [2]uint64
+
+var textSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+
+func hashOf(text string) textHash {
+	return textHash{maphash.String(textSeeds[0], text), maphash.String(textSeeds[1], text)}
 }

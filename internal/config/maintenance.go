@@ -122,8 +122,7 @@ func overlap(a, b *rota.Window) bool {
 // reach warns of a window that takes out nothing, or all of a service.
 func (b *builder) reach(at place, w *rota.Window) {
 	some := len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) > 0 // their endpoints are not known here
-	for i := range b.c.Spec.Services {
-		v := &b.c.Spec.Services[i]
+	for v := range b.c.packed.Scan(nil) {
 		n := 0
 		for j := range v.Endpoints {
 			if w.Matches(v, &v.Endpoints[j]) {

@@ -13,12 +13,9 @@ func (c *Config) Pack(services rota.ServiceList) *Config {
 	return &out
 }
 
-// IsPacked reports whether Spec.Services is missing because of Pack.
-func (c *Config) IsPacked() bool { return c.packed.Len() > 0 }
-
 // Unpack returns the configuration with Spec.Services.
 func (c *Config) Unpack() *Config {
-	if !c.IsPacked() {
+	if c.packed.Len() == 0 {
 		return c
 	}
 	out := *c
@@ -26,18 +23,26 @@ func (c *Config) Unpack() *Config {
 	return &out
 }
 
+// Split returns the spec without its services, and these, whether the configuration is packed or not.
+func (c *Config) Split() (rest rota.Spec, services rota.ServiceList, err error) {
+	rest, services = c.Spec, c.packed
+	if rest.Services = nil; len(c.Spec.Services) > 0 {
+		services, err = rota.ListOf(c.Spec.Services)
+	}
+	return rest, services, err
+}
+
 // IsIn reports whether a state has all services.
 func (c *Config) IsIn(st *rota.State) bool {
-	if c.IsPacked() && c.packed.Same(st.ConfiguredServices()) {
-		return true
-	}
-	for name := range c.packed.Names() {
-		if !st.HasService(name) {
-			return false
+	if !c.packed.Same(st.ConfiguredServices()) {
+		for name := range c.packed.Names() {
+			if !st.HasService(name) {
+				return false
+			}
 		}
 	}
 	return !slices.ContainsFunc(c.Spec.Services, func(v rota.Service) bool { return !st.HasService(v.Name) })
 }
 
-// CountServices returns how many services there are, also after Pack.
+// CountServices returns how many services there are, whether the configuration is packed or not.
 func (c *Config) CountServices() int { return len(c.Spec.Services) + c.packed.Len() }

@@ -1,11 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"strings"
 	"sync"
 
@@ -13,7 +13,7 @@ import (
 )
 
 // Reader reads the configuration at one path again and again. Services whose text did not change are taken from the last reading, as long as all that stands
-// around the services is the same. The result is the same as that of Load.
+// around the services is the same. The result is that of Load, but packed (Config.Pack).
 type Reader struct {
 	path string
 	o    Options
@@ -25,27 +25,18 @@ type Reader struct {
 // NewReader returns a Reader of the configuration at path.
 func NewReader(path string, o Options) *Reader { return &Reader{path: path, o: o, last: &reading{}} }
 
-// Pack has the Reader keep the services that the last reading returned as this list, which has the same ones.
-func (r *Reader) Pack(last []rota.Service, list rota.ServiceList) {
+// Share has the Reader keep the services of its last reading in the memory of another list, as far as that has the same ones.
+func (r *Reader) Share(list rota.ServiceList) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(last) == list.Len() && len(last) == len(r.last.services) && len(last) > 0 && &last[0] == &r.last.services[0] {
-		next := *r.last
-		next.services, next.packed = nil, list
-		r.last = &next
-	}
+	r.last.services = r.last.services.Sharing(list)
 }
 
-// Load does what the function Load does.
+// Load reads the configuration.
 func (r *Reader) Load() (*Config, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last := r.last
-	if last.packed.Len() > 0 {
-		last = new(*r.last)
-		last.services, last.packed, last.copied = r.last.packed.Services(), rota.ServiceList{}, true
-	}
-	c, next, err := read(r.path, r.o, last, func(l *loader) (string, error) { return l.read(r.path, maxConfig) })
+	c, next, err := read(r.path, r.o, r.last, func(l *loader) (string, error) { return l.read(r.path, maxConfig) })
 	if err == nil { // after an error, the next reading is probably like the last good one
 		r.last = next
 	}
@@ -54,12 +45,11 @@ func (r *Reader) Load() (*Config, error) {
 
 // reading is what a Reader keeps of a configuration. The zero value is none.
 type reading struct {
-	around     digest // of all that services depend on beside their own text
-	outcomes   map[partKey]*outcome
-	newest     uint32           // number of an outcome
-	servicesAt                  // sorted by name
-	packed     rota.ServiceList // in place of the services in servicesAt
-	copied     bool             // nobody else has the services
+	around   digest // of all that services depend on beside their own text
+	outcomes map[partKey]*outcome
+	newest   uint32 // number of an outcome
+	services rota.ServiceList
+	origins  []origin // of each of the services
 }
 
 type digest [sha256.Size]byte
@@ -67,7 +57,7 @@ type digest [sha256.Size]byte
 // partKey tells parts apart by the name of their file and their text.
 type partKey struct {
 	file string
-	text digest
+	text textHash
 }
 
 func (l *loader) readInParts(last *reading) {
@@ -216,7 +206,7 @@ func (b *builder) again(p *part) bool {
 	if p.text == "" {
 		return false
 	}
-	p.key = partKey{p.src.name, b.hasher.sum(p.text)}
+	p.key = partKey{p.src.name, hashOf(p.text)}
 	o := b.last.outcomes[p.key]
 	if o == nil || o.anew || o.cut && len(b.warnings) < maxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
 		return false
@@ -234,14 +224,18 @@ func (b *builder) again(p *part) bool {
 	return true
 }
 
-// servicesInParts has add build the services that cannot be taken from the last reading.
-func (b *builder) servicesInParts(add func(entry)) {
+// beginReading forgets the last reading if none of its services can be used again.
+func (b *builder) beginReading() {
 	b.next = &reading{around: b.aroundServices(), outcomes: map[partKey]*outcome{}}
 	if b.next.around != b.last.around || b.last.newest > math.MaxUint32/2 {
 		b.last = &reading{}
 	}
 	b.next.newest = b.last.newest
 	b.kept, b.ignored, b.shape = map[uint32]*part{}, map[string]bool{}, servicesShape()
+}
+
+// servicesInParts has add build the services that cannot be taken from the last reading.
+func (b *builder) servicesInParts(add func(entry)) {
 	for i := range b.parts {
 		if len(b.problems) > 0 || b.whole {
 			return
@@ -287,101 +281,44 @@ func (b *builder) buildPart(p *part, add func(entry)) {
 	}
 }
 
-// servicesAt is services, each with where it stands.
-type servicesAt struct {
-	services []rota.Service
-	origins  []origin
+// builtService is a service that was not taken from the last reading.
+type builtService struct {
+	name rota.Name
+	origin
 }
 
-func (s *servicesAt) add(v rota.Service, o origin) {
-	s.services, s.origins = append(s.services, v), append(s.origins, o)
-}
-
-// addAll adds the services of another list from one index up to another.
-func (s *servicesAt) addAll(o *servicesAt, from, to int) {
-	s.services, s.origins = append(s.services, o.services[from:to]...), append(s.origins, o.origins[from:to]...)
-}
-
-// replaced changes the services that are gone to those in built, which have the same names. It returns nil, and changes nothing, if the names differ. Both lists are
-// sorted.
-func (s *servicesAt) replaced(built *servicesAt, gone func(origin) bool) *servicesAt {
-	var at []int
-	for i, o := range s.origins {
-		if !gone(o) {
+// withKept returns the services that were built and set in edit, together with those of the last reading that are used again, and the origins of all.
+func (b *builder) withKept(edit *rota.ListEdit, built []builtService) (rota.ServiceList, []origin) {
+	slices.SortFunc(built, func(x, y builtService) int { return cmp.Compare(x.name, y.name) })
+	origins := make([]origin, 0, len(b.last.origins)+len(built))
+	i := 0
+	for name := range b.last.services.Names() {
+		o := b.last.origins[i]
+		if i++; b.kept[o.of] == nil {
+			edit.Remove(name)
 			continue
 		}
-		if len(at) == len(built.services) || built.services[len(at)].Name != s.services[i].Name {
-			return nil
+		for ; len(built) > 0 && built[0].name <= name; built = built[1:] {
+			b.whole = b.whole || built[0].name == name // it appears twice
+			origins = append(origins, built[0].origin)
 		}
-		at = append(at, i)
+		origins = append(origins, o)
 	}
-	if len(at) != len(built.services) {
-		return nil
+	for _, x := range built {
+		origins = append(origins, x.origin)
 	}
-	out := &servicesAt{s.services, slices.Clone(s.origins)}
-	for i, j := range at {
-		out.services[j], out.origins[j] = built.services[i], built.origins[i]
-	}
-	return out
-}
-
-func (s *servicesAt) grow(n int) {
-	s.services, s.origins = slices.Grow(s.services, n), slices.Grow(s.origins, n)
-}
-
-func (s *servicesAt) Len() int           { return len(s.services) }
-func (s *servicesAt) Less(i, j int) bool { return s.services[i].Name < s.services[j].Name }
-func (s *servicesAt) Swap(i, j int) {
-	s.services[i], s.services[j] = s.services[j], s.services[i]
-	s.origins[i], s.origins[j] = s.origins[j], s.origins[i]
-}
-
-// withKept returns the services that were built, and those of the last reading that are used again, sorted by name.
-func (b *builder) withKept(built *servicesAt) *servicesAt {
-	sort.Sort(built)
-	if len(b.kept) == 0 {
-		return built
-	}
-	last := &b.last.servicesAt
-	gone := func(o origin) bool { return b.kept[o.of] == nil }
-	if len(built.services) == 0 && !slices.ContainsFunc(last.origins, gone) {
-		return last
-	}
-	if b.last.copied {
-		if all := last.replaced(built, gone); all != nil {
-			return all
-		}
-	}
-	all, next, from := &servicesAt{}, 0, 0 // next of built, and from of last: the first ones that are not in all yet
-	all.grow(len(last.services) + len(built.services))
-	for i, o := range last.origins {
-		if gone(o) {
-			all.addAll(last, from, i)
-			from = i + 1
-			continue
-		}
-		for name := last.services[i].Name; next < len(built.services) && built.services[next].Name <= name; next++ {
-			b.whole = b.whole || built.services[next].Name == name // it appears twice
-			all.addAll(last, from, i)
-			all.addAll(built, next, next+1)
-			from = i
-		}
-	}
-	all.addAll(last, from, len(last.services))
-	all.addAll(built, next, len(built.services))
-	return all
+	return edit.List(), origins
 }
 
 // placeOf returns where a service stands, and false if there is no such service.
 func (b *builder) placeOf(name rota.Name) (place, bool) {
-	if at, ok := b.places[name]; ok || len(b.kept) == 0 {
+	if at, ok := b.places[name]; ok || len(b.kept) == 0 || b.whole {
 		return at, ok
 	}
-	all := b.next.servicesAt
-	i, ok := slices.BinarySearchFunc(all.services, name, func(v rota.Service, name rota.Name) int { return strings.Compare(string(v.Name), string(name)) })
+	i, ok := b.next.services.Position(name)
 	if !ok {
 		return place{}, false
 	}
-	o := all.origins[i]
+	o := b.next.origins[i]
 	return b.kept[o.of].placeOf(o), true
 }

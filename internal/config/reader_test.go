@@ -15,10 +15,10 @@ import (
 
 // readWhole reads a configuration in one piece, without parts.
 func readWhole(name string, text []byte, o Options) (*Config, error) {
-	return newLoader(o).load(name, func(l *loader) (string, error) {
+	return unpacked(newLoader(o).load(name, func(l *loader) (string, error) {
 		l.saw(name, string(text))
 		return string(text), nil
-	})
+	}))
 }
 
 // same fails unless two readings have the same result, with all errors, warnings and places.
@@ -139,7 +139,6 @@ func TestReaderReadsTheSame(t *testing.T) {
 			variable := "1"
 			o.Env = func(name string) (string, bool) { return variable, name == "NUMBER" }
 			reader := NewReader(main, o)
-			var last *Config
 			for step := range steps {
 				name := edited[r.IntN(len(edited))]
 				before := slices.Clone(pieces[name])
@@ -168,7 +167,8 @@ func TestReaderReadsTheSame(t *testing.T) {
 					files[name] = strings.Join(text, "")
 				}
 				about := func() string { return fmt.Sprintf("step %d, %s:\n%s", step, name, files[name]) }
-				got, err := reader.Load()
+				numbered := reader.last.newest
+				got, err := unpacked(reader.Load())
 				want, wantErr := readWhole(main, []byte(files[main]), o)
 				same(t, got, want, err, wantErr, about)
 				first, err := Load(main, o)
@@ -178,11 +178,13 @@ func TestReaderReadsTheSame(t *testing.T) {
 					continue
 				}
 				valid++
-				if last != nil {
-					again += sharedServices(last, got)
+				for _, o := range reader.last.origins {
+					if 0 < o.of && o.of <= numbered {
+						again++
+					}
 				}
-				if last = got; step%6 == 0 {
-					reader.Pack(got.Spec.Services, packed(t, got.Spec.Services))
+				if step%6 == 0 {
+					reader.Share(packed(t, got.Spec.Services))
 				}
 			}
 			if t.Logf("%d valid configurations, %d services used again", valid, again); valid < steps/2 || again < 2*valid {
@@ -194,56 +196,38 @@ func TestReaderReadsTheSame(t *testing.T) {
 
 func packed(t *testing.T, services []rota.Service) rota.ServiceList {
 	t.Helper()
-	list, err := new(rota.State).Pack(services)
+	list, err := rota.ListOf(services)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return list
 }
 
-// sharedServices returns how many services of two configurations have the same endpoints in memory.
-func sharedServices(a, b *Config) int {
-	in := map[*rota.Endpoint]bool{}
-	n := 0
-	for _, v := range a.Spec.Services {
-		if len(v.Endpoints) > 0 {
-			in[&v.Endpoints[0]] = true
-		}
-	}
-	for _, v := range b.Spec.Services {
-		if len(v.Endpoints) > 0 && in[&v.Endpoints[0]] {
-			n++
-		}
-	}
-	return n
-}
-
-// After Pack, the next reading uses the services of the list, but only if they are those of the last reading.
-func TestReaderPacks(t *testing.T) {
+// After Share, a reading has the memory of the list for equal services, and nothing else of it.
+func TestReaderShares(t *testing.T) {
 	const plain = "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  a.example.org: {endpoints: [192.0.2.1], check: \"tcp://{}:80\"}\n  b.example.org: {endpoints: [192.0.2.2], check: \"tcp://{}:80\"}\n"
 	files := tree{"rota.yaml": plain}
 	o := options(files)
 	o.perPart = 1
 	r := NewReader("rota.yaml", o)
-	load := func() []rota.Service {
+	load := func() rota.ServiceList {
 		c, err := r.Load()
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.Spec.Services
+		return c.packed
 	}
-	first := load()
+	first := load().Services()
+	shared := packed(t, first)
+	r.Share(shared)
+	if !r.last.services.Same(shared) {
+		t.Error("equal services are in memory twice")
+	}
 	other := slices.Clone(first)
-	other[0].TTL = 77 // to see where it comes from
-	r.Pack(first, packed(t, other))
-	files["rota.yaml"] = strings.Replace(plain, "192.0.2.2", "192.0.2.3", 1)
-	edited := load()
-	if edited[0].TTL != 77 || edited[1].TTL == 77 || edited[1].Endpoints[0].Address.String() != "192.0.2.3" {
-		t.Errorf("after an edit of the second service: %v", edited)
-	}
-	r.Pack(first, packed(t, first))
-	if got := load(); got[1].Endpoints[0].Address.String() != "192.0.2.3" {
-		t.Error("services of an earlier reading came back")
+	other[0].TTL, other[1].TTL = 77, 77
+	r.Share(packed(t, other))
+	if got := load().Services(); !reflect.DeepEqual(got, first) {
+		t.Errorf("services of the other list were used: %v", got)
 	}
 }
 
@@ -300,7 +284,7 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 			if c.file != "" {
 				files[c.file] = c.text
 			}
-			got, err := r.Load()
+			got, err := unpacked(r.Load())
 			want, wantErr := readWhole(main, []byte(files[main]), o)
 			same(t, got, want, err, wantErr, func() string { return files[main] })
 		})
@@ -331,7 +315,7 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	o := options(files)
 	r := NewReader("rota.yaml", o)
 	for range 3 {
-		got, err := r.Load()
+		got, err := unpacked(r.Load())
 		want, wantErr := readWhole("rota.yaml", []byte(files["rota.yaml"]), o)
 		same(t, got, want, err, wantErr, func() string { return "" })
 		files["rota.yaml"] += "  x.lb.example.org: {endpoints: [192.0.2.1], labels: {a: b\u00a0c}}\n"

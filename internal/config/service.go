@@ -18,10 +18,11 @@ func (b *builder) services(names []rota.Name, base rota.Service) {
 	for _, n := range names {
 		b.zones[n] = true
 	}
-	var built servicesAt
-	if b.inParts && len(b.last.services) == 0 {
-		built.grow(b.expected)
+	if b.inParts {
+		b.beginReading()
 	}
+	var built []builtService
+	edit := b.last.services.Edit()
 	add := func(e entry) {
 		name, err := parseHost(e.key)
 		if e.value.kind != isMap {
@@ -37,7 +38,12 @@ func (b *builder) services(names []rota.Name, base rota.Service) {
 			return
 		}
 		b.places[name] = e.at
-		built.add(b.service(name, e, base, names, true), b.part.origin(e.at))
+		v := b.service(name, e, base, names, true)
+		if err := edit.Set(&v); err != nil {
+			b.fail(e.at, "", "%v", err)
+			return
+		}
+		built = append(built, builtService{name, b.part.origin(e.at)})
 	}
 	if b.inParts {
 		b.servicesInParts(add)
@@ -45,14 +51,11 @@ func (b *builder) services(names []rota.Name, base rota.Service) {
 	for _, e := range slices.Concat(domainNames.entries(b.root.child("services")), b.lookups()) {
 		add(e)
 	}
-	all := b.withKept(&built)
-	if len(all.services) > 0 { // an empty list would be stored as another text than none
-		b.c.Spec.Services = all.services
+	all, origins := b.withKept(edit, built)
+	if b.c.packed = all; b.inParts {
+		b.next.services, b.next.origins = all, origins
 	}
-	if b.inParts {
-		b.next.servicesAt = *all
-	}
-	if len(all.services) == 0 && len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) == 0 {
+	if all.Len() == 0 && len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) == 0 {
 		b.warn(b.root.get("services").placeOr(b.root.at), "write services: {NAME: {endpoints: [ADDRESS]}}", "no service is configured: there is nothing to do")
 	}
 	b.fallbacks()
@@ -84,18 +87,13 @@ func (b *builder) loops() {
 // fallbacks refuses services whose fallback leads back to them: when all are down, nobody could follow it to an address.
 func (b *builder) fallbacks() {
 	next := map[rota.Name]rota.Name{}
-	for i := range b.c.Spec.Services {
-		if v := &b.c.Spec.Services[i]; v.Safety.Fallback != "" {
-			next[v.Name] = v.Safety.Fallback
-		}
-	}
-	if len(next) == 0 {
-		return
+	var names []rota.Name
+	for v := range b.c.packed.Scan(hasFallback) {
+		names, next[v.Name] = append(names, v.Name), v.Safety.Fallback
 	}
 	done := map[rota.Name]bool{}
-	for i := range b.c.Spec.Services {
+	for _, n := range names {
 		var path []rota.Name
-		n := b.c.Spec.Services[i].Name
 		for next[n] != "" && !done[n] {
 			done[n] = true
 			path = append(path, n)
@@ -112,6 +110,8 @@ func (b *builder) fallbacks() {
 		}
 	}
 }
+
+func hasFallback(v *rota.Service) bool { return v.Safety.Fallback != "" }
 
 // service reads one service. Unless it is named, its name was refused and nothing is judged by it.
 func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []rota.Name, named bool) rota.Service {

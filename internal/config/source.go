@@ -2,6 +2,7 @@ package config
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -286,7 +287,7 @@ func newLoader(o Options) *loader {
 	l := &loader{
 		o: o.withDefaults(), checkFormat: newCheckFormat(o.Checks), budget: maxConfig, aliased: maxAliased, said: map[Problem]bool{}, warnedOf: map[uint64]bool{}, seed: maphash.MakeSeed(),
 		sources: Sources{digests: map[string][sha256.Size]byte{}, versions: map[string]version{}, globs: map[string]matches{}},
-		texts:   map[string]*source{}, around: map[string][]byte{},
+		last:    &reading{}, texts: map[string]*source{}, around: map[string][]byte{},
 	}
 	env := l.o.Env
 	l.o.Env = func(name string) (string, bool) {
@@ -442,10 +443,11 @@ func (l *loader) clean(name, s string) (*source, bool) {
 		l.fail(place{src, 1, 1, 3}, "remove this line, and the one at the end", "a line of Markdown")
 		return nil, false
 	}
-	for i, r := range s {
-		if r >= ' ' && r < 0x7f || r == '\n' {
-			continue
+	for i := 0; ; {
+		if i += plainPrefix(s[i:]); i == len(s) {
+			return src, true
 		}
+		r, size := utf8.DecodeRuneInString(s[i:])
 		bad, hint := "", "is this a text file?"
 		switch {
 		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\ufffd"):
@@ -464,8 +466,28 @@ func (l *loader) clean(name, s string) (*source, bool) {
 			l.fail(place{src, line, column, 1}, hint, "%s", bad)
 			return nil, false
 		}
+		i += size
 	}
-	return src, true
+}
+
+// plainPrefix returns how many bytes at the beginning of a text are printable ASCII or line feeds.
+func plainPrefix(s string) int {
+	const each = 0x0101010101010101
+	i := 0
+	for {
+		for ; i+8 <= len(s); i += 8 { // eight at a time, because a file may have megabytes
+			if w := binary.LittleEndian.Uint64([]byte(s[i : i+8])); (w|(w+each)|(w-' '*each))&(0x80*each) != 0 {
+				break
+			}
+		}
+		for i < len(s) && s[i] >= ' ' && s[i] < 0x7f {
+			i++
+		}
+		if i == len(s) || s[i] != '\n' {
+			return i
+		}
+		i++
+	}
 }
 
 // within resolves a path that stands in the file of src.

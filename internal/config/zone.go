@@ -284,47 +284,42 @@ func (s *source) lineAt(line int) place {
 
 // crossZones checks zones and services against each other and finishes the zones.
 func (b *builder) crossZones(zones []*zone) {
-	count, answered := map[rota.Name]int{}, map[rota.Name][]*rota.Service{} // by zone
-	for i := range b.c.Spec.Services {
-		count[b.c.Spec.Services[i].Zone]++
+	records := make(map[rota.Name]map[rota.Name][]rota.Type, len(zones)) // by zone and name
+	own := make(map[rota.Name]*zone, len(zones))
+	for _, z := range zones {
+		own[z.Name], records[z.Name] = z, map[rota.Name][]rota.Type{}
+		for _, s := range z.Records {
+			records[z.Name][s.Name] = append(records[z.Name][s.Name], s.Type)
+		}
 	}
-	for i := range b.c.Spec.Services {
-		v := &b.c.Spec.Services[i]
-		if slices.Contains(v.Publish, rota.Embedded) {
-			if answered[v.Zone] == nil {
-				answered[v.Zone] = make([]*rota.Service, 0, count[v.Zone])
-			}
-			answered[v.Zone] = append(answered[v.Zone], v)
+	answered := func(v *rota.Service) bool { return own[v.Zone] != nil && slices.Contains(v.Publish, rota.Embedded) }
+	for v := range b.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && (len(records[v.Zone]) > 0 || hasFallback(v)) }) {
+		b.collide(own[v.Zone], v, records[v.Zone])
+		b.leadsOn(own[v.Zone], v, records[v.Zone])
+	}
+	type serviceTTL struct {
+		service rota.Name
+		ttl     uint32
+	}
+	shortest := map[rota.Name]serviceTTL{} // by zone, if it is below its minimum
+	for v := range b.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && v.TTL < own[v.Zone].Minimum }) {
+		if was, ok := shortest[v.Zone]; !ok || v.TTL < was.ttl {
+			shortest[v.Zone] = serviceTTL{v.Name, v.TTL}
 		}
 	}
 	for _, z := range zones {
-		smallest := uint32(maxTTL)
-		which := rota.Name("")
-		byName := map[rota.Name][]rota.Type{}
-		for _, s := range z.Records {
-			byName[s.Name] = append(byName[s.Name], s.Type)
-		}
-		for _, v := range answered[z.Name] {
-			if v.TTL < smallest {
-				smallest, which = v.TTL, v.Name
-			}
-			b.collide(z, v, byName)
-		}
-		if which != "" && z.Minimum > smallest {
+		if x, ok := shortest[z.Name]; ok {
 			if z.minimum != nil {
-				b.fail(z.minimum.at, fmt.Sprintf("write minimum: %ds", smallest),
+				b.fail(z.minimum.at, fmt.Sprintf("write minimum: %ds", x.ttl),
 					"zone %s: minimum %s is above the TTL %ds of service %s: \"no such name\" would outlive its answers",
-					z.Name.Short(), z.minimum.text, smallest, which.Short())
+					z.Name.Short(), z.minimum.text, x.ttl, x.service.Short())
 			}
-			z.Minimum = smallest
+			z.Minimum = x.ttl
 		}
 		for _, ttl := range b.laterTTLs(z.Name) {
 			z.Minimum = min(z.Minimum, ttl)
 		}
-		for _, v := range answered[z.Name] {
-			b.leadsOn(z, v, byName)
-		}
-		b.glue(z, byName)
+		b.glue(z, records[z.Name])
 		b.c.DNS.Zones = append(b.c.DNS.Zones, z.Zone)
 	}
 }
@@ -391,9 +386,6 @@ const maxAliases = 16
 
 // collide refuses static records that stand where a service answers.
 func (b *builder) collide(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
-	if len(byName) == 0 && v.Safety.Fallback == "" {
-		return
-	}
 	fail := func(hint, format string, args ...any) {
 		at, _ := b.placeOf(v.Name)
 		b.fail(at, hint, format, args...)
@@ -427,7 +419,7 @@ func (b *builder) glue(z *zone, byName map[rota.Name][]rota.Type) {
 			continue
 		}
 		has := slices.ContainsFunc(byName[ns], func(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA }) ||
-			slices.ContainsFunc(b.c.Spec.Services, func(v rota.Service) bool { return v.Name == ns })
+			b.c.packed.Has(ns)
 		if !has {
 			b.warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
 		}

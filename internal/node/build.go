@@ -41,7 +41,11 @@ func buildWith(cfg *config.Config, backendOf func(config.Publisher, publish.Serv
 func buildAfter(st *rota.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
 	b := &Built{Config: cfg}
 	var errs []error
-	if err := st.Validate(cfg.Spec); err != nil {
+	rest, configured, err := cfg.Split()
+	if err == nil {
+		err = st.Validate(rest, configured)
+	}
+	if err != nil {
 		errs = append(errs, fmt.Errorf("configuration: %w", err))
 	}
 	if cfg.Cluster.Election == config.Raft {
@@ -49,7 +53,6 @@ func buildAfter(st *rota.State, cfg *config.Config, backendOf func(config.Publis
 			errs = append(errs, err)
 		}
 	}
-	var err error
 	if b.kubernetes, err = newKubernetesSources(cfg); err != nil {
 		errs = append(errs, err)
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -30,36 +31,39 @@ const configMarkFile = "spoken.json"
 
 // markedConfig is a configuration with its hashes. It is never changed.
 type markedConfig struct {
-	cfg  *config.Config
-	mark rota.ConfigHashes
+	cfg      *config.Config
+	mark     rota.ConfigHashes
+	services rota.ListHash
 }
 
-// configMark returns the hashes of a configuration. Those of the last one are kept: with 100,000 services this takes a second.
+// configMark returns the hashes of a configuration. Those of the last one are kept: the first hash of 100,000 services takes a second.
 func (n *Node) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
-	if m := n.marked.Load(); m != nil && m.cfg == cfg {
-		return m.mark, nil
+	last := cmp.Or(n.marked.Load(), &markedConfig{})
+	if last.cfg == cfg {
+		return last.mark, nil
 	}
-	spec := specOf(cfg)
-	spec.Vantages = nil
+	rest, list, err := specOf(cfg)
+	if err != nil {
+		return rota.ConfigHashes{}, err
+	}
+	services, err := last.services.Of(list)
+	if err != nil {
+		return rota.ConfigHashes{}, err
+	}
+	rest.Vantages = nil
 	b, err := json.Marshal(struct {
-		Spec   rota.Spec
-		Agents []config.Agent
-		Nodes  bool
-	}{spec, cfg.Agents, cfg.NodesVote})
+		Spec     rota.Spec
+		Services []byte
+		Agents   []config.Agent
+		Nodes    bool
+	}{rest, services.Sum[:], cfg.Agents, cfg.NodesVote})
 	if err != nil {
 		return rota.ConfigHashes{}, err
 	}
 	sum := sha256.Sum256(b)
 	mark := rota.ConfigHashes{Meaning: hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint()}
-	n.marked.Store(&markedConfig{cfg, mark})
+	n.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
-}
-
-// specOf returns what a configuration means for decisions now, with the current vantages.
-func (n *Node) specOf(cfg *config.Config) rota.Spec {
-	spec := specOf(cfg)
-	spec.Vantages = n.vantagesOf(n.raft.State(), cfg)
-	return spec
 }
 
 // isAlone reports whether there is no other node and never was one.
@@ -149,9 +153,12 @@ func (n *Node) whyConfigDiffers() string {
 		return d.text
 	}
 	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices()}
-	spec := specOf(cfg)
-	spec.Vantages = in.Vantages
-	if e, err := st.EventFor(spec); err == nil && e != nil {
+	rest, services, err := specOf(cfg)
+	if err != nil {
+		return ""
+	}
+	rest.Vantages = in.Vantages
+	if e, err := st.EventFor(rest, services); err == nil && e != nil {
 		d.text = "the configuration file of this node differs from the configuration in force, which was edited on another node, restored, or read by another version of rota: " +
 			"copy that file to this node, or edit this file to put it in force"
 	}
@@ -165,7 +172,7 @@ const applyAgainAfter = 2 * time.Second
 // applyEditedFile puts the file in force if it was edited while the node was stopped.
 func (n *Node) applyEditedFile(ctx context.Context) error {
 	n.reloading.Lock()
-	cfg := n.current.Load().cfg
+	cfg := n.packActiveConfig()
 	edited, err := n.wasEdited(cfg)
 	switch {
 	case err != nil:
@@ -176,7 +183,6 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 	case !edited:
 		n.recordFile(cfg)
 	}
-	n.packActiveConfig()
 	n.reloading.Unlock()
 	for edited {
 		n.reloading.Lock()
@@ -200,10 +206,10 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 }
 
 // specOf returns everything that decisions depend on, with a hash of the static records.
-func specOf(cfg *config.Config) rota.Spec {
-	spec := cfg.Unpack().Spec
+func specOf(cfg *config.Config) (rest rota.Spec, services rota.ServiceList, err error) {
+	rest, services, err = cfg.Split()
 	if cfg.DNS != nil {
-		spec.Static = cfg.DNS.Fingerprint()
+		rest.Static = cfg.DNS.Fingerprint()
 	}
-	return spec
+	return rest, services, err
 }

@@ -75,7 +75,7 @@ func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firs
 }
 
 func withAddresses(ctx context.Context, cfg *config.Config, lookup discover.Lookup) (*rota.State, []firststeps.Finding, error) {
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &cfg.Spec})
+	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &cfg.Unpack().Spec})
 	if err != nil {
 		return nil, nil, err
 	}

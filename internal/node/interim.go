@@ -76,18 +76,17 @@ const manyServices = 1000
 // StartFirstInterim answers for many services from the configuration, if this is the first start of a single node, until the name server of the new Node takes over. It
 // returns nil if nobody has to answer until then, or if the addresses cannot be used; the Node then says why.
 func StartFirstInterim(cfg *config.Config) *nameserver.Interim {
-	if cfg.DNS == nil || cfg.Cluster.Election != config.Singleton || len(cfg.Spec.Services) < manyServices {
+	if cfg.DNS == nil || cfg.Cluster.Election != config.Singleton || cfg.CountServices() < manyServices {
 		return nil
 	}
 	if _, err := cluster.ReadIdentity(cfg.Node.DataDir); !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	services := make(map[rota.Name]*rota.Service, len(cfg.Spec.Services))
-	for i := range cfg.Spec.Services {
-		services[cfg.Spec.Services[i].Name] = &cfg.Spec.Services[i]
+	_, services, err := cfg.Split()
+	if err != nil {
+		return nil
 	}
-	interim, err := nameserver.StartFirst(nameserver.Options{Listen: cfg.DNS.Listen, Zones: nameserverZones(cfg.DNS), Guards: nameserverGuards(cfg.DNS)},
-		func(n rota.Name) *rota.Service { return services[n] })
+	interim, err := nameserver.StartFirst(nameserver.Options{Listen: cfg.DNS.Listen, Zones: nameserverZones(cfg.DNS), Guards: nameserverGuards(cfg.DNS)}, services.Service)
 	if err != nil {
 		return nil
 	}

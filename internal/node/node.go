@@ -99,9 +99,9 @@ type Node struct {
 
 // Process connects a node with the process that runs it.
 type Process struct {
-	Load    func() (*config.Config, error)                   // reads the configuration again; nil: it cannot change
-	Pack    func(last []rota.Service, list rota.ServiceList) // has Load keep the services that it returned last in little memory; nil: it keeps none
-	Hangups <-chan os.Signal                                 // SIGHUP; nil: none comes
+	Load    func() (*config.Config, error) // reads the configuration again; nil: it cannot change
+	Share   func(rota.ServiceList)         // has Load use the memory of a list for the same services; nil: it keeps none
+	Hangups <-chan os.Signal               // SIGHUP; nil: none comes
 
 	ReopenLog  func() error  // opens the log file again after a rotation; nil: nothing to open
 	LogTrouble func() string // why the log file is not written; empty: it is. nil: there is none

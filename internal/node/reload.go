@@ -180,42 +180,41 @@ func (n *Node) checkAgentNames(next *config.Config) error {
 
 // appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
 func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
-	st, spec := n.raft.State(), n.specOf(cfg)
-	e, err := st.EventFor(spec)
+	st := n.raft.State()
+	rest, services, err := specOf(cfg)
+	if err != nil {
+		return err
+	}
+	rest.Vantages = n.vantagesOf(st, cfg)
+	e, err := st.EventFor(rest, services)
 	if err != nil || e == nil {
 		return err
 	}
 	e.Actor, e.Reason = cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
 	_, err = n.raft.Append(ctx, *e)
 	if e.Edit != nil && (errors.Is(err, rota.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = n.raft.Append(ctx, rota.Event{Kind: e.Kind, Actor: e.Actor, Reason: e.Reason, Spec: &spec})
+		_, err = n.raft.Append(ctx, rota.Event{Kind: e.Kind, Actor: e.Actor, Reason: e.Reason, Spec: rest.With(services)})
 	}
 	if err != nil {
 		return err
 	}
-	n.warnAboutRemoved(st.ConfiguredServices(), spec.Services)
+	n.warnAboutRemoved(st.ConfiguredServices(), services)
 	return nil
 }
 
-// packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Otherwise 100,000
-// services would take 60 MB more. Its warnings are left out: they are in the log, and there may be one for each service.
+// packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Then a
+// reload costs only what it changes. Its warnings are left out: they are in the log, and there may be one for each service.
 func (n *Node) packConfig(cfg *config.Config) *config.Config {
-	st := n.raft.State()
-	if cfg.IsPacked() || st.ConfiguredServices().Len() == 0 { // without services in the state, there is nothing to share yet
+	_, services, err := cfg.Split()
+	if err != nil {
 		return cfg
 	}
-	services, err := st.Pack(cfg.Spec.Services)
-	if err != nil || services.Len() != cfg.CountServices() {
-		return cfg
-	}
-	if n.Pack != nil {
-		n.Pack(cfg.Spec.Services, services)
+	services = services.Sharing(n.raft.State().ConfiguredServices())
+	if n.Share != nil {
+		n.Share(services)
 	}
 	out := cfg.Pack(services)
 	out.Warnings = nil
-	if m := n.marked.Load(); m != nil && m.cfg == cfg {
-		n.marked.Store(&markedConfig{out, m.mark})
-	}
 	return out
 }
 
@@ -228,8 +227,11 @@ func (n *Node) packActiveConfig() *config.Config {
 }
 
 // warnAboutRemoved logs the services that were removed from the configuration, because rota leaves their records in the DNS.
-func (n *Node) warnAboutRemoved(old rota.ServiceList, now []rota.Service) {
-	for v := range old.Without(now) {
+func (n *Node) warnAboutRemoved(old, now rota.ServiceList) {
+	for v, stays := range old.Changes(now) {
+		if stays != nil {
+			continue
+		}
 		elsewhere := slices.DeleteFunc(slices.Clone(v.Publish), func(p string) bool { return p == rota.Embedded })
 		if len(elsewhere) == 0 {
 			continue

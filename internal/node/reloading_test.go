@@ -84,12 +84,12 @@ func TestReloadWithoutItsClient(t *testing.T) {
 func TestServicesAreInMemoryOnce(t *testing.T) {
 	n := newServingNode(t, 2)
 	var kept rota.ServiceList
-	n.Pack = func(_ []rota.Service, list rota.ServiceList) { kept = list }
+	n.Share = func(list rota.ServiceList) { kept = list }
 	once := func() bool {
 		n.reloading.Lock()
 		defer n.reloading.Unlock()
 		cfg := n.current.Load().cfg
-		return cfg.IsPacked() && len(cfg.Spec.Services) == 0 && cfg.CountServices() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().ConfiguredServices())
+		return len(cfg.Spec.Services) == 0 && cfg.CountServices() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().ConfiguredServices())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

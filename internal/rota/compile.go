@@ -134,16 +134,7 @@ func (c *compiled) pack(s Spec) (configuration, error) {
 func (c configuration) edit(wanted func(*Service) bool, change func(*Service)) (configuration, error) {
 	var edits []replacement[packedService]
 	var b servicePacker
-	kinds := map[*serviceKind]bool{}
-	for p := range c.configured.all() {
-		is, known := kinds[p.kind]
-		if !known {
-			is = wanted(&p.kind.like)
-			kinds[p.kind] = is
-		}
-		if !is {
-			continue
-		}
+	for p := range servicesLike(c.configured, wanted) {
 		v := p.unpack()
 		change(v)
 		next, err := b.pack(v, p)
@@ -216,14 +207,7 @@ func (b *compiler) emptyChecks() error {
 // candidates returns the services whose definition may have changed, sorted.
 func (b *compiler) candidates() []Name {
 	var out []Name
-	eachDifference(b.before.configured, b.c.configured, comparePacked, func(was, now *packedService) {
-		switch {
-		case now == nil:
-			out = append(out, was.name)
-		case was == nil || !b.packer.same.equalPacked(was, now):
-			out = append(out, now.name)
-		}
-	})
+	eachChange(b.before.configured, b.c.configured, func(was, now *packedService) { out = append(out, cmp.Or(now, was).name) })
 	sorted := len(out)
 	if was, now := b.before.found, b.c.found; !sameSlice(was, now) {
 		equal := func(x, y *DiscoveredService) bool { return b.packer.same.equal(&x.Service, &y.Service) }
@@ -310,7 +294,7 @@ func (b *compiler) define(candidates []Name) (errs []error) {
 			now = &p
 		}
 		if _, twice := slices.BinarySearch(b.c.twice, n); twice {
-			errs = append(errs, fmt.Errorf("service %s is configured twice", n.Short()))
+			errs = append(errs, twiceError(n))
 		}
 		if was != nil && b.packer.same.equalPacked(was, now) {
 			continue

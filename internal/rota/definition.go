@@ -10,6 +10,7 @@ import (
 // definitions compares the definitions of services. It remembers which checks are equal, because many endpoints share them.
 type definitions struct {
 	checks map[[2]*Check]bool
+	kinds  [2]*serviceKind // the last ones that were equal
 }
 
 // equal reports whether two services have the same definition: stored, they are the same text.
@@ -17,22 +18,19 @@ func (d *definitions) equal(a, b *Service) bool {
 	return a == b || a.Name == b.Name && d.alike(a, b) && slices.EqualFunc(a.Endpoints, b.Endpoints, func(x, y Endpoint) bool { return x.Address == y.Address })
 }
 
-// equalAddresses reports whether the endpoints of two services have the same addresses.
-func (d *definitions) equalAddresses(p *packedService, v *Service) bool {
-	if len(v.Endpoints) != len(p.kind.like.Endpoints) {
-		return false
-	}
-	for i, a := range p.endpoints() {
-		if a != v.Endpoints[i].Address {
-			return false
-		}
-	}
-	return true
-}
-
 // equalPacked reports whether two packed services have the same definition.
 func (d *definitions) equalPacked(a, b *packedService) bool {
-	return *a == *b || a.name == b.name && a.addresses == b.addresses && (a.kind == b.kind || d.alike(&a.kind.like, &b.kind.like))
+	return *a == *b || a.name == b.name && a.addresses == b.addresses && d.equalKinds(a.kind, b.kind)
+}
+
+func (d *definitions) equalKinds(a, b *serviceKind) bool {
+	if a != b && d.kinds != [2]*serviceKind{a, b} {
+		if !d.alike(&a.like, &b.like) {
+			return false
+		}
+		d.kinds = [2]*serviceKind{a, b}
+	}
+	return true
 }
 
 // alike reports whether two services differ at most in their names and in addresses that fit into packedAddresses.

@@ -1,36 +1,50 @@
 package rota
 
-import "iter"
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+)
 
-// ServiceList is a list of services in little memory, sorted by name. It never changes. The zero value is empty.
+// ServiceList is a list of services in little memory, sorted by name. It never changes. The zero value is empty. A list that is made from another one shares its
+// memory, and comparing the two costs only what differs.
 type ServiceList struct{ list sortedList[packedService] }
 
 // ConfiguredServices returns the services of the current configuration, without those of sources and registered hosts.
 func (s *State) ConfiguredServices() ServiceList { return ServiceList{s.compiled().configured} }
 
-// Pack returns a list of services, which are sorted by name. What the current configuration has, too, takes no new memory.
-func (s *State) Pack(services []Service) (ServiceList, error) {
-	c := s.compiled()
-	packed, err := c.pack(Spec{Services: services})
-	if err != nil {
-		return ServiceList{}, err
+// IsConfigured reports whether the current configuration has a service with this name.
+func (s *State) IsConfigured(n Name) bool { return s.ConfiguredServices().Has(n) }
+
+// ListOf returns a list of these services.
+func ListOf(services []Service) (ServiceList, error) {
+	c, err := noSpec.pack(Spec{Services: services})
+	for _, n := range c.twice {
+		err = errors.Join(err, twiceError(n))
 	}
-	same := true
-	eachDifference(c.configured, packed.configured, comparePacked, func(a, b *packedService) { same = same && a != nil && b != nil && *a == *b })
-	if same {
-		return s.ConfiguredServices(), nil
-	}
-	return ServiceList{packed.configured}, nil
+	return ServiceList{c.configured}, err
 }
 
-// IsConfigured reports whether the current configuration has a service with this name.
-func (s *State) IsConfigured(n Name) bool { return serviceNamed(s.compiled().configured, n) != nil }
+func twiceError(n Name) error { return fmt.Errorf("service %s is configured twice", n.Short()) }
 
 // Len returns how many services there are.
 func (l ServiceList) Len() int { return l.list.n }
 
 // Same reports whether two lists are the same memory. Lists with equal services may be different ones.
 func (l ServiceList) Same(o ServiceList) bool { return sameList(l.list, o.list) }
+
+// Has reports whether there is a service with this name.
+func (l ServiceList) Has(n Name) bool { return serviceNamed(l.list, n) != nil }
+
+// Service returns a copy of a service by name, or nil. Its slices and maps must not be changed.
+func (l ServiceList) Service(n Name) *Service { return serviceNamed(l.list, n).unpack() }
+
+// Position returns the position of a service in the list, and false if there is none with this name.
+func (l ServiceList) Position(n Name) (int, bool) {
+	return l.list.position(func(p *packedService) int { return cmp.Compare(p.name, n) })
+}
 
 // Services returns copies of the services. Their slices must not be changed.
 func (l ServiceList) Services() []Service { return unpackAll(l.list) }
@@ -46,16 +60,117 @@ func (l ServiceList) Names() iter.Seq[Name] {
 	}
 }
 
-// Without yields copies of the services whose name no service in others has. others is sorted by name.
-func (l ServiceList) Without(others []Service) iter.Seq[*Service] {
+// Scan yields the services for which wanted returns true, as State.ServicesLike does; nil wants all. It makes no garbage: each service is valid only until
+// the next one comes, and must not be changed.
+func (l ServiceList) Scan(wanted func(*Service) bool) iter.Seq[*Service] {
 	return func(yield func(*Service) bool) {
-		for p := range l.list.all() {
-			for len(others) > 0 && others[0].Name < p.name {
-				others = others[1:]
+		var v Service
+		var endpoints []Endpoint
+		var kind *serviceKind // of v
+		for p := range servicesLike(l.list, wanted) {
+			if p.kind != kind {
+				kind, v = p.kind, p.kind.like
+				if len(v.Endpoints) > 0 {
+					endpoints = append(endpoints[:0], v.Endpoints...)
+					v.Endpoints = endpoints
+				}
 			}
-			if (len(others) == 0 || others[0].Name != p.name) && !yield(p.unpack()) {
+			v.Name = p.name
+			for i, a := range p.endpoints() {
+				endpoints[i].Address = a
+			}
+			if !yield(&v) {
 				return
 			}
 		}
 	}
+}
+
+// servicesLike yields the services whose kind is wanted; nil wants all.
+func servicesLike(l sortedList[packedService], wanted func(*Service) bool) iter.Seq[*packedService] {
+	return func(yield func(*packedService) bool) {
+		var last *serviceKind
+		is, asked := true, map[*serviceKind]bool{}
+		for p := range l.all() {
+			if wanted != nil && p.kind != last {
+				var known bool
+				if is, known = asked[p.kind]; !known {
+					is = wanted(&p.kind.like)
+				}
+				if last = p.kind; len(asked) < 256 { // each service may have a kind of its own
+					asked[p.kind] = is
+				}
+			}
+			if is && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// Changes yields copies of the services that another list defines otherwise, first that of this list. One of the two is nil if its list has no such service.
+func (l ServiceList) Changes(next ServiceList) iter.Seq2[*Service, *Service] {
+	return func(yield func(was, now *Service) bool) {
+		more := true
+		eachChange(l.list, next.list, func(was, now *packedService) { more = more && yield(was.unpack(), now.unpack()) })
+	}
+}
+
+// eachChange calls visit for the services that two lists define otherwise, with nil for a list that has no such service.
+func eachChange(a, b sortedList[packedService], visit func(was, now *packedService)) {
+	var same definitions
+	eachDifference(a, b, comparePacked, func(was, now *packedService) {
+		if was == nil || now == nil || !same.equalPacked(was, now) {
+			visit(was, now)
+		}
+	})
+}
+
+// Sharing returns a list with the same services that uses the memory of another list for all that both have.
+func (l ServiceList) Sharing(o ServiceList) ServiceList {
+	var by []replacement[packedService]
+	eachChange(o.list, l.list, func(was, now *packedService) {
+		by = append(by, replacement[packedService]{item: *cmp.Or(now, was), removed: now == nil})
+	})
+	return ServiceList{o.list.with(by, comparePacked)}
+}
+
+// ListEdit collects changes of a ServiceList, in any order.
+type ListEdit struct {
+	of     sortedList[packedService]
+	packer servicePacker
+	by     []replacement[packedService]
+}
+
+// Edit begins changes of the list.
+func (l ServiceList) Edit() *ListEdit { return &ListEdit{of: l.list} }
+
+// Set adds a service, or replaces the one with its name. The slices and maps of v must not be changed afterwards.
+func (e *ListEdit) Set(v *Service) error {
+	p, err := e.packer.pack(v, serviceNamed(e.of, v.Name))
+	if err == nil {
+		e.by = append(e.by, replacement[packedService]{item: p})
+	}
+	return err
+}
+
+// Remove removes a service of the list, unless one with its name is set.
+func (e *ListEdit) Remove(n Name) {
+	e.by = append(e.by, replacement[packedService]{item: packedService{name: n}, removed: true})
+}
+
+// List returns the list with the changes.
+func (e *ListEdit) List() ServiceList {
+	slices.SortFunc(e.by, func(a, b replacement[packedService]) int {
+		return cmp.Or(comparePacked(&a.item, &b.item), cmp.Compare(oneIf(a.removed), oneIf(b.removed)))
+	})
+	e.by = slices.CompactFunc(e.by, func(a, b replacement[packedService]) bool { return a.item.name == b.item.name })
+	return ServiceList{e.of.with(e.by, comparePacked)}
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }

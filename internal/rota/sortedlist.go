@@ -3,6 +3,7 @@ package rota
 import (
 	"iter"
 	"slices"
+	"sort"
 )
 
 // blockSize is how many items a block of a sortedList has at most.
@@ -55,6 +56,19 @@ func (l sortedList[T]) find(order func(*T) int) *T {
 		return &l.blocks[from][0]
 	}
 	return nil
+}
+
+// position returns the position of the item for which order returns 0, and false if there is none. order is as for find.
+func (l sortedList[T]) position(order func(*T) int) (int, bool) {
+	before := 0
+	for _, block := range l.blocks {
+		if order(&block[len(block)-1]) >= 0 {
+			i := sort.Search(len(block), func(i int) bool { return order(&block[i]) >= 0 })
+			return before + i, order(&block[i]) == 0
+		}
+		before += len(block)
+	}
+	return before, false
 }
 
 // all yields the items, which must not be changed.

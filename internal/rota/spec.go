@@ -256,16 +256,20 @@ func (v *Service) contradictions() []error {
 }
 
 // Validate returns all contradictions in the spec.
-func (s Spec) Validate() error { return new(State).Validate(s) }
-
-// Validate returns all contradictions in the next configuration. It checks only services that differ from those in force, which have none.
-func (s *State) Validate(next Spec) error {
-	before := *s.compiled()
-	before.found, before.hosts = nil, nil // only the configuration is compared
-	packed, err := before.pack(next)
+func (s Spec) Validate() error {
+	packed, err := noSpec.pack(s)
 	if err != nil {
 		return err
 	}
-	_, err = defineAll(&before, packed, nil, nil)
+	_, err = defineAll(noSpec, packed, nil, nil)
+	return err
+}
+
+// Validate returns all contradictions in the next configuration, which has these services. It checks only those that differ from the ones in force, which have
+// no contradictions.
+func (s *State) Validate(rest Spec, services ServiceList) error {
+	before := *s.compiled()
+	before.found, before.hosts = nil, nil // only the configuration is compared
+	_, err := defineAll(&before, configuration{spec: rest, configured: services.list}, nil, nil)
 	return err
 }

@@ -18,24 +18,15 @@ type SpecEdit struct {
 	Rest     *Spec     `json:"rest,omitempty"`     // everything but the services; nil: as before
 }
 
-// EventFor returns an event that puts a configuration in force, or nil if it is in force already. Its services must be sorted by name. If another
+// EventFor returns an event that puts a configuration with these services in force, or nil if it is in force already. rest has no services. If another
 // configuration is put in force before the event is applied, the event may be refused with ErrSpecChanged.
-func (s *State) EventFor(next Spec) (*Event, error) {
+func (s *State) EventFor(rest Spec, services ServiceList) (*Event, error) {
 	old, err := s.compiled().withoutResolved()
 	if err != nil {
 		return nil, err
 	}
-	x := &SpecEdit{Of: s.specIndex}
-	changed := old.differences(next.Services)
-	for _, n := range changed {
-		if v := next.configured(n); v != nil {
-			x.Services = append(x.Services, *v)
-		} else {
-			x.Gone = append(x.Gone, n)
-		}
-	}
-	rest := next
-	rest.Services = nil
+	changes := 0
+	eachChange(old.configured, services.list, func(_, _ *packedService) { changes++ })
 	a, err := json.Marshal(old.spec)
 	if err != nil {
 		return nil, err
@@ -44,36 +35,29 @@ func (s *State) EventFor(next Spec) (*Event, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case string(a) != string(b):
-		x.Rest = &rest
-	case len(changed) == 0:
+	case string(a) == string(b) && changes == 0:
 		return nil, nil
+	case s.Format() < 5 || changes >= services.Len():
+		return &Event{Kind: EventSpec, Spec: rest.With(services)}, nil
 	}
-	if s.Format() < 5 || len(changed) >= len(next.Services) {
-		return &Event{Kind: EventSpec, Spec: &next}, nil
+	x := &SpecEdit{Of: s.specIndex}
+	if string(a) != string(b) {
+		x.Rest = &rest
 	}
+	eachChange(old.configured, services.list, func(was, now *packedService) {
+		if now == nil {
+			x.Gone = append(x.Gone, was.name)
+		} else {
+			x.Services = append(x.Services, *now.unpack())
+		}
+	})
 	return &Event{Kind: EventSpec, Edit: x}, nil
 }
 
-// differences returns the names of the services that differ from those in a list, which is sorted by name, or are missing in it or only there.
-func (c *configuration) differences(next []Service) []Name {
-	var out []Name
-	var same definitions
-	for p := range c.configured.all() {
-		for len(next) > 0 && next[0].Name < p.name {
-			out, next = append(out, next[0].Name), next[1:]
-		}
-		if len(next) == 0 || next[0].Name != p.name || !same.equalAddresses(p, &next[0]) || !same.alike(&p.kind.like, &next[0]) {
-			out = append(out, p.name)
-		}
-		if len(next) > 0 && next[0].Name == p.name {
-			next = next[1:]
-		}
-	}
-	for i := range next {
-		out = append(out, next[i].Name)
-	}
-	return slices.Compact(out)
+// With returns a copy of the spec that has these services.
+func (s Spec) With(services ServiceList) *Spec {
+	s.Services = services.Services()
+	return &s
 }
 
 // edited returns the configuration in force with an edit.

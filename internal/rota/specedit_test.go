@@ -33,8 +33,8 @@ func TestEditIsLikeTheWholeConfiguration(t *testing.T) {
 			}
 			next, refused := s.Apply(stored(t, e))
 			if e.Kind == EventSpec {
-				short, err := s.EventFor(*e.Spec)
-				if err != nil {
+				short, err := eventFor(s, *e.Spec)
+				if err != nil && refused == nil {
 					t.Fatal(err)
 				}
 				if short != nil && short.Edit != nil {
@@ -57,6 +57,15 @@ func TestEditIsLikeTheWholeConfiguration(t *testing.T) {
 	}
 }
 
+func eventFor(s *State, next Spec) (*Event, error) {
+	list, err := ListOf(next.Services)
+	if err != nil {
+		return nil, err
+	}
+	next.Services = nil
+	return s.EventFor(next, list)
+}
+
 // A state finds the same contradictions in the next configuration as without the one in force.
 func TestValidateAfterTheOneInForce(t *testing.T) {
 	valid, wrong := 0, 0
@@ -76,7 +85,11 @@ func TestValidateAfterTheOneInForce(t *testing.T) {
 					v.Endpoints = []Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Checks: []Use{{}}}}
 				}
 			}
-			want, got := next.Validate(), s.Validate(next)
+			want := next.Validate()
+			list, got := ListOf(next.Services)
+			if next.Services = nil; got == nil {
+				got = s.Validate(next, list)
+			}
 			if (got == nil) != (want == nil) {
 				t.Fatalf("after the one in force: %v; alone: %v", got, want)
 			}
@@ -179,7 +192,7 @@ func TestEditOfAnotherConfiguration(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		edit, err := s.EventFor(spec(90))
+		edit, err := eventFor(s, spec(90))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +206,7 @@ func TestEditOfAnotherConfiguration(t *testing.T) {
 			t.Errorf("after %d events: TTL %d, %v", len(between), s.Service("www.example.org.").TTL, err)
 		}
 	}
-	edit, err := s.EventFor(spec(90))
+	edit, err := eventFor(s, spec(90))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -139,18 +139,17 @@ func (s *State) AllServices() iter.Seq[*Service] {
 // services that differ only in these. So of 100,000 services, the others cost hardly anything.
 func (s *State) ServicesLike(wanted func(*Service) bool) iter.Seq[*Service] {
 	return func(yield func(*Service) bool) {
-		kinds := map[*serviceKind]bool{}
-		for p := range s.compiled().services.all() {
-			is, known := kinds[p.kind]
-			if !known {
-				is = wanted(&p.kind.like)
-				kinds[p.kind] = is
-			}
-			if is && !yield(p.unpack()) {
+		for p := range servicesLike(s.compiled().services, wanted) {
+			if !yield(p.unpack()) {
 				return
 			}
 		}
 	}
+}
+
+// ScanServices yields all services as ServiceList.Scan does.
+func (s *State) ScanServices() iter.Seq[*Service] {
+	return ServiceList{s.compiled().services}.Scan(nil)
 }
 
 // CountServices returns how many services there are.
