@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"log/slog"
 	"net/netip"
@@ -596,7 +598,17 @@ func TestStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, state := range map[string]*rota.State{"zero": {}, "some": s} {
+	judged := s
+	for i, e := range []rota.Event{
+		{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: s.Targets()[0].ID, Status: rota.Down}, {Target: s.Targets()[1].ID, Status: rota.Up}}},
+		{Kind: rota.EventFreeze, Actor: "<a>"},
+	} {
+		e.Index, e.At = uint64(2+i), time.Unix(2, 0).UTC()
+		if judged, err = judged.Apply(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, state := range map[string]*rota.State{"zero": {}, "some": s, "with verdicts, frozen": judged} {
 		var b bytes.Buffer
 		if err := (&storedState{state: state}).write(&b); err != nil {
 			t.Fatal(err)
@@ -608,11 +620,21 @@ func TestStream(t *testing.T) {
 		if got := bytes.Split(b.Bytes(), []byte("\n"))[1]; !bytes.Equal(got, want) {
 			t.Errorf("%s: streamed\n%s\nmarshalled\n%s", name, got, want)
 		}
+		read, err := readSaved(&b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := json.Marshal(read.state.Snapshot()); !bytes.Equal(got, want) {
+			t.Errorf("%s: read\n%s\nwritten\n%s", name, got, want)
+		}
 	}
 }
 
 func TestCodec(t *testing.T) {
-	for _, e := range []rota.Event{{Kind: rota.EventTick}, {Kind: rota.EventSpec, Spec: spec(100, 2)}} {
+	large := spec(3000, 2) // its JSON is never in memory at once
+	for _, e := range []rota.Event{
+		{Kind: rota.EventTick}, {Kind: rota.EventSpec, Spec: spec(100, 2)}, {Kind: rota.EventSpec, Spec: large}, {Kind: rota.EventSpec, Edit: &rota.SpecEdit{Services: large.Services}},
+	} {
 		frame, size, err := encodeEvent(e)
 		if err != nil {
 			t.Fatal(err)
@@ -623,8 +645,16 @@ func TestCodec(t *testing.T) {
 		}
 		a, _ := json.Marshal(e)
 		b, _ := json.Marshal(got)
-		if !bytes.Equal(a, b) {
-			t.Error("differs")
+		if !bytes.Equal(a, b) || size != len(a) || hasLongLists(&e) != (size > streamAbove) {
+			t.Errorf("differs, or has %d bytes instead of %d", size, len(a))
+		}
+		for _, wrong := range []int{size - 1, size + 1} {
+			other := bytes.Clone(frame)
+			binary.BigEndian.PutUint32(other[checksumStart:], uint32(wrong))
+			binary.BigEndian.PutUint32(other[1:], crc32.Checksum(other[checksumStart:], castagnoli))
+			if _, _, err := decodeEvent(other); err == nil {
+				t.Errorf("an event of %d bytes that says %d was accepted", size, wrong)
+			}
 		}
 		for i := range frame[:40] {
 			frame[i] ^= 1

@@ -1,13 +1,11 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"io"
-	"reflect"
 )
 
 type digest struct {
@@ -47,11 +45,7 @@ func (n *Node) Digest(ctx context.Context, atLeast uint64) (index uint64, sum st
 		return n.digested.index, n.digested.sum, nil
 	}
 	hash := sha256.New()
-	w := bufio.NewWriterSize(contextWriter{ctx, hash}, 64<<10)
-	if err := streamJSON(w, reflect.ValueOf(s.Snapshot())); err != nil {
-		return s.Index(), "", err
-	}
-	if err := w.Flush(); err != nil {
+	if err := newStreamEncoder(contextWriter{ctx, hash}).writeSnapshot(s.SnapshotInParts()); err != nil {
 		return s.Index(), "", err
 	}
 	n.digested = digest{s.Index(), hex.EncodeToString(hash.Sum(nil))}

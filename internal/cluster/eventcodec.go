@@ -23,6 +23,7 @@ const (
 	checksumStart = 5 // start of the bytes with a checksum
 	frameHeader   = 9
 	compressAbove = 4 << 10 // bytes of JSON
+	streamAbove   = 1 << 20 // bytes of JSON that are in memory at once
 )
 
 // Limits of an event in the log.
@@ -45,36 +46,52 @@ func encodeEvent(e rota.Event) (frame []byte, size int, err error) {
 // encodeEventLimit is encodeEvent with another limit than MaxEvent.
 func encodeEventLimit(limit int, e rota.Event) (frame []byte, size int, err error) {
 	e.Index = 0
-	plain, err := json.Marshal(e)
+	b := bytes.NewBuffer(make([]byte, frameHeader, 512))
+	form, size, err := writeEvent(b, &e)
 	if err != nil {
 		return nil, 0, fmt.Errorf("event %s: %w", e.Kind, err)
 	}
-	b := bytes.NewBuffer(make([]byte, frameHeader, frameHeader+min(len(plain), compressAbove)))
-	form := byte(encodingPlain)
-	if len(plain) > compressAbove {
-		form = encodingDeflate
-		w, err := flate.NewWriter(b, flate.BestSpeed)
-		if err != nil {
-			return nil, 0, err
-		}
-		if _, err := w.Write(plain); err != nil {
-			return nil, 0, err
-		}
-		if err := w.Close(); err != nil {
-			return nil, 0, err
-		}
-	} else {
-		b.Write(plain)
-	}
-	if b.Len() > limit || len(plain) > maxEventJSON {
+	if b.Len() > limit || size > maxEventJSON {
 		return nil, 0, fmt.Errorf("%w: this %s event takes %d MiB in the log, the limit is %d MiB; split it",
 			ErrTooLarge, e.Kind, b.Len()>>20, limit>>20)
 	}
 	frame = b.Bytes()
 	frame[0] = form
-	binary.BigEndian.PutUint32(frame[checksumStart:], uint32(len(plain)))
+	binary.BigEndian.PutUint32(frame[checksumStart:], uint32(size))
 	binary.BigEndian.PutUint32(frame[1:], crc32.Checksum(frame[checksumStart:], castagnoli))
-	return frame, len(plain), nil
+	return frame, size, nil
+}
+
+// writeEvent writes an event, and returns its encoding and the size of its JSON.
+func writeEvent(b *bytes.Buffer, e *rota.Event) (form byte, size int, err error) {
+	write := func(w io.Writer) error { return newStreamEncoder(w).write(e) }
+	if !hasLongLists(e) {
+		plain, err := json.Marshal(e)
+		if err != nil {
+			return 0, 0, err
+		}
+		if len(plain) <= compressAbove {
+			b.Write(plain)
+			return encodingPlain, len(plain), nil
+		}
+		write = func(w io.Writer) error {
+			_, err := w.Write(plain)
+			return err
+		}
+	}
+	compressed, err := flate.NewWriter(b, flate.BestSpeed)
+	if err != nil {
+		return 0, 0, err
+	}
+	counted := &checksumWriter{w: compressed}
+	err = errors.Join(write(counted), compressed.Close())
+	return encodingDeflate, int(counted.n), err
+}
+
+// hasLongLists reports whether the JSON of an event may take megabytes.
+func hasLongLists(e *rota.Event) bool {
+	const long = 1000
+	return len(e.Verdicts) > long || e.Spec != nil && len(e.Spec.Services) > long || e.Edit != nil && len(e.Edit.Services) > long
 }
 
 // newerVersionError means that a newer version has written the data.
@@ -110,9 +127,14 @@ func decodeEvent(frame []byte) (e rota.Event, size int, err error) {
 	}
 	body := frame[frameHeader:]
 	if frame[0] == encodingDeflate {
+		r := &io.LimitedReader{R: flate.NewReader(bytes.NewReader(body)), N: int64(size) + 1}
+		if size > streamAbove {
+			e, err = decodeLargeEvent(r)
+			return e, size, err
+		}
 		var plain bytes.Buffer
-		plain.Grow(min(size, 1024*len(body)) + bytes.MinRead) // DEFLATE never compresses better than that, so a wrong size cannot cost much memory
-		if _, err := io.Copy(&plain, io.LimitReader(flate.NewReader(bytes.NewReader(body)), int64(size)+1)); err != nil {
+		plain.Grow(size + bytes.MinRead)
+		if _, err := io.Copy(&plain, r); err != nil {
 			return e, 0, fmt.Errorf("event cannot be decompressed: %w", err)
 		}
 		body = plain.Bytes()
@@ -124,4 +146,16 @@ func decodeEvent(frame []byte) (e rota.Event, size int, err error) {
 		return e, 0, fmt.Errorf("event cannot be read: %w", err)
 	}
 	return e, size, nil
+}
+
+// decodeLargeEvent decodes an event from a reader whose limit is one more than the size of the event.
+func decodeLargeEvent(r *io.LimitedReader) (e rota.Event, err error) {
+	in := newStreamDecoder(r)
+	if err := in.read(reflect.ValueOf(&e).Elem()); err != nil {
+		return e, fmt.Errorf("event cannot be read: %w", err)
+	}
+	if _, err := in.peek(); !errors.Is(err, io.ErrUnexpectedEOF) || !in.done || r.N != 1 {
+		return e, errors.New("event does not end where its size says")
+	}
+	return e, nil
 }

@@ -54,7 +54,7 @@ func (n *Node) WriteState(w io.Writer, d Detail) error {
 	v, _ := n.view.load()
 	snap := v.state.Snapshot()
 	d.reduce(&snap)
-	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, nil)
+	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, rota.LongLists{}, nil)
 }
 
 // ReadState reads what WriteState wrote.

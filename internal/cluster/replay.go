@@ -80,6 +80,9 @@ func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
 			if i > max(s.state.Index(), applied) && !n.onlyVoter {
 				break // raft will apply it once it is committed
 			}
+			if size, err := checkFrame(l.Data); err == nil && size > largeRecord && i <= s.state.Index() {
+				continue // the history would soon drop it
+			}
 			e, size, err := decodeEvent(l.Data)
 			if err != nil {
 				return fmt.Errorf("entry %d: %w", i, err)

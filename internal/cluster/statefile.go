@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -56,93 +55,28 @@ func (s *checksumWriter) Write(b []byte) (int, error) {
 }
 
 func (s *storedState) write(w io.Writer) error {
-	return writeSnapshot(w, s.header, s.state.Snapshot(), s.notes)
+	snap, lists := s.state.SnapshotInParts()
+	return writeSnapshot(w, s.header, snap, lists, s.notes)
 }
 
-func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, notes []note) error {
+func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLists, notes []note) error {
 	out := &checksumWriter{w: w}
-	b := bufio.NewWriterSize(out, 64<<10)
+	e := newStreamEncoder(out)
 	h.Format = stateFormat
 	h.Index = snap.Index
-	lines := []any{h, snap, notes}
-	for _, l := range lines {
-		if err := streamJSON(b, reflect.ValueOf(l)); err != nil {
+	for _, line := range []func() error{
+		func() error { return e.write(&h) },
+		func() error { return e.writeSnapshot(snap, lists) },
+		func() error { return e.write(&notes) },
+	} {
+		if err := line(); err != nil {
 			return err
 		}
-		if err := b.WriteByte('\n'); err != nil {
+		if _, err := out.Write([]byte("\n")); err != nil {
 			return err
 		}
-	}
-	if err := b.Flush(); err != nil {
-		return err
 	}
 	return json.NewEncoder(w).Encode(trailer{fmt.Sprintf("%08x", out.sum), out.n})
-}
-
-// streamJSON writes the same as json.Marshal, but holds only one element of a slice in memory: 100,000 services are a
-// hundred megabytes. It handles plain structs and slices of structs, and leaves other values to encoding/json.
-func streamJSON(w *bufio.Writer, v reflect.Value) error {
-	_, marshals := reflect.TypeAssert[json.Marshaler](v)
-	switch {
-	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct && !v.IsNil():
-		w.WriteByte('[') //nolint:errcheck // a bufio.Writer remembers its error
-		for i := range v.Len() {
-			if i > 0 {
-				w.WriteByte(',')
-			}
-			if err := marshalTo(w, v.Index(i)); err != nil {
-				return err
-			}
-		}
-		return w.WriteByte(']')
-	case v.Kind() == reflect.Struct && !marshals:
-		return streamStruct(w, v)
-	}
-	return marshalTo(w, v)
-}
-
-func streamStruct(w *bufio.Writer, v reflect.Value) error {
-	w.WriteByte('{')
-	first := true
-	for i := range v.NumField() {
-		field := v.Type().Field(i)
-		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if field.Anonymous || name == "" || name == "-" || strings.Contains(options, "string") {
-			return fmt.Errorf("%s.%s cannot be encoded as a stream", v.Type(), field.Name)
-		}
-		if strings.Contains(options, "omitzero") && v.Field(i).IsZero() || strings.Contains(options, "omitempty") && isEmpty(v.Field(i)) {
-			continue
-		}
-		if !first {
-			w.WriteByte(',')
-		}
-		first = false
-		w.WriteString(`"` + name + `":`)
-		if err := streamJSON(w, v.Field(i)); err != nil {
-			return err
-		}
-	}
-	return w.WriteByte('}')
-}
-
-// isEmpty reports whether omitempty leaves out a value.
-func isEmpty(v reflect.Value) bool {
-	switch v.Kind() {
-	case reflect.Array, reflect.Map, reflect.Slice, reflect.String:
-		return v.Len() == 0
-	case reflect.Struct:
-		return false
-	}
-	return v.IsZero()
-}
-
-func marshalTo(w *bufio.Writer, v reflect.Value) error {
-	b, err := json.Marshal(v.Interface())
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(b)
-	return err
 }
 
 // readSaved reads a state without its trailer. All errors except *newerVersionError mean damage.
@@ -159,6 +93,11 @@ func readSaved(r io.Reader) (*storedState, error) {
 		return nil, errors.New("header: the format is missing")
 	}
 	var snap rota.Snapshot
+	var long rota.Restorer
+	divertList(in, &snap.Spec.Services, long.AddService)
+	divertList(in, &snap.Verdicts, long.AddVerdict)
+	divertList(in, &snap.FrozenVerdicts, long.AddFrozenVerdict)
+	divertList(in, &snap.Selections, long.AddSelection)
 	if err := in.read(reflect.ValueOf(&snap).Elem()); err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
@@ -169,7 +108,7 @@ func readSaved(r io.Reader) (*storedState, error) {
 		return nil, fmt.Errorf("notes: %w", err)
 	}
 	var err error
-	s.state, err = rota.Restore(snap)
+	s.state, err = long.Restore(snap)
 	return &s, err
 }
 

@@ -2,7 +2,7 @@ package rota
 
 import (
 	"cmp"
-	"fmt"
+	"iter"
 	"slices"
 	"time"
 )
@@ -53,7 +53,32 @@ type Trial struct {
 
 // Snapshot returns the state as plain values.
 func (s *State) Snapshot() Snapshot {
-	out := Snapshot{Index: s.index, At: s.at, Lead: s.lead, Serial: s.serial, Spec: s.Spec(), SpecIndex: s.specIndex}
+	out, lists := s.SnapshotInParts()
+	out.Spec = s.Spec()
+	out.Verdicts, out.FrozenVerdicts, out.Selections = collect(lists.Verdicts), collect(lists.FrozenVerdicts), collect(lists.Selections)
+	return out
+}
+
+func collect[T any](elements iter.Seq[*T]) (out []T) {
+	if elements != nil {
+		for x := range elements {
+			out = append(out, *x)
+		}
+	}
+	return out
+}
+
+// LongLists yield the lists of a Snapshot that have something for each service or target. With 100,000 services they would take 200 MB at once. An element is valid until
+// the next one comes. Each is nil if its list is empty.
+type LongLists struct {
+	Services                 iter.Seq[*Service]
+	Verdicts, FrozenVerdicts iter.Seq[*Verdict]
+	Selections               iter.Seq[*Selection]
+}
+
+// SnapshotInParts returns a Snapshot without its long lists, and these.
+func (s *State) SnapshotInParts() (Snapshot, LongLists) {
+	out := Snapshot{Index: s.index, At: s.at, Lead: s.lead, Serial: s.serial, Spec: s.SpecWithoutServices(), SpecIndex: s.specIndex}
 	for zone, serial := range s.zoneSerials.all() {
 		out.Zones = append(out.Zones, ZoneSerial{zone, serial})
 	}
@@ -75,19 +100,34 @@ func (s *State) Snapshot() Snapshot {
 		out.Trials = append(out.Trials, Trial{n, keys})
 	}
 	slices.SortFunc(out.Trials, func(a, b Trial) int { return cmp.Compare(a.Service, b.Service) })
-	out.Verdicts, out.FrozenVerdicts = sortVerdicts(s.verdicts), sortVerdicts(s.frozenVerdicts)
-	for _, n := range sortedKeys(s.selections) {
-		out.Selections = append(out.Selections, *s.Selection(n))
+	lists := LongLists{Verdicts: sortedVerdicts(s.verdicts), FrozenVerdicts: sortedVerdicts(s.frozenVerdicts)}
+	if configured := s.ConfiguredServices(); configured.Len() > 0 {
+		lists.Services = configured.Scan(nil)
 	}
-	return out
+	if s.selections.len() > 0 {
+		lists.Selections = func(yield func(*Selection) bool) {
+			for _, n := range sortedKeys(s.selections) {
+				if !yield(s.Selection(n)) {
+					return
+				}
+			}
+		}
+	}
+	return out, lists
 }
 
-func sortVerdicts(of pmap[TargetID, *Verdict]) []Verdict {
-	var out []Verdict
-	for _, id := range sortedKeys(of) {
-		out = append(out, verdictOn(of, id))
+func sortedVerdicts(of pmap[TargetID, *Verdict]) iter.Seq[*Verdict] {
+	if of.len() == 0 {
+		return nil
 	}
-	return out
+	return func(yield func(*Verdict) bool) {
+		var v Verdict
+		for _, id := range sortedKeys(of) {
+			if v = verdictOn(of, id); !yield(&v) {
+				return
+			}
+		}
+	}
 }
 
 func sortedKeys[K cmp.Ordered, V any](m pmap[K, V]) []K {
@@ -97,79 +137,4 @@ func sortedKeys[K cmp.Ordered, V any](m pmap[K, V]) []K {
 	}
 	slices.Sort(out)
 	return out
-}
-
-// Restore returns the state of a snapshot, and keeps most of the snapshot's slices. It fails if the snapshot contradicts itself.
-func Restore(snap Snapshot) (*State, error) {
-	packed, err := noSpec.pack(snap.Spec)
-	if err != nil {
-		return nil, fmt.Errorf("snapshot at index %d: %w", snap.Index, err)
-	}
-	hosts := resolveClaims(packed, snap.Discovered, hostsOf(snap.Registrations))
-	e, err := compile(noSpec, packed, snap.Discovered, hosts)
-	if err != nil {
-		return nil, fmt.Errorf("snapshot at index %d: %w", snap.Index, err)
-	}
-	c := e.next
-	s := &State{index: snap.Index, at: snap.At, lead: snap.Lead, serial: snap.Serial, otherSerial: cmp.Or(snap.OtherZones, snap.Serial), spec: c, specIndex: snap.SpecIndex}
-	for _, z := range snap.Zones {
-		s.zoneSerials.put(z.Zone, z.Serial)
-	}
-	s.nodes, s.removed, s.seen, s.recoveries, s.authority = snap.Nodes, snap.Removed, snap.Seen, snap.Recoveries, snap.Authority
-	s.keys, s.joins, s.told = snap.Keys, snap.Joins, snap.Told
-	s.freeze, s.instructed = snap.Frozen, snap.Instructed
-	s.hosts, s.claims, s.leftovers, s.leasesSince = hosts, claimsOf(hosts), snap.Leftovers, snap.LeasesSince
-	s.discovered, s.resolved = snap.Discovered, snap.Resolved
-	s.ended, s.unmanaged = snap.Ended, snap.Unmanaged
-	var verdicts verdictPacker
-	put := func(to *pmap[TargetID, *Verdict], all []Verdict) {
-		for i := range all {
-			id := all[i].Target
-			if t := c.usedTarget(id); t != nil {
-				id = t.id // shares the memory
-			}
-			to.put(id, verdicts.pack(&all[i]))
-		}
-	}
-	put(&s.verdicts, snap.Verdicts)
-	put(&s.frozenVerdicts, snap.FrozenVerdicts)
-	for i := range snap.Overrides {
-		s.overrides.put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
-	}
-	for i := range snap.Weaker {
-		o := &snap.Weaker[i]
-		weaker, _ := s.weaker.get(o.Endpoint)
-		s.weaker.put(o.Endpoint, append(weaker, o))
-	}
-	var selections selectionPacker
-	for i := range snap.Selections {
-		sel := &snap.Selections[i]
-		v := serviceNamed(c.services, sel.Service)
-		if v == nil {
-			return nil, fmt.Errorf("snapshot at index %d: answer of %s, which is not configured", snap.Index, sel.Service.Short())
-		}
-		if !sel.Next.IsZero() {
-			s.waiting.put(v.name, sel.Next)
-		}
-		var own Selection
-		sel.copyTo(&own)
-		s.selections.put(v.name, selections.pack(&own, v.addresses))
-	}
-	for _, x := range snap.Trials {
-		if serviceNamed(c.services, x.Service) != nil && len(x.Keys) > 0 {
-			s.trials.put(x.Service, x.Keys)
-		}
-	}
-	t := &transaction{State: *s, before: noSpec}
-	rest := map[Name]bool{}
-	for p := range c.services.all() {
-		if p.kind.like.Disabled {
-			rest[p.name] = true
-		}
-	}
-	for id := range s.overrides.all() {
-		rest[id.Service] = true
-	}
-	t.updateLazyTargets(rest)
-	return t.result(), nil
 }

@@ -1,0 +1,165 @@
+package rota
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Restore returns the state of a snapshot, and keeps most of the snapshot's slices. It fails if the snapshot contradicts itself.
+func Restore(snap Snapshot) (*State, error) { return new(Restorer).Restore(snap) }
+
+// Restorer gets the long lists of a snapshot element by element, and keeps them in little memory. It may keep the slices and maps of an element, but not the
+// element. The zero value has none.
+type Restorer struct {
+	services         []replacement[packedService]
+	verdicts, frozen []pentry[TargetID, *Verdict]
+	selections       []pentry[Name, packedSelection]
+
+	servicePacker   servicePacker
+	verdictPacker   verdictPacker
+	selectionPacker selectionPacker
+	err             error
+}
+
+// AddService adds one of Snapshot.Spec.Services.
+func (r *Restorer) AddService(v *Service) {
+	p, err := r.servicePacker.pack(&complete([]Service{*v})[0], nil)
+	r.services, r.err = append(r.services, replacement[packedService]{item: p}), cmp.Or(r.err, err)
+}
+
+// AddVerdict adds one of Snapshot.Verdicts.
+func (r *Restorer) AddVerdict(v *Verdict) {
+	r.verdicts = append(r.verdicts, pentry[TargetID, *Verdict]{v.Target, r.verdictPacker.pack(v)})
+}
+
+// AddFrozenVerdict adds one of Snapshot.FrozenVerdicts.
+func (r *Restorer) AddFrozenVerdict(v *Verdict) {
+	r.frozen = append(r.frozen, pentry[TargetID, *Verdict]{v.Target, r.verdictPacker.pack(v)})
+}
+
+// AddSelection adds one of Snapshot.Selections.
+func (r *Restorer) AddSelection(s *Selection) {
+	var own Selection
+	s.copyTo(&own)
+	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&own, "")})
+}
+
+// Restore is the function Restore for a snapshot that also has what was added.
+func (r *Restorer) Restore(snap Snapshot) (*State, error) {
+	addAll(snap.Spec.Services, r.AddService)
+	addAll(snap.Verdicts, r.AddVerdict)
+	addAll(snap.FrozenVerdicts, r.AddFrozenVerdict)
+	addAll(snap.Selections, r.AddSelection)
+	s, err := r.restore(&snap)
+	if err != nil {
+		return nil, fmt.Errorf("snapshot at index %d: %w", snap.Index, err)
+	}
+	return s, nil
+}
+
+func addAll[T any](list []T, add func(*T)) {
+	for i := range list {
+		add(&list[i])
+	}
+}
+
+func (r *Restorer) restore(snap *Snapshot) (*State, error) {
+	if r.err != nil {
+		return nil, r.err
+	}
+	packed := r.configuration(snap.Spec)
+	hosts := resolveClaims(packed, snap.Discovered, hostsOf(snap.Registrations))
+	e, err := compile(noSpec, packed, snap.Discovered, hosts)
+	if err != nil {
+		return nil, err
+	}
+	c := e.next
+	s := &State{index: snap.Index, at: snap.At, lead: snap.Lead, serial: snap.Serial, otherSerial: cmp.Or(snap.OtherZones, snap.Serial), spec: c, specIndex: snap.SpecIndex}
+	for _, z := range snap.Zones {
+		s.zoneSerials.put(z.Zone, z.Serial)
+	}
+	s.nodes, s.removed, s.seen, s.recoveries, s.authority = snap.Nodes, snap.Removed, snap.Seen, snap.Recoveries, snap.Authority
+	s.keys, s.joins, s.told = snap.Keys, snap.Joins, snap.Told
+	s.freeze, s.instructed = snap.Frozen, snap.Instructed
+	s.hosts, s.claims, s.leftovers, s.leasesSince = hosts, claimsOf(hosts), snap.Leftovers, snap.LeasesSince
+	s.discovered, s.resolved = snap.Discovered, snap.Resolved
+	s.ended, s.unmanaged = snap.Ended, snap.Unmanaged
+	s.verdicts, s.frozenVerdicts = c.restoreVerdicts(r.verdicts), c.restoreVerdicts(r.frozen)
+	for i := range snap.Overrides {
+		s.overrides.put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
+	}
+	for i := range snap.Weaker {
+		o := &snap.Weaker[i]
+		weaker, _ := s.weaker.get(o.Endpoint)
+		s.weaker.put(o.Endpoint, append(weaker, o))
+	}
+	if err := s.restoreSelections(r.selections); err != nil {
+		return nil, err
+	}
+	for _, x := range snap.Trials {
+		if serviceNamed(c.services, x.Service) != nil && len(x.Keys) > 0 {
+			s.trials.put(x.Service, x.Keys)
+		}
+	}
+	t := &transaction{State: *s, before: noSpec}
+	rest := map[Name]bool{}
+	for p := range servicesLike(c.services, func(v *Service) bool { return v.Disabled }) {
+		rest[p.name] = true
+	}
+	for id := range s.overrides.all() {
+		rest[id.Service] = true
+	}
+	t.updateLazyTargets(rest)
+	return t.result(), nil
+}
+
+// configuration returns a spec with the services that were added.
+func (r *Restorer) configuration(spec Spec) configuration {
+	if len(r.services) > 0 { // an empty list and none are stored as different texts
+		spec.Services = nil
+	}
+	slices.SortStableFunc(r.services, func(a, b replacement[packedService]) int { return comparePacked(&a.item, &b.item) })
+	out := configuration{spec: spec}
+	for i := 1; i < len(r.services); i++ {
+		if n := r.services[i].item.name; n == r.services[i-1].item.name {
+			out.twice = append(out.twice, n)
+		}
+	}
+	out.configured = out.configured.with(r.services, comparePacked)
+	return out
+}
+
+func (c *compiled) restoreVerdicts(all []pentry[TargetID, *Verdict]) pmap[TargetID, *Verdict] {
+	for i := range all {
+		if t := c.usedTarget(all[i].key); t != nil {
+			all[i].key = t.id // shares the memory
+		}
+	}
+	return pmapOf(all)
+}
+
+func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
+	for i := range all {
+		x := &all[i]
+		v := serviceNamed(s.spec.services, x.key)
+		if v == nil {
+			return fmt.Errorf("answer of %s, which is not configured", x.key.Short())
+		}
+		if x.key = v.name; x.val.addresses == v.addresses {
+			x.val.addresses = v.addresses // shares the memory
+		}
+		if next := x.val.like.Next; !next.IsZero() {
+			s.waiting.put(v.name, next)
+		}
+	}
+	s.selections = pmapOf(all)
+	return nil
+}
+
+// pmapOf returns a map of entries. Of several with one key, the last one counts.
+func pmapOf[K cmp.Ordered, V any](all []pentry[K, V]) pmap[K, V] {
+	slices.Reverse(all)
+	slices.SortStableFunc(all, func(a, b pentry[K, V]) int { return cmp.Compare(b.key, a.key) }) // those of a snapshot are sorted already
+	return pmap[K, V]{}.withAll(slices.CompactFunc(all, func(a, b pentry[K, V]) bool { return a.key == b.key }))
+}
