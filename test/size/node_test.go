@@ -3,19 +3,18 @@ package size
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sys/unix"
 )
 
 // patience limits each measurement.
@@ -27,6 +26,10 @@ type node struct {
 	binary   string
 	dir      string
 	services int
+	check    string // of all endpoints
+	ttl      int    // of all services but the last, in seconds
+	lastTTL  int
+	changes  int    // made so far
 	api, dns string // addresses
 	client   http.Client
 	process  *exec.Cmd
@@ -34,16 +37,16 @@ type node struct {
 	ended    chan struct{}
 }
 
-func newNode(b *testing.B, services int) *node {
+func newNode(b *testing.B, services int, check string) *node {
 	b.Helper()
-	n := &node{b: b, binary: os.Getenv("ROTA_E2E_BINARY"), dir: b.TempDir(), services: services, api: freeAddress(b), dns: freeAddress(b), client: http.Client{Timeout: patience}}
+	n := &node{b: b, binary: os.Getenv("ROTA_E2E_BINARY"), dir: b.TempDir(), services: services, check: check, ttl: 30, lastTTL: 30, api: freeAddress(b), dns: freeAddress(b), client: http.Client{Timeout: patience}}
 	if n.binary == "" {
 		n.binary = filepath.Join(n.dir, "rota")
 		if out, err := exec.Command("go", "build", "-o", n.binary, "../../cmd/rota").CombinedOutput(); err != nil {
 			b.Fatalf("%v\n%s", err, out)
 		}
 	}
-	n.writeConfig(30)
+	n.writeConfig()
 	return n
 }
 
@@ -63,26 +66,25 @@ func (n *node) name(i int) string  { return n.label(i) + ".lb.example.org" }
 // config is the name of the configuration file.
 func (n *node) config() string { return filepath.Join(n.dir, "rota.yaml") }
 
-// writeConfig writes the configuration. ttl is that of the last service.
-func (n *node) writeConfig(ttl int) {
+func (n *node) writeConfig() {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, `node: {name: size, data_dir: %q}
 api: {listen: %q}
 dns: {listen: %q, zones: {lb.example.org: {ns: [ns1.example.org]}}}
 log: {level: error}
 checks:
-  once: {type: tcp, port: 9, accept_refused: true, interval: 24h}
+  all: %s
   never: {type: agent}
 discover:
   - {type: register, host_name: "{id}-{service}", service_name: "{service}.lb.example.org", also: {host_record: "{host}.lb.example.org"}, checks: [never]}
 services:
-`, filepath.Join(n.dir, "data"), n.api, n.dns)
+`, filepath.Join(n.dir, "data"), n.api, n.dns, n.check)
 	for i := range n.services {
-		of := 30
+		of := n.ttl
 		if i == n.services-1 {
-			of = ttl
+			of = n.lastTTL
 		}
-		fmt.Fprintf(&b, "  %s: {endpoints: [%s, %s], check: once, ttl: %ds}\n", n.name(i), address(1, i), address(101, i), of)
+		fmt.Fprintf(&b, "  %s: {endpoints: [%s, %s], check: all, ttl: %ds}\n", n.name(i), address(1, i), address(101, i), of)
 	}
 	if err := os.WriteFile(n.config(), b.Bytes(), 0o600); err != nil {
 		n.b.Fatal(err)
@@ -150,7 +152,8 @@ func (n *node) stop() {
 // used returns the processor time of the process.
 func (n *node) used() time.Duration {
 	n.b.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.process.Process.Pid))
+	var t unix.Timespec
+	err := unix.ClockGettime(int32(^n.process.Process.Pid<<3|2), &t) // the clock that clock_getcpuclockid(3) returns; /proc counts only hundredths of a second
 	select {
 	case <-n.ended:
 		log, _ := os.ReadFile(filepath.Join(n.dir, "log"))
@@ -160,15 +163,7 @@ func (n *node) used() time.Duration {
 	if err != nil {
 		n.b.Fatal(err)
 	}
-	// The name, which may hold blanks, ends at the last bracket; utime and stime are the 14th and 15th field (proc(5)).
-	f := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	user, err1 := strconv.Atoi(f[11])
-	system, err2 := strconv.Atoi(f[12])
-	if err1 != nil || err2 != nil {
-		n.b.Fatalf("/proc/%d/stat: %s", n.process.Process.Pid, b)
-	}
-	const ticks = 100 // a second, on every architecture that Go knows
-	return time.Duration(user+system) * time.Second / ticks
+	return time.Duration(t.Nano())
 }
 
 // rest waits until the program uses less than a twentieth of a processor for two seconds, and returns what it used until then.
@@ -194,23 +189,38 @@ func (n *node) restart() string {
 
 func (n *node) waitForVerdicts() string {
 	begun, before := time.Now(), n.used()
-	time.Sleep(3 * time.Second) // the first checks are spread over some seconds
+	n.waitForAll("up")
 	n.rest()
-	return took(time.Since(begun), n.used()-before)
+	return fmt.Sprintf("%s, at most %s", took(time.Since(begun), n.used()-before), n.memory("VmHWM"))
 }
 
-func (n *node) resident() string {
+// memory returns a size in /proc/PID/status.
+func (n *node) memory(key string) string {
 	n.b.Helper()
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.Process.Pid))
+	if err != nil {
+		n.b.Fatal(err)
+	}
+	_, value, _ := strings.Cut(string(b), key+":")
+	var kiB int
+	if _, err := fmt.Sscan(value, &kiB); err != nil {
+		n.b.Fatalf("%s: %v", key, err)
+	}
+	return fmt.Sprintf("%d MB", kiB*1024/1_000_000)
+}
+
+// forgetPeak lets VmHWM, the most resident memory so far, begin again (proc_pid_clear_refs(5)).
+func (n *node) forgetPeak() {
+	n.b.Helper()
+	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.process.Process.Pid), []byte("5"), 0); err != nil {
+		n.b.Fatal(err)
+	}
+}
+
+// resident also returns the part that is not from files: the kernel may drop unused pages of the program at any time.
+func (n *node) resident() string {
 	n.rest()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.process.Process.Pid))
-	if err != nil {
-		n.b.Fatal(err)
-	}
-	pages, err := strconv.Atoi(strings.Fields(string(b))[1])
-	if err != nil {
-		n.b.Fatal(err)
-	}
-	return fmt.Sprintf("%d MB", pages*os.Getpagesize()/1_000_000)
+	return fmt.Sprintf("%s, %s without files", n.memory("VmRSS"), n.memory("RssAnon"))
 }
 
 // residentAtRest waits until rota has given back memory: with a large heap it needs more than a minute without garbage, see probe.TuneGC.
@@ -222,40 +232,19 @@ func (n *node) residentAtRest() string {
 	return n.resident()
 }
 
+func (n *node) residentAfterRestart() string {
+	n.waitForAll("up")
+	return n.residentAtRest()
+}
+
 func (n *node) atRest() string {
-	const long = 10 * time.Second
+	long := 10 * time.Second
+	if testing.Short() {
+		long = time.Second
+	}
 	before := n.used()
 	time.Sleep(long)
 	return fmt.Sprintf("%.1f %%", 100*(n.used()-before).Seconds()/long.Seconds())
-}
-
-// command runs a command of rota. The processor time is that of the command, and of the program until it rests again.
-func (n *node) command(args ...string) string {
-	n.b.Helper()
-	n.rest()
-	before, begun := n.used(), time.Now()
-	c := exec.Command(n.binary, append(args, "--config", n.config())...)
-	out, err := c.CombinedOutput()
-	wall := time.Since(begun)
-	if err != nil {
-		return fmt.Sprintf("failed after %s: %.200s", round(wall), out)
-	}
-	n.rest()
-	return took(wall, n.used()-before+c.ProcessState.UserTime()+c.ProcessState.SystemTime())
-}
-
-func (n *node) reload() string {
-	n.rest()
-	n.writeConfig(60)
-	return n.change("reload")
-}
-
-// change runs a command and says how fast queries were answered meanwhile.
-func (n *node) change(args ...string) string {
-	n.b.Helper()
-	var out string
-	slowest := n.during(func() { out = n.command(args...) })
-	return fmt.Sprintf("%s, answers %s", out, slowest)
 }
 
 // waitForAPI returns the time since the process began.
@@ -273,21 +262,4 @@ func (n *node) waitForAPI() string {
 		n.used()
 		time.Sleep(10 * time.Millisecond)
 	}
-}
-
-func (n *node) get(path string) string {
-	n.b.Helper()
-	n.rest()
-	before, begun := n.used(), time.Now()
-	r, err := n.client.Get("http://" + n.api + path)
-	if err != nil {
-		return fmt.Sprintf("failed after %s: %v", round(time.Since(begun)), err)
-	}
-	defer r.Body.Close()
-	size, err := io.Copy(io.Discard, r.Body)
-	wall := time.Since(begun)
-	if err != nil || r.StatusCode != http.StatusOK {
-		return fmt.Sprintf("failed after %s: %s %v", round(wall), r.Status, err)
-	}
-	return fmt.Sprintf("%s, %.1f MB", took(wall, n.used()-before), float64(size)/1e6)
 }

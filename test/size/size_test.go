@@ -24,17 +24,21 @@ var measurements = []measurement{
 	{"all checked, and at rest", (*node).waitForVerdicts},
 	{"resident at rest", (*node).residentAtRest},
 	{"processor at rest", (*node).atRest},
-	{"answers at rest, 99 % within", func(n *node) string { return n.during(func() { time.Sleep(5 * time.Second) }).String() }},
-	{"one override", func(n *node) string { return n.change("drain", n.name(1), "--reason", "measured", "--force") }},
-	{"one registration", func(n *node) string { return n.change("register", "--name", "a-"+n.label(2), "--address", "192.0.2.1") }},
-	{"reload, one line edited", (*node).reload},
-	{"explain one name", func(n *node) string { return n.command("explain", n.name(3)) }},
+	{"one override", cost(override)},
+	{"one registration", cost(registration)},
+	{"reload, one line edited", cost(editedLine)},
+	{"explain one name", cost(explanation)},
+	{"99 % of the answers, during overrides", delay(override)},
+	{"the same, during registrations", delay(registration)},
+	{"the same, during reloads", delay(editedLine)},
 	{"100 endpoints of the list", func(n *node) string { return n.get("/api/v1/endpoints?limit=100") }},
 	{"metrics", func(n *node) string { return n.get("/metrics") }},
 	{"resident after all this", (*node).resident},
+	{"reload, all lines edited", (*node).reloadAll},
 	{"restart, until an answer", (*node).restart},
 	{"the same, until the API answers", (*node).waitForAPI},
-	{"resident after the restart", (*node).resident},
+	{"resident after the restart", (*node).residentAfterRestart},
+	{"resident while all endpoints fail, at most", func(n *node) string { n.stop(); return outage(n.b, n.services) }},
 }
 
 // BenchmarkSize prints one table. It runs only once, whatever b.N is, and never fails because rota is slow.
@@ -47,7 +51,7 @@ func BenchmarkSize(b *testing.B) {
 			b.Fatalf("-services: %q is not a number from 10 on", text)
 		}
 		columns = append(columns, text)
-		n := newNode(b, services)
+		n := newNode(b, services, "{type: tcp, port: 9, accept_refused: true, interval: 24h}")
 		for i, m := range measurements {
 			results[i] = append(results[i], m.run(n))
 			fmt.Fprintf(os.Stderr, "%s services: %s: %s\n", text, m.name, results[i][len(results[i])-1])
