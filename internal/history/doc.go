@@ -1,7 +1,7 @@
 // Package history remembers for some days which state services, endpoints and the votes of vantages had, how long probes took, and for how long
 // services were up. It stores what it is told and answers questions about it; internal/node observes the states.
 //
-// It stores changes, and what has not changed since it began is stored together for all services that began together. Limits:
+// It stores changes, and services that had the same states at the same times share the memory for them. Limits:
 //
 //   - States are kept for 7 days (Kept), with one second's resolution, but at most 1,048,576 changes of all states together. If there are more,
 //     the oldest are forgotten first.

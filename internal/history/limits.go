@@ -38,6 +38,7 @@ func (s *Store) Trim() {
 	case at-s.trimmed >= uint32(trimEvery/time.Second):
 		s.trim(at-seconds(Kept), at)
 	}
+	s.services.gatherTexts()
 }
 
 func seconds(d time.Duration) uint32 { return uint32(d / time.Second) }
@@ -77,14 +78,14 @@ func (s *Store) each(f func(*series)) {
 		f(&v.states)
 		f(&v.timed)
 	}
-	for name, text := range s.services.unchanged {
+	for name, text := range s.services.compact {
 		if s.services.common.hasChanges(text) {
 			x := s.decodeService(text)
 			x.each(f)
 			s.storeService(name, x)
 		}
 	}
-	for _, x := range s.services.changed {
+	for _, x := range s.services.expanded {
 		x.each(f)
 	}
 }
@@ -117,12 +118,12 @@ func (s *Store) removeGone(since uint32, days bool) {
 	vantages := len(s.vantages)
 	maps.DeleteFunc(s.vantages, func(_ string, v *vantage) bool { return gone(v.states) })
 	if len(s.vantages) < vantages { // the texts of services still have the votes of those that are gone
-		for name, text := range s.services.unchanged {
+		for name, text := range s.services.compact {
 			s.storeService(name, s.decodeService(text))
 		}
 	}
-	changed := s.services.changed
-	s.services.changed = map[rota.Name]*service{}
+	changed := s.services.expanded
+	s.services.expanded = map[rota.Name]*service{}
 	for name, x := range changed {
 		x.endpoints = slices.DeleteFunc(x.endpoints, func(e endpoint) bool { return gone(e.states) })
 		for i := range x.endpoints {
@@ -149,7 +150,7 @@ func (s *Store) recount() {
 			s.counts.pasts += p.references * p.pasts
 		}
 	}
-	for _, x := range s.services.changed {
+	for _, x := range s.services.expanded {
 		s.counts.members++
 		s.counts.changes += len(x.states)
 		for _, e := range x.endpoints {

@@ -245,8 +245,8 @@ func (s *Store) Services() []rota.Name {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closeService()
-	out := slices.Collect(maps.Keys(s.services.unchanged))
-	for name, x := range s.services.changed {
+	out := slices.Collect(maps.Keys(s.services.compact))
+	for name, x := range s.services.expanded {
 		if x.states.last() != None || slices.ContainsFunc(x.endpoints, func(e endpoint) bool { return e.states.last() != None }) {
 			out = append(out, name)
 		}

@@ -7,14 +7,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Services that began together and have not changed since differ only in the addresses of their endpoints and in the probe times. So each of them is
-// stored as a text: the number of a commonPast, then for each endpoint its address, and for each vote its changes and the probe times, two bytes if
-// nothing has changed. Everything else is in the commonPast.
+// Services that began together and had the same states since differ only in their endpoints and in the probe times. So each of them is stored as a text: the
+// number of a commonPast, then for each endpoint its address and its changes, and for each vote its changes and the probe times, two bytes if nothing has changed.
+// Everything else is in the commonPast.
 
-// maxVoteChanges is how often a vote may have changed in an unchanged service. After a restart each vote is unknown for some time.
-const maxVoteChanges = 10
+// maxCompactChanges is how often each state of a compact service may have changed. After a restart each vote is unknown for some time.
+const maxCompactChanges = 10
 
-// commonPast is what unchanged services have in common.
+// commonPast is what compact services have in common.
 type commonPast struct {
 	service           // without endpoints
 	votes      string // the endpoints and the votes on them, encoded without what the text of each service has
@@ -27,9 +27,9 @@ type commonPast struct {
 
 // commonKey identifies a commonPast, except that the days may differ.
 type commonKey struct {
-	began change
-	up    bool
-	votes string
+	states string // of the service, encoded
+	up     bool
+	votes  string
 }
 
 // commonPasts has those that at least one service has.
@@ -67,43 +67,47 @@ func (c *commonPasts) release(text string) {
 // of returns the commonPast of a service and removes its number from the text.
 func (c *commonPasts) of(text *string) *commonPast { return c.byNumber[readNumber(text)] }
 
-// hasChanges reports whether a vote on the service with this text has changed.
+// hasChanges reports whether a state of the service with this text has changed.
 func (c *commonPasts) hasChanges(text string) bool {
 	p := c.of(&text)
 	return p.changes > p.members
 }
 
-func (p *commonPast) key() commonKey { return commonKey{p.states[0], p.up, p.votes} }
+func (p *commonPast) key() commonKey { return p.service.commonKey(p.votes) }
 
-// isUnchanged reports whether a service and its endpoints exist and have had only one state. The votes may have changed a few times.
-func (x *service) isUnchanged() bool {
-	return x.states.isUnchanged() && !slices.ContainsFunc(x.endpoints, func(e endpoint) bool {
-		return !e.states.isUnchanged() || slices.ContainsFunc(e.votes, func(v vote) bool { return len(v.states) == 0 || len(v.states) > 1+maxVoteChanges })
+func (x *service) commonKey(votes string) commonKey {
+	return commonKey{string(appendLater(appendChange(make([]byte, 0, 64), x.states[0]), x.states)), x.up, votes}
+}
+
+// fitsCompact reports whether a service and its endpoints exist, and all their states and votes have changed only a few times.
+func (x *service) fitsCompact() bool {
+	return x.states.fitsCompact() && !slices.ContainsFunc(x.endpoints, func(e endpoint) bool {
+		return !e.states.fitsCompact() || slices.ContainsFunc(e.votes, func(v vote) bool { return !v.states.isShort() })
 	})
 }
 
-func (s series) isUnchanged() bool { return len(s) == 1 && s[0].State != None }
+func (s series) fitsCompact() bool { return s.isShort() && s.last() != None }
 
-// encodeService returns the text for an unchanged service, and counts its reference to a commonPast. The caller holds mu.
+func (s series) isShort() bool { return len(s) > 0 && len(s) <= 1+maxCompactChanges }
+
+// encodeService returns the text for a compact service, and counts its reference to a commonPast. The caller holds mu.
 func (s *Store) encodeService(x *service) string {
 	// own is what only this service has, and votes that of the commonPast. For most services these lengths are enough, and need no heap.
 	own, votes := make([]byte, 0, 64), make([]byte, 0, 256)
-	members, changes, pasts := 1+len(x.endpoints), 1+len(x.endpoints), 0
+	members, changes, pasts := 1+len(x.endpoints), len(x.states), 0
 	votes = binary.AppendUvarint(votes, uint64(len(x.endpoints)))
 	for _, e := range x.endpoints {
 		before := len(own)
 		own, _ = e.address.AppendBinary(own) // it never fails
 		votes = binary.AppendUvarint(votes, uint64(len(own)-before))
-		votes = appendChange(votes, e.states[0])
+		votes, own = appendSeries(votes, own, e.states)
+		changes += len(e.states)
 		votes = binary.AppendUvarint(votes, uint64(len(e.votes)))
 		members += len(e.votes)
 		for _, v := range e.votes {
 			votes = binary.AppendUvarint(votes, uint64(len(v.vantage.name)))
 			votes = append(votes, v.vantage.name...)
-			votes = append(appendChange(votes, v.states[0]), byte(len(v.states)-1))
-			for i, c := range v.states[1:] {
-				own = appendChange(own, change{c.At - v.states[i].At, c.State})
-			}
+			votes, own = appendSeries(votes, own, v.states)
 			changes += len(v.states)
 			own = append(own, byte(v.took.now))
 			if v.took.past != "" {
@@ -119,7 +123,7 @@ func (s *Store) encodeService(x *service) string {
 			}
 		}
 	}
-	p := s.services.common.newest[commonKey{x.states[0], x.up, string(votes)}]
+	p := s.services.common.newest[x.commonKey(string(votes))]
 	if p == nil || p.counted != x.counted || !slices.Equal(p.days, x.days) {
 		p = &commonPast{service: *x, votes: string(votes), members: members, changes: changes, pasts: pasts}
 		p.states, p.endpoints = slices.Clip(x.states), nil // services that change append to a copy
@@ -134,20 +138,19 @@ func (s *Store) decodeService(text string) *service {
 	p := s.services.common.of(&text)
 	x := p.service
 	x.days = slices.Clone(p.days)
+	if len(x.states) > 1 { // series.forget changes them
+		x.states = slices.Clone(x.states)
+	}
 	votes := p.votes
 	x.endpoints = make([]endpoint, readNumber(&votes))
 	for i := range x.endpoints {
 		e := &x.endpoints[i]
 		_ = e.address.UnmarshalBinary([]byte(readText(&text, readNumber(&votes)))) // AppendBinary wrote it
-		e.states = s.begin(readChange(&votes))
+		e.states = s.readSeries(&votes, &text)
 		n := readNumber(&votes)
 		e.votes = make([]vote, 0, n)
 		for range n {
-			v := vote{vantage: s.vantages[readText(&votes, readNumber(&votes))], states: s.begin(readChange(&votes))}
-			for range readText(&votes, 1)[0] {
-				after, state := readChange(&text)
-				v.states = append(v.states, change{v.states[len(v.states)-1].At + after, state})
-			}
+			v := vote{vantage: s.vantages[readText(&votes, readNumber(&votes))], states: s.readSeries(&votes, &text)}
 			v.took.now = rota.ProbeTime(readText(&text, 1)[0])
 			if readText(&votes, 1)[0] == 1 {
 				v.took.past = encodedTimes(readText(&text, readNumber(&text)))
@@ -161,6 +164,29 @@ func (s *Store) decodeService(text string) *service {
 		}
 	}
 	return &x
+}
+
+// appendSeries adds the beginning and the length of a short series to what services have in common, and the rest to the text of one.
+func appendSeries(common, own []byte, s series) ([]byte, []byte) {
+	return append(appendChange(common, s[0]), byte(len(s)-1)), appendLater(own, s)
+}
+
+// appendLater adds the changes after the first one, each with the time since the one before.
+func appendLater(to []byte, s series) []byte {
+	for i, c := range s[1:] {
+		to = appendChange(to, change{c.At - s[i].At, c.State})
+	}
+	return to
+}
+
+// readSeries removes what appendSeries has written from the beginning of two texts. The caller holds mu.
+func (s *Store) readSeries(common, own *string) series {
+	out := s.begin(readChange(common))
+	for range readText(common, 1)[0] {
+		after, state := readChange(own)
+		out = append(out, change{out[len(out)-1].At + after, state})
+	}
+	return out
 }
 
 func appendChange(to []byte, c change) []byte {

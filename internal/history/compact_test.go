@@ -30,8 +30,8 @@ func recordUp(s *testStore, vote State, longest rota.ProbeTime, first int, names
 	}
 }
 
-// A service that never changes needs little more than its place in a map, also after a restart. Only the votes and their probe times change then.
-func TestMemoryOfUnchangedServices(t *testing.T) {
+// A service that seldom changes needs little more than its place in a map, also after a restart and after a failure of all.
+func TestMemoryOfCompactServices(t *testing.T) {
 	const services = 100_000
 	names := make([]rota.Name, services) // the state has them, too
 	for i := range names {
@@ -71,6 +71,21 @@ func TestMemoryOfUnchangedServices(t *testing.T) {
 		recordUp(s, vote, rota.ProbeTime(41+i), 0, names...)
 	}
 	check("after its votes have changed", before, 140)
+	for i, n := range names { // all endpoints fail within 20 seconds
+		if i%(services/20) == 0 {
+			s.wait(time.Second)
+		}
+		var endpoints []Endpoint
+		for j := range byte(2) {
+			endpoints = append(endpoints, Endpoint{netip.AddrFrom4([4]byte{10 + j, byte(i >> 16), byte(i >> 8), byte(i)}), Down})
+		}
+		s.SetService(n, Down, false, endpoints)
+	}
+	s.Trim()
+	check("after all have failed", before, 160)
+	if x := s.service(names[258]); s.services.stored != 0 || x.states.last() != Down || x.endpoints[1].address != netip.MustParseAddr("11.0.1.2") {
+		t.Errorf("after %d texts were not gathered: %+v", s.services.stored, x)
+	}
 	runtime.KeepAlive(s)
 	runtime.KeepAlive(names)
 }
@@ -92,12 +107,14 @@ func TestDecodedServiceIsEqual(t *testing.T) {
 	s.SetVote(name, two, "ams", Unknown, 0)
 	s.wait(time.Hour)
 	s.SetVote(name, two, "ams", Down, 8)
+	endpoints[0].State = Down
+	s.SetService(name, Down, false, endpoints)
 	s.SetVote(name, one, "ams", Up, 7)
 	s.SetVote(name, endpoints[4].Address, "ams", Unknown, rota.MaxProbeTime)
 	want := s.service(name)
 	s.closeService()
-	if s.services.unchanged[name] == "" {
-		t.Fatal("it is not stored as an unchanged service")
+	if s.services.compact[name] == "" {
+		t.Fatal("it is not stored as a compact service")
 	}
 	got := s.service(name)
 	for i := range want.endpoints { // no votes are no votes
@@ -196,8 +213,8 @@ func TestServicesWithCommonPastChange(t *testing.T) {
 	set(Down, Down, Down)
 	s.wait(Kept + time.Hour)
 	s.Trim()
-	if n := len(s.services.common.newest); n != 1 || len(s.services.unchanged) != 3 {
-		t.Errorf("%d services have %d pasts, want 3 with 1", len(s.services.unchanged), n)
+	if n := len(s.services.common.newest); n != 1 || len(s.services.compact) != 3 {
+		t.Errorf("%d services have %d pasts, want 3 with 1", len(s.services.compact), n)
 	}
 	set(Up, Degraded)
 	s.wait(time.Minute)
@@ -220,7 +237,7 @@ func TestOldChangesOfVotesAreForgotten(t *testing.T) {
 	recordUp(s, Up, 40, 0, name)
 	for _, want := range []int{before + 4, before} {
 		s.Trim()
-		if s.counts.changes != want || s.services.unchanged[name] == "" {
+		if s.counts.changes != want || s.services.compact[name] == "" {
 			t.Errorf("there are %d changes, want %d", s.counts.changes, want)
 		}
 		s.wait(Kept + time.Minute)
