@@ -58,7 +58,7 @@ func EventText(r rota.Record) string {
 	switch e.Kind {
 	case rota.EventSpec:
 		if e.Spec != nil {
-			out = append(out, "configuration of "+humanize.Count(len(e.Spec.Services), "service"))
+			out = append(out, "configuration of "+humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service"))
 		}
 		if e.Edit != nil {
 			if parts := editedParts(e.Edit); len(parts) > 0 { // a filter may have left none
@@ -80,7 +80,7 @@ func EventText(r rota.Record) string {
 		}
 	case rota.EventRestore:
 		if e.Spec != nil {
-			out = append(out, "restored the configuration of "+humanize.Count(len(e.Spec.Services), "service")+" and "+humanize.Count(len(e.Overrides), "override"))
+			out = append(out, "restored the configuration of "+humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service")+" and "+humanize.Count(len(e.Overrides), "override"))
 		}
 		if e.Frozen != nil {
 			out = append(out, "FROZEN")
@@ -169,6 +169,9 @@ func EventText(r rota.Record) string {
 	}
 	if len(moved) > 0 {
 		out = append(out, humanize.Few(moved, "; "))
+	}
+	if x := r.Omitted; x.Verdicts+x.Transitions > 0 || x.Services > 0 && e.Edit != nil {
+		out = append(out, "the event was too large to keep all of it")
 	}
 	if r.Refused != "" {
 		out = append(out, "REFUSED: "+r.Refused)

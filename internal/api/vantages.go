@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -112,10 +113,14 @@ func (v *view) countPastVotes(items []VantageView) {
 // only when one of its inputs changed.
 type dissentCache struct {
 	mu     sync.Mutex  // guards the fields below
-	state  *rota.State // nil: nothing was compared yet
+	state  *rota.State // nil: there is no result
 	voices []reportInputs
 	last   rota.VantageComparison
+	forget *time.Timer // nil: nothing was compared yet
 }
+
+// dissentKept is how long the inputs are kept after the last question. With 100,000 services, old ones take tens of megabytes.
+const dissentKept = 20 * time.Second
 
 // reportInputs is the part of a report on which the result depends. It is immutable.
 type reportInputs struct {
@@ -138,7 +143,14 @@ func (d *dissentCache) get(v *view) rota.VantageComparison {
 	if d.state == nil || !v.SameServices(d.state) || !slices.EqualFunc(d.voices, voices, reportInputs.equal) {
 		d.last = v.CompareVantages(v.reports, v.now)
 	}
-	d.state, d.voices = v.State, voices
+	if d.state, d.voices = v.State, voices; d.forget == nil {
+		d.forget = time.AfterFunc(dissentKept, func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.state, d.voices = nil, nil
+		})
+	}
+	d.forget.Reset(dissentKept)
 	return d.last
 }
 

@@ -144,6 +144,7 @@ func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error
 	if err != nil {
 		return e, err
 	}
+	e.Spec, e.Edit = nil, nil // the state machine decodes its own, and 100,000 services take 60 MB
 	if err := ctx.Err(); err != nil {
 		return e, err
 	}

@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"io"
 	"reflect"
+	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -79,14 +80,20 @@ func writeEvent(b *bytes.Buffer, e *rota.Event) (form byte, size int, err error)
 			return err
 		}
 	}
-	compressed, err := flate.NewWriter(b, flate.BestSpeed)
-	if err != nil {
-		return 0, 0, err
-	}
+	compressed := compressors.Get().(*flate.Writer)
+	defer compressors.Put(compressed)
+	defer compressed.Reset(nil)
+	compressed.Reset(b)
 	counted := &checksumWriter{w: compressed}
 	err = errors.Join(write(counted), compressed.Close())
 	return encodingDeflate, int(counted.n), err
 }
+
+// compressors take a megabyte each.
+var compressors = sync.Pool{New: func() any {
+	w, _ := flate.NewWriter(nil, flate.BestSpeed) // fails only for a wrong level
+	return w
+}}
 
 // hasLongLists reports whether the JSON of an event may take megabytes.
 func hasLongLists(e *rota.Event) bool {

@@ -46,6 +46,7 @@ func (m *fsm) Apply(l *raft.Log) any {
 	} else {
 		r.Transitions = rota.Transitions(v.state, next)
 	}
+	r.Compact(next)
 	n.history.add(r, size)
 	n.appliedFile.set(l.Index, l.Term)
 	n.view.store(view{next, l.Term})

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"cmp"
+	"encoding/json"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -17,14 +19,18 @@ type note struct {
 	Index       uint64            `json:"index"`
 	Transitions []rota.Transition `json:"transitions,omitempty"`
 	Refused     string            `json:"refused,omitempty"`
+
+	// Of a large record. Reading its event from the log would take seconds.
+	Shortened *rota.Event  `json:"shortened,omitempty"`
+	Omitted   rota.Omitted `json:"omitted,omitzero"`
 }
 
-// maxHistory limits the size of all records without the large ones, in bytes of JSON. A large record takes far more memory than that, and stays only for
-// largeRecordTime, so that everybody can read it.
+// maxHistory limits the size of all records without the large ones, in bytes of JSON. A large record stays for largeRecordTime, so that everybody can read it.
+// Then it is shortened.
 const (
-	maxHistory      = 16 << 20
-	largeRecord     = 8 << 20
-	largeRecordTime = 30 * time.Second
+	maxHistory      = 8 << 20
+	largeRecord     = 6 << 20
+	largeRecordTime = 10 * time.Second
 )
 
 // history contains the newest records, oldest first.
@@ -57,9 +63,16 @@ func (h *history) add(r Record, size int) {
 	}
 	if size > largeRecord {
 		size = 0
-		time.AfterFunc(largeRecordTime, func() { h.drop(r.Event.Index) })
+		r = r.WithFewServices() // the state has them
+		index := r.Event.Index  // without r, so that its memory can be freed
+		time.AfterFunc(largeRecordTime, func() { h.shorten(index) })
 	}
 	h.records, h.sizes, h.bytes = append(h.records, r), append(h.sizes, size), h.bytes+size
+	h.dropOldest()
+}
+
+// dropOldest drops records until the limits are kept. The caller holds mu.
+func (h *history) dropOldest() {
 	drop := 0
 	for len(h.records)-drop > 1 && (len(h.records)-drop > h.limit || h.bytes > maxHistory) {
 		h.bytes -= h.sizes[drop]
@@ -69,13 +82,28 @@ func (h *history) add(r Record, size int) {
 	h.records, h.sizes = h.records[drop:], h.sizes[drop:]
 }
 
-// drop forgets the large record with this index.
-func (h *history) drop(index uint64) {
+// shorten shortens the large record with this index. If it is still large then, it is dropped.
+func (h *history) shorten(index uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if i, found := h.position(index); found {
-		h.records, h.sizes = slices.Delete(h.records, i, i+1), slices.Delete(h.sizes, i, i+1)
+	i, found := h.position(index)
+	if !found {
+		return
 	}
+	r := h.records[i].Shortened()
+	if size := jsonSize(&r); size <= largeRecord {
+		h.records[i], h.sizes[i], h.bytes = r, size, h.bytes+size
+		h.dropOldest()
+		return
+	}
+	h.records, h.sizes = slices.Delete(h.records, i, i+1), slices.Delete(h.sizes, i, i+1)
+}
+
+// jsonSize returns the size of the value that a pointer points to, as JSON.
+func jsonSize(pointer any) int {
+	counted := &checksumWriter{w: io.Discard}
+	_ = json.NewEncoder(counted).Encode(pointer) // it was decoded from JSON
+	return int(counted.n)
 }
 
 // position returns the position of the record with this index, or of the first one after it.
@@ -108,9 +136,16 @@ func (h *history) notes(upTo uint64) []note {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var out []note
-	for _, r := range h.records {
-		if r.Event.Index <= upTo && (len(r.Transitions) > 0 || r.Refused != "") {
-			out = append(out, note{r.Event.Index, r.Transitions, r.Refused})
+	for i, r := range h.records {
+		if h.sizes[i] == 0 {
+			r = r.Shortened()
+		}
+		x := note{Index: r.Event.Index, Transitions: r.Transitions, Refused: r.Refused, Omitted: r.Omitted}
+		if x.Omitted != (rota.Omitted{}) {
+			x.Shortened = &r.Event
+		}
+		if x.Index <= upTo && (len(x.Transitions) > 0 || x.Refused != "" || x.Shortened != nil) {
+			out = append(out, x)
 		}
 	}
 	return out

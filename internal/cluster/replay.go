@@ -80,8 +80,9 @@ func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
 			if i > max(s.state.Index(), applied) && !n.onlyVoter {
 				break // raft will apply it once it is committed
 			}
-			if size, err := checkFrame(l.Data); err == nil && size > largeRecord && i <= s.state.Index() {
-				continue // the history would soon drop it
+			if x := notes[i]; x.Shortened != nil {
+				n.history.add(Record{Event: *x.Shortened, Transitions: x.Transitions, Refused: x.Refused, Omitted: x.Omitted}, jsonSize(x.Shortened))
+				continue
 			}
 			e, size, err := decodeEvent(l.Data)
 			if err != nil {
@@ -100,6 +101,7 @@ func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
 				}
 				v = view{next, l.Term}
 			}
+			r.Compact(v.state)
 			n.history.add(r, size)
 		}
 		return nil

@@ -410,25 +410,49 @@ func TestHistoryBounds(t *testing.T) {
 	}
 }
 
-// A large event stays for a while, and takes no place of others.
+// A large event takes no place of others. It is shortened after a while, and stays so after a restart.
 func TestLargeEventInHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &history{limit: 3}
-		for i, size := range []int{10, 2 * maxHistory, 10} {
-			h.add(Record{Event: rota.Event{Index: uint64(i + 1)}}, size)
+		h := &history{limit: 4}
+		large := Record{Event: rota.Event{Index: 2, Spec: spec(150, 1), Verdicts: make([]rota.Verdict, 130)}, Transitions: make([]rota.Transition, 120)}
+		h.add(Record{Event: rota.Event{Index: 1}}, 10)
+		h.add(large, 2*maxHistory)
+		h.add(Record{Event: rota.Event{Index: 3, Reason: strings.Repeat("x", largeRecord)}}, largeRecord+20)
+		h.add(Record{Event: rota.Event{Index: 4}}, 10)
+		if got := h.after(0, 0); len(got) != 4 || got[1].Omitted != (rota.Omitted{Services: 50}) || len(got[1].Transitions) != 120 {
+			t.Errorf("at first: %d events, without %+v", len(got), got[1].Omitted)
 		}
-		if got := len(h.after(0, 0)); got != 3 {
-			t.Errorf("%d of 3 events are left", got)
+		want := rota.Omitted{Services: 50, Verdicts: 30, Transitions: 20}
+		if notes := h.notes(4); len(notes) != 1 || notes[0].Omitted != want || len(notes[0].Shortened.Verdicts) != 100 {
+			t.Errorf("notes: %d", len(notes))
 		}
 		time.Sleep(largeRecordTime + time.Second)
-		if got := h.after(0, 0); len(got) != 2 || got[0].Event.Index != 1 || got[1].Event.Index != 3 || h.bytes != 20 {
-			t.Errorf("later: %d events, %d bytes", len(got), h.bytes)
+		got := h.after(0, 0)
+		if len(got) != 3 || got[1].Omitted != want || len(got[1].Transitions) != 100 || got[2].Event.Index != 4 || h.bytes != 20+jsonSize(&got[1]) {
+			t.Errorf("later: %d events, %d bytes, without %+v", len(got), h.bytes, got[1].Omitted)
 		}
-		h.drop(2) // it is not there any more
-		if got := len(h.after(0, 0)); got != 2 {
-			t.Errorf("%d events are left", got)
+		if len(large.Event.Spec.Services) != 150 {
+			t.Error("the event itself was changed")
 		}
 	})
+}
+
+func TestLargeEventAfterRestart(t *testing.T) {
+	dir := t.TempDir()
+	n := mustOpen(t, dir)
+	large := spec(200, 1)
+	large.Services[199].Labels = map[string]string{"a": strings.Repeat("x", largeRecord)}
+	e, err := n.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: large, Reason: "large"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustClose(t, n)
+	n = mustOpen(t, dir)
+	defer mustClose(t, n)
+	got := n.Records(e.Index-1, 0)[0]
+	if got.Event.Index != e.Index || got.Event.Reason != "large" || got.Omitted.Services != 100 || len(got.Event.Spec.Services) != 100 || n.State().CountServices() != 200 {
+		t.Errorf("event %d (%s) without %+v", got.Event.Index, got.Event.Reason, got.Omitted)
+	}
 }
 
 // What receivers of notifications were told takes no place of other events.

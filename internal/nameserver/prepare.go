@@ -36,7 +36,7 @@ func (s *source) prepareAll() {
 		zones = append(zones, v.prepared)
 		s.prepareSerial(v)
 	}
-	s.prepared, s.users = newPreparedTable(zones), newUsers()
+	s.prepared, s.users, s.copies = newPreparedTable(zones), newUsers(), new(rota.Copies)
 	for _, v := range s.index.views {
 		for n := range v.nodes {
 			if s.index.view(n) == v {
@@ -44,7 +44,7 @@ func (s *source) prepareAll() {
 			}
 		}
 	}
-	for service := range s.state.AllServices() {
+	for service := range s.state.ScanServices() {
 		if v := s.index.view(service.Name); v != nil && serves(service) && v.nodes[service.Name] == nil {
 			s.prepareName(v, service.Name, service)
 		}
@@ -86,7 +86,7 @@ func (s *source) prepareAgain(names []rota.Name) {
 			s.prepareSerial(v)
 		}
 		for _, n := range append(slices.Clip(s.users.of[changed]), changed) {
-			switch v, service := s.index.view(n), s.state.Service(n); {
+			switch v, service := s.index.view(n), s.copies.Service(s.state, n); {
 			case v == nil:
 			case s.index.exists(v, n, service):
 				s.prepareName(v, n, service)
@@ -162,7 +162,7 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service) *preparedN
 		return p // lookup answers
 	}
 	if serves(service) {
-		selection := s.state.Selection(n)
+		selection := s.copies.Selection(s.state, n)
 		if fallback(v, service, selection) != nil || unresolved(service) {
 			return p
 		}

@@ -394,6 +394,9 @@ func TestPreparedTable(t *testing.T) {
 		}
 		table, want[name] = putName(table, name, i), i
 	}
+	if table.gather(); table.replaced != 0 {
+		t.Errorf("%d replaced groups were not gathered", table.replaced)
+	}
 	if table.names != len(want) || len(table.groups) < 2 {
 		t.Errorf("%d names in %d groups, want %d names", table.names, len(table.groups), len(want))
 	}

@@ -11,9 +11,10 @@ import (
 
 // preparedTable finds prepared names by their wire format. One goroutine changes it while others read it without locks: each change replaces one group of names.
 type preparedTable struct {
-	groups []atomic.Pointer[preparedGroup] // by the highest bits of the hash
-	zones  []*preparedZone
-	names  int
+	groups   []atomic.Pointer[preparedGroup] // by the highest bits of the hash
+	zones    []*preparedZone
+	names    int
+	replaced int // groups, since gather
 }
 
 // preparedGroup is a hash table with linear probing, and never changes. groupSlots slots of 4 octets have the offsets of the names in the group; 0 is a free slot. The
@@ -114,7 +115,7 @@ func (t *preparedTable) read(queries []preparedQuery, results []byte) {
 // put adds a name, or replaces the one that is equal. It returns false if there is no room for it.
 func (t *preparedTable) put(n packedName) bool {
 	group := &t.groups[t.group(n.hash())]
-	names := group.Load().names()
+	names := group.Load().appendNames(make([]packedName, 0, groupSlots))
 	i := slices.IndexFunc(names, n.sameName)
 	if i >= 0 {
 		names[i] = n
@@ -128,6 +129,7 @@ func (t *preparedTable) put(n packedName) bool {
 	if i < 0 {
 		t.names++
 	}
+	t.replaced++
 	group.Store(next)
 	return true
 }
@@ -142,6 +144,29 @@ func (t *preparedTable) remove(n rota.Name) {
 		group.Store(next)
 		t.names--
 	}
+}
+
+// gather copies all groups into one piece of memory, if many are new. Each of them lies between older ones that were thrown away, and together they would keep
+// twice their size from being given back to the system.
+func (t *preparedTable) gather() {
+	if t.replaced < max(512, len(t.groups)/8) {
+		return
+	}
+	size := 0
+	for i := range t.groups {
+		if g := t.groups[i].Load(); g != nil {
+			size += len(*g)
+		}
+	}
+	all, groups := make([]byte, 0, size), make([]preparedGroup, len(t.groups))
+	for i := range t.groups {
+		if g := t.groups[i].Load(); g != nil {
+			all = append(all, *g...)
+			groups[i] = all[len(all)-len(*g) : len(all) : len(all)]
+			t.groups[i].Store(&groups[i])
+		}
+	}
+	t.replaced = 0
 }
 
 // doubled returns a table with the same names and twice the groups.
@@ -187,11 +212,13 @@ func groupOf(names []packedName) (group *preparedGroup, ok bool) {
 }
 
 // names returns the names, each without what follows it. The group may be nil.
-func (g *preparedGroup) names() []packedName {
+func (g *preparedGroup) names() []packedName { return g.appendNames(nil) }
+
+func (g *preparedGroup) appendNames(to []packedName) []packedName {
 	if g == nil {
-		return nil
+		return to
 	}
-	ends := make([]int, 0, groupSlots)
+	ends := make([]int, 0, groupSlots+1)
 	for i := range uint64(groupSlots) {
 		if s := g.slot(i); s != 0 {
 			ends = append(ends, int(s>>8))
@@ -199,9 +226,8 @@ func (g *preparedGroup) names() []packedName {
 	}
 	ends = append(ends, len(*g)-wordSize)
 	slices.Sort(ends)
-	out := make([]packedName, len(ends)-1, len(ends))
-	for i := range out {
-		out[i] = packedName((*g)[ends[i]:ends[i+1]])
+	for i := range len(ends) - 1 {
+		to = append(to, packedName((*g)[ends[i]:ends[i+1]]))
 	}
-	return out
+	return to
 }

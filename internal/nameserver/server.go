@@ -121,7 +121,9 @@ type source struct {
 	state    *rota.State
 	prepared *preparedTable
 
-	users *users // only for who holds Server.rebuild
+	// Only for who holds Server.rebuild.
+	users  *users
+	copies *rota.Copies
 }
 
 // SetZones replaces all zones at once. If the static records of a zone have changed, its serial grows.
@@ -148,7 +150,7 @@ func (s *Server) SetZones(zones []Zone) {
 	next.index.addAll(next.state)
 	next.prepareAll()
 	var names []rota.Name
-	for service := range next.state.AllServices() {
+	for service := range next.state.ScanServices() {
 		names = append(names, service.Name)
 	}
 	for n := range next.index.hidden.All() {

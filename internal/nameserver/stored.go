@@ -50,12 +50,13 @@ func (s *Server) StoreAnswers(w io.Writer) error {
 	return out.Flush()
 }
 
-// preparedNow returns all prepared names of one version of the data. Refresh waits meanwhile, so it only collects pointers.
+// preparedNow returns all prepared names of one version of the data. Refresh waits meanwhile, so it writes nothing.
 func (s *Server) preparedNow() (storedServer, []preparedGroup) {
 	s.rebuild.Lock()
 	defer s.rebuild.Unlock()
 	now := s.source.Load()
 	table := now.prepared
+	table.gather() // answers are stored some seconds after they have changed, which is the time for this, too
 	head := storedServer{Listen: s.opts.Listen, Guards: s.guards.Load().Guards, Zones: make([]storedZone, len(table.zones))}
 	for n, v := range now.index.views {
 		if v.prepared != nil {

@@ -52,7 +52,7 @@ func (c *zoneIndex) addAll(st *rota.State) {
 			above[n]++
 		}
 	}
-	for s := range st.AllServices() {
+	for s := range st.ScanServices() {
 		if serves(s) {
 			add(s.Name)
 		}
@@ -179,7 +179,7 @@ func (c *zoneIndex) update(prev, next *rota.State) (*zoneIndex, []rota.Name) {
 	u := *c
 	var changed []rota.Name
 	for n := range rota.ChangedServices(prev, next) {
-		switch was, is := serves(prev.Service(n)), serves(next.Service(n)); {
+		switch was, is := prev.Publishes(n, rota.Embedded), next.Publishes(n, rota.Embedded); {
 		case was == is && is:
 			changed = append(changed, n)
 		case is:

@@ -66,6 +66,7 @@ func (n *Node) runDNSWatch(ctx context.Context) error {
 		for _, r := range n.raft.Records(index, 0) {
 			index = r.Event.Index
 			fresh = append(fresh, f.changes(r.Event, r.Transitions)...)
+			f.someNotFollowed = f.someNotFollowed || r.Omitted.Transitions > 0
 		}
 		// Changes that are not followed only matter if the services are others: then correct answers would seem to be wrong.
 		if newest := n.raft.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {

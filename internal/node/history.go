@@ -68,6 +68,8 @@ type historyRecorder struct {
 	reports map[string]*rota.Report // by vantage, that were recorded last
 	leads   time.Time               // since when this node leads; zero: it does not
 
+	copies rota.Copies
+
 	incomplete map[rota.Name]bool // new services that are not recorded yet, because an endpoint has no verdict
 	since      time.Time          // when the first of them was found
 }
@@ -77,7 +79,7 @@ func (n *Node) recordHistory(ctx context.Context) {
 	r := &historyRecorder{node: n.name, store: n.history, state: &rota.State{}, reports: map[string]*rota.Report{}}
 	defer n.history.Pause()
 	for _, name := range n.history.Services() { // those that were removed while rota did not run
-		if n.raft.State().Service(name) == nil {
+		if !n.raft.State().HasService(name) {
 			n.history.SetService(name, history.None, false, nil)
 		}
 	}
@@ -170,7 +172,7 @@ func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading
 // isIncomplete reports whether a service is new, an endpoint has no verdict yet, and none has failed. At the first start of very many services this saves two of three
 // records, and each would take much longer than this function.
 func (r *historyRecorder) isIncomplete(st *rota.State, name rota.Name, now time.Time) bool {
-	svc := st.Service(name)
+	svc := r.copies.Service(st, name)
 	if svc == nil {
 		return false
 	}
@@ -202,7 +204,7 @@ func (r *historyRecorder) vantages(configured []rota.Vantage, heard map[string]*
 
 // service records a service with its endpoints and the votes on them. Votes that are not in a report are those of the time of the verdict.
 func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []string, heard map[string]*rota.Report, now time.Time) {
-	svc := st.Service(name)
+	svc := r.copies.Service(st, name)
 	if svc == nil {
 		r.store.SetService(name, history.None, false, nil)
 		return
@@ -215,7 +217,7 @@ func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []str
 		}
 		endpoints[i] = history.Endpoint{Address: e.Address, State: pastStatus[status]}
 	}
-	state, up := pastServiceState(st, svc, now)
+	state, up := pastServiceState(st, svc, r.copies.Selection(st, name), now)
 	r.store.SetService(name, state, up, endpoints)
 	for i, e := range svc.Endpoints {
 		for _, v := range vantages {
@@ -259,8 +261,7 @@ func votesStatus(votes []rota.Vote, i int) rota.Status {
 var pastStatus = [...]history.State{rota.Unknown: history.Unknown, rota.Up: history.Up, rota.Down: history.Down, rota.Draining: history.Draining}
 
 // pastServiceState returns the state of a service, and whether at least one of its endpoints is up.
-func pastServiceState(st *rota.State, svc *rota.Service, now time.Time) (state history.State, up bool) {
-	sel := st.Selection(svc.Name)
+func pastServiceState(st *rota.State, svc *rota.Service, sel *rota.Selection, now time.Time) (state history.State, up bool) {
 	if sel == nil {
 		return history.None, false
 	}

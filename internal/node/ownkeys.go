@@ -20,7 +20,7 @@ func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota
 	o.state = st
 	if was == nil || !slices.Equal(o.zones, zones) {
 		o.zones, o.byZone = zones, map[rota.Name][]rota.Key{}
-		for v := range st.AllServices() {
+		for v := range st.ScanServices() {
 			if zone, ok := rota.LongestZone(v.Name, zones); ok {
 				o.byZone[zone] = append(o.byZone[zone], answeredKeys(st, v)...)
 			}
@@ -33,9 +33,10 @@ func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota
 			changed[zone] = append(changed[zone], name)
 		}
 	}
+	var copies rota.Copies
 	for zone, names := range changed {
 		slices.Sort(names)
-		o.byZone[zone] = replaceKeys(o.byZone[zone], names, func(n rota.Name) []rota.Key { return answeredKeys(st, st.Service(n)) })
+		o.byZone[zone] = replaceKeys(o.byZone[zone], names, func(n rota.Name) []rota.Key { return answeredKeys(st, copies.Service(st, n)) })
 	}
 	return o.byZone
 }

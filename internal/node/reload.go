@@ -190,10 +190,12 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	if err != nil || e == nil {
 		return err
 	}
-	e.Actor, e.Reason = cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
+	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
+	e.Actor, e.Reason = actor, reason
+	isEdit := e.Edit != nil // e is not used after Append, so that its services can be freed meanwhile
 	_, err = n.raft.Append(ctx, *e)
-	if e.Edit != nil && (errors.Is(err, rota.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = n.raft.Append(ctx, rota.Event{Kind: e.Kind, Actor: e.Actor, Reason: e.Reason, Spec: rest.With(services)})
+	if isEdit && (errors.Is(err, rota.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
+		_, err = n.raft.Append(ctx, rota.Event{Kind: rota.EventSpec, Actor: actor, Reason: reason, Spec: rest.With(services)})
 	}
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -369,13 +368,10 @@ func (t *transaction) applyTick() {
 	}
 }
 
-// spareSelections has memory for the selections of before, which are needed only until their services are decided.
-var spareSelections = sync.Pool{New: func() any { return new(Selection) }}
-
 // decideServices chooses the answer of every service that must be decided.
 func (t *transaction) decideServices() {
-	spare := spareSelections.Get().(*Selection)
-	defer spareSelections.Put(spare)
+	copies := spareCopies.Get().(*Copies)
+	defer spareCopies.Put(copies)
 	var selected []pentry[Name, packedSelection]
 	var waiting []pentry[Name, time.Time]
 	for n := range t.undecided {
@@ -385,11 +381,7 @@ func (t *transaction) decideServices() {
 		}
 		v := service.kind.like
 		v.Name = n
-		var prev *Selection
-		if packed, ok := t.selections.get(n); ok {
-			packed.unpackTo(spare, n)
-			prev = spare
-		}
+		prev := copies.Selection(&t.State, n)
 		clock := t.now
 		if t.freeze != nil {
 			clock = t.freeze.At

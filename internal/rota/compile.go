@@ -394,6 +394,11 @@ func (b *compiler) index() *edit {
 	}
 	if len(c.found) == 0 && !slices.ContainsFunc(c.hosts, func(h *registered) bool { return h.service != "" }) {
 		c.services = c.configured // these are the same
+	} else if before.services.n == 0 { // most are configured ones, whose memory can be shared
+		c.services = c.configured.with(slices.DeleteFunc(services, func(r replacement[packedService]) bool {
+			p := serviceNamed(c.configured, r.item.name)
+			return p != nil && *p == r.item
+		}), comparePacked)
 	} else {
 		c.services = c.services.with(services, comparePacked)
 	}

@@ -83,6 +83,9 @@ func (b *compiler) indexTargets(e *edit) {
 	c := b.c
 	var uses []targetUse
 	for _, x := range b.edits {
+		if b.packer.same.equalTargets(x.was, x.now) {
+			continue
+		}
 		if x.was != nil {
 			x.was.targets(func(_ int, id TargetID, c *keyedCheck) { uses = append(uses, targetUse{id, c, x.name, true}) })
 		}

@@ -33,6 +33,13 @@ func (d *definitions) equalKinds(a, b *serviceKind) bool {
 	return true
 }
 
+// equalTargets reports whether two services exist and have the same targets, with equal checks.
+func (d *definitions) equalTargets(a, b *packedService) bool {
+	return a != nil && b != nil && a.addresses == b.addresses && slices.EqualFunc(a.kind.like.Endpoints, b.kind.like.Endpoints, func(x, y Endpoint) bool {
+		return x.Address == y.Address && x.Monitor == y.Monitor && slices.EqualFunc(x.Checks, y.Checks, func(u, v Use) bool { return d.equalChecks(u.Check, v.Check) })
+	})
+}
+
 // alike reports whether two services differ at most in their names and in addresses that fit into packedAddresses.
 func (d *definitions) alike(a, b *Service) bool {
 	return a.TTL == b.TTL && a.Zone == b.Zone && a.Safety == b.Safety && a.Policy == b.Policy && a.SameAs == b.SameAs &&

@@ -485,8 +485,7 @@ func (s *State) describeMissing(v *Service, m Candidate) string {
 }
 
 // describeChanges says for each endpoint that differs between two picks why it was added or removed.
-func (s *State) describeChanges(n Name, p, q *FamilyPick) []string {
-	v := s.Service(n)
+func (s *State) describeChanges(v *Service, p, q *FamilyPick) []string {
 	if v == nil {
 		return []string{"the service is no longer configured"}
 	}
@@ -508,7 +507,7 @@ func (s *State) describeChanges(n Name, p, q *FamilyPick) []string {
 	}
 	for _, m := range p.Candidates {
 		if m.Serves() && q.candidate(m.Address) == nil {
-			out = append(out, m.Address.String()+" "+s.whyAbsent(n))
+			out = append(out, m.Address.String()+" "+s.whyAbsent(v.Name))
 		}
 	}
 	return out

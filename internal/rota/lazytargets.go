@@ -32,10 +32,11 @@ func (t *transaction) updateLazyTargets(services map[Name]bool) {
 			}
 		})
 	}
+	var same definitions
 	for n := range services {
 		now, was := serviceNamed(c.services, n), serviceNamed(t.before.services, n)
 		visit(now, true)
-		if was != nil && (now == nil || *was != *now) {
+		if was != nil && (now == nil || *was != *now && !same.equalTargets(was, now)) {
 			visit(was, false)
 		}
 	}

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"hash/maphash"
 	"slices"
 	"time"
 )
@@ -63,10 +64,10 @@ type selectionSummary struct {
 	at, next   time.Time
 	index      uint64
 	v4, v6     Mode
-	candidates int
+	candidates uint64 // a hash
 }
 
-// pack packs a selection, which the caller must not use afterwards. known has addresses that are probably the same, those of the service's endpoints.
+// pack packs a selection, and changes it. known has addresses that are probably the same, those of the service's endpoints.
 func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelection {
 	b.packed = b.packed[:0]
 	for _, list := range s.candidates() {
@@ -82,11 +83,18 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 		out.addresses = packedAddresses(b.packed)
 	}
 	summary := func() selectionSummary {
-		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, len(s.V4.Candidates)}
+		var hash uint64
+		for _, list := range s.candidates() {
+			for _, m := range *list {
+				hash = hash*31 + maphash.Comparable(pseed, m)
+			}
+		}
+		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, hash}
 	}
 	if out.like = b.kinds.find(summary, s.isLike); out.like == nil {
-		out.like = s
-		b.kinds.add(summary(), s)
+		out.like = new(Selection)
+		s.copyTo(out.like)
+		b.kinds.add(summary(), out.like)
 	}
 	return out
 }

@@ -334,26 +334,28 @@ func (n *pnode[K, V]) withAll(add []phashed[K, V], shift int) (next *pnode[K, V]
 	return next, grew
 }
 
-// mergeAll is withAll for a node with entries, or nil.
+// mergeAll is withAll for a node with entries, or nil. It changes add.
 func (n *pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next *pnode[K, V], grew int) {
-	var all []phashed[K, V]
-	grew = len(add)
-	if n != nil {
-		replaced := make([]bool, len(n.entries.list))
-		for i := range add {
-			if at := n.entries.position(add[i].key, ptag(add[i].hash)); at >= 0 {
-				replaced[at] = true
-				grew--
-			}
-		}
-		all = make([]phashed[K, V], 0, len(replaced)+grew)
-		for i, e := range n.entries.list {
-			if !replaced[i] {
-				all = append(all, phashed[K, V]{phash(e.key), e})
-			}
+	if n == nil {
+		return pnodeOf(add, shift), len(add)
+	}
+	own := &pentries[K, V]{list: slices.Clone(n.entries.list), tags: n.entries.tags}
+	fresh := add[:0]
+	for _, x := range add {
+		if at := own.position(x.key, ptag(x.hash)); at >= 0 {
+			own.list[at] = x.pentry
+		} else {
+			fresh = append(fresh, x)
 		}
 	}
-	return pnodeOf(append(all, add...), shift), grew
+	if len(fresh) == 0 {
+		return &pnode[K, V]{entries: own}, 0
+	}
+	all := make([]phashed[K, V], 0, len(own.list)+len(fresh))
+	for _, e := range own.list {
+		all = append(all, phashed[K, V]{phash(e.key), e})
+	}
+	return pnodeOf(append(all, fresh...), shift), len(fresh)
 }
 
 // pnodeOf returns a new node with these entries.

@@ -40,3 +40,39 @@ func (r *recentCopies) unpackSelection(p packedSelection, of Name) *Selection {
 	}
 	return r.selection
 }
+
+// Copies has the memory for one copy of a service and one of a selection. It is for a caller that reads very many, one after the other, and would otherwise make
+// a kilobyte of garbage for each. The zero value is ready.
+type Copies struct {
+	service   Service
+	endpoints []Endpoint
+	selection Selection
+}
+
+// Service is State.Service, but the result is valid only until the next call.
+func (c *Copies) Service(s *State, n Name) *Service {
+	p := serviceNamed(s.compiled().services, n)
+	if p == nil {
+		return nil
+	}
+	endpoints := p.kind.like.Endpoints
+	if len(endpoints) > 0 {
+		c.endpoints = append(c.endpoints[:0], endpoints...)
+		endpoints = c.endpoints
+	}
+	c.service = p.unpackWith(endpoints)
+	return &c.service
+}
+
+// Selection is State.Selection, but the result is valid only until the next call.
+func (c *Copies) Selection(s *State, n Name) *Selection {
+	p, ok := s.selections.get(n)
+	if !ok {
+		return nil
+	}
+	p.unpackTo(&c.selection, n)
+	return &c.selection
+}
+
+// spareCopies are for functions that read one service.
+var spareCopies = sync.Pool{New: func() any { return new(Copies) }}

@@ -1,8 +1,68 @@
 package rota
 
+import "slices"
+
 // Record is an event and its effects.
 type Record struct {
 	Event       Event        `json:"event"`
 	Transitions []Transition `json:"transitions,omitempty"` // answers that it changed
 	Refused     string       `json:"refused,omitempty"`     // why it could not be applied, if so
+	Omitted     Omitted      `json:"omitted,omitzero"`      // of a very large event
+}
+
+// Omitted says how many elements are missing at the end of the lists of a record.
+type Omitted struct {
+	Services    int `json:"services,omitempty"` // of the configuration or its edit
+	Verdicts    int `json:"verdicts,omitempty"`
+	Transitions int `json:"transitions,omitempty"`
+}
+
+// keptElements is how many elements a shortened list has.
+const keptElements = 100
+
+// Compact makes a record with many verdicts or transitions take less memory, and the same values. It changes their lists, which nobody else may use yet.
+func (r *Record) Compact(s *State) {
+	if len(r.Event.Verdicts)+len(r.Transitions) <= keptElements {
+		return
+	}
+	for i := range r.Event.Verdicts {
+		if t := s.compiled().usedTarget(r.Event.Verdicts[i].Target); t != nil {
+			r.Event.Verdicts[i].Target = t.id
+		}
+	}
+	for i := range r.Transitions {
+		if p := serviceNamed(s.compiled().services, r.Transitions[i].Service); p != nil {
+			r.Transitions[i].Service = p.name
+		}
+	}
+	gatherTexts(r.Transitions)
+}
+
+// WithFewServices returns the record with only the first services of a configuration or its edit.
+func (r Record) WithFewServices() Record {
+	if r.Event.Spec != nil {
+		r.Event.Spec = new(*r.Event.Spec)
+		r.Omitted.Services += shorten(&r.Event.Spec.Services)
+	}
+	if r.Event.Edit != nil {
+		r.Event.Edit = new(*r.Event.Edit)
+		r.Omitted.Services += shorten(&r.Event.Edit.Services) + shorten(&r.Event.Edit.Gone)
+	}
+	return r
+}
+
+// Shortened returns the record with only the first services, verdicts and transitions.
+func (r Record) Shortened() Record {
+	r.Omitted.Verdicts += shorten(&r.Event.Verdicts)
+	r.Omitted.Transitions += shorten(&r.Transitions)
+	return r.WithFewServices()
+}
+
+// shorten replaces a long list by a copy of its beginning, and returns how many elements that leaves out.
+func shorten[T any](list *[]T) int {
+	more := max(len(*list)-keptElements, 0)
+	if more > 0 {
+		*list = slices.Clone((*list)[:keptElements])
+	}
+	return more
 }

@@ -27,8 +27,7 @@ func (t *transaction) dropClaimedLeftovers() {
 		if c := t.Claim(l.Key); c != nil && slices.Contains(c.Publish, l.Publisher) {
 			return true
 		}
-		p := serviceNamed(t.compiled().services, l.Key.Name)
-		return p != nil && slices.Contains(p.kind.like.Publish, l.Publisher)
+		return t.Publishes(l.Key.Name, l.Publisher)
 	}
 	if slices.ContainsFunc(t.leftovers, taken) {
 		t.leftovers = slices.DeleteFunc(slices.Clone(t.leftovers), taken)

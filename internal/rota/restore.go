@@ -19,6 +19,7 @@ type Restorer struct {
 	servicePacker   servicePacker
 	verdictPacker   verdictPacker
 	selectionPacker selectionPacker
+	selection       Selection // reused
 	err             error
 }
 
@@ -40,9 +41,8 @@ func (r *Restorer) AddFrozenVerdict(v *Verdict) {
 
 // AddSelection adds one of Snapshot.Selections.
 func (r *Restorer) AddSelection(s *Selection) {
-	var own Selection
-	s.copyTo(&own)
-	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&own, "")})
+	s.copyTo(&r.selection)
+	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&r.selection, "")})
 }
 
 // Restore is the function Restore for a snapshot that also has what was added.

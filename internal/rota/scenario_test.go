@@ -444,12 +444,21 @@ func (w *scenario) outliers() string {
 }
 
 func (w *scenario) split(service string) string {
-	for _, d := range w.state.CompareVantages(w.reports, w.now).Services {
-		if d.Service.Short() == service {
-			return fmt.Sprintf("%d/%d", d.Split, d.Targets)
+	name, targets, split := MustParseName(service), 0, 0
+	for _, t := range w.state.Targets() {
+		if slices.Contains(w.state.ServicesWith(t.ID), name) {
+			targets++
 		}
 	}
-	return "nothing"
+	if targets == 0 {
+		return "nothing"
+	}
+	for _, d := range w.state.CompareVantages(w.reports, w.now).Services {
+		if d.Service == name {
+			split = d.Split
+		}
+	}
+	return fmt.Sprintf("%d/%d", split, targets)
 }
 
 func (w *scenario) override(a Action, args []string) error {

@@ -165,6 +165,10 @@ func (e *ListEdit) List() ServiceList {
 		return cmp.Or(comparePacked(&a.item, &b.item), cmp.Compare(oneIf(a.removed), oneIf(b.removed)))
 	})
 	e.by = slices.CompactFunc(e.by, func(a, b replacement[packedService]) bool { return a.item.name == b.item.name })
+	e.by = slices.DeleteFunc(e.by, func(r replacement[packedService]) bool { // it would only cause a copy of its block
+		was := serviceNamed(e.of, r.item.name)
+		return was != nil && *was == r.item
+	})
 	return ServiceList{e.of.with(e.by, comparePacked)}
 }
 

@@ -25,8 +25,8 @@ func (s *State) EventFor(rest Spec, services ServiceList) (*Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes := 0
-	eachChange(old.configured, services.list, func(_, _ *packedService) { changes++ })
+	changes, set := 0, 0
+	eachChange(old.configured, services.list, func(_, now *packedService) { changes, set = changes+1, set+oneIf(now != nil) })
 	a, err := json.Marshal(old.spec)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (s *State) EventFor(rest Spec, services ServiceList) (*Event, error) {
 	case s.Format() < 5 || changes >= services.Len():
 		return &Event{Kind: EventSpec, Spec: rest.With(services)}, nil
 	}
-	x := &SpecEdit{Of: s.specIndex}
+	x := &SpecEdit{Of: s.specIndex, Services: slices.Grow([]Service(nil), set)}
 	if string(a) != string(b) {
 		x.Rest = &rest
 	}

@@ -164,6 +164,12 @@ func (s *State) SameServices(o *State) bool { return s.compiled() == o.compiled(
 // HasService reports whether there is a service with this name.
 func (s *State) HasService(n Name) bool { return serviceNamed(s.compiled().services, n) != nil }
 
+// Publishes reports whether there is a service with this name that has this publisher.
+func (s *State) Publishes(n Name, publisher string) bool {
+	p := serviceNamed(s.compiled().services, n)
+	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
+}
+
 // Service returns a copy of a service by name, or nil. Its slices and maps must not be changed.
 func (s *State) Service(n Name) *Service { return s.compiled().service(n) }
 
@@ -257,8 +263,11 @@ func (s *State) Deadline() time.Time {
 // addresses, or another mode. The cost depends on the number of changes.
 func Transitions(prev, next *State) []Transition {
 	var out []Transition
+	was, is := spareCopies.Get().(*Copies), spareCopies.Get().(*Copies)
+	defer spareCopies.Put(was)
+	defer spareCopies.Put(is)
 	changedKeys(prev.selections, next.selections, func(n Name) {
-		a, b := prev.Selection(n), next.Selection(n)
+		a, b := was.Selection(prev, n), is.Selection(next, n)
 		if a == nil {
 			a = &Selection{}
 		}
@@ -272,7 +281,7 @@ func Transitions(prev, next *State) []Transition {
 				continue
 			}
 			out = append(out, Transition{
-				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.describeChanges(n, p, q),
+				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.describeChanges(is.Service(next, n), p, q),
 			})
 		}
 	})

@@ -23,3 +23,24 @@ func (b *textBlocks) add(text string) string {
 	b.block.WriteString(text)
 	return b.block.String()[from:]
 }
+
+// gatherTexts copies the texts of transitions and their lists into blocks, in the order of the transitions: who keeps the first ones keeps only the first blocks.
+func gatherTexts(all []Transition) {
+	var texts textBlocks
+	var room []string
+	for i := range all {
+		for _, list := range []*[]string{&all[i].Before, &all[i].After, &all[i].Why} {
+			n := len(*list)
+			if n == 0 {
+				continue
+			}
+			if len(room) < n {
+				room = make([]string, max(n, 512))
+			}
+			for j, text := range *list {
+				room[j] = texts.add(text)
+			}
+			*list, room = room[:n:n], room[n:]
+		}
+	}
+}

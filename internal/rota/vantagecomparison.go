@@ -1,23 +1,23 @@
 package rota
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // VantageComparison is how often the vantages contradict each other now. Only opinions of up and down count, from configured vantages with a fresh
 // report that do not abstain. Draining counts as down.
 type VantageComparison struct {
-	Services []ServiceDisagreement `json:"services"` // every service that has checks, sorted by name
+	Services []ServiceDisagreement `json:"services"` // those with split targets, sorted by name
 	Vantages []VantageDisagreement `json:"vantages"` // every configured vantage, sorted by name
 }
 
 // ServiceDisagreement is how often the vantages contradict each other about one service.
 type ServiceDisagreement struct {
 	Service Name `json:"service"`
-	Targets int  `json:"targets"`
 	Split   int  `json:"split"` // targets that are up for one vantage and down for another
 }
-
-// Share returns the share of targets about which vantages contradict each other, 0 to 1.
-func (d ServiceDisagreement) Share() float64 { return share(d.Split, d.Targets) }
 
 // VantageDisagreement is how often one vantage contradicts the others.
 type VantageDisagreement struct {
@@ -71,7 +71,7 @@ func (s *State) CompareVantages(reports []*Report, now time.Time) VantageCompari
 	for i, v := range voters {
 		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.why}
 	}
-	split := map[Name]*ServiceDisagreement{}
+	split := map[Name]int{}
 	for t := range c.targets.all() {
 		up, down := 0, 0
 		for i := range voters {
@@ -88,15 +88,9 @@ func (s *State) CompareVantages(reports []*Report, now time.Time) VantageCompari
 				down++
 			}
 		}
-		for _, n := range t.services() {
-			d := split[n]
-			if d == nil {
-				d = &ServiceDisagreement{Service: n}
-				split[n] = d
-			}
-			d.Targets++
-			if up > 0 && down > 0 {
-				d.Split++
+		if up > 0 && down > 0 {
+			for _, n := range t.services() {
+				split[n]++
 			}
 		}
 		if up+down < 2 {
@@ -119,10 +113,8 @@ func (s *State) CompareVantages(reports []*Report, now time.Time) VantageCompari
 		}
 	}
 	out := VantageComparison{Vantages: vantages}
-	for p := range c.services.all() {
-		if d := split[p.name]; d != nil {
-			out.Services = append(out.Services, *d)
-		}
+	for _, n := range slices.Sorted(maps.Keys(split)) {
+		out.Services = append(out.Services, ServiceDisagreement{n, split[n]})
 	}
 	return out
 }

@@ -23,10 +23,7 @@ type Want struct {
 func (s *State) Wants(publisher string) iter.Seq[Want] {
 	return func(yield func(Want) bool) {
 		more := s.claimed(publisher)
-		for v := range s.AllServices() {
-			if !slices.Contains(v.Publish, publisher) {
-				continue
-			}
+		for v := range (ServiceList{s.compiled().services}).Scan(func(v *Service) bool { return slices.Contains(v.Publish, publisher) }) {
 			for len(more) > 0 && more[0].Service < v.Name {
 				if !yield(more[0]) {
 					return
@@ -51,7 +48,9 @@ func (s *State) Wants(publisher string) iter.Seq[Want] {
 func (s *State) WantsOf(v *Service) []Want { return s.wants(v) }
 
 func (s *State) wants(v *Service) []Want {
-	sel := s.Selection(v.Name)
+	copies := spareCopies.Get().(*Copies)
+	defer spareCopies.Put(copies)
+	sel := copies.Selection(s, v.Name)
 	if sel == nil {
 		return nil
 	}

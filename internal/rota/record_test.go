@@ -1,0 +1,24 @@
+package rota
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+)
+
+func TestCompactRecordIsTheSame(t *testing.T) {
+	s, _ := votingState(t, 20)
+	var r Record
+	for i := range 3 * keptElements {
+		r.Event.Verdicts = append(r.Event.Verdicts, Verdict{Target: []TargetID{s.Targets()[i%20].ID, "gone"}[i%2]})
+		r.Transitions = append(r.Transitions, Transition{
+			Service: []Name{s.Services()[0].Name, "gone."}[i%2], Before: []string{}, After: []string{fmt.Sprint(i), "b"}, Why: make([]string, i*3),
+		})
+	}
+	want, _ := json.Marshal(r)
+	r.Compact(s)
+	_ = append(r.Transitions[0].After, "must not change the next list")
+	if got, _ := json.Marshal(r); string(got) != string(want) {
+		t.Errorf("got %.300s\nwant %.300s", got, want)
+	}
+}
