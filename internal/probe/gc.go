@@ -11,20 +11,20 @@ import (
 const (
 	defaultGrowth = 50
 	maxGrowth     = 200 // if smallHeap or less is in use
-	restGrowth    = 20  // if more is in use, and the program makes little garbage
+	largeGrowth   = 20  // if more is in use
+	restGrowth    = 10  // the same, while the program makes little garbage
 )
 
 const smallHeap = 64 << 20 // bytes
 
-// TuneGC lets the heap grow by 50 % between garbage collections, not by 100 % as Go does by default. A vantage
-// with very many targets has a large heap with little garbage, so this saves memory. A small heap that would be
-// collected many times a second, as with very many TLS handshakes, may grow more, and a large one that is nearly never collected less. If GOGC is set, nothing is changed.
-// Calling stop is optional.
+// TuneGC lets the heap grow by 50 % between garbage collections, not by 100 % as Go does by default, and a large one by 10 to 20 %. A vantage with very many targets
+// has a large heap with little garbage, so this saves memory. If collections take much time, as with very many TLS handshakes, the heap may grow more.
+// If GOGC is set, nothing is changed. Calling stop is optional.
 func TuneGC(getenv func(string) string) (stop func()) {
 	if getenv("GOGC") != "" {
 		return func() {}
 	}
-	was := debug.SetGCPercent(defaultGrowth)
+	was := debug.SetGCPercent(maxGrowth) // a start makes much garbage
 	end, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -52,21 +52,11 @@ func readHeapStats() heapStats {
 	return heapStats{s[0].Value.Uint64(), s[1].Value.Uint64()}
 }
 
-// adjustGrowth changes the growth until end is closed. It allows more while a small heap is collected many times a
-// second, for at least long seconds, and less for a large heap after half a minute without a collection, until it is collected often again.
+// adjustGrowth changes the growth until end is closed.
 func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(percent int)) {
-	const (
-		long = 3
-		many = 4 // collections a second; twice the growth halves them
-		few  = many/2 - 1
-
-		rest  = 30 // seconds without a collection
-		often = 6  // collections in so many seconds; a task such as storing a large state needs fewer
-	)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	percent, busy, calm, idle, was := defaultGrowth, 0, 0, 0, readStats()
-	recent := 0.0 // collections in the last rest seconds, about
+	g, was := growth{percent: maxGrowth}, readStats()
 	for {
 		select {
 		case <-tick.C:
@@ -74,36 +64,76 @@ func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(perc
 			return
 		}
 		is := readStats()
-		n := is.collections - was.collections
+		if next := g.next(is.collections-was.collections, is.live); next != g.percent {
+			g.percent, g.busy, g.calm, g.seconds = next, 0, 0, 0
+			set(next)
+		}
 		was = is
-		if busy++; n < many {
-			busy = 0
-		}
-		if calm++; n > few {
-			calm = 0
-		}
-		if idle++; n > 0 {
-			idle = 0
-		}
-		recent += float64(n) - recent/rest
-		next := percent
-		switch {
-		case is.live > smallHeap && percent == restGrowth:
-			if n >= many || recent > often {
-				next = defaultGrowth
-			}
-		case is.live > smallHeap && idle >= rest:
-			next, recent = restGrowth, 0
-		case is.live > smallHeap:
-			next = defaultGrowth
-		case busy >= long:
-			next = min(2*percent, maxGrowth)
-		case calm >= long:
-			next = max(percent/2, defaultGrowth)
-		}
-		if next != percent {
-			percent, busy, calm = next, 0, 0
-			set(percent)
-		}
+	}
+}
+
+// growth is how much the heap may grow, and what has happened since that changed.
+type growth struct {
+	percent    int
+	large      bool // more than smallHeap is in use
+	seconds    int
+	busy, calm int        // seconds in a row
+	recent     [30]uint64 // collections in each of the last seconds, the newest first
+}
+
+// next returns the growth after a second with so many collections, and so many bytes in use.
+func (g *growth) next(collections, live uint64) int {
+	g.seconds++
+	copy(g.recent[1:], g.recent[:])
+	g.recent[0] = collections
+	was := g.large
+	switch g.large = live > smallHeap; {
+	case g.large && was:
+		return g.nextOfLarge(live)
+	case g.large:
+		return largeGrowth
+	case was:
+		return defaultGrowth
+	}
+	const long, many = 3, 4 // seconds, and collections in each; twice the growth halves them
+	switch g.count(collections >= many, collections < many/2); {
+	case g.busy >= long:
+		return min(2*g.percent, maxGrowth)
+	case g.calm >= long:
+		return max(g.percent/2, defaultGrowth)
+	}
+	return g.percent
+}
+
+// nextOfLarge lets a large heap grow more only after a minute with much garbage. A start or a failure of all targets is over before, and needs the most memory.
+func (g *growth) nextOfLarge(live uint64) int {
+	const (
+		long   = 60        // seconds
+		much   = 128 << 20 // bytes in use that are examined in a second; this takes a fifth of a processor
+		seldom = 8         // recent collections; half the growth doubles them
+		sudden = 4         // collections in a second
+	)
+	var sum uint64
+	for _, n := range g.recent {
+		sum += n
+	}
+	examined := sum * live / uint64(len(g.recent))
+	switch g.count(examined > much, examined < much/3); {
+	case g.percent == restGrowth && (g.recent[0] >= sudden || sum > 3*seldom), g.percent == defaultGrowth && g.calm > 0:
+		return largeGrowth
+	case g.percent == largeGrowth && sum <= seldom && g.seconds >= len(g.recent):
+		return restGrowth
+	case g.percent == largeGrowth && g.busy >= long:
+		return defaultGrowth
+	}
+	return g.percent
+}
+
+func (g *growth) count(busy, calm bool) {
+	if g.busy++; !busy {
+		g.busy = 0
+	}
+	if g.calm++; !calm {
+		g.calm = 0
 	}
 }

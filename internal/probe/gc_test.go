@@ -20,7 +20,7 @@ func TestTuneGC(t *testing.T) {
 	for _, c := range []struct {
 		environment string
 		want        uint64
-	}{{"100", 100}, {"off", 100}, {"", defaultGrowth}} {
+	}{{"100", 100}, {"off", 100}, {"", maxGrowth}} {
 		stop := TuneGC(func(name string) string {
 			if name != "GOGC" {
 				t.Errorf("%s was asked for", name)
@@ -52,22 +52,23 @@ func TestAdjustGrowth(t *testing.T) {
 			want    []int
 		}{
 			{"a start", 2, 20, 10, nil},
-			{"rest", 60, 0, 10, nil},
+			{"rest", 60, 0, 10, []int{100, 50}},
 			{"now and then", 60, 3, 10, nil},
 			{"very many handshakes", 60, 16, 10, []int{100, 200}},
 			{"fewer collections, as the heap grows more", 60, 2, 10, nil},
 			{"few handshakes", 60, 1, 10, []int{100, 50}},
 			{"very many again", 60, 16, 64, []int{100, 200}},
-			{"a heap that is not small any more", 60, 16, 65, []int{50}},
-			{"a large heap at rest", 100, 0, 65, []int{20}},
-			{"the collection that this causes", 1, 1, 65, nil},
+			{"a heap that is not small any more", 2, 16, 65, []int{20}},
+			{"much garbage for less than a minute", 55, 16, 65, nil},
+			{"and for longer", 60, 16, 65, []int{50}},
+			{"a large heap at rest", 100, 0, 65, []int{20, 10}},
 			{"still at rest", 60, 0, 65, nil},
 			{"a task of every minute", 1, 3, 65, nil},
 			{"still at rest", 60, 0, 65, nil},
-			{"one collection a second", 10, 1, 65, []int{50}},
-			{"at rest again", 100, 0, 65, []int{20}},
-			{"a sudden load", 1, 5, 65, []int{50}},
-			{"at rest after it", 100, 0, 65, []int{20}},
+			{"two collections a second", 20, 2, 65, []int{20}},
+			{"at rest again", 100, 0, 65, []int{10}},
+			{"a sudden load", 1, 5, 65, []int{20}},
+			{"at rest after it", 100, 0, 65, []int{10}},
 			{"a heap that became small", 100, 0, 10, []int{50}},
 		} {
 			live.Store(c.live << 20)

@@ -201,7 +201,8 @@ func (p *Prober) Run(ctx context.Context) error {
 }
 
 // Report returns the opinions of all targets, sorted by id. A target that has not been probed is unknown. A report
-// never changes, nor do its opinions. An opinion that does not change has the same pointer in the next report. Seq is 0
+// never changes, nor do its opinions. An opinion that does not change has the same pointer in the next report, except once after thousands have
+// changed. Seq is 0
 // until the first Set is applied. At is set by the receiver.
 func (p *Prober) Report() *rota.Report { return p.report.Load() }
 

@@ -178,3 +178,43 @@ func probeAll(s *scheduler) {
 		s.handleFinished([]finishedProbe{{e, t}})
 	}
 }
+
+// Opinions are gathered once after very many have changed, when few change any more.
+func TestScatteredOpinions(t *testing.T) {
+	const targets = 100_000
+	var c scatteredOpinions
+	now := int64(1)
+	for i, step := range []struct {
+		changed int
+		want    bool
+	}{{targets/4 - 1, false}, {0, false}, {1, false}, {targets / 100, false}, {targets/100 - 1, true}, {0, false}, {0, false}} {
+		c.count += step.changed
+		due, again := c.due(now, targets)
+		if early, _ := c.due(now+1, targets); due != step.want || early || (again == never) != (c.count < targets/4) {
+			t.Errorf("step %d: due %v, a moment later %v, again at %d", i, due, early, again)
+		}
+		now += int64(gatherAfter)
+	}
+}
+
+// Gathered opinions are equal to those before, also for targets with an entry, and the last report stays as it is.
+func TestGatherOpinions(t *testing.T) {
+	p := New(Options{})
+	s := newScheduler(p, nil)
+	p.Set(targets(3))
+	s.applyTargets()
+	e := s.list.needEntry(1)
+	s.updateOpinion(e, rota.Streak{}, rota.Streak{Status: rota.Down, Since: time.Now(), Last: rota.Observation{Status: rota.Down, Reason: "refused"}})
+	s.publishReport()
+	before := p.Report()
+	old := slices.Clone(before.Opinions)
+	s.gatherOpinions()
+	if !s.reportOutdated {
+		t.Error("no report follows, so the old opinions stay in memory")
+	}
+	s.publishReport()
+	after := p.Report()
+	if !slices.Equal(before.Opinions, old) || after.Opinions[1] == old[1] || e.opinion != after.Opinions[1] || rota.ChangedOpinions(before, after) != nil {
+		t.Errorf("before %v, after %v", before.Opinions, after.Opinions)
+	}
+}
