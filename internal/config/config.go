@@ -269,6 +269,7 @@ type Options struct {
 	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	Now        func() time.Time            // default time.Now
 	filesystem filesystem                  // default: the machine's
+	largeText  int                         // see textRoom; default largeText
 	perPart    uint32                      // services in a part, on average; default 64
 }
 
@@ -287,7 +288,7 @@ func (o Options) withDefaults() Options {
 	if o.filesystem == nil {
 		o.filesystem = machine{}
 	}
-	o.perPart = cmp.Or(o.perPart, 64)
+	o.perPart, o.largeText = cmp.Or(o.perPart, 64), cmp.Or(o.largeText, largeText)
 	return o
 }
 
@@ -317,7 +318,9 @@ func read(name string, o Options, last *reading, open func(*loader) (string, err
 	l := newLoader(o)
 	l.readInParts(last)
 	c, err := l.load(name, open)
+	l.room.free()
 	if err == nil && !l.whole && !(l.early && len(l.warnings) == maxWarnings) {
+		l.next.warnings = len(l.warnings)
 		return c, l.next, nil
 	}
 	c, err = newLoader(o).load(name, open)
@@ -328,9 +331,12 @@ func read(name string, o Options, last *reading, open func(*loader) (string, err
 // was good, and is asked there. It is empty when nothing that can be read says it.
 func DataDir(path string, o Options) string {
 	l := newLoader(o)
-	text, _, err := l.o.filesystem.read(path, maxConfig)
-	if err != nil {
-		return ""
+	text := leadingNodeBlock(l.o.filesystem, path)
+	if text == "" {
+		var err error
+		if text, _, err = l.o.filesystem.read(path, maxConfig, nil); err != nil {
+			return ""
+		}
 	}
 	if !strings.Contains(text, "data_dir") && !strings.Contains(text, "include") {
 		return "" // without parsing the rest

@@ -29,11 +29,13 @@ func (h *hasher) sum(text string) (out digest) {
 	return out
 }
 
-// checksum returns the CRC-32 of a text.
+// checksum returns the CRC-32C of a text, which processors compute fast also for short ones.
 func (h *hasher) checksum(text string) (sum uint32) {
-	h.pieces(text, func(b []byte) { sum = crc32.Update(sum, crc32.IEEETable, b) })
+	h.pieces(text, func(b []byte) { sum = crc32.Update(sum, castagnoli, b) })
 	return sum
 }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // textHash tells texts apart within one process. It takes a tenth of the time of SHA-256.
 type textHash [2]uint64

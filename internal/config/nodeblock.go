@@ -1,9 +1,34 @@
 package config
 
-import "strings"
+import (
+	"io"
+	"os"
+	"strings"
+)
 
 // manyLines is the size of a file from which on only the block node is parsed to find the data directory: to parse 100,000 services takes seconds.
 const manyLines = 256 << 10
+
+// leadingNodeBlock returns the block node of a large file if it is near the beginning and has data_dir, or "". It does not read the rest.
+func leadingNodeBlock(fsys filesystem, path string) string {
+	_, onDisk := fsys.(machine)
+	if v, err := fsys.version(path); !onDisk || err != nil || v.size <= manyLines { // a pipe has no size
+		return ""
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	head := make([]byte, manyLines)
+	if _, err := io.ReadFull(f, head); err != nil {
+		return ""
+	}
+	if block := nodeBlock(textOf(head)); strings.Contains(block, "data_dir") && !strings.HasSuffix(textOf(head), block) {
+		return block
+	}
+	return ""
+}
 
 // nodeBlock returns the lines of the block node of a large YAML file, or "" if the file is small or has another form.
 func nodeBlock(text string) string {

@@ -39,8 +39,7 @@ func (l *loader) split(src *source) *node {
 	for key <= len(src.lines) && !isServicesKey(src.line(key)) {
 		key++
 	}
-	var parts []part
-	services := 1
+	parts := make([]part, 0, len(src.lines)/int(l.o.perPart)*9/8)
 	first, end := 0, key+1 // lines: of the first service, and behind the last one
 	for ; end <= len(src.lines); end++ {
 		line := src.line(end)
@@ -59,7 +58,7 @@ func (l *loader) split(src *source) *node {
 			first = end
 			parts = append(parts, part{src: src, lines: lineRange{first: key + 1}, indent: indent})
 		} else if indent == parts[0].indent && isWordByte(text[0]) {
-			if services++; l.hasher.checksum(text)%l.o.perPart == 0 {
+			if l.hasher.checksum(text)%l.o.perPart == 0 {
 				parts = append(parts, part{src: src, lines: lineRange{first: end}, indent: indent})
 			}
 		}
@@ -91,11 +90,15 @@ func (l *loader) split(src *source) *node {
 		p, to := &parts[i], len(src.text)-len(rest)
 		if p.lines.last = end - 1; i+1 < len(parts) {
 			p.lines.last = parts[i+1].lines.first - 1
-			to = src.lines[p.lines.last]
+			to = int(src.lines[p.lines.last])
 		}
 		p.text = src.text[src.lines[p.lines.first-1]:to]
 	}
-	l.parts, l.expected = append(l.parts, parts...), l.expected+services
+	if l.parts == nil {
+		l.parts = parts
+	} else {
+		l.parts = append(l.parts, parts...)
+	}
 	if onlyComments(src.text[:src.lines[key-1]]) && onlyComments(rest) {
 		l.around[src.name] = nil
 	} else {

@@ -36,7 +36,7 @@ func (r *Reader) Share(list rota.ServiceList) {
 func (r *Reader) Load() (*Config, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c, next, err := read(r.path, r.o, r.last, func(l *loader) (string, error) { return l.read(r.path, maxConfig) })
+	c, next, err := read(r.path, r.o, r.last, func(l *loader) (string, error) { return l.readConfig(r.path) })
 	if err == nil { // after an error, the next reading is probably like the last good one
 		r.last = next
 	}
@@ -49,7 +49,9 @@ type reading struct {
 	outcomes map[partKey]*outcome
 	newest   uint32 // number of an outcome
 	services rota.ServiceList
+	warnings int      // how many it had
 	origins  []origin // of each of the services
+	spare    []origin // memory for those of the next reading
 }
 
 type digest [sha256.Size]byte
@@ -61,7 +63,8 @@ type partKey struct {
 }
 
 func (l *loader) readInParts(last *reading) {
-	l.inParts, l.last = true, last
+	l.inParts, l.last, l.room = true, last, &textRoom{least: l.o.largeText}
+	l.warnings, l.warnedOf = make([]Problem, 0, last.warnings), make(map[uint64]bool, last.warnings)
 }
 
 // origin says where a service stands. It is small, because there is one for each service. The zero value is for one that is not from a part.
@@ -226,12 +229,12 @@ func (b *builder) again(p *part) bool {
 
 // beginReading forgets the last reading if none of its services can be used again.
 func (b *builder) beginReading() {
-	b.next = &reading{around: b.aroundServices(), outcomes: map[partKey]*outcome{}}
+	b.next = &reading{around: b.aroundServices(), outcomes: make(map[partKey]*outcome, len(b.parts))}
 	if b.next.around != b.last.around || b.last.newest > math.MaxUint32/2 {
 		b.last = &reading{}
 	}
 	b.next.newest = b.last.newest
-	b.kept, b.ignored, b.shape = map[uint32]*part{}, map[string]bool{}, servicesShape()
+	b.kept, b.ignored, b.shape = make(map[uint32]*part, len(b.parts)), map[string]bool{}, servicesShape()
 }
 
 // servicesInParts has add build the services that cannot be taken from the last reading.
@@ -290,7 +293,7 @@ type builtService struct {
 // withKept returns the services that were built and set in edit, together with those of the last reading that are used again, and the origins of all.
 func (b *builder) withKept(edit *rota.ListEdit, built []builtService) (rota.ServiceList, []origin) {
 	slices.SortFunc(built, func(x, y builtService) int { return cmp.Compare(x.name, y.name) })
-	origins := make([]origin, 0, len(b.last.origins)+len(built))
+	origins := slices.Grow(b.last.spare[:0], len(b.last.origins)+len(built))
 	i := 0
 	for name := range b.last.services.Names() {
 		o := b.last.origins[i]

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -133,7 +135,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 				"/etc/rota/token.open": "token-0123456789", "/etc/rota/tsig.open": bindKey,
 			}
 			o := options(files)
-			o.perPart = 3
+			o.perPart, o.largeText = 3, 1
 			o.Runs = seed >= 2
 			o.Program = func(name string) error { return fmt.Errorf("%s is not there", name) }
 			variable := "1"
@@ -274,7 +276,7 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 				main: c.above + "services:\n" + c.services + c.below,
 			}
 			o := options(files)
-			o.perPart = 1
+			o.perPart, o.largeText = 1, 1
 			o.Env = func(name string) (string, bool) { return files[name], files[name] != "" }
 			r := NewReader(main, o)
 			if _, err := r.Load(); err != nil {
@@ -323,4 +325,25 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 			files["rota.yaml"] = strings.Replace(text.String(), "[192.0.2.1]", "[192.0.2.1], check: \"tcp://{}:80\"", 1)
 		}
 	}
+}
+
+// A large file is read outside of the heap, and nothing of the result depends on that memory.
+func TestLargeFileOnDisk(t *testing.T) {
+	text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  a.example.org: {endpoints: [192.0.2.1], labels: {a: b}}\n" + strings.Repeat("# a comment\n", largeText/10)
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	room := &textRoom{least: largeText}
+	if got, _, err := (machine{}).read(path, maxConfig, room); got != text || err != nil || room.used == 0 {
+		t.Errorf("%d of %d bytes, %d of them in the room: %v", len(got), len(text), room.used, err)
+	}
+	room.free()
+	got, err := Load(path, Options{})
+	want, wantErr := readWhole(path, []byte(text), Options{})
+	if err != nil || len(got.Warnings) == 0 {
+		t.Fatalf("no warning: %v", err)
+	}
+	got.Sources.versions = want.Sources.versions
+	same(t, got, want, err, wantErr, func() string { return "" })
 }

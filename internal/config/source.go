@@ -28,13 +28,13 @@ const (
 	maxAliased = 500_000  // values that aliases bring
 )
 
-// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, and never blocks on
+// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, puts the text into room if that takes it, and never blocks on
 // a pipe; others is what others than those whom a secret is meant for may do with the file (files.ExcessPermissions). glob returns the files that a pattern of include names, and an error when it could not see
 // all of them.
 //
 // version tells a file from another one in its place, and before from after most changes: none is seen that leaves size and time as they were.
 type filesystem interface {
-	read(path string, limit int) (text string, others fs.FileMode, err error)
+	read(path string, limit int, room *textRoom) (text string, others fs.FileMode, err error)
 	version(path string) (version, error)
 	glob(pattern string) ([]string, error)
 }
@@ -63,7 +63,7 @@ func (machine) version(path string) (version, error) {
 	return v, nil
 }
 
-func (machine) read(path string, limit int) (string, fs.FileMode, error) {
+func (machine) read(path string, limit int, room *textRoom) (string, fs.FileMode, error) {
 	// Without O_NONBLOCK, opening a named pipe waits for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -83,6 +83,13 @@ func (machine) read(path string, limit int) (string, fs.FileMode, error) {
 		return "", 0, tooLarge(limit)
 	}
 	var all strings.Builder // not a buffer, whose text would be copied
+	if b := room.take(int(info.Size()) + 1); b != nil {
+		n, err := io.ReadFull(f, b)
+		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
+			return textOf(b[:n]), files.ExcessPermissions(info), nil
+		}
+		all.Write(b[:n]) // it has grown meanwhile, or the error comes again below
+	}
 	all.Grow(int(info.Size()))
 	if _, err := io.Copy(&all, io.LimitReader(f, int64(limit)+1)); err != nil {
 		return "", 0, plainPathError(err)
@@ -123,7 +130,7 @@ func plainPathError(err error) error {
 type source struct {
 	name  string
 	text  string
-	lines []int // offsets at which lines start
+	lines []int32 // offsets at which lines start
 
 	services lineRange // lines that are read in parts
 
@@ -132,14 +139,14 @@ type source struct {
 }
 
 func newSource(name, text string) *source {
-	s := &source{name: name, text: text, lines: make([]int, 1, strings.Count(text, "\n")+1)}
+	s := &source{name: name, text: text, lines: make([]int32, 1, strings.Count(text, "\n")+1)}
 	for at := 0; ; {
 		n := strings.IndexByte(text[at:], '\n')
 		if n < 0 {
 			return s
 		}
 		at += n + 1
-		s.lines = append(s.lines, at)
+		s.lines = append(s.lines, int32(at))
 	}
 }
 
@@ -148,7 +155,7 @@ func (s *source) line(n int) string {
 	if n < 1 || n > len(s.lines) {
 		return ""
 	}
-	from, to := s.lines[n-1], len(s.text)
+	from, to := s.lines[n-1], int32(len(s.text))
 	if n < len(s.lines) {
 		to = s.lines[n] - 1
 	}
@@ -158,11 +165,11 @@ func (s *source) line(n int) string {
 // position returns line and column of a byte offset.
 func (s *source) position(offset int) (line, column int) {
 	offset = min(max(offset, 0), len(s.text))
-	i, found := slices.BinarySearch(s.lines, offset)
+	i, found := slices.BinarySearch(s.lines, int32(offset))
 	if !found {
 		i--
 	}
-	from, column := s.lines[i], 1
+	from, column := int(s.lines[i]), 1
 	if s.lastLine == i+1 && s.lastOffset <= offset {
 		from, column = s.lastOffset, s.lastColumn
 	}
@@ -269,11 +276,11 @@ type loader struct {
 
 	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
 	inParts   bool
+	room      *textRoom // for the texts of the configuration; nil: they are in the heap
 	last      *reading
 	next      *reading
 	whole     bool
 	parts     []part
-	expected  int                // about so many services are in parts
 	part      *part              // whose services are built
 	texts     map[string]*source // by name
 	around    map[string][]byte  // by name of a file that was split: digest of what is not in parts; nil: that is nothing
@@ -359,7 +366,7 @@ func (l *loader) failed() error {
 	return &Errors{Problems: l.sorted(l.problems), More: l.more, Sources: l.sources}
 }
 
-// sorted returns problems by file, in the order of reading, line and column.
+// sorted sorts problems by file, in the order of reading, line and column.
 func (l *loader) sorted(ps []Problem) []Problem {
 	rank := make(map[string]int, len(l.files))
 	for i, f := range l.files {
@@ -367,7 +374,9 @@ func (l *loader) sorted(ps []Problem) []Problem {
 			rank[f] = i
 		}
 	}
-	ps = slices.Clone(ps)
+	if len(ps) == 0 {
+		return nil
+	}
 	for i := range ps {
 		ps[i].Source, ps[i].Before = strings.Clone(ps[i].Source), strings.Clone(ps[i].Before) // they would keep the text of the file in memory
 		for _, part := range l.hush {
@@ -401,15 +410,25 @@ func (l *loader) saw(path, text string) {
 	l.sources.digests[path] = l.hasher.sum(text)
 }
 
-// read reads a file within limit.
+// readConfig reads the first file of the configuration, or an included one.
+func (l *loader) readConfig(path string) (string, error) {
+	text, _, err := l.openInto(l.room, path, maxConfig)
+	return text, err
+}
+
+// read reads another file within limit.
 func (l *loader) read(path string, limit int) (string, error) {
 	text, _, err := l.open(path, limit)
 	return text, err
 }
 
 func (l *loader) open(path string, limit int) (string, fs.FileMode, error) {
+	return l.openInto(nil, path, limit)
+}
+
+func (l *loader) openInto(room *textRoom, path string, limit int) (string, fs.FileMode, error) {
 	v, unseen := l.o.filesystem.version(path)
-	text, others, err := l.o.filesystem.read(path, limit)
+	text, others, err := l.o.filesystem.read(path, limit, room)
 	if err != nil {
 		// The digest of an unreadable file is that of its error: Watch sees it come.
 		l.saw(path, "error: "+err.Error())

@@ -69,7 +69,9 @@ func (l *look) digest(s Sources, path string) [sha256.Size]byte {
 		}
 	}
 	delete(l.known, path)
-	text, _, err := l.read(path, maxConfig)
+	room := &textRoom{least: largeText}
+	defer room.free()
+	text, _, err := l.read(path, maxConfig, room)
 	if err != nil {
 		return sha256.Sum256([]byte("error: " + err.Error()))
 	}

@@ -99,12 +99,15 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	if !s.Own {
 		z.parent = parentResult{}
 	}
+	had := z.subject.Keys
 	z.subject = s
 	z.expects = make(map[rota.Key]*Expect, len(s.Expects))
 	for i := range s.Expects {
 		z.expects[s.Expects[i].Key] = &s.Expects[i]
 	}
-	z.keys = mergeKeys(s.Keys, slices.SortedFunc(maps.Keys(z.expects), compareKeys))
+	if others := slices.SortedFunc(maps.Keys(z.expects), compareKeys); !z.hasOnlyKeys(had, s.Keys, others) {
+		z.keys = mergeKeys(s.Keys, others)
+	}
 	for _, x := range z.servers {
 		maps.DeleteFunc(x.agreed, func(k rota.Key, _ uint64) bool {
 			_, ok := slices.BinarySearchFunc(z.keys, k, compareKeys)
@@ -112,6 +115,16 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 		})
 	}
 	return moved
+}
+
+// hasOnlyKeys reports whether z.keys, which has all of had, has just many and few. A copy of 100,000 keys would be megabytes of garbage.
+func (z *zone) hasOnlyKeys(had, many, few []rota.Key) bool {
+	lacks := func(k rota.Key) bool {
+		_, has := slices.BinarySearchFunc(z.keys, k, compareKeys)
+		_, twice := slices.BinarySearchFunc(many, k, compareKeys)
+		return !has || twice
+	}
+	return len(many) > 0 && len(had) == len(many) && &had[0] == &many[0] && len(z.keys) == len(many)+len(few) && !slices.ContainsFunc(few, lacks)
 }
 
 // mergeKeys returns the keys of two sorted lists. It changes neither, and nor does an insertion into the result.
