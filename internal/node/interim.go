@@ -118,7 +118,7 @@ func (n *Node) storeAnswers(ctx context.Context) {
 			}
 			failed, stored, of = err != nil, st, now.cfg
 		}
-		if clock.Pause(ctx, max(answersEvery, 20*time.Since(begun)), nil) != nil && n.answeredState() == stored {
+		if clock.Pause(ctx, max(answersEvery, 20*time.Since(begun)), nil) != nil && n.answeredState() == stored && n.current.Load().cfg == of {
 			return
 		}
 		select {

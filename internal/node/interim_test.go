@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -197,6 +198,29 @@ func TestStoredAnswersAreNewest(t *testing.T) {
 	<-ending
 	if stored() == got {
 		t.Error("the node is not frozen, but its earlier answers are stored")
+	}
+}
+
+// A node that stops right after a reload stores its answers as those of the new configuration. Otherwise the next start would not use them.
+func TestAnswersAreStoredAfterReload(t *testing.T) {
+	n := newServingNode(t, 2)
+	defer n.closeSockets()
+	awaitLeadership(t, n)
+	stored := func() string {
+		text, _ := os.ReadFile(filepath.Join(n.dir, answersFile))
+		return string(text)
+	}
+	ctx, end := context.WithCancel(t.Context())
+	var storing sync.WaitGroup
+	storing.Go(func() { n.storeAnswers(ctx) })
+	testhelp.Until(t, "the answers are stored", func() bool { return stored() != "" })
+	next := *n.current.Load()
+	next.cfg = serviceOf(t, n.dir, 3) // its event came before
+	n.current.Store(&next)
+	end()
+	storing.Wait()
+	if !strings.Contains(stored(), next.cfg.Sources.Fingerprint()) {
+		t.Error("the answers are stored for the configuration of before")
 	}
 }
 
