@@ -72,7 +72,7 @@ func (a *app) addHabits(root *cobra.Command) {
 }
 
 // advice finds commands in texts that ask the running rota that the user named. Commands for other nodes are followed by "there" or "on".
-var advice = regexp.MustCompile("(`|next: )rota ((?:status|explain|events|get|drain|maint|force|ready|freeze|thaw|plan|apply|records|drift|refresh|propagation|maintenance|top)\\b[^`\n]*)(`(?: there| on )?)?")
+var advice = regexp.MustCompile("(`|next: )rota ((?:status|explain|check|events|get|drain|maint|force|ready|freeze|thaw|plan|apply|records|drift|refresh|propagation|maintenance|top)\\b[^`\n]*)(`(?: there| on )?)?")
 
 // placeholder finds commands that are not complete, such as those with MATCH, or that ask no rota.
 var placeholder = regexp.MustCompile(`\b[A-Z]{4,}\b|--help`)
@@ -93,6 +93,12 @@ func (a *app) pasteable(text string) string {
 	return advice.ReplaceAllStringFunc(text, func(s string) string {
 		if strings.HasSuffix(s, "there") || strings.HasSuffix(s, " on ") || placeholder.MatchString(s) {
 			return s
+		}
+		if strings.Contains(s, "rota check ") && !strings.Contains(s, "--last") { // it asks no rota, and reads the configuration
+			if a.config == "" || strings.Contains(s, "://") {
+				return s
+			}
+			return strings.Replace(s, "rota ", "rota --config "+rota.ShellWord(a.config)+" ", 1)
 		}
 		return strings.Replace(s, "rota ", "rota "+flag+" ", 1)
 	})
