@@ -7,7 +7,9 @@ import (
 	"io"
 	"net/netip"
 	"reflect"
+	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -187,4 +189,18 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("got  %s\nwant %s", same, plain)
 		}
 	})
+}
+
+// A reader that gives little at a time, as one that decompresses does, does not cause more searches for the end of a value.
+func TestStreamIsFilledInLargeSteps(t *testing.T) {
+	const size = 4 << 20
+	in, steps := newStreamDecoder(iotest.OneByteReader(strings.NewReader(strings.Repeat("x", size)))), 0
+	for ; !in.done && steps < 100; steps++ {
+		if err := in.fill(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if steps > 6 || len(in.data) != size {
+		t.Errorf("%d bytes in %d steps", len(in.data), steps)
+	}
 }

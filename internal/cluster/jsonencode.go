@@ -54,7 +54,7 @@ func (s *streamEncoder) writeSnapshot(snap rota.Snapshot, lists rota.LongLists) 
 	return s.write(&snap)
 }
 
-// replaceList has the encoder write other elements in place of those of a list, unless they are nil.
+// replaceList makes the encoder write other elements in place of those of a list, unless they are nil.
 func replaceList[T any](s *streamEncoder, list *[]T, elements iter.Seq[*T]) {
 	if elements != nil {
 		s.lists[list] = func(yield func(any) bool) { elements(func(x *T) bool { return yield(x) }) }

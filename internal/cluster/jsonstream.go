@@ -25,12 +25,12 @@ func newStreamDecoder(r io.Reader) *streamDecoder {
 	return &streamDecoder{r: r, data: make([]byte, 0, 256<<10), d: newDecoder(), diverted: map[any]func(reflect.Value){}}
 }
 
-// divertList has the decoder give each element of a list to add. The list stays empty.
+// divertList makes the decoder give each element of a list to add. The list stays empty.
 func divertList[T any](s *streamDecoder, list *[]T, add func(*T)) {
 	s.diverted[list] = func(v reflect.Value) { add(v.Addr().Interface().(*T)) }
 }
 
-// fill reads more data.
+// fill reads as much as there is room for. rawValue searches all of a value again after each call, so small steps would take quadratic time.
 func (s *streamDecoder) fill() error {
 	if s.pos > 0 {
 		s.data = s.data[:copy(s.data, s.data[s.pos:])]
@@ -39,12 +39,16 @@ func (s *streamDecoder) fill() error {
 	if len(s.data) == cap(s.data) {
 		s.data = append(make([]byte, 0, 2*cap(s.data)), s.data...)
 	}
-	n, err := s.r.Read(s.data[len(s.data):cap(s.data)])
-	s.data = s.data[:len(s.data)+n]
-	if errors.Is(err, io.EOF) {
-		s.done, err = true, nil
+	for len(s.data) < cap(s.data) {
+		n, err := s.r.Read(s.data[len(s.data):cap(s.data)])
+		s.data = s.data[:len(s.data)+n]
+		if s.done = errors.Is(err, io.EOF); s.done {
+			break
+		} else if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // peek returns the next byte that is not white space.
