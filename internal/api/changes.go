@@ -40,7 +40,8 @@ func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
 }
 
 // lastAnswerChange returns the last change of one answer, or nil. To make the list of all changes takes seconds with 100,000 services.
-func lastAnswerChange(records []rota.Record, n rota.Name, typ rota.Type) *ChangeView {
+// changed is the event that changed the answer last.
+func lastAnswerChange(records []rota.Record, n rota.Name, typ rota.Type, changed uint64) *ChangeView {
 	for i := range slices.Backward(records) {
 		r := &records[i]
 		for j := range slices.Backward(r.Transitions) {
@@ -48,6 +49,9 @@ func lastAnswerChange(records []rota.Record, n rota.Name, typ rota.Type) *Change
 				c := answerChange(&r.Event, t)
 				return &c
 			}
+		}
+		if r.Omitted.Transitions > 0 && r.Event.Index <= changed {
+			break // an earlier change may not be the last one
 		}
 	}
 	return nil

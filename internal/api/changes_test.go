@@ -2,6 +2,7 @@ package api
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -20,11 +21,15 @@ func TestLastAnswerChange(t *testing.T) {
 		t.Fatal("no answer was changed")
 	}
 	for k, want := range last {
-		if got := lastAnswerChange(records, k.Name, k.Type); got == nil || !reflect.DeepEqual(*got, want) {
+		if got := lastAnswerChange(records, k.Name, k.Type, want.Event); got == nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("%v: got %+v, want %+v", k, got, want)
 		}
+		shortened := rota.Record{Event: rota.Event{Index: 1 << 20}, Omitted: rota.Omitted{Transitions: 1}}
+		if got := lastAnswerChange(append(slices.Clip(records), shortened), k.Name, k.Type, shortened.Event.Index); got != nil {
+			t.Errorf("%v: its last change is no longer known, and an earlier one is shown: %+v", k, got)
+		}
 	}
-	if got := lastAnswerChange(records, "none.example.org.", rota.TypeA); got != nil {
+	if got := lastAnswerChange(records, "none.example.org.", rota.TypeA, 0); got != nil {
 		t.Errorf("a change of another service: %+v", got)
 	}
 }

@@ -49,7 +49,7 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	for _, name := range svc.Publish {
 		out.Published = append(out.Published, v.publisherAnswer(name, svc, x))
 	}
-	out.Transition = lastAnswerChange(records, svc.Name, x.Type)
+	out.Transition = lastAnswerChange(records, svc.Name, x.Type, x.Index)
 	return out
 }
 

@@ -25,11 +25,13 @@ type note struct {
 	Omitted   rota.Omitted `json:"omitted,omitzero"`
 }
 
-// maxHistory limits the size of all records without the large ones, in bytes of JSON. A large record stays for largeRecordTime, so that everybody can read it.
-// Then it is shortened.
+// Limits of the history, in bytes of JSON. Records with long lists stay whole for largeRecordTime, so that everybody can read them. Then large ones are shortened,
+// and the oldest of the others if they are above maxLongLists together. So they take no place of a publisher's writes, from which a new leader knows how many
+// records it may still remove.
 const (
-	maxHistory      = 8 << 20
-	largeRecord     = 6 << 20
+	maxHistory      = 16 << 20 // all records without the large ones
+	maxLongLists    = 6 << 20
+	largeRecord     = 8 << 20
 	largeRecordTime = 10 * time.Second
 )
 
@@ -64,7 +66,8 @@ func (h *history) add(r Record, size int) {
 	if size > largeRecord {
 		size = 0
 		r = r.WithFewServices() // the state has them
-		index := r.Event.Index  // without r, so that its memory can be freed
+	}
+	if index := r.Event.Index; size == 0 || r.HasLongLists() { // the function must not keep r in memory
 		time.AfterFunc(largeRecordTime, func() { h.shorten(index) })
 	}
 	h.records, h.sizes, h.bytes = append(h.records, r), append(h.sizes, size), h.bytes+size
@@ -82,21 +85,31 @@ func (h *history) dropOldest() {
 	h.records, h.sizes = h.records[drop:], h.sizes[drop:]
 }
 
-// shorten shortens the large record with this index. If it is still large then, it is dropped.
+// shorten shortens the record with this index if it is large, and older ones until maxLongLists is kept. A record that is still large then is dropped.
 func (h *history) shorten(index uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	i, found := h.position(index)
+	last, found := h.position(index)
 	if !found {
 		return
 	}
-	r := h.records[i].Shortened()
-	if size := jsonSize(&r); size <= largeRecord {
-		h.records[i], h.sizes[i], h.bytes = r, size, h.bytes+size
-		h.dropOldest()
-		return
+	long := 0
+	for i := last; i >= 0; i-- {
+		if h.records[i].HasLongLists() {
+			long += h.sizes[i]
+		}
+		if large := i == last && h.sizes[i] == 0; !large && (long <= maxLongLists || !h.records[i].HasLongLists()) {
+			continue
+		}
+		r := h.records[i].Shortened()
+		if size := jsonSize(&r); size <= largeRecord {
+			h.records[i], h.sizes[i], h.bytes = r, size, h.bytes+size-h.sizes[i]
+		} else {
+			h.bytes -= h.sizes[i]
+			h.records, h.sizes = slices.Delete(h.records, i, i+1), slices.Delete(h.sizes, i, i+1)
+		}
 	}
-	h.records, h.sizes = slices.Delete(h.records, i, i+1), slices.Delete(h.sizes, i, i+1)
+	h.dropOldest()
 }
 
 // jsonSize returns the size of the value that a pointer points to, as JSON.

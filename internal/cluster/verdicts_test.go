@@ -437,6 +437,25 @@ func TestLargeEventInHistory(t *testing.T) {
 	})
 }
 
+// Old verdicts are shortened, so that the writes of publishers before them stay.
+func TestLongListsTakeNoPlaceOfWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &history{limit: 100}
+		h.add(Record{Event: rota.Event{Index: 1, Kind: rota.EventPublished}}, largeRecord)
+		for i := range uint64(10) {
+			h.add(Record{Event: rota.Event{Index: 2 + i, Verdicts: make([]rota.Verdict, 500)}}, maxLongLists/4)
+			time.Sleep(largeRecordTime + time.Second)
+		}
+		var lengths []int
+		for _, r := range h.after(0, 0) {
+			lengths = append(lengths, len(r.Event.Verdicts))
+		}
+		if got := fmt.Sprint(lengths); got != "[0 100 100 100 100 100 100 500 500 500 500]" {
+			t.Errorf("verdicts of the records: %s", got)
+		}
+	})
+}
+
 func TestLargeEventAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	n := mustOpen(t, dir)

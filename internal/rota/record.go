@@ -20,9 +20,14 @@ type Omitted struct {
 // keptElements is how many elements a shortened list has.
 const keptElements = 100
 
-// Compact makes a record with many verdicts or transitions take less memory, and the same values. It changes their lists, which nobody else may use yet.
+// HasLongLists reports whether there are more verdicts or transitions than Shortened leaves.
+func (r *Record) HasLongLists() bool {
+	return max(len(r.Event.Verdicts), len(r.Transitions)) > keptElements
+}
+
+// Compact stores the long lists of a record in less memory. It changes their lists, which nobody else may use yet.
 func (r *Record) Compact(s *State) {
-	if len(r.Event.Verdicts)+len(r.Transitions) <= keptElements {
+	if !r.HasLongLists() {
 		return
 	}
 	for i := range r.Event.Verdicts {
