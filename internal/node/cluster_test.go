@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -440,6 +441,25 @@ func TestOneNode(t *testing.T) {
 	text = "services: {www.example.test: {endpoints: [192.0.2.1]}}\n"
 	if e, err := m.wasEdited(m.config()); err != nil || !e {
 		t.Errorf("an edit is none: %v, %v", e, err)
+	}
+	// The same with the hash that an earlier version stored for the first text.
+	mark, path := rota.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, configMarkFile)
+	present, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier, _ := json.Marshal(mark)
+	if err := os.WriteFile(path, earlier, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if e, err := m.wasEdited(m.current.Load().cfg); err != nil || e {
+		t.Errorf("an upgrade with a new comment is an edit: %v, %v", e, err)
+	}
+	if e, err := m.wasEdited(m.config()); err != nil || !e {
+		t.Errorf("an edit during an upgrade is none: %v, %v", e, err)
+	}
+	if err := os.WriteFile(path, present, 0o600); err != nil {
+		t.Fatal(err)
 	}
 	// Another version may understand the same file differently.
 	cfg := *m.current.Load().cfg

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/clock"
@@ -34,6 +35,24 @@ type markedConfig struct {
 	cfg      *config.Config
 	mark     rota.ConfigHashes
 	services rota.ListHash
+}
+
+// meaningPrefix tells the present kind of rota.ConfigHashes.Meaning from that of earlier versions.
+const meaningPrefix = "2:"
+
+// earlierMeaning returns rota.ConfigHashes.Meaning as earlier versions stored it.
+func earlierMeaning(cfg *config.Config) (string, error) {
+	rest, services, err := specOf(cfg)
+	if err != nil {
+		return "", err
+	}
+	rest.Vantages = nil
+	b, err := json.Marshal(struct {
+		Spec   *rota.Spec
+		Agents []config.Agent
+		Nodes  bool
+	}{rest.With(services), cfg.Agents, cfg.NodesVote})
+	return fmt.Sprintf("%x", sha256.Sum256(b)), err
 }
 
 // configMark returns the hashes of a configuration. Those of the last one are kept: the first hash of 100,000 services takes a second.
@@ -61,7 +80,7 @@ func (n *Node) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 		return rota.ConfigHashes{}, err
 	}
 	sum := sha256.Sum256(b)
-	mark := rota.ConfigHashes{Meaning: hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint()}
+	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint()}
 	n.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
 }
@@ -119,6 +138,9 @@ func (n *Node) wasEdited(cfg *config.Config) (bool, error) {
 		return false, err
 	}
 	now, err := n.configMark(cfg)
+	if err == nil && now.Files != had.Files && !strings.HasPrefix(had.Meaning, meaningPrefix) {
+		now.Meaning, err = earlierMeaning(cfg)
+	}
 	return now.EditedSince(had), err
 }
 

@@ -100,7 +100,7 @@ type Node struct {
 // Process connects a node with the process that runs it.
 type Process struct {
 	Load    func() (*config.Config, error) // reads the configuration again; nil: it cannot change
-	Share   func(rota.ServiceList)         // has Load use the memory of a list for the same services; nil: it keeps none
+	Share   func(rota.ServiceList)         // makes Load use the memory of a list for the same services; nil: it keeps none
 	Hangups <-chan os.Signal               // SIGHUP; nil: none comes
 
 	ReopenLog  func() error  // opens the log file again after a rotation; nil: nothing to open
