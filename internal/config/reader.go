@@ -25,7 +25,7 @@ type Reader struct {
 // NewReader returns a Reader of the configuration at path.
 func NewReader(path string, o Options) *Reader { return &Reader{path: path, o: o, last: &reading{}} }
 
-// Share has the Reader keep the services of its last reading in the memory of another list, as far as that has the same ones.
+// Share makes the Reader keep the services of its last reading in the memory of another list, as far as that has the same ones.
 func (r *Reader) Share(list rota.ServiceList) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -81,7 +81,7 @@ func (z *preparedZone) stored(name rota.Name) storedZone {
 	return out
 }
 
-// readGroup reads the names of a stored group. Their hashes are others in this process, so the group itself cannot be used.
+// readGroup reads the names of a stored group. Their hashes are different in this process, so the group itself cannot be used.
 func readGroup(r io.Reader, zones int) ([]packedName, error) {
 	var size uint32
 	if err := binary.Read(r, binary.LittleEndian, &size); err != nil {

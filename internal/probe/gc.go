@@ -108,22 +108,23 @@ func (g *growth) next(collections, live uint64) int {
 // nextOfLarge lets a large heap grow more only after a minute with much garbage. A start or a failure of all targets is over before, and needs the most memory.
 func (g *growth) nextOfLarge(live uint64) int {
 	const (
-		long   = 60        // seconds
-		much   = 128 << 20 // bytes in use that are examined in a second; this takes a fifth of a processor
-		seldom = 8         // recent collections; half the growth doubles them
-		sudden = 4         // collections in a second
+		busySeconds = 60
+		busyBytes   = 128 << 20 // that collections examine in a second; this takes a fifth of a processor
+		restBegins  = 8         // recent collections, at most; half the growth doubles them
+		restEnds    = 24
+		burst       = 4 // collections in one second, which end the rest at once
 	)
 	var sum uint64
 	for _, n := range g.recent {
 		sum += n
 	}
 	examined := sum * live / uint64(len(g.recent))
-	switch g.count(examined > much, examined < much/3); {
-	case g.percent == restGrowth && (g.recent[0] >= sudden || sum > 3*seldom), g.percent == defaultGrowth && g.calm > 0:
+	switch g.count(examined > busyBytes, examined < busyBytes/3); {
+	case g.percent == restGrowth && (g.recent[0] >= burst || sum > restEnds), g.percent == defaultGrowth && g.calm > 0:
 		return largeGrowth
-	case g.percent == largeGrowth && sum <= seldom && g.seconds >= len(g.recent):
+	case g.percent == largeGrowth && sum <= restBegins && g.seconds >= len(g.recent):
 		return restGrowth
-	case g.percent == largeGrowth && g.busy >= long:
+	case g.percent == largeGrowth && g.busy >= busySeconds:
 		return defaultGrowth
 	}
 	return g.percent

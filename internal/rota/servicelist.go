@@ -108,7 +108,7 @@ func servicesLike(l sortedList[packedService], wanted func(*Service) bool) iter.
 	}
 }
 
-// Changes yields copies of the services that another list defines otherwise, first that of this list. One of the two is nil if its list has no such service.
+// Changes yields the old and the new version of each service that differs in the next list. One of the two is nil for a new or removed service.
 func (l ServiceList) Changes(next ServiceList) iter.Seq2[*Service, *Service] {
 	return func(yield func(was, now *Service) bool) {
 		more := true

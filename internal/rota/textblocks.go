@@ -24,7 +24,7 @@ func (b *textBlocks) add(text string) string {
 	return b.block.String()[from:]
 }
 
-// gatherTexts copies the texts of transitions and their lists into blocks, in the order of the transitions: who keeps the first ones keeps only the first blocks.
+// gatherTexts copies the texts of transitions and their lists into blocks, in the order of the transitions: a caller that keeps the first ones keeps only the first blocks.
 func gatherTexts(all []Transition) {
 	var texts textBlocks
 	var room []string

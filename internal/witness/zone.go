@@ -99,14 +99,14 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	if !s.Own {
 		z.parent = parentResult{}
 	}
-	had := z.subject.Keys
+	oldKeys := z.subject.Keys
 	z.subject = s
 	z.expects = make(map[rota.Key]*Expect, len(s.Expects))
 	for i := range s.Expects {
 		z.expects[s.Expects[i].Key] = &s.Expects[i]
 	}
-	if others := slices.SortedFunc(maps.Keys(z.expects), compareKeys); !z.hasOnlyKeys(had, s.Keys, others) {
-		z.keys = mergeKeys(s.Keys, others)
+	if expected := slices.SortedFunc(maps.Keys(z.expects), compareKeys); !z.keysAreCurrent(oldKeys, expected) {
+		z.keys = mergeKeys(s.Keys, expected)
 	}
 	for _, x := range z.servers {
 		maps.DeleteFunc(x.agreed, func(k rota.Key, _ uint64) bool {
@@ -117,14 +117,16 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	return moved
 }
 
-// hasOnlyKeys reports whether z.keys, which has all of had, has just many and few. A copy of 100,000 keys would be megabytes of garbage.
-func (z *zone) hasOnlyKeys(had, many, few []rota.Key) bool {
-	lacks := func(k rota.Key) bool {
+// keysAreCurrent reports whether z.keys has exactly the keys of the subject and the expected ones, so that it need not be made again: that takes megabytes with
+// 100,000 services. oldKeys are those of the subject before.
+func (z *zone) keysAreCurrent(oldKeys, expected []rota.Key) bool {
+	keys := z.subject.Keys
+	differs := func(k rota.Key) bool {
 		_, has := slices.BinarySearchFunc(z.keys, k, compareKeys)
-		_, twice := slices.BinarySearchFunc(many, k, compareKeys)
+		_, twice := slices.BinarySearchFunc(keys, k, compareKeys)
 		return !has || twice
 	}
-	return len(many) > 0 && len(had) == len(many) && &had[0] == &many[0] && len(z.keys) == len(many)+len(few) && !slices.ContainsFunc(few, lacks)
+	return len(keys) > 0 && len(oldKeys) == len(keys) && &oldKeys[0] == &keys[0] && len(z.keys) == len(keys)+len(expected) && !slices.ContainsFunc(expected, differs)
 }
 
 // mergeKeys returns the keys of two sorted lists. It changes neither, and nor does an insertion into the result.
