@@ -42,13 +42,14 @@ bench: ## every benchmark, COUNT=1 times, with allocations
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
 	go test ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT) -timeout=30m
 
-bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets (as root, 10 minutes)
-	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -realtime -timeout=30m
+bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors (as root, 12 minutes)
+	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -timeout=30m
+	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
 
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
 	go test ./test/probing -run='^$$' -bench=Beside -benchtime=1x -full -timeout=30m
 
-bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000 (a quarter of an hour)
+bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000 (half an hour)
 	go test ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -timeout=60m
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test` has a shorter one)

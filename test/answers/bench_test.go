@@ -15,18 +15,21 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"github.com/rota-dns/rota/internal/humanize"
 )
 
 var (
 	full     = flag.Bool("full", false, "measure 100 and 100,000 names for minutes; else a few names for a moment, to see that everything runs")
 	only     = flag.String("only", "", "names of the servers to measure, separated by commas, such as rota,gdnsd")
 	sizes    = flag.String("names", "100,100000", "numbers of names")
-	measure  = flag.Duration("measure", 2*time.Second, "time for each server, in each round")
-	realtime = flag.Bool("realtime", false, "run all with real-time priority, so that other programs disturb them less (as root)")
+	measure  = flag.Duration("measure", time.Second, "time for each server, in each round")
+	priority = flag.Bool("priority", false, "run all with the highest priority, so that other programs disturb them less (as root)")
 	rate     = flag.Int("rate", 20_000, "queries a second of the second measurement")
 	busy     = flag.Int("busy", 0, "so many other processes compute all the time")
 	threads  = flag.Int("threads", 1, "processors of the servers; with more than one, the load generator shares them")
-	rounds   = flag.Int("rounds", 3, "rounds of a comparison")
+	tcp      = flag.Bool("tcp", true, "also measure TCP")
+	rounds   = flag.Int("rounds", 5, "rounds of a comparison")
 )
 
 // result is the outcome of one server, from several rounds.
@@ -41,9 +44,6 @@ func BenchmarkBeside(b *testing.B) {
 	changes := []int{0, 1000}
 	if !*full {
 		*sizes, *rounds, *measure, changes = "100", 1, 200*time.Millisecond, changes[1:]
-	}
-	if *realtime && *threads > 1 {
-		b.Fatal("with -realtime the load generator needs a processor of its own: leave out -threads")
 	}
 	for range b.N {
 		for text := range strings.SplitSeq(*sizes, ",") {
@@ -96,7 +96,7 @@ func compare(b *testing.B, names, verdicts int, measure time.Duration) {
 				o := m.load(job{Address: s.address, Names: names, For: measure, Transport: transport}, last)
 				return o, float64((s.used(b) - before).Microseconds()) / float64(o.Answers)
 			}
-			if k.name != "(echo)" {
+			if k.name != "(echo)" && *tcp {
 				_, c := cost("tcp")
 				r.pipelined = append(r.pipelined, c)
 				_, c = cost("new")
@@ -117,7 +117,7 @@ func compare(b *testing.B, names, verdicts int, measure time.Duration) {
 	}
 	var text bytes.Buffer
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "%d names, %d verdicts a second at rota\tanswers/s\tµs of a processor\tp99 µs\tp99 µs at %d/s\tµs by TCP\tµs with a new connection\tlost\twrong\n", names, verdicts, *rate)
+	fmt.Fprintf(w, "%d names, %s, %d verdicts a second at rota\tanswers/s\tµs of a processor\tp99 µs\tp99 µs at %d/s\tµs by TCP\tµs with a new connection\tlost\twrong\n", names, humanize.Count(*threads, "processor"), verdicts, *rate)
 	for _, k := range kinds {
 		if r := results[k.name]; r != nil {
 			fmt.Fprintf(w, "%s\t%.0f\t%.2f\t%.0f\t%.0f\t%.2f\t%.1f\t%d\t%d\n", k.name, median(r.rate), median(r.cost), median(r.busy99), median(r.calm99), median(r.pipelined), median(r.connected), r.lost, r.wrong)

@@ -45,7 +45,8 @@ const (
 	sockets  = 4 // clients, so that a server with a socket for each processor uses all
 )
 
-func nameOf(i int) string { return fmt.Sprintf("name%d.example.org.", i) }
+// nameOf returns names of one length, because queries that are sent together need that.
+func nameOf(i int) string { return fmt.Sprintf("name%06d.example.org.", i) }
 
 // runLoad reads a job from the standard input and writes its outcome.
 func runLoad() {
@@ -62,10 +63,10 @@ func runLoad() {
 // client is one socket of the generator.
 type client struct {
 	fd       int
-	out, in  [batch]mmsg.Message
-	parts    [2][batch]unix.Iovec
+	in       [batch]mmsg.Message
+	parts    [batch]unix.Iovec
 	received [batch][1500]byte
-	queries  [batch][128]byte
+	queries  [batch * 128]byte
 	sent     [1 << 16]time.Time // by the id of the query; zero: answered
 	next     uint16
 	waiting  int
@@ -87,7 +88,7 @@ func load(j job) (outcome, error) {
 	}
 	clients := make([]*client, sockets)
 	for i := range clients {
-		c, err := newClient(j.Address)
+		c, err := newClient(j.Address, len(queries[0]))
 		if err != nil {
 			return outcome{}, err
 		}
@@ -127,7 +128,7 @@ func load(j job) (outcome, error) {
 	return out, nil
 }
 
-func newClient(address string) (*client, error) {
+func newClient(address string, querySize int) (*client, error) {
 	a, err := net.ResolveUDPAddr("udp4", address)
 	if err != nil {
 		return nil, err
@@ -137,29 +138,32 @@ func newClient(address string) (*client, error) {
 		return nil, err
 	}
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 4<<20)
+	if err := unix.SetsockoptInt(c.fd, unix.IPPROTO_UDP, unix.UDP_SEGMENT, querySize); err != nil {
+		return nil, err
+	}
 	if err := unix.Connect(c.fd, &unix.SockaddrInet4{Port: a.Port, Addr: [4]byte(a.IP.To4())}); err != nil {
 		return nil, err
 	}
 	for i := range batch {
-		c.out[i].Iov, c.in[i].Iov = &c.parts[0][i], &c.parts[1][i]
-		c.out[i].SetIovlen(1)
+		c.in[i].Iov = &c.parts[i]
 		c.in[i].SetIovlen(1)
-		c.parts[0][i].Base, c.parts[1][i].Base = &c.queries[i][0], &c.received[i][0]
-		c.parts[1][i].SetLen(len(c.received[i]))
+		c.parts[i].Base = &c.received[i][0]
+		c.parts[i].SetLen(len(c.received[i]))
 	}
 	return c, nil
 }
 
 func (c *client) ask(queries [][]byte, n int, now time.Time) int {
+	// The kernel cuts one buffer into queries of the same size (UDP_SEGMENT, udp(7)). With a datagram for each, the generator would be as slow as the fastest server.
+	all := c.queries[:0]
 	for i := range n {
-		q := queries[rand.IntN(len(queries))]
-		copy(c.queries[i][:], q)
-		binary.BigEndian.PutUint16(c.queries[i][:], c.next+uint16(i))
-		c.parts[0][i].SetLen(len(q))
+		all = append(binary.BigEndian.AppendUint16(all, c.next+uint16(i)), queries[rand.IntN(len(queries))][2:]...)
 	}
-	done, errno := mmsg.Send(c.fd, c.out[:n])
-	if errno != 0 && errno != unix.EAGAIN && errno != unix.ECONNREFUSED {
-		panic(errno)
+	done := n
+	if err := unix.Send(c.fd, all, unix.MSG_DONTWAIT); err == unix.EAGAIN || err == unix.ECONNREFUSED {
+		done = 0
+	} else if err != nil {
+		panic(err)
 	}
 	for range done {
 		c.sent[c.next] = now

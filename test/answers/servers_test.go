@@ -227,8 +227,8 @@ func (m *machine) own(as string, s setup) *exec.Cmd {
 // bind makes a command run on some processors only.
 func bind(c *exec.Cmd, processors string) *exec.Cmd {
 	args := append([]string{"taskset", "-c", processors, c.Path}, c.Args[1:]...)
-	if *realtime {
-		args = append([]string{"chrt", "-f", "1"}, args...)
+	if *priority { // not that of real time: a thread of Go that spins would keep the one that it waits for from running
+		args = append([]string{"nice", "-n", "-20"}, args...)
 	}
 	out := exec.Command(args[0], args[1:]...)
 	out.Env = c.Env
