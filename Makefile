@@ -42,7 +42,7 @@ bench: ## every benchmark, COUNT=1 times, with allocations
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
 	go test ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT) -timeout=30m
 
-bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors (as root, 12 minutes)
+bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors (as root, 8 minutes)
 	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -timeout=30m
 	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
 

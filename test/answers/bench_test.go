@@ -81,6 +81,9 @@ func compare(b *testing.B, names, verdicts int, measure time.Duration) {
 		if *only != "" && !slices.Contains(strings.Split(*only, ","), k.name) {
 			continue
 		}
+		if *full && verdicts > 0 && !slices.Contains([]string{"rota", "gdnsd", "Knot"}, k.name) { // the targets for this case name no others
+			continue
+		}
 		if s := m.start(k, names, *threads, processors); s != nil {
 			servers[k.name], results[k.name] = s, &result{}
 		}
@@ -96,10 +99,12 @@ func compare(b *testing.B, names, verdicts int, measure time.Duration) {
 				o := m.load(job{Address: s.address, Names: names, For: measure, Transport: transport}, last)
 				return o, float64((s.used(b) - before).Microseconds()) / float64(o.Answers)
 			}
-			if k.name != "(echo)" && *tcp {
-				_, c := cost("tcp")
-				r.pipelined = append(r.pipelined, c)
-				_, c = cost("new")
+			if k.name != "(echo)" && *tcp && (verdicts == 0 || !*full) {
+				if k.name != "CoreDNS" { // some versions reset a connection after 128 queries
+					_, c := cost("tcp")
+					r.pipelined = append(r.pipelined, c)
+				}
+				_, c := cost("new")
 				r.connected = append(r.connected, c)
 			}
 			o, c := cost("")
