@@ -144,7 +144,9 @@ func listenUDP(network string, a netip.AddrPort) (*net.UDPConn, error) {
 
 func listenTCP(network string, a netip.AddrPort) (*net.TCPListener, error) {
 	// Idle connections are closed soon, so the kernel need not look whether their clients still exist: that would be four system calls for each connection.
-	l, err := (&net.ListenConfig{Control: acceptWithData, KeepAlive: -1}).Listen(context.Background(), network, a.String())
+	c := net.ListenConfig{Control: acceptWithData, KeepAlive: -1}
+	c.SetMultipathTCP(false) // Go's default makes each connection cost more, and resolvers do not use it
+	l, err := c.Listen(context.Background(), network, a.String())
 	if err != nil {
 		return nil, err
 	}
