@@ -143,7 +143,7 @@ func (d *dissentCache) get(v *view) rota.VantageComparison {
 	if d.state == nil || !v.SameServices(d.state) || !slices.EqualFunc(d.voices, voices, reportInputs.equal) {
 		d.last = v.CompareVantages(v.reports, v.now)
 	}
-	if d.state, d.voices = v.State, voices; d.forget == nil {
+	if d.state, d.voices = v.OnlyServices(), voices; d.forget == nil {
 		d.forget = time.AfterFunc(dissentKept, func() {
 			d.mu.Lock()
 			defer d.mu.Unlock()

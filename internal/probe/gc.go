@@ -11,13 +11,13 @@ import (
 const (
 	defaultGrowth = 50
 	maxGrowth     = 200 // if smallHeap or less is in use
-	largeGrowth   = 20  // if more is in use
+	largeGrowth   = 15  // if more is in use
 	restGrowth    = 10  // the same, while the program makes little garbage
 )
 
 const smallHeap = 64 << 20 // bytes
 
-// TuneGC lets the heap grow by 50 % between garbage collections, not by 100 % as Go does by default, and a large one by 10 to 20 %. A vantage with very many targets
+// TuneGC lets the heap grow by 50 % between garbage collections, not by 100 % as Go does by default, and a large one by 10 to 15 %. A vantage with very many targets
 // has a large heap with little garbage, so this saves memory. If collections take much time, as with very many TLS handshakes, the heap may grow more.
 // If GOGC is set, nothing is changed. Calling stop is optional.
 func TuneGC(getenv func(string) string) (stop func()) {
@@ -110,7 +110,7 @@ func (g *growth) nextOfLarge(live uint64) int {
 	const (
 		busySeconds = 60
 		busyBytes   = 128 << 20 // that collections examine in a second; this takes a fifth of a processor
-		restBegins  = 8         // recent collections, at most; half the growth doubles them
+		restBegins  = 10        // recent collections, at most; with less growth there are more
 		restEnds    = 24
 		burst       = 4 // collections in one second, which end the rest at once
 	)
@@ -119,7 +119,7 @@ func (g *growth) nextOfLarge(live uint64) int {
 		sum += n
 	}
 	examined := sum * live / uint64(len(g.recent))
-	switch g.count(examined > busyBytes, examined < busyBytes/3); {
+	switch g.count(examined > busyBytes, examined < busyBytes/4); {
 	case g.percent == restGrowth && (g.recent[0] >= burst || sum > restEnds), g.percent == defaultGrowth && g.calm > 0:
 		return largeGrowth
 	case g.percent == largeGrowth && sum <= restBegins && g.seconds >= len(g.recent):

@@ -153,8 +153,35 @@ func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
 			s.waiting.put(v.name, next)
 		}
 	}
+	gatherSelections(all)
 	s.selections = pmapOf(all)
 	return nil
+}
+
+// gatherSelections copies what selections have in common into one piece of memory. It was allocated between the elements of the snapshot, and would keep their
+// memory from being given back to the system.
+func gatherSelections(all []pentry[Name, packedSelection]) {
+	places, count := map[*Selection]int{}, 0
+	for _, x := range all {
+		if _, known := places[x.val.like]; !known {
+			places[x.val.like] = len(places)
+			for _, list := range x.val.like.candidates() {
+				count += len(*list)
+			}
+		}
+	}
+	gathered, room := make([]Selection, len(places)), make([]Candidate, count)
+	for like, at := range places {
+		gathered[at] = *like
+		for _, list := range gathered[at].candidates() {
+			if n := copy(room, *list); n > 0 {
+				*list, room = room[:n:n], room[n:]
+			}
+		}
+	}
+	for i := range all {
+		all[i].val.like = &gathered[places[all[i].val.like]]
+	}
 }
 
 // pmapOf returns a map of entries. Of several with one key, the last one counts.

@@ -161,6 +161,9 @@ func (s *State) CountAllEndpoints() int { return s.compiled().endpoints }
 // SameServices reports whether two states have the same services, vantages and quorum, because nothing of them was changed in between.
 func (s *State) SameServices(o *State) bool { return s.compiled() == o.compiled() }
 
+// OnlyServices returns a state that has only what SameServices compares. It keeps no old verdicts and answers in memory.
+func (s *State) OnlyServices() *State { return &State{spec: s.spec} }
+
 // HasService reports whether there is a service with this name.
 func (s *State) HasService(n Name) bool { return serviceNamed(s.compiled().services, n) != nil }
 
