@@ -2,7 +2,6 @@ package rota
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/json"
 )
 
@@ -42,8 +41,9 @@ func (h ListHash) Of(next ServiceList) (ListHash, error) {
 			if err != nil {
 				return ListHash{}, err
 			}
-			own := sha256.Sum256(text)
-			subtle.XORBytes(h.Sum[:], h.Sum[:], own[:]) // the second time removes it
+			for i, b := range sha256.Sum256(text) {
+				h.Sum[i] ^= b // the second time removes it
+			}
 		}
 	}
 	h.of = next
