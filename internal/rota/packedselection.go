@@ -67,7 +67,7 @@ type selectionSummary struct {
 	candidates uint64 // a hash
 }
 
-// pack packs a selection, and changes it. known has addresses that are probably the same, those of the service's endpoints.
+// pack packs a selection, which the caller must not use afterwards. known has addresses that are probably the same, those of the service's endpoints.
 func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelection {
 	b.packed = b.packed[:0]
 	for _, list := range s.candidates() {
@@ -92,9 +92,8 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, hash}
 	}
 	if out.like = b.kinds.find(summary, s.isLike); out.like == nil {
-		out.like = new(Selection)
-		s.copyTo(out.like)
-		b.kinds.add(summary(), out.like)
+		out.like = s
+		b.kinds.add(summary(), s)
 	}
 	return out
 }

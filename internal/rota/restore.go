@@ -19,7 +19,6 @@ type Restorer struct {
 	servicePacker   servicePacker
 	verdictPacker   verdictPacker
 	selectionPacker selectionPacker
-	selection       Selection // reused
 	err             error
 }
 
@@ -41,8 +40,9 @@ func (r *Restorer) AddFrozenVerdict(v *Verdict) {
 
 // AddSelection adds one of Snapshot.Selections.
 func (r *Restorer) AddSelection(s *Selection) {
-	s.copyTo(&r.selection)
-	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&r.selection, "")})
+	var own Selection
+	s.copyTo(&own)
+	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&own, "")})
 }
 
 // Restore is the function Restore for a snapshot that also has what was added.
