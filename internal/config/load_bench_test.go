@@ -62,7 +62,7 @@ func BenchmarkReload(b *testing.B) {
 	}
 	for i := 1; b.Loop(); i++ {
 		files["rota.yaml"] = texts[i%2]
-		if c, err := r.Load(); err != nil || len(c.Spec.Services) != *benchServices {
+		if c, err := r.Load(); err != nil || c.CountServices() != *benchServices {
 			b.Fatal(err)
 		}
 	}
