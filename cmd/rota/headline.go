@@ -100,6 +100,11 @@ func (h *headline) write(b *strings.Builder) {
 		if h.shown == next && worst.Blocked != "held" {
 			next = "" // a release helps only against a safety limit
 		}
+	case slices.ContainsFunc(h.services, failsOnTrial):
+		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
+		s := &concerned[0]
+		what = "a new or changed check fails, and takes no endpoint out until one has passed it: " + strings.Join(s.Trials, ", ")
+		next = "rota explain " + rota.ShellWord(s.Service)
 	case len(h.overrides) > 0:
 		o := &h.overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
@@ -118,6 +123,11 @@ func (h *headline) write(b *strings.Builder) {
 		fmt.Fprintf(b, "; next: `%s`", next)
 	}
 	b.WriteString("\n\n")
+}
+
+// failsOnTrial reports whether a service is up only because a check that fails is on trial.
+func failsOnTrial(s api.ServiceView) bool {
+	return s.Status == "up" && len(s.Trials) > 0 && len(s.Failing) > 0
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -189,6 +190,25 @@ func TestHostIsDownInAllServices(t *testing.T) {
 	h.write(&b)
 	if first, _, _ := strings.Cut(b.String(), "\n"); first != "a.example.org: clients get 192.0.2.10; the same problem in 1 more service" {
 		t.Error(first)
+	}
+}
+
+// A check that fails on trial leaves its services up. The status must still show it, also if it lists only some services.
+func TestTrialAmongManyServices(t *testing.T) {
+	var o overview
+	for i := range 2 * maxListed {
+		s := api.ServiceView{Service: fmt.Sprintf("s%02d.example.org", i), Status: "up", Answer: []string{"192.0.2.10"}}
+		if i >= 2*maxListed-2 {
+			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.10: down (on trial), status 404"}
+		}
+		o.Services.Items = append(o.Services.Items, s)
+	}
+	var b strings.Builder
+	o.write(&b, t0)
+	want := "s38.example.org: clients get 192.0.2.10; the same problem in 1 more service\n" +
+		"a new or changed check fails, and takes no endpoint out until one has passed it: web; next: `rota explain s38.example.org`\n"
+	if text := b.String(); !strings.HasPrefix(text, want) || strings.Count(text, "status 404") != 2 {
+		t.Error(text)
 	}
 }
 

@@ -207,7 +207,9 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 	}
 	b.WriteByte('\n')
 	items := slices.Clone(o.Services.Items)
-	slices.SortStableFunc(items, func(x, y api.ServiceView) int { return cmp.Compare(x.Severity(), y.Severity()) })
+	slices.SortStableFunc(items, func(x, y api.ServiceView) int {
+		return cmp.Or(cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Trials), len(x.Trials)))
+	})
 	hidden := 0
 	if len(items) > maxListed {
 		items = slices.DeleteFunc(items, func(s api.ServiceView) bool {
