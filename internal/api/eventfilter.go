@@ -36,7 +36,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return now.Add(-d), nil
 }
 
-func (v *view) eventFilter(since, match string) (*eventFilter, error) {
+// eventFilter returns the filter of a request. history is read only if match is nothing that exists now.
+func (v *view) eventFilter(since, match string, history func() []rota.Record) (*eventFilter, error) {
 	f := &eventFilter{}
 	if since != "" {
 		var err error
@@ -49,11 +50,18 @@ func (v *view) eventFilter(since, match string) (*eventFilter, error) {
 	}
 	ids, err := v.Match(match)
 	if err != nil {
-		svc, unknown := v.named(match) // a service without endpoints
-		if unknown != nil {
+		n, malformed := rota.ParseName(match) // a service without endpoints, or one that was removed
+		if malformed != nil {
 			return nil, v.noMatch(match, err)
 		}
-		f.endpoints, f.services = map[rota.EndpointID]bool{}, map[rota.Name]bool{svc.Name: true}
+		svc := v.ServiceNamed(n)
+		if svc != nil {
+			n = svc.Name
+		}
+		f.endpoints, f.services = map[rota.EndpointID]bool{}, map[rota.Name]bool{n: true}
+		if svc == nil && !slices.ContainsFunc(history(), func(r rota.Record) bool { return concerns(new(f.part(r))) }) {
+			return nil, v.noMatch(match, err)
+		}
 		return f, nil
 	}
 	f.endpoints, f.targets, f.services = map[rota.EndpointID]bool{}, map[rota.TargetID]bool{}, map[rota.Name]bool{}
@@ -112,8 +120,8 @@ func concerns(r *rota.Record) bool {
 func (f *eventFilter) part(r rota.Record) rota.Record {
 	e := &r.Event
 	e.Verdicts = keep(e.Verdicts, func(v rota.Verdict) bool { return f.targets[v.Target] })
-	e.Overrides = keep(e.Overrides, func(o rota.Override) bool { return f.endpoints[o.Endpoint] })
-	e.Lift = keep(e.Lift, func(id rota.EndpointID) bool { return f.endpoints[id] })
+	e.Overrides = keep(e.Overrides, func(o rota.Override) bool { return f.selects(o.Endpoint) })
+	e.Lift = keep(e.Lift, f.selects)
 	r.Transitions = keep(r.Transitions, func(t rota.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
 	if e.Edit != nil {
 		x := *e.Edit
@@ -128,6 +136,11 @@ func (f *eventFilter) part(r rota.Record) rota.Record {
 		e.Published = &p
 	}
 	return r
+}
+
+// selects reports whether an endpoint is selected. Of a whole service, also the endpoints that it no longer has are.
+func (f *eventFilter) selects(id rota.EndpointID) bool {
+	return f.endpoints[id] || f.services[id.Service]
 }
 
 // moved reports whether a change from before to after is about a selected service, or adds or removes a selected endpoint of it.

@@ -46,6 +46,21 @@ func TestEventFilter(t *testing.T) {
 	}
 }
 
+// The events of a service can still be selected after it was removed.
+func TestEventsOfRemovedService(t *testing.T) {
+	x := newTroubled(t)
+	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
+	x.fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc") // of another service
+	x.removeServices("www.example.org")
+	var got []string
+	for _, r := range decode[List[rota.Record]](t, get(server(t, x.o), "/api/v1/events?match=www.example.org")).Items {
+		got = append(got, fmt.Sprintf("%s/%d", r.Event.Kind, len(r.Event.Overrides)))
+	}
+	if text := strings.Join(got, " "); text != "spec/0 verdicts/0 override/1 spec/0" {
+		t.Errorf("selected is %q", text)
+	}
+}
+
 // An edit of the configuration is shown with the selected services only.
 func TestFilterEdit(t *testing.T) {
 	edit := func(changed, gone string) rota.Record {

@@ -54,7 +54,7 @@ func (s *Server) registerEvents(a huma.API) {
 
 func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
 	v := s.view()
-	filter, err := v.eventFilter(in.Since, in.Match)
+	filter, err := v.eventFilter(in.Since, in.Match, func() []rota.Record { return s.o.Records(0, 0) })
 	if err != nil {
 		return nil, err
 	}
