@@ -524,10 +524,14 @@ func BenchmarkMemory(b *testing.B) {
 		}
 		return float64(info.Size()) / 1e6
 	}
+	services := 10_000
+	if testing.Short() {
+		services = 100
+	}
 	for b.Loop() {
 		before := heap()
 		s := newTestStore()
-		fill(s, 10_000)
+		fill(s, services)
 		b.ReportMetric(float64(heap()-before)/1e6, "quiet-MB")
 		if err := s.Save(path); err != nil {
 			b.Fatal(err)
