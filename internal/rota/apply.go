@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -19,9 +20,11 @@ func (s *State) Apply(e Event) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
-	next := *s
-	next.index, next.at = e.Index, e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
-	t := &transaction{State: next, now: next.at, before: s.compiled()}
+	t := spareTransactions.Get().(*transaction)
+	defer t.release()
+	t.State, t.before = *s, s.compiled()
+	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
+	t.index, t.at = e.Index, t.now
 	t.dropExpired()
 	for id := range t.weaker.all() { // when the strictest has expired, the next one counts at once, not only after the next tick
 		if t.freeze == nil && t.expireOverrides(id) {
@@ -68,8 +71,21 @@ type transaction struct {
 	selectionPacker selectionPacker
 }
 
-// result returns a copy of the state. A pointer to the state in the transaction would keep everything else of it in memory, also the configuration
-// before this event.
+// spareTransactions are empty ones for Apply.
+var spareTransactions = sync.Pool{New: func() any { return new(transaction) }}
+
+// release empties the transaction for the next event.
+func (t *transaction) release() {
+	undecided := t.undecided
+	if len(undecided) > 8 { // a large map would stay large
+		undecided = nil
+	}
+	clear(undecided)
+	*t = transaction{undecided: undecided}
+	spareTransactions.Put(t)
+}
+
+// result returns a copy of the state, which does not depend on the transaction.
 func (t *transaction) result() *State {
 	out := t.State
 	return &out
@@ -366,72 +382,4 @@ func (t *transaction) applyTick() {
 			t.mustDecide(n)
 		}
 	}
-}
-
-// decideServices chooses the answer of every service that must be decided.
-func (t *transaction) decideServices() {
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	var selected []pentry[Name, packedSelection]
-	var waiting []pentry[Name, time.Time]
-	for n := range t.undecided {
-		service := serviceNamed(t.compiled().services, n)
-		if service == nil {
-			continue
-		}
-		v := service.kind.like
-		v.Name = n
-		prev := copies.Selection(&t.State, n)
-		clock := t.now
-		if t.freeze != nil {
-			clock = t.freeze.At
-		}
-		next := choose(&v, t.endpointStates(service), prev, clock, t.index, t.Format())
-		next.At = t.now
-		was := serviceNamed(t.before.services, n)
-		lasts := was != nil && was.kind.like.TTL == v.TTL
-		if lasts && next.sameAnswer(prev) {
-			next.At, next.Index = prev.At, prev.Index
-			if next.equal(prev) {
-				continue
-			}
-		}
-		if !lasts || !next.sameRecords(prev) {
-			t.advanceOf(&v)
-		}
-		if next.Next.IsZero() {
-			t.waiting = t.waiting.without(n)
-		} else {
-			waiting = append(waiting, pentry[Name, time.Time]{service.name, next.Next})
-		}
-		selected = append(selected, pentry[Name, packedSelection]{service.name, t.selectionPacker.pack(next, service.addresses)})
-	}
-	t.selections, t.waiting = t.selections.withAll(selected), t.waiting.withAll(waiting)
-}
-
-// endpointStates returns what is known of the endpoints of a service.
-func (t *transaction) endpointStates(p *packedService) []endpointState {
-	v := &p.kind.like
-	out := make([]endpointState, len(v.Endpoints))
-	for i, a := range p.endpoints() {
-		out[i].endpoint, out[i].address = &v.Endpoints[i], a
-		if t.overrides.len() == 0 {
-			continue
-		}
-		if o := t.Override(EndpointID{p.name, a}); t.IsActive(o, t.at) {
-			out[i].override = o
-			out[i].servesAsLast = o.Action == ActionDrain && t.Format() > 1
-		}
-	}
-	if v.Disabled { // the last known health stays
-		return out
-	}
-	trial, _ := t.trials.get(p.name)
-	var asked []TargetID // reused for each endpoint
-	for i := range out {
-		asked = p.appendAsked(asked[:0], i, out[i].address)
-		t.health(&out[i], asked, trial)
-		out[i].recovered = out[i].health == Unknown && t.recovered(asked)
-	}
-	return out
 }

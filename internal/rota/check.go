@@ -308,13 +308,17 @@ func NewTarget(addr netip.Addr, c Check) Target { return newTarget(addr, &c, c.K
 
 // newTarget is NewTarget for a check with a known key.
 func newTarget(addr netip.Addr, c *Check, key string) Target {
+	var room [128]byte
+	return Target{ID: TargetID(appendTargetID(room[:0], addr, key)), Address: addr, Check: c}
+}
+
+// appendTargetID adds the id of the target with an address and a check that has this key.
+func appendTargetID(to []byte, addr netip.Addr, key string) []byte {
 	before, after, _ := strings.Cut(key, "{}")
-	var room [64]byte
-	a := room[:0]
-	if addr.Is6() {
-		a = append(addr.AppendTo(append(a, '[')), ']')
+	if to = append(to, before...); addr.Is6() {
+		to = append(addr.AppendTo(append(to, '[')), ']')
 	} else {
-		a = addr.AppendTo(a)
+		to = addr.AppendTo(to)
 	}
-	return Target{ID: TargetID(before + string(a) + after), Address: addr, Check: c}
+	return append(to, after...)
 }

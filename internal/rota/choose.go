@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -32,9 +33,12 @@ func (s *endpointState) fillHealth(m, old *Candidate) {
 	m.New = (m.Health == Down || m.Health == Draining) && (old == nil || old.Health == Unknown || old.New)
 }
 
+// chooser selects answers, one after the other. It only keeps memory for the next one. The zero value is ready for use.
+type chooser struct{ v4, v6 family }
+
 // choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses. format is that of the
 // events, because all nodes must choose the same.
-func choose(v *Service, endpoints []endpointState, prev *Selection, now time.Time, index uint64, format int) *Selection {
+func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection, now time.Time, index uint64, format int) *Selection {
 	next := &Selection{Service: v.Name, At: now, Index: index}
 	if prev == nil {
 		prev = &Selection{}
@@ -45,9 +49,11 @@ func choose(v *Service, endpoints []endpointState, prev *Selection, now time.Tim
 		}
 		next.DisabledSince = now
 	}
-	f4 := &family{service: v, prev: &prev.V4, now: now}
-	f6 := &family{service: v, prev: &prev.V6, now: now}
-	for _, s := range endpoints {
+	f4, f6 := &c.v4, &c.v6
+	f4.begin(v, &prev.V4, now)
+	f6.begin(v, &prev.V6, now)
+	for i := range endpoints {
+		s := &endpoints[i]
 		switch a := s.address; {
 		case a.Zone() != "":
 			h := Candidate{
@@ -131,14 +137,19 @@ type family struct {
 	priority      uint16  // if priorityKnown
 	emptied       bool    // it is dead, and the other family serves: its addresses leave the answer
 	common        *uint16 // the priority that both families use; nil: each has its own
+
+	priorityMemory []priorityState
+}
+
+// begin makes the family empty.
+func (f *family) begin(v *Service, prev *FamilyPick, now time.Time) {
+	*f = family{service: v, prev: prev, now: now, takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
 }
 
 // add adds an endpoint. most is the largest possible number of endpoints.
-func (f *family) add(s endpointState, most int) {
+func (f *family) add(s *endpointState, most int) {
 	if f.candidates == nil {
 		f.candidates = make([]Candidate, 0, most)
-		f.takenOut = make([]bool, 0, most)
-		f.servesAsLast = make([]bool, 0, most)
 	}
 	m := Candidate{Address: s.address, Weight: s.endpoint.Weight, Priority: s.endpoint.Priority}
 	if s.weight < 100 {
@@ -397,49 +408,69 @@ func (f *family) healthyPriority() (uint16, bool) {
 
 // priorityState is what is known of the endpoints of one priority in one address family.
 type priorityState struct {
-	enough bool // are up
-	free   bool // min_hold does not delay all of them
+	priority       uint16
+	up, free, down int  // free: up, and not delayed by min_hold
+	enough         bool // are up
 }
 
-// priorities returns the state of each priority that has endpoints.
-func (f *family) priorities() map[uint16]priorityState {
-	type count struct{ up, free, down int }
-	tiers := map[uint16]count{}
+func comparePriorities(a, b priorityState) int { return cmp.Compare(a.priority, b.priority) }
+
+// priorities returns the state of each priority that has endpoints, the best first. It is valid until the next call.
+func (f *family) priorities() []priorityState {
+	parts := f.priorityMemory[:0] // one for each sequence of candidates with the same priority
 	for i := range f.candidates {
 		if f.takenOut[i] {
 			continue
 		}
 		m := &f.candidates[i]
-		c := tiers[m.Priority]
-		switch m.effectiveHealth() {
+		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
+			parts = append(parts, priorityState{priority: m.Priority})
+		}
+		switch x := &parts[len(parts)-1]; m.effectiveHealth() {
 		case Up:
-			c.up++
+			x.up++
 			if !f.held(m) {
-				c.free++
+				x.free++
 			}
 		case Down:
-			c.down++
+			x.down++
 		}
-		tiers[m.Priority] = c
 	}
-	out := make(map[uint16]priorityState, len(tiers))
-	for p, c := range tiers {
+	f.priorityMemory = parts
+	slices.SortFunc(parts, comparePriorities)
+	all := parts[:0]
+	for _, part := range parts {
+		if last := len(all) - 1; last >= 0 && all[last].priority == part.priority {
+			all[last].up += part.up
+			all[last].free += part.free
+			all[last].down += part.down
+		} else {
+			all = append(all, part)
+		}
+	}
+	for i := range all {
+		x := &all[i]
 		// Without the conversion, some machines would combine multiplication and subtraction and round differently.
-		need := float64(f.service.Safety.FailOpenBelow*float64(c.up+c.down)) - 1e-9
-		out[p] = priorityState{enough: c.up > 0 && float64(c.up) >= need, free: c.free > 0}
+		need := float64(f.service.Safety.FailOpenBelow*float64(x.up+x.down)) - 1e-9
+		x.enough = x.up > 0 && float64(x.up) >= need
 	}
-	return out
+	return all
 }
 
-// bestPriority returns the best priority that has enough endpoints up in each of these families, and false if there is none.
-func bestPriority(families ...map[uint16]priorityState) (best uint16, found bool) {
-	free := false
-	for p, x := range families[0] {
-		for _, f := range families[1:] {
-			x.enough, x.free = x.enough && f[p].enough, x.free && f[p].free
+// bestPriority returns the best priority that has enough endpoints up in each of these families, and false if there is none. It prefers those that have
+// a free endpoint in each.
+func bestPriority(families ...[]priorityState) (best uint16, found bool) {
+	for _, x := range families[0] {
+		enough, free := x.enough, x.free > 0
+		for _, other := range families[1:] {
+			i, has := slices.BinarySearchFunc(other, x, comparePriorities)
+			enough, free = enough && has && other[i].enough, free && has && other[i].free > 0
 		}
-		if x.enough && (!found || x.free && !free || x.free == free && p < best) {
-			best, free, found = p, x.free, true
+		if enough && free {
+			return x.priority, true
+		}
+		if enough && !found {
+			best, found = x.priority, true
 		}
 	}
 	return best, found

@@ -2,8 +2,12 @@ package rota
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"pgregory.net/rapid"
 )
 
 // The fallback replaces both address families, so it answers only if clients would reach no endpoint at all, or with families: together if one family is
@@ -43,7 +47,7 @@ func TestFallbackWithTwoFamilies(t *testing.T) {
 					}
 				}
 			}
-			sel := choose(v, now, choose(v, good, nil, epoch, 1, c.format), epoch, 2, c.format)
+			sel := new(chooser).choose(v, now, new(chooser).choose(v, good, nil, epoch, 1, c.format), epoch, 2, c.format)
 			got := strings.Join(append(texts(sel.V4.Serving()), texts(sel.V6.Serving())...), " ")
 			if sel.Fallback() {
 				got += string(v.Safety.Fallback)
@@ -53,4 +57,26 @@ func TestFallbackWithTwoFamilies(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The endpoints of one priority are counted together, wherever they stand in the list.
+func TestPrioritiesInAnyOrder(t *testing.T) {
+	held := epoch.Add(-time.Second)
+	candidates := []Candidate{
+		{Priority: 7, Health: Up, Left: held},
+		{Priority: 7, Health: Up},
+		{Priority: 7, Health: Down},
+		{Priority: 2, Health: Up},
+		{Priority: 2, Health: Down},
+		{Priority: 2, Health: Down},
+		{Priority: 5, Health: Unknown},
+	}
+	want := []priorityState{{priority: 2, up: 1, free: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, free: 1, down: 1, enough: true}}
+	f := family{service: &Service{Safety: Safety{FailOpenBelow: 0.5, MinHold: time.Minute}}, now: epoch, takenOut: make([]bool, len(candidates))}
+	rapid.Check(t, func(t *rapid.T) {
+		f.candidates = rapid.Permutation(candidates).Draw(t, "order")
+		if got := f.priorities(); !slices.Equal(got, want) {
+			t.Fatalf("got %+v, want %+v", got, want)
+		}
+	})
 }

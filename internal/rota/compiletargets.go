@@ -41,7 +41,7 @@ func (t *usedTarget) target() Target {
 func (c *compiled) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
 
 func targetWith(l sortedList[usedTarget], id TargetID) *usedTarget {
-	return l.find(func(t *usedTarget) int { return cmp.Compare(t.id, id) })
+	return l.find(func(t *usedTarget) int { return strings.Compare(string(t.id), string(id)) })
 }
 
 // servicesWith returns the services with a target, sorted.

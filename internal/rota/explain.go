@@ -428,7 +428,7 @@ func (s *State) requiredVerdicts(v *Service, a netip.Addr) iter.Seq2[*Check, Ver
 		}
 		var ids []TargetID
 		if p := serviceNamed(s.compiled().services, v.Name); p != nil {
-			ids = p.appendAsked(nil, i, a)
+			ids = p.askedOf(i, a)
 		}
 		for _, u := range v.Endpoints[i].Checks {
 			if u.Observe {

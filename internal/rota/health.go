@@ -25,17 +25,20 @@ type decidingVerdict struct {
 	weight uint8 // percent of its weight that the endpoint asks for, the lowest of all its checks; 0: all
 }
 
-// worst returns the first of the worst verdicts on these targets. trial has the keys of the checks on trial.
-func (s *State) worst(verdicts pmap[TargetID, *Verdict], asked []TargetID, trial []string) decidingVerdict {
+// askedTarget is a target of a required check with the verdict on it, or nil.
+type askedTarget = pentry[TargetID, *Verdict]
+
+// worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
+func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 	worst, weight := decidingVerdict{status: Up}, uint8(0)
-	for _, id := range asked {
-		x := decidingVerdict{target: id}
-		if v, ok := verdicts.get(id); ok {
+	for _, a := range asked {
+		x := decidingVerdict{target: a.key}
+		if v := a.val; v != nil {
 			if v.Weight != 0 && v.Weight < uint8(percent(weight)) {
 				weight = v.Weight
 			}
 			x.status = v.Status
-			x.trial = v.Status == Down && len(trial) > 0 && s.isAmong(id, trial)
+			x.trial = v.Status == Down && len(trial) > 0 && s.isAmong(a.key, trial)
 		}
 		if worst.target == "" || severity(x.status, x.trial) > severity(worst.status, worst.trial) {
 			worst = x
@@ -49,22 +52,23 @@ func (s *State) worst(verdicts pmap[TargetID, *Verdict], asked []TargetID, trial
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
 // false if the endpoint has no required check.
 func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok bool) {
-	var asked []TargetID
+	var asked []askedTarget
 	for _, u := range e.Checks {
 		if !u.Observe {
-			asked = append(asked, e.Target(u).ID)
+			asked = append(asked, askedTarget{key: e.Target(u).ID})
 		}
 	}
-	worst := s.worst(s.verdicts, asked, s.Trials(n))
+	s.verdicts.getAll(asked)
+	worst := s.worst(asked, s.Trials(n))
 	return s.Verdict(worst.target), worst.trial, worst.target != ""
 }
 
 // recovered reports whether one of these targets is up and none is awaited. Use it only if none of them is down, except by checks on trial.
-func (s *State) recovered(asked []TargetID) bool {
-	verdicts, some := s.verdictsInForce(), false
-	for _, id := range asked {
-		switch v, ok := verdicts.get(id); {
-		case !ok:
+func recovered(asked []askedTarget) bool {
+	some := false
+	for _, a := range asked {
+		switch v := a.val; {
+		case v == nil:
 		case v.Awaited:
 			return false
 		case v.Status == Up:
@@ -74,10 +78,11 @@ func (s *State) recovered(asked []TargetID) bool {
 	return some
 }
 
-// health sets the health of an endpoint and the lowest weight that it asks for, from the verdicts on these targets. Without a check it is up.
-func (s *State) health(out *endpointState, asked []TargetID, trial []string) {
-	worst := s.worst(s.verdictsInForce(), asked, trial)
+// health sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.
+func (s *State) health(out *endpointState, asked []askedTarget, trial []string) {
+	worst := s.worst(asked, trial)
 	if out.health, out.trial, out.weight = worst.status, worst.trial, worst.weight; out.trial {
 		out.health = Unknown
 	}
+	out.recovered = out.health == Unknown && recovered(asked)
 }

@@ -54,7 +54,9 @@ func TestWorstDecides(t *testing.T) {
 			t.Errorf("%+v: check %q decides, on trial %v", c, v.Target, onTrial)
 		}
 		var got endpointState
-		if s.health(&got, []TargetID{id(0), id(1)}, trial); got.health != c.health {
+		asked := []askedTarget{{key: id(0)}, {key: id(1)}}
+		s.verdicts.getAll(asked)
+		if s.health(&got, asked, trial); got.health != c.health {
 			t.Errorf("%+v: health %v", c, got.health)
 		}
 	}

@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"hash/maphash"
 	"slices"
 	"time"
 )
@@ -85,8 +84,8 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 	summary := func() selectionSummary {
 		var hash uint64
 		for _, list := range s.candidates() {
-			for _, m := range *list {
-				hash = hash*31 + maphash.Comparable(pseed, m)
+			for i := range *list {
+				hash = (*list)[i].addToHash(hash)
 			}
 		}
 		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, hash}
@@ -96,6 +95,17 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 		b.kinds.add(summary(), s)
 	}
 	return out
+}
+
+// addToHash returns the hash of a list of candidates, from that of those before m.
+func (m *Candidate) addToHash(hash uint64) uint64 {
+	const prime = 1099511628211 // of FNV-1
+	for _, n := range [...]uint64{
+		uint64(m.Health), uint64(m.Step), uint64(m.Cause), uint64(m.Weight), uint64(m.Priority), uint64(m.Asks), uint64(m.Share), uint64(m.Left.Unix()), uint64(m.Back.Unix()),
+	} {
+		hash = hash*prime + n
+	}
+	return hash
 }
 
 // isLike reports whether two selections are the same but for their services.

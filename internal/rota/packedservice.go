@@ -6,6 +6,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // packedService is a service in little memory: of 100,000 services, most differ only in their names and addresses. It never changes. Two equal ones are the same
@@ -33,7 +34,7 @@ func comparePacked(a, b *packedService) int { return cmp.Compare(a.name, b.name)
 
 // serviceNamed returns the service with a name in a list that is sorted by name, or nil.
 func serviceNamed(l sortedList[packedService], n Name) *packedService {
-	return l.find(func(p *packedService) int { return cmp.Compare(p.name, n) })
+	return l.find(func(p *packedService) int { return strings.Compare(string(p.name), string(n)) })
 }
 
 // unpack returns the service, or nil for nil.
@@ -108,22 +109,33 @@ func (p *packedService) targets(visit func(endpoint int, id TargetID, c *keyedCh
 	}
 }
 
-// target returns the target for a check of the endpoint at position i, which has the address a.
-func (k *serviceKind) target(i int, a netip.Addr, c *keyedCheck) TargetID {
-	if m := k.like.Endpoints[i].Monitor; m.IsValid() {
-		a = m
-	}
-	return newTarget(a, c.Check, c.key).ID
+// probed returns the address that is probed for the endpoint at position i, which has the address a.
+func (k *serviceKind) probed(i int, a netip.Addr) netip.Addr {
+	return cmp.Or(k.like.Endpoints[i].Monitor, a)
 }
 
-// appendAsked adds the targets of the required checks of the endpoint at position i, which has the address a.
-func (p *packedService) appendAsked(to []TargetID, i int, a netip.Addr) []TargetID {
-	for j, c := range p.kind.checks[i] {
-		if !p.kind.like.Endpoints[i].Checks[j].Observe {
-			to = append(to, p.kind.target(i, a, c))
+// target returns the target for a check of the endpoint at position i, which has the address a.
+func (k *serviceKind) target(i int, a netip.Addr, c *keyedCheck) TargetID {
+	return newTarget(k.probed(i, a), c.Check, c.key).ID
+}
+
+// required yields the required checks of the endpoint at position i.
+func (k *serviceKind) required(i int) iter.Seq[*keyedCheck] {
+	return func(yield func(*keyedCheck) bool) {
+		for j, c := range k.checks[i] {
+			if !k.like.Endpoints[i].Checks[j].Observe && !yield(c) {
+				return
+			}
 		}
 	}
-	return to
+}
+
+// askedOf returns the targets of the required checks of the endpoint at position i, which has the address a.
+func (p *packedService) askedOf(i int, a netip.Addr) (out []TargetID) {
+	for c := range p.kind.required(i) {
+		out = append(out, p.kind.target(i, a, c))
+	}
+	return out
 }
 
 // asked returns for each endpoint the targets of its required checks.
@@ -133,7 +145,7 @@ func (p *packedService) asked() [][]TargetID {
 	}
 	out := make([][]TargetID, len(p.kind.like.Endpoints))
 	for i, a := range p.endpoints() {
-		out[i] = p.appendAsked(nil, i, a)
+		out[i] = p.askedOf(i, a)
 	}
 	return out
 }

@@ -1,9 +1,9 @@
 package rota
 
 import (
+	"bytes"
 	"hash/maphash"
 	"iter"
-	"math/bits"
 	"slices"
 )
 
@@ -16,9 +16,8 @@ type pmap[K comparable, V any] struct {
 
 // pnode has either entries or, for the next bits of the hashes, the nodes below it.
 type pnode[K comparable, V any] struct {
-	below   []*pnode[K, V] // one for each bit in bitmap
-	entries *pentries[K, V]
-	bitmap  uint8 // 0: it has entries
+	entries *pentries[K, V] // nil: it has nodes below
+	below   [pmask + 1]*pnode[K, V]
 }
 
 // pentries are the entries of a node.
@@ -60,19 +59,61 @@ func (m pmap[K, V]) get(k K) (V, bool) {
 	return zero, false
 }
 
+// getAll sets the value of each entry to that of its key in the map, or to zero. In a large map most of the time of get passes with waiting for memory, once
+// for each level. So getAll goes one level down for several keys before it goes to the next, and the processor waits for all at once.
+func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
+	const atOnce = 16
+	for some := range slices.Chunk(entries, atOnce) {
+		var hashes [atOnce]uint64
+		var nodes [atOnce]*pnode[K, V]
+		for i := range some {
+			hashes[i], nodes[i] = phash(some[i].key), m.root
+		}
+		for shift, moved := 0, true; moved; shift += pbits {
+			moved = false
+			for i, n := range nodes[:len(some)] {
+				if n != nil && n.entries == nil {
+					nodes[i], moved = n.below[hashes[i]>>shift&pmask], true
+				}
+			}
+		}
+		var probably [atOnce]*pentry[K, V]
+		for i, n := range nodes[:len(some)] {
+			if n != nil {
+				probably[i] = n.entries.firstWith(ptag(hashes[i]))
+			}
+		}
+		var found [atOnce]pentry[K, V]
+		for i, e := range probably[:len(some)] {
+			if e != nil {
+				found[i] = *e
+			}
+		}
+		for i := range some {
+			if some[i].val = found[i].val; probably[i] == nil || found[i].key != some[i].key {
+				some[i].val, _ = m.get(some[i].key)
+			}
+		}
+	}
+}
+
 // find returns the entry of a key with the hash h, or nil.
 func (n *pnode[K, V]) find(k K, h uint64, shift int) *pentry[K, V] {
-	for ; n != nil && n.bitmap != 0; shift += pbits {
-		bit := uint8(1) << (h >> shift & pmask)
-		if n.bitmap&bit == 0 {
-			return nil
-		}
-		n = n.below[bits.OnesCount8(n.bitmap&(bit-1))]
+	for ; n != nil && n.entries == nil; shift += pbits {
+		n = n.below[h>>shift&pmask]
 	}
 	if n != nil {
 		if i := n.entries.position(k, ptag(h)); i >= 0 {
 			return &n.entries.list[i]
 		}
+	}
+	return nil
+}
+
+// firstWith returns the first entry with a tag, or nil.
+func (e *pentries[K, V]) firstWith(tag uint8) *pentry[K, V] {
+	if i := bytes.IndexByte(e.tags[:min(len(e.list), pfull)], tag); i >= 0 {
+		return &e.list[i]
 	}
 	return nil
 }
@@ -138,26 +179,19 @@ func (n *pnode[K, V]) with(e pentry[K, V], h uint64, shift int, inPlace bool) (n
 	if n == nil {
 		n, inPlace = &pnode[K, V]{entries: &pentries[K, V]{}}, true
 	}
-	if n.bitmap == 0 && len(n.entries.list) >= pfull && shift < pall && n.entries.position(e.key, ptag(h)) < 0 {
+	if n.entries != nil && len(n.entries.list) >= pfull && shift < pall && n.entries.position(e.key, ptag(h)) < 0 {
 		n, inPlace = n.split(shift), true
 	}
 	next = n
 	if !inPlace {
 		next = new(*n)
 	}
-	if n.bitmap == 0 {
+	if n.entries != nil {
 		next.entries, grew = n.entries.with(e, h, inPlace)
 		return next, grew
 	}
-	bit := uint8(1) << (h >> shift & pmask)
-	i := bits.OnesCount8(n.bitmap & (bit - 1))
-	if n.bitmap&bit == 0 {
-		next.below = slices.Concat(n.below[:i], []*pnode[K, V]{nil}, n.below[i:])
-		next.bitmap |= bit
-	} else if !inPlace {
-		next.below = slices.Clone(n.below)
-	}
-	next.below[i], grew = next.below[i].with(e, h, shift+pbits, inPlace)
+	at := h >> shift & pmask
+	next.below[at], grew = n.below[at].with(e, h, shift+pbits, inPlace)
 	return next, grew
 }
 
@@ -177,7 +211,7 @@ func (n *pnode[K, V]) split(shift int) *pnode[K, V] {
 		if g := &groups[at]; len(g.list) > 0 {
 			own := &pentries[K, V]{list: make([]pentry[K, V], len(g.list)), tags: g.tags} // without unused capacity
 			copy(own.list, g.list)
-			out.below, out.bitmap = append(out.below, &pnode[K, V]{entries: own}), out.bitmap|1<<at
+			out.below[at] = &pnode[K, V]{entries: own}
 		}
 	}
 	return out
@@ -196,7 +230,10 @@ func (m pmap[K, V]) without(k K) pmap[K, V] {
 
 // without returns a copy without a key, or nil if nothing is left in it.
 func (n *pnode[K, V]) without(k K, h uint64, shift int) (next *pnode[K, V], had bool) {
-	if n.bitmap == 0 {
+	if n == nil {
+		return nil, false
+	}
+	if n.entries != nil {
 		i := n.entries.position(k, ptag(h))
 		switch {
 		case i < 0:
@@ -206,25 +243,15 @@ func (n *pnode[K, V]) without(k K, h uint64, shift int) (next *pnode[K, V], had 
 		}
 		return &pnode[K, V]{entries: n.entries.without(i)}, true
 	}
-	bit := uint8(1) << (h >> shift & pmask)
-	if n.bitmap&bit == 0 {
+	at := h >> shift & pmask
+	below, had := n.below[at].without(k, h, shift+pbits)
+	if !had {
 		return n, false
-	}
-	i := bits.OnesCount8(n.bitmap & (bit - 1))
-	below, had := n.below[i].without(k, h, shift+pbits)
-	switch {
-	case !had:
-		return n, false
-	case below != nil:
-		next = new(*n)
-		next.below = slices.Clone(n.below)
-		next.below[i] = below
-		return next, true
-	case len(n.below) == 1:
-		return nil, true
 	}
 	next = new(*n)
-	next.below, next.bitmap = slices.Concat(n.below[:i], n.below[i+1:]), n.bitmap&^bit
+	if next.below[at] = below; *next == (pnode[K, V]{}) {
+		return nil, true
+	}
 	return next, true
 }
 
@@ -237,14 +264,15 @@ func (n *pnode[K, V]) each(yield func(K, V) bool) bool {
 	if n == nil {
 		return true
 	}
-	if n.bitmap == 0 {
+	if n.entries != nil {
 		for i := range n.entries.list {
 			if e := &n.entries.list[i]; !yield(e.key, e.val) {
 				return false
 			}
 		}
+		return true
 	}
-	for _, below := range n.below {
+	for _, below := range &n.below {
 		if !below.each(yield) {
 			return false
 		}
@@ -261,7 +289,7 @@ func changedNodes[K, V comparable](a, b *pnode[K, V], shift int, visit func(K)) 
 	switch {
 	case a == b:
 		return
-	case a == nil || b == nil || a.bitmap == 0 || b.bitmap == 0: // one of them has few entries or none
+	case a == nil || b == nil || a.entries != nil || b.entries != nil: // one of them has few entries or none
 		a.each(func(k K, v V) bool {
 			if e := b.find(k, phash(k), shift); e == nil || e.val != v {
 				visit(k)
@@ -276,18 +304,9 @@ func changedNodes[K, V comparable](a, b *pnode[K, V], shift int, visit func(K)) 
 		})
 		return
 	}
-	for both := a.bitmap | b.bitmap; both != 0; both &= both - 1 {
-		bit := both & -both
-		changedNodes(a.at(bit), b.at(bit), shift+pbits, visit)
+	for at := range a.below {
+		changedNodes(a.below[at], b.below[at], shift+pbits, visit)
 	}
-}
-
-// at returns the node below n for a bit, or nil.
-func (n *pnode[K, V]) at(bit uint8) *pnode[K, V] {
-	if n.bitmap&bit == 0 {
-		return nil
-	}
-	return n.below[bits.OnesCount8(n.bitmap&(bit-1))]
 }
 
 // withAll returns a copy with many entries, whose keys differ. It copies each node once, and so makes much less garbage than with for each of them.
@@ -314,21 +333,16 @@ type phashed[K comparable, V any] struct {
 
 // withAll returns a copy with these entries, and how many of them are new.
 func (n *pnode[K, V]) withAll(add []phashed[K, V], shift int) (next *pnode[K, V], grew int) {
-	if n == nil || n.bitmap == 0 {
+	if n == nil || n.entries != nil {
 		return n.mergeAll(add, shift)
 	}
 	groups := groupByHash(add, shift)
-	next = &pnode[K, V]{below: make([]*pnode[K, V], 0, pmask+1)}
+	next = new(*n)
 	for at := range groups {
-		bit := uint8(1) << at
-		below := n.at(bit)
 		if len(groups[at]) > 0 {
 			more := 0
-			below, more = below.withAll(groups[at], shift+pbits)
+			next.below[at], more = n.below[at].withAll(groups[at], shift+pbits)
 			grew += more
-		}
-		if below != nil {
-			next.below, next.bitmap = append(next.below, below), next.bitmap|bit
 		}
 	}
 	return next, grew
@@ -369,11 +383,11 @@ func pnodeOf[K comparable, V any](all []phashed[K, V], shift int) *pnode[K, V] {
 		}
 		return &pnode[K, V]{entries: own}
 	}
-	out := &pnode[K, V]{below: make([]*pnode[K, V], 0, pmask+1)}
+	out := &pnode[K, V]{}
 	groups := groupByHash(all, shift)
 	for at := range groups {
 		if len(groups[at]) > 0 {
-			out.below, out.bitmap = append(out.below, pnodeOf(groups[at], shift+pbits)), out.bitmap|1<<at
+			out.below[at] = pnodeOf(groups[at], shift+pbits)
 		}
 	}
 	return out

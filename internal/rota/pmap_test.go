@@ -11,31 +11,37 @@ import (
 func TestPmap(t *testing.T) { checkPmap(t) }
 
 func checkPmap(t *testing.T) {
+	const keys = 3 * pfull // so that nodes are split
 	rapid.Check(t, func(t *rapid.T) {
 		type version struct {
 			m    pmap[int, int]
 			want map[int]int
 		}
 		filled := version{want: map[int]int{}}
-		for range rapid.IntRange(0, 100).Draw(t, "filled with") {
-			k, v := rapid.IntRange(0, 60).Draw(t, "key"), rapid.IntRange(0, 3).Draw(t, "value")
+		for range rapid.IntRange(0, keys).Draw(t, "filled with") {
+			k, v := rapid.IntRange(0, keys-1).Draw(t, "key"), rapid.IntRange(0, 3).Draw(t, "value")
 			filled.m.put(k, v)
 			filled.want[k] = v
 		}
 		versions := []version{filled}
-		for range rapid.IntRange(1, 200).Draw(t, "steps") {
+		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			last := versions[len(versions)-1]
 			want, m := maps.Clone(last.want), last.m
-			k := rapid.IntRange(0, 60).Draw(t, "key")
+			k := rapid.IntRange(0, keys-1).Draw(t, "key")
 			switch rapid.IntRange(0, 5).Draw(t, "change") {
-			case 0, 1:
+			case 0:
 				m = m.without(k)
 				delete(want, k)
+			case 1:
+				for i := range rapid.SampledFrom([]int{5, keys / 2, keys}).Draw(t, "removed") {
+					m = m.without((k + i) % keys)
+					delete(want, (k+i)%keys)
+				}
 			case 2:
 				var entries []pentry[int, int]
-				for i := range rapid.SampledFrom([]int{0, 1, 5, 61}).Draw(t, "entries") {
-					entries = append(entries, pentry[int, int]{(k + i) % 61, i % 3})
-					want[(k+i)%61] = i % 3
+				for i := range rapid.SampledFrom([]int{0, 1, 5, keys / 2, keys}).Draw(t, "entries") {
+					entries = append(entries, pentry[int, int]{(k + i) % keys, i % 3})
+					want[(k+i)%keys] = i % 3
 				}
 				m = m.withAll(entries)
 			default:
@@ -48,10 +54,15 @@ func checkPmap(t *testing.T) {
 			if got := maps.Collect(v.m.all()); !maps.Equal(got, v.want) || v.m.len() != len(v.want) {
 				t.Fatalf("got %v, want %v", got, v.want)
 			}
-			for k := range 61 {
+			all := make([]pentry[int, int], keys)
+			for k := range all {
+				all[k] = pentry[int, int]{k, -1}
+			}
+			v.m.getAll(all)
+			for k := range keys {
 				got, ok := v.m.get(k)
-				if want, had := v.want[k]; got != want || ok != had {
-					t.Fatalf("get %d: got %d %v", k, got, ok)
+				if want, had := v.want[k]; got != want || ok != had || all[k].val != want {
+					t.Fatalf("key %d: get has %d %v, getAll %d, want %d %v", k, got, ok, all[k].val, want, had)
 				}
 			}
 		}
@@ -64,7 +75,7 @@ func checkPmap(t *testing.T) {
 			}
 			seen[k] = true
 		})
-		for k := range 61 {
+		for k := range keys {
 			x, hadX := a.want[k]
 			y, hadY := b.want[k]
 			if (hadX != hadY || x != y) && !seen[k] {
