@@ -138,6 +138,10 @@ func BenchmarkReports(b *testing.B) {
 			return out
 		}
 		up := round(0)
+		times := make([]rota.ProbeTime, count)
+		for i := range times {
+			times[i] = rota.ProbeTime(10 + i%20) // neighbours differ, as real ones do
+		}
 		for _, c := range []struct {
 			name string
 			next []*rota.Opinion
@@ -147,7 +151,7 @@ func BenchmarkReports(b *testing.B) {
 			in := NewInbox(n, nil)
 			seq := uint64(0)
 			pack := func(v string) []byte {
-				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2]})
+				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2], Times: times})
 			}
 			packs := make([][]byte, len(vantages))
 			next := func() {

@@ -131,3 +131,61 @@ func TestInvalidProbeTimes(t *testing.T) {
 		t.Errorf("a value of a later version became %d", got.Times[0])
 	}
 }
+
+// Real probe times differ from target to target. Those of a large table arrive in several reports, which stay small.
+func TestProbeTimesOfManyTargets(t *testing.T) {
+	const targets, parts = 100_000, 5
+	rng := rand.New(rand.NewPCG(5, 6))
+	table := testTable(targets)
+	r := upReport(table)
+	for i, id := range table.Targets() {
+		r.Times = append(r.Times, ProbeTime(1+rng.IntN(int(MaxProbeTime))))
+		if i%50 == 0 {
+			r.Opinions[i] = &Opinion{Target: id, Status: Down, Class: ClassTimeout, Reason: "no answer within 3s", Since: epoch.Add(time.Duration(rng.IntN(1000)) * time.Minute)}
+		}
+	}
+	var u Unpacker
+	send := func(table *Table) *Report {
+		r.Seq++
+		b := table.Pack(r)
+		if len(b) > 64<<10 {
+			t.Errorf("report %d has %d bytes", r.Seq, len(b))
+		}
+		return mustUnpack(t, &u, table, b, epoch)
+	}
+	for range parts {
+		send(table)
+	}
+	got := u.Last()
+	if !slices.Equal(got.Times, r.Times) {
+		t.Fatalf("not all times have arrived after %d reports", parts)
+	}
+	if again := send(table); &again.Times[0] != &got.Times[0] {
+		t.Error("unchanged times were copied")
+	}
+	kept := slices.Clone(got.Times)
+	r.Times = slices.Repeat([]ProbeTime{7}, targets)
+	send(table)
+	if !slices.Equal(got.Times, kept) {
+		t.Error("a later report has changed the times of an earlier one")
+	}
+	r.Times = kept
+	for range parts {
+		send(table)
+	}
+	smaller := NewTable(table.Targets()[10:])
+	if got := send(smaller); !slices.Equal(got.Times, r.Times[10:]) {
+		t.Error("with another table, targets lose their times or get those of others")
+	}
+}
+
+func TestInvalidPartOfProbeTimes(t *testing.T) {
+	for name, payload := range map[string][]byte{
+		"no count": {1}, "begins beyond the table": {4, 0}, "ends beyond the table": {2, 2}, "more times than the count": {0, 1, 9, 10},
+		"a number that is too large": slices.Repeat([]byte{0xff}, 11),
+	} {
+		if _, err := (&packed{times: payload, some: true}).readTimes(3, nil); !errors.Is(err, ErrReport) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

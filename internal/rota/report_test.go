@@ -408,6 +408,7 @@ func FuzzUnpack(f *testing.F) {
 	}
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldTable, table.mark[:], fieldStatus, []byte{0x57, 1, 1}, fieldDetails, uv(1, 0), fieldWeights, []byte{1, 50, 0, 255}))
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, 9, "?", fieldTable, table.mark[:], fieldStatus, []byte{1, 2, 3}, fieldDetails, uv(1, 0)))
+	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldSomeTimes, []byte{2, 4, 7, 9 | moreTimes, 1}, fieldTable, table.mark[:], fieldStatus, []byte{0x55, 0x55, 1}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var u Unpacker
 		if _, err := u.Unpack(table, table.Pack(upReport(table)), epoch); err != nil {

@@ -13,7 +13,8 @@ import (
 // the others have the same bytes if the opinions are the same.
 //
 // fieldTimes has a byte for each target of the table, in its order, with its ProbeTime. If moreTimes is added, a uvarint follows: how many
-// further targets have the same. Targets at the end may be left out.
+// further targets have the same. Targets at the end may be left out. A large table has fieldSomeTimes instead: two uvarints, the number of
+// targets before a part of the table and the number in it, and then the times of this part. The other targets keep their last times.
 //
 // fieldStatus has two bits for each target of the table, in its order, beginning with the lowest bits of the first byte: 0 unknown, 1 up,
 // 2 down, 3 draining. fieldReasons has pairs of class and reason, each as length and text.
@@ -31,6 +32,7 @@ const (
 	fieldSeq         = 3 // uvarint
 	fieldSent        = 4 // varint: milliseconds since 1970
 	fieldTimes       = 5
+	fieldSomeTimes   = 6
 	fieldTable       = 16
 	fieldAbstain     = 17 // text
 	fieldStatus      = 18
@@ -38,8 +40,6 @@ const (
 	fieldDetails     = 20
 	fieldWeights     = 21
 	fieldEnd         = 127 // the last field, empty; without it the report is incomplete
-
-	moreTimes = 1 << 7
 )
 
 // Bounds of packed reports.
@@ -50,7 +50,7 @@ const (
 	maxReasonBytes = 256 << 10
 	maxDetails     = 700 << 10 // bytes
 	maxWeights     = 256 << 10 // bytes; further weights are left out
-	maxTimes       = 256 << 10 // bytes; further probe times are left out
+	maxTimes       = 256 << 10 // bytes
 	maxHeaderText  = 1 << 10   // largest name of a vantage, in bytes
 )
 
@@ -87,20 +87,11 @@ func (t *Table) Pack(r *Report) []byte {
 		field(fieldAbstain, []byte(CleanReason("%s", r.Abstain)))
 	}
 	p := packer{status: make([]byte, (len(t.ids)+3)/4)}
-	j, found := 0, 0
-	for i, id := range t.ids {
-		for j < len(r.Opinions) && r.Opinions[j].Target < id {
-			j++
-		}
-		if j == len(r.Opinions) {
-			break
-		}
-		if o := r.Opinions[j]; o.Target == id {
-			p.add(i, o)
-			j++
-			found++
-		}
-	}
+	found := 0
+	t.eachOpinion(r, 0, len(t.ids), func(i, j int) {
+		p.add(i, r.Opinions[j])
+		found++
+	})
 	sameTargets := found == len(t.ids) && found == len(r.Opinions)
 	field(fieldStatus, p.status)
 	if len(p.details) > 0 {
@@ -113,52 +104,10 @@ func (t *Table) Pack(r *Report) []byte {
 		}
 	}
 	field(fieldEnd, nil)
-	if times := t.times(r, sameTargets, min(maxTimes, MaxPacked-len(b)-64)); len(times) > 0 {
-		b = slices.Insert(b, header, append(binary.AppendUvarint([]byte{fieldTimes}, uint64(len(times))), times...)...)
+	if tag, times := t.packTimes(r, sameTargets); len(times) > 0 && len(times) < MaxPacked-len(b)-64 {
+		b = slices.Insert(b, header, append(binary.AppendUvarint([]byte{tag}, uint64(len(times))), times...)...)
 	}
 	return b
-}
-
-// times packs the probe times, in at most this many bytes. If the report has opinions on the targets of the table and no others, it need not look at
-// them, which takes much longer than the rest.
-func (t *Table) times(r *Report, sameTargets bool, most int) []byte {
-	var out []byte
-	value, n := ProbeTime(0), 0 // the last n targets have this value, and are not in out yet
-	add := func() {
-		switch {
-		case n == 1:
-			out = append(out, byte(value))
-		case n > 1:
-			out = binary.AppendUvarint(append(out, byte(value)|moreTimes), uint64(n-1))
-		}
-	}
-	i := 0
-	for j := range r.Times[:min(len(r.Times), len(r.Opinions))] {
-		for !sameTargets && i < len(t.ids) && t.ids[i] < r.Opinions[j].Target {
-			if value != 0 {
-				add()
-				value, n = 0, 0
-			}
-			n++
-			i++
-		}
-		if i == len(t.ids) || len(out) > most-2*binary.MaxVarintLen64 {
-			break
-		}
-		if !sameTargets && t.ids[i] != r.Opinions[j].Target {
-			continue
-		}
-		if x := min(r.Times[j], MaxProbeTime); x != value {
-			add()
-			value, n = x, 0
-		}
-		n++
-		i++
-	}
-	if value != 0 {
-		add()
-	}
-	return out
 }
 
 // weights packs the weights of targets that are up, in at most this many bytes.
@@ -259,6 +208,7 @@ type ReportHeader struct {
 type packed struct {
 	ReportHeader
 	times   []byte
+	some    bool   // times is fieldSomeTimes
 	body    []byte // the fields that are equal if the opinions are equal
 	abstain string
 	status  []byte
@@ -310,8 +260,8 @@ func parsePacked(b []byte) (p packed, err error) {
 			var ms int64
 			ms, n = binary.Varint(payload)
 			p.Sent, whole = timeOf(ms), n == len(payload)
-		case fieldTimes:
-			p.times, whole = payload, len(payload) <= maxTimes
+		case fieldTimes, fieldSomeTimes:
+			p.times, p.some, whole = payload, tag == fieldSomeTimes, len(payload) <= maxTimes
 		case fieldTable:
 			whole = len(payload) == copy(p.Table[:], payload) && len(payload) == len(p.Table)
 		case fieldAbstain:
@@ -353,30 +303,6 @@ func timeOf(ms int64) time.Time {
 		return time.Time{}
 	}
 	return time.UnixMilli(ms).UTC()
-}
-
-// readTimes returns the probe times of all targets. Values of later versions become MaxProbeTime.
-func (p *packed) readTimes(targets int) ([]ProbeTime, error) {
-	if len(p.times) == 0 {
-		return nil, nil
-	}
-	out := make([]ProbeTime, 0, targets)
-	for rest := p.times; len(rest) > 0; {
-		value, more, size := min(ProbeTime(rest[0]&^moreTimes), MaxProbeTime), uint64(0), 0
-		if rest[0]&moreTimes != 0 {
-			if more, size = binary.Uvarint(rest[1:]); size <= 0 {
-				return nil, fmt.Errorf("%w: the probe time of target %d is incomplete", ErrReport, len(out))
-			}
-		}
-		if more >= uint64(targets-len(out)) {
-			return nil, fmt.Errorf("%w: more probe times than the %d targets", ErrReport, targets)
-		}
-		for range more + 1 {
-			out = append(out, value)
-		}
-		rest = rest[1+size:]
-	}
-	return out, nil
 }
 
 // detail is what a report says about one target besides its status.
@@ -487,7 +413,6 @@ type Unpacker struct {
 	body    []byte // of the last report
 	status  []byte // inside body
 	details []detail
-	times   []byte // packed, of the last report
 	last    *Report
 }
 
@@ -507,14 +432,12 @@ func (u *Unpacker) Unpack(t *Table, b []byte, at time.Time) (*Report, error) {
 	}
 	r := &Report{Vantage: p.Vantage, Incarnation: p.Incarnation, Seq: p.Seq, Sent: p.Sent, At: at}
 	n := len(t.ids)
-	if u.last != nil && u.table.mark == t.mark && string(p.times) == string(u.times) {
-		r.Times = u.last.Times
-	} else if r.Times, err = p.readTimes(n); err != nil {
+	if r.Times, err = p.readTimes(n, u.lastTimes(t)); err != nil {
 		return nil, err
 	}
 	if u.last != nil && string(p.body) == string(u.body) {
 		r.Abstain, r.Opinions = u.last.Abstain, u.last.Opinions
-		u.times, u.last = append(u.times[:0], p.times...), r
+		u.last = r
 		return r, nil
 	}
 	if len(p.status) != (n+3)/4 || n%4 != 0 && p.status[n/4]>>(n%4*2) != 0 {
@@ -527,7 +450,6 @@ func (u *Unpacker) Unpack(t *Table, b []byte, at time.Time) (*Report, error) {
 	r.Abstain = CleanReason("%s", p.abstain)
 	u.opine(r, t, &p, details)
 	u.table, u.details, u.last = t, details, r
-	u.times = append(u.times[:0], p.times...)
 	u.body = slices.Clone(p.body)
 	u.status = statusIn(u.body)
 	return r, nil
@@ -554,7 +476,7 @@ func (u *Unpacker) opine(r *Report, t *Table, p *packed, details []detail) {
 	if u.last == nil || u.table.mark != t.mark {
 		r.Opinions = make([]*Opinion, len(t.ids))
 		if u.last != nil {
-			u.align(t, r.Opinions)
+			t.eachOpinion(u.last, 0, len(t.ids), func(i, j int) { r.Opinions[i] = u.last.Opinions[j] })
 		}
 		k := 0
 		for i := range r.Opinions {
@@ -620,15 +542,17 @@ func plainlyUp(s Status, c Class) bool {
 	return s == Up && (c == ClassOK || c == ClassNone)
 }
 
-// align puts the opinions of the last report into the order of another table.
-func (u *Unpacker) align(t *Table, out []*Opinion) {
+// eachOpinion calls visit for the targets of the table, from one position up to another, on which a report has an opinion. i is the position in the table, and j
+// that in the report.
+func (t *Table) eachOpinion(r *Report, from, to int, visit func(i, j int)) {
 	j := 0
-	for i, id := range t.ids {
-		for j < len(u.last.Opinions) && u.last.Opinions[j].Target < id {
+	for i := from; i < to; i++ {
+		for j < len(r.Opinions) && r.Opinions[j].Target < t.ids[i] {
 			j++
 		}
-		if j < len(u.last.Opinions) && u.last.Opinions[j].Target == id {
-			out[i] = u.last.Opinions[j]
+		if j < len(r.Opinions) && r.Opinions[j].Target == t.ids[i] {
+			visit(i, j)
+			j++
 		}
 	}
 }
