@@ -42,7 +42,7 @@ func newNode(b *testing.B, services int, check string) *node {
 	n := &node{b: b, binary: os.Getenv("ROTA_E2E_BINARY"), dir: b.TempDir(), services: services, check: check, ttl: 30, lastTTL: 30, api: freeAddress(b), dns: freeAddress(b), client: http.Client{Timeout: patience}}
 	if n.binary == "" {
 		n.binary = filepath.Join(n.dir, "rota")
-		if out, err := exec.Command("go", "build", "-o", n.binary, "../../cmd/rota").CombinedOutput(); err != nil {
+		if out, err := exec.Command("../build", n.binary).CombinedOutput(); err != nil {
 			b.Fatalf("%v\n%s", err, out)
 		}
 	}
