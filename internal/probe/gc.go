@@ -56,19 +56,31 @@ func readHeapStats() heapStats {
 func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(percent int)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+	// A start may need a hundred megabytes more within a second, and three times as much would then stay in memory.
+	often := time.NewTicker(50 * time.Millisecond)
+	defer often.Stop()
 	g, was := growth{percent: maxGrowth}, readStats()
 	for {
+		var soon <-chan time.Time
+		if g.percent > defaultGrowth {
+			soon = often.C
+		}
+		next := g.percent
 		select {
+		case <-soon:
+			if readStats().live > smallHeap {
+				next = defaultGrowth
+			}
 		case <-tick.C:
+			is := readStats()
+			next, was = g.next(is.collections-was.collections, is.live), is
 		case <-end:
 			return
 		}
-		is := readStats()
-		if next := g.next(is.collections-was.collections, is.live); next != g.percent {
+		if next != g.percent {
 			g.percent, g.busy, g.calm, g.seconds = next, 0, 0, 0
 			set(next)
 		}
-		was = is
 	}
 }
 
@@ -105,10 +117,11 @@ func (g *growth) next(collections, live uint64) int {
 	return g.percent
 }
 
-// nextOfLarge lets a large heap grow more only after a minute with much garbage. A start or a failure of all targets is over before, and needs the most memory.
+// nextOfLarge lets a large heap grow more only after five minutes with much garbage. A start or a failure of all targets is over before, also on a
+// busy machine, and needs the most memory.
 func (g *growth) nextOfLarge(live uint64) int {
 	const (
-		busySeconds = 60
+		busySeconds = 300
 		busyBytes   = 128 << 20 // that collections examine in a second; this takes a fifth of a processor
 		restBegins  = 10        // recent collections, at most; with less growth there are more
 		restEnds    = 24

@@ -58,8 +58,8 @@ func TestAdjustGrowth(t *testing.T) {
 			{"fewer collections, as the heap grows more", 60, 2, 10, nil},
 			{"few handshakes", 60, 1, 10, []int{100, 50}},
 			{"very many again", 60, 16, 64, []int{100, 200}},
-			{"a heap that is not small any more", 2, 16, 65, []int{15}},
-			{"much garbage for less than a minute", 55, 16, 65, nil},
+			{"a heap that is not small any more", 2, 16, 65, []int{50, 15}}, // the first before a second has passed
+			{"much garbage for less than five minutes", 295, 16, 65, nil},
 			{"and for longer", 60, 16, 65, []int{50}},
 			{"a large heap at rest", 100, 0, 65, []int{15, 10}},
 			{"still at rest", 60, 0, 65, nil},

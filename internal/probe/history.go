@@ -24,7 +24,7 @@ var traces = sync.Pool{New: func() any { return &Trace{Steps: make([]rota.ProbeS
 
 // ring holds the last records of all targets. A new record replaces the oldest.
 type ring struct {
-	records []*record
+	records []record // made at once: single ones would lie between garbage, and keep its memory in use
 	at      int
 	size    int
 }
@@ -50,11 +50,10 @@ func newHistory(size int) history {
 
 // next returns a free record of r.
 func (h *history) next(r *ring) *record {
-	if len(r.records) < r.size {
-		r.records = append(r.records, &record{})
-		return r.records[len(r.records)-1]
+	if r.records == nil {
+		r.records = make([]record, r.size)
 	}
-	x := r.records[r.at]
+	x := &r.records[r.at]
 	h.forget(x)
 	r.at = (r.at + 1) % r.size
 	return x
