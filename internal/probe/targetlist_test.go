@@ -179,18 +179,20 @@ func probeAll(s *scheduler) {
 	}
 }
 
-// Opinions are gathered once after very many have changed, when few change any more.
+// Opinions are gathered once after very many have changed, when few change any more and few fail.
 func TestScatteredOpinions(t *testing.T) {
 	const targets = 100_000
 	var c scatteredOpinions
 	now := int64(1)
 	for i, step := range []struct {
-		changed int
-		want    bool
-	}{{targets/4 - 1, false}, {0, false}, {1, false}, {targets / 100, false}, {targets/100 - 1, true}, {0, false}, {0, false}} {
+		changed, failing int
+		want             bool
+	}{
+		{targets/4 - 1, 0, false}, {0, 0, false}, {1, 0, false}, {targets / 100, 0, false}, {0, targets, false}, {targets/100 - 1, targets / 2, true}, {0, 0, false}, {0, 0, false},
+	} {
 		c.count += step.changed
-		due, again := c.due(now, targets)
-		if early, _ := c.due(now+1, targets); due != step.want || early || (again == never) != (c.count < targets/4) {
+		due, again := c.due(now, targets, step.failing)
+		if early, _ := c.due(now+1, targets, step.failing); due != step.want || early || (again == never) != (c.count < targets/4) {
 			t.Errorf("step %d: due %v, a moment later %v, again at %d", i, due, early, again)
 		}
 		now += int64(gatherAfter)

@@ -133,6 +133,7 @@ type verdictPacker struct {
 type verdictSummary struct {
 	since       time.Time
 	need, votes int
+	votesSince  int64 // a hash; votes on targets that fail for the same reason differ only in their times
 	status      Status
 	weight      uint8
 	awaited     bool
@@ -141,7 +142,11 @@ type verdictSummary struct {
 // pack returns the verdict without its target, which is the key where it is stored.
 func (b *verdictPacker) pack(v *Verdict) *Verdict {
 	summary := func() verdictSummary {
-		return verdictSummary{since: v.Since, need: v.Need, votes: len(v.Votes), status: v.Status, weight: v.Weight, awaited: v.Awaited}
+		out := verdictSummary{since: v.Since, need: v.Need, votes: len(v.Votes), status: v.Status, weight: v.Weight, awaited: v.Awaited}
+		for i := range v.Votes {
+			out.votesSince = out.votesSince*31 + v.Votes[i].Since.UnixNano()
+		}
+		return out
 	}
 	out := b.kinds.find(summary, func(o *Verdict) bool {
 		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited &&

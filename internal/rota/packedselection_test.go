@@ -83,6 +83,20 @@ func TestAlikeShareMemory(t *testing.T) {
 	}
 }
 
+// When many targets fail, groups of them do so at the same time. Their verdicts share memory, also if others stand between them.
+func TestVerdictsOfFailureShareMemory(t *testing.T) {
+	const groups = 5 * maxAlikeCompared
+	var packer verdictPacker
+	different := map[*Verdict]bool{}
+	for i := range 3 * groups {
+		vote := Vote{Vantage: "a", Status: Down, Since: epoch.Add(time.Duration(i%groups) * time.Millisecond)}
+		different[packer.pack(&Verdict{Status: Down, Since: epoch.Add(time.Second), Need: 1, Votes: []Vote{vote}})] = true
+	}
+	if len(different) != groups {
+		t.Errorf("%d verdicts are kept, want %d", len(different), groups)
+	}
+}
+
 // Who asks for a service with many endpoints again and again gets the same copy, and another one after a change.
 func TestRecentCopies(t *testing.T) {
 	s, _ := grownState(t, 10)
