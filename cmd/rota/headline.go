@@ -100,7 +100,7 @@ func (h *headline) write(b *strings.Builder) {
 		if h.shown == next && worst.Blocked != "held" {
 			next = "" // a release helps only against a safety limit
 		}
-	case slices.ContainsFunc(h.services, failsOnTrial):
+	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
 		what = "a new or changed check fails, and takes no endpoint out until one has passed it: " + strings.Join(s.Trials, ", ")
@@ -127,7 +127,7 @@ func (h *headline) write(b *strings.Builder) {
 
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
 func failsOnTrial(s api.ServiceView) bool {
-	return s.Status == "up" && len(s.Trials) > 0 && len(s.Failing) > 0
+	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, api.OnTrial) })
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.

@@ -201,6 +201,9 @@ func TestTrialAmongManyServices(t *testing.T) {
 		if i >= 2*maxListed-2 {
 			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.10: down (on trial), status 404"}
 		}
+		if i == 0 { // its check on trial has no result yet
+			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.11: up again, and held for 30s"}
+		}
 		o.Services.Items = append(o.Services.Items, s)
 	}
 	var b strings.Builder

@@ -14,6 +14,7 @@ type eventFilter struct {
 	endpoints map[rota.EndpointID]bool // nil: all events
 	targets   map[rota.TargetID]bool   // of these endpoints
 	services  map[rota.Name]bool       // of which all endpoints are selected
+	named     rota.Name                // the service that the request names; its former endpoints are selected too
 }
 
 // parseSince reads a time, the last time of day such as 10:46Z, which `rota status` prints, or how long ago it was.
@@ -50,19 +51,23 @@ func (v *view) eventFilter(since, match string, history func() []rota.Record) (*
 	}
 	ids, err := v.Match(match)
 	if err != nil {
-		n, malformed := rota.ParseName(match) // a service without endpoints, or one that was removed
-		if malformed != nil {
-			return nil, v.noMatch(match, err)
+		if svc, unknown := v.named(match); unknown == nil { // a service without endpoints
+			return f.ofService(svc.Name), nil
 		}
-		svc := v.ServiceNamed(n)
-		if svc != nil {
-			n = svc.Name
+		if n, malformed := rota.ParseName(match); malformed == nil { // a service that was removed
+			records := history()
+			for n := range v.NamesFor(n) {
+				if f.ofService(n); slices.ContainsFunc(records, func(r rota.Record) bool { return concerns(new(f.part(r))) }) {
+					return f, nil
+				}
+			}
 		}
-		f.endpoints, f.services = map[rota.EndpointID]bool{}, map[rota.Name]bool{n: true}
-		if svc == nil && !slices.ContainsFunc(history(), func(r rota.Record) bool { return concerns(new(f.part(r))) }) {
-			return nil, v.noMatch(match, err)
+		return nil, v.noMatch(match, err)
+	}
+	if n, err := rota.ParseName(match); err == nil {
+		if svc := v.ServiceNamed(n); svc != nil {
+			f.named = svc.Name
 		}
-		return f, nil
 	}
 	f.endpoints, f.targets, f.services = map[rota.EndpointID]bool{}, map[rota.TargetID]bool{}, map[rota.Name]bool{}
 	for _, id := range ids {
@@ -87,6 +92,12 @@ func (v *view) eventFilter(since, match string, history func() []rota.Record) (*
 		f.services[id.Service] = whole
 	}
 	return f, nil
+}
+
+// ofService makes the filter select a service of which no endpoint is known, and returns it.
+func (f *eventFilter) ofService(n rota.Name) *eventFilter {
+	f.endpoints, f.services, f.named = map[rota.EndpointID]bool{}, map[rota.Name]bool{n: true}, n
+	return f
 }
 
 // pick returns the newest records that the filter selects, at most limit; 0: all.
@@ -138,9 +149,9 @@ func (f *eventFilter) part(r rota.Record) rota.Record {
 	return r
 }
 
-// selects reports whether an endpoint is selected. Of a whole service, also the endpoints that it no longer has are.
+// selects reports whether an endpoint is selected.
 func (f *eventFilter) selects(id rota.EndpointID) bool {
-	return f.endpoints[id] || f.services[id.Service]
+	return f.endpoints[id] || id.Service == f.named
 }
 
 // moved reports whether a change from before to after is about a selected service, or adds or removes a selected endpoint of it.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,25 @@ func TestEventsOfRemovedService(t *testing.T) {
 	}
 	if text := strings.Join(got, " "); text != "spec/0 verdicts/0 override/1 spec/0" {
 		t.Errorf("selected is %q", text)
+	}
+}
+
+// Overrides of an endpoint that was removed belong to the events of its service, but not to those of the endpoint that remains.
+func TestEventsOfRemovedEndpoint(t *testing.T) {
+	x := newTroubled(t)
+	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
+	spec := x.spec()
+	for i := range spec.Services {
+		if v := &spec.Services[i]; v.Name == "www.example.org." {
+			v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), func(e rota.Endpoint) bool { return e.Address.String() != "198.51.100.11" })
+		}
+	}
+	x.must(t, rota.Event{At: t0.Add(2 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+	for match, want := range map[string]bool{"www.example.org": true, "198.51.100.11": false} {
+		records := decode[List[rota.Record]](t, get(server(t, x.o), "/api/v1/events?match="+match)).Items
+		if got := slices.ContainsFunc(records, func(r rota.Record) bool { return len(r.Event.Overrides) > 0 }); got != want {
+			t.Errorf("%s: the override is listed: %v", match, got)
+		}
 	}
 }
 

@@ -27,6 +27,9 @@ func (v *view) votesByCheck(e *rota.Endpoint) []checkVotes {
 	return out
 }
 
+// OnTrial stands in a text of ServiceView.Failing if the check that fails is on trial.
+const OnTrial = "(on trial)"
+
 // downReason returns why an endpoint is down or draining, by the current votes or else by those of the verdict. It
 // returns "" if it is neither, or if it has an override.
 func (v *view) downReason(n rota.Name, e *rota.Endpoint) string {
@@ -39,7 +42,7 @@ func (v *view) downReason(n rota.Name, e *rota.Endpoint) string {
 	}
 	text := worst.Status.String()
 	if trial {
-		text += " (on trial)"
+		text += " " + OnTrial
 	}
 	if at := worst.Since.UTC(); !worst.Since.IsZero() { // to the minute, so that endpoints that failed together get the same text
 		layout := "15:04Z"

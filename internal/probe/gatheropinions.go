@@ -20,14 +20,14 @@ type scatteredOpinions struct {
 	lookAt  int64 // offset of the next look; 0: there are too few
 }
 
-// due reports whether the opinions on so many targets are to be gathered now. Otherwise it returns when to ask again, or never. While many targets have an
-// entry, as in a large failure, it waits: the copy would come when memory is needed most, and their opinions will change again.
-func (c *scatteredOpinions) due(now int64, targets, entries int) (due bool, again int64) {
+// due reports whether the opinions on so many targets are to be gathered now. Otherwise it returns when to ask again, or never. While most targets are
+// down it waits: the copy would come when memory is needed most, and their opinions will change again.
+func (c *scatteredOpinions) due(now int64, targets int, down func() int) (due bool, again int64) {
 	switch {
 	case c.count < max(gatherFrom, targets/4):
 		return false, never
 	case now < c.lookAt:
-	case c.lookAt != 0 && c.count-c.counted < targets/100 && entries <= max(DefaultHistory, targets/2):
+	case c.lookAt != 0 && c.count-c.counted < targets/100 && down() <= targets/2:
 		*c = scatteredOpinions{}
 		return true, never
 	default:

@@ -56,7 +56,7 @@ func readHeapStats() heapStats {
 func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(percent int)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	// A start may need a hundred megabytes more within a second, and three times as much would then stay in memory.
+	// While the heap may grow much, its size is read more often: a start can add a hundred megabytes within a second.
 	often := time.NewTicker(50 * time.Millisecond)
 	defer often.Stop()
 	g, was := growth{percent: maxGrowth}, readStats()

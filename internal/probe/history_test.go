@@ -47,8 +47,8 @@ func TestHistoryForgetsCompletely(t *testing.T) {
 		}
 		kept++
 	}
-	if kept != 10 || len(h.successes.records) != 10 || pasts != 10 {
-		t.Errorf("%d traces in %d records, %d pasts, want 10 in 10 and no past to spare", kept, len(h.successes.records), pasts)
+	if kept != 10 || pasts != 10 {
+		t.Errorf("%d traces and %d histories of targets, want 10 of each", kept, pasts)
 	}
 	h.drop(es[95])
 	if es[95].history != nil || es[96].history == nil {

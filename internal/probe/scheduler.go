@@ -125,7 +125,7 @@ func (s *scheduler) step(ctx context.Context) int64 {
 	if s.inFlight < s.p.concurrency {
 		until = min(until, max(s.queue.first(), now))
 	}
-	gather, again := s.scattered.due(now, s.list.len(), len(s.list.entries))
+	gather, again := s.scattered.due(now, s.list.len(), s.list.countDown)
 	if until = min(until, again); gather {
 		s.gatherOpinions()
 	}

@@ -191,8 +191,9 @@ func TestScatteredOpinions(t *testing.T) {
 		{targets/4 - 1, 0, false}, {0, 0, false}, {1, 0, false}, {targets / 100, 0, false}, {0, targets, false}, {targets/100 - 1, targets / 2, true}, {0, 0, false}, {0, 0, false},
 	} {
 		c.count += step.changed
-		due, again := c.due(now, targets, step.failing)
-		if early, _ := c.due(now+1, targets, step.failing); due != step.want || early || (again == never) != (c.count < targets/4) {
+		down := func() int { return step.failing }
+		due, again := c.due(now, targets, down)
+		if early, _ := c.due(now+1, targets, down); due != step.want || early || (again == never) != (c.count < targets/4) {
 			t.Errorf("step %d: due %v, a moment later %v, again at %d", i, due, early, again)
 		}
 		now += int64(gatherAfter)
@@ -208,6 +209,9 @@ func TestGatherOpinions(t *testing.T) {
 	e := s.list.needEntry(1)
 	s.updateOpinion(e, rota.Streak{}, rota.Streak{Status: rota.Down, Since: time.Now(), Last: rota.Observation{Status: rota.Down, Reason: "refused"}})
 	s.publishReport()
+	if s.list.needEntry(2); s.list.countDown() != 1 {
+		t.Errorf("%d targets count as down, want one of the two with an entry", s.list.countDown())
+	}
 	before := p.Report()
 	old := slices.Clone(before.Opinions)
 	s.gatherOpinions()

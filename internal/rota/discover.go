@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 )
 
@@ -164,14 +165,25 @@ func (s *State) SourceOf(n Name) string {
 // Sources returns the names of the sources that have found services, sorted.
 func (s *State) Sources() []string { return s.compiled().sources }
 
-// ServiceNamed returns the service that a person has named, or nil. One that a source has found may be named without the source: web.default for
+// NamesFor yields the names that a person may mean. A service that a source has found may be named without the source: web.default for
 // web.default.kubernetes.
-func (s *State) ServiceNamed(n Name) *Service {
-	if v := s.Service(n); v != nil {
-		return v
+func (s *State) NamesFor(n Name) iter.Seq[Name] {
+	return func(yield func(Name) bool) {
+		if !yield(n) {
+			return
+		}
+		for _, source := range s.Sources() {
+			if !yield(n + Name(source+".")) {
+				return
+			}
+		}
 	}
-	for _, source := range s.Sources() {
-		if v := s.Service(n + Name(source+".")); v != nil {
+}
+
+// ServiceNamed returns the service that a person has named, or nil: see NamesFor.
+func (s *State) ServiceNamed(n Name) *Service {
+	for name := range s.NamesFor(n) {
+		if v := s.Service(name); v != nil {
 			return v
 		}
 	}

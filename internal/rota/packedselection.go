@@ -60,10 +60,11 @@ type selectionPacker struct {
 
 // selectionSummary is a part of what similar selections have in common.
 type selectionSummary struct {
-	at, next   time.Time
-	index      uint64
-	v4, v6     Mode
-	candidates uint64 // a hash
+	at, next       time.Time
+	index          uint64
+	v4, v6         Mode
+	since4, since6 time.Time
+	candidates     uint64 // a hash
 }
 
 // pack packs a selection, which the caller must not use afterwards. known has addresses that are probably the same, those of the service's endpoints.
@@ -88,7 +89,7 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 				hash = (*list)[i].addToHash(hash)
 			}
 		}
-		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, hash}
+		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, s.V4.Since, s.V6.Since, hash}
 	}
 	if out.like = b.kinds.find(summary, s.isLike); out.like == nil {
 		out.like = s
@@ -101,7 +102,8 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 func (m *Candidate) addToHash(hash uint64) uint64 {
 	const prime = 1099511628211 // of FNV-1
 	for _, n := range [...]uint64{
-		uint64(m.Health), uint64(m.Step), uint64(m.Cause), uint64(m.Weight), uint64(m.Priority), uint64(m.Asks), uint64(m.Share), uint64(m.Left.Unix()), uint64(m.Back.Unix()),
+		uint64(m.Health), uint64(m.Step), uint64(m.Cause), uint64(m.Weight), uint64(m.Priority), uint64(m.Asks), uint64(m.Share),
+		uint64(m.Left.UnixNano()), uint64(m.Back.UnixNano()),
 	} {
 		hash = hash*prime + n
 	}

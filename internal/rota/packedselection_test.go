@@ -97,6 +97,26 @@ func TestVerdictsOfFailureShareMemory(t *testing.T) {
 	}
 }
 
+// Services got their first answers, and lost endpoints, in groups at many different times. The selections of each group share memory.
+func TestSelectionsOfGroupsShareMemory(t *testing.T) {
+	const groups = 5 * maxAlikeCompared
+	for name, set := range map[string]func(*FamilyPick, time.Time){
+		"since": func(p *FamilyPick, at time.Time) { p.Since = at },
+		"left":  func(p *FamilyPick, at time.Time) { p.Candidates[0].Left = at },
+	} {
+		var packer selectionPacker
+		different := map[*Selection]bool{}
+		for i := range 3 * groups {
+			s := &Selection{At: epoch, V4: FamilyPick{Mode: ModeNormal, Candidates: make([]Candidate, 1)}}
+			set(&s.V4, epoch.Add(time.Duration(i%groups)*time.Millisecond))
+			different[packer.pack(s, "").like] = true
+		}
+		if len(different) != groups {
+			t.Errorf("%s: %d selections are kept, want %d", name, len(different), groups)
+		}
+	}
+}
+
 // Who asks for a service with many endpoints again and again gets the same copy, and another one after a change.
 func TestRecentCopies(t *testing.T) {
 	s, _ := grownState(t, 10)

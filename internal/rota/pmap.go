@@ -59,7 +59,7 @@ func (m pmap[K, V]) get(k K) (V, bool) {
 	return zero, false
 }
 
-// getAll sets the value of each entry to that of its key in the map, or to zero. In a large map most of the time of get passes with waiting for memory, once
+// getAll sets the value of each entry to that of its key in the map, or to zero. In a large map most of the time of get is spent waiting for memory, once
 // for each level. So getAll goes one level down for several keys before it goes to the next, and the processor waits for all at once.
 func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
 	const atOnce = 16

@@ -177,6 +177,10 @@ func TestProbeTimesOfManyTargets(t *testing.T) {
 	if got := send(smaller); !slices.Equal(got.Times, r.Times[10:]) {
 		t.Error("with another table, targets lose their times or get those of others")
 	}
+	late := mustUnpack(t, &u, smaller, smaller.Pack(r), epoch.Add(time.Hour))
+	if known := len(slices.DeleteFunc(slices.Clone(late.Times), func(x ProbeTime) bool { return x == 0 })); known == 0 || known > timesInReport {
+		t.Errorf("after a long pause %d times are known, want only those of the new report", known)
+	}
 }
 
 func TestInvalidPartOfProbeTimes(t *testing.T) {

@@ -406,8 +406,8 @@ func (p *packed) readDetails(targets int) ([]detail, error) {
 	return out, nil
 }
 
-// Unpacker reads the packed reports of one vantage. It compares each with the one before: unchanged opinions keep their pointers, and for a
-// report without changes it only compares bytes. The zero value is ready to use.
+// Unpacker reads the packed reports of one vantage. It compares each with the one before: unchanged opinions keep their pointers, and if none
+// has changed it only compares their bytes. The zero value is ready to use.
 type Unpacker struct {
 	table   *Table
 	body    []byte // of the last report
@@ -432,7 +432,7 @@ func (u *Unpacker) Unpack(t *Table, b []byte, at time.Time) (*Report, error) {
 	}
 	r := &Report{Vantage: p.Vantage, Incarnation: p.Incarnation, Seq: p.Seq, Sent: p.Sent, At: at}
 	n := len(t.ids)
-	if r.Times, err = p.readTimes(n, u.lastTimes(t)); err != nil {
+	if r.Times, err = p.readTimes(n, u.lastTimes(t, at)); err != nil {
 		return nil, err
 	}
 	if u.last != nil && string(p.body) == string(u.body) {

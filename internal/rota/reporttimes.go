@@ -4,12 +4,14 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 )
 
 const (
-	// timesInReport is for how many targets a packed report has probe times. With a byte for each, and two bits for each status, a report on 100,000 targets
-	// stays below 64 KiB, also if some thousand are down. No decision uses the times, so they may be some reports old.
+	// timesInReport is the largest number of targets for which a packed report has probe times. With a byte for each, and two bits for each status, a report on
+	// 100,000 targets stays below 64 KiB, also if some thousand are down. No decision uses the times, so they may be some reports old.
 	timesInReport = 24 << 10
+	timesKept     = time.Minute // after a longer pause between two reports, the times of the first are forgotten
 
 	moreTimes = 1 << 7 // see fieldTimes
 )
@@ -59,10 +61,10 @@ func appendTimes(to []byte, times []ProbeTime) []byte {
 	return to
 }
 
-// lastTimes returns the probe times of the last report in the order of a table, or nil.
-func (u *Unpacker) lastTimes(t *Table) []ProbeTime {
+// lastTimes returns the probe times of the last report in the order of a table, or nil. at is the time of the next report.
+func (u *Unpacker) lastTimes(t *Table, at time.Time) []ProbeTime {
 	switch {
-	case u.last == nil || u.last.Times == nil:
+	case u.last == nil || u.last.Times == nil || at.Sub(u.last.At) > timesKept:
 		return nil
 	case u.table.mark == t.mark:
 		return u.last.Times
