@@ -274,6 +274,10 @@ func (b *builder) buildPart(p *part, add func(entry)) {
 		b.ignored[e.key] = true
 	}
 	b.part, p.named = nil, nil
+	if slices.Equal(o.uses, b.lastPartUses) { // a small list of its own would lie between garbage, and keep its memory in use
+		o.uses = b.lastPartUses
+	}
+	b.lastPartUses = o.uses
 	for _, h := range b.hosts[hosts:] {
 		at, _ := p.spot(h.at)
 		o.hosts = append(o.hosts, partHost{h.service, h.host, at})
