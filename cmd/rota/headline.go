@@ -86,7 +86,8 @@ func (h *headline) write(b *strings.Builder) {
 	if worst.Blocked == "pending" { // for a second after each change
 		worst.Obstacle = ""
 	}
-	switch i := slices.IndexFunc(h.overrides, func(o rota.Override) bool { return o.Action == rota.ActionForceUp }); {
+	overrides := h.overridesOfServices()
+	switch i := slices.IndexFunc(overrides, func(o rota.Override) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
 		if j := slices.IndexFunc(problems, func(q api.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
@@ -105,8 +106,8 @@ func (h *headline) write(b *strings.Builder) {
 		s := &concerned[0]
 		what = "a new or changed check fails, and takes no endpoint out until one has passed it: " + strings.Join(s.Trials, ", ")
 		next = "rota explain " + rota.ShellWord(s.Service)
-	case len(h.overrides) > 0:
-		o := &h.overrides[max(i, 0)] // a forced endpoint may be down
+	case len(overrides) > 0:
+		o := &overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
 		what, next = overrideText(o), "rota ready "+rota.ShellWord(o.Endpoint.String())
 	default:
@@ -123,6 +124,15 @@ func (h *headline) write(b *strings.Builder) {
 		fmt.Fprintf(b, "; next: `%s`", next)
 	}
 	b.WriteString("\n\n")
+}
+
+// overridesOfServices returns the overrides without those of removed services, which change no answer.
+func (h *headline) overridesOfServices() []rota.Override {
+	exists := map[string]bool{}
+	for i := range h.services {
+		exists[h.services[i].Service] = true
+	}
+	return slices.DeleteFunc(slices.Clone(h.overrides), func(o rota.Override) bool { return !exists[o.Endpoint.Service.Short()] })
 }
 
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.

@@ -215,6 +215,18 @@ func TestTrialAmongManyServices(t *testing.T) {
 	}
 }
 
+// An override of a service that was removed concerns no client.
+func TestOverrideOfRemovedService(t *testing.T) {
+	h := headline{
+		services:  []api.ServiceView{{Service: "a.example.org", Status: "up"}},
+		overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}},
+	}
+	var b strings.Builder
+	if h.write(&b); b.Len() > 0 {
+		t.Error(&b)
+	}
+}
+
 // The detailed exit code counts what prevents that clients get the answer, but neither a change that is about to be written nor a dry run.
 func TestBadService(t *testing.T) {
 	other := []string{"192.0.2.9"}

@@ -230,7 +230,9 @@ func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	c, v := callerOf(ctx), s.view()
 	ids, err := v.Match(in.Match)
 	if err != nil {
-		return nil, v.noMatch(in.Match, err)
+		if ids = v.overriddenNamed(in.Match); len(ids) == 0 {
+			return nil, v.noMatch(in.Match, err)
+		}
 	}
 	ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool {
 		return !slices.ContainsFunc(v.OverridesOf(id), func(o rota.Override) bool { return v.IsActive(&o, v.now) })
@@ -269,6 +271,18 @@ func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		return nil, s.appendProblem(err)
 	}
 	return &OverrideReply{Event: e.Index, Lifted: ids, Standing: after.standing(ids, ""), Answers: after.servicesOf(ids)}, nil
+}
+
+// overriddenNamed returns the endpoints with an override that SERVICE or SERVICE/ADDRESS names, also those that are no longer in the configuration: their
+// overrides stay until they expire, and count again if the endpoint is added again.
+func (v *view) overriddenNamed(match string) []rota.EndpointID {
+	var ids []rota.EndpointID
+	for _, o := range v.Overrides() {
+		if match == o.Endpoint.String() || match == o.Endpoint.Service.Short() {
+			ids = append(ids, o.Endpoint)
+		}
+	}
+	return slices.Compact(ids)
 }
 
 // overriddenBy returns the endpoints that have an override of an author.
