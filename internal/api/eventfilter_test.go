@@ -81,6 +81,17 @@ func TestEventsOfRemovedEndpoint(t *testing.T) {
 	}
 }
 
+// The verdicts on former checks are not selected. What is left of their event still has a text.
+func TestEventWithOnlyAnotherMode(t *testing.T) {
+	same := []string{"192.0.2.1"}
+	r := rota.Record{Event: rota.Event{Kind: rota.EventVerdicts}, Transitions: []rota.Transition{
+		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: rota.ModeWarmup, Mode: rota.ModeNormal},
+	}}
+	if text := EventText(r); text != "www.example.org A warmup → normal" {
+		t.Errorf("the text is %q", text)
+	}
+}
+
 // An edit of the configuration is shown with the selected services only.
 func TestFilterEdit(t *testing.T) {
 	edit := func(changed, gone string) rota.Record {

@@ -159,11 +159,13 @@ func EventText(r rota.Record) string {
 		}
 	}
 	var moved []string
+	empty := strings.Join(out, "") == "" // a filter may have left only a change of the mode
 	for _, t := range r.Transitions {
-		if d := DataChange(t.Before, t.After); d != "" {
+		d := DataChange(t.Before, t.After)
+		if d != "" {
 			moved = append(moved, fmt.Sprintf("%s %s %s", t.Service.Short(), t.Type, d))
 		}
-		if t.Mode != t.Was && (t.Mode.Panic() || t.Was.Panic()) {
+		if t.Mode != t.Was && (t.Mode.Panic() || t.Was.Panic() || empty && d == "") {
 			moved = append(moved, fmt.Sprintf("%s %s %s → %s", t.Service.Short(), t.Type, t.Was, t.Mode))
 		}
 	}
