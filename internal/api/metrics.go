@@ -200,8 +200,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	silent := v.unreadableTargets()
 	if reduced {
 		left := maxServiceMetrics
-		for svc := range s.AllServices() {
-			if left > 0 && (disputed[svc.Name] || v.needsAttention(svc, silent)) {
+		var copies rota.Copies
+		for svc := range s.ScanServices() {
+			if left > 0 && (disputed[svc.Name] || v.needsAttention(svc, copies.Selection(s, svc.Name), silent)) {
 				left--
 				c.service(v, svc, disputed[svc.Name], silent, false, w)
 			}
@@ -257,8 +258,7 @@ func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
 }
 
 // needsAttention reports whether a service is not wholly up, or a person or a check says something about it.
-func (v *view) needsAttention(svc *rota.Service, unreadable map[rota.TargetID]bool) bool {
-	sel := v.Selection(svc.Name)
+func (v *view) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
 	if sel == nil {
 		return false
 	}
