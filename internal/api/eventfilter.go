@@ -37,7 +37,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return now.Add(-d), nil
 }
 
-// eventFilter returns the filter of a request. history is read only if match is nothing that exists now.
+// eventFilter returns the filter of a request. It calls history only if match names no current service or endpoint.
 func (v *view) eventFilter(since, match string, history func() []rota.Record) (*eventFilter, error) {
 	f := &eventFilter{}
 	if since != "" {
@@ -52,13 +52,13 @@ func (v *view) eventFilter(since, match string, history func() []rota.Record) (*
 	ids, err := v.Match(match)
 	if err != nil {
 		if svc, unknown := v.named(match); unknown == nil { // a service without endpoints
-			return f.ofService(svc.Name), nil
+			return f.onlyService(svc.Name), nil
 		}
 		if n, malformed := rota.ParseName(match); malformed == nil { // a service that was removed
 			records := history()
-			for n := range v.NamesFor(n) {
-				if f.ofService(n); slices.ContainsFunc(records, func(r rota.Record) bool { return concerns(new(f.part(r))) }) {
-					return f, nil
+			for _, name := range v.NamesFor(n) {
+				if only := f.onlyService(name); only.selectsAny(records) {
+					return only, nil
 				}
 			}
 		}
@@ -94,10 +94,14 @@ func (v *view) eventFilter(since, match string, history func() []rota.Record) (*
 	return f, nil
 }
 
-// ofService makes the filter select a service of which no endpoint is known, and returns it.
-func (f *eventFilter) ofService(n rota.Name) *eventFilter {
-	f.endpoints, f.services, f.named = map[rota.EndpointID]bool{}, map[rota.Name]bool{n: true}, n
-	return f
+// onlyService returns a copy of the filter that selects one service, whose endpoints are not known.
+func (f *eventFilter) onlyService(n rota.Name) *eventFilter {
+	return &eventFilter{since: f.since, endpoints: map[rota.EndpointID]bool{}, services: map[rota.Name]bool{n: true}, named: n}
+}
+
+// selectsAny reports whether a record of any age is about what the filter selects.
+func (f *eventFilter) selectsAny(records []rota.Record) bool {
+	return slices.ContainsFunc(records, func(r rota.Record) bool { return concerns(new(f.part(r))) })
 }
 
 // pick returns the newest records that the filter selects, at most limit; 0: all.

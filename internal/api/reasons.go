@@ -27,7 +27,7 @@ func (v *view) votesByCheck(e *rota.Endpoint) []checkVotes {
 	return out
 }
 
-// OnTrial stands in a text of ServiceView.Failing if the check that fails is on trial.
+// OnTrial is part of a text of ServiceView.Failing if the check that fails is on trial.
 const OnTrial = "(on trial)"
 
 // downReason returns why an endpoint is down or draining, by the current votes or else by those of the verdict. It

@@ -20,8 +20,8 @@ type scatteredOpinions struct {
 	lookAt  int64 // offset of the next look; 0: there are too few
 }
 
-// due reports whether the opinions on so many targets are to be gathered now. Otherwise it returns when to ask again, or never. While most targets are
-// down it waits: the copy would come when memory is needed most, and their opinions will change again.
+// due reports whether the opinions on so many targets are to be gathered now. Otherwise it returns when to ask again, or never. They are not gathered
+// while most targets are down: rota needs the most memory then, and the opinions will change again.
 func (c *scatteredOpinions) due(now int64, targets int, down func() int) (due bool, again int64) {
 	switch {
 	case c.count < max(gatherFrom, targets/4):

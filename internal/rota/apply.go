@@ -76,8 +76,9 @@ var spareTransactions = sync.Pool{New: func() any { return new(transaction) }}
 
 // release empties the transaction for the next event.
 func (t *transaction) release() {
+	const maxKept = 8 // services; a large map keeps its memory when it is emptied
 	undecided := t.undecided
-	if len(undecided) > 8 { // a large map would stay large
+	if len(undecided) > maxKept {
 		undecided = nil
 	}
 	clear(undecided)

@@ -141,7 +141,7 @@ type family struct {
 	priorityMemory []priorityState
 }
 
-// begin makes the family empty.
+// begin prepares the family for the endpoints of another service.
 func (f *family) begin(v *Service, prev *FamilyPick, now time.Time) {
 	*f = family{service: v, prev: prev, now: now, takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
 }

@@ -12,7 +12,7 @@ type decisionMemory struct {
 	last      Copies
 	service   Service
 	endpoints []endpointState
-	asked     askedTargets
+	asked     serviceVerdicts
 	chooser   chooser
 }
 
@@ -89,8 +89,8 @@ func (t *transaction) endpointStates(p *packedService, memory *decisionMemory) [
 	return out
 }
 
-// askedTargets are the targets of the required checks of a service, with their verdicts.
-type askedTargets struct {
+// serviceVerdicts are the verdicts on the targets of the required checks of a service.
+type serviceVerdicts struct {
 	all    []askedTarget
 	starts []int  // in all, of each endpoint; the last is the length of all
 	ids    []byte // of all targets, one after the other, so that they need only one allocation
@@ -98,7 +98,7 @@ type askedTargets struct {
 }
 
 // read replaces the targets by those of a service.
-func (a *askedTargets) read(p *packedService, verdicts pmap[TargetID, *Verdict]) {
+func (a *serviceVerdicts) read(p *packedService, verdicts pmap[TargetID, *Verdict]) {
 	a.all, a.starts, a.ids, a.idEnds = a.all[:0], append(a.starts[:0], 0), a.ids[:0], a.idEnds[:0]
 	for i, address := range p.endpoints() {
 		for c := range p.kind.required(i) {
@@ -115,4 +115,4 @@ func (a *askedTargets) read(p *packedService, verdicts pmap[TargetID, *Verdict])
 }
 
 // of returns those of the endpoint at position i.
-func (a *askedTargets) of(i int) []askedTarget { return a.all[a.starts[i]:a.starts[i+1]] }
+func (a *serviceVerdicts) of(i int) []askedTarget { return a.all[a.starts[i]:a.starts[i+1]] }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 )
 
@@ -165,24 +164,19 @@ func (s *State) SourceOf(n Name) string {
 // Sources returns the names of the sources that have found services, sorted.
 func (s *State) Sources() []string { return s.compiled().sources }
 
-// NamesFor yields the names that a person may mean. A service that a source has found may be named without the source: web.default for
+// NamesFor returns the names that a person may mean. A service that a source has found may be named without the source: web.default for
 // web.default.kubernetes.
-func (s *State) NamesFor(n Name) iter.Seq[Name] {
-	return func(yield func(Name) bool) {
-		if !yield(n) {
-			return
-		}
-		for _, source := range s.Sources() {
-			if !yield(n + Name(source+".")) {
-				return
-			}
-		}
+func (s *State) NamesFor(n Name) []Name {
+	var out []Name
+	for _, full := range s.fullPatterns(n.Short()) {
+		out = append(out, Name(full+"."))
 	}
+	return out
 }
 
 // ServiceNamed returns the service that a person has named, or nil: see NamesFor.
 func (s *State) ServiceNamed(n Name) *Service {
-	for name := range s.NamesFor(n) {
+	for _, name := range s.NamesFor(n) {
 		if v := s.Service(name); v != nil {
 			return v
 		}
