@@ -104,7 +104,7 @@ func (h *headline) write(b *strings.Builder) {
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
-		what = "a new or changed check fails, and takes no endpoint out until one has passed it: " + strings.Join(s.Trials, ", ")
+		what = "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") + ", so rota ignores it; if it is wrong, correct it and reload"
 		next = "rota explain " + rota.ShellWord(s.Service)
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
