@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/humanize"
@@ -158,8 +159,9 @@ func EventText(r rota.Record) string {
 			}
 		}
 	}
+	out = slices.DeleteFunc(out, func(text string) bool { return text == "" })
 	var moved []string
-	empty := strings.Join(out, "") == "" // a filter may have left only a change of the mode
+	empty := len(out) == 0 // a filter may have left only a change of the mode
 	for _, t := range r.Transitions {
 		d := DataChange(t.Before, t.After)
 		if d != "" {
