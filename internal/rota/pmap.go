@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"bytes"
 	"hash/maphash"
 	"iter"
 	"slices"
@@ -112,7 +111,7 @@ func (n *pnode[K, V]) find(k K, h uint64, shift int) *pentry[K, V] {
 
 // firstWith returns the first entry with a tag, or nil.
 func (e *pentries[K, V]) firstWith(tag uint8) *pentry[K, V] {
-	if i := bytes.IndexByte(e.tags[:min(len(e.list), pfull)], tag); i >= 0 {
+	if i := slices.Index(e.tags[:min(len(e.list), pfull)], tag); i >= 0 {
 		return &e.list[i]
 	}
 	return nil
