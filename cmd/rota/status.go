@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -66,10 +67,13 @@ func (a *app) statusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := awaitFirstState(cmd.Context(), cl); err != nil {
+			return duringOutage(err)
+		}
 		if len(args) == 1 {
 			return a.statusOf(cmd.Context(), cl, f, args[0], detailed)
 		}
-		o, err := overviewAfterStart(cmd.Context(), cl)
+		o, err := readOverview(cmd.Context(), cl)
 		if err != nil {
 			return duringOutage(err)
 		}
@@ -90,20 +94,29 @@ func (a *app) statusCommand() *cobra.Command {
 	return c
 }
 
-// startsWithin is how long the command waits for the first state of a rota that has just started.
-const startsWithin = 3 * time.Second
+// The command waits about three seconds for the first state of a rota that has just started.
+const (
+	firstStateTries = 30
+	firstStatePause = 100 * time.Millisecond
+)
 
-// overviewAfterStart is readOverview, but if there are no services because rota has just started, it waits for them.
-func overviewAfterStart(ctx context.Context, c *client.Client) (*overview, error) {
-	for begun := time.Now(); ; {
-		o, err := readOverview(ctx, c)
-		if err != nil || len(o.Services.Items) > 0 || time.Since(begun) > startsWithin || c.Get(ctx, "/readyz", nil, nil) == nil {
-			return o, err
+// awaitFirstState waits while rota has no services and is not ready. It has to come before the other requests: if the state came between two of them,
+// their answers would contradict each other.
+func awaitFirstState(ctx context.Context, c *client.Client) error {
+	for range firstStateTries {
+		var services api.List[api.ServiceView]
+		err := c.Get(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
+		if _, refused := errors.AsType[*client.Problem](err); refused {
+			return nil // earlier versions do not know limit; the next request reports other causes
 		}
-		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
-			return o, nil
+		if err != nil || len(services.Items) > 0 || c.Get(ctx, "/readyz", nil, nil) == nil {
+			return err
+		}
+		if err := clock.Pause(ctx, firstStatePause, nil); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 func readOverview(ctx context.Context, c *client.Client) (*overview, error) {
@@ -335,6 +348,9 @@ func (a *app) pluginStatus(ctx context.Context, name string) error {
 	defer cancel()
 	cl, err := a.client()
 	if err != nil {
+		return err
+	}
+	if err := awaitFirstState(ctx, cl); err != nil {
 		return err
 	}
 	var services []api.ServiceDetail
