@@ -9,15 +9,18 @@ import (
 // pmap is a persistent map: with and without return a changed copy, which shares most nodes with the old map. The old map does not change. It
 // is a hash trie whose lowest nodes have up to pfull entries. The zero value is empty. The order of iteration is random: sort before showing.
 type pmap[K comparable, V any] struct {
-	root *pnode[K, V]
+	root pnode[K, V]
 	n    int
 }
 
-// pnode has either entries or, for the next bits of the hashes, the nodes below it.
+// pnode has either entries or, for the next bits of the hashes, the nodes below it. The zero value is empty. A node is part of the list above it, so that a
+// search reads memory only once for each level.
 type pnode[K comparable, V any] struct {
-	entries *pentries[K, V] // nil: it has nodes below
-	below   [pmask + 1]*pnode[K, V]
+	entries *pentries[K, V]
+	below   *[pmask + 1]pnode[K, V]
 }
+
+func (n pnode[K, V]) isEmpty() bool { return n == pnode[K, V]{} }
 
 // pentries are the entries of a node.
 type pentries[K comparable, V any] struct {
@@ -49,7 +52,7 @@ func ptag(h uint64) uint8 { return uint8(h >> (pall - 8)) }
 func (m pmap[K, V]) len() int { return m.n }
 
 func (m pmap[K, V]) get(k K) (V, bool) {
-	if m.root != nil { // otherwise no hash is necessary
+	if m.n > 0 { // otherwise no hash is necessary
 		if e := m.root.find(k, phash(k), 0); e != nil {
 			return e.val, true
 		}
@@ -64,23 +67,27 @@ func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
 	const atOnce = 16
 	for some := range slices.Chunk(entries, atOnce) {
 		var hashes [atOnce]uint64
-		var nodes [atOnce]*pnode[K, V]
+		var nodes [atOnce]pnode[K, V]
 		for i := range some {
 			hashes[i], nodes[i] = phash(some[i].key), m.root
 		}
 		for shift, moved := 0, true; moved; shift += pbits {
 			moved = false
 			for i, n := range nodes[:len(some)] {
-				if n != nil && n.entries == nil {
+				if n.below != nil {
 					nodes[i], moved = n.below[hashes[i]>>shift&pmask], true
 				}
 			}
 		}
-		var probably [atOnce]*pentry[K, V]
+		var lowest [atOnce]pentries[K, V]
 		for i, n := range nodes[:len(some)] {
-			if n != nil {
-				probably[i] = n.entries.firstWith(ptag(hashes[i]))
+			if n.entries != nil {
+				lowest[i] = *n.entries // the search for a tag would wait for each in turn
 			}
+		}
+		var probably [atOnce]*pentry[K, V]
+		for i := range some {
+			probably[i] = lowest[i].firstWith(ptag(hashes[i]))
 		}
 		var found [atOnce]pentry[K, V]
 		for i, e := range probably[:len(some)] {
@@ -97,11 +104,11 @@ func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
 }
 
 // find returns the entry of a key with the hash h, or nil.
-func (n *pnode[K, V]) find(k K, h uint64, shift int) *pentry[K, V] {
-	for ; n != nil && n.entries == nil; shift += pbits {
+func (n pnode[K, V]) find(k K, h uint64, shift int) *pentry[K, V] {
+	for ; n.below != nil; shift += pbits {
 		n = n.below[h>>shift&pmask]
 	}
-	if n != nil {
+	if n.entries != nil {
 		if i := n.entries.position(k, ptag(h)); i >= 0 {
 			return &n.entries.list[i]
 		}
@@ -173,29 +180,28 @@ func (m *pmap[K, V]) put(k K, v V) {
 	}
 }
 
-// with returns a copy with an entry that has the hash h, or with inPlace the changed node itself.
-func (n *pnode[K, V]) with(e pentry[K, V], h uint64, shift int, inPlace bool) (next *pnode[K, V], grew bool) {
-	if n == nil {
-		n, inPlace = &pnode[K, V]{entries: &pentries[K, V]{}}, true
+// with returns a copy with an entry that has the hash h. With inPlace it changes what is below n, instead of copying it.
+func (n pnode[K, V]) with(e pentry[K, V], h uint64, shift int, inPlace bool) (next pnode[K, V], grew bool) {
+	if n.isEmpty() {
+		n.entries, inPlace = &pentries[K, V]{}, true
 	}
 	if n.entries != nil && len(n.entries.list) >= pfull && shift < pall && n.entries.position(e.key, ptag(h)) < 0 {
 		n, inPlace = n.split(shift), true
 	}
-	next = n
-	if !inPlace {
-		next = new(*n)
-	}
 	if n.entries != nil {
-		next.entries, grew = n.entries.with(e, h, inPlace)
-		return next, grew
+		n.entries, grew = n.entries.with(e, h, inPlace)
+		return n, grew
+	}
+	if !inPlace {
+		n.below = new(*n.below)
 	}
 	at := h >> shift & pmask
-	next.below[at], grew = n.below[at].with(e, h, shift+pbits, inPlace)
-	return next, grew
+	n.below[at], grew = n.below[at].with(e, h, shift+pbits, inPlace)
+	return n, grew
 }
 
 // split returns a node with the same entries in nodes below it.
-func (n *pnode[K, V]) split(shift int) *pnode[K, V] {
+func (n pnode[K, V]) split(shift int) pnode[K, V] {
 	var groups [pmask + 1]pentries[K, V]
 	for _, e := range n.entries.list {
 		h := phash(e.key)
@@ -205,19 +211,19 @@ func (n *pnode[K, V]) split(shift int) *pnode[K, V] {
 		}
 		g.list = append(g.list, e)
 	}
-	out := &pnode[K, V]{}
+	out := pnode[K, V]{below: new([pmask + 1]pnode[K, V])}
 	for at := range groups {
 		if g := &groups[at]; len(g.list) > 0 {
 			own := &pentries[K, V]{list: make([]pentry[K, V], len(g.list)), tags: g.tags} // without unused capacity
 			copy(own.list, g.list)
-			out.below[at] = &pnode[K, V]{entries: own}
+			out.below[at] = pnode[K, V]{entries: own}
 		}
 	}
 	return out
 }
 
 func (m pmap[K, V]) without(k K) pmap[K, V] {
-	if m.root == nil {
+	if m.n == 0 {
 		return m
 	}
 	root, had := m.root.without(k, phash(k), 0)
@@ -227,10 +233,10 @@ func (m pmap[K, V]) without(k K) pmap[K, V] {
 	return pmap[K, V]{root, m.n - 1}
 }
 
-// without returns a copy without a key, or nil if nothing is left in it.
-func (n *pnode[K, V]) without(k K, h uint64, shift int) (next *pnode[K, V], had bool) {
-	if n == nil {
-		return nil, false
+// without returns a copy without a key, which is empty if nothing is left in it.
+func (n pnode[K, V]) without(k K, h uint64, shift int) (next pnode[K, V], had bool) {
+	if n.isEmpty() {
+		return n, false
 	}
 	if n.entries != nil {
 		i := n.entries.position(k, ptag(h))
@@ -238,18 +244,18 @@ func (n *pnode[K, V]) without(k K, h uint64, shift int) (next *pnode[K, V], had 
 		case i < 0:
 			return n, false
 		case len(n.entries.list) == 1:
-			return nil, true
+			return pnode[K, V]{}, true
 		}
-		return &pnode[K, V]{entries: n.entries.without(i)}, true
+		return pnode[K, V]{entries: n.entries.without(i)}, true
 	}
 	at := h >> shift & pmask
 	below, had := n.below[at].without(k, h, shift+pbits)
 	if !had {
 		return n, false
 	}
-	next = new(*n)
-	if next.below[at] = below; *next == (pnode[K, V]{}) {
-		return nil, true
+	next.below = new(*n.below)
+	if next.below[at] = below; *next.below == [pmask + 1]pnode[K, V]{} {
+		return pnode[K, V]{}, true
 	}
 	return next, true
 }
@@ -259,8 +265,8 @@ func (m pmap[K, V]) all() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) { m.root.each(yield) }
 }
 
-func (n *pnode[K, V]) each(yield func(K, V) bool) bool {
-	if n == nil {
+func (n pnode[K, V]) each(yield func(K, V) bool) bool {
+	if n.isEmpty() {
 		return true
 	}
 	if n.entries != nil {
@@ -271,7 +277,7 @@ func (n *pnode[K, V]) each(yield func(K, V) bool) bool {
 		}
 		return true
 	}
-	for _, below := range &n.below {
+	for _, below := range n.below {
 		if !below.each(yield) {
 			return false
 		}
@@ -284,11 +290,11 @@ func changedKeys[K, V comparable](a, b pmap[K, V], visit func(K)) {
 	changedNodes(a.root, b.root, 0, visit)
 }
 
-func changedNodes[K, V comparable](a, b *pnode[K, V], shift int, visit func(K)) {
+func changedNodes[K, V comparable](a, b pnode[K, V], shift int, visit func(K)) {
 	switch {
 	case a == b:
 		return
-	case a == nil || b == nil || a.entries != nil || b.entries != nil: // one of them has few entries or none
+	case a.below == nil || b.below == nil: // one of them has few entries or none
 		a.each(func(k K, v V) bool {
 			if e := b.find(k, phash(k), shift); e == nil || e.val != v {
 				visit(k)
@@ -331,12 +337,12 @@ type phashed[K comparable, V any] struct {
 }
 
 // withAll returns a copy with these entries, and how many of them are new.
-func (n *pnode[K, V]) withAll(add []phashed[K, V], shift int) (next *pnode[K, V], grew int) {
-	if n == nil || n.entries != nil {
+func (n pnode[K, V]) withAll(add []phashed[K, V], shift int) (next pnode[K, V], grew int) {
+	if n.below == nil {
 		return n.mergeAll(add, shift)
 	}
 	groups := groupByHash(add, shift)
-	next = new(*n)
+	next.below = new(*n.below)
 	for at := range groups {
 		if len(groups[at]) > 0 {
 			more := 0
@@ -347,9 +353,9 @@ func (n *pnode[K, V]) withAll(add []phashed[K, V], shift int) (next *pnode[K, V]
 	return next, grew
 }
 
-// mergeAll is withAll for a node with entries, or nil. It changes add.
-func (n *pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next *pnode[K, V], grew int) {
-	if n == nil {
+// mergeAll is withAll for a node with entries, or an empty one. It changes add.
+func (n pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next pnode[K, V], grew int) {
+	if n.isEmpty() {
 		return pnodeOf(add, shift), len(add)
 	}
 	own := &pentries[K, V]{list: slices.Clone(n.entries.list), tags: n.entries.tags}
@@ -362,7 +368,7 @@ func (n *pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next *pnode[K, V
 		}
 	}
 	if len(fresh) == 0 {
-		return &pnode[K, V]{entries: own}, 0
+		return pnode[K, V]{entries: own}, 0
 	}
 	all := make([]phashed[K, V], 0, len(own.list)+len(fresh))
 	for _, e := range own.list {
@@ -372,7 +378,7 @@ func (n *pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next *pnode[K, V
 }
 
 // pnodeOf returns a new node with these entries.
-func pnodeOf[K comparable, V any](all []phashed[K, V], shift int) *pnode[K, V] {
+func pnodeOf[K comparable, V any](all []phashed[K, V], shift int) pnode[K, V] {
 	if len(all) <= pfull || shift >= pall {
 		own := &pentries[K, V]{list: make([]pentry[K, V], len(all))}
 		for i := range all {
@@ -380,9 +386,9 @@ func pnodeOf[K comparable, V any](all []phashed[K, V], shift int) *pnode[K, V] {
 				own.tags[i] = ptag(all[i].hash)
 			}
 		}
-		return &pnode[K, V]{entries: own}
+		return pnode[K, V]{entries: own}
 	}
-	out := &pnode[K, V]{}
+	out := pnode[K, V]{below: new([pmask + 1]pnode[K, V])}
 	groups := groupByHash(all, shift)
 	for at := range groups {
 		if len(groups[at]) > 0 {
