@@ -187,12 +187,8 @@ func endpointRow(e api.EndpointView, now time.Time) []string {
 			published[i] += " (" + p.State + ")"
 		}
 	}
-	verdict := humanize.Emphasized(e.Verdict.String())
-	if e.Trial {
-		verdict += " (on trial)"
-	}
 	return []string{
-		e.Service, e.Endpoint.String(), verdict, votes, age(e.Since, now), streak, latencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
+		e.Service, e.Endpoint.String(), endpointVerdictText(&e), votes, age(e.Since, now), streak, latencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
 		weightText(e), fmt.Sprint(e.Priority), e.Site, e.Step.String(), e.Why,
 	}
 }

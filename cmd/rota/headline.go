@@ -104,8 +104,7 @@ func (h *headline) write(b *strings.Builder) {
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
-		what = "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") + ", so rota ignores it; if it is wrong, correct it and reload"
-		next = "rota explain " + rota.ShellWord(s.Service)
+		what, next = trialText(s), "rota explain "+rota.ShellWord(s.Service)
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
@@ -138,6 +137,11 @@ func (h *headline) overridesOfServices() []rota.Override {
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
 func failsOnTrial(s api.ServiceView) bool {
 	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, api.OnTrial) })
+}
+
+// trialText says why a service that fails on trial is up, and what to do.
+func trialText(s *api.ServiceView) string {
+	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") + ", so rota ignores it; if it is wrong, correct it and reload"
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.

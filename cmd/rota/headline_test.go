@@ -215,6 +215,23 @@ func TestTrialAmongManyServices(t *testing.T) {
 	}
 }
 
+// The status of one service says why its endpoints count as up although a check finds them down.
+func TestStatusOfServiceOnTrial(t *testing.T) {
+	s := selected{
+		Services: []api.ServiceView{{
+			Service: "a.example.org", Status: "up", Up: 1, Endpoints: 1, Trials: []string{"web"}, Failing: []string{"192.0.2.10: down (on trial), status 404"},
+		}},
+		Endpoints: []api.EndpointView{{Service: "a.example.org", Verdict: rota.Down, Trial: true, InAnswer: true}},
+	}
+	var b strings.Builder
+	s.write(&b, "a.example.org", t0)
+	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so rota ignores it", " DOWN (on trial) "} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, &b)
+		}
+	}
+}
+
 // An override of a service that was removed concerns no client.
 func TestOverrideOfRemovedService(t *testing.T) {
 	h := headline{

@@ -105,6 +105,9 @@ func (s *selected) write(b *strings.Builder, match string, now time.Time) {
 		if text := panicText(x); text != "" {
 			b.WriteString(text + "\n")
 		}
+		if failsOnTrial(*x) {
+			b.WriteString(trialText(x) + "\n")
+		}
 	} else {
 		fmt.Fprintf(b, "%s is in %s\n", match, totalsText(s.Services))
 	}
@@ -184,9 +187,18 @@ func endpointRank(e *api.EndpointView) int {
 
 // endpointStatusText writes the verdict of an endpoint, and its override.
 func endpointStatusText(e *api.EndpointView) string {
-	text := humanize.Emphasized(e.Verdict.String())
+	text := endpointVerdictText(e)
 	if e.Override != nil {
 		text += ", " + humanize.Emphasized(e.State)
+	}
+	return text
+}
+
+// endpointVerdictText writes the verdict of an endpoint, and whether it is of a check on trial.
+func endpointVerdictText(e *api.EndpointView) string {
+	text := humanize.Emphasized(e.Verdict.String())
+	if e.Trial {
+		text += " (on trial)"
 	}
 	return text
 }
