@@ -110,7 +110,9 @@ func answering(t *testing.T, o api.Options) func(in io.Reader, args ...string) (
 		o.Source = f
 	}
 	o.Append, o.Records, o.Socket = f.Append, f.Records, filepath.Join(dir, api.SocketName)
-	o.Now = func() time.Time { return t0.Add(time.Minute) }
+	if o.Now == nil {
+		o.Now = func() time.Time { return t0.Add(time.Minute) }
+	}
 	s, err := api.New(o)
 	if err != nil {
 		t.Fatal(err)

@@ -141,7 +141,8 @@ func failsOnTrial(s api.ServiceView) bool {
 
 // trialText says why a service that fails on trial is up, and what to do.
 func trialText(s *api.ServiceView) string {
-	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") + ", so rota ignores it; if it is wrong, correct it and reload"
+	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
+		", so it cannot remove a failed endpoint; if it is wrong, correct it and reload"
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.
@@ -225,13 +226,14 @@ func panicText(s *api.ServiceView) string {
 		{rota.ModeAll, "so clients get all endpoints, also those that are down"},
 		{rota.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
 	} {
+		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
+			continue
+		}
 		if x.mode == rota.ModeNone && s.ModeA != s.ModeAAAA && len(s.Answer) > 0 {
 			x.text = "so clients get only addresses of the other family"
 			why = map[bool]string{true: "no IPv4 endpoint is up", false: "no IPv6 endpoint is up"}[s.ModeA == x.mode]
 		}
-		if s.ModeA == x.mode || s.ModeAAAA == x.mode {
-			return why + ", " + x.text
-		}
+		return why + ", " + x.text
 	}
 	return ""
 }

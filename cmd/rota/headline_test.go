@@ -209,7 +209,7 @@ func TestTrialAmongManyServices(t *testing.T) {
 	var b strings.Builder
 	o.write(&b, t0)
 	want := "s38.example.org: clients get 192.0.2.10; the same problem in 1 more service\n" +
-		"no endpoint has passed the new or changed check web, so rota ignores it; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
+		"no endpoint has passed the new or changed check web, so it cannot remove a failed endpoint; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
 	if text := b.String(); !strings.HasPrefix(text, want) || strings.Count(text, "status 404") != 2 {
 		t.Error(text)
 	}
@@ -225,9 +225,27 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 	}
 	var b strings.Builder
 	s.write(&b, "a.example.org", t0)
-	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so rota ignores it", " DOWN (on trial) "} {
+	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so it cannot remove a failed endpoint", "status 404", " DOWN (on trial) "} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, &b)
+		}
+	}
+}
+
+// An address family is named only if it has left the answer.
+func TestPanicText(t *testing.T) {
+	for _, x := range []struct {
+		v4, v6 rota.Mode
+		up     int
+		want   string
+	}{
+		{rota.ModeKeep, rota.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
+		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up to believe the checks, so clients get all endpoints"},
+		{rota.ModeNone, rota.ModeNormal, 1, "no IPv4 endpoint is up, so clients get only addresses of the other family"},
+		{rota.ModeNormal, rota.ModeNone, 1, "no IPv6 endpoint is up, so clients get only addresses of the other family"},
+	} {
+		if got := panicText(&api.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
+			t.Errorf("%s and %s: %q, want %q", x.v4, x.v6, got, x.want)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/nagios"
@@ -67,7 +66,9 @@ func (a *app) statusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := awaitFirstState(cmd.Context(), cl); err != nil {
+		if err := a.awaitFirstState(cmd.Context(), cl); errors.Is(err, errNoState) && len(args) == 0 {
+			a.clientOptions().Warn(err.Error()) // the status of its cluster may show the cause
+		} else if err != nil {
 			return duringOutage(err)
 		}
 		if len(args) == 1 {
@@ -92,31 +93,6 @@ func (a *app) statusCommand() *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("nagios", "output")
 	c.MarkFlagsMutuallyExclusive("nagios", "detailed-exitcode")
 	return c
-}
-
-// The command waits about three seconds for the first state of a rota that has just started.
-const (
-	firstStateTries = 30
-	firstStatePause = 100 * time.Millisecond
-)
-
-// awaitFirstState waits while rota has no services and is not ready. It has to come before the other requests: if the state came between two of them,
-// their answers would contradict each other.
-func awaitFirstState(ctx context.Context, c *client.Client) error {
-	for range firstStateTries {
-		var services api.List[api.ServiceView]
-		err := c.Get(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
-		if _, refused := errors.AsType[*client.Problem](err); refused {
-			return nil // earlier versions do not know limit; the next request reports other causes
-		}
-		if err != nil || len(services.Items) > 0 || c.Get(ctx, "/readyz", nil, nil) == nil {
-			return err
-		}
-		if err := clock.Pause(ctx, firstStatePause, nil); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func readOverview(ctx context.Context, c *client.Client) (*overview, error) {
@@ -350,7 +326,7 @@ func (a *app) pluginStatus(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := awaitFirstState(ctx, cl); err != nil {
+	if err := a.awaitFirstState(ctx, cl); err != nil {
 		return err
 	}
 	var services []api.ServiceDetail

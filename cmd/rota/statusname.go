@@ -106,7 +106,10 @@ func (s *selected) write(b *strings.Builder, match string, now time.Time) {
 			b.WriteString(text + "\n")
 		}
 		if failsOnTrial(*x) {
-			b.WriteString(trialText(x) + "\n")
+			fmt.Fprintf(b, "%s; next: `rota check %s`\n", trialText(x), rota.ShellWord(x.Service))
+			for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
+				b.WriteString("  " + reason + "\n")
+			}
 		}
 	} else {
 		fmt.Fprintf(b, "%s is in %s\n", match, totalsText(s.Services))

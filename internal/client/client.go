@@ -31,6 +31,7 @@ import (
 	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // Options say which rota is meant, by the flags of a command and its environment.
@@ -256,6 +257,9 @@ func (c *Client) Send(ctx context.Context, method, path string, query url.Values
 	said, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if json.Unmarshal(said, p) != nil && bytes.Contains(said, []byte("HTTP request to an HTTPS server")) { // as net/http says it
 		p.Detail = c.Where + ": this port speaks TLS: use https://"
+	}
+	if bytes.HasPrefix(said, []byte("not ready")) { // /readyz answers with plain text
+		p.Detail = rota.CleanReason("%s", bytes.TrimSpace(said))
 	}
 	p.Status, p.later = resp.StatusCode, resp.Header.Get("Retry-After") != ""
 	if p.Status == http.StatusUnauthorized {

@@ -13,8 +13,8 @@ type pmap[K comparable, V any] struct {
 	n    int
 }
 
-// pnode has either entries or, for the next bits of the hashes, the nodes below it. The zero value is empty. A node is part of the list above it, so that a
-// search reads memory only once for each level.
+// pnode has either entries or, for the next bits of the hashes, the nodes below it. The zero value is empty. Nodes are stored by value in the array of their
+// parent, so that a search reads memory only once for each level.
 type pnode[K comparable, V any] struct {
 	entries *pentries[K, V]
 	below   *[pmask + 1]pnode[K, V]
@@ -82,7 +82,7 @@ func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
 		var lowest [atOnce]pentries[K, V]
 		for i, n := range nodes[:len(some)] {
 			if n.entries != nil {
-				lowest[i] = *n.entries // the search for a tag would wait for each in turn
+				lowest[i] = *n.entries // all are copied before one is searched, so that the reads from memory overlap
 			}
 		}
 		var probably [atOnce]*pentry[K, V]
