@@ -264,13 +264,9 @@ func TestPreparedWildcards(t *testing.T) {
 	}
 }
 
-// TestPreparedAliases: many aliases of one name take no longer than as many others.
+// TestPreparedAliases: many aliases of one name take no longer than as many aliases of different names.
 func TestPreparedAliases(t *testing.T) {
-	var text strings.Builder
-	for i := range 50_000 {
-		fmt.Fprintf(&text, "host%05d CNAME web\n", i)
-	}
-	zone := zoneOf("example.org.", text.String()+"web A 192.0.2.1\n")
+	const aliases = 50_000
 	processor := func() time.Duration { // not the time that passes, because the machine may be busy
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -278,13 +274,26 @@ func TestPreparedAliases(t *testing.T) {
 		}
 		return time.Duration(u.Utime.Nano())
 	}
-	begun := processor()
-	s := sourceOf(t, stateOf(t, nil), zone)
-	if took := processor() - begun; took > 5*time.Second { // less than one, or half a minute if each alias is compared with all others
-		t.Errorf("preparing the answers took %v", took)
+	prepare := func(names int) time.Duration {
+		var text strings.Builder
+		for i := range names {
+			fmt.Fprintf(&text, "web%d A 192.0.2.1\n", i)
+		}
+		for i := range aliases {
+			fmt.Fprintf(&text, "host%05d CNAME web%d\n", i, i%names)
+		}
+		zone := zoneOf("example.org.", text.String())
+		begun := processor()
+		s := sourceOf(t, stateOf(t, nil), zone)
+		took := processor() - begun
+		if n := len(s.users.of["web0.example.org."]); n != aliases/names {
+			t.Errorf("%d aliases are known, want %d", n, aliases/names)
+		}
+		return took
 	}
-	if n := len(s.users.of["web.example.org."]); n != 50_000 {
-		t.Errorf("%d aliases are known", n)
+	// If each alias is compared with all others of its name, the first takes many times as long.
+	if one, many := prepare(1), prepare(1000); one > 4*many {
+		t.Errorf("preparing the answers took %v for aliases of one name, and %v for those of 1,000", one, many)
 	}
 }
 
