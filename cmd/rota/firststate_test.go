@@ -63,7 +63,9 @@ func TestStatusWithoutState(t *testing.T) {
 		Source: s, Ready: func() error { return errors.New("no leader") },
 		Now: func() time.Time { return t0.Add(time.Duration(seconds.Add(1)) * time.Second) },
 	})
-	for args, want := range map[string]int{"status": 0, "status www.example.org": 1, "status --nagios": 3, "status --nagios www.example.org": 3} {
+	for args, want := range map[string]int{
+		"status": 0, "status --detailed-exitcode": 1, "status www.example.org": 1, "status --nagios": 3, "status --nagios www.example.org": 3,
+	} {
 		code, out, errs := run(nil, strings.Fields(args)...)
 		if code != want || !strings.Contains(out+errs, "this node does not know its services yet (not ready: no leader)") {
 			t.Errorf("%s: code %d, want %d\n%s%s", args, code, want, out, errs)

@@ -52,7 +52,9 @@ func (a *app) statusCommand() *cobra.Command {
 			"The exit code is 0 if the status could be read, whatever it says. With --detailed-exitcode it is 3 if a service is not up, if its clients get other\n" +
 			"addresses than rota wants because a publisher fails or is stopped, or if another installation owns a zone of this one. With --nagios the command is\n" +
 			"a plugin for Nagios and Icinga: it prints one line about the service NAME, or about all services, and the exit code is 0 OK, 1 WARNING, 2 CRITICAL\n" +
-			"or 3 UNKNOWN.",
+			"or 3 UNKNOWN.\n\n" +
+			"If the node does not know its services yet, the command waits up to three seconds, and then says why. With NAME or --detailed-exitcode the exit\n" +
+			"code is then 1, and with --nagios it is 3.",
 		Example: "  rota status\n  rota status www.example.org\n  rota status 192.0.2.11\n  rota status --nagios www.example.org",
 	}
 	c.Flags().Var(&nagios, "nagios", "one line and the exit code of a Nagios plugin, for the service NAME or for all")
@@ -66,7 +68,7 @@ func (a *app) statusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.awaitFirstState(cmd.Context(), cl); errors.Is(err, errNoState) && len(args) == 0 {
+		if err := a.awaitFirstState(cmd.Context(), cl); errors.Is(err, errNoState) && len(args) == 0 && !detailed {
 			a.clientOptions().Warn(err.Error()) // the status of its cluster may show the cause
 		} else if err != nil {
 			return duringOutage(err)
