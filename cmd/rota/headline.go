@@ -142,7 +142,7 @@ func failsOnTrial(s api.ServiceView) bool {
 // trialText says why a service that fails on trial is up, and what to do.
 func trialText(s *api.ServiceView) string {
 	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
-		", so it cannot remove a failed endpoint; if it is wrong, correct it and reload"
+		", so this check cannot remove a failed endpoint; if it is wrong, correct it and reload"
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.

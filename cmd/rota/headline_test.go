@@ -209,7 +209,7 @@ func TestTrialAmongManyServices(t *testing.T) {
 	var b strings.Builder
 	o.write(&b, t0)
 	want := "s38.example.org: clients get 192.0.2.10; the same problem in 1 more service\n" +
-		"no endpoint has passed the new or changed check web, so it cannot remove a failed endpoint; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
+		"no endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
 	if text := b.String(); !strings.HasPrefix(text, want) || strings.Count(text, "status 404") != 2 {
 		t.Error(text)
 	}
@@ -225,7 +225,7 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 	}
 	var b strings.Builder
 	s.write(&b, "a.example.org", t0)
-	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so it cannot remove a failed endpoint", "status 404", " DOWN (on trial) "} {
+	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint", "status 404", " DOWN (on trial) "} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, &b)
 		}
