@@ -15,7 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// ServerOptions configure a Server. All fields are required except Nodes, TrustVersion, OnTrustVersion and Log.
+// ServerOptions configure a Server. All fields are required except Nodes, ReportFormat, TrustVersion, OnTrustVersion and Log.
 type ServerOptions struct {
 	// Identify returns the name in the verified client certificate, or why this client may not report.
 	Identify func(r *http.Request) (name string, err error)
@@ -26,6 +26,7 @@ type ServerOptions struct {
 	// Report handles an agent's packed report, or returns why not; see RefusalOf. site comes from the agent and may be
 	// empty; from is its address. Report may keep body.
 	Report         func(ctx context.Context, name, site, from string, body []byte) error
+	ReportFormat   func() rota.ReportFormat   // returns the newest format that Report reads; nil: the first one
 	TrustVersion   func() string              // returns an id of the trusted certificates; empty: they were never changed; may be nil
 	OnTrustVersion func(name, version string) // called at each request with the TrustVersion of the agent; empty for old agents; may be nil
 	Log            *slog.Logger               // nil: nothing is logged
@@ -62,6 +63,9 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	if o.Nodes == nil {
 		o.Nodes = func() []string { return nil }
+	}
+	if o.ReportFormat == nil {
+		o.ReportFormat = func() rota.ReportFormat { return rota.ReportPlain }
 	}
 	if o.TrustVersion == nil {
 		o.TrustVersion = func() string { return "" }
@@ -187,7 +191,10 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 			}
 		}
 		nodes := s.o.Nodes()
-		head, err := json.Marshal(targetsResponse{Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, Nodes: nodes[:min(len(nodes), maxNodes)]})
+		head, err := json.Marshal(targetsResponse{
+			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, ReportFormat: s.o.ReportFormat(),
+			Nodes: nodes[:min(len(nodes), maxNodes)],
+		})
 		if err != nil {
 			return refuse(http.StatusInternalServerError, "%v", err)
 		}

@@ -34,10 +34,12 @@ type serverTest struct {
 	targets  []rota.Target
 	lead     string
 	nodes    []string
+	format   rota.ReportFormat
 	changed  chan struct{}
 	fail     error
 	unpacker rota.Unpacker
 	reports  []*rota.Report
+	lastSize int      // of a report, in bytes
 	said     []string // name and site of each report
 }
 
@@ -52,10 +54,11 @@ func newServerTest(t *testing.T, targets []rota.Target) *serverTest {
 			}
 			return c.Subject.CommonName, errors.New("this is not an agent's certificate")
 		},
-		Targets: func() []rota.Target { h.mu.Lock(); defer h.mu.Unlock(); return h.targets },
-		Leader:  func() string { h.mu.Lock(); defer h.mu.Unlock(); return h.lead },
-		Nodes:   func() []string { h.mu.Lock(); defer h.mu.Unlock(); return h.nodes },
-		Changed: func() <-chan struct{} { h.mu.Lock(); defer h.mu.Unlock(); return h.changed },
+		Targets:      func() []rota.Target { h.mu.Lock(); defer h.mu.Unlock(); return h.targets },
+		Leader:       func() string { h.mu.Lock(); defer h.mu.Unlock(); return h.lead },
+		Nodes:        func() []string { h.mu.Lock(); defer h.mu.Unlock(); return h.nodes },
+		ReportFormat: func() rota.ReportFormat { h.mu.Lock(); defer h.mu.Unlock(); return h.format },
+		Changed:      func() <-chan struct{} { h.mu.Lock(); defer h.mu.Unlock(); return h.changed },
 		Report: func(_ context.Context, name, site, from string, body []byte) error {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -69,7 +72,7 @@ func newServerTest(t *testing.T, targets []rota.Target) *serverTest {
 			if _, err := netip.ParseAddrPort(from); err != nil {
 				t.Error(err)
 			}
-			h.reports, h.said = append(h.reports, r), append(h.said, name+"@"+site)
+			h.reports, h.said, h.lastSize = append(h.reports, r), append(h.said, name+"@"+site), len(body)
 			return nil
 		},
 	})
@@ -113,6 +116,32 @@ func reportOf(name string, seq uint64, s string, ts ...rota.Target) *rota.Report
 		r.Opinions = append(r.Opinions, o)
 	}
 	return r
+}
+
+// An agent sends compact reports only while the node says that all nodes read them.
+func TestAgentUsesReportFormatOfNode(t *testing.T) {
+	var targets []rota.Target
+	for i := range 25_000 {
+		targets = append(targets, target(rota.KindTCP, fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)))
+	}
+	h := newServerTest(t, sorted(targets...))
+	h.run(t)
+	up := &HTTPUpstream{Client: client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge")), Base: h.url}
+	table, allDown := rota.TableOf(h.targets), reportOf("edge", 1, strings.Repeat("-", len(targets)), targets...)
+	for _, format := range []rota.ReportFormat{0, rota.ReportCompact, rota.ReportPlain} {
+		h.change(func() { h.format = format })
+		if _, err := up.Targets(t.Context(), TargetList{Fingerprint: table.Fingerprint().String()}); err != nil {
+			t.Fatal(err)
+		}
+		if err := up.Report(t.Context(), table, allDown); err != nil {
+			t.Fatal(err)
+		}
+		h.change(func() {
+			if compact := h.lastSize <= 64<<10; compact != (format == rota.ReportCompact) {
+				t.Errorf("%d bytes for a node that reads format %d", h.lastSize, format)
+			}
+		})
+	}
 }
 
 func TestServerAndUpstream(t *testing.T) {
@@ -232,7 +261,7 @@ func TestServerRefuses(t *testing.T) {
 	h.run(t)
 	edge := client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge"))
 	other := newAuthority(t, "other")
-	good := string(rota.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two)))
+	good := string(rota.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two), rota.ReportCompact))
 	for _, c := range []struct {
 		what         string
 		client       *http.Client

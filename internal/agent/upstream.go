@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -23,12 +24,13 @@ const (
 
 // targetsResponse is the answer to GET /v1/targets.
 type targetsResponse struct {
-	Fingerprint     string        `json:"fingerprint"`
-	LazyFingerprint string        `json:"pace,omitempty"` // of the lazy targets
-	Leader          string        `json:"lead"`
-	TrustVersion    string        `json:"trust,omitempty"` // an id of the certificates that the node trusts
-	Nodes           []string      `json:"nodes,omitempty"`
-	Targets         []rota.Target `json:"targets,omitempty"`
+	Fingerprint     string            `json:"fingerprint"`
+	LazyFingerprint string            `json:"pace,omitempty"` // of the lazy targets
+	Leader          string            `json:"lead"`
+	TrustVersion    string            `json:"trust,omitempty"`         // an id of the certificates that the node trusts
+	ReportFormat    rota.ReportFormat `json:"report_format,omitempty"` // the newest that all nodes read; older nodes do not say it
+	Nodes           []string          `json:"nodes,omitempty"`
+	Targets         []rota.Target     `json:"targets,omitempty"`
 }
 
 // HTTPUpstream is the Upstream for a node.
@@ -43,6 +45,8 @@ type HTTPUpstream struct {
 	// called to get the node's certificates. Both or none must be set.
 	TrustVersion func() string
 	UpdateTrust  func(ctx context.Context, base string)
+
+	reportFormat atomic.Int64 // from the last answer to Targets
 }
 
 func (u *HTTPUpstream) String() string { return u.Base }
@@ -83,6 +87,7 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxTable)).Decode(&b); err != nil {
 		return TargetList{}, fmt.Errorf("targets of %s: %w", u.Base, err)
 	}
+	u.reportFormat.Store(int64(b.ReportFormat))
 	if len(b.Nodes) > 0 && u.OnNodes != nil {
 		u.OnNodes(b.Nodes[:min(len(b.Nodes), maxNodes)])
 	}
@@ -117,5 +122,5 @@ func (u *HTTPUpstream) Report(ctx context.Context, t *rota.Table, r *rota.Report
 	if u.Site != "" {
 		h.Set(SiteHeader, u.Site)
 	}
-	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r))
+	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r, rota.ReportFormat(u.reportFormat.Load())))
 }

@@ -61,7 +61,7 @@ func (v *vantage) pack() []byte {
 			r.Opinions = append(r.Opinions, o)
 		}
 	}
-	return v.table.Pack(r)
+	return v.table.Pack(r, rota.ReportCompact)
 }
 
 func (v *vantage) send() error { return v.in.Receive(v.name, "192.0.2.7:1", 0, v.pack()) }
@@ -636,7 +636,7 @@ func TestUnchangedAndOffset(t *testing.T) {
 		v[0].hold(rota.Down, 0)
 		v[0].must()
 		r := &rota.Report{Vantage: "a", Incarnation: 100, Seq: 99, Sent: time.Now().Add(-time.Hour)}
-		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r)); err != nil {
+		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r, rota.ReportCompact)); err != nil {
 			b.Fatal(err)
 		}
 		st, _ := in.Stats()

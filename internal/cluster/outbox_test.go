@@ -305,3 +305,26 @@ func mustRead(b *judgeTest, t *rota.Table, packed []byte) *rota.Report {
 	}
 	return r
 }
+
+// The reports on a large table are compact only if the leader reads that format.
+func TestOutboxUsesFormatOfLeader(t *testing.T) {
+	var ids []rota.TargetID
+	for i := range 30_000 {
+		ids = append(ids, rota.TargetID(fmt.Sprint(i)))
+	}
+	table, r := rota.NewTable(ids), &rota.Report{Vantage: "a", Seq: 1}
+	for _, format := range []rota.ReportFormat{rota.ReportPlain, rota.ReportCompact} {
+		o := &Outbox{
+			Format: func() rota.ReportFormat { return format },
+			Send: func(_ context.Context, b []byte) error {
+				if string(b) != string(table.Pack(r, format)) {
+					return fmt.Errorf("the report does not have format %d", format)
+				}
+				return nil
+			},
+		}
+		if err := o.send(t.Context(), delivery{table: table, leader: o.leader()}, r); err != nil {
+			t.Error(err)
+		}
+	}
+}

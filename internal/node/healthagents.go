@@ -18,7 +18,7 @@ func (n *Node) healthagents(ctx context.Context) error {
 	g.Go(func() error { return n.healthd.Run(ctx) })
 	g.Go(func() error {
 		return n.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
-			b := n.raft.State().Table().Pack(r)
+			b := n.raft.State().Table().Pack(r, n.reportFormat())
 			if n.net != nil {
 				n.net.caState.noteHealthagent(vantage)
 			}

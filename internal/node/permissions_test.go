@@ -46,11 +46,11 @@ func TestNodesReportOnlyThemselves(t *testing.T) {
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	a := startFirstNode(t)
-	packed := a.raft.State().Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1})
+	packed := a.raft.State().Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, rota.ReportCompact)
 	for name, want := range map[string]bool{"a": false, "nobody": false, "far": true} {
 		b := slices.Clone(packed)
 		if name == "far" {
-			b = a.raft.State().Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1})
+			b = a.raft.State().Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, rota.ReportCompact)
 		}
 		r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
 		r.Header.Set("Content-Type", agent.ReportType)
@@ -77,7 +77,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 		st, told := a.raft.State(), a.agentsChange()
 		heard := a.raft.ReportsChanged()
 		r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-		if err := a.inbox.Receive("far", "", 0, st.Table().Pack(r)); err != nil {
+		if err := a.inbox.Receive("far", "", 0, st.Table().Pack(r, rota.ReportCompact)); err != nil {
 			t.Fatal(err)
 		}
 		<-heard

@@ -36,7 +36,7 @@ func (n *Node) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
 		Vantage: n.name, Report: n.ownReport, ReportChanged: n.reportChanged.wait,
 		Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-		Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
+		Format: n.reportFormat, Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
 		Send: func(ctx context.Context, b []byte) error { return n.sendReport(ctx, "", "", 0, b) },
 		Local: func() *cluster.Inbox {
 			if n.leadingTerm.Load() == 0 {
@@ -48,6 +48,9 @@ func (n *Node) sendReports(ctx context.Context) error {
 	}
 	return o.Run(ctx)
 }
+
+// reportFormat returns the newest format of reports that all nodes read.
+func (n *Node) reportFormat() rota.ReportFormat { return n.raft.State().ReportFormat() }
 
 // reportTarget returns the leadershipID, or "" while this node is no vantage: it has just joined, or was removed.
 func (n *Node) reportTarget() string {

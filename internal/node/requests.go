@@ -291,7 +291,8 @@ func (n *Node) membersOnly(h http.HandlerFunc) http.HandlerFunc {
 func (n *Node) serve() error {
 	agents, err := agent.NewServer(agent.ServerOptions{
 		Identify: n.agentName, Targets: n.agentTargets,
-		Changed: n.agentsChange, Leader: n.leadershipID, Nodes: n.net.addresses, Report: n.takeReport, TrustVersion: n.trustHash, OnTrustVersion: n.net.caState.noteAgent, Log: n.log.With("component", "agent"),
+		Changed: n.agentsChange, Leader: n.leadershipID, Nodes: n.net.addresses, Report: n.takeReport, ReportFormat: n.reportFormat,
+		TrustVersion: n.trustHash, OnTrustVersion: n.net.caState.noteAgent, Log: n.log.With("component", "agent"),
 	})
 	if err != nil {
 		return err

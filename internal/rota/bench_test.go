@@ -141,7 +141,7 @@ func BenchmarkPack(b *testing.B) {
 				var packed []byte
 				b.ReportAllocs()
 				for b.Loop() {
-					packed = table.Pack(r)
+					packed = table.Pack(r, ReportCompact)
 				}
 				b.ReportMetric(float64(len(packed)), "B/report")
 			})
@@ -155,11 +155,11 @@ func BenchmarkUnpack5(b *testing.B) {
 	for _, n := range []int{1_000, 100_000} {
 		table := testTable(n)
 		r := upReport(table)
-		whole := table.Pack(r)
+		whole := table.Pack(r, ReportCompact)
 		moved := *r
 		moved.Opinions = append([]*Opinion(nil), r.Opinions...)
 		moved.Opinions[n/2] = &Opinion{Target: table.ids[n/2], Status: Down, Class: ClassTimeout, Reason: "no answer", Since: epoch}
-		other := table.Pack(&moved)
+		other := table.Pack(&moved, ReportCompact)
 		for _, c := range []struct {
 			name  string
 			packs [2][]byte
@@ -217,11 +217,11 @@ func BenchmarkOpinionBytes5(b *testing.B) {
 	const n = 100_000
 	table := testTable(n)
 	r := upReport(table)
-	up := table.Pack(r)
+	up := table.Pack(r, ReportCompact)
 	for i := 0; i < n; i += 100 {
 		r.Opinions[i] = &Opinion{Target: table.ids[i], Status: Down, Class: ClassTimeout, Reason: "no answer", Since: epoch}
 	}
-	some := table.Pack(r)
+	some := table.Pack(r, ReportCompact)
 	for _, c := range []struct {
 		name string
 		b    []byte

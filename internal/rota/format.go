@@ -24,11 +24,12 @@ import "slices"
 //	   State.Unmanaged: records of services that were removed from the configuration; VerbRemove and VerbKeep
 //	5  a new configuration decides only services again that it changes
 //	   Event.Edit: only what an edit of the configuration changed
+//	6  the same events; all nodes read reports in the format ReportCompact
 //
 // All nodes of a cluster must get the same state from an event, and an older node would ignore fields that it does not know. So each leader
 // says in EventLead which format all nodes support, and events of newer formats are refused until then. Increase NewestFormat for each new
 // kind of event, each new field that Apply uses, and each changed rule of Apply.
-const NewestFormat = 5
+const NewestFormat = 6
 
 // Format returns the newest format that events may have now.
 func (s *State) Format() int { return max(s.lead.Format, 1) }

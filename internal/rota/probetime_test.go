@@ -62,7 +62,7 @@ func TestProbeTimesArriveWhole(t *testing.T) {
 		var before *Report
 		for range 50 {
 			r := timedReport(rng, table)
-			got := mustUnpack(t, &u, table, table.Pack(r), epoch)
+			got := mustUnpack(t, &u, table, table.Pack(r, ReportCompact), epoch)
 			same(t, table, r, got)
 			var changed []TargetID
 			for _, id := range table.Targets() {
@@ -88,7 +88,7 @@ func TestProbeTimesAreOptional(t *testing.T) {
 	timed := upReport(table)
 	plain := *timed
 	timed.Times = slices.Repeat([]ProbeTime{9, 12}, 500)
-	with, without := table.Pack(timed), table.Pack(&plain)
+	with, without := table.Pack(timed, ReportCompact), table.Pack(&plain, ReportCompact)
 	at := slices.Index(with, fieldTimes)
 	size, n := binary.Uvarint(with[at+1:])
 	if got := slices.Delete(slices.Clone(with), at, at+1+n+int(size)); !slices.Equal(got, without) {
@@ -104,7 +104,7 @@ func TestProbeTimesAreOptional(t *testing.T) {
 		t.Error("only the times are missing, but other opinions arrived")
 	}
 	timed.Times = slices.Repeat([]ProbeTime{9}, 1000)
-	if more := len(table.Pack(timed)) - len(without); more > 8 {
+	if more := len(table.Pack(timed, ReportCompact)) - len(without); more > 8 {
 		t.Errorf("1000 equal times need %d bytes", more)
 	}
 }
@@ -113,7 +113,7 @@ func TestInvalidProbeTimes(t *testing.T) {
 	table := testTable(3)
 	r := upReport(table)
 	r.Times = []ProbeTime{1, 2, 3}
-	good := table.Pack(r)
+	good := table.Pack(r, ReportCompact)
 	at := slices.Index(good, fieldTimes) + 2
 	for name, change := range map[string]func(b []byte){
 		"too many":   func(b []byte) { b[at], b[at+1] = 1|moreTimes, 2 },
@@ -147,7 +147,7 @@ func TestProbeTimesOfManyTargets(t *testing.T) {
 	var u Unpacker
 	send := func(table *Table) *Report {
 		r.Seq++
-		b := table.Pack(r)
+		b := table.Pack(r, ReportCompact)
 		if len(b) > 64<<10 {
 			t.Errorf("report %d has %d bytes", r.Seq, len(b))
 		}
@@ -177,7 +177,7 @@ func TestProbeTimesOfManyTargets(t *testing.T) {
 	if got := send(smaller); !slices.Equal(got.Times, r.Times[10:]) {
 		t.Error("with another table, targets lose their times or get those of others")
 	}
-	late := mustUnpack(t, &u, smaller, smaller.Pack(r), epoch.Add(time.Hour))
+	late := mustUnpack(t, &u, smaller, smaller.Pack(r, ReportCompact), epoch.Add(time.Hour))
 	if known := len(slices.DeleteFunc(slices.Clone(late.Times), func(x ProbeTime) bool { return x == 0 })); known == 0 || known > timesInReport {
 		t.Errorf("after a long pause %d times are known, want only those of the new report", known)
 	}

@@ -112,7 +112,7 @@ func TestPackedReportsArriveWhole(t *testing.T) {
 		var u Unpacker
 		for range 50 {
 			r := randomReport(rng, table, rng.Float64())
-			b := table.Pack(r)
+			b := table.Pack(r, ReportCompact)
 			same(t, table, r, mustUnpack(t, new(Unpacker), table, b, epoch))
 			// The result is the same if other reports were read before.
 			same(t, table, r, mustUnpack(t, &u, table, b, epoch))
@@ -126,7 +126,7 @@ func TestEqualOpinionsKeepTheirPointers(t *testing.T) {
 	table := testTable(1000)
 	var u Unpacker
 	r := randomReport(rng, table, 0.3)
-	last := mustUnpack(t, &u, table, table.Pack(r), epoch)
+	last := mustUnpack(t, &u, table, table.Pack(r, ReportCompact), epoch)
 	for range 100 {
 		next := *r
 		next.Seq++
@@ -143,7 +143,7 @@ func TestEqualOpinionsKeepTheirPointers(t *testing.T) {
 			next.Opinions[k] = &o
 			moved[o.Target] = true
 		}
-		got := mustUnpack(t, &u, table, table.Pack(&next), epoch.Add(time.Minute))
+		got := mustUnpack(t, &u, table, table.Pack(&next, ReportCompact), epoch.Add(time.Minute))
 		same(t, table, &next, got)
 		for i, o := range got.Opinions {
 			if (o != last.Opinions[i]) != moved[o.Target] {
@@ -163,7 +163,7 @@ func TestUpSince(t *testing.T) {
 	var u Unpacker
 	say := func(at time.Duration, s Status) *Opinion {
 		r := &Report{Vantage: "a", Seq: 1, Opinions: []*Opinion{{Target: table.ids[0], Status: s, Class: ClassOK, Since: epoch.Add(at - time.Second)}}}
-		return mustUnpack(t, &u, table, table.Pack(r), epoch.Add(at)).Opinions[0]
+		return mustUnpack(t, &u, table, table.Pack(r, ReportCompact), epoch.Add(at)).Opinions[0]
 	}
 	if o := say(0, Up); !o.Since.IsZero() || o != &table.plain()[0] {
 		t.Errorf("up from the start: %+v", o)
@@ -202,7 +202,7 @@ func TestUnpackedReportsGiveTheSameVerdicts(t *testing.T) {
 				o.Class, o.Reason, o.Since = ClassOK, "status 200", at // a packed report has only the class
 			}
 		}
-		packed := mustUnpack(t, &u, table, table.Pack(r), at)
+		packed := mustUnpack(t, &u, table, table.Pack(r, ReportCompact), at)
 		got, want := s.Judge(table.Targets(), []*Report{r}, at), s.Judge(table.Targets(), []*Report{packed}, at)
 		if id := table.Targets()[i%len(table.Targets())]; !reflect.DeepEqual(votesToStore(s.Votes(id, []*Report{r}, at)), votesToStore(s.Votes(id, []*Report{packed}, at))) {
 			t.Fatalf("report %d: the votes on %s differ", i, id)
@@ -230,8 +230,8 @@ func TestTablesChange(t *testing.T) {
 	}
 	var u Unpacker
 	down := &Opinion{Target: "c", Status: Down, Class: ClassRefused, Reason: "refused", Since: epoch}
-	first := mustUnpack(t, &u, a, a.Pack(&Report{Vantage: "x", Seq: 1, Opinions: []*Opinion{down}}), epoch)
-	packed := b.Pack(&Report{Vantage: "x", Seq: 2, Opinions: []*Opinion{down}})
+	first := mustUnpack(t, &u, a, a.Pack(&Report{Vantage: "x", Seq: 1, Opinions: []*Opinion{down}}, ReportCompact), epoch)
+	packed := b.Pack(&Report{Vantage: "x", Seq: 2, Opinions: []*Opinion{down}}, ReportCompact)
 	if _, err := u.Unpack(a, packed, epoch); !errors.Is(err, ErrTable) {
 		t.Fatalf("a report of another table: %v", err)
 	}
@@ -256,7 +256,7 @@ func TestTablesChange(t *testing.T) {
 
 // assemble makes a packed report of fields, each with a tag and data.
 func assemble(fields ...any) []byte {
-	b := append([]byte(packMagic), packVersion)
+	b := append([]byte(packMagic), byte(ReportPlain))
 	for i := 0; i < len(fields); i += 2 {
 		var payload []byte
 		switch p := fields[i+1].(type) {
@@ -296,7 +296,7 @@ func TestV15_VersionSkew(t *testing.T) {
 	if fmt.Sprint(got) != want {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
-	b[len(packMagic)] = packVersion + 1
+	b[len(packMagic)] = byte(ReportCompact) + 1
 	if _, err := ReadReportHeader(b); !errors.Is(err, ErrReport) || !strings.Contains(err.Error(), "upgrade the older node or agent") {
 		t.Errorf("a form of another version: %v", err)
 	}
@@ -311,7 +311,7 @@ func TestHostileReports(t *testing.T) {
 	if _, err := new(Unpacker).Unpack(table, with(), epoch); err != nil {
 		t.Fatal(err)
 	}
-	whole := table.Pack(randomReport(rand.New(rand.NewPCG(5, 6)), table, 1))
+	whole := table.Pack(randomReport(rand.New(rand.NewPCG(5, 6)), table, 1), ReportCompact)
 	for name, b := range map[string][]byte{
 		"nothing":                         nil,
 		"another thing":                   []byte("{\"vantage\": \"x\"}"),
@@ -371,7 +371,7 @@ func TestHostileReports(t *testing.T) {
 	}
 }
 
-// Even if all targets have problems, the report is within its limit and has every status.
+// Even if all targets have problems, a report for an older node is within its limit and has every status.
 func TestReportsOfEverythingUnusual(t *testing.T) {
 	const n = 100_000
 	table := testTable(n)
@@ -387,14 +387,14 @@ func TestReportsOfEverythingUnusual(t *testing.T) {
 			r.Opinions[i] = &Opinion{Target: r.Opinions[i].Target, Status: Up, Class: ClassStatus, Reason: r.Opinions[i].Reason, Since: epoch, Weight: uint8(1 + i%100)}
 		}
 	}
-	b := table.Pack(r)
+	b := table.Pack(r, ReportPlain)
 	if len(b) > MaxPacked {
 		t.Fatalf("%d bytes", len(b))
 	}
 	t.Logf("%d bytes", len(b))
 	for i, o := range mustUnpack(t, new(Unpacker), table, b, epoch).Opinions {
 		want := r.Opinions[i]
-		if o.Status != want.Status || o.Weight != want.Weight || o.Status == Down && (o.Since.IsZero() || o.Class != ClassTimeout && o.Reason != notTold) {
+		if o.Status != want.Status || o.Weight != want.Weight || o.Status == Down && o.Reason != notTold && (o.Since.IsZero() || o.Class != ClassTimeout) {
 			t.Fatalf("target %d: %+v, was %+v", i, o, want)
 		}
 	}
@@ -404,14 +404,15 @@ func FuzzUnpack(f *testing.F) {
 	table := testTable(9)
 	rng := rand.New(rand.NewPCG(7, 8))
 	for i := range 8 {
-		f.Add(table.Pack(randomReport(rng, table, float64(i)/8)))
+		f.Add(table.Pack(randomReport(rng, table, float64(i)/8), ReportCompact))
 	}
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldTable, table.mark[:], fieldStatus, []byte{0x57, 1, 1}, fieldDetails, uv(1, 0), fieldWeights, []byte{1, 50, 0, 255}))
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, 9, "?", fieldTable, table.mark[:], fieldStatus, []byte{1, 2, 3}, fieldDetails, uv(1, 0)))
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldSomeTimes, []byte{2, 4, 7, 9 | moreTimes, 1}, fieldTable, table.mark[:], fieldStatus, []byte{0x55, 0x55, 1}))
+	f.Add(assembleCompact(table, fieldReasons, "\x07timeout\x04slow", fieldDetails, uv(1, 2), fieldGroups, uv(1, 50, 0, 2, 0, 1, 3, 0, 0), fieldGroupNumbers, []byte{0x24, 0x11, 2}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var u Unpacker
-		if _, err := u.Unpack(table, table.Pack(upReport(table)), epoch); err != nil {
+		if _, err := u.Unpack(table, table.Pack(upReport(table), ReportCompact), epoch); err != nil {
 			t.Fatal(err)
 		}
 		r, err := u.Unpack(table, b, epoch.Add(time.Minute))
@@ -434,7 +435,7 @@ func FuzzUnpack(f *testing.F) {
 			}
 		}
 		// A received report can be packed again without a difference.
-		again, err := new(Unpacker).Unpack(table, table.Pack(r), epoch)
+		again, err := new(Unpacker).Unpack(table, table.Pack(r, ReportCompact), epoch)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// timesInReport is the largest number of targets for which a packed report has probe times. With a byte for each, and two bits for each status, a report on
-	// 100,000 targets stays below 64 KiB, also if some thousand are down. No decision uses the times, so they may be some reports old.
-	timesInReport = 24 << 10
-	timesKept     = time.Minute // after a longer pause between two reports, the times of the first are forgotten
+	// timesInReport is the largest number of targets for which a packed report has probe times. No decision uses the times, so they may be some reports old.
+	timesInReport  = largeTable
+	maxPartOfTimes = timesInReport + 2*binary.MaxVarintLen32 // bytes of fieldSomeTimes
+	timesKept      = time.Minute                             // after a longer pause between two reports, the times of the first are forgotten
 
 	moreTimes = 1 << 7 // see fieldTimes
 )

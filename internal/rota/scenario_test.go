@@ -396,7 +396,7 @@ func (w *scenario) report(args []string) error {
 	if w.inbox[r.Vantage] == nil {
 		w.inbox[r.Vantage] = &Unpacker{}
 	}
-	r, err := w.inbox[r.Vantage].Unpack(w.state.Table(), w.state.Table().Pack(r), w.now)
+	r, err := w.inbox[r.Vantage].Unpack(w.state.Table(), w.state.Table().Pack(r, ReportCompact), w.now)
 	if err != nil {
 		return err
 	}

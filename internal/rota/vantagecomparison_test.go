@@ -26,7 +26,7 @@ func votingState(tb testing.TB, n int) (*State, []*Report) {
 	for _, v := range spec.Vantages {
 		r := upReport(s.Table())
 		r.Vantage = v.Name
-		got, err := new(Unpacker).Unpack(s.Table(), s.Table().Pack(r), epoch)
+		got, err := new(Unpacker).Unpack(s.Table(), s.Table().Pack(r, ReportCompact), epoch)
 		if err != nil {
 			tb.Fatal(err)
 		}
