@@ -24,7 +24,7 @@ func ChangedServices(prev, next *State) iter.Seq[Name] {
 
 // eachDifferent calls visit for the services that only one of two configurations has, or that they define otherwise.
 func (c *compiled) eachDifferent(o *compiled, visit func(Name)) {
-	eachDifference(c.services, o.services, comparePacked, func(a, b *packedService) {
+	eachDifference(c.services, o.services, func(a, b *packedService) {
 		switch {
 		case a == nil:
 			visit(b.name)

@@ -125,7 +125,7 @@ func (c *compiled) pack(s Spec) (configuration, error) {
 			out.twice = append(out.twice, v.Name)
 		}
 	}
-	out.configured = out.configured.with(packed, comparePacked)
+	out.configured = out.configured.with(packed)
 	return out, nil
 }
 
@@ -143,7 +143,7 @@ func (c configuration) edit(wanted func(*Service) bool, change func(*Service)) (
 		}
 		edits = append(edits, replacement[packedService]{item: next})
 	}
-	c.configured = c.configured.with(edits, comparePacked)
+	c.configured = c.configured.with(edits)
 	return c, nil
 }
 
@@ -398,9 +398,9 @@ func (b *compiler) index() *edit {
 		c.services = c.configured.with(slices.DeleteFunc(services, func(r replacement[packedService]) bool {
 			p := serviceNamed(c.configured, r.item.name)
 			return p != nil && *p == r.item
-		}), comparePacked)
+		}))
 	} else {
-		c.services = c.services.with(services, comparePacked)
+		c.services = c.services.with(services)
 	}
 	b.indexTargets(e)
 	if aliases {

@@ -16,7 +16,7 @@ type usedTarget struct {
 	others  *[]Name // the other services, sorted; nil: there are none
 }
 
-func compareTargets(a, b *usedTarget) int { return cmp.Compare(a.id, b.id) }
+func (t usedTarget) sortKey() string { return string(t.id) }
 
 // services returns the services with this target, sorted.
 func (t *usedTarget) services() []Name {
@@ -41,7 +41,7 @@ func (t *usedTarget) target() Target {
 func (c *compiled) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
 
 func targetWith(l sortedList[usedTarget], id TargetID) *usedTarget {
-	return l.find(func(t *usedTarget) int { return strings.Compare(string(t.id), string(id)) })
+	return l.find(string(id))
 }
 
 // servicesWith returns the services with a target, sorted.
@@ -110,7 +110,7 @@ func (b *compiler) indexTargets(e *edit) {
 		same = same && used && was != nil
 		uses = uses[n:]
 	}
-	c.targets = c.targets.with(by, compareTargets)
+	c.targets = c.targets.with(by)
 	if !same {
 		c.table = &lazyTable{targets: c.targets}
 	}
@@ -192,7 +192,7 @@ func (b *compiler) checkOf(was *usedTarget, left int, uses []targetUse) *keyedCh
 // sameTargets reports whether two lists have the same targets, with their checks in the same memory.
 func sameTargets(a, b sortedList[usedTarget]) bool {
 	same := true
-	eachDifference(a, b, compareTargets, func(a, b *usedTarget) {
+	eachDifference(a, b, func(a, b *usedTarget) {
 		same = same && a != nil && b != nil && a.check == b.check
 	})
 	return same

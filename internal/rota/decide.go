@@ -91,15 +91,16 @@ func (t *transaction) endpointStates(p *packedService, memory *decisionMemory) [
 
 // serviceVerdicts are the verdicts on the targets of the required checks of a service.
 type serviceVerdicts struct {
-	all    []askedTarget
-	starts []int  // in all, of each endpoint; the last is the length of all
-	ids    []byte // of all targets, one after the other, so that they need only one allocation
-	idEnds []int
+	all     []askedTarget
+	starts  []int  // in all, of each endpoint; the last is the length of all
+	ids     []byte // of all targets, one after the other, so that they need only one allocation
+	idEnds  []int
+	entries []pentry[TargetID, *Verdict] // for the search
 }
 
 // read replaces the targets by those of a service.
 func (a *serviceVerdicts) read(p *packedService, verdicts pmap[TargetID, *Verdict]) {
-	a.all, a.starts, a.ids, a.idEnds = a.all[:0], append(a.starts[:0], 0), a.ids[:0], a.idEnds[:0]
+	a.entries, a.starts, a.ids, a.idEnds = a.entries[:0], append(a.starts[:0], 0), a.ids[:0], a.idEnds[:0]
 	for i, address := range p.endpoints() {
 		for c := range p.kind.required(i) {
 			a.ids = appendTargetID(a.ids, p.kind.probed(i, address), c.key)
@@ -109,9 +110,9 @@ func (a *serviceVerdicts) read(p *packedService, verdicts pmap[TargetID, *Verdic
 	}
 	ids, start := TargetID(a.ids), 0
 	for _, end := range a.idEnds {
-		a.all, start = append(a.all, askedTarget{key: ids[start:end]}), end
+		a.entries, start = append(a.entries, pentry[TargetID, *Verdict]{key: ids[start:end]}), end
 	}
-	verdicts.getAll(a.all)
+	a.all = appendAsked(a.all[:0], verdicts, a.entries)
 }
 
 // of returns those of the endpoint at position i.

@@ -25,21 +25,35 @@ type decidingVerdict struct {
 	weight uint8 // percent of its weight that the endpoint asks for, the lowest of all its checks; 0: all
 }
 
-// askedTarget is a target of a required check with the verdict on it, or nil.
-type askedTarget = pentry[TargetID, *Verdict]
+// askedTarget is a target of a required check with what the health needs of the verdict on it. Without a verdict, its status is Unknown.
+type askedTarget struct {
+	id      TargetID
+	status  Status
+	weight  uint8
+	awaited bool
+}
+
+// appendAsked adds the targets of these entries with their verdicts. It reads all verdicts in one short loop, so that the processor waits for their memory only once.
+func appendAsked(to []askedTarget, verdicts pmap[TargetID, *Verdict], entries []pentry[TargetID, *Verdict]) []askedTarget {
+	verdicts.getAll(entries)
+	for _, e := range entries {
+		a := askedTarget{id: e.key}
+		if v := e.val; v != nil {
+			a.status, a.weight, a.awaited = v.Status, v.Weight, v.Awaited
+		}
+		to = append(to, a)
+	}
+	return to
+}
 
 // worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
 func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 	worst, weight := decidingVerdict{status: Up}, uint8(0)
 	for _, a := range asked {
-		x := decidingVerdict{target: a.key}
-		if v := a.val; v != nil {
-			if v.Weight != 0 && v.Weight < uint8(percent(weight)) {
-				weight = v.Weight
-			}
-			x.status = v.Status
-			x.trial = v.Status == Down && len(trial) > 0 && s.isAmong(a.key, trial)
+		if a.weight != 0 && a.weight < uint8(percent(weight)) {
+			weight = a.weight
 		}
+		x := decidingVerdict{target: a.id, status: a.status, trial: a.status == Down && len(trial) > 0 && s.isAmong(a.id, trial)}
 		if worst.target == "" || severity(x.status, x.trial) > severity(worst.status, worst.trial) {
 			worst = x
 		}
@@ -52,14 +66,13 @@ func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
 // false if the endpoint has no required check.
 func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok bool) {
-	var asked []askedTarget
+	var required []pentry[TargetID, *Verdict]
 	for _, u := range e.Checks {
 		if !u.Observe {
-			asked = append(asked, askedTarget{key: e.Target(u).ID})
+			required = append(required, pentry[TargetID, *Verdict]{key: e.Target(u).ID})
 		}
 	}
-	s.verdicts.getAll(asked)
-	worst := s.worst(asked, s.Trials(n))
+	worst := s.worst(appendAsked(nil, s.verdicts, required), s.Trials(n))
 	return s.Verdict(worst.target), worst.trial, worst.target != ""
 }
 
@@ -67,13 +80,10 @@ func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok boo
 func recovered(asked []askedTarget) bool {
 	some := false
 	for _, a := range asked {
-		switch v := a.val; {
-		case v == nil:
-		case v.Awaited:
+		if a.awaited {
 			return false
-		case v.Status == Up:
-			some = true
 		}
+		some = some || a.status == Up
 	}
 	return some
 }

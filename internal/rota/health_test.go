@@ -36,7 +36,7 @@ func TestWorstDecides(t *testing.T) {
 		for i := range 2 {
 			targets = append(targets, replacement[usedTarget]{item: usedTarget{id: id(i), check: &keyedCheck{e.Checks[i].Check, e.Checks[i].Check.Key()}}})
 		}
-		s.spec.targets = s.spec.targets.with(targets, compareTargets)
+		s.spec.targets = s.spec.targets.with(targets)
 		var trial []string
 		for i, status := range []Status{c.a, c.b, Down} {
 			if status != Unknown {
@@ -54,8 +54,7 @@ func TestWorstDecides(t *testing.T) {
 			t.Errorf("%+v: check %q decides, on trial %v", c, v.Target, onTrial)
 		}
 		var got endpointState
-		asked := []askedTarget{{key: id(0)}, {key: id(1)}}
-		s.verdicts.getAll(asked)
+		asked := appendAsked(nil, s.verdicts, []pentry[TargetID, *Verdict]{{key: id(0)}, {key: id(1)}})
 		if s.health(&got, asked, trial); got.health != c.health {
 			t.Errorf("%+v: health %v", c, got.health)
 		}

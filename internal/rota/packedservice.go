@@ -6,7 +6,6 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
-	"strings"
 )
 
 // packedService is a service in little memory: of 100,000 services, most differ only in their names and addresses. It never changes. Two equal ones are the same
@@ -30,11 +29,11 @@ type keyedCheck struct {
 	key string
 }
 
-func comparePacked(a, b *packedService) int { return cmp.Compare(a.name, b.name) }
+func (p packedService) sortKey() string { return string(p.name) }
 
 // serviceNamed returns the service with a name in a list that is sorted by name, or nil.
 func serviceNamed(l sortedList[packedService], n Name) *packedService {
-	return l.find(func(p *packedService) int { return strings.Compare(string(p.name), string(n)) })
+	return l.find(string(n))
 }
 
 // unpack returns the service, or nil for nil.

@@ -22,9 +22,10 @@ type pnode[K comparable, V any] struct {
 
 func (n pnode[K, V]) isEmpty() bool { return n == pnode[K, V]{} }
 
-// pentries are the entries of a node.
+// pentries are the entries of a node. A copy with other values shares the keys.
 type pentries[K comparable, V any] struct {
-	list []pentry[K, V]
+	keys []K
+	vals []V
 	tags [pfull]uint8 // a part of the hash of each entry, so that few keys are compared
 }
 
@@ -53,8 +54,8 @@ func (m pmap[K, V]) len() int { return m.n }
 
 func (m pmap[K, V]) get(k K) (V, bool) {
 	if m.n > 0 { // otherwise no hash is necessary
-		if e := m.root.find(k, phash(k), 0); e != nil {
-			return e.val, true
+		if v := m.root.find(k, phash(k), 0); v != nil {
+			return *v, true
 		}
 	}
 	var zero V
@@ -85,49 +86,46 @@ func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
 				lowest[i] = *n.entries // all are copied before one is searched, so that the reads from memory overlap
 			}
 		}
-		var probably [atOnce]*pentry[K, V]
+		var probably [atOnce]int
 		for i := range some {
 			probably[i] = lowest[i].firstWith(ptag(hashes[i]))
 		}
 		var found [atOnce]pentry[K, V]
-		for i, e := range probably[:len(some)] {
-			if e != nil {
-				found[i] = *e
+		for i, at := range probably[:len(some)] {
+			if at >= 0 {
+				found[i] = pentry[K, V]{lowest[i].keys[at], lowest[i].vals[at]}
 			}
 		}
 		for i := range some {
-			if some[i].val = found[i].val; probably[i] == nil || found[i].key != some[i].key {
+			if some[i].val = found[i].val; probably[i] < 0 || found[i].key != some[i].key {
 				some[i].val, _ = m.get(some[i].key)
 			}
 		}
 	}
 }
 
-// find returns the entry of a key with the hash h, or nil.
-func (n pnode[K, V]) find(k K, h uint64, shift int) *pentry[K, V] {
+// find returns the value of a key with the hash h, or nil.
+func (n pnode[K, V]) find(k K, h uint64, shift int) *V {
 	for ; n.below != nil; shift += pbits {
 		n = n.below[h>>shift&pmask]
 	}
 	if n.entries != nil {
 		if i := n.entries.position(k, ptag(h)); i >= 0 {
-			return &n.entries.list[i]
+			return &n.entries.vals[i]
 		}
 	}
 	return nil
 }
 
-// firstWith returns the first entry with a tag, or nil.
-func (e *pentries[K, V]) firstWith(tag uint8) *pentry[K, V] {
-	if i := slices.Index(e.tags[:min(len(e.list), pfull)], tag); i >= 0 {
-		return &e.list[i]
-	}
-	return nil
+// firstWith returns the position of the first entry with a tag, or -1.
+func (e *pentries[K, V]) firstWith(tag uint8) int {
+	return slices.Index(e.tags[:min(len(e.keys), pfull)], tag)
 }
 
 // position returns the position of a key, or -1.
 func (e *pentries[K, V]) position(k K, tag uint8) int {
-	for i := range e.list {
-		if (i >= pfull || e.tags[i] == tag) && e.list[i].key == k {
+	for i := range e.keys {
+		if (i >= pfull || e.tags[i] == tag) && e.keys[i] == k {
 			return i
 		}
 	}
@@ -136,32 +134,46 @@ func (e *pentries[K, V]) position(k K, tag uint8) int {
 
 // with returns a copy with an entry that has the hash h, or with inPlace the changed entries themselves.
 func (e *pentries[K, V]) with(x pentry[K, V], h uint64, inPlace bool) (next *pentries[K, V], grew bool) {
+	if next = e; !inPlace {
+		next = new(*e)
+	}
 	i := e.position(x.key, ptag(h))
 	if grew = i < 0; grew {
-		i = len(e.list)
+		if i = len(e.keys); i < pfull {
+			next.tags[i] = ptag(h)
+		}
+		next.keys = copyWith(e.keys, i, x.key)
 	}
-	list := make([]pentry[K, V], max(len(e.list), i+1)) // without unused capacity
-	copy(list, e.list)
-	list[i] = x
-	if next = e; !inPlace {
-		next = &pentries[K, V]{tags: e.tags}
-	}
-	if next.list = list; i < pfull {
-		next.tags[i] = ptag(h)
-	}
+	next.vals = copyWith(e.vals, i, x.val)
 	return next, grew
+}
+
+// copyWith returns a copy without unused capacity that has x at position i, which may be the length of the list.
+func copyWith[T any](list []T, i int, x T) []T {
+	out := make([]T, max(len(list), i+1))
+	copy(out, list)
+	out[i] = x
+	return out
 }
 
 // without returns a copy without the entry at position i.
 func (e *pentries[K, V]) without(i int) *pentries[K, V] {
-	next := &pentries[K, V]{list: slices.Concat(e.list[:i], e.list[i+1:]), tags: e.tags}
+	next := &pentries[K, V]{keys: slices.Concat(e.keys[:i], e.keys[i+1:]), vals: slices.Concat(e.vals[:i], e.vals[i+1:]), tags: e.tags}
 	if i < pfull {
 		copy(next.tags[i:], e.tags[i+1:])
 	}
-	if len(e.list) > pfull { // one of those without a tag is now among those with one
-		next.tags[pfull-1] = ptag(phash(next.list[pfull-1].key))
+	if len(e.keys) > pfull { // one of those without a tag is now among those with one
+		next.tags[pfull-1] = ptag(phash(next.keys[pfull-1]))
 	}
 	return next
+}
+
+// appendHashed adds the entries with their hashes to a list.
+func (e *pentries[K, V]) appendHashed(all []phashed[K, V]) []phashed[K, V] {
+	for i, k := range e.keys {
+		all = append(all, phashed[K, V]{phash(k), pentry[K, V]{k, e.vals[i]}})
+	}
+	return all
 }
 
 func (m pmap[K, V]) with(k K, v V) pmap[K, V] {
@@ -185,7 +197,7 @@ func (n pnode[K, V]) with(e pentry[K, V], h uint64, shift int, inPlace bool) (ne
 	if n.isEmpty() {
 		n.entries, inPlace = &pentries[K, V]{}, true
 	}
-	if n.entries != nil && len(n.entries.list) >= pfull && shift < pall && n.entries.position(e.key, ptag(h)) < 0 {
+	if n.entries != nil && len(n.entries.keys) >= pfull && shift < pall && n.entries.position(e.key, ptag(h)) < 0 {
 		n, inPlace = n.split(shift), true
 	}
 	if n.entries != nil {
@@ -202,24 +214,7 @@ func (n pnode[K, V]) with(e pentry[K, V], h uint64, shift int, inPlace bool) (ne
 
 // split returns a node with the same entries in nodes below it.
 func (n pnode[K, V]) split(shift int) pnode[K, V] {
-	var groups [pmask + 1]pentries[K, V]
-	for _, e := range n.entries.list {
-		h := phash(e.key)
-		g := &groups[h>>shift&pmask]
-		if len(g.list) < pfull {
-			g.tags[len(g.list)] = ptag(h)
-		}
-		g.list = append(g.list, e)
-	}
-	out := pnode[K, V]{below: new([pmask + 1]pnode[K, V])}
-	for at := range groups {
-		if g := &groups[at]; len(g.list) > 0 {
-			own := &pentries[K, V]{list: make([]pentry[K, V], len(g.list)), tags: g.tags} // without unused capacity
-			copy(own.list, g.list)
-			out.below[at] = pnode[K, V]{entries: own}
-		}
-	}
-	return out
+	return splitNodeOf(n.entries.appendHashed(make([]phashed[K, V], 0, len(n.entries.keys))), shift)
 }
 
 func (m pmap[K, V]) without(k K) pmap[K, V] {
@@ -243,7 +238,7 @@ func (n pnode[K, V]) without(k K, h uint64, shift int) (next pnode[K, V], had bo
 		switch {
 		case i < 0:
 			return n, false
-		case len(n.entries.list) == 1:
+		case len(n.entries.keys) == 1:
 			return pnode[K, V]{}, true
 		}
 		return pnode[K, V]{entries: n.entries.without(i)}, true
@@ -270,8 +265,8 @@ func (n pnode[K, V]) each(yield func(K, V) bool) bool {
 		return true
 	}
 	if n.entries != nil {
-		for i := range n.entries.list {
-			if e := &n.entries.list[i]; !yield(e.key, e.val) {
+		for i, k := range n.entries.keys {
+			if !yield(k, n.entries.vals[i]) {
 				return false
 			}
 		}
@@ -296,7 +291,7 @@ func changedNodes[K, V comparable](a, b pnode[K, V], shift int, visit func(K)) {
 		return
 	case a.below == nil || b.below == nil: // one of them has few entries or none
 		a.each(func(k K, v V) bool {
-			if e := b.find(k, phash(k), shift); e == nil || e.val != v {
+			if other := b.find(k, phash(k), shift); other == nil || *other != v {
 				visit(k)
 			}
 			return true
@@ -358,11 +353,11 @@ func (n pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next pnode[K, V],
 	if n.isEmpty() {
 		return pnodeOf(add, shift), len(add)
 	}
-	own := &pentries[K, V]{list: slices.Clone(n.entries.list), tags: n.entries.tags}
+	own := &pentries[K, V]{keys: n.entries.keys, vals: slices.Clone(n.entries.vals), tags: n.entries.tags}
 	fresh := add[:0]
 	for _, x := range add {
 		if at := own.position(x.key, ptag(x.hash)); at >= 0 {
-			own.list[at] = x.pentry
+			own.vals[at] = x.val
 		} else {
 			fresh = append(fresh, x)
 		}
@@ -370,24 +365,26 @@ func (n pnode[K, V]) mergeAll(add []phashed[K, V], shift int) (next pnode[K, V],
 	if len(fresh) == 0 {
 		return pnode[K, V]{entries: own}, 0
 	}
-	all := make([]phashed[K, V], 0, len(own.list)+len(fresh))
-	for _, e := range own.list {
-		all = append(all, phashed[K, V]{phash(e.key), e})
-	}
+	all := own.appendHashed(make([]phashed[K, V], 0, len(own.keys)+len(fresh)))
 	return pnodeOf(append(all, fresh...), shift), len(fresh)
 }
 
 // pnodeOf returns a new node with these entries.
 func pnodeOf[K comparable, V any](all []phashed[K, V], shift int) pnode[K, V] {
 	if len(all) <= pfull || shift >= pall {
-		own := &pentries[K, V]{list: make([]pentry[K, V], len(all))}
+		own := &pentries[K, V]{keys: make([]K, len(all)), vals: make([]V, len(all))}
 		for i := range all {
-			if own.list[i] = all[i].pentry; i < pfull {
+			if own.keys[i], own.vals[i] = all[i].key, all[i].val; i < pfull {
 				own.tags[i] = ptag(all[i].hash)
 			}
 		}
 		return pnode[K, V]{entries: own}
 	}
+	return splitNodeOf(all, shift)
+}
+
+// splitNodeOf returns a new node with these entries in nodes below it.
+func splitNodeOf[K comparable, V any](all []phashed[K, V], shift int) pnode[K, V] {
 	out := pnode[K, V]{below: new([pmask + 1]pnode[K, V])}
 	groups := groupByHash(all, shift)
 	for at := range groups {

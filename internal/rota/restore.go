@@ -119,14 +119,14 @@ func (r *Restorer) configuration(spec Spec) configuration {
 	if len(r.services) > 0 { // an empty list and none are stored as different texts
 		spec.Services = nil
 	}
-	slices.SortStableFunc(r.services, func(a, b replacement[packedService]) int { return comparePacked(&a.item, &b.item) })
+	slices.SortStableFunc(r.services, func(a, b replacement[packedService]) int { return compareItems(&a.item, &b.item) })
 	out := configuration{spec: spec}
 	for i := 1; i < len(r.services); i++ {
 		if n := r.services[i].item.name; n == r.services[i-1].item.name {
 			out.twice = append(out.twice, n)
 		}
 	}
-	out.configured = out.configured.with(r.services, comparePacked)
+	out.configured = out.configured.with(r.services)
 	return out
 }
 

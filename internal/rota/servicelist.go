@@ -43,7 +43,7 @@ func (l ServiceList) Service(n Name) *Service { return serviceNamed(l.list, n).u
 
 // Position returns the position of a service in the list, and false if there is none with this name.
 func (l ServiceList) Position(n Name) (int, bool) {
-	return l.list.position(func(p *packedService) int { return cmp.Compare(p.name, n) })
+	return l.list.position(string(n))
 }
 
 // Services returns copies of the services. Their slices must not be changed.
@@ -119,7 +119,7 @@ func (l ServiceList) Changes(next ServiceList) iter.Seq2[*Service, *Service] {
 // eachChange calls visit for the services that two lists define otherwise, with nil for a list that has no such service.
 func eachChange(a, b sortedList[packedService], visit func(was, now *packedService)) {
 	var same definitions
-	eachDifference(a, b, comparePacked, func(was, now *packedService) {
+	eachDifference(a, b, func(was, now *packedService) {
 		if was == nil || now == nil || !same.equalPacked(was, now) {
 			visit(was, now)
 		}
@@ -132,7 +132,7 @@ func (l ServiceList) Sharing(o ServiceList) ServiceList {
 	eachChange(o.list, l.list, func(was, now *packedService) {
 		by = append(by, replacement[packedService]{item: *cmp.Or(now, was), removed: now == nil})
 	})
-	return ServiceList{o.list.with(by, comparePacked)}
+	return ServiceList{o.list.with(by)}
 }
 
 // ListEdit collects changes of a ServiceList, in any order.
@@ -162,14 +162,14 @@ func (e *ListEdit) Remove(n Name) {
 // List returns the list with the changes.
 func (e *ListEdit) List() ServiceList {
 	slices.SortFunc(e.by, func(a, b replacement[packedService]) int {
-		return cmp.Or(comparePacked(&a.item, &b.item), cmp.Compare(oneIf(a.removed), oneIf(b.removed)))
+		return cmp.Or(compareItems(&a.item, &b.item), cmp.Compare(oneIf(a.removed), oneIf(b.removed)))
 	})
 	e.by = slices.CompactFunc(e.by, func(a, b replacement[packedService]) bool { return a.item.name == b.item.name })
 	e.by = slices.DeleteFunc(e.by, func(r replacement[packedService]) bool { // it would only cause a copy of its block
 		was := serviceNamed(e.of, r.item.name)
 		return was != nil && *was == r.item
 	})
-	return ServiceList{e.of.with(e.by, comparePacked)}
+	return ServiceList{e.of.with(e.by)}
 }
 
 func oneIf(b bool) int {

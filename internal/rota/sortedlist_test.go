@@ -3,14 +3,19 @@ package rota
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
+type numberedItem struct{ key, value int }
+
+func (x numberedItem) sortKey() string { return strconv.Itoa(2_000_000 + x.key) }
+
 // TestSortedList compares sorted lists with sorted slices, and checks that earlier versions never change.
 func TestSortedList(t *testing.T) {
-	type item struct{ key, value int }
+	type item = numberedItem
 	order := func(a, b *item) int { return cmp.Compare(a.key, b.key) }
 	rapid.Check(t, func(t *rapid.T) {
 		type version struct {
@@ -37,7 +42,7 @@ func TestSortedList(t *testing.T) {
 					want = slices.Insert(want, at, x)
 				}
 			}
-			versions = append(versions, version{last.list.with(by, order), want})
+			versions = append(versions, version{last.list.with(by), want})
 		}
 		for _, v := range versions {
 			var got []item
@@ -48,22 +53,30 @@ func TestSortedList(t *testing.T) {
 				t.Fatalf("got %d items, want %d", len(got), len(v.want))
 			}
 			for i, block := range v.list.blocks {
-				if len(block) == 0 || len(block) > blockSize || i > 0 && i < len(v.list.blocks)-1 && len(block) < blockSize/4 {
-					t.Fatalf("block %d of %d has %d items", i, len(v.list.blocks), len(block))
+				if n := len(block.items); n == 0 || n > blockSize || i > 0 && i < len(v.list.blocks)-1 && n < blockSize/4 {
+					t.Fatalf("block %d of %d has %d items", i, len(v.list.blocks), n)
+				}
+			}
+			for _, x := range v.want {
+				if found := v.list.find(x.sortKey()); found == nil || *found != x {
+					t.Fatalf("find %d: got %v", x.key, found)
 				}
 			}
 			for range 20 {
 				k := rapid.IntRange(-1, 4000).Draw(t, "key")
-				found := v.list.find(func(x *item) int { return cmp.Compare(x.key, k) })
+				found := v.list.find(item{key: k}.sortKey())
 				at, has := slices.BinarySearchFunc(v.want, k, func(x item, k int) int { return cmp.Compare(x.key, k) })
 				if has != (found != nil) || has && *found != v.want[at] {
 					t.Fatalf("find %d: got %v", k, found)
+				}
+				if i, ok := v.list.position(item{key: k}.sortKey()); i != at || ok != has {
+					t.Fatalf("position of %d: got %d and %v, want %d and %v", k, i, ok, at, has)
 				}
 			}
 		}
 		a, b := versions[rapid.IntRange(0, len(versions)-1).Draw(t, "a")], versions[len(versions)-1]
 		var changed []item
-		eachDifference(a.list, b.list, order, func(x, y *item) {
+		eachDifference(a.list, b.list, func(x, y *item) {
 			switch {
 			case x == nil:
 				changed = append(changed, *y)
@@ -85,17 +98,16 @@ func TestSortedList(t *testing.T) {
 
 // A change of one item keeps the memory of nearly all others.
 func TestSortedListSharesBlocks(t *testing.T) {
-	order := func(a, b *int) int { return cmp.Compare(*a, *b) }
-	var by []replacement[int]
+	var by []replacement[numberedItem]
 	for i := range 100 * blockSize {
-		by = append(by, replacement[int]{item: 2 * i})
+		by = append(by, replacement[numberedItem]{item: numberedItem{key: 2 * i}})
 	}
-	was := sortedList[int]{}.with(by, order)
-	is := was.with([]replacement[int]{{item: 5001}}, order)
+	was := sortedList[numberedItem]{}.with(by)
+	is := was.with([]replacement[numberedItem]{{item: numberedItem{key: 5001}}})
 	fresh := 0
 	for _, block := range is.blocks {
-		if !slices.ContainsFunc(was.blocks, func(b []int) bool { return sameSlice(b, block) }) {
-			fresh += len(block)
+		if !slices.ContainsFunc(was.blocks, func(b listBlock[numberedItem]) bool { return sameSlice(b.items, block.items) }) {
+			fresh += len(block.items)
 		}
 	}
 	if fresh > 2*blockSize {

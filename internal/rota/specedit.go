@@ -89,8 +89,8 @@ func (s *State) edited(x *SpecEdit) (configuration, error) {
 	for _, n := range x.Gone {
 		by = append(by, replacement[packedService]{item: packedService{name: n}, removed: true})
 	}
-	slices.SortFunc(by, func(a, b replacement[packedService]) int { return comparePacked(&a.item, &b.item) })
-	out.configured = out.configured.with(by, comparePacked)
+	slices.SortFunc(by, func(a, b replacement[packedService]) int { return compareItems(&a.item, &b.item) })
+	out.configured = out.configured.with(by)
 	if x.Rest != nil {
 		next, err := s.compiled().pack(*x.Rest)
 		if err != nil {

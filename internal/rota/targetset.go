@@ -48,7 +48,7 @@ func (t TargetSet) Has(id TargetID) bool { return targetWith(t.list, id) != nil 
 // New returns the targets that are not in before, sorted.
 func (t TargetSet) New(before TargetSet) []TargetID {
 	var out []TargetID
-	eachDifference(before.list, t.list, compareTargets, func(was, is *usedTarget) {
+	eachDifference(before.list, t.list, func(was, is *usedTarget) {
 		if was == nil {
 			out = append(out, is.id)
 		}
@@ -73,7 +73,7 @@ func (t TargetSet) Since(before TargetSet) TargetEdit {
 		_, target.Lazy = t.lazy.get(x.id)
 		out.Set = append(out.Set, target)
 	}
-	eachDifference(before.list, t.list, compareTargets, func(was, is *usedTarget) {
+	eachDifference(before.list, t.list, func(was, is *usedTarget) {
 		switch {
 		case was == nil:
 			set(is)
