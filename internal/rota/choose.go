@@ -34,12 +34,16 @@ func (s *endpointState) fillHealth(m, old *Candidate) {
 }
 
 // chooser selects answers, one after the other. It only keeps memory for the next one. The zero value is ready for use.
-type chooser struct{ v4, v6 family }
+type chooser struct {
+	v4, v6 family
+	result Selection
+}
 
 // choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses. format is that of the
-// events, because all nodes must choose the same.
+// events, because all nodes must choose the same. The result is valid until the next call.
 func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection, now time.Time, index uint64, format int) *Selection {
-	next := &Selection{Service: v.Name, At: now, Index: index}
+	next := &c.result
+	*next = Selection{Service: v.Name, At: now, Index: index}
 	if prev == nil {
 		prev = &Selection{}
 	}
@@ -66,9 +70,9 @@ func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection,
 			s.fillHealth(&h, old)
 			next.Unpublishable = append(next.Unpublishable, h)
 		case a.Is4():
-			f4.add(s, len(endpoints))
+			f4.add(s)
 		default:
-			f6.add(s, len(endpoints))
+			f6.add(s)
 		}
 	}
 	if v.Policy.Families == FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
@@ -143,14 +147,11 @@ type family struct {
 
 // begin prepares the family for the endpoints of another service.
 func (f *family) begin(v *Service, prev *FamilyPick, now time.Time) {
-	*f = family{service: v, prev: prev, now: now, takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
+	*f = family{service: v, prev: prev, now: now, candidates: f.candidates[:0], takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
 }
 
-// add adds an endpoint. most is the largest possible number of endpoints.
-func (f *family) add(s *endpointState, most int) {
-	if f.candidates == nil {
-		f.candidates = make([]Candidate, 0, most)
-	}
+// add adds an endpoint.
+func (f *family) add(s *endpointState) {
 	m := Candidate{Address: s.address, Weight: s.endpoint.Weight, Priority: s.endpoint.Priority}
 	if s.weight < 100 {
 		m.Asks = s.weight

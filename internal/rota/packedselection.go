@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"hash/maphash"
 	"slices"
 	"time"
 )
@@ -8,11 +9,22 @@ import (
 // packedSelection is a selection in little memory: those that one event has changed mostly differ only in their services and addresses. It never changes. Two equal
 // ones of a service are the same selection, and different ones are not.
 type packedSelection struct {
-	like      *Selection      // without service; its candidates have only addresses that do not fit into packedAddresses. Nil: there is no selection
+	like      *selectionKind  // nil: there is no selection
 	addresses packedAddresses // of the candidates for V4, V6 and Unpublishable
 }
 
-// candidates returns the lists of candidates, in the order of their packed addresses.
+// selectionKind is a selection without its service and the addresses that fit into packedAddresses. It never changes.
+type selectionKind struct {
+	candidates              packedCandidates // of V4, V6 and Unpublishable
+	counts                  [3]int32         // of these candidates
+	mode4, mode6            Mode
+	since4, since6          time.Time
+	at, next, disabledSince time.Time
+	index                   uint64
+	lastFallback            Name
+}
+
+// candidates returns the lists of candidates, in the order in which they are packed.
 func (s *Selection) candidates() [3]*[]Candidate {
 	return [3]*[]Candidate{&s.V4.Candidates, &s.V6.Candidates, &s.Unpublishable}
 }
@@ -23,142 +35,68 @@ func (p packedSelection) unpack(of Name) *Selection {
 		return nil
 	}
 	s := &Selection{}
-	p.unpackTo(s, of)
+	p.unpackTo(s, of, nil)
 	return s
 }
 
-// unpackTo unpacks into memory that may have another selection.
-func (p packedSelection) unpackTo(s *Selection, of Name) {
-	p.like.copyTo(s)
-	s.Service = of
-	rest := p.addresses
-	for _, list := range s.candidates() {
-		for i := range *list {
-			m := &(*list)[i]
-			m.Address, rest = rest.next(m.Address)
+// unpackTo replaces s by the selection of a service. It uses memory for the candidates, and returns it or a larger one.
+func (p packedSelection) unpackTo(s *Selection, of Name, memory []Candidate) []Candidate {
+	k := p.like
+	*s = Selection{
+		Service: of, At: k.at, Index: k.index, V4: FamilyPick{Mode: k.mode4, Since: k.since4}, V6: FamilyPick{Mode: k.mode6, Since: k.since6},
+		Next: k.next, LastFallback: k.lastFallback, DisabledSince: k.disabledSince,
+	}
+	count := int(k.counts[0] + k.counts[1] + k.counts[2])
+	memory = slices.Grow(memory[:0], count)[:count]
+	candidates, addresses := k.candidates, p.addresses
+	for i := range memory {
+		m := &memory[i]
+		candidates = candidates.next(m)
+		m.Address, addresses = addresses.next(m.Address)
+	}
+	rest := memory
+	for i, list := range s.candidates() {
+		if n := k.counts[i]; n > 0 {
+			*list, rest = rest[:n:n], rest[n:]
 		}
 	}
-}
-
-// copyTo copies a selection to another one, and uses the memory of its candidates.
-func (s *Selection) copyTo(o *Selection) {
-	memory := o.candidates()
-	room := [3][]Candidate{*memory[0], *memory[1], *memory[2]}
-	*o = *s
-	for i, list := range o.candidates() {
-		if *list != nil {
-			*list = append(room[i][:0], *list...)
-		}
-	}
+	return memory
 }
 
 // selectionPacker packs selections. Those that differ only in services and addresses share memory.
 type selectionPacker struct {
-	kinds  alike[selectionSummary, Selection]
-	packed []byte // reused
+	kinds                 alike[uint64, selectionKind] // by their hashes
+	candidates, addresses []byte                       // reused
 }
 
-// selectionSummary is a part of what similar selections have in common.
-type selectionSummary struct {
-	at, next       time.Time
-	index          uint64
-	v4, v6         Mode
-	since4, since6 time.Time
-	candidates     uint64 // a hash
+// emptied returns a packer that knows no selections, and has the memory of this one.
+func (b *selectionPacker) emptied() selectionPacker {
+	return selectionPacker{candidates: b.candidates, addresses: b.addresses}
 }
 
-// pack packs a selection, which the caller must not use afterwards. known has addresses that are probably the same, those of the service's endpoints.
+// pack packs a selection. known has addresses that are probably the same, those of the service's endpoints.
 func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelection {
-	b.packed = b.packed[:0]
-	for _, list := range s.candidates() {
-		for i := range *list {
-			a := &(*list)[i].Address
-			b.packed = appendPacked(b.packed, *a)
-			*a = unpackable(*a)
-		}
+	k := selectionKind{
+		mode4: s.V4.Mode, mode6: s.V6.Mode, since4: s.V4.Since, since6: s.V6.Since,
+		at: s.At, next: s.Next, disabledSince: s.DisabledSince, index: s.Index, lastFallback: s.LastFallback,
 	}
-	s.Service = ""
-	out := packedSelection{addresses: known}
-	if string(b.packed) != string(known) {
-		out.addresses = packedAddresses(b.packed)
-	}
-	summary := func() selectionSummary {
-		var hash uint64
-		for _, list := range s.candidates() {
-			for i := range *list {
-				hash = (*list)[i].addToHash(hash)
-			}
-		}
-		return selectionSummary{s.At, s.Next, s.Index, s.V4.Mode, s.V6.Mode, s.V4.Since, s.V6.Since, hash}
-	}
-	if out.like = b.kinds.find(summary, s.isLike); out.like == nil {
-		out.like = s
-		b.kinds.add(summary(), s)
-	}
-	return out
-}
-
-// addToHash returns the hash of a list of candidates, from that of those before m.
-func (m *Candidate) addToHash(hash uint64) uint64 {
-	const prime = 1099511628211 // of FNV-1
-	for _, n := range [...]uint64{
-		uint64(m.Health), uint64(m.Step), uint64(m.Cause), uint64(m.Weight), uint64(m.Priority), uint64(m.Asks), uint64(m.Share),
-		uint64(m.Left.UnixNano()), uint64(m.Back.UnixNano()),
-	} {
-		hash = hash*prime + n
-	}
-	return hash
-}
-
-// isLike reports whether two selections are the same but for their services.
-func (s *Selection) isLike(o *Selection) bool {
-	family := func(a, b *FamilyPick) bool { return a.Mode == b.Mode && a.Since == b.Since }
-	if s.At != o.At || s.Index != o.Index || s.Next != o.Next || s.LastFallback != o.LastFallback || s.DisabledSince != o.DisabledSince ||
-		!family(&s.V4, &o.V4) || !family(&s.V6, &o.V6) {
-		return false
-	}
-	others := o.candidates()
+	candidates, addresses := b.candidates[:0], b.addresses[:0]
 	for i, list := range s.candidates() {
-		if (*list == nil) != (*others[i] == nil) || !slices.Equal(*list, *others[i]) {
-			return false
+		k.counts[i] = int32(len(*list))
+		for j := range *list {
+			m := &(*list)[j]
+			candidates, addresses = appendCandidate(candidates, m), appendPacked(addresses, m.Address)
 		}
 	}
-	return true
-}
-
-// verdictPacker lets equal verdicts on different targets share memory, and their votes.
-type verdictPacker struct {
-	kinds alike[verdictSummary, Verdict]
-}
-
-// verdictSummary is a part of what similar verdicts have in common.
-type verdictSummary struct {
-	since       time.Time
-	need, votes int
-	votesSince  int64 // a hash; votes on targets that fail for the same reason differ only in their times
-	status      Status
-	weight      uint8
-	awaited     bool
-}
-
-// pack returns the verdict without its target, which is the key where it is stored.
-func (b *verdictPacker) pack(v *Verdict) *Verdict {
-	summary := func() verdictSummary {
-		out := verdictSummary{since: v.Since, need: v.Need, votes: len(v.Votes), status: v.Status, weight: v.Weight, awaited: v.Awaited}
-		for i := range v.Votes {
-			out.votesSince = out.votesSince*31 + v.Votes[i].Since.UnixNano()
-		}
-		return out
+	b.candidates, b.addresses, k.candidates = candidates, addresses, packedCandidates(candidates)
+	out := packedSelection{addresses: known}
+	if string(addresses) != string(known) {
+		out.addresses = packedAddresses(addresses)
 	}
-	out := b.kinds.find(summary, func(o *Verdict) bool {
-		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited &&
-			(o.Votes == nil) == (v.Votes == nil) && slices.Equal(o.Votes, v.Votes)
-	})
-	if out == nil {
-		like := *v
-		like.Target = ""
-		out = &like
-		b.kinds.add(summary(), out)
+	hash := func() uint64 { return maphash.Comparable(pseed, k) }
+	if out.like = b.kinds.find(hash, func(o *selectionKind) bool { return *o == k }); out.like == nil {
+		out.like = new(k)
+		b.kinds.add(hash(), out.like)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"fmt"
 	"net/netip"
 	"reflect"
 	"testing"
@@ -43,9 +44,7 @@ func TestPackedSelections(t *testing.T) {
 				V4: FamilyPick{Mode: ModeNormal, Candidates: candidates("v4")}, V6: FamilyPick{Candidates: candidates("v6")}, Unpublishable: candidates("unpublishable"),
 				LastFallback: rapid.SampledFrom([]Name{"", "b.example."}).Draw(t, "fallback"),
 			}
-			var copied Selection
-			s.copyTo(&copied)
-			all, packed = append(all, s), append(packed, b.pack(&copied, ""))
+			all, packed = append(all, s), append(packed, b.pack(s, ""))
 		}
 		for i, s := range all {
 			if got := packed[i].unpack(s.Service); !reflect.DeepEqual(got, s) {
@@ -55,6 +54,43 @@ func TestPackedSelections(t *testing.T) {
 	})
 	if (packedSelection{}).unpack("a.") != nil {
 		t.Error("no selection became one")
+	}
+}
+
+// Each field of a selection and of its candidates is packed, also one that is added later.
+func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
+	count := 0
+	var fill func(v reflect.Value)
+	fill = func(v reflect.Value) {
+		count++
+		switch x := v.Addr().Interface().(type) {
+		case *time.Time:
+			*x = epoch.Add(time.Duration(count) * (time.Hour + 1)).UTC()
+		case *netip.Addr:
+			*x = oddAddresses[1+count%(len(oddAddresses)-1)]
+		case *[]Candidate:
+			*x = make([]Candidate, 3)
+			for i := range *x {
+				fill(v.Index(i))
+			}
+		case *bool:
+			*x = true
+		case *Name:
+			*x = Name(fmt.Sprint("n", count, "."))
+		default:
+			if v.CanUint() {
+				v.SetUint(1<<64 - 1 - uint64(count))
+				return
+			}
+			for i := range v.NumField() { // panics for a new type of field
+				fill(v.Field(i))
+			}
+		}
+	}
+	var s Selection
+	fill(reflect.ValueOf(&s).Elem())
+	if got := new(selectionPacker).pack(&s, "").unpack(s.Service); !reflect.DeepEqual(got, &s) {
+		t.Errorf("got %+v, want %+v", got, s)
 	}
 }
 
@@ -78,7 +114,7 @@ func TestAlikeShareMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, _ := again.selections.get("s000000.example.org."); c.like == nil || c.like.Index != a.like.Index || c.addresses != a.addresses {
+	if c, _ := again.selections.get("s000000.example.org."); c.like == nil || c.like.index != a.like.index || c.addresses != a.addresses {
 		t.Errorf("after a restart: %+v", c)
 	}
 }
@@ -105,7 +141,7 @@ func TestSelectionsOfGroupsShareMemory(t *testing.T) {
 		"left":  func(p *FamilyPick, at time.Time) { p.Candidates[0].Left = at },
 	} {
 		var packer selectionPacker
-		different := map[*Selection]bool{}
+		different := map[*selectionKind]bool{}
 		for i := range 3 * groups {
 			s := &Selection{At: epoch, V4: FamilyPick{Mode: ModeNormal, Candidates: make([]Candidate, 1)}}
 			set(&s.V4, epoch.Add(time.Duration(i%groups)*time.Millisecond))

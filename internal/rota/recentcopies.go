@@ -44,9 +44,10 @@ func (r *recentCopies) unpackSelection(p packedSelection, of Name) *Selection {
 // Copies has the memory for one copy of a service and one of a selection. It is for a caller that reads very many, one after the other, and would otherwise make
 // a kilobyte of garbage for each. The zero value is ready.
 type Copies struct {
-	service   Service
-	endpoints []Endpoint
-	selection Selection
+	service    Service
+	endpoints  []Endpoint
+	selection  Selection
+	candidates []Candidate
 }
 
 // Service is State.Service, but the result is valid only until the next call.
@@ -70,7 +71,7 @@ func (c *Copies) Selection(s *State, n Name) *Selection {
 	if !ok {
 		return nil
 	}
-	p.unpackTo(&c.selection, n)
+	c.candidates = p.unpackTo(&c.selection, n, c.candidates)
 	return &c.selection
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Restore returns the state of a snapshot, and keeps most of the snapshot's slices. It fails if the snapshot contradicts itself.
@@ -40,9 +41,7 @@ func (r *Restorer) AddFrozenVerdict(v *Verdict) {
 
 // AddSelection adds one of Snapshot.Selections.
 func (r *Restorer) AddSelection(s *Selection) {
-	var own Selection
-	s.copyTo(&own)
-	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(&own, "")})
+	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(s, "")})
 }
 
 // Restore is the function Restore for a snapshot that also has what was added.
@@ -149,7 +148,7 @@ func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
 		if x.key = v.name; x.val.addresses == v.addresses {
 			x.val.addresses = v.addresses // shares the memory
 		}
-		if next := x.val.like.Next; !next.IsZero() {
+		if next := x.val.like.next; !next.IsZero() {
 			s.waiting.put(v.name, next)
 		}
 	}
@@ -161,23 +160,21 @@ func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
 // gatherSelections copies what selections have in common into one piece of memory. It was allocated between the elements of the snapshot, and would keep their
 // memory from being given back to the system.
 func gatherSelections(all []pentry[Name, packedSelection]) {
-	places, count := map[*Selection]int{}, 0
+	places, size := map[*selectionKind]int{}, 0
 	for _, x := range all {
 		if _, known := places[x.val.like]; !known {
 			places[x.val.like] = len(places)
-			for _, list := range x.val.like.candidates() {
-				count += len(*list)
-			}
+			size += len(x.val.like.candidates)
 		}
 	}
-	gathered, room := make([]Selection, len(places)), make([]Candidate, count)
+	gathered := make([]selectionKind, len(places))
+	var room strings.Builder
+	room.Grow(size)
 	for like, at := range places {
+		start := room.Len()
+		room.WriteString(string(like.candidates))
 		gathered[at] = *like
-		for _, list := range gathered[at].candidates() {
-			if n := copy(room, *list); n > 0 {
-				*list, room = room[:n:n], room[n:]
-			}
-		}
+		gathered[at].candidates = packedCandidates(room.String()[start:])
 	}
 	for i := range all {
 		all[i].val.like = &gathered[places[all[i].val.like]]

@@ -1,0 +1,82 @@
+package rota
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"time"
+)
+
+// packedCandidates has candidates one after the other. A Candidate has about 100 bytes and three pointers, which the garbage collector must read; a packed one
+// mostly has 12 bytes. The first has the flags below. Then follow health, step, cause, asks, share, priority and weight, and the parts that the flags name.
+// Times are read as UTC, like all times of the state.
+type packedCandidates string
+
+// Flags of a packed candidate.
+const (
+	candidateIsNew = 1 << iota
+	candidateHasLeft
+	candidateHasBack
+	candidateHasAddress // one with a zone id, which does not fit into packedAddresses: four bytes for its length, and its text
+)
+
+// Sizes in packedCandidates, in bytes.
+const (
+	packedCandidateSize = 12 // without the parts that the flags name
+	packedTimeSize      = 12
+)
+
+// appendCandidate adds a candidate to packed ones.
+func appendCandidate(to []byte, m *Candidate) []byte {
+	flags := len(to)
+	to = append(to, 0, byte(m.Health), byte(m.Step), byte(m.Cause), m.Asks, m.Share)
+	to = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint16(to, m.Priority), m.Weight)
+	if m.New {
+		to[flags] |= candidateIsNew
+	}
+	if !m.Left.IsZero() {
+		to[flags] |= candidateHasLeft
+		to = appendPackedTime(to, m.Left)
+	}
+	if !m.Back.IsZero() {
+		to[flags] |= candidateHasBack
+		to = appendPackedTime(to, m.Back)
+	}
+	if unpackable(m.Address).IsValid() {
+		to[flags] |= candidateHasAddress
+		text := m.Address.String()
+		to = append(binary.LittleEndian.AppendUint32(to, uint32(len(text))), text...)
+	}
+	return to
+}
+
+func appendPackedTime(to []byte, t time.Time) []byte {
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(to, uint64(t.Unix())), uint32(t.Nanosecond()))
+}
+
+// next sets m to the first candidate, and returns the others.
+func (p packedCandidates) next(m *Candidate) packedCandidates {
+	b := []byte(p[:packedCandidateSize])
+	flags := b[0]
+	*m = Candidate{
+		Health: Status(b[1]), Step: Step(b[2]), Cause: Cause(b[3]), Asks: b[4], Share: b[5],
+		Priority: binary.LittleEndian.Uint16(b[6:]), Weight: binary.LittleEndian.Uint32(b[8:]), New: flags&candidateIsNew != 0,
+	}
+	p = p[packedCandidateSize:]
+	if flags&candidateHasLeft != 0 {
+		m.Left, p = p.nextTime()
+	}
+	if flags&candidateHasBack != 0 {
+		m.Back, p = p.nextTime()
+	}
+	if flags&candidateHasAddress != 0 {
+		end := 4 + binary.LittleEndian.Uint32([]byte(p[:4]))
+		m.Address, _ = netip.ParseAddr(string(p[4:end])) // appendCandidate wrote a valid one
+		p = p[end:]
+	}
+	return p
+}
+
+func (p packedCandidates) nextTime() (time.Time, packedCandidates) {
+	b := []byte(p[:packedTimeSize])
+	return time.Unix(int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint32(b[8:]))).UTC(), p[packedTimeSize:]
+}

@@ -1,0 +1,43 @@
+package rota
+
+import (
+	"slices"
+	"time"
+)
+
+// verdictPacker lets equal verdicts on different targets share memory, and their votes.
+type verdictPacker struct {
+	kinds alike[verdictSummary, Verdict]
+}
+
+// verdictSummary is a part of what similar verdicts have in common.
+type verdictSummary struct {
+	since       time.Time
+	need, votes int
+	votesSince  int64 // a hash; votes on targets that fail for the same reason differ only in their times
+	status      Status
+	weight      uint8
+	awaited     bool
+}
+
+// pack returns the verdict without its target, which is the key where it is stored.
+func (b *verdictPacker) pack(v *Verdict) *Verdict {
+	summary := func() verdictSummary {
+		out := verdictSummary{since: v.Since, need: v.Need, votes: len(v.Votes), status: v.Status, weight: v.Weight, awaited: v.Awaited}
+		for i := range v.Votes {
+			out.votesSince = out.votesSince*31 + v.Votes[i].Since.UnixNano()
+		}
+		return out
+	}
+	out := b.kinds.find(summary, func(o *Verdict) bool {
+		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited &&
+			(o.Votes == nil) == (v.Votes == nil) && slices.Equal(o.Votes, v.Votes)
+	})
+	if out == nil {
+		like := *v
+		like.Target = ""
+		out = &like
+		b.kinds.add(summary(), out)
+	}
+	return out
+}
