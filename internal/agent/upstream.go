@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -46,7 +47,7 @@ type HTTPUpstream struct {
 	TrustVersion func() string
 	UpdateTrust  func(ctx context.Context, base string)
 
-	reportFormat atomic.Int64 // from the last answer to Targets
+	reportFormat atomic.Int64 // from the last answer to Targets, unless a report was unreadable since then
 }
 
 func (u *HTTPUpstream) String() string { return u.Base }
@@ -122,5 +123,9 @@ func (u *HTTPUpstream) Report(ctx context.Context, t *rota.Table, r *rota.Report
 	if u.Site != "" {
 		h.Set(SiteHeader, u.Site)
 	}
-	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r, rota.ReportFormat(u.reportFormat.Load())))
+	err := PostReport(ctx, u.Client, u.Base, h, t.Pack(r, rota.ReportFormat(u.reportFormat.Load())))
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusBadRequest {
+		u.reportFormat.Store(int64(rota.ReportPlain)) // an older node may lead now, and the agent may get its targets from another node
+	}
+	return err
 }

@@ -82,7 +82,7 @@ func (t *transaction) release() {
 		undecided = nil
 	}
 	clear(undecided)
-	*t = transaction{undecided: undecided, selectionPacker: t.selectionPacker.emptied()}
+	*t = transaction{undecided: undecided, selectionPacker: t.selectionPacker.withoutKinds()}
 	spareTransactions.Put(t)
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // packedCandidates has candidates one after the other. A Candidate has about 100 bytes and three pointers, which the garbage collector must read; a packed one
-// mostly has 12 bytes. The first has the flags below. Then follow health, step, cause, asks, share, priority and weight, and the parts that the flags name.
+// mostly has 12 bytes. Its first byte has the flags below. Then follow health, step, cause, asks, share, priority and weight, and the parts that the flags name.
 // Times are read as UTC, like all times of the state.
 type packedCandidates string
 

@@ -39,7 +39,7 @@ func (p packedSelection) unpack(of Name) *Selection {
 	return s
 }
 
-// unpackTo replaces s by the selection of a service. It uses memory for the candidates, and returns it or a larger one.
+// unpackTo replaces s by the selection of a service. It stores the candidates in memory, which it enlarges if necessary, and returns that slice.
 func (p packedSelection) unpackTo(s *Selection, of Name, memory []Candidate) []Candidate {
 	k := p.like
 	*s = Selection{
@@ -69,8 +69,8 @@ type selectionPacker struct {
 	candidates, addresses []byte                       // reused
 }
 
-// emptied returns a packer that knows no selections, and has the memory of this one.
-func (b *selectionPacker) emptied() selectionPacker {
+// withoutKinds returns a packer that knows no selections, and has the memory of this one.
+func (b *selectionPacker) withoutKinds() selectionPacker {
 	return selectionPacker{candidates: b.candidates, addresses: b.addresses}
 }
 

@@ -404,7 +404,11 @@ func FuzzUnpack(f *testing.F) {
 	table := testTable(9)
 	rng := rand.New(rand.NewPCG(7, 8))
 	for i := range 8 {
-		f.Add(table.Pack(randomReport(rng, table, float64(i)/8), ReportCompact))
+		r := randomReport(rng, table, float64(i)/8)
+		f.Add(table.Pack(r, ReportPlain))
+		header := assembleCompact(table)
+		compact, _ := table.appendCompact(header[:len(header)-2], r, 100<<(2*i)) // Pack does not use this format for so few targets
+		f.Add(appendField(compact, fieldEnd, nil))
 	}
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldTable, table.mark[:], fieldStatus, []byte{0x57, 1, 1}, fieldDetails, uv(1, 0), fieldWeights, []byte{1, 50, 0, 255}))
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, 9, "?", fieldTable, table.mark[:], fieldStatus, []byte{1, 2, 3}, fieldDetails, uv(1, 0)))

@@ -8,18 +8,19 @@ import (
 	"slices"
 )
 
-// In the format ReportCompact, each target has only the number of a group of equal opinions. There is always a group for each status and weight that occurs,
-// because decisions use these. Weights have 20 steps (RoundWeight), so these are at most 24 groups, and five bits for each target are enough.
+// In the format ReportCompact, each target has only the number of a group of equal opinions. Statuses and weights always fit, because decisions use them:
+// weights have 20 steps (RoundWeight), so there are at most 24 groups for them, which need five bits for each target.
 // If the details of all failures do not fit, frequent reasons get groups, too. Their targets then have no time of their own.
 const (
-	largeTable        = 24 << 10  // targets; the reports on a smaller table keep all details, and need no low limit
+	largeTable        = 24 << 10  // targets; reports on a smaller table may use all of MaxPacked for their reasons
 	maxCompactTargets = 2_000_000 // with maxGroupBits for each, they still fit into MaxPacked
 	maxGroupBits      = 8
 	minReasonRoom     = 2 << 10 // bytes that are kept for the texts of groups
 	maxGroupSize      = 4       // bytes of an entry of fieldGroups
+	maxClassDetail    = 5       // bytes of an entry of fieldDetails without a time
 
-	// A reason is frequent if more than one of this many targets has it. The details of fewer targets need less room than a further bit for each target.
-	frequentShare = 256
+	// A reason is frequent if more than 1/256 of the targets have it. The details of fewer targets need less room than a further bit for each target.
+	frequentDivisor = 256
 )
 
 // compactLimit returns the largest size of a report in the format ReportCompact: 64 KiB for up to 100,000 targets.
@@ -31,15 +32,16 @@ func compactLimit(targets int) int {
 type opinionGroup struct {
 	status Status
 	weight uint8
-	word   reasonText
+	why    reasonText
 }
 
 // groupPacker packs the opinions of one report.
 type groupPacker struct {
-	groups  []opinionGroup
-	numbers []uint8 // of the group of each target
-	unusual []placedOpinion
-	details detailPacker
+	groups      []opinionGroup
+	numbers     []uint8 // of the group of each target
+	weights     []byte  // fieldWeights; empty: the groups have the weights
+	withDetails []placedOpinion
+	details     detailPacker
 }
 
 // placedOpinion is an opinion with the position of its target in the table.
@@ -52,16 +54,19 @@ type placedOpinion struct {
 func (t *Table) appendCompact(b []byte, r *Report, room int) (_ []byte, found int) {
 	p := groupPacker{numbers: make([]uint8, len(t.ids))}
 	found = p.groupByStatus(t, r)
+	p.listWeightsIfSmaller(t, r)
 	if !p.addAllDetails(room - maxPartOfTimes) {
 		p.groupByReason(room)
 	}
 	var groups []byte
 	for _, g := range p.groups {
-		number, _ := p.details.reasonNumber(g.word) // addGroups has added it
+		number, _ := p.details.reasonNumber(g.why) // addGroups has added it
 		groups = binary.AppendUvarint(append(groups, byte(g.status), g.weight), number)
 	}
-	b = appendField(p.details.appendTo(b), fieldGroups, groups)
-	return appendField(b, fieldGroupNumbers, packBits(p.numbers, groupBits(len(p.groups)))), found
+	if b = p.details.appendTo(b); len(p.weights) > 0 {
+		b = appendField(b, fieldWeights, p.weights)
+	}
+	return appendField(appendField(b, fieldGroups, groups), fieldGroupNumbers, packBits(p.numbers, groupBits(len(p.groups)))), found
 }
 
 // groupByStatus makes a group for each status and weight, and notes the opinions with details. It returns the number of targets with an opinion.
@@ -93,22 +98,51 @@ func (p *groupPacker) groupByStatus(t *Table, r *Report) (found int) {
 		}
 		p.numbers[i], next = numberOf(o.Status, weight), i+1
 		if o.hasDetails() {
-			p.unusual = append(p.unusual, placedOpinion{i, o})
+			p.withDetails = append(p.withDetails, placedOpinion{i, o})
 		}
 	})
 	unknownUpTo(len(t.ids))
 	return found
 }
 
-// roomBeside returns how much of room is left for details if there are so many groups.
-func (p *groupPacker) roomBeside(groups, room int) int {
-	return room - groups*maxGroupSize - (len(p.numbers)*groupBits(groups)+7)/8
+// listWeightsIfSmaller moves the weights from the groups to fieldWeights if that needs less room, as it does if few targets have one.
+func (p *groupPacker) listWeightsIfSmaller(t *Table, r *Report) {
+	var statuses []opinionGroup
+	renumbered := make([]uint8, len(p.groups))
+	for i, g := range p.groups {
+		g.weight = 0
+		if !slices.Contains(statuses, g) {
+			statuses = append(statuses, g)
+		}
+		renumbered[i] = uint8(slices.Index(statuses, g))
+	}
+	if len(statuses) == len(p.groups) {
+		return
+	}
+	weights, all := t.weights(r, min(maxWeights, p.sizeOfGroups(len(p.groups))-p.sizeOfGroups(len(statuses))))
+	if !all {
+		return
+	}
+	p.groups, p.weights = statuses, weights
+	for i, number := range p.numbers {
+		p.numbers[i] = renumbered[number]
+	}
+}
+
+// sizeOfGroups returns how many bytes fieldGroups and fieldGroupNumbers need at most for so many groups.
+func (p *groupPacker) sizeOfGroups(groups int) int {
+	return groups*maxGroupSize + (len(p.numbers)*groupBits(groups)+7)/8
+}
+
+// roomForDetails returns how much of room is left for details if there are so many groups.
+func (p *groupPacker) roomForDetails(groups, room int) int {
+	return room - p.sizeOfGroups(groups) - len(p.weights)
 }
 
 // addAllDetails adds the details of all opinions, and reports whether they fit.
 func (p *groupPacker) addAllDetails(room int) bool {
-	p.details = detailPacker{room: p.roomBeside(len(p.groups), room)}
-	for _, o := range p.unusual {
+	p.details = detailPacker{room: p.roomForDetails(len(p.groups), room)}
+	for _, o := range p.withDetails {
 		if !p.details.add(o.place, o.Opinion) {
 			return false
 		}
@@ -127,25 +161,50 @@ type reasonCount struct {
 
 // groupByReason adds groups for the most frequent reasons and classes, and then the details of the other opinions as far as they fit.
 func (p *groupPacker) groupByReason(room int) {
-	each, frequent := p.countReasons()
-	most := 1 << groupBits(len(p.groups))
-	for most < 1<<maxGroupBits && p.roomBeside(2*most, room) >= minReasonRoom {
-		most *= 2
+	countOf, frequent := p.countReasons()
+	maxGroups := 1 << groupBits(len(p.groups))
+	for maxGroups < 1<<maxGroupBits && p.roomForDetails(2*maxGroups, room) >= minReasonRoom {
+		maxGroups *= 2
 	}
-	p.addGroups(frequent[:min(len(frequent), most-len(p.groups))], room)
-	for i, o := range p.unusual {
-		c := each[i]
+	p.addGroups(frequent[:min(len(frequent), maxGroups-len(p.groups))], room)
+	for i, o := range p.withDetails {
+		c := countOf[i]
 		if number := cmp.Or(c.number, c.ofClass.number); number != 0 {
 			p.numbers[o.place] = number
 		}
-		if c.number == 0 {
-			p.details.add(o.place, o.Opinion)
+	}
+	p.addRareDetails(countOf)
+}
+
+// addRareDetails adds the details of the opinions whose reason has no group, as far as they fit. If the class has no group either, room is kept for it:
+// without it, a vantage that cannot probe a target would seem not to have tried.
+func (p *groupPacker) addRareDetails(countOf []*reasonCount) {
+	needsClass := func(c *reasonCount) bool { return c.number == 0 && c.ofClass.number == 0 }
+	kept := maxDetail // add needs so much free room for any entry
+	for _, c := range countOf {
+		if needsClass(c) {
+			p.details.reasonNumber(c.ofClass.why.cleaned())
+			kept += maxClassDetail
+		}
+	}
+	room := p.details.room
+	for i, o := range p.withDetails {
+		c := countOf[i]
+		if c.number != 0 {
+			continue
+		}
+		if needsClass(c) {
+			kept -= maxClassDetail
+		}
+		if p.details.room = room - kept; !p.details.add(o.place, o.Opinion) && needsClass(c) {
+			p.details.room = room
+			p.details.add(o.place, &Opinion{Class: o.Class, Reason: notTold})
 		}
 	}
 }
 
-// countReasons returns the count of the reason of each unusual opinion, and the frequent reasons and classes, the most frequent first.
-func (p *groupPacker) countReasons() (each, frequent []*reasonCount) {
+// countReasons returns the count of the reason of each of withDetails, and the frequent reasons and classes, the most frequent first.
+func (p *groupPacker) countReasons() (countOf, frequent []*reasonCount) {
 	byReason, byClass := map[opinionGroup]*reasonCount{}, map[opinionGroup]*reasonCount{}
 	var all []*reasonCount // in the order of the targets, so that equal opinions have equal bytes
 	countIn := func(m map[opinionGroup]*reasonCount, g opinionGroup) *reasonCount {
@@ -156,33 +215,38 @@ func (p *groupPacker) countReasons() (each, frequent []*reasonCount) {
 		}
 		return c
 	}
-	each = make([]*reasonCount, len(p.unusual))
-	for i, o := range p.unusual {
+	countOf = make([]*reasonCount, len(p.withDetails))
+	for i, o := range p.withDetails {
 		g := p.groups[p.numbers[o.place]]
-		g.word = reasonText{o.Class, o.Reason}
+		g.why = reasonText{o.Class, o.Reason}
 		c := countIn(byReason, g)
 		if c.ofClass == nil {
-			g.word.reason = notTold
+			g.why.reason = notTold
 			c.ofClass = countIn(byClass, g)
 		}
 		c.count++
 		c.ofClass.count++
 		c.ofClass.largest = max(c.ofClass.largest, c.count)
-		each[i] = c
+		countOf[i] = c
 	}
-	// A class needs a group only for the opinions that do not have its most frequent reason.
-	useful := func(c *reasonCount) int { return c.count - c.largest }
-	frequent = slices.DeleteFunc(all, func(c *reasonCount) bool { return useful(c) <= len(p.numbers)/frequentShare })
-	slices.SortStableFunc(frequent, func(a, b *reasonCount) int { return cmp.Compare(useful(b), useful(a)) })
-	return each, frequent
+	maxRare := len(p.numbers) / frequentDivisor
+	members := func(c *reasonCount) int {
+		if c.largest > maxRare { // these get the group of their reason
+			return c.count - c.largest
+		}
+		return c.count
+	}
+	frequent = slices.DeleteFunc(all, func(c *reasonCount) bool { return members(c) <= maxRare })
+	slices.SortStableFunc(frequent, func(a, b *reasonCount) int { return cmp.Compare(members(b), members(a)) })
+	return countOf, frequent
 }
 
 // addGroups adds a group for each of these reasons whose text fits.
 func (p *groupPacker) addGroups(reasons []*reasonCount, room int) {
-	p.details = detailPacker{room: p.roomBeside(len(p.groups)+len(reasons), room)}
+	p.details = detailPacker{room: p.roomForDetails(len(p.groups)+len(reasons), room)}
 	for _, c := range reasons {
-		c.word = c.word.cleaned()
-		if number, _ := p.details.reasonNumber(c.word); number != 0 {
+		c.why = c.why.cleaned()
+		if number, _ := p.details.reasonNumber(c.why); number != 0 {
 			c.number = uint8(len(p.groups))
 			p.groups = append(p.groups, c.opinionGroup)
 		}
@@ -230,7 +294,7 @@ type receivedGroup struct {
 func (g *receivedGroup) hasDetail() bool { return g.detail.told || g.detail.weight != 0 }
 
 // readGroupList returns the entries of fieldGroups.
-func (p *packed) readGroupList(words []reasonText) ([]receivedGroup, error) {
+func (p *packed) readGroupList(reasons []reasonText) ([]receivedGroup, error) {
 	var groups []receivedGroup
 	for rest := p.groups; len(rest) > 0; {
 		var values [3]uint64
@@ -242,20 +306,20 @@ func (p *packed) readGroupList(words []reasonText) ([]receivedGroup, error) {
 			rest = rest[n:]
 		}
 		status, weight, reason := values[0], values[1], values[2]
-		if status > uint64(Draining) || weight > 100 || reason >= uint64(len(words)) {
+		if status > uint64(Draining) || weight > 100 || reason >= uint64(len(reasons)) {
 			return nil, fmt.Errorf("%w: group %d has an unknown status, weight or reason", ErrReport, len(groups))
 		}
 		if len(groups) == 1<<maxGroupBits {
 			return nil, fmt.Errorf("%w: more than %d groups", ErrReport, len(groups))
 		}
-		groups = append(groups, receivedGroup{Status(status), detail{told: reason != 0, ofGroup: reason != 0, word: words[reason], weight: uint8(weight)}})
+		groups = append(groups, receivedGroup{Status(status), detail{told: reason != 0, ofGroup: reason != 0, why: reasons[reason], weight: uint8(weight)}})
 	}
 	return groups, nil
 }
 
-// readGroups is read for the format ReportCompact. own has the entries of fieldDetails.
-func (p *packed) readGroups(targets int, words []reasonText, own []detail) (status []byte, details []detail, err error) {
-	groups, err := p.readGroupList(words)
+// readGroups returns the statuses in the form of fieldStatus, and the details of all targets. own has the entries of fieldDetails.
+func (p *packed) readGroups(targets int, reasons []reasonText, own []detail) (status []byte, details []detail, err error) {
+	groups, err := p.readGroupList(reasons)
 	if err != nil {
 		return nil, nil, err
 	}

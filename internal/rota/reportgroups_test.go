@@ -53,6 +53,7 @@ func TestSizeOfReportsOnManyTargets(t *testing.T) {
 			return others(i)
 		}
 	}
+	cannotProbe := func(int) Opinion { return Opinion{Class: ClassResource, Reason: "too many open files"} }
 	allUp := func(int) Opinion { return up }
 	for _, c := range []struct {
 		name                    string
@@ -69,9 +70,12 @@ func TestSizeOfReportsOnManyTargets(t *testing.T) {
 		{"all down for 50 reasons", func(i int) Opinion { return failedAt(i, ClassStatus, fmt.Sprint("status ", 500+i%50)) }, n, n * 6 / 10, 0, false},
 		{"all down, each with its own reason", own, n, 500, 500, false},
 		{"all fail and are still up", func(i int) Opinion { o := timeout(i); o.Status = Up; return o }, n, n, 0, true},
-		{"none can be probed", func(int) Opinion { return Opinion{Class: ClassResource, Reason: "too many open files"} }, n, n, 0, true},
-		{"all have weights", weighted, 0, 0, 0, false},
-		{"half down, and the others have weights", every(2, timeout, func(i int) Opinion { return weighted(i / 2) }), n / 2, n / 2, 0, false},
+		{"none can be probed", cannotProbe, n, n, 0, true},
+		{"2,000 with their own reasons, and 300 cannot be probed", every(50, own, every(333, cannotProbe, allUp)), 2_294, 400, 400, false},
+		{"few have weights, and 4,000 are down", every(25, timeout, every(997, weighted, allUp)), 4_000, 4_000, 4_000, true},
+		{"few have weights, and 100 have their own reasons", every(1_000, own, every(997, weighted, allUp)), 100, 100, 100, true},
+		{"all have weights", weighted, 0, 0, 0, true},
+		{"half down, and the others have weights", every(2, timeout, func(i int) Opinion { return weighted(i / 2) }), n / 2, n / 2, 0, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := reportWith(table, c.opinion)
@@ -130,6 +134,7 @@ func TestRandomReportsOnManyTargets(t *testing.T) {
 		var u Unpacker
 		for range 8 {
 			share, weights, reasons, long := rng.Float64()*rng.Float64(), rng.IntN(21), 1+rng.IntN(1<<rng.IntN(12)), strings.Repeat("x", rng.IntN(190))
+			weightEvery := 1 << rng.IntN(6)
 			r := reportWith(table, func(i int) Opinion {
 				o := Opinion{Status: Up, Class: ClassOK}
 				if rng.Float64() < share {
@@ -137,7 +142,7 @@ func TestRandomReportsOnManyTargets(t *testing.T) {
 					o = failedAt(i, classes[2+k%(len(classes)-2)], fmt.Sprint(k, long))
 					o.Status = Status(rng.IntN(4))
 				}
-				if o.Status == Up {
+				if o.Status == Up && i%weightEvery == 0 {
 					o.Weight = uint8(weightStep * rng.IntN(weights+1))
 				}
 				return o
@@ -205,6 +210,20 @@ func TestSinceInGroups(t *testing.T) {
 	if o := mustUnpack(t, new(Unpacker), table, downUpTo(100_000), epoch).Opinions[0]; !o.Since.IsZero() || o.Reason != "no answer" {
 		t.Errorf("a new leader got %+v", o)
 	}
+}
+
+// If a report has little room for probe times, their parts are smaller, and all arrive.
+func TestProbeTimesBesideManyWeights(t *testing.T) {
+	table := testTable(100_000)
+	r := reportWith(table, func(i int) Opinion { return Opinion{Status: Up, Weight: uint8(weightStep * (i % 21))} })
+	var u Unpacker
+	for range len(r.Times) / minTimesInReport {
+		r.Seq++
+		if slices.Equal(mustUnpack(t, &u, table, table.Pack(r, ReportCompact), epoch).Times, r.Times) {
+			return
+		}
+	}
+	t.Error("not all probe times have arrived")
 }
 
 func TestInvalidGroups(t *testing.T) {

@@ -39,9 +39,10 @@ func (s *State) ReportFormat() ReportFormat {
 // time before it in the report (the first: since 1970). fieldWeights has the weights, in percent, of targets that are up, in ascending order:
 // a uvarint, the number of targets skipped, and one byte.
 //
-// ReportCompact has fieldGroups and fieldGroupNumbers instead of fieldStatus and fieldWeights. fieldGroups has for each group of equal opinions three
+// ReportCompact has fieldGroups and fieldGroupNumbers instead of fieldStatus. fieldGroups has for each group of equal opinions three
 // uvarints: status, weight and the number of the reason (0: none). fieldGroupNumbers has for each target of the table the number of its group, from 0, in as
-// few bits as the last group needs, beginning with the lowest bits of the first byte. An entry in fieldDetails replaces the reason of the group.
+// few bits as the last group needs, beginning with the lowest bits of the first byte. An entry in fieldDetails replaces the reason of the group,
+// and one in fieldWeights its weight.
 const (
 	packMagic = "rota"
 
@@ -116,10 +117,8 @@ func (t *Table) Pack(r *Report, newest ReportFormat) []byte {
 	}
 	b = appendField(b, fieldEnd, nil)
 	sameTargets := found == len(t.ids) && found == len(r.Opinions)
-	if tag, times := t.packTimes(r, sameTargets); len(times) > 0 {
-		if field := appendField(nil, tag, times); len(b)+len(field) <= limit {
-			b = slices.Insert(b, header, field...)
-		}
+	if tag, times := t.packTimes(r, sameTargets, limit-len(b)); len(times) > 0 {
+		b = slices.Insert(b, header, appendField(nil, tag, times)...)
 	}
 	return b
 }
@@ -146,16 +145,15 @@ func (t *Table) appendPlain(b []byte, r *Report) (_ []byte, found int) {
 	})
 	b = p.appendTo(appendField(b, fieldStatus, status))
 	if weighted {
-		if weights := t.weights(r, min(maxWeights, MaxPacked-len(b)-fieldOverhead)); len(weights) > 0 {
+		if weights, _ := t.weights(r, min(maxWeights, MaxPacked-len(b)-fieldOverhead)); len(weights) > 0 {
 			b = appendField(b, fieldWeights, weights)
 		}
 	}
 	return b, found
 }
 
-// weights packs the weights of targets that are up, in at most this many bytes.
-func (t *Table) weights(r *Report, most int) []byte {
-	var out []byte
+// weights packs the weights of targets that are up, in at most this many bytes, and reports whether all fit.
+func (t *Table) weights(r *Report, most int) (out []byte, all bool) {
 	next, i := 0, 0
 	for _, o := range r.Opinions {
 		if o.Status != Up || o.Weight == 0 {
@@ -164,15 +162,18 @@ func (t *Table) weights(r *Report, most int) []byte {
 		for i < len(t.ids) && t.ids[i] < o.Target {
 			i++
 		}
-		if i == len(t.ids) || len(out) > most-binary.MaxVarintLen64-1 {
+		if i == len(t.ids) {
 			break
+		}
+		if len(out) > most-binary.MaxVarintLen64-1 {
+			return out, false
 		}
 		if t.ids[i] == o.Target {
 			out = append(binary.AppendUvarint(out, uint64(i-next)), min(o.Weight, 100))
 			next = i + 1
 		}
 	}
-	return out
+	return out, true
 }
 
 // reasonText is a class and a reason, which many targets may share.

@@ -9,24 +9,27 @@ import (
 
 const (
 	// timesInReport is the largest number of targets for which a packed report has probe times. No decision uses the times, so they may be some reports old.
-	timesInReport  = largeTable
-	maxPartOfTimes = timesInReport + 2*binary.MaxVarintLen32 // bytes of fieldSomeTimes
-	timesKept      = time.Minute                             // after a longer pause between two reports, the times of the first are forgotten
+	timesInReport    = largeTable
+	minTimesInReport = 1 << 10 // with less room a report has none, because they would get too old
+	timesOverhead    = 16      // bytes for the tag, the length and the bounds of a part
+	maxPartOfTimes   = timesInReport + timesOverhead
+	timesKept        = time.Minute // after a longer pause between two reports, the times of the first are forgotten
 
 	moreTimes = 1 << 7 // see fieldTimes
 )
 
-// packTimes returns the field with the probe times of a report. The parts of a large table take turns. sameTargets says that the report has opinions on
+// packTimes returns the field with the probe times of a report, in at most room bytes. The parts of a large table take turns. sameTargets says that the report has opinions on
 // the targets of the table and no others; then they need not be compared, which takes much longer than the rest.
-func (t *Table) packTimes(r *Report, sameTargets bool) (tag byte, payload []byte) {
-	if len(r.Times) == 0 {
+func (t *Table) packTimes(r *Report, sameTargets bool, room int) (tag byte, payload []byte) {
+	size := min(timesInReport, room-timesOverhead) // of a part
+	if len(r.Times) == 0 || size < minTimesInReport {
 		return 0, nil
 	}
 	from, to := 0, len(t.ids)
-	if tag = fieldTimes; to > timesInReport {
-		parts := (to + timesInReport - 1) / timesInReport
-		from = int(r.Seq%uint64(parts)) * timesInReport
-		to = min(to, from+timesInReport)
+	if tag = fieldTimes; to > size {
+		parts := (to + size - 1) / size
+		from = int(r.Seq%uint64(parts)) * size
+		to = min(to, from+size)
 		tag, payload = fieldSomeTimes, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(from)), uint64(to-from))
 	}
 	if sameTargets {

@@ -25,7 +25,7 @@ type packed struct {
 	body    []byte // the fields that are equal if the opinions are equal
 	abstain string
 	status  []byte
-	words   []byte
+	reasons []byte
 	details []byte
 	weights []byte
 
@@ -91,7 +91,7 @@ func parsePacked(b []byte) (p packed, err error) {
 		case fieldStatus:
 			p.status = payload
 		case fieldReasons:
-			p.words, whole = payload, len(payload) <= maxReasonBytes
+			p.reasons, whole = payload, len(payload) <= maxReasonBytes
 		case fieldDetails:
 			p.details, whole = payload, len(payload) <= maxDetails
 		case fieldWeights:
@@ -133,30 +133,40 @@ func timeOf(ms int64) time.Time {
 // detail is what a report says about one target besides its status.
 type detail struct {
 	place   int
-	word    reasonText
+	why     reasonText
 	since   time.Time
-	told    bool // the report has word
-	ofGroup bool // word is that of a group, which has no time
+	told    bool // the report has class and reason
+	ofGroup bool // these are those of a group, which has no time
 	weight  uint8
 }
 
 // read returns the statuses of all targets in the form of fieldStatus, and their details and weights in their order, or an error if one is invalid.
 func (p *packed) read(targets int) (status []byte, details []detail, err error) {
-	words, err := p.readReasons()
+	reasons, err := p.readReasons()
 	if err != nil {
 		return nil, nil, err
 	}
-	if details, err = p.readDetails(targets, words); err != nil {
+	if details, err = p.readDetails(targets, reasons); err != nil {
 		return nil, nil, err
 	}
 	if p.format == ReportCompact {
-		return p.readGroups(targets, words, details)
+		status, details, err = p.readGroups(targets, reasons, details)
+	} else {
+		status, err = p.readStatus(targets)
 	}
-	if len(p.status) != (targets+3)/4 || targets%4 != 0 && p.status[targets/4]>>(targets%4*2) != 0 {
-		return nil, nil, fmt.Errorf("%w: %d bytes of statuses for %d targets", ErrReport, len(p.status), targets)
+	if err != nil {
+		return nil, nil, err
 	}
 	details, err = p.addWeights(targets, details)
-	return slices.Clone(p.status), details, err
+	return status, details, err
+}
+
+// readStatus returns a copy of fieldStatus.
+func (p *packed) readStatus(targets int) ([]byte, error) {
+	if len(p.status) != (targets+3)/4 || targets%4 != 0 && p.status[targets/4]>>(targets%4*2) != 0 {
+		return nil, fmt.Errorf("%w: %d bytes of statuses for %d targets", ErrReport, len(p.status), targets)
+	}
+	return slices.Clone(p.status), nil
 }
 
 // addWeights returns the details together with the weights.
@@ -203,27 +213,27 @@ func (p *packed) readWeights(targets int) ([]detail, error) {
 
 // readReasons returns the reasons by their numbers.
 func (p *packed) readReasons() ([]reasonText, error) {
-	words := []reasonText{{}}
-	for rest := p.words; len(rest) > 0; {
+	reasons := []reasonText{{}}
+	for rest := p.reasons; len(rest) > 0; {
 		var texts [2]string
 		for i := range texts {
 			size, n := binary.Uvarint(rest)
 			if n <= 0 || size > uint64(len(rest)-n) {
-				return nil, fmt.Errorf("%w: reason %d is incomplete", ErrReport, len(words))
+				return nil, fmt.Errorf("%w: reason %d is incomplete", ErrReport, len(reasons))
 			}
 			texts[i] = string(rest[n : n+int(size)])
 			rest = rest[n+int(size):]
 		}
-		if len(words) > maxReasons {
+		if len(reasons) > maxReasons {
 			return nil, fmt.Errorf("%w: more than %d reasons", ErrReport, maxReasons)
 		}
-		words = append(words, reasonText{knownClass(texts[0]), CleanReason("%s", texts[1])})
+		reasons = append(reasons, reasonText{knownClass(texts[0]), CleanReason("%s", texts[1])})
 	}
-	return words, nil
+	return reasons, nil
 }
 
 // readDetails returns the classes, reasons and times.
-func (p *packed) readDetails(targets int, words []reasonText) ([]detail, error) {
+func (p *packed) readDetails(targets int, reasons []reasonText) ([]detail, error) {
 	var out []detail
 	place, since := -1, int64(0)
 	for rest := p.details; len(rest) > 0; {
@@ -232,12 +242,12 @@ func (p *packed) readDetails(targets int, words []reasonText) ([]detail, error) 
 			return nil, fmt.Errorf("%w: a detail after target %d is incomplete or beyond the %d targets", ErrReport, place, targets)
 		}
 		head, m := binary.Uvarint(rest[n:])
-		if m <= 0 || head/2 >= uint64(len(words)) {
+		if m <= 0 || head/2 >= uint64(len(reasons)) {
 			return nil, fmt.Errorf("%w: a detail after target %d is incomplete or has an unknown reason", ErrReport, place)
 		}
 		rest = rest[n+m:]
 		place += int(skip) + 1
-		d := detail{place: place, told: true, word: words[head/2]}
+		d := detail{place: place, told: true, why: reasons[head/2]}
 		if head&1 == 1 {
 			ms, n := binary.Varint(rest)
 			if n <= 0 {
@@ -379,7 +389,7 @@ func updatedOpinion(was, plain *Opinion, s Status, d *detail, at time.Time) *Opi
 	}
 	switch {
 	case d != nil && d.told:
-		next.Class, next.Reason, next.Since = d.word.class, d.word.reason, d.since
+		next.Class, next.Reason, next.Since = d.why.class, d.why.reason, d.since
 		if d.ofGroup {
 			next.Since = seenSince(was, s, at)
 		}
