@@ -54,7 +54,7 @@ SERVICE is probed as the configuration file of this machine says. CHECK selects 
 as the current user, or runs programs as node.program_user. Checks of type agent are left out, because such endpoints report by themselves.
 
 --last does not probe. It shows the last probes of SERVICE by the running rota: some successful ones, and the last failed ones, which rota
-keeps longer.
+keeps longer. With thousands of targets it may have only the result of the last probe.
 
 The exit code is 1 if a result is not up.`,
 		Example: "  rota check https://192.0.2.10/health\n  rota check tcp://192.0.2.10:443\n  rota check icmp://[2001:db8::10]\n  rota check dns://192.0.2.53/www.example.org\n" +
@@ -159,10 +159,14 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format) erro
 		switch {
 		case v.Probes != nil:
 			c.Probes = v.Probes.Recent
+			if last := v.Probes.Streak.Last; !hasLastProbe(v.Probes) {
+				c.Note = "last probe: " + last.At.UTC().Format(time.RFC3339) + " " + resultText(last) +
+					"; its details were dropped for those of other targets; `rota check` probes it now"
+			}
 		case v.Kind == rota.KindAgent:
 			c.Note = "not probed: the endpoint reports its own status; `rota explain` shows the last report"
 		default:
-			c.Note = "this node does not probe it"
+			c.Note = "this node has not probed it"
 		}
 		c.write(&out, "  ", func(p api.Probe) {
 			out.WriteString(p.At.UTC().Format("  2006-01-02T15:04:05Z ") + observationLine(p.Observation) + "\n")

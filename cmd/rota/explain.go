@@ -258,12 +258,19 @@ func writeVotes(line func(string, ...any), c api.CheckView, now time.Time) {
 		if last {
 			detail = phasesText(lost)
 		}
-		line("  probe     %s %s, took %s%s; %s counted, %s in a row", ago(o.At, now), resultText(o), cmp.Or(durationText(o.Took), "0ms"), detail,
-			humanize.Count(p.Streak.Failures, "failure"), successes)
+		if hasLastProbe(p) {
+			detail = ", took " + cmp.Or(durationText(o.Took), "0ms") + detail
+		}
+		line("  probe     %s %s%s; %s counted, %s in a row", ago(o.At, now), resultText(o), detail, humanize.Count(p.Streak.Failures, "failure"), successes)
 		if failed && !last {
 			line("  failure   %s %s, took %s%s", ago(lost.At, now), resultText(lost.Observation), cmp.Or(durationText(lost.Took), "0ms"), phasesText(lost))
 		}
 	}
+}
+
+// hasLastProbe reports whether the node still has the details of its last probe of a target.
+func hasLastProbe(p *api.TargetProbes) bool {
+	return len(p.Recent) > 0 && p.Recent[len(p.Recent)-1].At.Equal(p.Streak.Last.At)
 }
 
 // resultText writes the result of a probe and its reason.

@@ -173,7 +173,7 @@ func TestLastProbeIsShownOnce(t *testing.T) {
 		want   int
 	}{
 		{[]api.Probe{{Observation: before}, {Observation: last}}, 1},
-		{[]api.Probe{{Observation: before}}, 2}, // the last one was up
+		{[]api.Probe{{Observation: before}}, 2}, // the details of the last one were dropped
 	} {
 		text := ""
 		writeVotes(func(format string, args ...any) { text += fmt.Sprintf(format, args...) }, api.CheckView{Probes: &api.TargetProbes{
@@ -181,6 +181,9 @@ func TestLastProbeIsShownOnce(t *testing.T) {
 		}}, t0)
 		if got := strings.Count(text, "not permitted here"); got != c.want {
 			t.Errorf("told %d times, want %d: %s", got, c.want, text)
+		}
+		if got := strings.Count(text, "took"); got != 1 {
+			t.Errorf("one probe has details, and %d have a duration: %s", got, text)
 		}
 	}
 }

@@ -134,7 +134,7 @@ type VoteView struct {
 // TargetProbes is the last probes of a target by one node.
 type TargetProbes struct {
 	Streak rota.Streak `json:"streak"`
-	Recent []Probe     `json:"recent" nullable:"false" doc:"Newest last: some that were up and, kept longer, some that were not."`
+	Recent []Probe     `json:"recent" nullable:"false" doc:"Newest last: some that were up and, kept longer, some that were not. With thousands of targets the newest ones or all may be missing."`
 }
 
 // Probe is the result of one probe. Text from the network is escaped, and secrets are masked.

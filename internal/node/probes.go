@@ -21,12 +21,12 @@ func ProbeOnce(ctx context.Context, cfg *config.Config, t rota.Target) api.Probe
 
 // probes returns the last probes of a target.
 func (n *Node) probes(id rota.TargetID) (api.TargetProbes, bool) {
-	traces := n.prober.History(id)
-	if len(traces) == 0 {
+	last, ok := n.prober.LastProbes(id)
+	if !ok {
 		return api.TargetProbes{}, false
 	}
-	out := api.TargetProbes{Streak: traces[len(traces)-1].Streak}
-	for _, t := range traces {
+	out := api.TargetProbes{Streak: last.Streak, Recent: make([]api.Probe, 0, len(last.Traces))}
+	for _, t := range last.Traces {
 		out.Recent = append(out.Recent, apiProbe(t))
 	}
 	return out, true

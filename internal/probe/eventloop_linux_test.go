@@ -93,12 +93,12 @@ func testLoopDeadlines(t *testing.T, kind rota.Kind) {
 	p.Set(ts)
 	runProber(t, p)
 	testhelp.Until(t, "three timeouts", func() bool { return count(p, rota.Down)+count(p, rota.Unknown) >= 3 })
-	for _, tr := range p.History(ts[1].ID) {
+	for _, tr := range tracesOf(p, ts[1].ID) {
 		if o := tr.Observation; o.Took < 50*time.Millisecond || (o.Class != rota.ClassTimeout && o.Class != rota.ClassResource) {
 			t.Errorf("%s after %v", verdict(tr), o.Took)
 		}
 	}
-	if len(p.History(ts[0].ID)) != 0 {
+	if len(tracesOf(p, ts[0].ID)) != 0 {
 		t.Error("the patient one has ended")
 	}
 }
@@ -176,7 +176,7 @@ func testKeptProbesHaveNoGoroutine(t *testing.T, kind rota.Kind) {
 		}
 		return of == 0
 	})
-	if h := p.History(ts[0].ID); (h[0].TLS != nil) != (kind == rota.KindHTTPS) {
+	if h := tracesOf(p, ts[0].ID); (h[0].TLS != nil) != (kind == rota.KindHTTPS) {
 		t.Errorf("%+v", h[0])
 	}
 }

@@ -241,7 +241,7 @@ func testWatch(t *testing.T) {
 			if n := count(p, rota.Down); n != 1 {
 				t.Errorf("%d failures until it was down, want one", n)
 			}
-			if h := p.History(ts[0].ID); !h[len(h)-1].Observation.Sure {
+			if h := tracesOf(p, ts[0].ID); !h[len(h)-1].Observation.Sure {
 				t.Error("the probe that confirmed is not sure")
 			}
 		})

@@ -79,7 +79,7 @@ func TestPauseIsDetected(t *testing.T) {
 		s.handleFinished([]finishedProbe{{e: e, trace: &Trace{
 			Target: e.id(), Kind: rota.KindTCP, Started: s.base.Add(time.Second), Observation: rota.Observation{Status: rota.Down, Class: rota.ClassTimeout},
 		}}})
-		last := p.History(e.id())[0].Streak
+		last := tracesOf(p, e.id())[0].Streak
 		if last.Status != rota.Up || last.Failures != 0 || last.Last.Class != rota.ClassResource || e.opinion.Status != rota.Up || e.failures != 0 {
 			t.Errorf("a probe cut by a stop was judged: %+v, %d failures", last, e.failures)
 		}

@@ -223,19 +223,6 @@ func (p *Prober) publish(r *rota.Report) {
 	p.mu.Unlock()
 }
 
-// History returns the last traces of a target, oldest first: maxSuccesses successes and maxFailures failures. If there
-// are more targets than Options.History has room for, the oldest traces of all are removed first.
-func (p *Prober) History(id rota.TargetID) []Trace {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if i, ok := p.list.find(id); ok {
-		if e := p.list.entry(i); e != nil && e.history != nil {
-			return e.history.traces()
-		}
-	}
-	return nil
-}
-
 // Stats returns the counts since New.
 func (p *Prober) Stats() Stats {
 	p.mu.Lock()

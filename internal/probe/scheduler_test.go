@@ -312,7 +312,7 @@ func TestScheduleSetKeepsStreaksAndDropsOthers(t *testing.T) {
 		if !slices.IsSortedFunc(after.Opinions, func(a, b *rota.Opinion) int { return cmp.Compare(a.Target, b.Target) }) {
 			t.Error("report is not sorted")
 		}
-		if len(p.History(ts[0].ID)) != 0 {
+		if len(tracesOf(p, ts[0].ID)) != 0 {
 			t.Error("the history of a dropped target remains")
 		}
 		w.mu.Lock()
@@ -495,7 +495,7 @@ func TestScheduleRunsAgain(t *testing.T) {
 		if n := len(w.started[ts[0].ID]); n < 12 {
 			t.Errorf("%d probes in two runs of a minute", n)
 		}
-		if h := p.History(ts[0].ID); len(h) != 1+maxSuccesses || h[0].Observation.Status != rota.Down {
+		if h := tracesOf(p, ts[0].ID); len(h) != 1+maxSuccesses || h[0].Observation.Status != rota.Down {
 			t.Errorf("of the first run's failure is left: %+v", h)
 		}
 	})

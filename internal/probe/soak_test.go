@@ -241,7 +241,7 @@ func TestSoak(t *testing.T) {
 			synctest.Wait()
 			var f footprint
 			for _, x := range targets {
-				kept := p.History(x.ID)
+				kept := tracesOf(p, x.ID)
 				f.traces += len(kept)
 				if len(kept) > maxSuccesses+maxFailures {
 					t.Fatalf("%s: %d traces are kept", x.ID, len(kept))

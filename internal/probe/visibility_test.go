@@ -299,7 +299,7 @@ func TestRecheckPendingWithProbeInFlight(t *testing.T) {
 		time.Sleep(time.Minute)
 		from := time.Now()
 		w.always(down(rota.ClassTimeout, "no answer"))
-		for len(p.History(ts[0].ID)) == 0 || p.History(ts[0].ID)[len(p.History(ts[0].ID))-1].Observation.Status != rota.Down {
+		for len(tracesOf(p, ts[0].ID)) == 0 || tracesOf(p, ts[0].ID)[len(tracesOf(p, ts[0].ID))-1].Observation.Status != rota.Down {
 			time.Sleep(10 * time.Millisecond)
 		}
 		w.always(up("fine"))

@@ -1,0 +1,48 @@
+package probe
+
+import (
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// LastProbes is what the prober remembers of a target.
+type LastProbes struct {
+	// Streak is that after the last probe. If the trace of that probe was removed, a success has no reason and the typical
+	// duration, and a failure has no duration.
+	Streak rota.Streak
+	// Traces has up to maxSuccesses successes and maxFailures failures, oldest first. If there are more targets than
+	// Options.History has room for, the oldest traces of all are removed first, and there may be none.
+	Traces []Trace
+}
+
+// LastProbes returns the last probes of a target, and false if none has ended yet.
+func (p *Prober) LastProbes(id rota.TargetID) (LastProbes, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i, ok := p.list.find(id)
+	if !ok {
+		return LastProbes{}, false
+	}
+	e := p.list.entry(i)
+	if e == nil {
+		e = &entry{entryState: p.list.restore(i, p.list.summaries[i])}
+	}
+	var out LastProbes
+	c := timeBase{p.base, time.Now()}
+	if e.history != nil {
+		out.Traces = e.history.traces()
+		if last := &out.Traces[len(out.Traces)-1]; c.offset(last.Observation.At) >= e.lastObserved || e.lastObserved == 0 {
+			out.Streak = last.Streak
+			return out, true
+		}
+	}
+	out.Streak = e.streak(c)
+	switch last := &out.Streak.Last; last.Status {
+	case rota.Up:
+		last.Class, last.Took = rota.ClassOK, e.took.rounded().Duration()
+	case rota.Down, e.opinion.Status: // then the opinion has the reason of this result, see nextOpinion
+		last.Class, last.Reason = e.opinion.Class, e.opinion.Reason
+	}
+	return out, e.lastObserved != 0
+}
