@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -199,5 +200,8 @@ func TestWarningsOfOneCause(t *testing.T) {
 	}
 	if lines := strings.Count(warningText(cfg.Warnings[:humanize.MaxWhole]), "has no check"); lines != humanize.MaxWhole {
 		t.Errorf("%d of %d warnings are whole", lines, humanize.MaxWhole)
+	}
+	if text := warningText(slices.Repeat(cfg.Warnings[:1], config.MaxWarnings)); !strings.Contains(text, "there may be more") {
+		t.Errorf("at the limit of warnings: %s", text)
 	}
 }

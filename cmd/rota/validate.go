@@ -166,5 +166,8 @@ func warningText(warnings []config.Problem) string {
 		}
 		fmt.Fprintf(&b, "warning: the same for %d more: %s\n", len(about), humanize.ListSome(about, 10))
 	}
+	if len(warnings) >= config.MaxWarnings {
+		fmt.Fprintf(&b, "warning: there may be more: only the first %d warnings are counted\n", config.MaxWarnings)
+	}
 	return b.String()
 }

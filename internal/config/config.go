@@ -319,7 +319,7 @@ func read(name string, o Options, last *reading, open func(*loader) (string, err
 	l.readInParts(last)
 	c, err := l.load(name, open)
 	l.room.free()
-	if err == nil && !l.whole && !(l.early && len(l.warnings) == maxWarnings) {
+	if err == nil && !l.whole && !(l.early && len(l.warnings) == MaxWarnings) {
 		l.next.warnings = len(l.warnings)
 		return c, l.next, nil
 	}

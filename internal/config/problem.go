@@ -105,8 +105,8 @@ func (e *Errors) Error() string {
 // maxProblems bounds how many problems are listed.
 const maxProblems = 200
 
-// maxWarnings bounds how many warnings are kept. They are counted before they are shown: a template that warns does so for each of its services.
-const maxWarnings = 10_000
+// MaxWarnings bounds how many warnings are kept. They are counted before they are shown: a template that warns does so for each of its services.
+const MaxWarnings = 10_000
 
 // maskedKey is a key whose value may be a secret, up to the value.
 const maskedKey = `(?i)(["']?\b(?:secret|token|password|passwd|authorization|cookie)["']?\s*`

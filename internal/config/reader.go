@@ -211,7 +211,7 @@ func (b *builder) again(p *part) bool {
 	}
 	p.key = partKey{p.src.name, hashOf(p.text)}
 	o := b.last.outcomes[p.key]
-	if o == nil || o.anew || o.cut && len(b.warnings) < maxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
+	if o == nil || o.anew || o.cut && len(b.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
 		return false
 	}
 	b.whole = b.whole || b.kept[o.number] != nil // the same services appear twice

@@ -310,7 +310,7 @@ func TestWarningsOfNodeHaveNoLines(t *testing.T) {
 func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("dns: {zones: {lb.example.org: {ns: [ns1.example.org]}}}\nservices:\n")
-	for i := range maxWarnings + 200 {
+	for i := range MaxWarnings + 200 {
 		fmt.Fprintf(&text, "  s%d.lb.example.org: {endpoints: [192.0.2.1]}\n", i) // without a check
 	}
 	files := tree{"rota.yaml": text.String()}

@@ -317,7 +317,7 @@ func (l *loader) problem(p Problem) {
 }
 
 func (l *loader) warning(p Problem) {
-	if id := maphash.Comparable(l.seed, p); len(l.warnings) < maxWarnings && !l.warnedOf[id] {
+	if id := maphash.Comparable(l.seed, p); len(l.warnings) < MaxWarnings && !l.warnedOf[id] {
 		l.warnedOf[id] = true
 		l.warnings = append(l.warnings, p)
 	}
@@ -338,7 +338,7 @@ func (l *loader) warn(at place, hint, format string, args ...any) {
 // mayWarn counts a warning and reports whether there is room for it.
 func (l *loader) mayWarn() bool {
 	l.warned++
-	if len(l.warnings) >= maxWarnings { // to show the line without secrets takes long
+	if len(l.warnings) >= MaxWarnings { // to show the line without secrets takes long
 		if l.part != nil {
 			l.part.outcome.cut = true
 		}
