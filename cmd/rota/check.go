@@ -161,7 +161,7 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format) erro
 			c.Probes = v.Probes.Recent
 			if last := v.Probes.Streak.Last; !hasLastProbe(v.Probes) {
 				c.Note = "last probe: " + last.At.UTC().Format(time.RFC3339) + " " + resultText(last) +
-					"; its details were dropped for those of other targets; `rota check` probes it now"
+					"; its details were dropped for those of other targets; `rota check " + rota.ShellWord(match) + "` probes it now"
 			}
 		case v.Kind == rota.KindAgent:
 			c.Note = "not probed: the endpoint reports its own status; `rota explain` shows the last report"
