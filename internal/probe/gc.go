@@ -28,12 +28,9 @@ func TuneGC(getenv func(string) string) (stop func()) {
 	end, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		adjustGrowth(end, readHeapStats, func(percent int) {
-			if debug.SetGCPercent(percent); percent == restGrowth {
-				// After a start or a large change, Go would keep some of its memory. A sync.Pool is empty after two collections.
-				runtime.GC()
-				debug.FreeOSMemory()
-			}
+		adjustGrowth(end, readHeapStats, func(percent int) { debug.SetGCPercent(percent) }, func() {
+			runtime.GC() // a sync.Pool is empty after two collections
+			debug.FreeOSMemory()
 		})
 	}()
 	return func() {
@@ -43,23 +40,26 @@ func TuneGC(getenv func(string) string) (stop func()) {
 	}
 }
 
-// heapStats has the number of automatic collections so far, and the bytes in use after the last.
-type heapStats struct{ collections, live uint64 }
+// heapStats has the number of automatic collections so far, the bytes in use after the last, and the bytes that Go holds of the system's memory.
+type heapStats struct{ collections, live, held uint64 }
 
 func readHeapStats() heapStats {
-	s := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}, {Name: "/gc/heap/live:bytes"}}
+	s := []metrics.Sample{
+		{Name: "/gc/cycles/automatic:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
 	metrics.Read(s)
-	return heapStats{s[0].Value.Uint64(), s[1].Value.Uint64()}
+	return heapStats{s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64() - s[3].Value.Uint64()}
 }
 
-// adjustGrowth changes the growth until end is closed.
-func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(percent int)) {
+// adjustGrowth changes the growth, and calls release to give unused memory back to the system, until end is closed.
+func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(percent int), release func()) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	// While the heap may grow much, its size is read more often: a start can add a hundred megabytes within a second.
 	often := time.NewTicker(50 * time.Millisecond)
 	defer often.Stop()
 	g, was := growth{percent: maxGrowth}, readStats()
+	var releases releaseSchedule
 	for {
 		var soon <-chan time.Time
 		if g.percent > defaultGrowth {
@@ -73,7 +73,12 @@ func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(perc
 			}
 		case <-tick.C:
 			is := readStats()
-			next, was = g.next(is.collections-was.collections, is.live), is
+			collections := is.collections - was.collections
+			next, was = g.next(collections, is.live), is
+			if releases.due(next == restGrowth, collections, is.held) {
+				release()
+				releases.held = readStats().held
+			}
 		case <-end:
 			return
 		}
@@ -82,6 +87,30 @@ func adjustGrowth(end <-chan struct{}, readStats func() heapStats, set func(perc
 			set(next)
 		}
 	}
+}
+
+// releaseSchedule says when a large heap gives unused memory back to the system. By itself, Go keeps some of it for minutes after a start or a large task.
+type releaseSchedule struct {
+	atRest bool
+	again  bool   // the last release was at the beginning of the rest, when a task may still have used much memory
+	quiet  int    // seconds since the last collection or release
+	held   uint64 // bytes, after the last release
+}
+
+// due reports whether to release after a second with so many collections, and so many bytes held.
+func (r *releaseSchedule) due(atRest bool, collections, held uint64) bool {
+	const quietSeconds, growthPercent = 30, 5
+	if r.quiet++; collections > 0 {
+		r.quiet = 0
+	}
+	begins := atRest && !r.atRest
+	r.atRest = atRest
+	grown := held > r.held+r.held*growthPercent/100
+	due := begins || atRest && r.quiet >= quietSeconds && (r.again || grown)
+	if due {
+		r.again, r.quiet = begins, 0
+	}
+	return due
 }
 
 // growth is how much the heap may grow, and what has happened since that changed.

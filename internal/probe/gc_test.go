@@ -43,7 +43,7 @@ func TestAdjustGrowth(t *testing.T) {
 		var count, live atomic.Uint64
 		sets := make(chan int, 10)
 		end := make(chan struct{})
-		go adjustGrowth(end, func() heapStats { return heapStats{count.Load(), live.Load()} }, func(percent int) { sets <- percent })
+		go adjustGrowth(end, func() heapStats { return heapStats{count.Load(), live.Load(), 0} }, func(percent int) { sets <- percent }, func() {})
 		for _, c := range []struct {
 			what    string
 			seconds int
@@ -83,6 +83,46 @@ func TestAdjustGrowth(t *testing.T) {
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%s: %v, want %v", c.what, got, c.want)
+			}
+		}
+		close(end)
+	})
+}
+
+// A large heap gives memory back when it comes to rest, and after each later task that has left some. It does not do so again and again.
+func TestReleaseOfMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var count, held, releases atomic.Uint64
+		end := make(chan struct{})
+		go adjustGrowth(end, func() heapStats { return heapStats{count.Load(), 100 << 20, held.Load() << 20} }, func(int) {}, func() {
+			held.Store(130)
+			releases.Add(1)
+		})
+		for _, c := range []struct {
+			what    string
+			seconds int
+			each    uint64 // collections a second
+			held    uint64 // MiB, at the beginning
+			want    uint64
+		}{
+			{"a start", 60, 2, 200, 0},
+			{"the rest begins", 30, 0, 200, 1},
+			{"a task may have run at that time", 60, 0, 130, 1},
+			{"nothing happens", 600, 0, 130, 0},
+			{"the collection that Go makes every two minutes", 1, 1, 132, 0},
+			{"nothing happens", 120, 0, 132, 0},
+			{"a task that does not end the rest", 3, 3, 165, 0},
+			{"soon after it", 20, 0, 165, 0},
+			{"later", 600, 0, 165, 1},
+		} {
+			held.Store(c.held)
+			for range c.seconds {
+				count.Add(c.each)
+				time.Sleep(time.Second)
+				synctest.Wait()
+			}
+			if got := releases.Swap(0); got != c.want {
+				t.Errorf("%s: %d releases, want %d", c.what, got, c.want)
 			}
 		}
 		close(end)
