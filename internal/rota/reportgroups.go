@@ -176,11 +176,11 @@ func (p *groupPacker) groupByReason(room int) {
 	p.addRareDetails(countOf)
 }
 
-// addRareDetails adds the details of the opinions whose reason has no group, as far as they fit. If the class has no group either, room is kept for it:
-// without it, a vantage that cannot probe a target would seem not to have tried.
+// addRareDetails adds the details of the opinions whose reason has no group, as far as they fit. It keeps room for each class that has no group either.
+// Without the class, a vantage that cannot probe a target would seem not to have tried.
 func (p *groupPacker) addRareDetails(countOf []*reasonCount) {
 	needsClass := func(c *reasonCount) bool { return c.number == 0 && c.ofClass.number == 0 }
-	kept := maxDetail // add needs so much free room for any entry
+	kept := maxDetail // detailPacker.add needs this much free room for each entry
 	for _, c := range countOf {
 		if needsClass(c) {
 			p.details.reasonNumber(c.ofClass.why.cleaned())
@@ -230,12 +230,8 @@ func (p *groupPacker) countReasons() (countOf, frequent []*reasonCount) {
 		countOf[i] = c
 	}
 	maxRare := len(p.numbers) / frequentDivisor
-	members := func(c *reasonCount) int {
-		if c.largest > maxRare { // these get the group of their reason
-			return c.count - c.largest
-		}
-		return c.count
-	}
+	// A class needs a group only for the opinions that do not have its most frequent reason.
+	members := func(c *reasonCount) int { return c.count - c.largest }
 	frequent = slices.DeleteFunc(all, func(c *reasonCount) bool { return members(c) <= maxRare })
 	slices.SortStableFunc(frequent, func(a, b *reasonCount) int { return cmp.Compare(members(b), members(a)) })
 	return countOf, frequent

@@ -54,6 +54,7 @@ func TestSizeOfReportsOnManyTargets(t *testing.T) {
 		}
 	}
 	cannotProbe := func(int) Opinion { return Opinion{Class: ClassResource, Reason: "too many open files"} }
+	twoStatuses := func(i int) Opinion { return failedAt(i, ClassStatus, fmt.Sprint("status ", 500+i%2)) }
 	allUp := func(int) Opinion { return up }
 	for _, c := range []struct {
 		name                    string
@@ -72,6 +73,7 @@ func TestSizeOfReportsOnManyTargets(t *testing.T) {
 		{"all fail and are still up", func(i int) Opinion { o := timeout(i); o.Status = Up; return o }, n, n, 0, true},
 		{"none can be probed", cannotProbe, n, n, 0, true},
 		{"2,000 with their own reasons, and 300 cannot be probed", every(50, own, every(333, cannotProbe, allUp)), 2_294, 400, 400, false},
+		{"2,000 with their own reasons, and 760 with two others", every(50, own, every(129, twoStatuses, allUp)), 2_760, 400, 400, false},
 		{"few have weights, and 4,000 are down", every(25, timeout, every(997, weighted, allUp)), 4_000, 4_000, 4_000, true},
 		{"few have weights, and 100 have their own reasons", every(1_000, own, every(997, weighted, allUp)), 100, 100, 100, true},
 		{"all have weights", weighted, 0, 0, 0, true},
