@@ -155,18 +155,9 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format) erro
 	var out strings.Builder
 	var all []checked
 	for _, v := range views {
-		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []api.Probe{}}
-		switch {
-		case v.Probes != nil:
+		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []api.Probe{}, Note: missingProbeNote(v, match)}
+		if v.Probes != nil {
 			c.Probes = v.Probes.Recent
-			if last := v.Probes.Streak.Last; !hasLastProbe(v.Probes) {
-				c.Note = "last probe: " + last.At.UTC().Format(time.RFC3339) + " " + resultText(last) +
-					"; its details were dropped for those of other targets; `rota check " + rota.ShellWord(match) + "` probes it now"
-			}
-		case v.Kind == rota.KindAgent:
-			c.Note = "not probed: the endpoint reports its own status; `rota explain` shows the last report"
-		default:
-			c.Note = "this node has not probed it"
 		}
 		c.write(&out, "  ", func(p api.Probe) {
 			out.WriteString(p.At.UTC().Format("  2006-01-02T15:04:05Z ") + observationLine(p.Observation) + "\n")
@@ -175,6 +166,21 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format) erro
 		all = append(all, c)
 	}
 	return a.show(f, all, func(b *strings.Builder) { b.WriteString(out.String()) })
+}
+
+// missingProbeNote says why the last probe of a target cannot be shown in full, or returns "" if it can. match is what the user asked for.
+func missingProbeNote(v api.CheckView, match string) string {
+	switch {
+	case v.Probes == nil && v.Kind == rota.KindAgent:
+		return "not probed: the endpoint reports its own status; `rota explain` shows the last report"
+	case v.Probes == nil:
+		return "this node has not probed it"
+	case hasLastProbe(v.Probes):
+		return ""
+	}
+	last := v.Probes.Streak.Last
+	return fmt.Sprintf("last probe: %s %s; with so many targets, rota does not keep the details of each probe; `rota check %s` probes it now",
+		last.At.UTC().Format(time.RFC3339), resultText(last), rota.ShellWord(match))
 }
 
 // write writes the title and the note, and calls show for each probe.

@@ -387,3 +387,19 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: {type: exec, command
 		t.Errorf("named: %v, %v", targets, err)
 	}
 }
+
+// If the details of the last probe are gone, --last still shows its result, so that an older probe does not look like the last one.
+func TestMissingProbeNote(t *testing.T) {
+	last := rota.Observation{Status: rota.Down, Reason: "connect: refused", At: t0}
+	older := api.Probe{Observation: rota.Observation{Status: rota.Up, At: t0.Add(-time.Hour)}}
+	for _, c := range []struct {
+		recent  []api.Probe
+		missing bool
+	}{{nil, true}, {[]api.Probe{older}, true}, {[]api.Probe{older, {Observation: last}}, false}} {
+		got := missingProbeNote(api.CheckView{Probes: &api.TargetProbes{Streak: rota.Streak{Last: last}, Recent: c.recent}}, "www.example.org")
+		complete := strings.Contains(got, "DOWN, connect: refused") && strings.Contains(got, "`rota check www.example.org`")
+		if c.missing && !complete || !c.missing && got != "" {
+			t.Errorf("with %d probes: %q", len(c.recent), got)
+		}
+	}
+}
