@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -21,6 +22,7 @@ const longSilence = 10 * time.Second
 type watcher struct {
 	server, name string
 	allowed      []string
+	timeout      time.Duration // of one query
 
 	stop chan struct{}
 	done chan struct{}
@@ -53,7 +55,7 @@ func watch(t testing.TB, server, name string, allowed ...string) *watcher {
 // watchFrom is watch from a simulated machine. Here no answer is an error too, unless the server is excused.
 func watchFrom(t testing.TB, p *machine, server, name string, allowed ...string) *watcher {
 	t.Helper()
-	w := &watcher{server: server, name: name, allowed: allowed, stop: make(chan struct{}), done: make(chan struct{}), last: time.Now()}
+	w := &watcher{server: server, name: name, allowed: allowed, timeout: 500 * time.Millisecond, stop: make(chan struct{}), done: make(chan struct{}), last: time.Now()}
 	var c net.Conn
 	var err error
 	if p == nil {
@@ -81,13 +83,11 @@ func (w *watcher) run(c *dns.Conn) {
 			return
 		case <-pace.C:
 		}
-		in, err := w.exchange(c, dns.TypeA)
-		if err != nil {
-			w.silent()
+		if !w.checkAddresses(c) {
 			continue
 		}
-		w.judge(in)
-		if in, err = w.exchange(c, dns.TypeSOA); err != nil {
+		in, err := w.exchange(c, dns.TypeSOA)
+		if err != nil {
 			continue
 		}
 		for _, rr := range slices.Concat(in.Answer, in.Ns) {
@@ -101,8 +101,22 @@ func (w *watcher) run(c *dns.Conn) {
 	}
 }
 
+// checkAddresses asks for the addresses once and judges the answer. It reports whether there was one.
+func (w *watcher) checkAddresses(c *dns.Conn) bool {
+	w.mu.Lock()
+	banned, only := w.banned, w.only
+	w.mu.Unlock()
+	in, err := w.exchange(c, dns.TypeA)
+	if err != nil {
+		w.silent()
+		return false
+	}
+	w.judge(in, banned, only)
+	return true
+}
+
 func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
-	in, _, err := (&dns.Client{Timeout: 500 * time.Millisecond}).ExchangeWithConn(new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype), c)
+	in, _, err := (&dns.Client{Timeout: w.timeout}).ExchangeWithConn(new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype), c)
 	return in, err
 }
 
@@ -114,7 +128,9 @@ func (w *watcher) silent() {
 	}
 }
 
-func (w *watcher) judge(in *dns.Msg) {
+// judge notes what is wrong with an answer. banned and only are those of the time of the query. Each counts only if it has not changed since then, because the server may
+// have made the answer at any time in between.
+func (w *watcher) judge(in *dns.Msg, banned string, only []string) {
 	var got []string
 	for _, rr := range in.Answer {
 		if a, ok := rr.(*dns.A); ok {
@@ -127,7 +143,12 @@ func (w *watcher) judge(in *dns.Msg) {
 	w.mu.Lock()
 	w.asked++
 	w.last = time.Now()
-	banned, only := w.banned, w.only
+	if banned != w.banned {
+		banned = ""
+	}
+	if !slices.Equal(only, w.only) {
+		only = nil
+	}
 	if n := len(w.answers); n == 0 || !slices.Equal(w.answers[n-1].addresses, got) {
 		w.answers = append(w.answers, seenAnswer{w.last, got})
 	}
@@ -148,14 +169,14 @@ func (w *watcher) judge(in *dns.Msg) {
 	}
 }
 
-// ban makes one more address an error from now on; an empty one ends this.
+// ban makes one more address an error for all later queries; an empty one ends this.
 func (w *watcher) ban(address string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.banned = address
 }
 
-// hold makes every other answer an error from now on; without addresses it ends this.
+// hold makes every other answer an error for all later queries; without addresses it ends this.
 func (w *watcher) hold(only ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -233,4 +254,55 @@ func (w *watcher) history() string {
 		fmt.Fprintf(&b, "%s %s\n", s.at.Format("15:04:05.000"), cmp.Or(strings.Join(s.addresses, " "), "nothing"))
 	}
 	return b.String()
+}
+
+// An answer that is on its way while the test changes what it expects was right when the server sent it. The next one must be as expected.
+func TestWatcherIgnoresAnswerOnItsWay(t *testing.T) {
+	t.Parallel()
+	for name, expect := range map[string]func(*watcher){
+		"ban":  func(w *watcher) { w.ban(three[0]) },
+		"hold": func(w *watcher) { w.hold(three[1]) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, err := net.ListenPacket("udp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer server.Close()
+			client, err := dns.Dial("udp", server.LocalAddr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			w := &watcher{name: www, allowed: three, timeout: patience}
+			for wantWrong, meanwhile := range []func(*watcher){expect, func(*watcher) {}} {
+				var query sync.WaitGroup
+				query.Go(func() { w.checkAddresses(client) })
+				answerOnce(t, server, three[0], func() { meanwhile(w) })
+				query.Wait()
+				if w.asked != wantWrong+1 || len(w.wrong) != wantWrong {
+					t.Fatalf("of %d answers, these were wrong: %q; want %d of %d", w.asked, w.wrong, wantWrong, wantWrong+1)
+				}
+			}
+		})
+	}
+}
+
+// answerOnce reads one query, calls meanwhile, and answers with the address.
+func answerOnce(t *testing.T, server net.PacketConn, address string, meanwhile func()) {
+	t.Helper()
+	b, query := make([]byte, dns.MinMsgSize), new(dns.Msg)
+	n, from, err := server.ReadFrom(b)
+	if err = errors.Join(err, query.Unpack(b[:n])); err != nil {
+		t.Fatal(err)
+	}
+	meanwhile()
+	reply := new(dns.Msg).SetReply(query)
+	reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
+	if b, err = reply.Pack(); err == nil {
+		_, err = server.WriteTo(b, from)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
