@@ -136,6 +136,7 @@ func (p *testOutbox) box(log func(string)) *Outbox {
 		Vantage: "a",
 		Report:  func() *rota.Report { v, _ := p.report.load(); return v },
 		Table:   func() *rota.Table { v, _ := p.table.load(); return v },
+		Format:  func() rota.ReportFormat { return rota.ReportCompact },
 		Leader:  func() string { v, _ := p.leader.load(); return v },
 		Send: func(ctx context.Context, b []byte) error {
 			e, err := rota.ReadReportHeader(b)

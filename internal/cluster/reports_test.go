@@ -29,6 +29,7 @@ func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox)
 	return &Outbox{
 		Vantage: n.name, Report: v.Report, ReportChanged: v.Changed,
 		Table:  func() *rota.Table { return n.State().Table() },
+		Format: func() rota.ReportFormat { return n.State().ReportFormat() },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, _ := n.Leader()

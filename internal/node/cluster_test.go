@@ -83,6 +83,16 @@ func TestThreeNodes(t *testing.T) {
 		}
 	})
 
+	step("an agent learns the format of reports", func(t *testing.T) {
+		creds := issueCertificate(t, f.leader(), link.Agent, "berlin", "berlin")
+		for _, m := range f.members {
+			f.await("the node knows that all nodes read compact reports", func() bool { return m.raft.State().ReportFormat() == rota.ReportCompact })
+			if code, text := rawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
+				t.Errorf("%s: %d %s", m.name, code, text)
+			}
+		}
+	})
+
 	step("paths for nodes", func(t *testing.T) {
 		leader := f.leader()
 		agent, stranger := issueCertificate(t, leader, link.Agent, "berlin", "berlin"), issueCertificate(t, leader, link.Node, "stranger", "stranger")

@@ -107,7 +107,7 @@ func TestNodeAtRest(t *testing.T) {
 					parts.Go(func() {
 						_ = (&cluster.Outbox{
 							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-							Send: func(_ context.Context, b []byte) error { return n.inbox.Receive(v, "", 0, b) },
+							Format: n.reportFormat, Send: func(_ context.Context, b []byte) error { return n.inbox.Receive(v, "", 0, b) },
 						}).Run(ctx)
 					})
 				}

@@ -347,7 +347,7 @@ func (m *quickNode) start() {
 	ctx, m.stop = context.WithCancel(context.Background())
 	reports := &cluster.Outbox{
 		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.wait, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-		Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
+		Format: n.reportFormat, Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
 		Send: func(ctx context.Context, b []byte) error {
 			leader, ok := n.raft.Leader()
 			switch {
