@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +25,7 @@ type watcher struct {
 	server, name string
 	allowed      []string
 	timeout      time.Duration // of one query
+	lastID       uint16        // of a query; only exchange uses it
 
 	stop chan struct{}
 	done chan struct{}
@@ -115,9 +118,18 @@ func (w *watcher) checkAddresses(c *dns.Conn) bool {
 	return true
 }
 
+// exchange sends a query again and again until an answer or the timeout. A query is often lost when the server is killed, and a watcher that only waited would miss the
+// first answers after the restart. All copies have the same id, so a slow answer counts too.
 func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
-	in, _, err := (&dns.Client{Timeout: w.timeout}).ExchangeWithConn(new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype), c)
-	return in, err
+	client, query := &dns.Client{Timeout: 25 * time.Millisecond}, new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype)
+	w.lastID++ // a random id could be that of the query before, whose copies may still be answered
+	query.Id = w.lastID
+	for end := time.Now().Add(w.timeout); ; {
+		in, _, err := client.ExchangeWithConn(query, c)
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().After(end) {
+			return in, err
+		}
+	}
 }
 
 func (w *watcher) silent() {
@@ -264,45 +276,47 @@ func TestWatcherIgnoresAnswerOnItsWay(t *testing.T) {
 		"hold": func(w *watcher) { w.hold(three[1]) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			server, err := net.ListenPacket("udp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer server.Close()
-			client, err := dns.Dial("udp", server.LocalAddr().String())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer client.Close()
 			w := &watcher{name: www, allowed: three, timeout: patience}
-			for wantWrong, meanwhile := range []func(*watcher){expect, func(*watcher) {}} {
-				var query sync.WaitGroup
-				query.Go(func() { w.checkAddresses(client) })
-				answerOnce(t, server, three[0], func() { meanwhile(w) })
-				query.Wait()
-				if w.asked != wantWrong+1 || len(w.wrong) != wantWrong {
-					t.Fatalf("of %d answers, these were wrong: %q; want %d of %d", w.asked, w.wrong, wantWrong, wantWrong+1)
-				}
+			c := dialTestServer(t, three[0], func() bool { expect(w); return true })
+			if !w.checkAddresses(c) || len(w.wrong) != 0 {
+				t.Fatalf("the answer that was on its way: %d answers, wrong: %q", w.asked, w.wrong)
+			}
+			if !w.checkAddresses(c) || len(w.wrong) != 1 {
+				t.Errorf("the next answer must be the only wrong one: %d answers, wrong: %q", w.asked, w.wrong)
 			}
 		})
 	}
 }
 
-// answerOnce reads one query, calls meanwhile, and answers with the address.
-func answerOnce(t *testing.T, server net.PacketConn, address string, meanwhile func()) {
+func TestWatcherRepeatsLostQuery(t *testing.T) {
+	t.Parallel()
+	var queries atomic.Int32
+	w := &watcher{name: www, allowed: three, timeout: patience}
+	if !w.checkAddresses(dialTestServer(t, three[0], func() bool { return queries.Add(1) > 1 })) {
+		t.Error("no answer")
+	}
+}
+
+// dialTestServer starts a name server that has only this address, and returns a connection to it. It calls before for each query, and answers if that returns true.
+func dialTestServer(t *testing.T, address string, before func() bool) *dns.Conn {
 	t.Helper()
-	b, query := make([]byte, dns.MinMsgSize), new(dns.Msg)
-	n, from, err := server.ReadFrom(b)
-	if err = errors.Join(err, query.Unpack(b[:n])); err != nil {
-		t.Fatal(err)
-	}
-	meanwhile()
-	reply := new(dns.Msg).SetReply(query)
-	reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
-	if b, err = reply.Pack(); err == nil {
-		_, err = server.WriteTo(b, from)
-	}
+	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { socket.Close() })
+	server := &dns.Server{PacketConn: socket, Handler: dns.HandlerFunc(func(out dns.ResponseWriter, query *dns.Msg) {
+		if before() {
+			reply := new(dns.Msg).SetReply(query)
+			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
+			_ = out.WriteMsg(reply) // the test may have ended
+		}
+	})}
+	go func() { _ = server.ActivateAndServe() }() // ends when the socket is closed
+	c, err := dns.Dial("udp", socket.LocalAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
 }
