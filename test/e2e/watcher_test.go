@@ -118,14 +118,17 @@ func (w *watcher) checkAddresses(c *dns.Conn) bool {
 	return true
 }
 
-// exchange sends a query again and again until an answer or the timeout. A query is often lost when the server is killed, and a watcher that only waited would miss the
+// exchange sends a query again and again until it gets an answer or the timeout ends. A query is often lost when the server is killed, and a watcher that only waited would miss the
 // first answers after the restart. All copies have the same id, so a slow answer counts too.
 func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
 	client, query := &dns.Client{Timeout: 25 * time.Millisecond}, new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype)
-	w.lastID++ // a random id could be that of the query before, whose copies may still be answered
+	w.lastID++ // a random id could repeat the last one, and late answers to that query may still arrive
 	query.Id = w.lastID
 	for end := time.Now().Add(w.timeout); ; {
 		in, _, err := client.ExchangeWithConn(query, c)
+		if err == nil && in.Truncated && len(in.Answer) == 0 { // after SIGCONT a server gets all waiting queries at once, and limits its rate
+			return nil, errors.New("the answer is truncated")
+		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().After(end) {
 			return in, err
 		}
@@ -140,7 +143,7 @@ func (w *watcher) silent() {
 	}
 }
 
-// judge notes what is wrong with an answer. banned and only are those of the time of the query. Each counts only if it has not changed since then, because the server may
+// judge notes what is wrong with an answer. The arguments banned and only are the values from when the query was sent. Each counts only if it has not changed since then, because the server may
 // have made the answer at any time in between.
 func (w *watcher) judge(in *dns.Msg, banned string, only []string) {
 	var got []string
@@ -297,8 +300,8 @@ func TestWatcherRepeatsLostQuery(t *testing.T) {
 	}
 }
 
-// dialTestServer starts a name server that has only this address, and returns a connection to it. It calls before for each query, and answers if that returns true.
-func dialTestServer(t *testing.T, address string, before func() bool) *dns.Conn {
+// dialTestServer starts a name server that has only this address, and returns a connection to it.
+func dialTestServer(t *testing.T, address string, shouldAnswer func() bool) *dns.Conn {
 	t.Helper()
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -306,7 +309,7 @@ func dialTestServer(t *testing.T, address string, before func() bool) *dns.Conn 
 	}
 	t.Cleanup(func() { socket.Close() })
 	server := &dns.Server{PacketConn: socket, Handler: dns.HandlerFunc(func(out dns.ResponseWriter, query *dns.Msg) {
-		if before() {
+		if shouldAnswer() {
 			reply := new(dns.Msg).SetReply(query)
 			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
 			_ = out.WriteMsg(reply) // the test may have ended
