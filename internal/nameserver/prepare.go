@@ -34,10 +34,10 @@ func (s *source) prepareAll() {
 		v.prepared = prepareZone(v)
 		v.prepared.index = uint32(len(zones))
 		zones = append(zones, v.prepared)
-		s.prepareSerial(v)
 	}
 	s.prepared, s.users, s.copies = newPreparedTable(zones), newUsers(), new(rota.Copies)
 	for _, v := range s.index.views {
+		s.prepareSerial(v)
 		for n := range v.nodes {
 			if s.index.view(n) == v {
 				s.prepareName(v, n, s.state.Service(n))
@@ -75,12 +75,13 @@ func (s *source) put(n *preparedName) {
 // prepareSerial sets the serial in the negative answers of a zone.
 func (s *source) prepareSerial(v *view) {
 	if v.prepared != nil {
-		v.prepared.serial.Store(serial(v.minSerial, s.state.ZoneSerial(v.name)))
+		s.prepared.serials.set(int(v.prepared.index), serial(v.minSerial, s.state.ZoneSerial(v.name)))
 	}
 }
 
-// prepareAgain prepares the answers for some names, and for those that have records of them.
+// prepareAgain prepares the answers for some names, and for those that have records of them, in a clone of the table.
 func (s *source) prepareAgain(names []rota.Name) {
+	s.prepared = s.prepared.clone()
 	for _, changed := range names {
 		if v := s.index.view(changed); v != nil {
 			s.prepareSerial(v)

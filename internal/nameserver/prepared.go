@@ -2,7 +2,6 @@ package nameserver
 
 import (
 	"encoding/binary"
-	"sync/atomic"
 
 	"github.com/miekg/dns"
 
@@ -60,11 +59,10 @@ type preparedAnswer struct {
 
 // preparedZone has the SOA record of negative answers.
 type preparedZone struct {
-	index    uint32        // in preparedTable.zones
+	index    uint32        // in preparedTable.zones and serials
 	apex     int           // octets of its name
 	soa      string        // without its serial and pointers
 	pointers []namePointer // in soa
-	serial   atomic.Uint32
 	counts   *zoneCounts
 }
 
@@ -166,7 +164,7 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 			return 0, 0, nil
 		case found.below() == belowNothing && ordinaryType(q.qtype):
 			zone = t.zones[found.zone()]
-			return zone.writeNegative(b, q, dns.RcodeNameError), dns.RcodeNameError, zone
+			return t.writeNegative(b, q, zone, dns.RcodeNameError), dns.RcodeNameError, zone
 		case found.below() == belowWildcard:
 			if found = t.wildcard(found); found == nil {
 				return 0, 0, nil
@@ -183,7 +181,7 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 		}
 		switch set := found.set(family); {
 		case set.count() == 0:
-			return zone.writeNegative(b, q, dns.RcodeSuccess), dns.RcodeSuccess, zone
+			return t.writeNegative(b, q, zone, dns.RcodeSuccess), dns.RcodeSuccess, zone
 		case set.has(flagFills) && q.name != found.size():
 			return 0, 0, nil
 		default:
@@ -201,7 +199,7 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 	if !found.has(flagOthers) || !ordinaryType(q.qtype) || found.has(flagApex) && (q.qtype == dns.TypeSOA || q.qtype == dns.TypeDS) {
 		return 0, 0, nil
 	}
-	return zone.writeNegative(b, q, dns.RcodeSuccess), dns.RcodeSuccess, zone
+	return t.writeNegative(b, q, zone, dns.RcodeSuccess), dns.RcodeSuccess, zone
 }
 
 // ordinaryType reports whether a query with this type asks for the records of this type. The others are OPT, and those from 128 to 255 (RFC 6895 §3.1).
@@ -289,7 +287,7 @@ func (a *preparedAnswer) write(b []byte, q *preparedQuery) int {
 }
 
 // writeNegative writes an answer that there is no such name or no such record (RFC 2308 §2).
-func (z *preparedZone) writeNegative(b []byte, q *preparedQuery, rcode int) int {
+func (t *preparedTable) writeNegative(b []byte, q *preparedQuery, z *preparedZone, rcode int) int {
 	if q.end+len(z.soa)+q.optSize() > min(q.limit, len(b)) {
 		return 0
 	}
@@ -297,7 +295,7 @@ func (z *preparedZone) writeNegative(b []byte, q *preparedQuery, rcode int) int 
 	for _, p := range z.pointers {
 		binary.BigEndian.PutUint16(b[q.end+p.at:], 0xc000|uint16(headerSize+q.name-z.apex+p.to))
 	}
-	binary.BigEndian.PutUint32(b[end-serialFromEnd:], z.serial.Load())
+	binary.BigEndian.PutUint32(b[end-serialFromEnd:], t.serials.get(int(z.index)))
 	return writeRest(b, q, end, rcode, 1<<16)
 }
 

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -403,11 +402,11 @@ func TestPreparedTable(t *testing.T) {
 		}
 		table, want[name] = putName(table, name, i), i
 	}
-	if table.gather(); table.replaced != 0 {
+	if table = table.gathered(); table.replaced != 0 {
 		t.Errorf("%d replaced groups were not gathered", table.replaced)
 	}
-	if table.names != len(want) || len(table.groups) < 2 {
-		t.Errorf("%d names in %d groups, want %d names", table.names, len(table.groups), len(want))
+	if table.names != len(want) || table.groups.length < 2 {
+		t.Errorf("%d names in %d groups, want %d names", table.names, table.groups.length, len(want))
 	}
 	for first := range 26 {
 		for length := 1; length <= 63; length++ {
@@ -422,34 +421,38 @@ func TestPreparedTable(t *testing.T) {
 	}
 }
 
-// TestPreparedTableReaders: names are found while others are added, replaced and removed.
-func TestPreparedTableReaders(t *testing.T) {
-	table := newPreparedTable(nil)
-	for i := range 20 {
-		table = putName(table, fmt.Sprintf("name%d.test", i), 1)
+// TestPreparedTableClone: a table stays as it is while names and serials of its clone change, in all pages.
+func TestPreparedTableClone(t *testing.T) {
+	const names, zones = 5000, 3 * pageSize
+	name := func(i int) string { return fmt.Sprintf("name%d.test.", i) }
+	table := newPreparedTable(make([]*preparedZone, zones))
+	for i := range names {
+		table = putName(table, name(i), 1)
 	}
-	var reader sync.WaitGroup
-	end := make(chan struct{})
-	reader.Go(func() {
-		for i := 0; ; i++ {
-			select {
-			case <-end:
-				return
-			default:
-			}
-			if name := fmt.Sprintf("name%d.test", i%20); findName(table, name) == nil {
-				t.Errorf("%s was not found", name)
-				return
-			}
+	clone := table.clone()
+	for i := range 2 * names { // so many that the groups are doubled
+		if i%3 == 0 {
+			clone.remove(rota.Name(name(i)))
+		} else {
+			clone = putName(clone, name(i), 2)
 		}
-	})
-	for i := range 20_000 {
-		putName(table, fmt.Sprintf("name%d.test", i%20), uint32(i))
-		putName(table, "other.test", 1)
-		table.remove("other.test.")
+		clone = putName(clone, "more."+name(i), 2)
+		clone.serials.set(i%zones, 7)
 	}
-	close(end)
-	reader.Wait()
+	clone = clone.gathered()
+	for i := range 2 * names {
+		if n := findName(table, name(i)); (n != nil) != (i < names) || n != nil && n.ttl() != 1 {
+			t.Fatalf("%s in the table: % x", name(i), n)
+		}
+		if n := findName(clone, name(i)); (n != nil) != (i%3 != 0) || n != nil && n.ttl() != 2 {
+			t.Fatalf("%s in the clone: % x", name(i), n)
+		}
+	}
+	for i := range zones {
+		if was, is := table.serials.get(i), clone.serials.get(i); was != 0 || is != 7 {
+			t.Fatalf("zone %d has serial %d in the table and %d in the clone", i, was, is)
+		}
+	}
 }
 
 // TestLowerWord compares all octets with the rule of RFC 4343 §3.

@@ -4,20 +4,21 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
-	"sync/atomic"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// preparedTable finds prepared names by their wire format. One goroutine changes it while others read it without locks: each change replaces one group of names.
+// preparedTable finds prepared names by their wire format. A table that queries can read never changes; changes are made in a clone. Otherwise a query could see
+// half of a change, such as a wildcard that is already removed without the name that replaces it.
 type preparedTable struct {
-	groups   []atomic.Pointer[preparedGroup] // by the highest bits of the hash
+	groups   pagedList[preparedGroup] // by the highest bits of the hash
 	zones    []*preparedZone
+	serials  pagedList[uint32] // of zones
 	names    int
 	replaced int // groups, since gather
 }
 
-// preparedGroup is a hash table with linear probing, and never changes. groupSlots slots of 4 octets have the offsets of the names in the group; 0 is a free slot. The
+// preparedGroup is a hash table with linear probing, and never changes; nil has no names. groupSlots slots of 4 octets have the offsets of the names in the group; 0 is a free slot. The
 // lowest octet of a slot is a part of the hash, so that few other names need to be read. The packed names follow, and wordSize octets.
 type preparedGroup []byte
 
@@ -29,14 +30,22 @@ const (
 )
 
 func newPreparedTable(zones []*preparedZone) *preparedTable {
-	return &preparedTable{groups: make([]atomic.Pointer[preparedGroup], 1), zones: zones}
+	return &preparedTable{groups: newPagedList[preparedGroup](1), zones: zones, serials: newPagedList[uint32](len(zones))}
+}
+
+// clone returns a table that can be changed while queries read t. Both share most of their memory.
+func (t *preparedTable) clone() *preparedTable {
+	next := *t
+	next.groups, next.serials = t.groups.clone(), t.serials.clone()
+	return &next
 }
 
 // preparedTableOf returns a table of names that differ. It takes much less time than put for each. ok is false if the names do not fit into groups.
 func preparedTableOf(zones []*preparedZone, names []packedName) (t *preparedTable, ok bool) {
 	least := 1 + len(names)/namesInGroup
 	for size := least; size <= 64*least; size *= 2 {
-		t = &preparedTable{groups: make([]atomic.Pointer[preparedGroup], size), zones: zones, names: len(names)}
+		t = newPreparedTable(zones)
+		t.groups, t.names = newPagedList[preparedGroup](size), len(names)
 		if t.fill(names) {
 			return t, true
 		}
@@ -46,7 +55,7 @@ func preparedTableOf(zones []*preparedZone, names []packedName) (t *preparedTabl
 
 // fill puts names into an empty table. It returns false if a group has no room for its names.
 func (t *preparedTable) fill(names []packedName) bool {
-	parts := make([][]packedName, len(t.groups))
+	parts := make([][]packedName, t.groups.length)
 	for _, n := range names {
 		part := &parts[t.group(n.hash())]
 		*part = append(*part, n)
@@ -56,14 +65,14 @@ func (t *preparedTable) fill(names []packedName) bool {
 		if !ok {
 			return false
 		}
-		t.groups[i].Store(group)
+		t.groups.set(i, group)
 	}
 	return true
 }
 
 // group returns the index of the group for a hash.
 func (t *preparedTable) group(hash uint64) int {
-	i, _ := bits.Mul64(hash, uint64(len(t.groups)))
+	i, _ := bits.Mul64(hash, uint64(t.groups.length))
 	return int(i)
 }
 
@@ -74,7 +83,7 @@ func (g preparedGroup) slot(i uint64) uint32 {
 
 // find returns the name with this size at the beginning of p, or nil.
 func (t *preparedTable) find(hash uint64, p []byte, size int) packedName {
-	g := t.groups[t.group(hash)].Load()
+	g := t.groups.get(t.group(hash))
 	if g == nil {
 		return nil
 	}
@@ -84,7 +93,7 @@ func (t *preparedTable) find(hash uint64, p []byte, size int) packedName {
 			return nil
 		}
 		if byte(s) == hashPart(hash) {
-			if n := packedName((*g)[s>>8:]); n.is(p, size) {
+			if n := packedName(g[s>>8:]); n.is(p, size) {
 				return n
 			}
 		}
@@ -100,8 +109,8 @@ func (t *preparedTable) read(queries []preparedQuery, results []byte) {
 	var names [udpBatch]packedName
 	for i := range queries {
 		if q := &queries[i]; q.end > 0 {
-			if g := t.groups[t.group(q.hash)].Load(); g != nil {
-				names[i] = packedName((*g)[g.slot(q.hash)>>8:])
+			if g := t.groups.get(t.group(q.hash)); g != nil {
+				names[i] = packedName(g[g.slot(q.hash)>>8:])
 			}
 		}
 	}
@@ -114,8 +123,8 @@ func (t *preparedTable) read(queries []preparedQuery, results []byte) {
 
 // put adds a name, or replaces the one that is equal. It returns false if there is no room for it.
 func (t *preparedTable) put(n packedName) bool {
-	group := &t.groups[t.group(n.hash())]
-	names := group.Load().appendNames(make([]packedName, 0, groupSlots))
+	group := t.group(n.hash())
+	names := t.groups.get(group).appendNames(make([]packedName, 0, groupSlots))
 	i := slices.IndexFunc(names, n.sameName)
 	if i >= 0 {
 		names[i] = n
@@ -123,71 +132,69 @@ func (t *preparedTable) put(n packedName) bool {
 		names = append(names, n)
 	}
 	next, ok := groupOf(names)
-	if !ok || i < 0 && t.names >= namesInGroup*len(t.groups) {
+	if !ok || i < 0 && t.names >= namesInGroup*t.groups.length {
 		return false
 	}
 	if i < 0 {
 		t.names++
 	}
 	t.replaced++
-	group.Store(next)
+	t.groups.set(group, next)
 	return true
 }
 
 // remove removes a name.
 func (t *preparedTable) remove(n rota.Name) {
 	name := (&preparedName{name: wireName(n)}).pack()
-	group := &t.groups[t.group(name.hash())]
-	names := group.Load().names()
+	group := t.group(name.hash())
+	names := t.groups.get(group).names()
 	if i := slices.IndexFunc(names, name.sameName); i >= 0 {
 		next, _ := groupOf(slices.Delete(names, i, i+1))
-		group.Store(next)
+		t.groups.set(group, next)
 		t.names--
 	}
 }
 
-// gather copies all groups into one piece of memory, if many are new. Each of them lies between older ones that were thrown away, and together they would keep
-// twice their size from being given back to the system.
-func (t *preparedTable) gather() {
-	if t.replaced < max(512, len(t.groups)/8) {
-		return
+// gathered returns a table that has all groups in one piece of memory, or t if few groups are new. Each new one lies between older ones that were thrown away, and
+// together they would keep twice their size from being given back to the system.
+func (t *preparedTable) gathered() *preparedTable {
+	if t.replaced < max(512, t.groups.length/8) {
+		return t
 	}
 	size := 0
-	for i := range t.groups {
-		if g := t.groups[i].Load(); g != nil {
-			size += len(*g)
+	for i := range t.groups.length {
+		size += len(t.groups.get(i))
+	}
+	next, all := t.clone(), make([]byte, 0, size)
+	for i := range t.groups.length {
+		if g := t.groups.get(i); g != nil {
+			all = append(all, g...)
+			next.groups.set(i, all[len(all)-len(g):len(all):len(all)])
 		}
 	}
-	all, groups := make([]byte, 0, size), make([]preparedGroup, len(t.groups))
-	for i := range t.groups {
-		if g := t.groups[i].Load(); g != nil {
-			all = append(all, *g...)
-			groups[i] = all[len(all)-len(*g) : len(all) : len(all)]
-			t.groups[i].Store(&groups[i])
-		}
-	}
-	t.replaced = 0
+	next.replaced = 0
+	return next
 }
 
 // doubled returns a table with the same names and twice the groups.
 func (t *preparedTable) doubled() *preparedTable {
-	next := &preparedTable{groups: make([]atomic.Pointer[preparedGroup], 2*len(t.groups)), zones: t.zones, names: t.names}
-	for i := range t.groups {
+	next := &preparedTable{groups: newPagedList[preparedGroup](2 * t.groups.length), zones: t.zones, serials: t.serials.clone(), names: t.names}
+	for i := range t.groups.length {
 		var parts [2][]packedName // the names of one group belong into two neighbors
-		for _, n := range t.groups[i].Load().names() {
+		for _, n := range t.groups.get(i).names() {
 			part := &parts[next.group(n.hash())-2*i]
 			*part = append(*part, n)
 		}
 		for j, names := range parts {
 			group, _ := groupOf(names)
-			next.groups[2*i+j].Store(group)
+			next.groups.set(2*i+j, group)
 		}
 	}
 	return next
 }
 
 // groupOf returns a group of these names, or nil for no names. ok is false if they are too many or too large.
-func groupOf(names []packedName) (group *preparedGroup, ok bool) {
+func groupOf(names []packedName) (group preparedGroup, ok bool) {
 	if len(names) == 0 {
 		return nil, true
 	}
@@ -208,13 +215,13 @@ func groupOf(names []packedName) (group *preparedGroup, ok bool) {
 		binary.LittleEndian.PutUint32(g[i%groupSlots*4:], uint32(at)<<8|uint32(hashPart(hash)))
 		at += copy(g[at:], n)
 	}
-	return &g, true
+	return g, true
 }
 
-// names returns the names, each without what follows it. The group may be nil.
-func (g *preparedGroup) names() []packedName { return g.appendNames(nil) }
+// names returns the names, each without what follows it.
+func (g preparedGroup) names() []packedName { return g.appendNames(nil) }
 
-func (g *preparedGroup) appendNames(to []packedName) []packedName {
+func (g preparedGroup) appendNames(to []packedName) []packedName {
 	if g == nil {
 		return to
 	}
@@ -224,10 +231,10 @@ func (g *preparedGroup) appendNames(to []packedName) []packedName {
 			ends = append(ends, int(s>>8))
 		}
 	}
-	ends = append(ends, len(*g)-wordSize)
+	ends = append(ends, len(g)-wordSize)
 	slices.Sort(ends)
 	for i := range len(ends) - 1 {
-		to = append(to, packedName((*g)[ends[i]:ends[i+1]]))
+		to = append(to, packedName(g[ends[i]:ends[i+1]]))
 	}
 	return to
 }

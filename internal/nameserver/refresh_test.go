@@ -44,6 +44,7 @@ func TestRefreshIsAsNew(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range rapid.IntRange(1, 8).Draw(t, "events") {
+			before := s.source.Load()
 			e := rota.Event{Index: st.Index() + 1, At: epoch.Add(time.Duration(st.Index()) * time.Second)}
 			kinds := []string{"services", "host", "verdicts", "reload"}
 			if i == 0 {
@@ -88,6 +89,7 @@ func TestRefreshIsAsNew(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
+					sameAnswers(t, before, p, true, 1) // queries use it until Refresh returns
 					sameAnswers(t, got, p, true, 1)
 					sameAnswers(t, want, p, true, 1)
 					a, _ := respond(got.index, got.state, p, true, first, noCookie)
@@ -99,6 +101,30 @@ func TestRefreshIsAsNew(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestChangeIsSeenWhole: a query that has begun before a change sees nothing of it, neither in its addresses nor in its serial. With half of this change, www would not
+// exist, and resolvers would remember that.
+func TestChangeIsSeenWhole(t *testing.T) {
+	st := stateOf(t, []rota.Service{service("*.example.org", "192.0.2.1")})
+	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer := func(from *source, qtype uint16) string {
+		return messageText(t, from.preparedAnswerTo(packed(t, "www.example.org.", qtype, func(m *dns.Msg) { m.Id = 1 }), true, first))
+	}
+	before := s.source.Load()
+	want := map[uint16]string{dns.TypeA: answer(before, dns.TypeA), dns.TypeAAAA: answer(before, dns.TypeAAAA)} // the second has the serial
+	spec := &rota.Spec{Services: []rota.Service{service("www.example.org", "192.0.2.2")}}
+	st = apply(t, st, rota.Event{Index: st.Index() + 1, At: st.At().Add(time.Second), Kind: rota.EventSpec, Spec: spec})
+	s.Refresh()
+	for qtype, old := range want {
+		diff(t, "the query that has begun before", answer(before, qtype), old)
+		if answer(s.source.Load(), qtype) == old {
+			t.Errorf("a later query gets the old answer:\n%s", old)
+		}
+	}
 }
 
 // withoutSerial returns a message as text. A server that was reloaded may have later serials than a new one.

@@ -73,56 +73,6 @@ func TestVerdictIsVisibleAtOnce(t *testing.T) {
 	}
 }
 
-// TestAnswersNeverGoBack: after one client has got an answer, the same query of another client gets no older one, also while Refresh runs.
-func TestAnswersNeverGoBack(t *testing.T) {
-	const last = 250 // the last octet of the address is the version
-	version := func(v int) *rota.State {
-		return stateOf(t, []rota.Service{service("www.example.org", fmt.Sprintf("192.0.2.%d", v))})
-	}
-	var now atomic.Pointer[rota.State]
-	now.Store(version(1))
-	s, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: now.Load})
-	var seen atomic.Int32 // a version that a client has got
-	answered := make(chan struct{})
-	ctx, stop := context.WithCancel(t.Context())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer stop()
-	for range 4 {
-		clients.Go(func() {
-			defer stop()
-			for ctx.Err() == nil {
-				before := seen.Load()
-				r, _, err := (&dns.Client{Timeout: time.Minute}).Exchange(new(dns.Msg).SetQuestion("www.example.org.", dns.TypeA), addr)
-				if err != nil || len(r.Answer) != 1 {
-					t.Errorf("%v, %v", r, err)
-					return
-				}
-				got := int32(r.Answer[0].(*dns.A).A.To4()[3])
-				if got < before {
-					t.Errorf("version %d was answered after version %d", got, before)
-					return
-				}
-				seen.Store(got)
-				select {
-				case answered <- struct{}{}:
-				default:
-				}
-			}
-		})
-	}
-	for v := 2; v <= last && ctx.Err() == nil; v++ {
-		now.Store(version(v))
-		s.Refresh()
-		for seen.Load() < int32(v) && ctx.Err() == nil {
-			select {
-			case <-answered:
-			case <-ctx.Done():
-			}
-		}
-	}
-}
-
 // TestServicesChange: the first query after a change of the configured services sees the new ones, and no longer the old.
 func TestServicesChange(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("old.example.org", "192.0.2.10")})

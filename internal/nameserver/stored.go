@@ -54,27 +54,28 @@ func (s *Server) StoreAnswers(w io.Writer) error {
 func (s *Server) preparedNow() (storedServer, []preparedGroup) {
 	s.rebuild.Lock()
 	defer s.rebuild.Unlock()
-	now := s.source.Load()
+	now := *s.source.Load()
+	now.prepared = now.prepared.gathered() // answers are stored some seconds after they have changed, which is the time for this, too
+	s.source.Store(&now)
 	table := now.prepared
-	table.gather() // answers are stored some seconds after they have changed, which is the time for this, too
 	head := storedServer{Listen: s.opts.Listen, Guards: s.guards.Load().Guards, Zones: make([]storedZone, len(table.zones))}
 	for n, v := range now.index.views {
 		if v.prepared != nil {
-			head.Zones[v.prepared.index] = v.prepared.stored(n)
+			head.Zones[v.prepared.index] = v.prepared.stored(n, table.serials.get(int(v.prepared.index)))
 		}
 	}
-	groups := make([]preparedGroup, 0, len(table.groups))
-	for i := range table.groups {
-		if g := table.groups[i].Load(); g != nil {
-			groups = append(groups, *g)
+	groups := make([]preparedGroup, 0, table.groups.length)
+	for i := range table.groups.length {
+		if g := table.groups.get(i); g != nil {
+			groups = append(groups, g)
 		}
 	}
 	head.Groups = len(groups)
 	return head, groups
 }
 
-func (z *preparedZone) stored(name rota.Name) storedZone {
-	out := storedZone{Name: name, Apex: z.apex, SOA: z.soa, Serial: z.serial.Load()}
+func (z *preparedZone) stored(name rota.Name, serial uint32) storedZone {
+	out := storedZone{Name: name, Apex: z.apex, SOA: z.soa, Serial: serial}
 	for _, p := range z.pointers {
 		out.Pointers = append(out.Pointers, storedPointer{p.at, p.to})
 	}
@@ -119,7 +120,6 @@ func readStored(r io.Reader) (*Server, map[rota.Name]*zoneCounts, error) {
 	for i, z := range head.Zones {
 		counts[z.Name] = new(zoneCounts)
 		zones[i] = &preparedZone{index: uint32(i), apex: z.Apex, soa: z.SOA, counts: counts[z.Name]}
-		zones[i].serial.Store(z.Serial)
 		for _, p := range z.Pointers {
 			zones[i].pointers = append(zones[i].pointers, namePointer{p.At, p.To})
 		}
@@ -135,6 +135,9 @@ func readStored(r io.Reader) (*Server, map[rota.Name]*zoneCounts, error) {
 	table, ok := preparedTableOf(zones, names)
 	if !ok {
 		return nil, nil, errors.New("stored answers: too many names have the same hash")
+	}
+	for i, z := range head.Zones {
+		table.serials.set(i, z.Serial)
 	}
 	s := newServer(Options{Listen: head.Listen, Guards: head.Guards, IOTimeout: interimIOTimeout}.withDefaults())
 	s.source.Store(&source{prepared: table})
