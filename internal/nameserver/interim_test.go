@@ -41,6 +41,24 @@ func TestStoredAnswers(t *testing.T) {
 	})
 }
 
+// TestStoringGathersGroups: after many changes, StoreAnswers replaces the table by a gathered one. Queries may still read the old one, so it stays as it is.
+func TestStoringGathersGroups(t *testing.T) {
+	s, err := New(Options{Zones: []Zone{exampleZone()}, State: fixed(stateOf(t, benchServices(2000)))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := s.source.Load().prepared
+	group := before.groups.get(0)
+	storedBy(t, s)
+	after := s.source.Load().prepared
+	if moved := after.groups.get(0); after.replaced != 0 || &moved[0] == &group[0] || !bytes.Equal(moved, group) {
+		t.Error("the groups were not gathered")
+	}
+	if &before.groups.get(0)[0] != &group[0] {
+		t.Error("the old table has changed")
+	}
+}
+
 // TestInterim: a process answers from stored answers until its server runs, and no query is lost when that takes over the sockets.
 func TestInterim(t *testing.T) {
 	zone, listen := zoneOf("example.org.", "mail A 192.0.2.99\n"), []string{"127.0.0.1:0"}

@@ -2,7 +2,7 @@ package nameserver
 
 import "slices"
 
-// pageSize is the number of values in a page. With 100,000 names, a clone and one changed page then need about 1 KiB each.
+// pageSize is the number of values in a page. With 100,000 names, a clone and one changed page need about 1 KiB each.
 const pageSize = 32
 
 // pagedList is a list of fixed length that is cheap to clone: the clone shares each page until it changes a value there.

@@ -15,7 +15,7 @@ type preparedTable struct {
 	zones    []*preparedZone
 	serials  pagedList[uint32] // of zones
 	names    int
-	replaced int // groups, since gather
+	replaced int // groups, since the table was last gathered
 }
 
 // preparedGroup is a hash table with linear probing, and never changes; nil has no names. groupSlots slots of 4 octets have the offsets of the names in the group; 0 is a free slot. The

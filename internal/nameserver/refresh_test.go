@@ -103,8 +103,8 @@ func TestRefreshIsAsNew(t *testing.T) {
 	})
 }
 
-// TestChangeIsSeenWhole: a query that has begun before a change sees nothing of it, neither in its addresses nor in its serial. With half of this change, www would not
-// exist, and resolvers would remember that.
+// TestChangeIsSeenWhole: a query that has begun before a change sees nothing of it, neither in its addresses nor in its serial. The change replaces a wildcard by
+// www. With only the first half of it, www would not exist, and resolvers would remember that.
 func TestChangeIsSeenWhole(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("*.example.org", "192.0.2.1")})
 	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
@@ -121,8 +121,9 @@ func TestChangeIsSeenWhole(t *testing.T) {
 	s.Refresh()
 	for qtype, old := range want {
 		diff(t, "the query that has begun before", answer(before, qtype), old)
+		diff(t, "a later query", answer(s.source.Load(), qtype), answer(sourceOf(t, st, exampleZone()), qtype))
 		if answer(s.source.Load(), qtype) == old {
-			t.Errorf("a later query gets the old answer:\n%s", old)
+			t.Errorf("the change did not change this answer:\n%s", old)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// source is all that queries are answered from. It never changes once they can read it, so each answer is from one version of the data.
+// source is all that queries are answered from. What they read of it never changes, so each answer is from one version of the data.
 type source struct {
 	index    *zoneIndex
 	state    *rota.State

@@ -152,7 +152,12 @@ func TestStorm(t *testing.T) {
 					name, qtype = "mx.example.org.", dns.TypeMX
 				}
 				m := new(dns.Msg)
-				if err := m.Unpack(s.serve(packed(t, name, qtype), from, true)); err != nil {
+				query := packed(t, name, qtype)
+				reply := s.source.Load().preparedAnswerTo(query, true, first)
+				if reply == nil || i%4 >= 2 {
+					reply = s.serve(query, from, true)
+				}
+				if err := m.Unpack(reply); err != nil {
 					t.Error(err)
 					return
 				}

@@ -50,7 +50,8 @@ func (s *Server) StoreAnswers(w io.Writer) error {
 	return out.Flush()
 }
 
-// preparedNow returns all prepared names of one version of the data. Refresh waits meanwhile, so it writes nothing.
+// preparedNow returns all prepared names of one version of the data. It also replaces the table by a gathered one. Refresh waits meanwhile, so the caller
+// writes the result later.
 func (s *Server) preparedNow() (storedServer, []preparedGroup) {
 	s.rebuild.Lock()
 	defer s.rebuild.Unlock()

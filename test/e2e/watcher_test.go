@@ -119,7 +119,7 @@ func (w *watcher) checkAddresses(c *dns.Conn) bool {
 }
 
 // exchange sends a query again and again until it gets an answer or the timeout ends. A query is often lost when the server is killed, and a watcher that only waited would miss the
-// first answers after the restart. All copies have the same id, so a slow answer counts too.
+// first answers after the restart. All copies have the same id, so a slow answer counts too. A truncated answer without records counts as none.
 func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
 	client, query := &dns.Client{Timeout: 25 * time.Millisecond}, new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype)
 	w.lastID++ // a random id could repeat the last one, and late answers to that query may still arrive
