@@ -20,12 +20,17 @@ import (
 // others before they answer.
 const longSilence = 10 * time.Second
 
+// manyRepeats is how many repeated queries can make a server limit its rate. A server that was stopped with SIGSTOP gets them all at once, and by default gives one
+// network 1,000 equal answers a second.
+const manyRepeats = 400
+
 // watcher is a client that sends queries to a name server all the time and records wrong answers.
 type watcher struct {
 	server, name string
 	allowed      []string
 	timeout      time.Duration // of one query
 	lastID       uint16        // of a query; only exchange uses it
+	repeats      int           // of all queries; only exchange uses it
 
 	stop chan struct{}
 	done chan struct{}
@@ -119,15 +124,15 @@ func (w *watcher) checkAddresses(c *dns.Conn) bool {
 }
 
 // exchange sends a query again and again until it gets an answer or the timeout ends. A query is often lost when the server is killed, and a watcher that only waited would miss the
-// first answers after the restart. All copies have the same id, so a slow answer counts too. A truncated answer without records counts as none.
+// first answers after the restart. All copies have the same id, so a slow answer counts too.
 func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
 	client, query := &dns.Client{Timeout: 25 * time.Millisecond}, new(dns.Msg).SetQuestion(dns.Fqdn(w.name), qtype)
 	w.lastID++ // a random id could repeat the last one, and late answers to that query may still arrive
 	query.Id = w.lastID
-	for end := time.Now().Add(w.timeout); ; {
+	for end := time.Now().Add(w.timeout); ; w.repeats++ {
 		in, _, err := client.ExchangeWithConn(query, c)
-		if err == nil && in.Truncated && len(in.Answer) == 0 { // after SIGCONT a server gets all waiting queries at once, and limits its rate
-			return nil, errors.New("the answer is truncated")
+		if err == nil && in.Truncated && len(in.Answer) == 0 && w.repeats >= manyRepeats {
+			return nil, errors.New("the server limits its rate")
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().After(end) {
 			return in, err
@@ -300,7 +305,17 @@ func TestWatcherRepeatsLostQuery(t *testing.T) {
 	}
 }
 
-// dialTestServer starts a name server that has only this address, and returns a connection to it.
+func TestWatcherAcceptsTruncationOnlyAfterManyRepeats(t *testing.T) {
+	t.Parallel()
+	for repeats, wantWrong := range map[int]int{0: 1, manyRepeats: 0} {
+		w := &watcher{name: www, allowed: three, timeout: patience, repeats: repeats}
+		if w.checkAddresses(dialTestServer(t, "", func() bool { return true })); len(w.wrong) != wantWrong {
+			t.Errorf("after %d repeats: %q, want %d wrong answers", repeats, w.wrong, wantWrong)
+		}
+	}
+}
+
+// dialTestServer starts a name server that has only this address, and returns a connection to it. Without an address its answers are truncated.
 func dialTestServer(t *testing.T, address string, shouldAnswer func() bool) *dns.Conn {
 	t.Helper()
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -312,6 +327,9 @@ func dialTestServer(t *testing.T, address string, shouldAnswer func() bool) *dns
 		if shouldAnswer() {
 			reply := new(dns.Msg).SetReply(query)
 			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
+			if address == "" {
+				reply.Answer, reply.Truncated = nil, true
+			}
 			_ = out.WriteMsg(reply) // the test may have ended
 		}
 	})}
