@@ -271,7 +271,7 @@ func (d desire) permit(p permission, name rota.Name, wants []rota.Want, sets []r
 		}
 		sel := d.state.Selection(name)
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-			p.empty[t] = sel != nil && sel.Family(t).Mode == rota.ModeNone && v.Safety.OnAllDown == rota.OnAllDownNone
+			p.empty[t] = sel != nil && sel.Family(t).Mode == rota.ModeNone
 		}
 	}
 	for i, w := range wants {
