@@ -59,6 +59,12 @@ type Directory struct {
 
 // DataDirectory takes --data-dir, else what the configuration says, else that of the service or of a node of this user's in the current folder.
 func (o Options) DataDirectory() (Directory, error) {
+	d, err := o.namedDirectory()
+	d.Path = files.DataDir(d.Path)
+	return d, err
+}
+
+func (o Options) namedDirectory() (Directory, error) {
 	if o.DataDir != "" {
 		return Directory{Path: o.DataDir}, nil
 	}

@@ -17,7 +17,7 @@ import (
 // The files of a data directory.
 const (
 	lockFile     = "lock"
-	identityFile = "identity.json"
+	identityFile = files.IdentityFile
 	stateFile    = StateFile
 	previousFile = PreviousStateFile
 	raftDir      = "raft"
@@ -33,30 +33,10 @@ const (
 
 // openDir creates the data directory if it is missing, and locks it.
 func openDir(dir string) (unlock func() error, err error) {
-	if dir == "" {
-		return nil, errors.New("no data directory is configured")
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	info, err := os.Stat(dir)
-	if err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if info.Mode().Perm()&0o002 != 0 {
-		return nil, fmt.Errorf("data directory %s is writable for everyone (mode %04o), so anyone could change the state: %s", dir, info.Mode().Perm(), permissionAdvice(dir, info))
+	if err := files.MakeDataDir(dir); err != nil {
+		return nil, err
 	}
 	return lock(filepath.Join(dir, lockFile))
-}
-
-// permissionAdvice returns how to fix a data directory that everyone may write. Container volumes often belong to root
-// and are writable for all; the user of rota cannot change that.
-func permissionAdvice(dir string, info fs.FileInfo) string {
-	within := fmt.Sprintf("write node: {data_dir: %s} in the configuration; rota creates this subdirectory", filepath.Join(dir, "rota"))
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() != 0 && int(owner.Uid) != os.Geteuid() {
-		return within
-	}
-	return fmt.Sprintf("chmod 700 %s; or %s", dir, within)
 }
 
 // lock locks a file until the process ends, however it ends.

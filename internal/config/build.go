@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -232,6 +233,7 @@ func (b *builder) node() {
 	n := b.root.get("node")
 	b.c.Node = Node{Name: b.o.HostName, DataDir: DefaultDataDir(b.o.Env), Sandbox: SandboxAuto}
 	b.readMap(nodeKeys, n, &b.c.Node)
+	b.c.Node.DataDir = files.DataDir(b.c.Node.DataDir)
 	if b.c.Node.Name == "" {
 		b.fail(b.root.at, "write node: {name: NAME}", "this machine has no host name, so the node has no name")
 	}

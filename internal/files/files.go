@@ -26,7 +26,7 @@ func CheckOwner(path string, others ...int) error {
 	if err != nil {
 		return err
 	}
-	if info, err := os.Stat(path); err == nil && info.IsDir() && info.Mode().Perm()&0o002 != 0 {
+	if info, err := os.Stat(path); err == nil && isWorldWritable(info) {
 		return fmt.Errorf("%s may be written by everyone", path)
 	}
 	uid, trusted := Owner(entry, others...)

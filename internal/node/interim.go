@@ -47,6 +47,7 @@ func StartInterim(configuration string, getenv func(string) (string, bool)) (*na
 	if dir == "" {
 		dir = config.DefaultDataDir(getenv)
 	}
+	dir = files.DataDir(dir)
 	text, err := os.ReadFile(filepath.Join(dir, answersFile))
 	if err != nil {
 		return nil, err
