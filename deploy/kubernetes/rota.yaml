@@ -6,22 +6,6 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: rota
-  namespace: rota
-  labels:
-    app.kubernetes.io/name: rota
-    app.kubernetes.io/instance: rota
-    app.kubernetes.io/version: "0.1.0"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: rota
-      app.kubernetes.io/instance: rota
----
 apiVersion: v1
 kind: ServiceAccount
 metadata:

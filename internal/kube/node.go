@@ -207,6 +207,10 @@ func (t *translation) keptOut(o *corev1.Node) (barred, leaving string) {
 	if stays, err := strconv.ParseBool(exclude); err == nil && !stays {
 		excluded = false
 	}
+	// kubeadm and Talos give all nodes of the control plane this label, without a value. With one, a person has set it.
+	if (controlPlane || old) && exclude == "" {
+		excluded = false
+	}
 	switch {
 	case excluded:
 		barred = "has the label " + corev1.LabelNodeExcludeBalancers

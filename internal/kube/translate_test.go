@@ -237,8 +237,13 @@ func TestNodesOfAService(t *testing.T) {
 		{"only the control plane", nil, []any{service("web", 8000), machine("n1", "10.0.0.1", labeled(controlPlaneLabel, "")), pods("web", "n1")}, []string{"web.default.kubernetes: by k8s", "NodesKeptOut"}},
 		{
 			"control plane allowed", func(s *rota.KubernetesSource) { s.ControlPlane = true },
-			[]any{service("web", 8000), machine("n1", "10.0.0.1", labeled(controlPlaneLabel, "")), pods("web", "n1")},
-			[]string{"web.default.kubernetes: 10.0.0.1" + tcp},
+			[]any{
+				service("web", 8000), machine("n1", "10.0.0.1", labeled(controlPlaneLabel, "")),
+				machine("n2", "10.0.0.2", labeled(controlPlaneLabel, ""), labeled(corev1.LabelNodeExcludeBalancers, "")), // by kubeadm
+				machine("n3", "10.0.0.3", labeled(controlPlaneLabel, ""), labeled(corev1.LabelNodeExcludeBalancers, "true")),
+				machine("n4", "10.0.0.4", labeled(corev1.LabelNodeExcludeBalancers, "")), pods("web", "n1", "n2", "n3", "n4"),
+			},
+			[]string{"web.default.kubernetes: 10.0.0.1 10.0.0.2" + tcp},
 		},
 		{
 			"addresses of nodes", nil,

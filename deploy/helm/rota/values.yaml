@@ -74,6 +74,7 @@ nodeSelector: {}
 tolerations: []
 affinity: {} # empty: pods on different nodes, if possible
 
+# For a Deployment, and in mode raft
 podDisruptionBudget:
   enabled: true
 

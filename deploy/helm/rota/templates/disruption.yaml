@@ -1,4 +1,5 @@
-{{- if and .Values.podDisruptionBudget.enabled (ne .Values.mode "alone") }}
+{{- /* Kubernetes cannot compute maxUnavailable for a DaemonSet, and a drain does not evict its pods. */ -}}
+{{- if and .Values.podDisruptionBudget.enabled (ne .Values.mode "alone") (ne (include "rota.kind" .) "DaemonSet") }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -30,6 +30,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.dns.service.type }}
+  {{- if and (eq .Values.dns.service.type "LoadBalancer") .Values.kubernetes.enabled .Values.kubernetes.load_balancer_class }}
+  loadBalancerClass: {{ .Values.kubernetes.load_balancer_class | quote }}
+  {{- end }}
   {{- if ne .Values.dns.service.type "ClusterIP" }}
   externalTrafficPolicy: Local
   {{- end }}
