@@ -174,7 +174,7 @@ func (n *Node) whyFrozen() string {
 		return "this node is " + f.String()
 	}
 	if r := n.otherCluster.Load(); r != nil && r.Yields {
-		return "another cluster with the same id is at " + r.At + ": `rota cluster status` shows how this node can join it"
+		return "another cluster with the same id has " + r.String() + ": `rota cluster status` shows how this node can join it"
 	}
 	return ""
 }

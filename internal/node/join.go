@@ -321,6 +321,9 @@ func Recover(ctx context.Context, cfg *config.Config, id cluster.Identity) (clus
 		return err
 	}
 	for _, r := range others.all() {
+		if r.At == "" {
+			continue
+		}
 		if err := gone(r.Name, r.At); err != nil {
 			return cluster.Backup{}, err
 		}

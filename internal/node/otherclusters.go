@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ import (
 // it.
 
 // otherCluster is a node of another cluster. That cluster has the id of this one, or its id is in Of and the node
-// answers at an address of cluster.join.
+// answers at an address of cluster.join. If only a fence record names the cluster, At is empty and ID is the owner there.
 type otherCluster struct {
 	Of         string `json:"of,omitempty"`
 	At         string `json:"at"` // address of the node
@@ -30,6 +31,14 @@ type otherCluster struct {
 	Name       string `json:"name,omitempty"`
 	Recoveries uint64 `json:"recoveries,omitempty"` // how often that cluster was recovered
 	Yields     bool   `json:"yields,omitempty"`     // that cluster may write to the DNS, and this one may not
+}
+
+// String names the node for people.
+func (r otherCluster) String() string {
+	if r.At == "" {
+		return fmt.Sprintf("a node of %s (the owner of the zone)", r.ID)
+	}
+	return fmt.Sprintf("node %s at %s", cmp.Or(r.Name, r.ID), r.At)
 }
 
 // otherClusterText says which clusters there are, which one writes to the DNS, and how to make them one.
@@ -47,15 +56,15 @@ func (n *Node) otherClusterText(r otherCluster) string {
 		if n.net.ownCA {
 			theirs = "`rota cluster token` here; on each of its nodes stop rota, move its data directory away, `rota cluster join TOKEN`, and start it"
 		}
-		return fmt.Sprintf(api.TroubleTwoClusters+": node %s at %s is in the other one. Only this cluster writes to the DNS. "+
-			"To merge them: %s", r.Name, r.At, theirs)
+		return fmt.Sprintf(api.TroubleTwoClusters+": %v is in the other one. Only this cluster writes to the DNS. "+
+			"To merge them: %s", r, theirs)
 	}
 	why := "is larger or older"
 	if r.Recoveries > n.raft.State().Recoveries() {
 		why = "was recovered without this node (`rota cluster recover`)"
 	}
-	return fmt.Sprintf(api.TroubleTwoClusters+": node %s at %s is in the other one, which %s. Only the other cluster writes to the DNS. "+
-		"To join it: %s. If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it", r.Name, r.At, why, n.joinText())
+	return fmt.Sprintf(api.TroubleTwoClusters+": %v is in the other one, which %s. Only the other cluster writes to the DNS. "+
+		"To join it: %s. If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it", r, why, n.joinText())
 }
 
 // joinText returns the steps for this node to join another cluster with the same id.
@@ -77,11 +86,11 @@ const (
 // watchOtherClusters looks for other clusters until ctx ends.
 func (n *Node) watchOtherClusters(ctx context.Context) error {
 	for {
-		pause := findClustersEvery
+		pause, fenced := findClustersEvery, n.net.otherClusters.changed.wait()
 		if len(n.raft.Members()) > 0 && !n.findOtherClusters(ctx) {
 			pause = findSilentEvery
 		}
-		if clock.Pause(ctx, pause, nil) != nil {
+		if clock.Pause(ctx, pause, fenced) != nil {
 			return nil
 		}
 	}
@@ -90,11 +99,13 @@ func (n *Node) watchOtherClusters(ctx context.Context) error {
 // findOtherClusters asks where another cluster may be, and reports whether all addresses answered.
 func (n *Node) findOtherClusters(ctx context.Context) bool {
 	known := slices.Clone(n.net.otherClusters.all())
+	told := n.net.otherClusters.takeFenced()
 	for _, m := range n.raft.Members() { // the next leader must know it too
-		for _, r := range n.net.otherNodes.get(m.ID).health.LeftTo {
-			if !slices.ContainsFunc(known, func(x otherCluster) bool { return x.ID == r.ID }) {
-				known = append(known, r)
-			}
+		told = append(told, n.net.otherNodes.get(m.ID).health.LeftTo...)
+	}
+	for _, r := range told {
+		if !slices.ContainsFunc(known, func(x otherCluster) bool { return x.ID == r.ID }) {
+			known = append(known, r)
 		}
 	}
 	named := n.unknownJoinAddresses(ctx)
@@ -108,7 +119,7 @@ func (n *Node) findOtherClusters(ctx context.Context) bool {
 		}
 	}
 	slices.Sort(at)
-	at = slices.Compact(at)
+	at = slices.DeleteFunc(slices.Compact(at), func(a string) bool { return a == "" })
 	found, answered := n.askOtherClusters(ctx, at)
 	if ctx.Err() != nil {
 		return true
@@ -311,7 +322,7 @@ func (n *Node) yieldsTo() (out []string) {
 		return nil
 	}
 	for _, r := range append([]otherCluster{*first}, n.net.otherClusters.all()...) {
-		at := fmt.Sprintf("%s at %s", cmp.Or(r.Name, r.ID), r.At)
+		at := strings.TrimPrefix(r.String(), "node ")
 		if r.Yields && r.Recoveries == first.Recoveries && !slices.Contains(out, at) {
 			out = append(out, at)
 		}

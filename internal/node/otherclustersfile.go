@@ -27,7 +27,10 @@ type otherClusters struct {
 
 	mu       sync.Mutex // guards the fields below
 	known    []otherCluster
-	reported []string // addresses of nodes that say they are in another cluster, not asked yet
+	reported []string       // addresses of nodes that say they are in another cluster, not asked yet
+	fenced   []otherCluster // clusters that a fence record names, not in known yet
+
+	changed notifier // fired when one was added to fenced
 }
 
 // readOtherClusters reads the file. Without a file no other cluster is known.
@@ -115,6 +118,25 @@ func (o *otherClusters) takeReported() []string {
 	at := o.reported
 	o.reported = nil
 	return at
+}
+
+// noteFence stores a cluster that a fence record names, unless it is known.
+func (o *otherClusters) noteFence(r otherCluster) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !slices.Contains(o.known, r) && !slices.Contains(o.fenced, r) {
+		o.fenced = append(o.fenced, r)
+		o.changed.fire()
+	}
+}
+
+// takeFenced returns and clears the clusters that fence records name.
+func (o *otherClusters) takeFenced() []otherCluster {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	all := o.fenced
+	o.fenced = nil
+	return all
 }
 
 // otherClusterNotice tells a node that there is another cluster with the same id.

@@ -52,12 +52,17 @@ func (n *Node) previousOwners(cfg *config.Config) []string {
 	return names
 }
 
-// successorAdvice returns how this node joins its cluster again if an owner in the DNS is that cluster after a recovery
-// without this node, or "".
-func (n *Node) successorAdvice(owner string) string {
+// noteOwner is told the id of another owner that a publisher has read in a fence record. If that is this cluster after a
+// recovery without this node, it returns how to join it, otherwise "". This cluster then yields as if a node of the other
+// one had answered: the network between them may be down.
+func (n *Node) noteOwner(owner string) string {
 	times, ok := strings.CutPrefix(owner, n.raft.Cluster()+".r")
-	if r, err := strconv.ParseUint(times, 10, 64); !ok || err != nil || r <= n.raft.State().Recoveries() {
+	r, err := strconv.ParseUint(times, 10, 64)
+	if !ok || err != nil || r <= n.raft.State().Recoveries() || n.net == nil {
 		return ""
+	}
+	if n.Leads() { // the state of another node may still lack the recovery
+		n.net.otherClusters.noteFence(otherCluster{ID: ownerAfterRecoveries(n.raft.Cluster(), r), Recoveries: r, Yields: true})
 	}
 	return "to join it: " + n.joinText()
 }

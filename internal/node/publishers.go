@@ -26,7 +26,7 @@ func (n *Node) newPublishers(b *Built) []*publish.Publisher {
 			Name: p.Name, Backend: b.Backends[i], Source: source{n}, UnconfirmedEndpoints: n.unconfirmed,
 			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: registryOf(cfg.Ownership),
 			Owner: func() string { return n.owner(cfg) }, ID: n.installationID, FormerOwners: func() []string { return n.previousOwners(cfg) },
-			Successor:  n.successorAdvice,
+			Successor:  n.noteOwner,
 			OnlyWriter: n.writesAlone, WrittenFences: &n.writtenFences,
 			Record: func(ctx context.Context, done rota.Published) error {
 				_, err := n.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventPublished, Actor: cfg.Node.Name, Published: &done})

@@ -1,14 +1,18 @@
 package node
 
 import (
+	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -46,8 +50,8 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	if kept.whyFrozen() != "" || kept.ready() != nil {
 		t.Errorf("the one that went on: %q, %v", kept.whyFrozen(), kept.ready())
 	}
-	if old.successorAdvice(kept.installationID()) == "" || kept.successorAdvice(old.installationID()) != "" {
-		t.Error("the fence in the DNS does not say who has it")
+	if kept.noteOwner(old.installationID()) != "" {
+		t.Error("it would yield to a fence record of the one that was given up")
 	}
 	if v, err := (operator{kept.Node}).Verify(t.Context()); err != nil || v.OK {
 		t.Errorf("rota cluster verify: %+v, %v", v, err)
@@ -95,6 +99,50 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	f.await("they are one cluster", func() bool {
 		return kept.raft.Status().Voter && old.otherCluster.Load() == nil && kept.otherCluster.Load() == nil
 	})
+}
+
+// Nodes that were given up and cannot reach the recovered cluster learn of it from its fence record. Then none is ready or takes orders.
+func TestOldNodesReadTheFence(t *testing.T) {
+	t.Parallel()
+	dns := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.test."}}})
+	bind := fmt.Sprintf(`keys: {rota: {file: %q}}
+publish: {bind: {type: rfc2136, servers: [%q], key: rota, zone: example.test}}
+services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
+`, peers.KeyFile(t), dns.Addr())
+	f := newFleet(t, 3, func(int) string { return bind })
+	kept, old := f.members[2], f.members[:2]
+	for _, m := range f.members {
+		m.end()
+	}
+	if err := kept.recover(); err != nil {
+		t.Fatal(err)
+	}
+	kept.start()
+	f.await("the recovered node has the zone", func() bool {
+		return slices.ContainsFunc(kept.publisherStatus()[0].Zones, func(z api.PublishedZone) bool { return z.State == "in-step" })
+	})
+	successor := kept.installationID()
+	kept.end()
+	for _, m := range old {
+		m.start()
+	}
+	for _, m := range old {
+		f.await(m.name+" is not ready and takes no orders", func() bool {
+			err := m.ready()
+			return err != nil && strings.Contains(err.Error(), successor) && len(m.clusterStatus().YieldsTo) > 0
+		})
+		if _, err := m.serveAppend(t.Context(), link.Identity{}, rota.Event{Kind: rota.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
+			t.Errorf("an order that another node forwards to %s: %v", m.name, err)
+		}
+	}
+	for _, m := range old {
+		m.end()
+	}
+	if err := old[0].recover(); err != nil { // as they advise if the other cluster has ended
+		t.Fatal(err)
+	}
+	old[0].start()
+	f.await("it is ready after its own recovery", func() bool { return old[0].ready() == nil })
 }
 
 // If one node knows another cluster that has precedence, all nodes of its cluster stop writing: any of them may lead

@@ -385,6 +385,9 @@ func (n *Node) serveAppend(ctx context.Context, from link.Identity, e rota.Event
 			return appendResult{}, fmt.Errorf("%s may not change the entries of other nodes", from)
 		}
 	}
+	if text := n.whyYields(); text != "" && isPersonsOrder(e.Kind) { // the other node may not know it yet
+		return appendResult{}, errors.New(text)
+	}
 	e, err := n.raft.AppendLocal(ctx, e)
 	if errors.Is(err, cluster.ErrNoAnswer) { // in a remote error this kind must stay first: the event may be ordered although this node no longer leads
 		err = fmt.Errorf("%w: %v", cluster.ErrNoAnswer, err)
