@@ -267,13 +267,13 @@ func (g *gatewayServer) follow(t *testing.T, h *hub, test func(*Source, *lockedL
 		source := testSource()
 		source.Resync, source.Hostnames, source.Service.Publish = 5*time.Minute, []rota.NameGrant{{Domains: []rota.Name{"shop.test."}}}, []string{"bind"}
 		log := &lockedLog{}
-		s, err := New(Options{Source: source, Client: fakeServer{client}, Dynamic: custom, Before: h.before, Apply: h.apply, ParseCheck: parseCheck, Log: slog.New(slog.NewTextHandler(log, nil))})
+		s, err := New(Options{Source: source, Client: fakeServer{client}, Dynamic: custom, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- s.Run(ctx) }()
+		go func() { done <- s.Run(ctx, slog.New(slog.NewTextHandler(log, nil))) }()
 		test(s, log, custom)
 		cancel()
 		<-done
@@ -380,13 +380,13 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 		source.Kubeconfig, source.Resync, source.Service.Publish = k.User(user, rights...), time.Second, []string{"bind"}
 		source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"shop.test."}}}
 		h, log := &hub{}, &lockedLog{}
-		s, err := New(Options{Source: source, Before: h.before, Apply: h.apply, ParseCheck: parseCheck, Log: slog.New(slog.NewTextHandler(log, nil))})
+		s, err := New(Options{Source: source, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan struct{})
-		go func() { defer close(ended); s.Run(ctx) }()
+		go func() { defer close(ended); s.Run(ctx, slog.New(slog.NewTextHandler(log, nil))) }()
 		t.Cleanup(func() { cancel(); <-ended })
 		return s, h, log
 	}

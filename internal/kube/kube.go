@@ -3,13 +3,13 @@ package kube
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/dynamic"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -46,7 +46,6 @@ type Options struct {
 	// ParseCheck reads a check as in the configuration: a URL with {} for the address.
 	ParseCheck func(text string) (*rota.Check, error)
 
-	Log     *slog.Logger      // nil: none
 	Client  API               // nil: that of Source.Kubeconfig
 	Dynamic dynamic.Interface // for Gateways, together with Client
 }
@@ -56,14 +55,13 @@ type Source struct {
 	options Options
 	client  API
 	dynamic dynamic.Interface // nil: Gateways are not read
-	log     *slog.Logger
-	inside  bool // the vantages are in the cluster
+	inside  bool              // the vantages are in the cluster
 
 	mu      sync.Mutex
-	run     *run            // nil while Run does not run
-	ipvs    bool            // kube-proxy runs in IPVS mode, as last seen
-	synced  bool            // everything was read
-	failing map[string]bool // kinds of objects whose last request failed
+	run     *run                           // nil while Run does not run
+	ipvs    bool                           // kube-proxy runs in IPVS mode, as last seen
+	synced  bool                           // everything was read
+	failing map[string]metav1.StatusReason // kinds of objects whose last request failed, and how
 	status  Status
 }
 
@@ -75,11 +73,8 @@ func New(o Options) (*Source, error) {
 	if o.Source.Service.Safety.MaxChange == (rota.MaxChange{}) {
 		o.Source.Service.Safety.MaxChange = rota.DefaultMaxChange() // as rota's state does, which is compared with
 	}
-	s := &Source{options: o, client: o.Client, dynamic: o.Dynamic, log: o.Log, failing: map[string]bool{}, status: Status{Source: o.Source.Name}}
+	s := &Source{options: o, client: o.Client, dynamic: o.Dynamic, failing: map[string]metav1.StatusReason{}, status: Status{Source: o.Source.Name}}
 	s.inside = o.Source.Inside == rota.InsideYes || o.Source.Inside == rota.InsideAuto && runsInPod()
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
 	if s.client == nil {
 		var err error
 		if s.client, s.dynamic, err = connect(o.Source.Kubeconfig); err != nil {

@@ -2,7 +2,9 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"regexp"
 	"slices"
@@ -37,6 +39,7 @@ type run struct {
 	changed chan struct{} // gets a value after a change
 	ipvs    bool
 	events  *events
+	log     *slog.Logger
 
 	mu    sync.Mutex
 	names map[rota.Name]rota.Name // of the DNS names, the services they belong to
@@ -76,12 +79,13 @@ func (r *run) setNames(all []rota.Service) {
 
 // Run watches the cluster and applies what it finds until ctx ends. Only the leader runs it. It retries for ever after errors, which Status
 // returns.
-func (s *Source) Run(ctx context.Context) error {
+func (s *Source) Run(ctx context.Context, log *slog.Logger) error {
 	ctx, cancel := context.WithCancel(klog.NewContext(ctx, klog.Logger{})) // client-go logs nothing: s.report does
 	var informers sync.WaitGroup
 	defer informers.Wait()
 	defer cancel()
 	r := s.newRun(ctx)
+	r.log = log.With("source", s.options.Source.Name)
 	s.setRun(r)
 	defer s.setRun(nil)
 	defer r.events.stop()
@@ -124,7 +128,7 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 		if err == nil {
 			before, wait = now, firstRetry
 		} else {
-			s.log.Warn("Changes of a Kubernetes cluster are not applied yet", "source", s.options.Source.Name, "err", err, "again_in", wait)
+			r.log.Warn("changes of a Kubernetes cluster are not applied yet", "err", err, "again_in", wait)
 			again = time.After(wait)
 			wait = min(2*wait, lastRetry)
 		}
@@ -312,23 +316,44 @@ func (s *Source) readProxyMode(ctx context.Context, r *run) bool {
 // runsInPod reports whether this process runs in a cluster.
 func runsInPod() bool { return os.Getenv("KUBERNETES_SERVICE_HOST") != "" }
 
-// report notes the result of a request for a kind of object.
+// report notes the result of a request for a kind of object. It logs when requests begin to fail, fail for another reason, and work again.
 func (s *Source) report(kind string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was := s.failing[kind]
-	if err == nil {
-		if delete(s.failing, kind); was {
-			s.log.Info("A Kubernetes cluster can be read again", "source", s.options.Source.Name, "kind", kind)
-		}
-		s.connect()
+	if s.run == nil || errors.Is(err, context.Canceled) { // Run ends
 		return
 	}
-	s.failing[kind] = true
+	defer s.connect()
+	before, failed := s.failing[kind]
+	if err == nil {
+		if delete(s.failing, kind); failed {
+			s.run.log.Info("requests to a Kubernetes cluster work again", "kind", kind)
+		}
+		return
+	}
+	s.failing[kind] = apierrors.ReasonForError(err)
 	s.status.Errors++
 	s.status.Error, s.status.ErrorAt = fmt.Sprintf("%s: %v", kind, err), time.Now()
-	if !was {
-		s.log.Warn("A Kubernetes cluster cannot be read", "source", s.options.Source.Name, "kind", kind, "err", err)
+	if !failed || before != s.failing[kind] {
+		s.run.log.Warn("requests to a Kubernetes cluster fail", "kind", kind, "err", err)
 	}
-	s.connect()
+}
+
+// CheckAccess returns an error if this process cannot list the objects without which Run finds nothing.
+func (s *Source) CheckAccess(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
+	defer cancel()
+	one := metav1.ListOptions{Limit: 1}
+	if _, err := s.client.Nodes().List(ctx, one); err != nil {
+		return requestError(err, false, "`list` for `nodes`")
+	}
+	for _, n := range s.namespaces() {
+		if _, err := s.client.Services(n).List(ctx, one); err != nil {
+			return requestError(err, false, rightToList)
+		}
+		if _, err := s.client.EndpointSlices(n).List(ctx, one); err != nil {
+			return requestError(err, false, "`list` for `endpointslices`")
+		}
+	}
+	return nil
 }

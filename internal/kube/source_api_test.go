@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,7 +42,7 @@ func sourceWithAPIServer(t *testing.T, k *peers.KubernetesAPI, config string) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { defer close(ended); s.Run(ctx) }()
+	go func() { defer close(ended); s.Run(ctx, slog.New(slog.DiscardHandler)) }()
 	defer func() { cancel(); <-ended }()
 	annotate := func(address string) {
 		t.Helper()

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -100,7 +101,7 @@ func follow(t *testing.T, h *hub, prepare func(*fake.Clientset), test func(*fake
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- s.Run(ctx) }()
+		go func() { done <- s.Run(ctx, slog.New(slog.DiscardHandler)) }()
 		test(client, s)
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {

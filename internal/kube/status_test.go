@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -211,7 +212,7 @@ func TestStatusesWithAPIServer(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { defer close(ended); st.source.Run(ctx) }()
+	go func() { defer close(ended); st.source.Run(ctx, slog.New(slog.DiscardHandler)) }()
 	defer func() { cancel(); <-ended }()
 	testhelp.Until(t, "connected", func() bool { return st.source.Status().Connected })
 

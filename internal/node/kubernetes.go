@@ -90,7 +90,7 @@ func (n *Node) runSources(ctx context.Context) error {
 			return
 		}
 		for i, s := range now.kubernetes.sources {
-			g.Go(func() error { return s.Run(ctx) })
+			g.Go(func() error { return s.Run(ctx, n.log.With("component", "kubernetes")) })
 			g.Go(func() error { n.writeKubernetesEvents(ctx, s, now.cfg.Kubernetes[i].Name); return nil })
 		}
 	})
@@ -108,14 +108,29 @@ func (n *Node) endSource(ctx context.Context, name string) {
 	}
 }
 
-// unread returns the first cluster of which nothing is known yet, neither from the state nor from its API server; or "". Of several nodes only the
-// leader reads clusters.
+// checkAccess returns an error if a cluster of which the state has no services cannot be read.
+func (k *kubernetesSources) checkAccess(ctx context.Context, st *rota.State) error {
+	if k == nil {
+		return nil
+	}
+	for _, s := range k.sources {
+		if name := s.Status().Source; !slices.Contains(st.Sources(), name) {
+			if err := s.CheckAccess(ctx); err != nil {
+				return fmt.Errorf("the Kubernetes cluster %q cannot be read: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". Of several nodes
+// only the leader reads clusters.
 func (k *kubernetesSources) unread(st *rota.State) string {
 	if k == nil || k.node.Load() == nil || k.node.Load().net != nil && k.node.Load().leadingTerm.Load() == 0 {
 		return ""
 	}
 	for _, s := range k.sources {
-		if now := s.Status(); !now.Connected && !slices.Contains(st.Sources(), now.Source) {
+		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Sources(), now.Source) {
 			return now.Source
 		}
 	}
@@ -124,7 +139,7 @@ func (k *kubernetesSources) unread(st *rota.State) string {
 
 // trouble says which clusters the leader cannot read.
 func (k *kubernetesSources) trouble() []string {
-	if k == nil || k.node.Load() == nil || k.node.Load().leadingTerm.Load() == 0 {
+	if k == nil {
 		return nil
 	}
 	var out []string

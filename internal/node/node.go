@@ -129,6 +129,7 @@ type environment struct {
 	exchange witness.Exchange                                                         // asks name servers as any client does; nil: over the network
 	sender   func(*config.Receiver) notify.Sender                                     // connects to a receiver of notifications
 	lease    *underLease                                                              // nil: the node does not lead under a Lease
+	access   *kubernetesAccess                                                        // of the replica; nil: the node makes its own
 	interim  *nameserver.Interim                                                      // answers until the name server runs; nil: nobody does
 }
 
@@ -152,6 +153,9 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		return nil, err
 	}
 	logWarnings(log, cfg)
+	if around.access == nil {
+		around.access = new(kubernetesAccess)
+	}
 	n := &Node{
 		log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir,
 		clock: clock.New(), environment: around,
@@ -334,6 +338,9 @@ func (n *Node) Run(ctx context.Context) error {
 		part{"systemd", n.notifyWhenReady},
 		part{"notify", n.notifier.Run},
 	)
+	if n.environment.lease == nil { // otherwise the replica runs them
+		parts = append(parts, readinessParts(n.log, n.ready, n.environment.access, n.State, func() *config.Config { return n.current.Load().cfg })...)
+	}
 	if n.admin != nil {
 		parts = append(parts, part{"raftadmin", n.admin.Run})
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/page"
@@ -42,6 +42,7 @@ type replica struct {
 	taking   sync.Mutex                        // held while followed is replaced
 	changed  notifier                          // fired when leading or followed was replaced
 	problem  atomic.Pointer[error]             // why this replica could not lead; nil: it could, or did not try
+	wasReady atomic.Bool                       // it has been ready, or has had answers as the leader
 }
 
 // followed is a stored state.
@@ -68,6 +69,7 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 	if _, err := buildWith(cfg, around.backend); err != nil {
 		return nil, err
 	}
+	around.access = new(kubernetesAccess)
 	r := &replica{Process: p, log: log, environment: around}
 	r.current.Store(&activeConfig{cfg: cfg, since: time.Now()})
 	var err error
@@ -77,8 +79,8 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 		return nil, err
 	}
 	r.object = r.election.StateObject()
-	if err := os.MkdirAll(cfg.Node.DataDir, 0o700); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
+	if err := files.MakeDataDir(cfg.Node.DataDir); err != nil {
+		return nil, err
 	}
 	if cfg.DNS != nil {
 		if r.dns, err = nameserver.New(nameserver.Options{
@@ -99,6 +101,7 @@ func (r *replica) run(ctx context.Context) error {
 		parts = append(parts, part{"name server", r.runNameServer})
 	}
 	parts = append(parts, part{"stored state", r.follow}, part{"election", r.takeTurns})
+	parts = append(parts, readinessParts(r.log, r.readyInAnyRole, r.environment.access, r.State, func() *config.Config { return r.current.Load().cfg })...)
 	r.log.Info("rota waits for its Lease", "version", Version(), "node", r.current.Load().cfg.Node.Name, "lease", r.election.Lease())
 	return runParts(ctx, r.log, parts)
 }
@@ -272,6 +275,9 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	r.taking.Lock()
 	r.followed.Store(&followed{state: n.answeredState()})
 	r.leading.Store(nil)
+	if n.raft.State().CountServices() > 0 {
+		r.wasReady.Store(true)
+	}
 	r.taking.Unlock()
 	r.stateChanged()
 	if l.Err() != nil {
@@ -399,23 +405,6 @@ func (r *replica) notLeading() error {
 	return fmt.Errorf("%w here: %s leads, so run this command there, such as `kubectl exec %s -- rota …`", api.ErrNoLeader, leader, leader)
 }
 
-// ready returns why this replica should not get queries yet, or could not lead, or nil. An API server that is away later changes nothing: the
-// replica still answers.
-func (r *replica) ready() error {
-	f := r.followed.Load()
-	switch {
-	case f == nil:
-		return errors.New("the stored state was not read yet")
-	case f.err != nil && f.state.CountServices() == 0:
-		return f.err
-	case r.election.Leader() == "" && r.election.Err() != nil:
-		return fmt.Errorf("the Lease %s cannot be read: %w", r.election.Lease(), r.election.Err())
-	case f.state.CountServices() == 0 && r.current.Load().cfg.CountServices() > 0:
-		return errors.New("no leader has stored a state yet")
-	}
-	return nil
-}
-
 // status describes a replica that does not lead.
 func (r *replica) status() api.ClusterStatus {
 	name, st := r.current.Load().cfg.Node.Name, r.State()
@@ -432,6 +421,9 @@ func (r *replica) status() api.ClusterStatus {
 	}
 	if err := r.problem.Load(); err != nil {
 		s.Trouble = append(s.Trouble, "this replica could not lead: "+(*err).Error())
+	}
+	if err := r.environment.access.missing(st, r.current.Load().cfg); err != nil {
+		s.Trouble = append(s.Trouble, err.Error())
 	}
 	s.Decides = s.Leader != ""
 	s.Healthy = s.Decides && len(s.Trouble) == 0

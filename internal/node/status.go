@@ -14,31 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-var errStateIncomplete = errors.New("the cluster's state is not whole here yet")
-
-// ready returns why this node should not get queries yet, or nil.
-func (n *Node) ready() error {
-	select {
-	case <-n.raft.CaughtUp():
-	default:
-		return errStateIncomplete
-	}
-	if text := n.whyYields(); text != "" {
-		return errors.New(text)
-	}
-	st := n.raft.State()
-	if st.CountServices() == 0 && n.current.Load().cfg.CountServices() > 0 {
-		return errors.New("no state yet")
-	}
-	if source := n.current.Load().kubernetes.unread(st); source != "" {
-		return fmt.Errorf("the Kubernetes cluster %q has not been read yet", source)
-	}
-	if name, ok := st.Undecided(); ok {
-		return fmt.Errorf("service %s has no answer yet", name.Short())
-	}
-	return n.whyBehind()
-}
-
 // electedWithin is how long an election takes at most if a majority of the voters runs.
 const electedWithin = 15 * time.Second
 
@@ -76,7 +51,11 @@ func (n *Node) trouble(s cluster.Status) []string {
 			out = append(out, text)
 		}
 	}
-	out = append(out, n.current.Load().kubernetes.trouble()...)
+	if now := n.current.Load(); n.Leads() {
+		out = append(out, now.kubernetes.trouble()...)
+	} else if err := n.environment.access.missing(n.raft.State(), now.cfg); err != nil {
+		out = append(out, err.Error())
+	}
 	out = append(out, n.hostNameTrouble()...)
 	out = append(out, n.fileTrouble()...)
 	if u := n.environment.lease; u != nil {

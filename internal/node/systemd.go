@@ -57,6 +57,7 @@ func (n *Node) awaitReady(ctx context.Context) {
 		case <-arrived:
 			arrived = nil
 		case <-changed:
+		case <-time.After(time.Second): // a Kubernetes cluster without Services changes no state
 		}
 	}
 }

@@ -1,0 +1,162 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rota-dns/rota/internal/clock"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Readiness says where clients are sent. A process is not ready until it has what it needs to answer, and while it knows that others have newer
+// answers. What fails later for all alike, such as the API server of Kubernetes, a majority or a DNS provider, leaves it ready: the last good
+// answers are better than none.
+
+var errStateIncomplete = errors.New("the cluster's state is not whole here yet")
+
+// ready returns why this node should not get queries, or nil.
+func (n *Node) ready() error {
+	select {
+	case <-n.raft.CaughtUp():
+	default:
+		return errStateIncomplete
+	}
+	if text := n.whyYields(); text != "" {
+		return errors.New(text)
+	}
+	st, now := n.raft.State(), n.current.Load()
+	if err := whyNoAnswers(st, now.cfg, n.environment.access); err != nil {
+		return err
+	}
+	if source := now.kubernetes.unread(st); source != "" {
+		return errUnread(source)
+	}
+	return n.whyBehind()
+}
+
+// ready returns why a replica that does not lead should not get queries, or nil.
+func (r *replica) ready() error {
+	wasReady, f := r.wasReady.Load(), r.followed.Load()
+	if !wasReady {
+		switch problem, lease := r.problem.Load(), r.election.Err(); {
+		case f == nil:
+			return errors.New("the stored state was not read yet")
+		case f.err != nil && f.state.CountServices() == 0:
+			return f.err
+		case lease != nil:
+			return fmt.Errorf("the Lease %s cannot be read or written: %w", r.election.Lease(), lease)
+		case f.state.Index() == 0 && problem != nil:
+			return *problem
+		case f.state.Index() == 0:
+			return errors.New("no leader has stored a state yet")
+		}
+	}
+	err := whyNoAnswers(f.state, r.current.Load().cfg, r.environment.access)
+	if err == nil {
+		r.wasReady.Store(true)
+	}
+	return err
+}
+
+// readyInAnyRole is ready of the node while this replica leads, and its own otherwise.
+func (r *replica) readyInAnyRole() error {
+	if n := r.leading.Load(); n != nil {
+		return n.ready()
+	}
+	return r.ready()
+}
+
+// readinessParts returns the parts that a process runs for its readiness.
+func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *rota.State, current func() *config.Config) []part {
+	return []part{
+		{"access to Kubernetes", func(ctx context.Context) error { return access.check(ctx, state, current) }},
+		{"readiness", func(ctx context.Context) error { return logReadiness(ctx, log, ready) }},
+	}
+}
+
+// whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
+func whyNoAnswers(st *rota.State, cfg *config.Config, access *kubernetesAccess) error {
+	if st.CountServices() == 0 && cfg.CountServices() > 0 {
+		return errors.New("no state yet")
+	}
+	if name, ok := st.Undecided(); ok {
+		return fmt.Errorf("service %s has no answer yet", name.Short())
+	}
+	return access.missing(st, cfg)
+}
+
+func errUnread(source string) error {
+	return fmt.Errorf("the Kubernetes cluster %q has not been read yet", source)
+}
+
+// kubernetesAccess finds out after a start whether this process can read its Kubernetes clusters. Only the leader watches them, and a state without
+// services of a cluster does not say whether there are none, or nobody can read them.
+type kubernetesAccess struct {
+	granted atomic.Bool           // it stays true
+	err     atomic.Pointer[error] // of the last attempt; nil: there was none
+}
+
+const accessRetry = 2 * time.Second
+
+// check asks the clusters of which the state has no services, until all have answered. Then it waits until ctx ends.
+func (a *kubernetesAccess) check(ctx context.Context, state func() *rota.State, current func() *config.Config) error {
+	var of *config.Config
+	var k *kubernetesSources
+	for {
+		var err error
+		if cfg := current(); cfg != of {
+			if k, err = newKubernetesSources(cfg); err == nil {
+				of = cfg
+			}
+		}
+		if err == nil {
+			err = k.checkAccess(ctx, state())
+		}
+		if err == nil {
+			break
+		}
+		a.err.Store(&err)
+		if clock.Pause(ctx, accessRetry, nil) != nil {
+			return nil
+		}
+	}
+	a.granted.Store(true)
+	<-ctx.Done()
+	return nil
+}
+
+// missing returns an error if a state has no services of a cluster, and this process has never been able to read it.
+func (a *kubernetesAccess) missing(st *rota.State, cfg *config.Config) error {
+	i := slices.IndexFunc(cfg.Kubernetes, func(k rota.KubernetesSource) bool { return !slices.Contains(st.Sources(), k.Name) })
+	if i < 0 || a.granted.Load() {
+		return nil
+	}
+	if err := a.err.Load(); err != nil {
+		return *err
+	}
+	return errUnread(cfg.Kubernetes[i].Name)
+}
+
+// readinessEvery is how often readiness is checked for the log. A usual start is shorter.
+const readinessEvery = 5 * time.Second
+
+// logReadiness logs why this process is not ready, and when it is again, until ctx ends. /readyz does not tell the reason to a probe without a token.
+func logReadiness(ctx context.Context, log *slog.Logger, ready func() error) error {
+	for logged := ""; clock.Pause(ctx, readinessEvery, nil) == nil; {
+		switch err := ready(); {
+		case err != nil && err.Error() != logged:
+			logged = err.Error()
+			log.Warn("rota is not ready", "reason", logged)
+		case err == nil && logged != "":
+			logged = ""
+			log.Info("rota is ready")
+		}
+	}
+	return nil
+}
