@@ -107,9 +107,10 @@ var withoutModules = map[string]string{
 
 // testOnly packages are only for tests.
 var testOnly = map[string]string{
-	module + "/internal/peers":    "starts real name servers and web servers",
-	module + "/internal/sim":      "simulates a network and DNS servers",
-	module + "/internal/testhelp": "waits and collects for tests",
+	module + "/internal/peers":       "starts real name servers and web servers",
+	module + "/internal/randomstate": "draws random events",
+	module + "/internal/sim":         "simulates a network and DNS servers",
+	module + "/internal/testhelp":    "waits and collects for tests",
 }
 
 // apiUsers lists packages that use the API as a client, and what else they may import.

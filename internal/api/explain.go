@@ -25,8 +25,8 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 			x.Endpoints[i].Checks = []rota.CheckExplanation{}
 		}
 	}
-	if sel := v.Selection(svc.Name); sel != nil && sel.Fallback() {
-		x.Answer = []string{"CNAME " + svc.Safety.Fallback.Short()}
+	if alias := v.Records(svc.Name).Alias(); alias != "" {
+		x.Answer = []string{"CNAME " + alias.Short()}
 	}
 	if x.Steps == nil {
 		x.Steps = []rota.StepExplanation{}

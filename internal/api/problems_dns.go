@@ -257,7 +257,7 @@ func (v *view) keepsOld(publisher string, t *serviceTrouble) bool {
 	if !v.writesNot(publisher, t.Name.Short()) {
 		return false
 	}
-	wanted := append(stringsOf(t.sel.Answered(rota.TypeA).Serving()), stringsOf(t.sel.Answered(rota.TypeAAAA).Serving())...)
+	wanted := stringsOf(v.Records(t.Name).Addresses())
 	read := false
 	for _, p := range v.publishers {
 		for i := range p.Zones {

@@ -83,7 +83,7 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
-		p.Text = last.Author + " took out the last endpoint of each" + inQuotes(last.Reason) + ". " + g.answers()
+		p.Text = last.Author + " took out the last endpoint of each" + inQuotes(last.Reason) + ". " + g.answers(v.State)
 		if len(first.alsoDown) > 0 {
 			p.Text += " The checks fail, too: " + v.sights(first.Name, first.alsoDown)[0].sentence() + "."
 		}
@@ -105,9 +105,9 @@ func (v *view) groupOutcome(g *troubleGroup) string {
 	}
 	switch g.kind {
 	case problemDown:
-		return "No endpoint of these services is up. " + g.answers()
+		return "No endpoint of these services is up. " + g.answers(v.State)
 	case problemPanic:
-		return "That is too many of their endpoints to believe. " + g.answers()
+		return "That is too many of their endpoints to believe. " + g.answers(v.State)
 	}
 	var old []string
 	for i := range g.services {
@@ -128,10 +128,10 @@ func (v *view) groupOutcome(g *troubleGroup) string {
 }
 
 // answers says what clients of services without a good endpoint get.
-func (g *troubleGroup) answers() string {
+func (g *troubleGroup) answers(st *rota.State) string {
 	empty := 0
 	for i := range g.services {
-		if sel := g.services[i].sel; !sel.Fallback() && len(sel.Answered(rota.TypeA).Serving())+len(sel.Answered(rota.TypeAAAA).Serving()) == 0 {
+		if records := st.Records(g.services[i].Name); records.Alias() == "" && len(records.Addresses()) == 0 {
 			empty++
 		}
 	}

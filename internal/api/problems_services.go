@@ -194,7 +194,7 @@ func (v *view) writeService(in *situation, p *Problem, t *serviceTrouble) {
 		if names := v.Unresolved(t.Service); len(names) > 0 {
 			p.Text = "No address is known yet of " + humanize.Names(shortNames(names), maxNamed) + ". "
 		}
-		p.Text += sentence(t.answer())
+		p.Text += sentence(t.answer(v.Records(t.Name)))
 		return
 	case p.Kind == problemWarmup:
 		p.Text = v.waitingText(t)
@@ -264,13 +264,13 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 		if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !v.keepsOld(p, t) }); len(old) > 0 {
 			return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
 		}
-		return sentence(decides+they+" left the answer") + " " + sentence(t.answer())
+		return sentence(decides+they+" left the answer") + " " + sentence(t.answer(v.Records(t.Name)))
 	case t.up == 0:
-		return "No endpoint is up, so " + t.answer() + "."
+		return "No endpoint is up, so " + t.answer(v.Records(t.Name)) + "."
 	case of.Mode == rota.ModeNone:
-		return fmt.Sprintf("No%s endpoint is up, so %s.", t.familyWord(of), t.answer())
+		return fmt.Sprintf("No%s endpoint is up, so %s.", t.familyWord(of), t.answer(v.Records(t.Name)))
 	case of.Mode == rota.ModeFallback:
-		return "One address family has no endpoint that is up, and families is together, so " + t.answer() + "."
+		return "One address family has no endpoint that is up, and families is together, so " + t.answer(v.Records(t.Name)) + "."
 	}
 	down := 0
 	for _, e := range t.failing {
@@ -278,7 +278,7 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 			down++
 		}
 	}
-	return fmt.Sprintf("That is %d of %d%s endpoints, too many to believe, so %s.", down, len(of.Candidates), t.familyWord(of), t.answer())
+	return fmt.Sprintf("That is %d of %d%s endpoints, too many to believe, so %s.", down, len(of.Candidates), t.familyWord(of), t.answer(v.Records(t.Name)))
 }
 
 // serves reports whether an endpoint is in the answer.
@@ -309,14 +309,11 @@ func (t *serviceTrouble) familyWord(f *rota.FamilyPick) string {
 }
 
 // answer says what clients get now.
-func (t *serviceTrouble) answer() string {
-	if t.sel.Fallback() {
-		return "clients get the fallback " + t.Safety.Fallback.Short()
+func (t *serviceTrouble) answer(records rota.Records) string {
+	if alias := records.Alias(); alias != "" {
+		return "clients get the fallback " + alias.Short()
 	}
-	var now []string
-	for _, f := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-		now = append(now, stringsOf(t.sel.Answered(f).Serving())...)
-	}
+	now := stringsOf(records.Addresses())
 	f := t.panicFamily()
 	switch {
 	case len(now) == 0:
@@ -338,7 +335,7 @@ func (v *view) writeTakenOut(p *Problem, t *serviceTrouble) {
 		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
 		p.Next = "rota ready " + rota.ShellWord(t.Name.Short())
 	}
-	p.Text = who + ", so " + t.answer() + "."
+	p.Text = who + ", so " + t.answer(v.Records(t.Name)) + "."
 	if len(t.alsoDown) > 0 {
 		p.Text += " The checks fail, too: " + v.sights(t.Name, t.alsoDown)[0].sentence() + "."
 	}
@@ -367,7 +364,7 @@ func (v *view) waitingText(t *serviceTrouble) string {
 	if !slices.Contains(t.Publish, rota.Embedded) {
 		return text + ". Until then the DNS keeps the records that it has."
 	}
-	return text + ". " + sentence(t.answer())
+	return text + ". " + sentence(t.answer(v.Records(t.Name)))
 }
 
 // lastOverrides returns the last override of each endpoint in history that nobody has ended.

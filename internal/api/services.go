@@ -33,9 +33,10 @@ func (v *view) service(svc *rota.Service) ServiceView {
 		}
 	}
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
-	out.Answer = append(stringsOf(sel.Answered(rota.TypeA).Serving()), stringsOf(sel.Answered(rota.TypeAAAA).Serving())...)
-	if sel.Fallback() {
-		out.Answer = []string{svc.Safety.Fallback.Short()}
+	records := v.Records(svc.Name)
+	out.Answer = stringsOf(records.Addresses())
+	if alias := records.Alias(); alias != "" {
+		out.Answer = []string{alias.Short()}
 	}
 	v.setClients(svc, &out)
 	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, v.trials(svc)

@@ -69,6 +69,7 @@ type search struct {
 	last struct { // the result of the last call of service
 		name    rota.Name
 		service *rota.Service
+		records rota.Records // of that service; nil: not read yet
 	}
 }
 
@@ -188,7 +189,7 @@ func (l *search) alias(v *view, n rota.Name) *rrset {
 		l.out.varies = l.out.varies || s != nil || claims != nil
 	}
 	if s != nil {
-		return fallback(v, s, l.state.Selection(n))
+		return fallback(v, s, l.records())
 	}
 	if d := v.nodes[n]; d != nil && claims == nil {
 		return d.set(dns.TypeCNAME)
@@ -199,7 +200,7 @@ func (l *search) alias(v *view, n rota.Name) *rrset {
 // service returns the service with this name, if this server publishes it.
 func (l *search) service(n rota.Name) *rota.Service {
 	if l.last.name != n {
-		l.last.name, l.last.service = n, l.state.Service(n)
+		l.last.name, l.last.service, l.last.records = n, l.state.Service(n), nil
 		if !serves(l.last.service) {
 			l.last.service = nil
 		}
@@ -207,17 +208,26 @@ func (l *search) service(n rota.Name) *rota.Service {
 	return l.last.service
 }
 
+// records returns the records of the service that the last call of service has returned.
+func (l *search) records() rota.Records {
+	if l.last.records == nil {
+		l.last.records = l.state.Records(l.last.name)
+	}
+	return l.last.records
+}
+
 // exists reports whether the zone has the name or a name below it.
 func (l *search) exists(v *view, n rota.Name) bool { return l.zoneIndex.exists(v, n, l.service(n)) }
 
 // fallback returns the CNAME record of a service that answers with its fallback now. The apex cannot have one,
 // because it has SOA and NS records; there all endpoints are answered.
-func fallback(v *view, s *rota.Service, sel *rota.Selection) *rrset {
-	if sel == nil || !sel.Fallback() || s.Safety.Fallback == "" || s.Name == v.name {
+func fallback(v *view, s *rota.Service, records rota.Records) *rrset {
+	target := records.Alias()
+	if target == "" || s.Name == v.name {
 		return nil
 	}
 	hdr := dns.RR_Header{Name: s.Name.String(), Rrtype: dns.TypeCNAME, Class: dns.ClassINET, Ttl: s.TTL}
-	return &rrset{rrs: []dns.RR{&dns.CNAME{Hdr: hdr, Target: s.Safety.Fallback.String()}}, target: s.Safety.Fallback}
+	return &rrset{rrs: []dns.RR{&dns.CNAME{Hdr: hdr, Target: target.String()}}, target: target}
 }
 
 // rrset returns the records of a name and type, or nil. owner is the name as it appears in the answer section; empty:
@@ -247,7 +257,7 @@ func (l *search) serviceAddresses(v *view, s *rota.Service, t uint16, owner stri
 	if t != dns.TypeA && t != dns.TypeAAAA {
 		return nil
 	}
-	cs, policy := candidates(s, l.state.Selection(s.Name), rota.Type(t), s.Name == v.name), s.Policy
+	cs, policy := candidates(l.records().Of(rota.Type(t)), s.Name == v.name), s.Policy
 	if len(cs) > 1 {
 		policy.Answers = policy.FitInAnswer(rota.Type(t), l.otherOctets(s.Name, owner))
 	}

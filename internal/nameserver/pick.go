@@ -14,38 +14,15 @@ type candidate struct {
 	weight uint64 // rota.Candidate.Counts
 }
 
-// candidates returns the addresses of one family that can be in an answer now. With all, it returns all endpoints
-// instead of none if the service uses its fallback.
-func candidates(s *rota.Service, sel *rota.Selection, t rota.Type, all bool) []candidate {
-	if sel == nil {
-		return allEndpoints(s, t)
+// candidates returns the addresses of an RRset that can be in an answer. apex says that its name is that of the zone.
+func candidates(set rota.RecordSet, apex bool) []candidate {
+	rrs := set.RRs
+	if apex && len(set.Replaced) > 0 {
+		rrs = set.Replaced
 	}
-	p := sel.Answered(t)
-	switch p.Mode {
-	case rota.ModeAbsent, rota.ModeNone, rota.ModeWithdrawn:
-		return nil
-	case rota.ModeFallback:
-		if all || s.Safety.Fallback == "" {
-			return allEndpoints(s, t)
-		}
-		return nil
-	}
-	out := make([]candidate, 0, len(p.Candidates))
-	for _, m := range p.Candidates {
-		if m.Serves() {
-			out = append(out, candidate{m.Address, m.Counts()})
-		}
-	}
-	return out
-}
-
-// allEndpoints returns all endpoints of one family that can be published.
-func allEndpoints(s *rota.Service, t rota.Type) []candidate {
-	var out []candidate
-	for _, e := range s.Endpoints {
-		if e.Address.Zone() == "" && e.Address.Is4() == (t == rota.TypeA) {
-			out = append(out, candidate{e.Address, rota.Candidate{Weight: e.Weight}.Counts()})
-		}
+	out := make([]candidate, len(rrs))
+	for i, rr := range rrs {
+		out[i] = candidate{rr.Address, rr.Weight}
 	}
 	return out
 }

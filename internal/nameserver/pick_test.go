@@ -152,7 +152,7 @@ func TestPickShares(t *testing.T) {
 	v.Policy.Answers = 1
 	got := [3]*big.Rat{new(big.Rat), new(big.Rat), new(big.Rat)}
 	everyOutcome(func(rnd draw, probability func() *big.Rat) {
-		first := pick(candidates(v, st.Selection(v.Name), rota.TypeA, false), v.Policy, rnd)[0]
+		first := pick(candidates(st.Records(v.Name).Of(rota.TypeA), false), v.Policy, rnd)[0]
 		p := got[first.As4()[3]]
 		p.Add(p, probability())
 	})

@@ -163,12 +163,12 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service) *preparedN
 		return p // lookup answers
 	}
 	if serves(service) {
-		selection := s.copies.Selection(s.state, n)
-		if fallback(v, service, selection) != nil || unresolved(service) {
+		records := s.state.Records(n)
+		if fallback(v, service, records) != nil || unresolved(service) {
 			return p
 		}
 		for family, t := range addressTypes {
-			all := candidates(service, selection, t, p.apex)
+			all := candidates(records.Of(t), p.apex)
 			if len(all) > maxPackedSet {
 				return p // lookup answers
 			}

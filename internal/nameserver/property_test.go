@@ -3,12 +3,14 @@ package nameserver
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/randomstate"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -130,15 +132,30 @@ func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *rota.State, s rota.Service, a
 	}
 }
 
-// TestNoSelection: a service without a selection in the state answers with all endpoints that can be published.
-func TestNoSelection(t *testing.T) {
-	s := service("www.example.org", "192.0.2.1", "192.0.2.2", "2001:db8::1", "fe80::1%eth0")
-	for _, tt := range []struct {
-		t    rota.Type
-		want int
-	}{{rota.TypeA, 2}, {rota.TypeAAAA, 1}} {
-		if got := pick(candidates(&s, nil, tt.t, false), s.Policy, first); len(got) != tt.want {
-			t.Errorf("%s: %v", tt.t, got)
-		}
-	}
+// In every state lookup answers from State.Records: all its records, or as many as the policy allows.
+func TestLookupAnswersRecords(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		rnd := seeded(rapid.Uint64().Draw(t, "seed"))
+		randomstate.Walk(t, func(st *rota.State) {
+			c := newZoneIndex(indexZones([]Zone{exampleZone()}))
+			c.addAll(st)
+			for _, v := range st.Services() {
+				if !serves(&v) {
+					continue
+				}
+				records := st.Records(v.Name)
+				for _, typ := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
+					want := records.Of(typ).Data()
+					if records.Alias() != "" {
+						want = records.Of(rota.TypeCNAME).Data()
+					}
+					got := ask(c, st, v.Name.String(), typ.String(), rnd).answer
+					foreign := func(rr dns.RR) bool { return !slices.Contains(want, dns.Field(rr, 1)) || rr.Header().Ttl != v.TTL }
+					if len(got) != min(len(want), v.Policy.MaxInAnswer()) || slices.ContainsFunc(got, foreign) {
+						t.Fatalf("%v %v is answered with %v, and has %v", v.Name, typ, got, want)
+					}
+				}
+			}
+		})
+	})
 }

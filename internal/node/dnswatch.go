@@ -245,7 +245,7 @@ func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witne
 	}
 	for _, t := range moved {
 		v := st.Service(t.Service)
-		if v == nil || !slices.Contains(v.Publish, rota.Embedded) || slices.Equal(t.Before, t.After) || st.Selection(t.Service).Fallback() {
+		if v == nil || !slices.Contains(v.Publish, rota.Embedded) || slices.Equal(t.Before, t.After) || st.Records(t.Service).Alias() != "" {
 			continue
 		}
 		zone, ok := embeddedZone(cfg, v.Name)

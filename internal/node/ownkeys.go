@@ -46,10 +46,14 @@ func answeredKeys(st *rota.State, v *rota.Service) []rota.Key {
 	if v == nil || !slices.Contains(v.Publish, rota.Embedded) {
 		return nil
 	}
+	records := st.Records(v.Name)
+	if records.Alias() != "" {
+		return nil // it replaces the addresses
+	}
 	var out []rota.Key
-	for _, w := range st.WantsOf(v) {
-		if w.Set.Type != rota.TypeCNAME && !st.Selection(v.Name).Fallback() { // a fallback or an alias replaces the addresses
-			out = append(out, w.Set.Key())
+	for _, set := range records {
+		if set.Type != rota.TypeCNAME && set.Basis != rota.BasisWarmup {
+			out = append(out, set.Key)
 		}
 	}
 	return out

@@ -57,19 +57,8 @@ func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness
 
 // ownAnswer returns the addresses with which this node's own name server answers for a service.
 func ownAnswer(st *rota.State, k rota.Key) witness.Expect {
-	v := st.Service(k.Name)
-	e := witness.Expect{Key: k, TTL: v.TTL, Known: possibleAnswers(v)}
-	for _, a := range st.Selection(k.Name).Answered(k.Type).Serving() {
-		e.Data = append(e.Data, a.String())
-	}
-	slices.Sort(e.Data)
-	e.Some = len(e.Data) > 0
-	for _, w := range st.WantsOf(v) {
-		if w.Set.Type == k.Type {
-			e.Drop = w.Drop
-		}
-	}
-	return e
+	set := st.Records(k.Name).Of(k.Type)
+	return witness.Expect{Key: k, TTL: set.TTL, Data: set.Data(), Drop: set.Former, Some: len(set.RRs) > 0, Known: possibleAnswers(st.Service(k.Name))}
 }
 
 func embeddedZone(cfg *config.Config, name rota.Name) (rota.Name, bool) {

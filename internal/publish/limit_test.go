@@ -466,7 +466,7 @@ func TestLimitWithoutService(t *testing.T) {
 		for typ, data := range map[rota.Type]string{rota.TypeA: "198.51.100.1", rota.TypePTR: "x.example.test."} {
 			s := rota.RRset{Name: name, Type: typ, TTL: 30, Data: []string{data}}
 			r.Sets = append(r.Sets, s)
-			d.wants = append(d.wants, rota.Want{Service: name, Set: rota.RRset{Name: name, Type: typ, TTL: 30}, Drop: s.Data})
+			d.wants = append(d.wants, rota.Want{Service: name, Set: rota.RRset{Name: name, Type: typ, TTL: 30}, Drop: s.Data, Empty: rota.EmptyConfigured})
 		}
 	}
 	p := d.decide("example.test.", r, removals{}, time.Now())

@@ -79,6 +79,18 @@ func (d desire) keysToRead() []rota.Key {
 			}
 		}
 	}
+	// If rota wants no record for a name, keepLastRecords has to know whether it has addresses that rota leaves as they are.
+	for wants := range byService(d.wants) {
+		if !slices.ContainsFunc(wants, isReplaced) || slices.ContainsFunc(wants, func(w rota.Want) bool { return len(w.Set.Data) > 0 }) {
+			continue
+		}
+		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
+			k := rota.Key{Name: wants[0].Service, Type: t}
+			if _, wanted := d.want(k); !wanted && d.caps.Takes(t) {
+				out = append(out, k)
+			}
+		}
+	}
 	return out
 }
 
@@ -96,7 +108,7 @@ func (d desire) keys() []rota.Key {
 // sameWants reports whether both want the same records.
 func (d desire) sameWants(o desire) bool {
 	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, func(a, b rota.Want) bool {
-		return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven
+		return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven && a.Empty == b.Empty
 	})) && maps.EqualFunc(d.unconfirmed, o.unconfirmed, slices.Equal)
 }
 
@@ -165,7 +177,8 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 			continue
 		}
 		sets, waits := d.keepUnconfirmed(name, held, sets)
-		if len(waits) > 0 {
+		sets, last := keepLastRecords(wants, index, held, sets)
+		if waits = append(waits, last...); len(waits) > 0 {
 			p.Held = append(p.Held, waits...)
 			p.Reasons = append(p.Reasons, &Reason{Code: CodeHeld, Name: name, Text: waits[0].Why})
 		}
@@ -174,7 +187,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 			changes[i].Why = why(d.state, name, changes[i])
 		}
 		if len(changes) > 0 {
-			d.permit(permitted, name, wants, sets)
+			d.permit(permitted, name, wants)
 			if r := guard(changes, permitted); r != nil {
 				p.Reasons = append(p.Reasons, r)
 				continue
@@ -189,6 +202,20 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 	}
 	return p
 }
+
+// keepLastRecords keeps the records of a name if it would lose all of them before their replacement can be written: the other address family may
+// have no verdict yet, or be somebody else's. held and sets are as in keepUnconfirmed.
+func keepLastRecords(wants []rota.Want, have index, held, sets []rota.RRset) (now []rota.RRset, waits []HeldChange) {
+	if !slices.ContainsFunc(wants, isReplaced) || have.answersWith(wants[0].Service, sets) {
+		return sets, nil
+	}
+	for _, c := range rota.Diff(held, sets) {
+		waits = append(waits, HeldChange{Change: c, Why: "these are the last records of the name, so they stay until rota can write the addresses that replace them"})
+	}
+	return held, waits
+}
+
+func isReplaced(w rota.Want) bool { return w.Empty == rota.EmptyReplaced }
 
 // unsupportedType returns a reason if the DNS does not accept the type of a wanted record.
 func (d desire) unsupportedType(wants []rota.Want) *Reason {
@@ -254,10 +281,9 @@ type permission struct {
 	empty map[rota.Type]bool
 }
 
-// permit fills p from the configuration, not from the decisions: the configured addresses, the fallback, and the
-// records of registered hosts. A type may lose all records if the operator configured that, or removed the last
-// endpoint of the family.
-func (d desire) permit(p permission, name rota.Name, wants []rota.Want, sets []rota.RRset) {
+// permit fills p. The data is taken from the configuration, not from the decisions: the configured addresses, the fallback, and the records of
+// registered hosts.
+func (d desire) permit(p permission, name rota.Name, wants []rota.Want) {
 	clear(p.data)
 	clear(p.empty)
 	if v := d.state.Service(name); v != nil {
@@ -269,44 +295,20 @@ func (d desire) permit(p permission, name rota.Name, wants []rota.Want, sets []r
 		if v.Safety.Fallback != "" {
 			p.data[v.Safety.Fallback.String()] = true
 		}
-		sel := d.state.Selection(name)
-		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-			p.empty[t] = sel != nil && sel.Family(t).Mode == rota.ModeNone
-		}
 	}
-	for i, w := range wants {
+	for _, w := range wants {
 		if c := d.state.Claim(w.Set.Key()); c != nil {
 			for _, data := range c.Set.Data {
 				p.data[data] = true
 			}
 		}
-		if len(w.Drop) == 0 {
-			continue
-		}
-		if w.Set.Type == rota.TypeCNAME {
-			// The fallback may be removed if the name gets addresses, or if it should not have any.
-			p.empty[w.Set.Type] = hasAddresses(sets) || !d.configured(name) || p.empty[rota.TypeA] || p.empty[rota.TypeAAAA]
-			continue
-		}
-		p.empty[sets[i].Type] = !d.configuredFamily(name, sets[i].Type)
+		p.empty[w.Set.Type] = w.Empty != rota.EmptyNever
 	}
 }
 
-// configured reports whether the name has an endpoint with an address that can be published.
-func (d desire) configured(name rota.Name) bool {
-	return d.configuredFamily(name, rota.TypeA) || d.configuredFamily(name, rota.TypeAAAA)
-}
-
-func (d desire) configuredFamily(name rota.Name, t rota.Type) bool {
-	v := d.state.Service(name)
-	return v != nil && (t == rota.TypeA || t == rota.TypeAAAA) && slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool {
-		return e.Address.Zone() == "" && e.Address.Is4() == (t == rota.TypeA)
-	})
-}
-
 // guard checks the changes of one name again before they are written, in case of a bug in the decisions. Each type
-// keeps a record, unless permission allows otherwise or a CNAME replaces the addresses in the same transaction. Only
-// permitted data is added. A CNAME does not get other records beside it.
+// keeps a record, unless permission allows otherwise. Only permitted data is added. A CNAME does not get other records
+// beside it.
 func guard(changes []rota.Change, p permission) *Reason {
 	refuse := func(c rota.Change, format string, args ...any) *Reason {
 		return &Reason{
@@ -319,7 +321,7 @@ func guard(changes []rota.Change, p permission) *Reason {
 	})
 	for _, c := range changes {
 		k := c.Key()
-		if len(c.New.Data) == 0 && len(c.Old.Data) > 0 && !p.empty[k.Type] && !(takeover && k.Type != rota.TypeCNAME) {
+		if len(c.New.Data) == 0 && len(c.Old.Data) > 0 && !p.empty[k.Type] {
 			return refuse(c, "the plan would leave %s without records", k)
 		}
 		if takeover && k.Type != rota.TypeCNAME && len(c.New.Data) > 0 {

@@ -1,10 +1,15 @@
 package publish
 
 import (
+	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/randomstate"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -40,4 +45,113 @@ func TestDeadFamilyLeaves(t *testing.T) {
 			}
 		}
 	})
+}
+
+// An edit replaces the IPv4 endpoint by an IPv6 one. The name keeps its address until it has another.
+func TestLastRecordsWaitForTheirReplacement(t *testing.T) {
+	key := rota.Key{Name: "www.example.test.", Type: rota.TypeAAAA}
+	for name, c := range map[string]struct {
+		has  []string // AAAA records before the edit
+		want string   // before the new endpoint has a verdict
+	}{
+		"no other address": {nil, "[www.example.test 30 A 192.0.2.1]"},
+		"another address":  {[]string{"2001:db8::99"}, "[www.example.test 30 AAAA 2001:db8::99]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t)
+				if c.has != nil {
+					f.zone[key] = rota.RRset{Name: key.Name, Type: key.Type, TTL: 30, Data: c.has}
+				}
+				w := newestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+				run(t, defaultOptions(w, f), 1)
+				time.Sleep(time.Second)
+				w.changeSpec(func(s *rota.Spec) { s.Services[0] = service("www.example.test", "2001:db8::1") })
+				time.Sleep(time.Minute)
+				if got := f.dump(); got != c.want {
+					t.Errorf("without a verdict the zone is %s, want %s", got, c.want)
+				}
+				w.up("2001:db8::1")
+				time.Sleep(2 * time.Second)
+				if got := f.dump(); got != "[www.example.test 30 AAAA 2001:db8::1]" {
+					t.Errorf("with a verdict the zone is %s", got)
+				}
+			})
+		})
+	}
+}
+
+// A check that no IPv6 endpoint has ever passed removes no AAAA records.
+func TestFamilyThatWasNeverUpKeepsItsRecords(t *testing.T) {
+	w := newestState(t, withFallback(service("www.example.test", "192.0.2.1", "2001:db8::1"))).up("192.0.2.1")
+	w.setVerdicts(rota.Down, "2001:db8::1")
+	d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher))}
+	p := d.plan("example.test.", Reading{Sets: []rota.RRset{{Name: "www.example.test.", Type: rota.TypeAAAA, TTL: 30, Data: []string{"2001:db8::1"}}}})
+	if len(p.Changes) != 1 || p.Changes[0].Key().Type != rota.TypeA || len(p.Held) != 1 {
+		t.Errorf("plan %+v", p)
+	}
+}
+
+// A zone follows random states. The guard never has to refuse a plan, a name loses its last record only if that is configured, and what is written
+// is what State.Records has, from which rota's own name server answers.
+func TestPlansOfRandomStates(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		zone := index{}
+		randomstate.Walk(t, func(st *rota.State) {
+			if rapid.IntRange(0, 3).Draw(t, "the publisher misses this state") == 3 {
+				return
+			}
+			d := desire{state: st, wants: slices.Collect(st.Wants(randomstate.Publisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
+			if rapid.IntRange(0, 3).Draw(t, "a new leader") == 3 {
+				for _, v := range st.Services() {
+					for _, e := range v.Endpoints {
+						if rapid.Bool().Draw(t, "unconfirmed") {
+							d.unconfirmed[v.Name] = append(d.unconfirmed[v.Name], e.Address)
+						}
+					}
+				}
+			}
+			var have Reading
+			for _, k := range d.keysToRead() {
+				if len(zone[k].Data) > 0 {
+					have.Sets = append(have.Sets, zone[k])
+				}
+			}
+			p := d.decide("example.org.", have, removals{}, st.At())
+			for _, r := range p.Reasons {
+				if r.Code == CodeGuard {
+					t.Fatalf("%s: %s", r.Name, r.Text)
+				}
+			}
+			answered := map[rota.Name]bool{}
+			for _, c := range p.Changes {
+				answered[c.Key().Name] = zone.answers(c.Key().Name)
+			}
+			for _, c := range p.Changes {
+				zone[c.Key()] = c.New
+			}
+			for _, v := range st.Services() {
+				endpoints := slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Address.Zone() == "" })
+				if answered[v.Name] && !zone.answers(v.Name) && endpoints && v.Safety.OnAllDown != rota.OnAllDownNone {
+					t.Fatalf("%v was emptied by %v", v.Name, p.Changes)
+				}
+				if !slices.ContainsFunc(p.Reasons, func(r *Reason) bool { return r.Name == v.Name || r.Name == "" }) {
+					checkHasRecords(t, zone, st.Records(v.Name), v.Policy)
+				}
+			}
+		})
+	})
+}
+
+// checkHasRecords checks that a zone has those RRsets that other name servers have to get.
+func checkHasRecords(t *rapid.T, zone index, records rota.Records, policy rota.Policy) {
+	for _, set := range records {
+		if set.Basis != rota.BasisProven || set.Former != nil {
+			continue
+		}
+		got, want := zone[set.Key].Data, set.Data()
+		if len(got) < min(len(want), policy.MaxInAnswer()) || slices.ContainsFunc(got, func(d string) bool { return !slices.Contains(want, d) }) {
+			t.Fatalf("%v has %v, want %v", set.Key, got, want)
+		}
+	}
 }

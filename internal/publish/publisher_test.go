@@ -320,7 +320,7 @@ func TestGuard(t *testing.T) {
 		{"empty, permitted", []rota.Change{emptyA}, map[rota.Type]bool{rota.TypeA: true}, false},
 		{"empty, another type permitted", []rota.Change{emptyA}, map[rota.Type]bool{rota.TypeAAAA: true}, true},
 		{"empty, the other family stays", []rota.Change{emptyA, change(set(rota.TypeAAAA), set(rota.TypeAAAA, "2001:db8::1"))}, nil, true},
-		{"fallback takes over", []rota.Change{emptyA, change(set(rota.TypeCNAME), set(rota.TypeCNAME, "sorry."))}, nil, false},
+		{"fallback takes over", []rota.Change{emptyA, change(set(rota.TypeCNAME), set(rota.TypeCNAME, "sorry."))}, map[rota.Type]bool{rota.TypeA: true}, false},
 		{"fallback goes, addresses come", []rota.Change{
 			change(set(rota.TypeA), set(rota.TypeA, "192.0.2.1")), change(set(rota.TypeCNAME, "sorry."), set(rota.TypeCNAME)),
 		}, map[rota.Type]bool{rota.TypeCNAME: true}, false},

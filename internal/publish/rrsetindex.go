@@ -18,8 +18,16 @@ func indexOf(sets []rota.RRset) index {
 }
 
 // answers reports whether a name has an address or a CNAME.
-func (x index) answers(n rota.Name) bool {
-	return slices.ContainsFunc([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, func(t rota.Type) bool { return len(x[rota.Key{Name: n, Type: t}].Data) > 0 })
+func (x index) answers(n rota.Name) bool { return x.answersWith(n, nil) }
+
+// answersWith is answers for the time after some RRsets of the name have been written.
+func (x index) answersWith(n rota.Name, written []rota.RRset) bool {
+	return slices.ContainsFunc([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, func(t rota.Type) bool {
+		if i := slices.IndexFunc(written, func(s rota.RRset) bool { return s.Type == t }); i >= 0 {
+			return len(written[i].Data) > 0
+		}
+		return len(x[rota.Key{Name: n, Type: t}].Data) > 0
+	})
 }
 
 func (x index) holds(r record) bool { return slices.Contains(x[r.key].Data, r.data) }

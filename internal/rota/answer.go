@@ -45,7 +45,7 @@ func AnswerOverhead(n Name) int { return 12 + n.octets() + 4 + 11 }
 
 // limitedPick returns the pick for other name servers: if more than MaxAnswer addresses serve, those that dropByHash keeps. They stay the same
 // until an endpoint comes or goes. This is not a step of choose, because older nodes do not have this limit and must get the same state.
-func (v *Service) limitedPick(p *FamilyPick) *FamilyPick {
+func limitedPick(service Name, p *FamilyPick) *FamilyPick {
 	kept := 0
 	for i := range p.Candidates {
 		if p.Candidates[i].Step == StepKept {
@@ -63,7 +63,7 @@ func (v *Service) limitedPick(p *FamilyPick) *FamilyPick {
 			in = append(in, m)
 		}
 	}
-	dropByHash(v.Name, in, MaxAnswer)
+	dropByHash(service, in, MaxAnswer)
 	return &out
 }
 
@@ -80,7 +80,7 @@ func (v *Service) describeLimits(p *FamilyPick) string {
 	if n := v.Policy.FitInAnswer(t, AnswerOverhead(v.Name)); n < len(all) && slices.Contains(v.Publish, Embedded) {
 		text = fmt.Sprintf("; each answer holds %d of the %d, which take turns", n, len(all))
 	}
-	if n := len(v.limitedPick(p).Published()); n < len(all) && v.publishesElsewhere() {
+	if n := len(limitedPick(v.Name, p).Published()); n < len(all) && v.publishesElsewhere() {
 		text += fmt.Sprintf("; other name servers get %d of %d, the same ones while they serve", n, len(all))
 	}
 	return text

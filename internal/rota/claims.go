@@ -232,7 +232,7 @@ func (s *State) claimed(publisher string) []Want {
 	}
 	for _, l := range s.leftovers {
 		if l.Publisher == publisher {
-			out = append(out, Want{Service: l.Key.Name, Zone: l.Zone, Set: RRset{Name: l.Key.Name, Type: l.Key.Type, TTL: l.TTL}, Drop: l.Data})
+			out = append(out, Want{Service: l.Key.Name, Zone: l.Zone, Set: RRset{Name: l.Key.Name, Type: l.Key.Type, TTL: l.TTL}, Drop: l.Data, Empty: EmptyConfigured})
 		}
 	}
 	slices.SortFunc(out, func(a, b Want) int { return compareKeys(a.Set.Key(), b.Set.Key()) })

@@ -74,9 +74,9 @@ func (s *State) Explain(n Name, t Type) (Explanation, bool) {
 	if v == nil || sel == nil || t != TypeA && t != TypeAAAA {
 		return s.explainClaim(n, t)
 	}
-	p := sel.Answered(t)
+	p := sel.answered(t)
 	if v.publishesElsewhere() {
-		p = v.limitedPick(p)
+		p = limitedPick(n, p)
 	}
 	x := Explanation{
 		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: sel.At, Index: sel.Index, Epoch: s.lead.Term,
@@ -103,7 +103,7 @@ func (s *State) Summary(n Name, t Type) (string, bool) {
 		}
 		return c.why(), true
 	}
-	return s.fullSummary(v, sel.Answered(t)), true
+	return s.fullSummary(v, sel.answered(t)), true
 }
 
 // Why returns EndpointExplanation.Why without the cost of Explain, or "" if the service has no such endpoint.
@@ -112,7 +112,7 @@ func (s *State) Why(e EndpointID) string {
 	if v == nil || sel == nil {
 		return ""
 	}
-	for _, members := range [][]Candidate{sel.Answered(TypeA).Candidates, sel.Answered(TypeAAAA).Candidates, sel.Unpublishable} {
+	for _, members := range [][]Candidate{sel.answered(TypeA).Candidates, sel.answered(TypeAAAA).Candidates, sel.Unpublishable} {
 		for _, m := range members {
 			if m.Address == e.Address {
 				return s.fullReason(v, m)
@@ -271,7 +271,7 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 			out += " or is taken out by hand"
 		}
 	}
-	if up+down > 0 && p.neverUp() {
+	if up+down > 0 && p.basis(v) == BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
 	}
 	switch p.Mode {

@@ -18,77 +18,22 @@ var pool = []netip.Addr{
 	netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2"), netip.MustParseAddr("fe80::1%eth0"),
 }
 
-// drawSpec returns a spec with up to three services. A plain one has only what the implementation in reference_test.go supports.
-func drawSpec(t *rapid.T, plain bool) Spec {
-	var s Spec
-	for i := range 3 {
-		v := Service{Name: MustParseName(fmt.Sprintf("s%d.example.org", i)), TTL: 30, Publish: []string{"bind"}, Safety: DefaultSafety()}
-		v.Safety.MinHold = 0
-		v.Safety.OnAllDown = rapid.SampledFrom([]OnAllDown{OnAllDownKeep, OnAllDownAll, OnAllDownNone}).Draw(t, "on all down")
-		v.Safety.FailOpenBelow = rapid.SampledFrom([]float64{0, 0.34, 0.5, 1}).Draw(t, "fail open below")
-		v.Safety.MinPublished = rapid.IntRange(1, 2).Draw(t, "min published")
-		v.Disabled = rapid.IntRange(0, 5).Draw(t, "disabled") == 0
-		check := asking(rapid.SampledFrom([]string{"", "", "/x"}).Draw(t, "path"))
-		if !plain {
-			if rapid.IntRange(0, 3).Draw(t, "fallback") == 0 {
-				v.Safety.OnAllDown, v.Safety.Fallback = OnAllDownFallback, "sorry.example.net."
-			}
-			v.Safety.MinHold = rapid.SampledFrom([]time.Duration{0, 30 * time.Second}).Draw(t, "hold")
-			v.Policy.Answers = rapid.SampledFrom([]int{0, 0, 1, 2}).Draw(t, "answers")
-			v.TTL = rapid.SampledFrom([]uint32{30, 30, 60}).Draw(t, "ttl")
-			v.Policy.SlowStart = rapid.SampledFrom([]time.Duration{0, 10 * time.Minute}).Draw(t, "slow start")
-		}
-		for _, a := range pool {
-			if rapid.IntRange(0, 2).Draw(t, "out of the configuration") == 0 {
-				continue
-			}
-			e := Endpoint{Address: a, Weight: 1, Checks: []Use{{Check: &check}}}
-			if !plain {
-				if rapid.IntRange(0, 3).Draw(t, "another check") == 0 {
-					e.Checks = append(e.Checks, Use{Check: new(asking("/y"))})
-				}
-				e.Weight = rapid.SampledFrom([]uint32{0, 1, 1, 10}).Draw(t, "weight")
-				e.Priority = rapid.SampledFrom([]uint16{0, 0, 1}).Draw(t, "priority")
-			}
-			v.Endpoints = append(v.Endpoints, e)
-		}
-		if !plain && rapid.IntRange(0, 3).Draw(t, "with a host name") == 0 {
-			v.ByName = []Endpoint{{Name: rapid.SampledFrom(hostNames).Draw(t, "host name"), Weight: 1, Checks: []Use{{Check: &check}}}}
-		}
-		if rapid.IntRange(0, 9).Draw(t, "no such service") > 0 {
-			s.Services = append(s.Services, v)
-		}
-	}
-	if !plain && rapid.IntRange(0, 3).Draw(t, "nobody may register") > 0 {
-		s.Registers = []RegisterTemplate{{
-			Name: "vm", HostName: "{id}-{service}", ServiceName: "{service}.example.org",
-			HostRecord:  rapid.SampledFrom([]string{"{host}.example.org", "{host}.example.org", "{id}.example.org"}).Draw(t, "host record"),
-			ExpireAfter: rapid.SampledFrom([]time.Duration{0, 2 * time.Minute}).Draw(t, "lease"),
-			Reverse:     []Reverse{{Publish: []string{"bind"}}}, HostPublish: []string{"bind"},
-			Service:  Service{TTL: 60, Publish: []string{"bind"}, Safety: DefaultSafety()},
-			Endpoint: Endpoint{Weight: 1, Checks: []Use{{Check: &testCheck}}},
-		}}
-	}
-	return s
-}
+// drawSpec and drawEvent are those of package randomstate. It imports this package, so only an external test can pass them in.
+var (
+	drawSpec  func(t *rapid.T, plain bool) Spec
+	drawEvent func(t *rapid.T, s *State, plain bool) Event
+)
 
-var hostNames = []Name{"h0.example.net.", "h1.example.net."}
+// SetGenerators sets drawSpec and drawEvent.
+func SetGenerators(spec func(*rapid.T, bool) Spec, event func(*rapid.T, *State, bool) Event) {
+	drawSpec, drawEvent = spec, event
+}
 
 // asking returns a check of a path.
 func asking(path string) Check {
 	c := testCheck
 	c.Path = path
 	return c
-}
-
-// drawRegistration returns an event in which a host registers or deregisters.
-func drawRegistration(t *rapid.T) Event {
-	r := Registration{Template: "vm", Host: rapid.SampledFrom([]string{"a-s0", "b-s0", "a-new", "b-new", "new-s1"}).Draw(t, "host")}
-	if rapid.IntRange(0, 2).Draw(t, "leaves") == 0 {
-		return Event{Kind: EventDeregister, Registrations: []Registration{r}}
-	}
-	r.Addresses = rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:2], pool[3:5], pool[4:5], pool[6:7]}).Draw(t, "addresses")
-	return Event{Kind: EventRegister, Actor: "a", Registrations: []Registration{r}}
 }
 
 // checkRegistered checks that publishers get one instruction for each RRset, that no leftover is wanted again, that services of hosts end only
@@ -117,80 +62,6 @@ func checkRegistered(t *rapid.T, s, next *State, k EventKind) {
 			t.Fatalf("%s took the service %v away", k, v.Name)
 		}
 	}
-}
-
-// drawEvent returns an event that may follow s, without index and time.
-func drawEvent(t *rapid.T, s *State, plain bool) Event {
-	spec := drawSpec
-	if len(s.Services()) == 0 {
-		x := spec(t, plain)
-		return Event{Kind: EventSpec, Spec: &x}
-	}
-	id := EndpointID{
-		Service: s.Services()[rapid.IntRange(0, len(s.Services())-1).Draw(t, "service")].Name,
-		Address: rapid.SampledFrom(pool).Draw(t, "address"),
-	}
-	most := 20
-	if plain {
-		most = 11
-	}
-	switch rapid.IntRange(0, most).Draw(t, "kind") {
-	case 12:
-		return Event{Kind: EventFreeze, Actor: "bob", Reason: "the probes are wrong"}
-	case 13:
-		return Event{Kind: EventThaw}
-	case 14:
-		return drawInstruction(t)
-	case 19, 20:
-		return Event{Kind: EventResolve, Resolved: []ResolvedName{{
-			Name: rapid.SampledFrom(hostNames).Draw(t, "of"), Addresses: rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:3], pool[3:5], pool[5:6]}).Draw(t, "has"),
-		}}}
-	case 15, 16, 17, 18:
-		return drawRegistration(t)
-	case 0:
-		x := spec(t, plain)
-		return Event{Kind: EventSpec, Spec: &x}
-	case 1, 2:
-		e := Event{Kind: EventOverride, Overrides: []Override{{
-			Endpoint: id, Author: "alice", Reason: "why not",
-			Action: rapid.SampledFrom([]Action{ActionDrain, ActionMaintenance, ActionForceUp, ActionForceDown}).Draw(t, "action"),
-		}}}
-		if !plain {
-			e.Overrides[0].Author = rapid.SampledFrom([]string{"alice", "bob"}).Draw(t, "author")
-			e.Author = rapid.SampledFrom([]string{"", e.Overrides[0].Author}).Draw(t, "whose are replaced")
-			e.Guarded = rapid.Bool().Draw(t, "guarded")
-		}
-		return e
-	case 3:
-		e := Event{Kind: EventLift, Lift: []EndpointID{id}}
-		if !plain {
-			e.Author = rapid.SampledFrom([]string{"", "alice", "bob"}).Draw(t, "whose are lifted")
-		}
-		return e
-	case 4:
-		return Event{Kind: EventTick}
-	}
-	v := Verdict{Status: rapid.SampledFrom([]Status{Up, Up, Down, Draining, Unknown}).Draw(t, "status")}
-	v.Target = NewTarget(id.Address, asking(rapid.SampledFrom([]string{"", "", "/x", "/y"}).Draw(t, "of path"))).ID
-	v.Weight = rapid.SampledFrom([]uint8{0, 0, 5, 50, 100}).Draw(t, "weight of it")
-	return Event{Kind: EventVerdicts, Verdicts: []Verdict{v}}
-}
-
-// drawInstruction returns an instruction to publishers, sometimes an invalid one.
-func drawInstruction(t *rapid.T) Event {
-	x := Instruction{
-		Verb:      rapid.SampledFrom([]Verb{VerbApply, VerbRefresh, VerbImport, VerbRelease, VerbRemove, VerbKeep}).Draw(t, "verb"),
-		Publisher: rapid.SampledFrom([]string{"", "bind", "bind", "knot"}).Draw(t, "publisher"),
-		Zone:      rapid.SampledFrom([]Name{"", "example.org.", "example.org.", "example.net."}).Draw(t, "zone"),
-	}
-	if x.Verb == VerbRemove || x.Verb == VerbKeep {
-		x.Zone, x.Names = "", []Name{rapid.SampledFrom([]Name{"s0.example.org.", "s1.example.org.", "s2.example.org."}).Draw(t, "name")}
-		return Event{Kind: EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
-	}
-	if x.Verb != VerbRelease {
-		x.Names = rapid.SampledFrom([][]Name{nil, {"s1.example.org.", "s0.example.org."}}).Draw(t, "names")
-	}
-	return Event{Kind: EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
 }
 
 // checkFreeze checks that during a freeze only overrides and configurations change answers, and that instructions to publishers never do.
@@ -400,7 +271,7 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 		}
 	}
 	for _, typ := range []Type{TypeA, TypeAAAA} {
-		p := sel.Answered(typ)
+		p := sel.answered(typ)
 		var configured, out []netip.Addr
 		said := 0 // endpoints that were taken out, also when that has expired and no tick came yet
 		for _, e := range v.Endpoints {
@@ -439,8 +310,9 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 			}
 			continue
 		}
-		if mentioned && w.Unproven != p.neverUp() {
-			t.Fatalf("never up: %v, and other name servers are told %+v", p.neverUp(), w)
+		neverUp := p.basis(v) == BasisNeverUp
+		if mentioned && w.Unproven != neverUp {
+			t.Fatalf("never up: %v, and other name servers are told %+v", neverUp, w)
 		}
 		if p.Mode == ModeWarmup {
 			checkBest(t, key, p)
@@ -449,16 +321,39 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 			t.Fatalf("%v was published and is not mentioned any more (%v)", key, p.Mode)
 		}
 		answered[key] = answered[key] || mentioned
-		_, cname := told[TypeCNAME]
-		empty := mentioned && len(w.Set.Data) == 0 || len(p.Serving()) == 0
-		other := map[Type]Type{TypeA: TypeAAAA, TypeAAAA: TypeA}[typ]
-		if v.Safety.OnAllDown == OnAllDownFallback && p.Mode == ModeNone && len(sel.Answered(other).Serving()) > 0 {
-			empty = false // clients use the other family
-		}
-		if empty && v.Safety.OnAllDown != OnAllDownNone && !(cname && len(told[TypeCNAME].Set.Data) == 1) {
-			t.Fatalf("%v is empty (%v)", key, p.Mode)
-		}
 		checkExplained(t, s, v.Name, typ, p)
+	}
+	checkNeverEmpty(t, s, v)
+}
+
+// checkNeverEmpty checks that a name with an endpoint has records, unless on_all_down is none. An address family may lack them only for the
+// fallback, or if the service has a fallback, no endpoint of the family is up, and the name has one of the other family that is.
+func checkNeverEmpty(t *rapid.T, s *State, v *Service) {
+	records, sel := s.Records(v.Name), s.Selection(v.Name)
+	isUp := func(m Candidate) bool { return m.effectiveHealth() == Up }
+	endpoints := false
+	for i, typ := range addressTypes {
+		if !slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.Address.Zone() == "" && addressType(e.Address) == typ }) {
+			continue
+		}
+		endpoints = true
+		set := records.Of(typ)
+		if len(set.RRs) > 0 != (set.Empty == EmptyNever) {
+			t.Fatalf("%v has %v, and the reason %d for having nothing", set.Key, set.RRs, set.Empty)
+		}
+		if len(set.RRs) > 0 || v.Safety.OnAllDown == OnAllDownNone {
+			continue
+		}
+		serves := func(rr RR) bool { return isUp(*sel.Family(addressTypes[1-i]).candidate(rr.Address)) }
+		dead := !slices.ContainsFunc(sel.Family(typ).Candidates, func(m Candidate) bool { return isUp(m) && s.Override(EndpointID{v.Name, m.Address}) == nil })
+		if v.Safety.OnAllDown != OnAllDownFallback || records.Alias() == "" && !(dead && slices.ContainsFunc(records.Of(addressTypes[1-i]).RRs, serves)) {
+			t.Fatalf("%v is empty: %+v", set.Key, sel)
+		}
+	}
+	for _, set := range records {
+		if set.Empty == EmptyConfigured && endpoints && v.Safety.OnAllDown != OnAllDownNone {
+			t.Fatalf("%v may be emptied, and nobody has configured that", set.Key)
+		}
 	}
 }
 

@@ -21,7 +21,7 @@ func (t *transaction) rememberRemoved(before *State) {
 		if v == nil || t.Service(n) != nil || source != "" && v.Name.In(Name(source+".")) { // that is the status of a Kubernetes Service, not a record
 			continue
 		}
-		for _, w := range before.wants(v) {
+		for _, w := range before.WantsOf(v) {
 			// If no endpoint was ever up, publishers may have kept the records of somebody else.
 			if len(w.Set.Data) > 0 && !w.Unproven {
 				left = append(left, t.leave(v.Publish, Leftover{Zone: v.Zone, Key: w.Set.Key(), TTL: v.TTL, Data: w.Set.Data})...)

@@ -2,32 +2,30 @@ package rota
 
 import "slices"
 
-// This table says what rota answers until it knows which endpoints are up. A proven endpoint is up, or was up before.
-//
-//	the family has              rota's own name server answers          other name servers
-//	a proven endpoint           the result of the selection             get the same
-//	no verdict yet              the best priority, with its weights     keep their records
-//	only endpoints that were    these, because there are no others      keep their records; a name
-//	never up                                                            without a record gets these
-
 // proven reports whether the endpoint is or was up, or a person forces it up.
 func (m *Candidate) proven() bool {
 	return m.Health == Up || m.Health != Unknown && !m.New || m.Cause == CauseForcedUp
 }
 
-// proven reports whether a serving endpoint is or was up.
-func (p *FamilyPick) proven() bool {
-	return slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Serves() && m.proven() })
+// basis returns what is known about the endpoints that decide the RRset of this family of the service v.
+func (p *FamilyPick) basis(v *Service) Basis {
+	// If the family leaves the name because the other one serves, all its endpoints count.
+	leaves := p.Mode == ModeNone && v.Safety.OnAllDown != OnAllDownNone
+	has := func(is func(*Candidate) bool) bool {
+		return slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return (leaves || m.Serves()) && is(&m) })
+	}
+	switch {
+	case p.Mode == ModeWarmup:
+		return BasisWarmup
+	case p.Mode.Panic() && !has((*Candidate).proven) && has(func(m *Candidate) bool { return m.New }):
+		return BasisNeverUp
+	}
+	return BasisProven
 }
 
-// neverUp reports whether there is a panic in which no serving endpoint was ever up, and at least one is down or draining.
-func (p *FamilyPick) neverUp() bool {
-	return p.Mode.Panic() && !p.proven() && slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Serves() && m.New })
-}
-
-// Answered returns the pick for rota's own name server. During warm-up this is the best priority. This is not a step of choose, because older
+// answered returns the pick for rota's own name server. During warm-up this is the best priority. This is not a step of choose, because older
 // nodes do not have it and must get the same state.
-func (s *Selection) Answered(t Type) *FamilyPick {
+func (s *Selection) answered(t Type) *FamilyPick {
 	if p := s.Family(t); p.Mode != ModeWarmup {
 		return p
 	}

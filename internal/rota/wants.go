@@ -13,8 +13,9 @@ type Want struct {
 	Zone    Name // as configured; empty: the publisher finds it
 	Set     RRset
 	Drop    []string
+	Empty   Empty // whether the RRset may lose all records
 
-	// Unproven means that no endpoint in Set was ever up. The publisher writes such a set only if the name has no address and no CNAME.
+	// Unproven means that no endpoint of the RRset was ever up. The publisher writes such a set only if the name has no address and no CNAME.
 	Unproven bool
 }
 
@@ -30,7 +31,7 @@ func (s *State) Wants(publisher string) iter.Seq[Want] {
 				}
 				more = more[1:]
 			}
-			for _, w := range s.wants(v) {
+			for _, w := range s.WantsOf(v) {
 				if !yield(w) {
 					return
 				}
@@ -45,55 +46,21 @@ func (s *State) Wants(publisher string) iter.Seq[Want] {
 }
 
 // WantsOf returns what each publisher of a service has to do, or nil if there is nothing to do yet.
-func (s *State) WantsOf(v *Service) []Want { return s.wants(v) }
-
-func (s *State) wants(v *Service) []Want {
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	sel := copies.Selection(s, v.Name)
-	if sel == nil {
-		return nil
-	}
+func (s *State) WantsOf(v *Service) []Want {
 	var out []Want
-	want := func(t Type, data, drop []string) {
-		out = append(out, Want{Service: v.Name, Zone: v.Zone, Set: RRset{v.Name, t, v.TTL, data}, Drop: drop})
-	}
-	for _, t := range []Type{TypeA, TypeAAAA} {
-		p := sel.Family(t)
-		switch p.Mode {
-		case ModeAbsent, ModeWarmup:
-		case ModeKeep, ModeAll:
-			want(t, texts(v.limitedPick(p).Published()), nil)
-			out[len(out)-1].Unproven = p.neverUp()
-		case ModeWithdrawn:
-			var drop []string
-			for _, m := range p.Candidates {
-				drop = append(drop, m.Address.String())
-			}
-			slices.Sort(drop)
-			if len(drop) > 0 {
-				want(t, nil, drop)
-			}
-		default:
-			if p.Mode == ModeNone && v.Safety.OnAllDown == OnAllDownFallback && p.neverUp() {
-				continue // a check that nobody has ever passed removes no records
-			}
-			want(t, texts(v.limitedPick(p).Published()), nil)
+	for _, set := range s.records(v.Name, true) {
+		if set.Basis == BasisWarmup || set.Type == TypeCNAME && len(out) == 0 { // a former fallback stays until there is something to replace it
+			continue
 		}
-	}
-	if sel.Fallback() {
-		want(TypeCNAME, []string{sel.LastFallback.String()}, nil)
-		return out
-	}
-	var drop []string
-	for _, alias := range []Name{v.Safety.Fallback, sel.LastFallback} {
-		if alias != "" && !slices.Contains(drop, alias.String()) {
-			drop = append(drop, alias.String())
+		w := Want{
+			Service: v.Name, Zone: v.Zone, Set: RRset{Name: v.Name, Type: set.Type, TTL: set.TTL},
+			Drop: set.Former, Empty: set.Empty, Unproven: set.Basis == BasisNeverUp,
 		}
-	}
-	if len(out) > 0 && len(drop) > 0 {
-		slices.Sort(drop)
-		want(TypeCNAME, nil, drop)
+		if w.Drop == nil {
+			set.RRs = slices.DeleteFunc(set.RRs, func(rr RR) bool { return rr.overLimit })
+			w.Set.Data = set.Data()
+		}
+		out = append(out, w)
 	}
 	return out
 }

@@ -1,0 +1,202 @@
+// Package randomstate draws random configurations and events for property tests. All packages that read a State test with the same ones, so a new
+// kind of state is tried in each of them.
+package randomstate
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Publisher is the publisher of all services, besides rota's own name server. Their names are in example.org.
+const Publisher = "bind"
+
+// Walk applies random events and calls visit with each state.
+func Walk(t *rapid.T, visit func(*rota.State)) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	lead := rota.Lead{Node: "a", Term: 1, Format: rapid.SampledFrom([]int{rota.NewestFormat, 1}).Draw(t, "format")}
+	s, _ := new(rota.State).Apply(rota.Event{Index: 1, At: now, Kind: rota.EventLead, Lead: &lead})
+	for range rapid.IntRange(20, 80).Draw(t, "events") {
+		now = now.Add(rapid.SampledFrom([]time.Duration{time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
+		e := Event(t, s, false)
+		e.Index, e.At = s.Index()+1, now
+		for i := range e.Overrides {
+			e.Overrides[i].Set, e.Overrides[i].Expires = now, now.Add(time.Minute)
+		}
+		s, _ = s.Apply(e) // a refused event leaves the state as it is
+		visit(s)
+	}
+}
+
+var testCheck = rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Timing: rota.DefaultTiming()}
+
+var pool = []netip.Addr{
+	netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.4"),
+	netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2"), netip.MustParseAddr("fe80::1%eth0"),
+}
+
+// Spec returns a spec with up to three services. A plain one has only what the reference implementation in the tests of package rota supports.
+func Spec(t *rapid.T, plain bool) rota.Spec {
+	var s rota.Spec
+	for i := range 3 {
+		v := rota.Service{Name: rota.MustParseName(fmt.Sprintf("s%d.example.org", i)), TTL: 30, Publish: []string{Publisher, rota.Embedded}, Safety: rota.DefaultSafety()}
+		v.Safety.MinHold = 0
+		v.Safety.OnAllDown = rapid.SampledFrom([]rota.OnAllDown{rota.OnAllDownKeep, rota.OnAllDownAll, rota.OnAllDownNone}).Draw(t, "on all down")
+		v.Safety.FailOpenBelow = rapid.SampledFrom([]float64{0, 0.34, 0.5, 1}).Draw(t, "fail open below")
+		v.Safety.MinPublished = rapid.IntRange(1, 2).Draw(t, "min published")
+		v.Disabled = rapid.IntRange(0, 5).Draw(t, "disabled") == 0
+		check := asking(rapid.SampledFrom([]string{"", "", "/x"}).Draw(t, "path"))
+		if !plain {
+			if rapid.IntRange(0, 3).Draw(t, "fallback") == 0 {
+				v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.net."
+			}
+			v.Safety.MinHold = rapid.SampledFrom([]time.Duration{0, 30 * time.Second}).Draw(t, "hold")
+			v.Policy.Answers = rapid.SampledFrom([]int{0, 0, 1, 2}).Draw(t, "answers")
+			v.TTL = rapid.SampledFrom([]uint32{30, 30, 60}).Draw(t, "ttl")
+			v.Policy.SlowStart = rapid.SampledFrom([]time.Duration{0, 10 * time.Minute}).Draw(t, "slow start")
+		}
+		for _, a := range pool {
+			if rapid.IntRange(0, 2).Draw(t, "out of the configuration") == 0 {
+				continue
+			}
+			e := rota.Endpoint{Address: a, Weight: 1, Checks: []rota.Use{{Check: &check}}}
+			if !plain {
+				if rapid.IntRange(0, 3).Draw(t, "another check") == 0 {
+					e.Checks = append(e.Checks, rota.Use{Check: new(asking("/y"))})
+				}
+				e.Weight = rapid.SampledFrom([]uint32{0, 1, 1, 10}).Draw(t, "weight")
+				e.Priority = rapid.SampledFrom([]uint16{0, 0, 1}).Draw(t, "priority")
+			}
+			v.Endpoints = append(v.Endpoints, e)
+		}
+		if !plain && rapid.IntRange(0, 3).Draw(t, "with a host name") == 0 {
+			v.ByName = []rota.Endpoint{{Name: rapid.SampledFrom(hostNames).Draw(t, "host name"), Weight: 1, Checks: []rota.Use{{Check: &check}}}}
+		}
+		if rapid.IntRange(0, 9).Draw(t, "no such service") > 0 {
+			s.Services = append(s.Services, v)
+		}
+	}
+	if !plain && rapid.IntRange(0, 3).Draw(t, "nobody may register") > 0 {
+		s.Registers = []rota.RegisterTemplate{{
+			Name: "vm", HostName: "{id}-{service}", ServiceName: "{service}.example.org",
+			HostRecord:  rapid.SampledFrom([]string{"{host}.example.org", "{host}.example.org", "{id}.example.org"}).Draw(t, "host record"),
+			ExpireAfter: rapid.SampledFrom([]time.Duration{0, 2 * time.Minute}).Draw(t, "lease"),
+			Reverse:     []rota.Reverse{{Publish: []string{Publisher}}}, HostPublish: []string{Publisher},
+			Service:  rota.Service{TTL: 60, Publish: []string{Publisher}, Safety: rota.DefaultSafety()},
+			Endpoint: rota.Endpoint{Weight: 1, Checks: []rota.Use{{Check: &testCheck}}},
+		}}
+	}
+	return s
+}
+
+var hostNames = []rota.Name{"h0.example.net.", "h1.example.net."}
+
+// asking returns a check of a path.
+func asking(path string) rota.Check {
+	c := testCheck
+	c.Path = path
+	return c
+}
+
+// drawRegistration returns an event in which a host registers or deregisters.
+func drawRegistration(t *rapid.T) rota.Event {
+	r := rota.Registration{Template: "vm", Host: rapid.SampledFrom([]string{"a-s0", "b-s0", "a-new", "b-new", "new-s1"}).Draw(t, "host")}
+	if rapid.IntRange(0, 2).Draw(t, "leaves") == 0 {
+		return rota.Event{Kind: rota.EventDeregister, Registrations: []rota.Registration{r}}
+	}
+	r.Addresses = rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:2], pool[3:5], pool[4:5], pool[6:7]}).Draw(t, "addresses")
+	return rota.Event{Kind: rota.EventRegister, Actor: "a", Registrations: []rota.Registration{r}}
+}
+
+// Event returns an event that may follow s, without index and time.
+func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
+	if len(s.Services()) == 0 {
+		x := Spec(t, plain)
+		return rota.Event{Kind: rota.EventSpec, Spec: &x}
+	}
+	id := rota.EndpointID{
+		Service: s.Services()[rapid.IntRange(0, len(s.Services())-1).Draw(t, "service")].Name,
+		Address: rapid.SampledFrom(pool).Draw(t, "address"),
+	}
+	most := 24
+	if plain {
+		most = 11
+	}
+	switch rapid.IntRange(0, most).Draw(t, "kind") {
+	case 21, 22, 23, 24:
+		return drawOutage(t, s)
+	case 12:
+		return rota.Event{Kind: rota.EventFreeze, Actor: "bob", Reason: "the probes are wrong"}
+	case 13:
+		return rota.Event{Kind: rota.EventThaw}
+	case 14:
+		return drawInstruction(t)
+	case 19, 20:
+		return rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{
+			Name: rapid.SampledFrom(hostNames).Draw(t, "of"), Addresses: rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:3], pool[3:5], pool[5:6]}).Draw(t, "has"),
+		}}}
+	case 15, 16, 17, 18:
+		return drawRegistration(t)
+	case 0:
+		x := Spec(t, plain)
+		return rota.Event{Kind: rota.EventSpec, Spec: &x}
+	case 1, 2:
+		e := rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+			Endpoint: id, Author: "alice", Reason: "why not",
+			Action: rapid.SampledFrom([]rota.Action{rota.ActionDrain, rota.ActionMaintenance, rota.ActionForceUp, rota.ActionForceDown}).Draw(t, "action"),
+		}}}
+		if !plain {
+			e.Overrides[0].Author = rapid.SampledFrom([]string{"alice", "bob"}).Draw(t, "author")
+			e.Author = rapid.SampledFrom([]string{"", e.Overrides[0].Author}).Draw(t, "whose are replaced")
+			e.Guarded = rapid.Bool().Draw(t, "guarded")
+		}
+		return e
+	case 3:
+		e := rota.Event{Kind: rota.EventLift, Lift: []rota.EndpointID{id}}
+		if !plain {
+			e.Author = rapid.SampledFrom([]string{"", "alice", "bob"}).Draw(t, "whose are lifted")
+		}
+		return e
+	case 4:
+		return rota.Event{Kind: rota.EventTick}
+	}
+	v := rota.Verdict{Status: rapid.SampledFrom([]rota.Status{rota.Up, rota.Up, rota.Down, rota.Draining, rota.Unknown}).Draw(t, "status")}
+	v.Target = rota.NewTarget(id.Address, asking(rapid.SampledFrom([]string{"", "", "/x", "/y"}).Draw(t, "of path"))).ID
+	v.Weight = rapid.SampledFrom([]uint8{0, 0, 5, 50, 100}).Draw(t, "weight of it")
+	return rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}}
+}
+
+// drawOutage returns the same verdict for all targets of an address family, or of one address.
+func drawOutage(t *rapid.T, s *rota.State) rota.Event {
+	one := rapid.SampledFrom(pool).Draw(t, "address")
+	family := rapid.Bool().Draw(t, "its whole family")
+	status := rapid.SampledFrom([]rota.Status{rota.Up, rota.Down}).Draw(t, "status")
+	e := rota.Event{Kind: rota.EventVerdicts}
+	for _, target := range s.Targets() {
+		if target.Address == one || family && target.Address.Is4() == one.Is4() {
+			e.Verdicts = append(e.Verdicts, rota.Verdict{Target: target.ID, Status: status})
+		}
+	}
+	return e
+}
+
+// drawInstruction returns an instruction to publishers, sometimes an invalid one.
+func drawInstruction(t *rapid.T) rota.Event {
+	x := rota.Instruction{
+		Verb:      rapid.SampledFrom([]rota.Verb{rota.VerbApply, rota.VerbRefresh, rota.VerbImport, rota.VerbRelease, rota.VerbRemove, rota.VerbKeep}).Draw(t, "verb"),
+		Publisher: rapid.SampledFrom([]string{"", "bind", "bind", "knot"}).Draw(t, "publisher"),
+		Zone:      rapid.SampledFrom([]rota.Name{"", "example.org.", "example.org.", "example.net."}).Draw(t, "zone"),
+	}
+	if x.Verb == rota.VerbRemove || x.Verb == rota.VerbKeep {
+		x.Zone, x.Names = "", []rota.Name{rapid.SampledFrom([]rota.Name{"s0.example.org.", "s1.example.org.", "s2.example.org."}).Draw(t, "name")}
+		return rota.Event{Kind: rota.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
+	}
+	if x.Verb != rota.VerbRelease {
+		x.Names = rapid.SampledFrom([][]rota.Name{nil, {"s1.example.org.", "s0.example.org."}}).Draw(t, "names")
+	}
+	return rota.Event{Kind: rota.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
+}

@@ -1,0 +1,196 @@
+package rota
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// Records are the RRsets of a service's name, in the order A, AAAA, CNAME. A type that rota has nothing to say about is missing.
+type Records []RecordSet
+
+// RecordSet is one RRset of a service, with what a name server or a publisher has to know about it.
+type RecordSet struct {
+	Key
+	TTL   uint32 // seconds
+	RRs   []RR   // in the order of the configuration
+	Empty Empty  // why there are no RRs
+	Basis Basis
+
+	// Former is data that rota may have published before, sorted. If there is any, another DNS loses only this: its other records of the type are
+	// somebody else's.
+	Former []string
+
+	// Replaced has all endpoints while the fallback answers. The apex of a zone can have no CNAME (RFC 1034 §3.6.2), so it has these instead.
+	Replaced []RR
+}
+
+// RR is one record: an address, or the target of a CNAME.
+type RR struct {
+	Address netip.Addr
+	Target  Name
+	Weight  uint64 // Candidate.Counts
+
+	overLimit bool // it only takes turns in rota's own name server
+}
+
+// String returns the data of the record as RRset has it.
+func (r RR) String() string {
+	if r.Target != "" {
+		return r.Target.String()
+	}
+	return r.Address.String()
+}
+
+// Empty says why an RRset has no records, and so whether a DNS may lose those that it has.
+type Empty uint8
+
+// The reasons for an RRset without records.
+const (
+	EmptyNever      Empty = iota // the RRset has to have a record
+	EmptyReplaced                // other records of the name answer instead; it may be emptied only if the name has some of those
+	EmptyConfigured              // the operator chose it: on_all_down is none, or the name has no endpoint any more
+)
+
+// Basis says what is known about the endpoints of an RRset. A proven endpoint is up, or was up before. rota's own name server has no older records,
+// so it answers with the RRset in each case.
+type Basis uint8
+
+// What an RRset is based on.
+const (
+	BasisProven  Basis = iota // other name servers get the RRset
+	BasisWarmup               // too few have a verdict, so it has the best priority; other name servers keep their records
+	BasisNeverUp              // none was ever up; other name servers keep their records, and only a name without any gets these
+)
+
+// Records returns what the name of a service has now, or nil if there is no such service. Everything that answers, publishes or checks records
+// reads them here.
+func (s *State) Records(n Name) Records { return s.records(n, false) }
+
+// Of returns the RRset of a type. If there is none, the result has no records.
+func (r Records) Of(t Type) RecordSet {
+	for i := range r {
+		if r[i].Type == t {
+			return r[i]
+		}
+	}
+	return RecordSet{}
+}
+
+// Alias returns the fallback if it answers now, or "".
+func (r Records) Alias() Name {
+	if set := r.Of(TypeCNAME); len(set.RRs) > 0 {
+		return set.RRs[0].Target
+	}
+	return ""
+}
+
+// Addresses returns the IPv4 addresses and then the IPv6 addresses, each sorted.
+func (r Records) Addresses() []netip.Addr {
+	var out []netip.Addr
+	for _, t := range addressTypes {
+		for _, rr := range r.Of(t).RRs {
+			out = append(out, rr.Address)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
+}
+
+// Data returns the data of all records, as RRset has it.
+func (s RecordSet) Data() []string {
+	out := make([]string, len(s.RRs))
+	for i, rr := range s.RRs {
+		out[i] = rr.String()
+	}
+	slices.Sort(out)
+	return out
+}
+
+var addressTypes = [...]Type{TypeA, TypeAAAA}
+
+// records is Records. With limited, at most MaxAnswer records of a set are within the limit; only publishers need that choice, which takes time.
+func (s *State) records(n Name, limited bool) Records {
+	p := serviceNamed(s.compiled().services, n)
+	if p == nil {
+		return nil
+	}
+	copies := spareCopies.Get().(*Copies)
+	defer spareCopies.Put(copies)
+	sel := copies.Selection(s, n)
+	if sel == nil { // only a damaged backup has a service without one
+		sel = &Selection{V4: FamilyPick{Mode: ModeWarmup}, V6: FamilyPick{Mode: ModeWarmup}}
+		for i, a := range p.endpoints() {
+			if e := &p.kind.like.Endpoints[i]; a.Zone() == "" {
+				family := sel.Family(addressType(a))
+				family.Candidates = append(family.Candidates, Candidate{Address: a, Weight: e.Weight, Priority: e.Priority})
+			}
+		}
+	}
+	v := &p.kind.like
+	var out Records
+	for _, t := range addressTypes {
+		pick := sel.answered(t)
+		if limited {
+			pick = limitedPick(n, pick)
+		}
+		if len(pick.Candidates) > 0 {
+			out = append(out, sel.addressSet(Key{n, t}, v, pick))
+		}
+	}
+	alias := RecordSet{Key: Key{n, TypeCNAME}, TTL: v.TTL}
+	if sel.Fallback() {
+		alias.RRs = []RR{{Target: sel.LastFallback}}
+		return append(out, alias)
+	}
+	for _, target := range []Name{v.Safety.Fallback, sel.LastFallback} {
+		if target != "" && !slices.Contains(alias.Former, target.String()) {
+			alias.Former = append(alias.Former, target.String())
+		}
+	}
+	if len(alias.Former) > 0 {
+		slices.Sort(alias.Former)
+		alias.Empty = sel.whyEmpty(v)
+		out = append(out, alias)
+	}
+	return out
+}
+
+func addressType(a netip.Addr) Type {
+	if a.Is4() {
+		return TypeA
+	}
+	return TypeAAAA
+}
+
+// addressSet returns the RRset of one address family of the service v.
+func (s *Selection) addressSet(k Key, v *Service, p *FamilyPick) RecordSet {
+	set := RecordSet{Key: k, TTL: v.TTL, Basis: p.basis(v)}
+	for _, m := range p.Candidates {
+		switch {
+		case p.Mode == ModeWithdrawn:
+			set.Former = append(set.Former, m.Address.String())
+		case p.Mode == ModeFallback:
+			set.Replaced = append(set.Replaced, RR{Address: m.Address, Weight: Candidate{Weight: m.Weight}.Counts()})
+		case m.Serves():
+			if set.RRs == nil {
+				set.RRs = make([]RR, 0, len(p.Candidates))
+			}
+			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), overLimit: m.Step == StepLimit})
+		}
+	}
+	slices.Sort(set.Former)
+	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone {
+		set.Empty = s.whyEmpty(v)
+	}
+	return set
+}
+
+// whyEmpty returns the reason for those RRsets of the service v that have no records.
+func (s *Selection) whyEmpty(v *Service) Empty {
+	unconfigured := func(p *FamilyPick) bool { return p.Mode == ModeAbsent || p.Mode == ModeWithdrawn }
+	chosen := v.Safety.OnAllDown == OnAllDownNone && (s.V4.Mode == ModeNone || s.V6.Mode == ModeNone)
+	if chosen || unconfigured(&s.V4) && unconfigured(&s.V6) {
+		return EmptyConfigured
+	}
+	return EmptyReplaced
+}
