@@ -95,7 +95,9 @@ func (a *acceptor) next(ctx context.Context, listener int, open *connGroup) erro
 	rest, out, ok := a.worker.appendAnswers(a.out, a.in[:n], c.from)
 	sent := 0
 	if len(out) > 0 {
-		sent, err = writeSome(fd, out)
+		if sent, err = writeSome(fd, out); err != nil {
+			a.server.reportUnsent(sendTCP, c.from.Addr(), err)
+		}
 	}
 	a.worker.flush()
 	switch {

@@ -66,10 +66,11 @@ type Server struct {
 	source  atomic.Pointer[source]
 	guards  atomic.Pointer[guards]
 
-	conns    connTable
-	streams  sync.Pool // of *stream
-	counters *counters
-	logLimit *rate.Limiter // for messages that clients can cause
+	conns     connTable
+	streams   sync.Pool // of *stream
+	counters  *counters
+	logLimit  *rate.Limiter                    // for messages that clients can cause
+	unsentLog [len(sendFailures)]*rate.Limiter // by sendFailure
 }
 
 func (o Options) withDefaults() Options {
@@ -93,6 +94,9 @@ func newServer(o Options) *Server {
 	s := &Server{opts: o, log: o.Log, logLimit: rate.NewLimiter(rate.Every(10*time.Second), 5), cookies: newCookieKey(), counters: new(counters)}
 	s.streams.New = func() any {
 		return &stream{worker: worker{server: s, picker: picker{draw: o.Draw}}, in: make([]byte, tcpRoom), out: make([]byte, 0, tcpRoom)}
+	}
+	for why := range s.unsentLog {
+		s.unsentLog[why] = rate.NewLimiter(rate.Every(unsentLogEvery), 1)
 	}
 	s.SetGuards(o.Guards)
 	return s

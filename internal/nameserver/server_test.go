@@ -503,6 +503,9 @@ func TestTCPSlow(t *testing.T) {
 		}
 	}
 	testhelp.Until(t, "no connection is left", func() bool { return s.conns.open() <= 1 })
+	if got := s.Stats().SendErrors["tcp"]; got != 1 {
+		t.Errorf("%d connections with answers that were not sent are counted, want 1", got)
+	}
 }
 
 // TestTCPLimits: each client has a maximum number of connections, and new ones replace idle ones.

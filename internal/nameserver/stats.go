@@ -33,6 +33,8 @@ type Stats struct {
 	Took      time.Duration // sum of all latencies
 	TCPOpen   int           // open connections
 	TCPClosed uint64        // connections closed or refused because of MaxTCP or MaxClient
+
+	SendErrors map[string]uint64 // answers that the system did not take, by reason; for TCP: connections with such answers
 }
 
 // QueryCount counts queries with the same zone, transport and rcode.
@@ -86,6 +88,7 @@ type counters struct {
 	latency   [len(latencyBounds) + 1]atomic.Uint64
 	took      atomic.Int64
 	tcpClosed atomic.Uint64
+	unsent    [len(sendFailures)]atomic.Uint64 // by sendFailure
 }
 
 // dropReason says why a packet got no answer.
@@ -140,6 +143,10 @@ func (s *Server) Stats() Stats {
 		Malformed: c.malformed.Load(), PortZero: c.portZero.Load(), Truncated: c.truncated.Load(), Panics: c.panics.Load(),
 		Limited: c.limited[0].Load(), Unsent: c.limited[1].Load(),
 		Took: time.Duration(c.took.Load()), TCPClosed: c.tcpClosed.Load(), TCPOpen: s.conns.open(),
+		SendErrors: map[string]uint64{},
+	}
+	for why, f := range sendFailures {
+		out.SendErrors[f.reason] = c.unsent[why].Load()
 	}
 	read := func(n rota.Name, z *zoneCounts) {
 		for p, proto := range []Proto{UDP, TCP} {

@@ -125,6 +125,9 @@ func nextMessage(stream []byte) []byte {
 func (s *Server) writeAnswers(conn *tcpConn, answers []byte) bool {
 	conn.SetWriteDeadline(time.Now().Add(s.opts.IOTimeout))
 	_, err := conn.Write(answers)
+	if err != nil && len(answers) > 0 {
+		s.reportUnsent(sendTCP, conn.client.Addr(), err)
+	}
 	return err == nil
 }
 

@@ -23,8 +23,9 @@ const (
 
 	controlRoom = 64
 
-	// receiveBuffer is the memory for queries that wait, if the machine allows so much (net.core.rmem_max): on a busy machine a process may not run for some time.
-	receiveBuffer = 4 << 20
+	// socketBuffer is the memory for queries that wait, and the same for answers, if the machine allows so much (net.core.rmem_max and wmem_max). On a busy machine a
+	// process may not run for some time, and then answers all queries that waited faster than the network takes them.
+	socketBuffer = 4 << 20
 
 	soonTime = 500 * time.Microsecond
 )
@@ -124,15 +125,18 @@ func (u *udpSocket) configure(a netip.Addr) error {
 	case u.any:
 		err = unix.SetsockoptInt(u.fd, unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1)
 	}
-	// Answers have at most ednsSize octets, which need no fragments, and say so (RFC 9715 §3.1). The kernel then chooses no identification for each packet, which saves
-	// a fiftieth of the time for an answer.
+	// The path MTU is ignored, because ICMP messages can be forged to get fragments, which are easier to forge than whole answers (RFC 9715). So IPv4 packets must not
+	// have the DF bit: a router before a narrow link has to fragment them. BIND, Knot and NSD do the same. With IPv6, ednsSize fits into every link. An answer that is too
+	// large for this machine's own link is truncated: see send.
 	if a.Is4() {
-		_ = unix.SetsockoptInt(u.fd, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE)
+		_ = unix.SetsockoptInt(u.fd, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_INTERFACE)
 	} else {
-		_ = unix.SetsockoptInt(u.fd, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE)
+		_ = unix.SetsockoptInt(u.fd, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_INTERFACE)
 	}
-	if unix.SetsockoptInt(u.fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) != nil { // needs CAP_NET_ADMIN
-		_ = unix.SetsockoptInt(u.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // sets as much as the machine allows
+	for forced, allowed := range map[int]int{unix.SO_RCVBUFFORCE: unix.SO_RCVBUF, unix.SO_SNDBUFFORCE: unix.SO_SNDBUF} {
+		if unix.SetsockoptInt(u.fd, unix.SOL_SOCKET, forced, socketBuffer) != nil { // needs CAP_NET_ADMIN
+			_ = unix.SetsockoptInt(u.fd, unix.SOL_SOCKET, allowed, socketBuffer) // sets as much as the machine allows
+		}
 	}
 	soon := unix.NsecToTimeval(soonTime.Nanoseconds())
 	return errors.Join(err,
@@ -216,7 +220,7 @@ func (u *udpSocket) serveWaiting(ctx context.Context, w *worker) syscall.Errno {
 			return errno
 		}
 		w.now = time.Now()
-		u.send(u.answer(w, n))
+		u.send(w.server, u.answer(w, n))
 		w.flush()
 	}
 	return unix.ECANCELED
@@ -247,7 +251,7 @@ func (u *udpSocket) answer(w *worker, n int) int {
 	}
 	answers := 0
 	for i := range n {
-		reply := w.answer(now, u.buffers[i][:], int(u.in[i].Len), &u.queries[i], u.found[i], u.from(i))
+		reply := w.answer(now, u.buffers[i][:], int(u.in[i].Len), &u.queries[i], u.found[i], clientOf(&u.froms[i]))
 		if reply == nil {
 			continue
 		}
@@ -267,9 +271,8 @@ func (u *udpSocket) answer(w *worker, n int) int {
 	return answers
 }
 
-// from returns the client of a packet.
-func (u *udpSocket) from(i int) netip.AddrPort {
-	a := &u.froms[i]
+// clientOf returns the address of a packet.
+func clientOf(a *unix.RawSockaddrInet6) netip.AddrPort {
 	port := a.Port<<8 | a.Port>>8
 	if a.Family == unix.AF_INET {
 		return netip.AddrPortFrom(netip.AddrFrom4((*unix.RawSockaddrInet4)(unsafe.Pointer(a)).Addr), port)
@@ -277,18 +280,19 @@ func (u *udpSocket) from(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom16(a.Addr), port)
 }
 
-// send sends the first n answers. If one cannot be sent, its client asks again.
-func (u *udpSocket) send(n int) {
+// send sends the first n answers.
+func (u *udpSocket) send(s *Server, n int) {
 	for sent := 0; sent < n; {
 		done, errno := mmsg.Send(u.fd, u.out[sent:n])
 		switch {
 		case errno == 0:
 			sent += done
 		case errno == unix.EINTR:
-		case errno == unix.EMSGSIZE && u.outParts[sent].Len > plainSize: // the network takes less than ednsSize
+		case errno == unix.EMSGSIZE && u.outParts[sent].Len > plainSize: // this machine's link takes less than ednsSize
 			u.outParts[sent].SetLen(len(truncated(unsafe.Slice(u.outParts[sent].Base, u.outParts[sent].Len))))
 		default:
-			sent++ // such as a network that is unreachable, or a rule of the firewall
+			s.reportUnsent(udpFailure(errno), clientOf((*unix.RawSockaddrInet6)(unsafe.Pointer(u.out[sent].Name))).Addr(), errno)
+			sent++
 		}
 	}
 }

@@ -59,8 +59,9 @@ func (u *udpSocket) serve(ctx context.Context, s *Server) error {
 		w.now = time.Now()
 		now, q := s.source.Load(), readPrepared(buf, n, true)
 		if reply := w.answer(now, buf, n, &q, now.find(buf, &q), from); reply != nil {
-			// If the answer cannot be sent, the client asks again.
-			_, _, _ = u.conn.WriteMsgUDPAddrPort(reply, u.source(oob[:no]), from)
+			if _, _, err := u.conn.WriteMsgUDPAddrPort(reply, u.source(oob[:no]), from); err != nil {
+				s.reportUnsent(udpFailure(err), from.Addr(), err)
+			}
 		}
 		w.flush()
 	}
