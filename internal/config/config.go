@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"log/slog"
+	"net/netip"
 	"os"
 	"strings"
 	"time"
@@ -214,8 +215,9 @@ type DNS struct {
 	Listen []string // host:port, for UDP and TCP each
 	Zones  []Zone   // sorted by name
 
-	RateLimit RateLimit
-	NoCookies bool
+	RateLimit     RateLimit
+	ExemptClients []netip.Prefix // without RateLimit, and without the limit on the TCP connections of one client
+	NoCookies     bool
 }
 
 // RateLimit limits equal answers to one network by UDP.

@@ -143,6 +143,7 @@ vantage:
 dns:
   cookies: false
   rrl: {responses_per_second: 200, slip: 3}
+  exempt_clients: [192.0.2.1, "2001:db8::/64"]
   listen: [":53"]
   zones:
     lb.example.org:

@@ -24,6 +24,21 @@ var dnsKeys = []field{
 		key: "rrl", doc: "Limits equal answers by UDP, because queries can be forged in the name of a victim.", shape: object{fields: rateLimitKeys},
 		bind: inside(rateLimitKeys, func(d *DNS) any { return &d.RateLimit }),
 	},
+	{
+		key: "exempt_clients", doc: "Addresses and networks of proxies or NATs in front of rota: they have no rate limit, and no limit of their own on TCP connections. This machine is always exempt.",
+		shape: list{of: prefix, single: true, most: 1000},
+		bind: by(func(_ *scope, n *node, d *DNS) {
+			for _, p := range elements(n) {
+				d.ExemptClients = append(d.ExemptClients, networkOf(p.text))
+			}
+		}, func(d *DNS) any {
+			var networks []string
+			for _, n := range d.ExemptClients {
+				networks = append(networks, n.String())
+			}
+			return networks
+		}),
+	},
 	{key: "geoip", later: filled, shape: object{fields: []field{{key: "city", shape: pathname}, {key: "country", shape: pathname}, {key: "asn", shape: pathname}}}},
 	{
 		key: "zones", doc: "Zones rota answers for.", must: true, zero: true,

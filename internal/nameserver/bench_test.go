@@ -2,8 +2,10 @@ package nameserver
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -174,5 +176,23 @@ func BenchmarkPrepared(b *testing.B) {
 				i++
 			}
 		})
+	}
+}
+
+// BenchmarkWorker is all that a query with a prepared answer costs besides system calls: with the rate limit, which it stays below.
+func BenchmarkWorker(b *testing.B) {
+	s, err := New(Options{Zones: []Zone{exampleZone()}, State: fixed(stateOf(b, benchServices(10))), Guards: Guards{PerSecond: math.MaxInt32}})
+	if err != nil {
+		b.Fatal(err)
+	}
+	w := worker{server: s, picker: picker{draw: rand.Uint64N}, udp: true, now: epoch}
+	p, buf, from := packed(b, "name1.example.org.", dns.TypeA, withEDNS(1232)), make([]byte, udpRoomForTest), netip.MustParseAddrPort("198.51.100.1:53")
+	b.ReportAllocs()
+	for b.Loop() {
+		n := copy(buf, p)
+		now, q := s.source.Load(), readPrepared(buf, n, true)
+		if len(w.answer(now, buf, n, &q, now.find(buf, &q), from)) < 100 {
+			b.Fatal("no answer")
+		}
 	}
 }

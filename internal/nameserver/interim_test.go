@@ -179,7 +179,7 @@ func TestStoredFormat(t *testing.T) {
 		fixed: []preparedAnswer{{qtype: 16, answer: 1, records: []byte("x")}},
 	}
 	got := fmt.Sprintf("%d: %d slots, %x", StoredFormat, groupSlots, n.pack())
-	if want := "2: 64 slots, 0735010000000161036f7267001e00000001020100c00002010700000000000000000100100001000000010078"; got != want {
+	if want := "3: 64 slots, 0735010000000161036f7267001e00000001020100c00002010700000000000000000100100001000000010078"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -244,11 +244,11 @@ func TestStartFirst(t *testing.T) {
 		{"elsewhere.example.net.", dns.TypeA, false},
 	} {
 		p := packed(t, c.name, c.qtype)
-		got := interim.server.serve(p, client, true)
+		got, _ := interim.server.serve(p, client, true)
 		if (got != nil) != c.answered {
 			t.Errorf("%s %s: answer % x", c.name, dns.TypeToString[c.qtype], got)
 		}
-		if want := later.serve(p, client, true); c.answered && !bytes.Equal(got, want) {
+		if want, _ := later.serve(p, client, true); c.answered && !bytes.Equal(got, want) {
 			t.Errorf("%s %s:\nfirst % x\nlater % x", c.name, dns.TypeToString[c.qtype], got, want)
 		}
 	}

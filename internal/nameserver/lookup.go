@@ -1,6 +1,7 @@
 package nameserver
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -24,7 +25,8 @@ type question struct {
 type answer struct {
 	rcode      int
 	aa         bool
-	zone       *view // zone of the question; nil: none
+	zone       *view     // zone of the question; nil: none
+	source     rota.Name // whose records answer the question: its name, or the wildcard, delegation or DNAME record above it
 	answer     []dns.RR
 	authority  []dns.RR
 	additional []dns.RR
@@ -89,9 +91,11 @@ func (c *zoneIndex) viewFor(n rota.Name, qtype uint16) *view {
 func (l *search) answerName(v *view, n rota.Name, owner string) (next rota.Name) {
 	cut, moved := v.delegation(n), v.moved(n)
 	if moved != "" && (cut == "" || cut.In(moved) && cut != moved) {
+		l.out.source = cmp.Or(l.out.source, moved)
 		return l.follow(v, moved, owner)
 	}
 	if cut != "" && (cut != n || l.asked.qtype != dns.TypeDS) {
+		l.out.source = cmp.Or(l.out.source, cut)
 		l.addReferral(v, cut)
 		return ""
 	}
@@ -108,6 +112,7 @@ func (l *search) answerName(v *view, n rota.Name, owner string) (next rota.Name)
 			return ""
 		}
 	}
+	l.out.source = cmp.Or(l.out.source, source)
 	return l.answerExisting(v, source, owner)
 }
 

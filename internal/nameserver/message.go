@@ -304,7 +304,10 @@ func respond(c *zoneIndex, st *rota.State, packet []byte, udp bool, rnd draw, co
 	m.Rcode, m.Authoritative = a.rcode, a.aa
 	m.Answer, m.Ns = a.answer, a.authority
 	m.Extra = append(a.additional, m.Extra...)
-	what = outcome{view: a.zone}
+	what = outcome{view: a.zone, source: a.source}
+	if len(a.answer) > 0 {
+		what.first = a.answer[0].Header().Rrtype
+	}
 	reply, what.truncated = packWithin(m, size, a.glue)
 	what.rcode = m.Rcode
 	return reply, what

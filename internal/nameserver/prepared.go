@@ -81,10 +81,10 @@ const (
 
 // preparedQuery is what has to be read of a query to give a prepared answer.
 type preparedQuery struct {
-	hash  uint64
-	name  int // octets of the name
-	end   int // of the question; 0: lookup has to answer
-	limit int // octets of the answer
+	hash  uint64 // of the name; after an answer from a wildcard: of the wildcard
+	name  int    // octets of the name
+	end   int    // of the question; 0: lookup has to answer
+	limit int    // octets of the answer
 	qtype uint16
 	edns  bool
 	do    bool
@@ -166,7 +166,7 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 			zone = t.zones[found.zone()]
 			return t.writeNegative(b, q, zone, dns.RcodeNameError), dns.RcodeNameError, zone
 		case found.below() == belowWildcard:
-			if found = t.wildcard(found); found == nil {
+			if found = t.wildcard(found, q); found == nil {
 				return 0, 0, nil
 			}
 		default:
@@ -217,12 +217,22 @@ func (t *preparedTable) closest(b []byte, q *preparedQuery) packedName {
 	return nil
 }
 
-// wildcard returns the wildcard below a name.
-func (t *preparedTable) wildcard(n packedName) packedName {
+// wildcard returns the wildcard below a name, and puts its hash into q.
+func (t *preparedTable) wildcard(n packedName, q *preparedQuery) packedName {
 	var buf [2 + 256 + wordSize]byte
 	buf[0], buf[1] = 1, '*'
 	size := 2 + copy(buf[2:], n.name())
-	return t.find(hashName(buf[:], size), buf[:], size)
+	q.hash = hashName(buf[:], size)
+	return t.find(q.hash, buf[:], size)
+}
+
+// kind returns the kind of the prepared answer to q.
+func (q *preparedQuery) kind(reply []byte) answerKind {
+	first := uint16(0)
+	if reply[7] > 0 { // the number of answers, which is below 256
+		first = binary.BigEndian.Uint16(reply[q.end+2:]) // after a pointer to the name of the question
+	}
+	return kindOf(int(reply[3]&0xf), q.hash, first)
 }
 
 // write writes the addresses of a service, each first as often as pick says.

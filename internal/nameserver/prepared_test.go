@@ -31,8 +31,13 @@ func sourceOf(t testing.TB, st *rota.State, zones ...Zone) *source {
 	return s.source.Load()
 }
 
-// prepared returns the prepared answer to a packet, or nil.
+// preparedAnswerTo returns the prepared answer to a packet, or nil.
 func (s *source) preparedAnswerTo(packet []byte, udp bool, rnd draw) []byte {
+	reply, _ := s.preparedAnswerAndKind(packet, udp, rnd)
+	return reply
+}
+
+func (s *source) preparedAnswerAndKind(packet []byte, udp bool, rnd draw) ([]byte, answerKind) {
 	b := make([]byte, maxSize+wordSize)
 	n := copy(b, packet)
 	for i := range wordSize {
@@ -46,19 +51,22 @@ func (s *source) preparedAnswerTo(packet []byte, udp bool, rnd draw) []byte {
 		if string(b[:n]) != string(packet) {
 			panic("a query without a prepared answer was changed")
 		}
-		return nil
+		return nil, 0
 	}
-	return b[:size]
+	return b[:size], q.kind(b[:size])
 }
 
 // sameAnswers fails if the prepared answer to a packet differs from that of lookup. It reports whether there is one.
 func sameAnswers(t rapid.TB, s *source, packet []byte, udp bool, seed uint64) bool {
 	t.Helper()
-	got := s.preparedAnswerTo(packet, udp, seeded(seed))
+	got, kind := s.preparedAnswerAndKind(packet, udp, seeded(seed))
 	if got == nil {
 		return false
 	}
-	want, _ := respond(s.index, s.state, packet, udp, seeded(seed), noCookie)
+	want, what := respond(s.index, s.state, packet, udp, seeded(seed), noCookie)
+	if kind != what.kind() {
+		t.Fatalf("query % x: the rate limit counts the prepared answer apart from that of lookup, which is from %s", packet, what.source)
+	}
 	if g, w := messageText(t, got), messageText(t, want); g != w {
 		t.Fatalf("query % x, udp %v\nprepared %s\nlookup %s", packet, udp, g, w)
 	}

@@ -1,10 +1,11 @@
 package nameserver
 
 import (
-	"encoding/binary"
 	"math/rand/v2"
 	"net/netip"
 	"sync/atomic"
+
+	"github.com/miekg/dns"
 )
 
 // Response rate limiting: somebody who sends queries in the name of a victim makes the server send it answers. A victim gets at most a number of equal answers a second.
@@ -15,18 +16,48 @@ type Guards struct {
 	PerSecond int  // equal answers to one network by UDP; 0: no limit
 	Slip      int  // each so many answers above the limit is truncated instead of not sent; 0: none
 	NoCookies bool // without cookies
+
+	Exempt []netip.Prefix // clients without a rate limit and without Options.MaxClient
 }
 
+// guards never change.
 type guards struct {
 	Guards
-	limiter *rateLimiter // nil: no limit
+	limiter *rateLimiter   // nil: no limit
+	own     []netip.Prefix // addresses of this machine
+	exempt  networkSet     // has Exempt and own
 }
 
-// SetGuards replaces the guards. Counting begins anew.
-func (s *Server) SetGuards(g Guards) {
-	if before := s.guards.Load(); before == nil || before.Guards != g {
-		s.guards.Store(&guards{g, newRateLimiter(g.PerSecond, g.Slip)})
+// SetGuards replaces the guards. With another rate limit, counting begins anew.
+func (s *Server) SetGuards(next Guards) {
+	s.changeGuards(func(g *guards) {
+		if g.PerSecond != next.PerSecond || g.Slip != next.Slip {
+			g.limiter = newRateLimiter(next.PerSecond, next.Slip)
+		}
+		g.Guards = next
+	})
+}
+
+// changeGuards replaces the guards by a changed copy.
+func (s *Server) changeGuards(change func(*guards)) {
+	s.guarding.Lock()
+	defer s.guarding.Unlock()
+	next := *s.guards.Load()
+	change(&next)
+	next.exempt = newNetworkSet(next.Exempt, next.own)
+	s.guards.Store(&next)
+}
+
+// answerKind is the same for answers that count as equal.
+type answerKind uint64
+
+// kindOf returns the kind of an answer. source is the hash of the name whose records answer, and first the type of the first answer record, or 0. The question does not
+// count: with a wildcard, a delegation or a DNAME record, any number of names get the same records, and any number of types get a CNAME record, or none.
+func kindOf(rcode int, source uint64, first uint16) answerKind {
+	if rcode != dns.RcodeSuccess {
+		return answerKind(rcode)
 	}
+	return answerKind(source ^ uint64(first)<<32)
 }
 
 // rateLimiter counts equal answers to a network: an IPv4 /24 or an IPv6 /56. It may forget some, but never counts too many.
@@ -58,20 +89,13 @@ const (
 	limitDrop
 )
 
-// count counts an answer. kind is a hash of the question, or the rcode of an error.
-func (l *rateLimiter) count(kind uint64, to netip.Addr, second int64) limit {
-	if to = to.Unmap(); to.IsLoopback() {
-		return limitNot // nobody outside can send queries in the name of this machine
+// count counts an answer.
+func (l *rateLimiter) count(kind answerKind, to addressNumber, second int64) limit {
+	network := to.high &^ 0xff
+	if to.family() == 0 {
+		network = to.low >> 8
 	}
-	var network uint64
-	if to.Is4() {
-		a := to.As4()
-		network = uint64(binary.BigEndian.Uint32(a[:]) >> 8)
-	} else {
-		a := to.As16()
-		network = binary.BigEndian.Uint64(a[:]) &^ 0xff
-	}
-	hash := mix(kind^l.seed, network^hashStart)
+	hash := mix(uint64(kind)^l.seed, network^hashStart)
 	now := bucket(hash>>48<<48 | uint64(uint16(second))<<32)
 	at := &l.buckets[hash&uint64(len(l.buckets)-1)]
 	for {

@@ -29,13 +29,15 @@ type Options struct {
 	State       func() *rota.State // returns the present State; called by Refresh and SetZones
 	Log         *slog.Logger       // nil: nothing is logged
 	MaxTCP      int                // maximum number of TCP connections; 0: DefaultMaxTCP
-	MaxClient   int                // the same for one client, which is an IPv4 address or an IPv6 /64; 0: DefaultMaxClient
+	MaxClient   int                // the same for one client, which is an IPv4 address or an IPv6 /64, unless it is exempt; 0: DefaultMaxClient
 	IdleTimeout time.Duration      // until a TCP connection without a query is closed; 0: DefaultIdleTimeout
 	IOTimeout   time.Duration      // for reading a query and for writing an answer; 0: DefaultIOTimeout
 	Readers     int                // goroutines for UDP for each address; 0: the number of processors
 	Guards      Guards
 	Interim     *Interim            // answers until Run; nil: nobody does
 	Draw        func(uint64) uint64 // random number from 0 to n-1; called by several goroutines; nil: from math/rand/v2
+
+	ownAddresses func() []netip.Prefix // nil: those of this machine
 }
 
 // Defaults of Options.
@@ -64,7 +66,10 @@ type Server struct {
 	// Changed only while rebuild is locked, read by each query.
 	rebuild sync.Mutex
 	source  atomic.Pointer[source]
-	guards  atomic.Pointer[guards]
+
+	// Changed only while guarding is locked, read by each query.
+	guarding sync.Mutex
+	guards   atomic.Pointer[guards]
 
 	conns     connTable
 	streams   sync.Pool // of *stream
@@ -86,6 +91,9 @@ func (o Options) withDefaults() Options {
 	if o.Draw == nil {
 		o.Draw = rand.Uint64N
 	}
+	if o.ownAddresses == nil {
+		o.ownAddresses = ownAddresses
+	}
 	return o
 }
 
@@ -98,6 +106,7 @@ func newServer(o Options) *Server {
 	for why := range s.unsentLog {
 		s.unsentLog[why] = rate.NewLimiter(rate.Every(unsentLogEvery), 1)
 	}
+	s.guards.Store(&guards{own: o.ownAddresses()})
 	s.SetGuards(o.Guards)
 	return s
 }
@@ -205,9 +214,8 @@ func nextMinSerial(old, v *view, state uint32) uint32 {
 }
 
 // serve answers one packet. If the code panics, the answer is SERVFAIL, and other queries are not affected.
-func (s *Server) serve(packet []byte, from netip.AddrPort, udp bool) (reply []byte) {
+func (s *Server) serve(packet []byte, from netip.AddrPort, udp bool) (reply []byte, what outcome) {
 	start := time.Now()
-	var what outcome
 	defer func() {
 		if r := recover(); r != nil {
 			s.reportPanic(r)
@@ -218,20 +226,20 @@ func (s *Server) serve(packet []byte, from netip.AddrPort, udp bool) (reply []by
 	if from.Port() == 0 {
 		s.counters.portZero.Add(1)
 		what.drop = dropAlreadyCounted
-		return nil
+		return nil, what
 	}
 	now := s.source.Load()
 	if now.index == nil { // see Interim
 		if now = s.first.source(packet); now == nil {
 			what.drop = dropUnprepared
-			return nil
+			return nil, what
 		}
 	}
 	reply, what = respond(now.index, now.state, packet, udp, s.opts.Draw, s.cookieMaker(from.Addr(), start))
 	if what.logText != "" && s.logLimit.Allow() {
 		s.log.Info("refused", "what", what.logText, "client", network(from.Addr()))
 	}
-	return reply
+	return reply, what
 }
 
 func (s *Server) reportPanic(r any) {
@@ -288,6 +296,10 @@ func (s *Server) answer(ctx context.Context) error {
 	for _, l := range s.tcp {
 		g.Go(func() error { return s.accept(ctx, l) })
 	}
+	g.Go(func() error {
+		s.followOwnAddresses(ctx)
+		return nil
+	})
 	g.Go(func() error {
 		<-ctx.Done()
 		s.setDeadline(time.Unix(1, 0)) // ends all waits for packets and connections

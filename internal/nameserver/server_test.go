@@ -82,7 +82,8 @@ func TestServicesChange(t *testing.T) {
 	}
 	rcode := func(name string) string {
 		p := packed(t, name, dns.TypeA)
-		return dns.RcodeToString[checkReply(t, p, s.serve(p, netip.MustParseAddrPort("192.0.2.1:1"), true), 512).Rcode]
+		reply, _ := s.serve(p, netip.MustParseAddrPort("192.0.2.1:1"), true)
+		return dns.RcodeToString[checkReply(t, p, reply, 512).Rcode]
 	}
 	diff(t, "before", []string{rcode("old.example.org."), rcode("new.example.org.")}, []string{"NOERROR", "NXDOMAIN"})
 	st = stateOf(t, []rota.Service{service("new.example.org", "192.0.2.10")})
@@ -155,7 +156,7 @@ func TestStorm(t *testing.T) {
 				query := packed(t, name, qtype)
 				reply := s.source.Load().preparedAnswerTo(query, true, first)
 				if reply == nil || i%4 >= 2 {
-					reply = s.serve(query, from, true)
+					reply, _ = s.serve(query, from, true)
 				}
 				if err := m.Unpack(reply); err != nil {
 					t.Error(err)
@@ -249,7 +250,8 @@ func TestPanic(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := packed(t, "www.example.org.", dns.TypeA)
-	m := checkReply(t, p, s.serve(p, netip.MustParseAddrPort("192.0.2.1:1"), true), 512)
+	reply, _ := s.serve(p, netip.MustParseAddrPort("192.0.2.1:1"), true)
+	m := checkReply(t, p, reply, 512)
 	if m.Rcode != dns.RcodeServerFailure || s.Stats().Panics != 1 || !strings.Contains(log.String(), "a bug") {
 		t.Errorf("rcode %d, stats %+v, log %s", m.Rcode, s.Stats(), log.String())
 	}
@@ -269,7 +271,7 @@ func TestStats(t *testing.T) {
 	send(packed(t, "no.example.org.", dns.TypeA), true)
 	send(packed(t, "elsewhere.test.", dns.TypeA), true)
 	send([]byte("junk"), true)
-	if s.serve(packed(t, "www.example.org.", dns.TypeA), netip.MustParseAddrPort("192.0.2.1:0"), true) != nil {
+	if reply, _ := s.serve(packed(t, "www.example.org.", dns.TypeA), netip.MustParseAddrPort("192.0.2.1:0"), true); reply != nil {
 		t.Error("port 0 was answered")
 	}
 	got := s.Stats()
@@ -508,10 +510,11 @@ func TestTCPSlow(t *testing.T) {
 	}
 }
 
-// TestTCPLimits: each client has a maximum number of connections, and new ones replace idle ones.
+// TestTCPLimits: each client has a maximum number of connections, unless it is exempt, and new ones replace idle ones.
 func TestTCPLimits(t *testing.T) {
 	s, addr := start(t, Options{
 		Listen: []string{"0.0.0.0:0"}, Zones: []Zone{exampleZone()}, State: fixed(&rota.State{}), MaxTCP: 4, MaxClient: 2, IdleTimeout: time.Hour,
+		ownAddresses: func() []netip.Prefix { return nil },
 	})
 	_, port, _ := net.SplitHostPort(addr)
 	dial := func(from string) *net.TCPConn {
@@ -561,4 +564,14 @@ func TestTCPLimits(t *testing.T) {
 		st := s.Stats()
 		return st.TCPOpen == 4 && st.TCPClosed == 2
 	})
+	s.SetGuards(Guards{Exempt: []netip.Prefix{netip.MustParsePrefix("127.0.0.4/32")}})
+	var proxy []*net.TCPConn
+	for i := range 3 {
+		proxy = append(proxy, dial("127.0.0.4"))
+		ask1(t, proxy[i])
+		testhelp.Until(t, "the connection has replaced another", func() bool { return s.Stats().TCPClosed == uint64(3+i) })
+	}
+	for _, c := range proxy {
+		ask1(t, c)
+	}
 }

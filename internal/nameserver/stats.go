@@ -108,6 +108,18 @@ type outcome struct {
 	rcode     int
 	truncated bool
 	logText   string // refused request to log; empty: none
+
+	source rota.Name // as in answer
+	first  uint16    // type of the first answer record, before the answer was truncated; 0: none
+}
+
+// kind returns the kind of the answer.
+func (o *outcome) kind() answerKind {
+	var source uint64
+	if o.source != "" {
+		source = hashOf(o.source)
+	}
+	return kindOf(o.rcode, source, o.first)
 }
 
 func (c *counters) count(o outcome, udp bool, took time.Duration) {

@@ -16,7 +16,7 @@ import (
 // because each change of an answer writes all of them again.
 
 // StoredFormat must grow when the types here, preparedGroup or packedName change: a program must not read the answers of an earlier one then.
-const StoredFormat = 2
+const StoredFormat = 3
 
 // storedServer is at the beginning of stored answers, as encoding/gob writes it. The groups follow, each after its size in 4 octets.
 type storedServer struct {

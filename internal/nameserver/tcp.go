@@ -5,6 +5,7 @@ import (
 	"container/list"
 	"context"
 	"encoding/binary"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -24,7 +25,11 @@ func (s *Server) acceptLater(ctx context.Context, l *net.TCPListener, err error,
 
 // serveLonger serves a connection in a goroutine, if the limits allow it. read is the beginning of its next query, and unsent the end of its last answer.
 func (s *Server) serveLonger(ctx context.Context, c *net.TCPConn, from netip.AddrPort, read, unsent []byte, open *connGroup) {
-	conn, closed := s.conns.add(c, clientPrefix(from.Addr()), s.opts.MaxTCP, s.opts.MaxClient)
+	mostClient := s.opts.MaxClient
+	if s.guards.Load().exempt.has(numberOf(from.Addr())) {
+		mostClient = math.MaxInt
+	}
+	conn, closed := s.conns.add(c, clientPrefix(from.Addr()), s.opts.MaxTCP, mostClient)
 	s.counters.tcpClosed.Add(uint64(closed))
 	if conn == nil {
 		c.Close()

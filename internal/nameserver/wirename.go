@@ -42,6 +42,13 @@ func hashName(p []byte, size int) uint64 {
 	return h
 }
 
+// hashOf is hashName for a name as text.
+func hashOf(n rota.Name) uint64 {
+	var buf [maxName + wordSize]byte
+	size, _ := dns.PackDomainName(n.String(), buf[:], 0, nil, false) // ParseName checked it
+	return hashName(buf[:], size)
+}
+
 func mix(a, b uint64) uint64 {
 	high, low := bits.Mul64(a^b, hashFactor)
 	return high ^ low

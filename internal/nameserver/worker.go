@@ -36,26 +36,27 @@ func (w *worker) answer(now *source, b []byte, n int, q *preparedQuery, found pa
 	if q.sent.end > 0 {
 		q.cookie, known = w.server.cookies.answer(b[q.sent.begin:q.sent.end], from.Addr(), w.now)
 	}
-	var reply []byte
+	to := numberOf(from.Addr())
+	limited := w.udp && !known && guards.limiter != nil && !guards.exempt.has(to)
 	if q.end > 0 && from.Port() != 0 {
-		reply = b[:w.prepared(now, b, n, q, found)]
+		switch reply := b[:w.prepared(now, b, n, q, found)]; {
+		case len(reply) == 0:
+		case limited:
+			return w.limit(guards.limiter, reply, q.kind(reply), to, from)
+		default:
+			return reply
+		}
 	}
-	if len(reply) == 0 {
-		reply = w.server.serve(b[:n], from, w.udp)
-	}
-	if w.udp && !known && guards.limiter != nil && len(reply) > 0 {
-		return w.limit(guards.limiter, reply, q, from)
+	reply, what := w.server.serve(b[:n], from, w.udp)
+	if limited && len(reply) > 0 {
+		return w.limit(guards.limiter, reply, what.kind(), to, from)
 	}
 	return reply
 }
 
-// limit returns the answer as the rate limit allows.
-func (w *worker) limit(l *rateLimiter, reply []byte, q *preparedQuery, from netip.AddrPort) []byte {
-	kind := uint64(reply[3] & 0xf)
-	if kind == dns.RcodeSuccess {
-		kind = q.hash ^ uint64(q.qtype)<<32
-	}
-	switch l.count(kind, from.Addr(), w.now.Unix()) {
+// limit returns the answer as the rate limit allows. to is the address of from.
+func (w *worker) limit(l *rateLimiter, reply []byte, kind answerKind, to addressNumber, from netip.AddrPort) []byte {
+	switch l.count(kind, to, w.now.Unix()) {
 	case limitNot:
 		return reply
 	case limitTruncate:
@@ -65,7 +66,8 @@ func (w *worker) limit(l *rateLimiter, reply []byte, q *preparedQuery, from neti
 		w.server.counters.limited[1].Add(1)
 	}
 	if w.server.logLimit.Allow() {
-		w.server.log.Warn("some answers are not sent, because the network gets too many equal ones: it may be the victim of forged queries", "network", network(from.Addr()), "limit", l.most)
+		w.server.log.Warn("some answers are not sent, because the network gets too many equal ones: it may be the victim of forged queries. If it is a proxy or a NAT in front of rota, add it to dns.exempt_clients",
+			"network", network(from.Addr()), "limit", l.most)
 	}
 	return nil
 }

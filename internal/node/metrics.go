@@ -160,6 +160,9 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	for action, n := range map[string]uint64{"truncated": s.Limited, "not_sent": s.Unsent} {
 		m.Counter("rota_dns_rate_limited_total", "Answers above the rate limit.", n, "action", action)
 	}
+	for reason, n := range s.SendErrors {
+		m.Counter("rota_dns_send_errors_total", "Answers that could not be sent.", n, "reason", reason)
+	}
 	m.Counter("rota_dns_panics_total", "Queries that met a bug and got SERVFAIL.", s.Panics)
 	m.Gauge("rota_dns_tcp_connections", "TCP connections now.", float64(s.TCPOpen))
 	m.Counter("rota_dns_tcp_refused_total", "TCP connections closed to make room, or refused.", s.TCPClosed)

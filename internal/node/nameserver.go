@@ -29,7 +29,7 @@ func nameserverGuards(d *config.DNS) nameserver.Guards {
 	if d == nil {
 		return nameserver.Guards{}
 	}
-	return nameserver.Guards{PerSecond: d.RateLimit.PerSecond, Slip: d.RateLimit.Slip, NoCookies: d.NoCookies}
+	return nameserver.Guards{PerSecond: d.RateLimit.PerSecond, Slip: d.RateLimit.Slip, NoCookies: d.NoCookies, Exempt: d.ExemptClients}
 }
 
 // mergeZones returns next, together with the static names that only old has.

@@ -1,0 +1,136 @@
+package nameserver
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miekg/dns"
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// answered reports whether a query by UDP gets an answer. All queries arrive in the same second.
+func answered(t *testing.T, s *Server, from, name string, qtype uint16) bool {
+	w := worker{server: s, picker: picker{draw: first}, udp: true, now: epoch}
+	b := make([]byte, udpRoomForTest)
+	n := copy(b, packed(t, name, qtype))
+	now, q := s.source.Load(), readPrepared(b, n, true)
+	return w.answer(now, b, n, &q, now.find(b, &q), netip.AddrPortFrom(netip.MustParseAddr(from), 53)) != nil
+}
+
+// TestEqualAnswers: other questions do not get around the rate limit, if they have the same answer.
+func TestEqualAnswers(t *testing.T) {
+	st := stateOf(t, append(benchServices(10), service("*.apps.example.org", "192.0.2.10")))
+	zone := zoneOf("example.org.", "*.text TXT x\n*.alias CNAME name1\nsub NS ns.elsewhere.test.\nold DNAME elsewhere.test.\naway CNAME elsewhere.test.\n")
+	for _, tt := range []struct {
+		what, name string // # is the number of the query
+		qtype      uint16 // 0: another in each query
+		want       int
+	}{
+		{"a wildcard service", "n#.apps", dns.TypeA, 3},
+		{"a static wildcard", "n#.text", dns.TypeTXT, 3},
+		{"a wildcard without this type", "n#.text", dns.TypeA, 3},
+		{"a wildcard alias", "a.n#.alias", dns.TypeA, 3},
+		{"a delegation", "n#.sub", 0, 3},
+		{"a DNAME record", "n#.old", 0, 3},
+		{"types without records", "name1", 0, 3},
+		{"types of an alias", "away", 0, 3},
+		{"different services", "name#", dns.TypeA, 10},
+		{"different names by lookup", "name#", dns.TypeANY, 10},
+	} {
+		s, err := New(Options{Zones: []Zone{zone}, State: fixed(st), Guards: Guards{PerSecond: 3}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := 0
+		for i := range 10 {
+			name := strings.ReplaceAll(tt.name, "#", strconv.Itoa(i)) + ".example.org."
+			if answered(t, s, "198.51.100.1", name, cmp.Or(tt.qtype, uint16(1000+i))) {
+				got++
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: %d of 10 queries were answered, want %d", tt.what, got, tt.want)
+		}
+	}
+}
+
+// TestExemptClients: configured networks and the present addresses of this machine have no rate limit, also with stored answers, and use up nothing of their neighbours'.
+func TestExemptClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var own atomic.Value
+		own.Store("203.0.113.1/32")
+		s, err := New(Options{
+			Zones: []Zone{exampleZone()}, State: fixed(stateOf(t, []rota.Service{service("www.example.org", "192.0.2.10")})),
+			Guards:       Guards{PerSecond: 1, Exempt: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/30"), netip.MustParsePrefix("2001:db8::/64")}},
+			ownAddresses: func() []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(own.Load().(string))} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect := func(s *Server, from string, want int) {
+			t.Helper()
+			got := 0
+			for range 3 {
+				if answered(t, s, from, "www.example.org.", dns.TypeA) {
+					got++
+				}
+			}
+			if got != want {
+				t.Errorf("%s gets %d of 3 answers, want %d", from, got, want)
+			}
+		}
+		stored, _, err := readStored(storedBy(t, s))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range []*Server{s, stored} {
+			expect(s, "198.51.100.3", 3)
+			expect(s, "198.51.100.4", 1)
+			expect(s, "2001:db8::1", 3)
+			expect(s, "2001:db8:0:1::1", 1)
+		}
+		expect(s, "203.0.113.1", 3)
+
+		go s.followOwnAddresses(t.Context())
+		synctest.Wait()
+		own.Store("192.0.2.53/32")
+		time.Sleep(ownAddressesEvery + time.Second)
+		expect(s, "192.0.2.53", 3)
+		expect(s, "203.0.113.1", 1)
+		expect(s, "198.51.100.3", 3)
+	})
+}
+
+// TestNetworkSet compares the set with netip.Prefix.Contains.
+func TestNetworkSet(t *testing.T) {
+	address := rapid.Custom(func(t *rapid.T) netip.Addr {
+		size := rapid.SampledFrom([]int{4, 16}).Draw(t, "size")
+		a, _ := netip.AddrFromSlice(rapid.SliceOfN(rapid.SampledFrom([]byte{0, 1, 0x80, 0xfe}), size, size).Draw(t, "octets"))
+		return a
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		var networks []netip.Prefix
+		asked := rapid.SliceOfN(address, 1, 8).Draw(t, "addresses")
+		for _, a := range slices.Clone(asked) {
+			for _, bits := range rapid.SliceOfN(rapid.IntRange(0, a.BitLen()), 0, 2).Draw(t, "bits") {
+				p := netip.PrefixFrom(a, bits).Masked()
+				networks, asked = append(networks, p), append(asked, p.Addr(), p.Addr().Prev(), p.Addr().Next())
+			}
+		}
+		set := newNetworkSet(networks)
+		for _, a := range slices.DeleteFunc(asked, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() }) {
+			if want := slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(a) }); set.has(numberOf(a)) != want {
+				t.Fatalf("%s in %v: want %v", a, networks, want)
+			}
+		}
+	})
+}
