@@ -289,8 +289,7 @@ func (l *search) otherOctets(service rota.Name, owner string) int {
 	// There are CNAME records before the addresses. The library knows the size of their compressed names.
 	one := address(rota.Name(owner), 0, netip.IPv4Unspecified())
 	m := dns.Msg{Compress: true, Question: []dns.Question{{Name: l.asked.asked}}, Answer: append(slices.Clip(l.out.answer), one)}
-	m.SetEdns0(rota.AnswerSize, false)
-	return m.Len() - rota.AddressSize(rota.TypeA)
+	return m.Len() + rota.MaxOPTSize - rota.AddressSize(rota.TypeA)
 }
 
 func address(n rota.Name, ttl uint32, a netip.Addr) dns.RR {

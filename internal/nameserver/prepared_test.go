@@ -260,7 +260,7 @@ func TestPreparedChanges(t *testing.T) {
 // TestPreparedWildcards: answers to long names hold fewer addresses, by TCP as well.
 func TestPreparedWildcards(t *testing.T) {
 	v := service("*.example.org")
-	for i := range 42 { // as many as fit into an answer with the name of the wildcard
+	for i := range 41 { // as many as fit into an answer with the name of the wildcard
 		v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(fmt.Sprintf("2001:db8::%x", i+1)), Weight: 1})
 	}
 	s := sourceOf(t, stateOf(t, []rota.Service{v}), exampleZone())

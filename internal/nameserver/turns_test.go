@@ -80,7 +80,7 @@ func TestThroughBIND(t *testing.T) {
 		t.Fatal(err)
 	}
 	resolver := runBIND(t, t.TempDir(), "recursion yes; forward only; forwarders { "+host+" port "+port+"; };", "", "example.org.")
-	for qtype, want := range map[uint16]int{dns.TypeA: 74, dns.TypeAAAA: 42} {
+	for qtype, want := range map[uint16]int{dns.TypeA: 72, dns.TypeAAAA: 41} {
 		seen := map[string]bool{}
 		for tries := 0; len(seen) < 150; tries++ {
 			m := new(dns.Msg).SetQuestion("www.example.org.", qtype)
@@ -113,8 +113,8 @@ func TestAnswerFits(t *testing.T) {
 		name      string
 		four, six int // what an answer holds; 0: whatever fits
 	}{
-		{"www.example.org.", 74, 42},
-		{"WWW.example.ORG.", 74, 42},
+		{"www.example.org.", 72, 41},
+		{"WWW.example.ORG.", 72, 41},
 		{escaped, 0, 0},
 		{"alias.example.org.", 0, 0},
 		{long + "example.org.", 0, 0},
@@ -142,7 +142,7 @@ func TestAnswerFits(t *testing.T) {
 			if want != 0 && all != want {
 				t.Errorf("%s: %d addresses over TCP, want %d", what, all, want)
 			}
-			n, size, tc := ask(true, withEDNS(1232))
+			n, size, tc := ask(true, withCookie(8)) // the largest OPT record
 			full := size <= 1232 && size+rota.AddressSize(rota.Type(qtype)) > 1232
 			if limit := want == 100; tc != limit || !limit && n != all || want == 0 && !full {
 				t.Errorf("%s: %d addresses in %d octets over UDP, TC %v, and %d over TCP", what, n, size, tc, all)
@@ -153,8 +153,8 @@ func TestAnswerFits(t *testing.T) {
 		}
 	}
 	// Beside another answer it is the same number, or nothing where that does not fit.
-	for udp, want := range map[bool]int{true: 0, false: 74 + 42} {
-		p := packed(t, "mx.example.org.", dns.TypeMX, withEDNS(1232))
+	for udp, want := range map[bool]int{true: 0, false: 72 + 41} {
+		p := packed(t, "mx.example.org.", dns.TypeMX, withCookie(8))
 		reply, _ := respond(c, st, p, udp, first, noCookie)
 		if m := checkReply(t, p, reply, maxSize); m.Truncated || len(m.Answer) != 1 || len(m.Extra) != want+1 {
 			t.Errorf("MX, UDP %v: TC %v and %d additional records, want %d", udp, m.Truncated, len(m.Extra)-1, want)

@@ -40,8 +40,12 @@ func AddressSize(t Type) int {
 	return 16
 }
 
-// AnswerOverhead returns how many octets of an answer the header, the question for this name and the OPT record (RFC 6891) take.
-func AnswerOverhead(n Name) int { return 12 + n.octets() + 4 + 11 }
+// MaxOPTSize is the size of the OPT record (RFC 6891) of an answer with all options that rota's own name server gives: a cookie (RFC 9018). Each answer leaves room for
+// it, so that all clients get the same number of addresses.
+const MaxOPTSize = 11 + 4 + 24
+
+// AnswerOverhead returns how many octets of an answer the header, the question for this name and the OPT record take.
+func AnswerOverhead(n Name) int { return 12 + n.octets() + 4 + MaxOPTSize }
 
 // limitedPick returns the pick for other name servers: if more than MaxAnswer addresses serve, those that dropByHash keeps. They stay the same
 // until an endpoint comes or goes. This is not a step of choose, because older nodes do not have this limit and must get the same state.

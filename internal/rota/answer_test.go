@@ -83,13 +83,13 @@ func TestTurnsAreExplained(t *testing.T) {
 		want               string // after the number of endpoints that are up
 		limited            int    // endpoints that an explanation says are over the limit
 	}{
-		{74, 0, "dns", "", 0},
-		{75, 0, "dns", "; each answer holds 74 of the 75, which take turns", 0},
+		{72, 0, "dns", "", 0},
+		{73, 0, "dns", "; each answer holds 72 of the 73, which take turns", 0},
 		{150, 200, "dns", "; each answer holds 100 of the 150, which take turns", 0},
 		{3, 2, "dns", "; each answer holds 2 of the 3, which take turns", 1},
 		{100, 0, "bind", "", 0},
 		{150, 0, "bind", "; other name servers get 100 of 150, the same ones while they serve", 50},
-		{150, 0, "dns bind", "; each answer holds 74 of the 150, which take turns; other name servers get 100 of 150, the same ones while they serve", 50},
+		{150, 0, "dns bind", "; each answer holds 72 of the 150, which take turns; other name servers get 100 of 150, the same ones while they serve", 50},
 	} {
 		s := allUp(t, x.endpoints, func(v *Service) { v.Policy.Answers, v.Publish = x.answers, strings.Fields(x.publish) })
 		got, _ := s.Explain("www.example.org.", TypeA)
