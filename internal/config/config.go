@@ -236,7 +236,9 @@ type Zone struct {
 	Retry   uint32      // default 1800
 	Expire  uint32      // default 1209600
 	Minimum uint32      // how long "no such name" is kept (RFC 2308 §4); default 5 or the smallest service TTL, whichever is less
-	TTL     uint32      // of the zone's own SOA and NS and of static records that say nothing; default 3600
+	TTL     uint32      // of SOA, NS and static records that say nothing; default 3600
+
+	ApexTTLs map[rota.Type]uint32 // of SOA and NS, if they stand in the records with another TTL than that
 
 	Records []rota.RRset // static records without the apex' SOA and NS, sorted by name and type, data in canonical form
 	Parsed  []dns.RR     // the same records, ready to be answered

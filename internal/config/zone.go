@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -121,6 +122,10 @@ func (b *builder) zone(name rota.Name, e entry) *zone {
 	z.Refresh, z.Retry, z.Expire = cmp.Or(z.Refresh, defaultRefresh), cmp.Or(z.Retry, defaultRetry), cmp.Or(z.Expire, defaultExpire)
 	z.minimum = n.get("soa").get("minimum")
 	b.readMap(soaKeys, n.get("soa"), &z.Zone)
+	maps.DeleteFunc(z.ApexTTLs, func(_ rota.Type, ttl uint32) bool { return ttl == cmp.Or(z.TTL, defaultZoneTTL) })
+	if len(z.ApexTTLs) == 0 {
+		z.ApexTTLs = nil
+	}
 	b.static(z)
 	return z
 }
@@ -156,7 +161,29 @@ func (z Zone) Answers() []dns.RR {
 }
 
 func (z Zone) header(t uint16) dns.RR_Header {
-	return dns.RR_Header{Name: z.Name.String(), Rrtype: t, Class: dns.ClassINET, Ttl: cmp.Or(z.TTL, defaultZoneTTL)}
+	ttl, ok := z.ApexTTLs[rota.Type(t)]
+	if !ok {
+		ttl = cmp.Or(z.TTL, defaultZoneTTL)
+	}
+	return dns.RR_Header{Name: z.Name.String(), Rrtype: t, Class: dns.ClassINET, Ttl: ttl}
+}
+
+// hasOwnTTL reports whether the zone's SOA or NS records have a TTL that the keys of a zone cannot say.
+func (z Zone) hasOwnTTL(t uint16) bool {
+	_, ok := z.ApexTTLs[rota.Type(t)]
+	return ok
+}
+
+// apexText returns the zone's SOA and NS records as a zone file has them, if they have a TTL of their own.
+func (z Zone) apexText() string {
+	soa := z.SOA()
+	var b strings.Builder
+	for _, rr := range append([]dns.RR{&soa}, z.Answers()[:len(z.NS)]...) {
+		if z.hasOwnTTL(rr.Header().Rrtype) {
+			b.WriteString(strings.ReplaceAll(rr.String(), "\t", " ") + "\n")
+		}
+	}
+	return b.String()
 }
 
 // RecordText returns the static records as a zone file has them.
@@ -171,7 +198,7 @@ func (z Zone) RecordText() string {
 }
 
 // Fingerprint tells the zones of one configuration from those of another. It is a part of their serials and is stored, so the names that it is made of,
-// and its empty fields, stay as they are.
+// and its empty fields, stay as they are. So it lacks ApexTTLs: with them, an upgraded node would take its file for another one than that in force.
 func (d *DNS) Fingerprint() string {
 	sum := sha256.New()
 	for _, z := range d.Zones {
@@ -184,6 +211,7 @@ func (d *DNS) Fingerprint() string {
 // apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
 func (b *builder) apex(z *zone, n *node) {
 	haveSOA, haveNS := false, len(z.NS) > 0
+	z.ApexTTLs = map[rota.Type]uint32{}
 	z.records = slices.DeleteFunc(z.records, func(r record) bool {
 		if rota.Name(r.rr.Header().Name) != z.Name {
 			return false
@@ -200,7 +228,7 @@ func (b *builder) apex(z *zone, n *node) {
 				z.MName, _ = parseName(rr.Ns)
 				z.RName, _ = parseName(rr.Mbox)
 				z.Refresh, z.Retry, z.Expire = rr.Refresh, rr.Retry, rr.Expire
-				z.Minimum = rr.Minttl
+				z.Minimum, z.ApexTTLs[rota.TypeSOA] = rr.Minttl, rr.Hdr.Ttl
 				if !n.has("ttl") {
 					z.TTL = rr.Hdr.Ttl
 				}
@@ -214,6 +242,11 @@ func (b *builder) apex(z *zone, n *node) {
 			if ns, err := parseName(rr.Ns); err == nil && !slices.Contains(z.NS, ns) {
 				z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, r.at)
 			}
+			ttl := rr.Hdr.Ttl
+			if before, ok := z.ApexTTLs[rota.TypeNS]; ok {
+				ttl = b.commonTTL(z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
+			}
+			z.ApexTTLs[rota.TypeNS] = ttl
 			return true
 		}
 		return false

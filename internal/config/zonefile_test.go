@@ -18,6 +18,8 @@ var zoneFiles = map[string]string{
 	"no $TTL: the TTL before holds":       "@ 300 IN SOA ns1 h 1 2 3 4 60\n@ IN NS ns1\nns1 IN A 192.0.2.53\na 60 IN A 192.0.2.1\nb IN A 192.0.2.2\n\tTXT x\nc IN 7 A 192.0.2.3\nd A 192.0.2.4\n",
 	"no TTL at all: the SOA's minimum":    "@ IN SOA ns1 h 1 2 3 4 77\n@ IN NS ns1\nns1 IN A 192.0.2.53\na 60 IN A 192.0.2.1\nb IN A 192.0.2.2\n",
 	"$TTL holds, and changes":             "$TTL 1h ; an hour\n@ IN SOA ns1 h 1 2 3 4 77\n NS ns1\nns1 A 192.0.2.53\na 60 A 192.0.2.1\nb A 192.0.2.2\n$TTL 30;now less\nc A 192.0.2.3\n",
+	"NS with a TTL of their own":          "$TTL 300\n@ SOA ns1 h 1 2 3 4 5\n@ 172800 NS ns1\n@ 172800 NS ns.example.net.\nns1 A 192.0.2.53\n",
+	"SOA with a TTL of its own":           "$TTL 300\n@ 0 SOA ns1 first\\.last 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n",
 	"comments after directives":           "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n$ORIGIN sub ; below\na A 192.0.2.1\n$ORIGIN example.org.;back\nb A 192.0.2.2\n",
 	"types by number":                     "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 TYPE1 \\# 4 c0000235\na TYPE65400 \\# 3 01 02 03\nb CLASS1 TYPE16 \\# 2 0141\n",
 	"parentheses over several lines":      "$TTL 60\n@ SOA ns1 h ( 1 ; serial\n 2 3 ;refresh )\n 4 5 )\n@ NS ns1\nns1 A 192.0.2.53\nt TXT ( \"a;b\" ; no\n \"c\" )\nx ( 7 IN A\n 192.0.2.1 )\n",
@@ -71,6 +73,30 @@ func TestZoneFilesAsBIND(t *testing.T) {
 				t.Errorf("BIND -, rota +\n%s", d)
 			}
 		})
+	}
+}
+
+// SOA and NS in the records have their own TTLs, whatever the key ttl says, also in the effective configuration.
+func TestApexTTLs(t *testing.T) {
+	const soa = `SOA ns.example.net. first\.last 1 2 3 4 5`
+	for _, tt := range []struct {
+		keys, file string
+		soa, ns    uint32
+	}{
+		{"ttl: 60", "@ 300 " + soa + "\n@ 900 NS ns.example.net.", 300, 900},
+		{"ttl: 60", "@ " + soa + "\n@ NS ns.example.net.", 60, 60},
+		{"soa: {ttl: 60}", "@ 900 NS a.example.net.\n@ 0 NS b.example.net.\n@ 700 NS c.example.net.", 60, 0},
+		{"ns: ns.example.net", "@ 300 " + soa, 300, 300},
+	} {
+		c := parse(t, "dns: {zones: {example.org: {records: {file: z}, "+tt.keys+"}}}\nservices: {}\n", tree{"/etc/rota/z": tt.file})
+		z := c.DNS.Zones[0]
+		if soa, ns := z.SOA().Hdr.Ttl, z.Answers()[0].Header().Ttl; soa != tt.soa || ns != tt.ns {
+			t.Errorf("%s, %q: SOA has the TTL %d and NS %d, want %d and %d", tt.keys, tt.file, soa, ns, tt.soa, tt.ns)
+		}
+		text := c.Effective()
+		if d := cmp.Diff(z, parse(t, string(text)).DNS.Zones[0]); d != "" {
+			t.Errorf("the effective configuration says something else:\n%s\n%s", text, d)
+		}
 	}
 }
 

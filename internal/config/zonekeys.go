@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/miekg/dns"
 	"go.yaml.in/yaml/v4"
 )
 
@@ -69,14 +70,24 @@ var encryptedKeys = []field{{key: "listen", shape: listen}, {key: "cert", shape:
 var zoneKeys = []field{
 	{
 		key: "ns", doc: "Names of the zone's name servers.", shape: list{of: host, single: true, least: 1},
-		bind: by(func(s *scope, n *node, z *zone) { s.b.nameServers(n, z) }, func(z *zone) any { return z.NS }),
+		bind: by(func(s *scope, n *node, z *zone) { s.b.nameServers(n, z) }, func(z *zone) any {
+			if z.hasOwnTTL(dns.TypeNS) {
+				return nil // they stand in the records
+			}
+			return z.NS
+		}),
 	},
 	{
 		key: "soa", doc: "Fields of the zone's SOA record.", shape: object{fields: soaKeys}, // read after the records, which may have one
-		bind: writeOnly(soaKeys, func(z *zone) any { return &z.Zone }),
+		bind: byHand(func(z *zone) any {
+			if z.hasOwnTTL(dns.TypeSOA) {
+				return nil // it stands in the records
+			}
+			return mapOf().write(soaKeys, &z.Zone)
+		}),
 	},
 	{
-		key: "ttl", doc: "Of the zone's own records and of static records that say nothing. Default: 1h.", shape: ttl, zero: true,
+		key: "ttl", doc: "Of the records that ns and soa make, and of static records that say nothing. Default: 1h.", shape: ttl, zero: true,
 		bind: to(func(z *zone) any { return &z.TTL }),
 	},
 	{
@@ -88,7 +99,7 @@ var zoneKeys = []field{
 		key: "records", doc: "Static records in zone file form, or {file: PATH}.",
 		shape: either{long, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
 		bind: by(func(s *scope, n *node, z *zone) { s.b.staticRecords(z, n) }, func(z *zone) any {
-			text := z.RecordText()
+			text := z.apexText() + z.RecordText()
 			if text == "" {
 				return nil
 			}

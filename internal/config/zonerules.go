@@ -85,10 +85,7 @@ func (r *zoneRules) group() []*staticSet {
 			r.moves = r.moves || k.Type == typeDNAME
 			sets = append(sets, s)
 		}
-		if s.TTL != h.Ttl {
-			s.TTL = min(s.TTL, h.Ttl)
-			r.warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", r.z.Name.Short(), k, s.TTL)
-		}
+		s.TTL = r.commonTTL(r.z, k, s.TTL, x)
 		s.records = append(s.records, x)
 	}
 	for _, s := range sets {
@@ -99,6 +96,15 @@ func (r *zoneRules) group() []*staticSet {
 		}
 	}
 	return sets
+}
+
+// commonTTL returns the TTL of an RRset that gets one more record.
+func (b *builder) commonTTL(z *zone, k rota.Key, ttl uint32, x record) uint32 {
+	if other := x.rr.Header().Ttl; other != ttl {
+		ttl = min(ttl, other)
+		b.warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", z.Name.Short(), k, ttl)
+	}
+	return ttl
 }
 
 // alias refuses a CNAME that does not stand alone.
