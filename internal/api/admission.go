@@ -20,9 +20,8 @@ import (
 // server runs.
 type Admission struct {
 	Tokens        []Token
-	AnonymousRead bool     // requests without a token may read
-	AnonymousRole Role     // role of requests without a token; RoleNone: as AnonymousRead says
-	AllowedHosts  []string // more names that a Host header may have; addresses, localhost and the host's own name are always allowed
+	AnonymousRead bool // all requests without a token may read
+	LocalRole     Role // role of requests without a token from programs of this machine, but not from a proxy
 
 	// A certificate turns TLS on. It is read from PEM files, and again when they change, or a function returns it at
 	// each handshake.
@@ -36,7 +35,7 @@ type admission struct {
 	certificate func() (*tls.Certificate, error) // nil: no TLS
 }
 
-func newAdmission(a Admission, own signer, log *slog.Logger) (*admission, error) {
+func newAdmission(a Admission, log *slog.Logger) (*admission, error) {
 	if (a.CertFile == "") != (a.KeyFile == "") {
 		return nil, errors.New("api.tls: cert and key are both needed")
 	}
@@ -44,7 +43,6 @@ func newAdmission(a Admission, own signer, log *slog.Logger) (*admission, error)
 	if err != nil {
 		return nil, err
 	}
-	g.signer = own
 	out := &admission{guard: g, certificate: a.Certificate}
 	if a.CertFile != "" {
 		out.certificate = (&files.Reloader[*tls.Certificate]{
@@ -81,7 +79,7 @@ func (a *admission) tryCertificate() error {
 // end at once, and so do idle connections. If the certificate cannot be used, Admit returns an error and keeps the old
 // TLS settings; all else is replaced.
 func (s *Server) Admit(a Admission) error {
-	next, err := newAdmission(a, s.signer, s.log)
+	next, err := newAdmission(a, s.log)
 	if err != nil {
 		return err
 	}
@@ -139,10 +137,10 @@ func (a *admission) stillAdmits(l *longRequest) bool {
 		return true
 	case l.plain && a.certificate != nil:
 		return false
-	case c.token == [sha256.Size]byte{} && c.session != nil:
-		return true // whileAdmitted ends it with the session
+	case c.session != nil:
+		return a.roleOf(c.session) >= c.sessionRole // whileAdmitted ends it with the session
 	case c.token == [sha256.Size]byte{}:
-		return a.anonymous >= c.role
+		return a.anonymous(c.reach) >= c.role
 	}
 	return slices.ContainsFunc(a.tokens, func(t Token) bool {
 		return t.hash == c.token && "token:"+t.Name == c.actor && (t.Role == c.role || t.Role > c.role && c.role != RoleAgent)

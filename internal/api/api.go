@@ -3,12 +3,11 @@ package api
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,10 +113,11 @@ type Server struct {
 	costly   chan struct{} // has a token while the cluster is verified, saved or restored
 	probing  chan struct{} // has a token for each request for probes
 	streams  *clientlimit.Counter
-	closing  chan struct{}           // closed when Run begins to stop, which ends streams
-	hosts    rateLimit[string]       // changes of registrations, by host
-	signIns  rateLimit[netip.Prefix] // attempts to sign in, by client
-	signer   signer
+	closing  chan struct{}     // closed when Run begins to stop, which ends streams
+	hosts    rateLimit[string] // changes of registrations, by host
+	guesses  *guesses
+	sessions *sessions
+	form     string // see FormToken
 	logins   loginCodes
 
 	admission     atomic.Pointer[admission]
@@ -165,13 +165,12 @@ func New(o Options) (*Server, error) {
 		o.Probes = func(rota.TargetID) (TargetProbes, bool) { return TargetProbes{}, false }
 	}
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
-	own := newSigner(o.Now)
-	first, err := newAdmission(o.Admission, own, o.Log)
+	first, err := newAdmission(o.Admission, o.Log)
 	if err != nil {
 		return nil, err
 	}
 	s := &Server{
-		signer: own, hosts: rateLimit[string]{burst: hostBurst, every: hostEvery}, signIns: rateLimit[netip.Prefix]{burst: signInBurst, every: signInEvery},
+		guesses: newGuesses(), sessions: newSessions(), form: rand.Text(), hosts: rateLimit[string]{burst: hostBurst, every: hostEvery},
 		o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, lasting: map[*longRequest]struct{}{},
 		uploads: map[string]bool{}, pages: map[string]bool{}, planning: make(chan struct{}, 1), telling: make(chan struct{}, 1), asking: make(chan struct{}, 1), costly: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), streams: clientlimit.NewCounter(maxStreams), closing: make(chan struct{}),
 	}
@@ -207,15 +206,6 @@ func (s *Server) Panics() uint64 { return s.panics.Load() }
 // maxStreams limits the event streams that are open at once over TCP. With HTTP/2, a single connection may carry any
 // number of them.
 var maxStreams = clientlimit.Limits{All: 256, PerClient: 64}
-
-// hostNames returns the names that a Host header may have for this machine, besides its addresses.
-func hostNames(more []string) []string {
-	names := append([]string{"localhost"}, more...)
-	if h, err := os.Hostname(); err == nil {
-		names = append(names, h)
-	}
-	return names
-}
 
 func problem(status int, format string, args ...any) error {
 	return huma.NewError(status, rota.CleanReason(format, args...))

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -99,9 +98,11 @@ type caller struct {
 	unix  bool
 	token [sha256.Size]byte // SHA-256 of the secret; zero: there was no token
 	from  netip.Addr        // see From
+	reach reach             // of a request without a token
 
-	session *session // nil: not signed in with a browser
-	ended   bool     // has the cookie of a session that is not valid any more
+	session     *session // nil: not signed in with a browser
+	sessionRole Role     // what the session may do on pages
+	hasTab      bool     // the request has both secrets of the session
 }
 
 // author returns the author of an override: the claimed name if the caller is trusted, else the caller's own.
@@ -149,26 +150,21 @@ func keepPeer(ctx context.Context, c net.Conn) context.Context {
 
 // guard decides whether a request is allowed, before its body is read. It is immutable.
 type guard struct {
-	tokens    []Token
-	anonymous Role // role of TCP callers without a token
-	hosts     []string
-	strict    bool // host names were configured: check the Host header on all connections, not only on loopback
-	cross     *http.CrossOriginProtection
-	signer    signer
+	tokens        []Token
+	remote, local Role // of TCP callers without a token
+	hosts         []string
+	cross         *http.CrossOriginProtection
 }
 
 func newGuard(o Admission) (guard, error) {
-	g := guard{tokens: o.Tokens, strict: len(o.AllowedHosts) > 0, cross: http.NewCrossOriginProtection()}
+	g := guard{tokens: o.Tokens, hosts: hostNames(), cross: http.NewCrossOriginProtection()}
 	if o.AnonymousRead {
-		g.anonymous = RoleAnonymous
+		g.remote = RoleAnonymous
 	}
-	g.anonymous = max(g.anonymous, o.AnonymousRole)
-	for _, h := range hostNames(o.AllowedHosts) {
-		g.hosts = append(g.hosts, strings.ToLower(strings.TrimSuffix(h, ".")))
-	}
+	g.local = max(g.remote, o.LocalRole)
 	var errs []error
-	if g.anonymous == RoleAgent || g.anonymous > RoleAdmin {
-		errs = append(errs, fmt.Errorf("api: callers without a token cannot have the role %v", g.anonymous))
+	if o.LocalRole == RoleAgent || o.LocalRole > RoleAdmin {
+		errs = append(errs, fmt.Errorf("api: callers without a token cannot have the role %v", o.LocalRole))
 	}
 	for i, t := range o.Tokens {
 		if t.Role != RoleAgent && t.Role < RoleViewer || t.Role > RoleAdmin || t.hash == [sha256.Size]byte{} {
@@ -183,6 +179,17 @@ func newGuard(o Admission) (guard, error) {
 	return g, errors.Join(errs...)
 }
 
+// anonymous returns the role of TCP callers without a token.
+func (g guard) anonymous(by reach) Role {
+	switch by {
+	case reachLocal:
+		return g.local
+	case reachRemote:
+		return g.remote
+	}
+	return RoleNone
+}
+
 // refusal says why a request is not allowed.
 type refusal struct {
 	status int
@@ -190,7 +197,7 @@ type refusal struct {
 }
 
 // identify returns the caller. Over TCP, a wrong token is an error, even where anonymous requests are allowed.
-func (g guard) identify(r *http.Request) (caller, *refusal) {
+func (s *Server) identify(g guard, r *http.Request, page bool) (caller, *refusal) {
 	if p, ok := r.Context().Value(peerKey{}).(peer); ok {
 		actor := "unix"
 		if p.known {
@@ -199,16 +206,16 @@ func (g guard) identify(r *http.Request) (caller, *refusal) {
 		return caller{role: RoleAdmin, actor: actor, unix: true}, nil
 	}
 	fields := r.Header.Values("Authorization")
-	if len(fields) == 0 {
-		return g.signedIn(r), nil
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if len(fields) == 0 || len(fields) == 1 && strings.EqualFold(scheme, "Basic") { // a proxy that asks for a password passes it on
+		return s.signedIn(g, r, page), nil
 	}
-	scheme, secret, _ := strings.Cut(fields[0], " ")
 	if len(fields) > 1 || !strings.EqualFold(scheme, "Bearer") {
 		return caller{}, &refusal{http.StatusUnauthorized, "want one header Authorization: Bearer TOKEN"}
 	}
-	t, ok := g.tokenOf(secret)
-	if !ok {
-		return caller{}, &refusal{http.StatusUnauthorized, "the token is not known here"}
+	t, bad := s.checkToken(r, secret)
+	if bad != nil {
+		return caller{}, bad
 	}
 	return caller{role: t.Role, actor: "token:" + t.Name, token: t.hash, from: From(r)}, nil
 }
@@ -224,37 +231,16 @@ func (g guard) tokenOf(secret string) (found Token, ok bool) {
 	return found, ok
 }
 
-// host refuses Host headers with a name that this server does not have. Otherwise the page of another site could
-// resolve its own name to 127.0.0.1 and send requests to rota as its own origin (DNS rebinding).
-func (g guard) host(r *http.Request) *refusal {
-	if _, ok := r.Context().Value(peerKey{}).(peer); ok {
-		return nil
-	}
-	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && !g.strict {
-		if a, err := netip.ParseAddrPort(local.String()); err == nil && !a.Addr().Unmap().IsLoopback() {
-			return nil
-		}
-	}
-	name := r.Host
-	if h, _, err := net.SplitHostPort(name); err == nil {
-		name = h
-	}
-	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
-		return nil
-	}
-	if slices.Contains(g.hosts, strings.ToLower(strings.TrimSuffix(name, "."))) {
-		return nil
-	}
-	return &refusal{http.StatusMisdirectedRequest, "this host name is not one of this server's: use its address; a proxy must send the address in the Host header, as nginx does unless proxy_set_header Host changes it"}
-}
-
 // origin refuses writes that a browser sends for another site, and bodies of another type than the route wants.
-func (g guard) origin(r *http.Request, want string) *refusal {
+//
+// Without TLS browsers send no Sec-Fetch-Site. Then Origin has to match Host, which proxies change. ownCheck leaves out this comparison, for forms that
+// need a secret which no other site has.
+func (g guard) origin(r *http.Request, want string, ownCheck bool) *refusal {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
 		return nil
 	}
-	if err := g.cross.Check(r); err != nil {
+	if (!ownCheck || r.Header.Get("Sec-Fetch-Site") != "") && g.cross.Check(r) != nil {
 		return &refusal{http.StatusForbidden, "refused: sent for a page of another site"}
 	}
 	ct, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
@@ -268,20 +254,18 @@ func (g guard) origin(r *http.Request, want string) *refusal {
 }
 
 // admit returns the caller, and a refusal if it may not use the route.
-func (g guard) admit(r *http.Request, a Access) (caller, *refusal) {
-	if a == AccessPublic {
-		c, bad := g.identify(r)
-		if bad != nil {
-			return caller{}, nil // anybody may ask whether the server is alive
-		}
-		return c, nil
-	}
-	c, bad := g.identify(r)
+func (s *Server) admit(g guard, r *http.Request, pattern string) (caller, *refusal) {
+	a := s.access[pattern]
+	c, bad := s.identify(g, r, s.pages[pattern])
 	switch {
+	case bad != nil && a == AccessPublic && bad.status == http.StatusUnauthorized:
+		return caller{}, nil // anybody may ask whether the server is alive
 	case bad != nil:
 		return caller{}, bad
 	case a.Allows(c.role):
 		return c, nil
+	case c.reach == reachRebound && a.Allows(g.local):
+		return c, &refusal{http.StatusMisdirectedRequest, "this host name is not one of this server's, so it needs a token: use the server's address"}
 	case c.role == RoleNone || c.role == RoleAnonymous:
 		return c, &refusal{http.StatusUnauthorized, "this needs a token of api.tokens, sent as Authorization: Bearer TOKEN (the rota command takes it from ROTA_TOKEN or ROTA_TOKEN_FILE), or the unix socket"}
 	}

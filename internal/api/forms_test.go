@@ -3,17 +3,14 @@ package api
 import (
 	"net/http"
 	"net/url"
-	"strings"
 	"testing"
 )
 
 func TestForms(t *testing.T) {
 	o := options(t, night(t))
-	o.AnonymousRole = RoleOperator
+	o.LocalRole = RoleOperator
 	s, other := server(t, o), server(t, o)
-	o.Tokens = nil
-	without, elsewhere := server(t, o), server(t, o)
-	for _, x := range []*Server{s, other, without, elsewhere} {
+	for _, x := range []*Server{s, other} {
 		x.Handle("GET /form", AccessRead, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(x.FormToken(r.Context()))) })
 		x.Handle("POST /form", AccessOperator, func(w http.ResponseWriter, r *http.Request) {
 			if err := x.CheckForm(r); err != nil {
@@ -21,44 +18,35 @@ func TestForms(t *testing.T) {
 			}
 		})
 	}
-	ops, root := signIn(t, s, operatorToken), signIn(t, s, adminToken)
-	as := func(r *http.Request, who *http.Cookie) *http.Request {
-		if who != nil {
-			return withCookie(r, who)
-		}
-		return r
-	}
-	token := func(x *Server, who *http.Cookie) string {
-		return call(x, as(browser("GET", "/form", ""), who)).Body.String()
+	ops, root, nobody := signIn(t, s, operatorToken), signIn(t, s, adminToken), visitor{}
+	token := func(x *Server, who visitor) string {
+		return call(x, who.sends(from("127.0.0.1", browser("GET", "/form", "")))).Body.String()
 	}
 	for name, c := range map[string]struct {
-		s     *Server
-		who   *http.Cookie
-		token string
-		valid bool
+		who     visitor
+		token   string
+		headers []string
+		valid   bool
 	}{
-		"own":                            {s, ops, token(s, ops), true},
-		"own, sent to another node":      {other, ops, token(s, ops), true},
-		"nobody's":                       {s, nil, token(s, nil), true},
-		"nobody's, sent to another node": {other, nil, token(s, nil), true},
-		"without tokens":                 {without, nil, token(without, nil), true},
-		"without tokens, another node":   {elsewhere, nil, token(without, nil), false},
-		"none":                           {s, ops, "", false},
-		"none, of nobody":                {s, nil, "", false},
-		"of somebody else":               {s, ops, token(s, root), false},
-		"of nobody":                      {s, ops, token(s, nil), false},
+		"own":              {ops, token(s, ops), nil, true},
+		"nobody's":         {nobody, token(s, nobody), nil, true},
+		"none":             {ops, "", nil, false},
+		"none, of nobody":  {nobody, "", nil, false},
+		"of somebody else": {ops, token(s, root), nil, false},
+		"of nobody":        {ops, token(s, nobody), nil, false},
+		"its address":      {ops, ops.tab, nil, false},
+		// If it were the same, everybody could try tokens against it without asking rota.
+		"of a node with the same tokens": {nobody, token(other, nobody), nil, false},
+		"own, and a proxy changes Host":  {ops, token(s, ops), []string{"Origin", "http://rota.example.org"}, true},
+		"own, for another site":          {ops, token(s, ops), []string{"Sec-Fetch-Site", "same-site"}, false},
+		"nobody's, for another site":     {nobody, token(s, nobody), []string{"Origin", "http://evil.example"}, false},
 	} {
-		w := call(c.s, as(browser("POST", "/form", url.Values{"form": {c.token}}.Encode()), c.who))
+		w := call(s, c.who.sends(from("127.0.0.1", browser("POST", "/form", url.Values{"form": {c.token}}.Encode(), c.headers...))))
 		if valid := w.Code == 200; valid != c.valid {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
 	}
-	own := browser("POST", "/form?form="+url.QueryEscape(token(s, ops)), "a=b")
-	if w := call(s, withCookie(own, ops)); w.Code != 403 {
+	if w := call(s, ops.sends(browser("POST", "/form?form="+token(s, ops), "a=b"))); w.Code != 403 {
 		t.Errorf("a token in the address counts: %d", w.Code)
-	}
-	evil := browser("POST", "/form", url.Values{"form": {token(s, ops)}}.Encode(), "Origin", "https://evil.example")
-	if w := call(s, withCookie(evil, ops)); w.Code != 403 || !strings.Contains(w.Body.String(), "another site") {
-		t.Errorf("another site's form: %d %s", w.Code, w.Body)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -54,9 +53,10 @@ func (s *Server) loginRoutes(a huma.API) {
 
 func (s *Server) whoAmI(ctx context.Context, _ *noInput) (*WhoAmI, error) {
 	c := callerOf(ctx)
+	role := max(c.role, c.sessionRole)
 	out := &WhoAmI{
-		Name: c.author(""), Role: c.role.String(), Version: s.o.Version,
-		Read: AccessRead.Allows(c.role), Operate: AccessOperator.Allows(c.role), Administer: AccessAdmin.Allows(c.role),
+		Name: c.author(""), Role: role.String(), Version: s.o.Version,
+		Read: AccessRead.Allows(role), Operate: AccessOperator.Allows(role), Administer: AccessAdmin.Allows(role),
 	}
 	if out.Read {
 		out.Node = s.o.Node
@@ -157,21 +157,18 @@ func (s *Server) pageAddress() (*url.URL, error) {
 	return out, nil
 }
 
-// SignInByCode signs a browser in with a code of `rota login`, as the person who ran it. The error is for people, with a status code as the API has it.
-func (s *Server) SignInByCode(w http.ResponseWriter, r *http.Request, code string) error {
+// SignInByCode is SignIn with a code of `rota login`, as the person who ran it.
+func (s *Server) SignInByCode(w http.ResponseWriter, r *http.Request, code string) (tab string, err error) {
 	x, ok := s.logins.take(code, s.o.Now())
 	if !ok {
-		return problem(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
+		return "", problem(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
 	}
+	next := session{name: x.name, actor: x.caller.actor, token: x.caller.token}
 	if x.caller.unix {
-		s.startSession(w, r, session{name: x.name, role: x.caller.role, key: s.signer.key})
-		return nil
+		next.actor, next.role = "login:"+x.name, x.caller.role
 	}
-	tokens := s.admission.Load().tokens
-	i := slices.IndexFunc(tokens, func(t Token) bool { return t.hash == x.caller.token })
-	if i < 0 {
-		return problem(http.StatusUnauthorized, "the token of %s was changed since: run `rota login` again", x.name)
+	if s.admission.Load().roleOf(&next) == RoleNone {
+		return "", problem(http.StatusUnauthorized, "the token of %s was changed since: run `rota login` again", x.name)
 	}
-	s.startSession(w, r, session{name: tokens[i].Name, key: tokens[i].sessionKey()})
-	return nil
+	return s.startSession(w, r, next), nil
 }

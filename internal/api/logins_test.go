@@ -25,9 +25,10 @@ func TestLoginByCode(t *testing.T) {
 		}
 		return u.Query().Get("code")
 	}
+	var tab string
 	use := func(s *Server, code string) (cookie string, err error) {
 		w := httptest.NewRecorder()
-		err = s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code)
+		tab, err = s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code)
 		return w.Header().Get("Set-Cookie"), err
 	}
 	one := code()
@@ -35,21 +36,21 @@ func TestLoginByCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	page := browser("GET", "/cluster?tab="+tab, "", "Cookie", strings.Split(cookie, ";")[0])
 	if _, err := use(s, one); err == nil {
 		t.Error("it works twice")
 	}
-	page := browser("GET", "/cluster", "", "Cookie", strings.Split(cookie, ";")[0])
-	if w := call(s, page); !strings.Contains(w.Body.String(), "Name:alice Role:admin Session:true") {
+	if w := call(s, page); !strings.Contains(w.Body.String(), "Name:alice Role:admin Session:admin") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	if w := call(withPages(t, o), page); w.Code != 303 {
 		t.Errorf("another process accepts it: %d %s", w.Code, w.Body)
 	}
-	for name, cookie := range map[string]string{"of a code": cookie, "of a token": signIn(t, s, operatorToken).String()} {
+	for name, cookie := range map[string]string{"of a code": cookie, "of a token": signIn(t, s, operatorToken).cookie.String()} {
 		r := httptest.NewRequest("POST", "/api/v1/logins", strings.NewReader("{}"))
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Cookie", strings.Split(cookie, ";")[0])
-		if w := call(s, r); w.Code != 403 {
+		if w := call(s, r); w.Code != 401 {
 			t.Errorf("a session %s renews itself for ever: %d %s", name, w.Code, w.Body)
 		}
 	}
@@ -87,12 +88,13 @@ func TestLoginByCodeOfToken(t *testing.T) {
 		return code
 	}
 	w := httptest.NewRecorder()
-	if err := s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code()); err != nil {
+	if _, err := s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code()); err != nil {
 		t.Fatal(err)
 	}
 	whoAmI := func() WhoAmI {
 		r := httptest.NewRequest("GET", "/api/v1/whoami", nil)
-		return decode[WhoAmI](t, call(s, withCookie(r, w.Result().Cookies()[0])))
+		r.AddCookie(w.Result().Cookies()[0])
+		return decode[WhoAmI](t, call(s, r))
 	}
 	if got, want := whoAmI(), (WhoAmI{Name: "ops", Role: "operator", Read: true, Operate: true, Version: "v1.2.3"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -104,7 +106,7 @@ func TestLoginByCodeOfToken(t *testing.T) {
 	if got, want := whoAmI(), (WhoAmI{Name: "anonymous", Role: "none", Version: "v1.2.3"}); got != want {
 		t.Errorf("without the token: %+v, want %+v", got, want)
 	}
-	if err := s.SignInByCode(httptest.NewRecorder(), httptest.NewRequest("GET", "/login", nil), late); err == nil {
+	if _, err := s.SignInByCode(httptest.NewRecorder(), httptest.NewRequest("GET", "/login", nil), late); err == nil {
 		t.Error("a code outlives its token")
 	}
 }

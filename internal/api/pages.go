@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -10,14 +11,19 @@ import (
 // Caller is the sender of a request, as pages show it.
 type Caller struct {
 	Name    string // of the token or the user; anonymous if there is neither
-	Role    Role
-	Session bool // signed in with a browser
+	Role    Role   // in this request
+	Session Role   // with which the browser has signed in; RoleNone: it has not
+	Tab     string // for TabParameter in the links of the page; empty: the request did not have it, so that it may only read
 }
 
 // CallerOf returns the caller of the request that a handler works on.
 func CallerOf(ctx context.Context) Caller {
 	c := callerOf(ctx)
-	return Caller{Name: c.author(""), Role: c.role, Session: c.session != nil}
+	out := Caller{Name: c.author(""), Role: c.role, Session: c.sessionRole}
+	if c.hasTab {
+		out.Tab = c.session.tab
+	}
+	return out
 }
 
 // Handle adds a web page, or a form that it sends, to the server. Call it after New and before Run. Requests pass the same checks as those of the API.
@@ -58,13 +64,27 @@ func loadAgain(w http.ResponseWriter) {
 // signing in, and from there to the page with the form.
 func refusePage(w http.ResponseWriter, r *http.Request, bad *refusal) {
 	// A form of another site is forbidden too, and signing in does not help it.
-	signIn := bad.status == http.StatusUnauthorized || bad.status == http.StatusForbidden && r.Method == http.MethodGet
+	signIn := bad.status == http.StatusUnauthorized || bad.status == http.StatusMisdirectedRequest || bad.status == http.StatusForbidden && r.Method == http.MethodGet
 	if signIn && strings.Contains(r.Header.Get("Accept"), "text/html") {
-		w.Header().Set("Location", "/login?next="+url.QueryEscape(LocalPath(r.URL.RequestURI())))
+		w.Header().Set("Location", Root(r)+"login?next="+url.QueryEscape(LocalPath(PagePath(r))))
 		w.WriteHeader(http.StatusSeeOther)
 		return
 	}
 	say(w, bad.status, bad.detail)
+}
+
+// Root returns the relative address of the first page, as seen from the page of a request: ./ or ../ and so on. All links and redirects begin with it,
+// so that a proxy may have the pages below a path.
+func Root(r *http.Request) string {
+	return cmp.Or(strings.Repeat("../", max(strings.Count(r.URL.EscapedPath(), "/")-1, 0)), "./")
+}
+
+// PagePath returns the path and query of a request, without TabParameter.
+func PagePath(r *http.Request) string {
+	u, query := *r.URL, r.URL.Query()
+	query.Del(TabParameter)
+	u.RawQuery = query.Encode()
+	return u.RequestURI()
 }
 
 // LocalPath returns the path of a page of this server, or / if next is anything else, such as the address of another site. Browsers take a backslash

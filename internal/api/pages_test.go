@@ -40,21 +40,21 @@ func TestPagesPassTheSameChecks(t *testing.T) {
 		want string // in the body or in Location
 	}{
 		"unix":               {asUnix(browser("GET", "/cluster", "")), 200, "{Name:unix:1000 Role:admin"},
-		"without a right":    {browser("GET", "/cluster?a=1", ""), 303, "/login?next=%2Fcluster%3Fa%3D1"},
+		"without a right":    {browser("GET", "/cluster?a=1", ""), 303, "./login?next=%2Fcluster%3Fa%3D1"},
 		"no browser":         {browser("GET", "/cluster", "", "Accept", "*/*"), 401, "this needs a token"},
 		"form":               {asUnix(browser("POST", "/cluster", "a=b")), 200, "unix:1000"},
-		"form without right": {browser("POST", "/cluster", "a=b"), 303, "/login?next=%2Fcluster"},
+		"form without right": {browser("POST", "/cluster", "a=b"), 303, "./login?next=%2Fcluster"},
 		"another site":       {asUnix(browser("POST", "/cluster", "a=b", "Origin", "http://evil.example")), 403, "another site"},
 		"another site says":  {asUnix(browser("POST", "/cluster", "a=b", "Sec-Fetch-Site", "cross-site")), 403, "another site"},
 		"JSON":               {asUnix(browser("POST", "/cluster", "{}", "Content-Type", "application/json")), 415, "x-www-form-urlencoded"},
 		"form to the API":    {asUnix(browser("POST", "/api/v1/overrides", "a=b")), 415, "application/json"},
-		"Host":               {func() *http.Request { r := browser("GET", "/cluster", ""); r.Host = "evil.example"; return r }(), 421, "host name"},
+		"Host":               {func() *http.Request { r := browser("GET", "/cluster", ""); r.Host = "rota.example.org"; return r }(), 303, "./login?next"},
 	} {
 		w := call(s, c.r)
 		if got := w.Header().Get("Location") + w.Body.String(); w.Code != c.code || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %d %s, want %d %s", name, w.Code, got, c.code, c.want)
 		}
-		if c.code != 421 && strings.HasPrefix(c.r.URL.Path, "/cluster") && w.Header().Get("Referrer-Policy") != "same-origin" {
+		if strings.HasPrefix(c.r.URL.Path, "/cluster") && w.Header().Get("Referrer-Policy") != "same-origin" {
 			t.Errorf("%s: browsers would send the forms of this page with Origin: null", name)
 		}
 	}
@@ -95,6 +95,14 @@ func TestLocalPath(t *testing.T) {
 	} {
 		if got := LocalPath(next); got != want {
 			t.Errorf("LocalPath(%q) = %q, want %q", next, got, want)
+		}
+	}
+}
+
+func TestRoot(t *testing.T) {
+	for path, want := range map[string]string{"/": "./", "/cluster?q=a/b": "./", "/services/a": "../", "/services/a%2Fb": "../", "/a/b/c": "../../"} {
+		if got := Root(httptest.NewRequest("GET", path, nil)); got != want {
+			t.Errorf("%s: %s, want %s", path, got, want)
 		}
 	}
 }

@@ -18,6 +18,18 @@ type rateLimit[K comparable] struct {
 // maxLimited is the maximum number of callers in a rateLimit. Further ones are not limited, so that nobody can lock out others by using many addresses.
 const maxLimited = 10_000
 
+// wait returns how long a caller has to wait, and counts nothing.
+func (l *rateLimit[K]) wait(k K, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	most := time.Duration(l.burst) * l.every
+	at, ok := l.full[k]
+	if !ok || at.Sub(now) > most { // the clock was set back
+		return 0
+	}
+	return max(at.Add(l.every).Sub(now)-most, 0)
+}
+
 // take counts one time of a caller, or returns how long the caller has to wait.
 func (l *rateLimit[K]) take(k K, now time.Time) (wait time.Duration) {
 	l.mu.Lock()

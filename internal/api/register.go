@@ -53,21 +53,6 @@ type Registrant struct {
 	From  netip.Addr // source address of its request; invalid: unknown
 }
 
-// From returns the source address of a request. No other host can keep a TCP connection from this address. It is
-// invalid if the request came through a proxy.
-func From(r *http.Request) netip.Addr {
-	for _, h := range []string{"Forwarded", "X-Forwarded-For", "Via"} {
-		if r.Header.Get(h) != "" {
-			return netip.Addr{}
-		}
-	}
-	a, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return a.Addr().Unmap()
-}
-
 func (s *Server) registerRoutes(a huma.API) {
 	register(s, a, route{method: http.MethodGet, path: "/api/v1/registrations", id: "list-registrations", access: AccessRead, summary: "Hosts that registered"}, s.listRegistrations)
 	register(s, a, route{

@@ -22,7 +22,7 @@ const (
 // on the unix socket.
 func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serve) }
 
-// serve checks all requests in the same order: size, Host header, route, caller, origin. Then it calls the handler. It
+// serve checks all requests in the same order: size, route, caller, origin. Then it calls the handler. It
 // recovers from panics.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	defer s.recover(w, r)
@@ -37,29 +37,22 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	sent := r.Body
 	r.Body = http.MaxBytesReader(w, sent, maxBody)
-	admission := s.admission.Load()
-	if bad := admission.host(r); bad != nil {
-		refuse(w, r, bad)
-		return
-	}
 	_, pattern := s.mux.Handler(r)
 	if pattern == "" {
 		refuse(w, r, s.unrouted(w, r))
 		return
 	}
 	if s.pages[pattern] {
-		h.Set("Referrer-Policy", "same-origin") // with no-referrer, browsers send forms with "Origin: null", as they do for another site
+		h.Set("Referrer-Policy", "same-origin") // with no-referrer, browsers send forms with "Origin: null", which does not tell setCookie of TLS
 		if followsForeignLink(r) {
 			loadAgain(w)
 			return
 		}
 	}
-	c, bad := admission.admit(r, s.access[pattern])
-	if c.ended {
-		s.SignOut(w, r)
-	}
+	g := s.admission.Load().guard
+	c, bad := s.admit(g, r, pattern)
 	if bad == nil {
-		bad = admission.origin(r, s.bodyType(pattern))
+		bad = g.origin(r, s.bodyType(pattern), s.pages[pattern] && (c.hasTab || s.access[pattern] == AccessPublic))
 	}
 	if bad != nil {
 		if bad.status == http.StatusUnauthorized {

@@ -1,175 +1,180 @@
 package api
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/base64"
-	"errors"
-	"math"
+	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
-
-	"github.com/rota-dns/rota/internal/clientlimit"
 )
 
-// sessionLife is how long a browser stays signed in.
-const sessionLife = 12 * time.Hour
-
-// One client may try signInBurst tokens at once, and then one in each signInEvery.
+// Limits of sessions.
 const (
-	signInBurst = 10
-	signInEvery = 6 * time.Second
+	sessionLife = 12 * time.Hour
+	maxSessions = 1000 // of one token or person; a further one ends the oldest
 )
 
-// session is a browser that signed in. Nothing is stored of it here: its cookie has all, with a signature. The key of the signature comes from the token,
-// so that each node with the token accepts the cookie, and none does after the token was changed. Who signed in without a token has a cookie that only this
-// process accepts.
+// TabParameter is the parameter in the addresses of pages that has the second secret of a session.
+const TabParameter = "tab"
+
+// session is a browser that signed in. It is immutable. Its secrets are random, and only this process knows them.
+//
+// Browsers send a cookie to every port of a host (RFC 6265, 8.5), so other programs there get it. Therefore the cookie alone only reads. The role
+// needs tab, too. A page has that secret in its links, but only if its own address had it.
 type session struct {
-	name string // of the token, or of the person
-	role Role   // RoleNone: that of the token
-	ends time.Time
-	key  []byte
+	name  string            // of the token, or of the person
+	actor string            // as in caller
+	token [sha256.Size]byte // as in caller; zero: signed in by `rota login` on the unix socket
+	role  Role              // of a session without a token
+	from  netip.Prefix      // the cookie alone counts only from here; invalid: signed in through a proxy
+	ends  time.Time
+	tab   string
+	form  string // see FormToken; people pass addresses on, so tab cannot do its job
 }
 
-// signer signs for this process.
-type signer struct {
-	key []byte
-	now func() time.Time
+// sessions has the sessions of this process.
+type sessions struct {
+	cookie string // name of the cookie; random, so that nodes on several ports of one host do not replace each other's
+
+	mu   sync.Mutex
+	open map[[sha256.Size]byte]*session // by the hash of the cookie's value, so that the time of a lookup reveals nothing
 }
 
-func newSigner(now func() time.Time) signer {
-	key := make([]byte, sha256.Size)
-	_, _ = rand.Read(key) // never fails
-	return signer{key, now}
+func newSessions() *sessions {
+	return &sessions{cookie: "rota-" + rand.Text()[:10], open: map[[sha256.Size]byte]*session{}}
 }
 
-// sessionKey returns the key for the sessions of a token.
-func (t Token) sessionKey() []byte { return sign(t.hash[:], "rota session") }
-
-func sign(key []byte, text string) []byte {
-	h := hmac.New(sha256.New, key)
-	_, _ = h.Write([]byte(text))
-	return h.Sum(nil)
-}
-
-// roleOfToken stands in a cookie for the role of the token.
-const roleOfToken = "token"
-
-// text returns the part of the cookie that is signed: NAME.ROLE.END.
-func (s *session) text() string {
-	role := roleOfToken
-	if s.role != RoleNone {
-		role = s.role.String()
-	}
-	return base64.RawURLEncoding.EncodeToString([]byte(s.name)) + "." + role + "." + strconv.FormatInt(s.ends.Unix(), 10)
-}
-
-// cookie returns the value of the cookie.
-func (s *session) cookie() string {
-	return s.text() + "." + base64.RawURLEncoding.EncodeToString(sign(s.key, s.text()))
-}
-
-var errCookie = errors.New("not a cookie of rota")
-
-// parseCookie parses the value of a cookie, without its signature, which is verified by comparing the whole value.
-func parseCookie(value string) (session, error) {
-	part := strings.Split(value, ".")
-	if len(part) != 4 {
-		return session{}, errCookie
-	}
-	name, err := base64.RawURLEncoding.DecodeString(part[0])
-	ends, err2 := strconv.ParseInt(part[2], 10, 64)
-	if err != nil || err2 != nil {
-		return session{}, errCookie
-	}
-	s := session{name: string(name), ends: time.Unix(ends, 0)}
-	if part[1] == roleOfToken {
-		return s, nil
-	}
-	if s.role, err = ParseRole(part[1]); err != nil || s.role < RoleViewer {
-		return session{}, errCookie
-	}
-	return s, nil
-}
-
-// cookieName returns the name of the cookie. Browsers take a name with __Host- only from this host by TLS, so that no neighbour can set it.
-func cookieName(r *http.Request) string {
-	if r.TLS != nil {
-		return "__Host-rota"
-	}
-	return "rota"
-}
-
-func setCookie(w http.ResponseWriter, r *http.Request, value string, age time.Duration) {
-	byProxy := strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https") // the browser uses TLS, and a proxy ends it
-	c := &http.Cookie{
-		Name: cookieName(r), Value: value, Path: "/", MaxAge: int(age / time.Second),
-		Secure: r.TLS != nil || byProxy, HttpOnly: true, SameSite: http.SameSiteStrictMode,
-	}
-	if value == "" {
-		c.MaxAge = -1
-	}
-	http.SetCookie(w, c)
-}
-
-// signedIn returns the caller of a request without a token. It is anonymous without the cookie of a valid session.
-func (g guard) signedIn(r *http.Request) caller {
-	cookies := r.CookiesNamed(cookieName(r))
-	for _, x := range cookies {
-		s, err := parseCookie(x.Value)
-		if err != nil || !g.signer.now().Before(s.ends) {
+// add returns the value of the cookie for a new session.
+func (l *sessions) add(x *session, now time.Time) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.open, func(_ [sha256.Size]byte, y *session) bool { return !now.Before(y.ends) })
+	var own int
+	var oldest [sha256.Size]byte
+	for k, y := range l.open {
+		if y.actor != x.actor {
 			continue
 		}
-		c := caller{role: s.role, actor: "login:" + s.name, from: From(r), session: &s}
-		s.key = g.signer.key
-		if s.role == RoleNone {
-			i := slices.IndexFunc(g.tokens, func(t Token) bool { return t.Name == s.name && t.Role != RoleAgent })
-			if i < 0 {
-				continue
-			}
-			t := g.tokens[i]
-			c.role, c.actor, c.token, s.key = t.Role, "token:"+t.Name, t.hash, t.sessionKey()
-		}
-		if subtle.ConstantTimeCompare([]byte(x.Value), []byte(s.cookie())) == 1 {
-			return c
+		if own++; own == 1 || y.ends.Before(l.open[oldest].ends) {
+			oldest = k
 		}
 	}
-	return caller{role: g.anonymous, actor: "anonymous", ended: len(cookies) > 0}
+	if own >= maxSessions {
+		delete(l.open, oldest)
+	}
+	value := rand.Text()
+	l.open[sha256.Sum256([]byte(value))] = x
+	return value
 }
 
-// SignIn signs a browser in with a token of api.tokens, by setting a cookie. The error is for people, with a status code as the API has it.
-func (s *Server) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
-	if from := clientlimit.ParseSource(r.RemoteAddr); from.IsValid() {
-		if wait := s.signIns.take(from, s.o.Now()); wait > 0 {
-			seconds := int(math.Ceil(wait.Seconds()))
-			err := problem(http.StatusTooManyRequests, "too many attempts to sign in from this address: try again in %d seconds", seconds)
-			return huma.ErrorWithHeaders(err, http.Header{"Retry-After": {strconv.Itoa(seconds)}})
+// of returns the session whose cookie a request has, or nil.
+func (l *sessions) of(r *http.Request, now time.Time) *session {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range r.CookiesNamed(l.cookie) { // one for each path at which a proxy has the pages
+		if x := l.open[sha256.Sum256([]byte(c.Value))]; x != nil && now.Before(x.ends) {
+			return x
 		}
 	}
-	t, ok := s.admission.Load().tokenOf(secret)
-	switch {
-	case !ok:
-		s.log.Warn("sign-in refused: unknown token", "from", r.RemoteAddr)
-		return problem(http.StatusUnauthorized, "this token is not known here: api.tokens in the configuration has the tokens")
-	case t.Role == RoleAgent:
-		return problem(http.StatusForbidden, "the token %s has the role agent, which is for programs: use a token with the role viewer, operator or admin", t.Name)
-	}
-	s.startSession(w, r, session{name: t.Name, key: t.sessionKey()})
 	return nil
 }
 
-func (s *Server) startSession(w http.ResponseWriter, r *http.Request, x session) {
-	x.ends = s.o.Now().Add(sessionLife)
-	setCookie(w, r, x.cookie(), sessionLife)
-	s.log.Info("a browser has signed in", "name", x.name, "from", r.RemoteAddr)
+func (l *sessions) remove(x *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.open, func(_ [sha256.Size]byte, y *session) bool { return y == x })
 }
 
-// SignOut removes the cookie of a browser.
-func (s *Server) SignOut(w http.ResponseWriter, r *http.Request) { setCookie(w, r, "", 0) }
+// setCookie sets the cookie, or removes it if age is negative. It has no Path, so browsers take the folder of the form's address (RFC 6265, 5.1.4). That
+// is where the pages are, also below a path of a proxy.
+func (l *sessions) setCookie(w http.ResponseWriter, r *http.Request, value string, age time.Duration) {
+	secure := r.TLS != nil || strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https")
+	if scheme, _, ok := strings.Cut(r.Header.Get("Origin"), "://"); ok { // the browser knows best, whatever a proxy does
+		secure = scheme == "https"
+	}
+	http.SetCookie(w, &http.Cookie{Name: l.cookie, Value: value, MaxAge: int(age / time.Second), Secure: secure, HttpOnly: true, SameSite: http.SameSiteStrictMode})
+}
+
+// roleOf returns the role of a session: RoleNone if its token was changed or removed.
+func (g guard) roleOf(x *session) Role {
+	if x.token == [sha256.Size]byte{} {
+		return x.role
+	}
+	i := slices.IndexFunc(g.tokens, func(t Token) bool { return t.hash == x.token && t.Name == x.name && t.Role != RoleAgent })
+	if i < 0 {
+		return RoleNone
+	}
+	return g.tokens[i].Role
+}
+
+// signedIn returns the caller of a request without a token. It is anonymous without the cookie of a valid session. A session has its role only on pages.
+func (s *Server) signedIn(g guard, r *http.Request, page bool) caller {
+	c := caller{actor: "anonymous", reach: g.reachOf(r)}
+	c.role = g.anonymous(c.reach)
+	x := s.sessions.of(r, s.o.Now())
+	if x == nil {
+		return c
+	}
+	role := g.roleOf(x)
+	hasTab := page && subtle.ConstantTimeCompare([]byte(r.URL.Query().Get(TabParameter)), []byte(x.tab)) == 1
+	if role == RoleNone || !hasTab && x.from.IsValid() && x.from != network(From(r)) {
+		return c
+	}
+	c.actor, c.token, c.session, c.sessionRole, c.hasTab = x.actor, x.token, x, role, hasTab
+	c.role = max(c.role, RoleAnonymous)
+	if hasTab {
+		c.role = max(c.role, role)
+	}
+	return c
+}
+
+// SignIn signs a browser in with a token of api.tokens, by setting a cookie. It returns the value for TabParameter. The error is for people, with a status
+// code as the API has it.
+func (s *Server) SignIn(w http.ResponseWriter, r *http.Request, secret string) (tab string, err error) {
+	t, bad := s.checkToken(r, secret)
+	switch {
+	case bad != nil:
+		return "", problem(bad.status, "%s", bad.detail)
+	case t.Role == RoleAgent:
+		return "", problem(http.StatusForbidden, "the token %s has the role agent, which is for programs: use a token with the role viewer, operator or admin", t.Name)
+	}
+	return s.startSession(w, r, session{name: t.Name, actor: "token:" + t.Name, token: t.hash}), nil
+}
+
+func (s *Server) startSession(w http.ResponseWriter, r *http.Request, x session) (tab string) {
+	now := s.o.Now()
+	x.from, x.ends, x.tab, x.form = network(From(r)), now.Add(sessionLife), rand.Text(), rand.Text()
+	if old := s.sessions.of(r, now); old != nil {
+		if old.actor == x.actor && old.token == x.token { // the pages in other tabs go on working
+			x.tab, x.form = old.tab, old.form
+		}
+		s.endSession(old)
+	}
+	s.sessions.setCookie(w, r, s.sessions.add(&x, now), sessionLife)
+	s.log.Info("a browser has signed in", append([]any{"name", x.name}, senderOf(r).attrs()...)...)
+	return x.tab
+}
+
+// SignOut ends the session of a browser, also for all who have a copy of its cookie.
+func (s *Server) SignOut(w http.ResponseWriter, r *http.Request) {
+	if x := callerOf(r.Context()).session; x != nil {
+		s.endSession(x)
+		s.sessions.setCookie(w, r, "", -time.Second)
+	}
+}
+
+func (s *Server) endSession(x *session) {
+	s.sessions.remove(x)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.lasting {
+		if l.caller.session == x {
+			l.end(errNotAdmitted)
+		}
+	}
+}

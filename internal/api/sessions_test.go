@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/base64"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,46 +9,63 @@ import (
 	"time"
 )
 
-// signIn returns the cookie that a server sets for a secret.
-func signIn(t *testing.T, s *Server, secret string) *http.Cookie {
-	t.Helper()
-	w := httptest.NewRecorder()
-	if err := s.SignIn(w, httptest.NewRequest("POST", "/login", nil), secret); err != nil {
-		t.Fatal(err)
-	}
-	return w.Result().Cookies()[0]
+// visitor is a browser that has signed in.
+type visitor struct {
+	cookie *http.Cookie
+	tab    string
 }
 
-// withCookie is a request of a browser that has the cookie.
-func withCookie(r *http.Request, c *http.Cookie) *http.Request {
-	r.AddCookie(&http.Cookie{Name: c.Name, Value: c.Value})
+func signIn(t *testing.T, s *Server, secret string) visitor {
+	t.Helper()
+	return signInBy(t, s, secret, browser("POST", "/login", ""))
+}
+
+func signInBy(t *testing.T, s *Server, secret string, r *http.Request) visitor {
+	t.Helper()
+	w := httptest.NewRecorder()
+	tab, err := s.SignIn(w, r, secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return visitor{w.Result().Cookies()[0], tab}
+}
+
+// sends adds the secrets of the visitor to a request.
+func (v visitor) sends(r *http.Request) *http.Request {
+	if v.cookie != nil {
+		r.AddCookie(v.cookie)
+	}
+	if v.tab != "" {
+		query := r.URL.Query()
+		query.Set(TabParameter, v.tab)
+		r.URL.RawQuery = query.Encode()
+	}
+	return r
+}
+
+// from sets the peer of a request.
+func from(address string, r *http.Request) *http.Request {
+	r.RemoteAddr = address + ":40000"
 	return r
 }
 
 func TestCookie(t *testing.T) {
 	s := server(t, options(t, night(t)))
-	for url, want := range map[string]string{
-		"http://127.0.0.1/login":  "; Path=/; Max-Age=43200; HttpOnly; SameSite=Strict",
-		"https://127.0.0.1/login": "; Path=/; Max-Age=43200; HttpOnly; Secure; SameSite=Strict",
+	for _, c := range []struct {
+		url     string
+		headers []string
+		secure  bool
+	}{
+		{"http://127.0.0.1/login", nil, false},
+		{"https://127.0.0.1/login", nil, true},
+		{"http://127.0.0.1/login", []string{"X-Forwarded-Proto", "https"}, true},
+		{"http://127.0.0.1/login", []string{"Origin", "https://example.org"}, true},
+		{"https://127.0.0.1/login", []string{"Origin", "http://example.org"}, false},
 	} {
-		w := httptest.NewRecorder()
-		if err := s.SignIn(w, httptest.NewRequest("POST", url, nil), operatorToken); err != nil {
-			t.Fatal(err)
+		got := signInBy(t, s, operatorToken, browser("POST", c.url, "", c.headers...)).cookie
+		if got.Secure != c.secure || !got.HttpOnly || got.SameSite != http.SameSiteStrictMode || got.Path != "" || got.MaxAge != 43200 {
+			t.Errorf("%s %v: %s", c.url, c.headers, got)
 		}
-		got := w.Header().Get("Set-Cookie")
-		if name, _, _ := strings.Cut(got, "="); !strings.HasSuffix(got, want) || (name == "__Host-rota") != strings.HasPrefix(url, "https") || strings.Contains(got, operatorToken) {
-			t.Errorf("%s: %s", url, got)
-		}
-	}
-	r, w := httptest.NewRequest("POST", "http://127.0.0.1/login", nil), httptest.NewRecorder()
-	r.Header.Set("X-Forwarded-Proto", "https")
-	if err := s.SignIn(w, r, operatorToken); err != nil || !w.Result().Cookies()[0].Secure {
-		t.Errorf("behind a proxy with TLS: %v %s", err, w.Header().Get("Set-Cookie"))
-	}
-	w = httptest.NewRecorder()
-	s.SignOut(w, httptest.NewRequest("POST", "/logout", nil))
-	if got := w.Header().Get("Set-Cookie"); got != "rota=; Path=/; Max-Age=0; HttpOnly; SameSite=Strict" {
-		t.Errorf("signed out: %s", got)
 	}
 }
 
@@ -58,46 +74,51 @@ func TestSession(t *testing.T) {
 	now := o.Now()
 	o.Now = func() time.Time { return now }
 	s, other := withPages(t, o), withPages(t, o)
-	cookie := signIn(t, s, operatorToken)
-	changed := func(value string) *http.Cookie { return &http.Cookie{Name: cookie.Name, Value: value} }
-	part := strings.Split(cookie.Value, ".")
-	root := base64.RawURLEncoding.EncodeToString([]byte("root"))
-	for name, c := range map[string]struct {
-		s      *Server
-		cookie *http.Cookie
-		valid  bool
-	}{
-		"here":                             {s, cookie, true},
-		"on a node with the same tokens":   {other, cookie, true},
-		"another name":                     {s, changed(strings.Join([]string{root, part[1], part[2], part[3]}, ".")), false},
-		"another role":                     {s, changed(strings.Join([]string{part[0], "admin", part[2], part[3]}, ".")), false},
-		"another end":                      {s, changed(strings.Join([]string{part[0], part[1], "9" + part[2], part[3]}, ".")), false},
-		"no signature":                     {s, changed(strings.Join(part[:3], ".") + "."), false},
-		"a role of another process's key":  {s, changed((&session{name: "root", role: RoleAdmin, ends: now.Add(time.Hour), key: other.signer.key}).cookie()), false},
-		"a role of this process's own key": {s, changed((&session{name: "root", role: RoleOperator, ends: now.Add(time.Hour), key: s.signer.key}).cookie()), true},
-		"not a cookie of rota":             {s, changed("x"), false},
-	} {
-		w := call(c.s, withCookie(browser("GET", "/cluster", ""), c.cookie))
-		if valid := w.Code == 200 && strings.Contains(w.Body.String(), "Role:operator Session:true"); valid != c.valid {
-			t.Errorf("%s: %d %s", name, w.Code, w.Body)
+	s.Handle("POST /logout", AccessPublic, s.SignOut)
+	valid := func(s *Server, v visitor) bool {
+		w := call(s, v.sends(browser("POST", "/cluster", "a=b")))
+		if got := w.Header().Get("Set-Cookie"); got != "" {
+			t.Errorf("a page sets the cookie %s", got)
 		}
-		if removed := strings.HasPrefix(w.Header().Get("Set-Cookie"), "rota=;"); removed == c.valid {
-			t.Errorf("%s: the cookie is removed: %v", name, removed)
-		}
+		return w.Code == 200 && strings.Contains(w.Body.String(), "Name:ops Role:operator Session:operator")
 	}
-	r := withCookie(httptest.NewRequest("GET", "/api/v1/config", nil), cookie)
-	if w := call(s, r); w.Code != 200 {
-		t.Errorf("the API: %d %s", w.Code, w.Body)
+	v, there := signIn(t, s, operatorToken), signIn(t, other, operatorToken)
+	if !valid(s, v) || !valid(other, there) {
+		t.Fatal("signing in does not work")
 	}
-	r.Header.Set("Authorization", "Bearer wrong-0123456789abcdef")
-	if w := call(s, r); w.Code != 401 {
+	if v.cookie.Name == there.cookie.Name {
+		t.Error("two nodes on one host replace each other's cookie")
+	}
+	if valid(other, v) || valid(other, visitor{&http.Cookie{Name: there.cookie.Name, Value: v.cookie.Value}, v.tab}) {
+		t.Error("it is valid on another node with the same tokens")
+	}
+	if valid(s, visitor{tab: v.tab}) || valid(s, visitor{v.cookie, signIn(t, s, operatorToken).tab}) {
+		t.Error("it is valid without its cookie, or with the address of another session")
+	}
+	if w := call(s, v.sends(browser("GET", "/cluster", "", "Authorization", "Basic YTpi"))); w.Code != 200 {
+		t.Errorf("behind a proxy that asks for a password: %d", w.Code)
+	}
+	if w := call(s, v.sends(browser("GET", "/api/v1/services", "", "Authorization", "Bearer wrong-0123456789abcdef"))); w.Code != 401 {
 		t.Errorf("a wrong token counts less than the cookie: %d", w.Code)
 	}
-	now = now.Add(sessionLife)
-	if w := call(s, withCookie(browser("GET", "/cluster", ""), cookie)); w.Code != 303 {
-		t.Errorf("after its end: %d", w.Code)
+
+	again := signInBy(t, s, operatorToken, visitor{cookie: v.cookie}.sends(browser("POST", "/login", "")))
+	if valid(s, v) || !valid(s, visitor{again.cookie, v.tab}) {
+		t.Error("after signing in again the old cookie is valid, or the open pages are not")
 	}
-	now = now.Add(-time.Hour)
+	if root := signInBy(t, s, adminToken, again.sends(browser("POST", "/login", ""))); root.tab == again.tab {
+		t.Error("who has planted a cookie knows the secret of the next session")
+	}
+
+	v = signIn(t, s, operatorToken)
+	if w := call(s, v.sends(browser("POST", "/logout", ""))); w.Result().Cookies()[0].MaxAge >= 0 || valid(s, v) {
+		t.Errorf("signing out leaves the cookie, or a copy of it is valid: %v", w.Header())
+	}
+	v = signIn(t, s, operatorToken)
+	if now = now.Add(sessionLife); valid(s, v) {
+		t.Error("it is valid after its end")
+	}
+	v = signIn(t, s, operatorToken)
 	for name, token := range map[string]struct {
 		role   Role
 		secret string
@@ -107,56 +128,94 @@ func TestSession(t *testing.T) {
 		if err := s.Admit(a); err != nil {
 			t.Fatal(err)
 		}
-		if w := call(s, withCookie(browser("GET", "/cluster", ""), cookie)); w.Code != 303 || w.Header().Get("Set-Cookie") == "" {
-			t.Errorf("after its token was %s: %d %v", name, w.Code, w.Header())
+		if w := call(s, v.sends(browser("GET", "/cluster", ""))); w.Code != 303 {
+			t.Errorf("after its token was %s: %d", name, w.Code)
 		}
+	}
+	if _, err := s.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil {
+		t.Error("an unknown token signs in")
+	}
+	agent, _ := NewToken("web1", RoleAgent, "agent-0123456789abcdef")
+	if err := s.Admit(Admission{Tokens: []Token{agent}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil || !strings.Contains(err.Error(), "role agent") {
+		t.Errorf("the token of an agent: %v", err)
 	}
 }
 
-func TestSignInIsRefused(t *testing.T) {
+// A program on another port of the host gets the cookie of an administrator from the browser.
+func TestCookieAlone(t *testing.T) {
+	s := withPages(t, options(t, night(t)))
+	s.Handle("GET /page", AccessRead, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte(CallerOf(r.Context()).Tab + " " + s.FormToken(r.Context())))
+	})
+	v := signIn(t, s, adminToken)
+	copied := visitor{cookie: v.cookie}
+	for pattern, access := range s.access {
+		method, path, _ := strings.Cut(pattern, " ")
+		if access <= AccessRead {
+			continue
+		}
+		if w := call(s, copied.sends(httptest.NewRequest(method, path, nil))); w.Code != 401 {
+			t.Errorf("%s: %d", pattern, w.Code)
+		}
+		if w := call(s, v.sends(httptest.NewRequest(method, path, nil))); w.Code != 401 && !s.pages[pattern] {
+			t.Errorf("%s, with the address of a page: %d", pattern, w.Code)
+		}
+	}
+	read := func(v visitor, r *http.Request) (page string, ok bool) {
+		w := call(s, v.sends(r))
+		return w.Body.String(), w.Code == 200
+	}
+	own, _ := read(v, browser("GET", "/page", ""))
+	tab, form, _ := strings.Cut(own, " ")
+	if page, ok := read(copied, browser("GET", "/page", "")); !ok || tab != v.tab || strings.Contains(page, tab) || strings.Contains(page, form) {
+		t.Errorf("with the cookie alone the page has %q, with both secrets %q", page, own)
+	}
+	for name, r := range map[string]*http.Request{
+		"another address":               from("127.0.0.1", browser("GET", "/page", "")),
+		"one that claims to be a proxy": from("127.0.0.1", browser("GET", "/page", "", "X-Forwarded-For", "192.0.2.1")),
+	} {
+		if _, ok := read(copied, r); ok {
+			t.Errorf("it reads from %s", name)
+		}
+	}
+	if _, ok := read(v, from("198.51.100.1", browser("GET", "/page", ""))); !ok {
+		t.Error("an open page ends when the browser gets another address")
+	}
+}
+
+// Who signs in again and again takes no more memory, and ends only sessions of the same token.
+func TestSessionsAreLimited(t *testing.T) {
 	o := options(t, night(t))
 	now := o.Now()
 	o.Now = func() time.Time { return now }
-	agent, err := NewToken("web1", RoleAgent, "agent-0123456789abcdef")
-	if err != nil {
-		t.Fatal(err)
-	}
-	o.Tokens = append(o.Tokens, agent)
 	s := server(t, o)
-	try := func(from, secret, want string) {
-		t.Helper()
-		r, w := httptest.NewRequest("POST", "/login", nil), httptest.NewRecorder()
-		r.RemoteAddr = from
-		got := ""
-		if err := s.SignIn(w, r, secret); err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, want) || (want == "") != (got == "") || (got == "") != (w.Header().Get("Set-Cookie") != "") {
-			t.Errorf("from %s: %q, want %q", from, got, want)
-		}
+	ops, first := signIn(t, s, operatorToken), signIn(t, s, viewerToken)
+	for range maxSessions {
+		now = now.Add(time.Second)
+		signIn(t, s, viewerToken)
 	}
-	try("192.0.2.1:1", "agent-0123456789abcdef", "role agent")
-	try("192.0.2.1:1", "", "not known")
-	for range signInBurst {
-		try("[2001:db8::1]:1", "wrong-0123456789abcdef", "not known")
+	status := func(v visitor) int { return call(s, visitor{cookie: v.cookie}.sends(browser("GET", "/api/v1/services", ""))).Code }
+	if n := len(s.sessions.open); n != maxSessions+1 || status(ops) != 200 || status(first) != 401 {
+		t.Errorf("%d sessions; that of another token: %d, the oldest: %d", n, status(ops), status(first))
 	}
-	try("[2001:db8::2]:1", viewerToken, "try again in 6 seconds")
-	try("[2001:db8:0:1::1]:1", viewerToken, "")
-	now = now.Add(signInEvery)
-	try("[2001:db8::1]:1", viewerToken, "")
 }
 
 // An event stream ends when its session is over or its token is changed.
 func TestStreamEndsWithItsSession(t *testing.T) {
-	for name, end := range map[string]func(s *Server){
-		"over":          func(*Server) { time.Sleep(sessionLife) },
-		"token changed": func(s *Server) { _ = s.Admit(Admission{}) },
+	for name, end := range map[string]func(*Server, visitor){
+		"over":          func(*Server, visitor) { time.Sleep(sessionLife) },
+		"token changed": func(s *Server, _ visitor) { _ = s.Admit(Admission{}) },
+		"signed out":    func(s *Server, v visitor) { call(s, v.sends(browser("POST", "/logout", ""))) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o := options(t, night(t))
 			o.Now = time.Now
 			s := server(t, o)
-			cookie := signIn(t, s, viewerToken)
+			v := signIn(t, s, viewerToken)
+			s.Handle("POST /logout", AccessPublic, s.SignOut)
 			s.Handle("GET /stream", AccessKnown, func(_ http.ResponseWriter, r *http.Request) {
 				ctx, done := s.whileAdmitted(r)
 				defer done()
@@ -165,14 +224,14 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 			began := time.Now()
 			ended := make(chan time.Duration, 1)
 			go func() {
-				call(s, withCookie(browser("GET", "/stream", ""), cookie))
+				call(s, v.sends(browser("GET", "/stream", "")))
 				ended <- time.Since(began)
 			}()
 			synctest.Wait()
 			if len(ended) > 0 {
 				t.Fatal("it ended early")
 			}
-			end(s)
+			end(s, v)
 			synctest.Wait()
 			if len(ended) == 0 {
 				t.Fatalf("%s: it goes on", name)
@@ -181,36 +240,18 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 	}
 }
 
-func FuzzParseCookie(f *testing.F) {
-	f.Add((&session{name: "ops", ends: t0}).cookie())
-	f.Add((&session{name: "a.b\n", role: RoleAdmin, ends: t0}).cookie())
-	f.Add("...")
-	f.Fuzz(func(t *testing.T, value string) {
-		s, err := parseCookie(value)
-		if err != nil {
-			return
-		}
-		if s.role != RoleNone && s.role < RoleViewer {
-			t.Errorf("%q has the role %v", value, s.role)
-		}
-		if again, err := parseCookie(s.cookie()); err != nil || again.name != s.name || again.role != s.role || !again.ends.Equal(s.ends) {
-			t.Errorf("%q is %+v, and written again %+v: %v", value, s, again, err)
-		}
-	})
-}
-
 // Whoever opens the page of rota demo is an operator.
-func TestAnonymousRole(t *testing.T) {
+func TestLocalRole(t *testing.T) {
 	o := options(t, night(t))
-	o.AnonymousRole = RoleOperator
+	o.LocalRole = RoleOperator
 	s := withPages(t, o)
-	if w := call(s, browser("POST", "/cluster", "a=b")); w.Code != 200 || !strings.Contains(w.Body.String(), "Name:anonymous Role:operator Session:false") {
+	if w := call(s, from("127.0.0.1", browser("POST", "/cluster", "a=b"))); w.Code != 200 || !strings.Contains(w.Body.String(), "Name:anonymous Role:operator Session:none") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	if w := call(s, httptest.NewRequest("POST", "/api/v1/reload", nil)); w.Code != 403 {
+	if w := call(s, from("127.0.0.1", httptest.NewRequest("POST", "/api/v1/reload", nil))); w.Code != 403 {
 		t.Errorf("an admin's request: %d %s", w.Code, w.Body)
 	}
-	o.AnonymousRole = RoleAgent
+	o.LocalRole = RoleAgent
 	if _, err := New(o); err == nil {
 		t.Error("everybody may be an agent")
 	}

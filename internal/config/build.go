@@ -353,7 +353,7 @@ func (b *builder) api() {
 	a.Listen = defaultListen
 	b.readMap(apiKeys, n, a)
 	if n.get("dashboard").get("anonymous") == nil {
-		a.AnonymousRead = isLoopback(a.Listen)
+		a.AnonymousLocal = isLoopback(a.Listen)
 	}
 	if a.TokensInClear() && n.get("tls") == nil {
 		hint := "add tls: auto, and rota makes a certificate"

@@ -120,13 +120,14 @@ const (
 
 // API is the HTTP listener.
 type API struct {
-	Listen        string // host:port; empty: only the unix socket in the data directory
-	CertFile      string // PEM; both or none
-	KeyFile       string
-	AutoTLS       bool // instead of files: with a certificate that rota makes
-	AnonymousRead bool // whoever connects may look
-	AnonymousActs bool // whoever connects may do what an operator may; no key sets it, only `rota demo`
-	Tokens        []Token
+	Listen         string // host:port; empty: only the unix socket in the data directory
+	CertFile       string // PEM; both or none
+	KeyFile        string
+	AutoTLS        bool // instead of files: with a certificate that rota makes
+	AnonymousRead  bool // whoever connects may look
+	AnonymousLocal bool // programs of this machine may look, but not the clients of a proxy
+	AnonymousActs  bool // programs of this machine may do what an operator may; no key sets it, only `rota demo`
+	Tokens         []Token
 }
 
 // TokensInClear reports whether tokens cross the network without TLS.

@@ -117,10 +117,18 @@ var apiTLSKeys = certificateKeys(func(a *API) *string { return &a.CertFile }, fu
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "read: whoever connects may look; none. Default: read on a loopback address, none elsewhere.",
-		shape: word("none", "read"),
-		bind: by(func(_ *scope, n *node, a *API) { a.AnonymousRead = n.text == "read" }, func(a *API) any {
-			return map[bool]string{true: "read", false: "none"}[a.AnonymousRead]
+		key: "anonymous", doc: "Who may look without a token. read: whoever connects; local: programs of this machine, but not the clients of a proxy; none. Default: local on a loopback address, none elsewhere.",
+		shape: word("none", "local", "read"),
+		bind: by(func(_ *scope, n *node, a *API) {
+			a.AnonymousRead, a.AnonymousLocal = n.text == "read", n.text == "local"
+		}, func(a *API) any {
+			switch {
+			case a.AnonymousRead:
+				return "read"
+			case a.AnonymousLocal:
+				return "local"
+			}
+			return "none"
 		}),
 	},
 }

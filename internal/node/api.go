@@ -95,8 +95,11 @@ func (n *Node) admissionOf(c config.API) (api.Admission, error) {
 func admissionOf(c config.API) (api.Admission, error) {
 	tokens, err := tokensOf(c)
 	a := api.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens}
-	if c.AnonymousActs {
-		a.AnonymousRole = api.RoleOperator
+	switch {
+	case c.AnonymousActs:
+		a.LocalRole = api.RoleOperator
+	case c.AnonymousLocal:
+		a.LocalRole = api.RoleAnonymous
 	}
 	return a, err
 }

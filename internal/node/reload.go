@@ -318,7 +318,9 @@ func untilRestart(old, next *config.Config) (now *config.Config, held bool, err 
 	mixed.Node.Sandbox, mixed.Log, mixed.Metrics = old.Node.Sandbox, old.Log, old.Metrics
 	if mixed.API.Listen != old.API.Listen {
 		mixed.API.Listen = old.API.Listen
-		mixed.API.AnonymousRead = old.API.AnonymousRead && next.API.AnonymousRead // its default depends on the address
+		// Who may read without a token depends on the address, so only what both allow counts.
+		mixed.API.AnonymousRead = old.API.AnonymousRead && next.API.AnonymousRead
+		mixed.API.AnonymousLocal = (old.API.AnonymousRead || old.API.AnonymousLocal) && (next.API.AnonymousRead || next.API.AnonymousLocal) && !mixed.API.AnonymousRead
 	}
 	if healthagents(old) != healthagents(next) {
 		mixed.Healthagent = old.Healthagent

@@ -83,6 +83,11 @@ func TestWhatNeedsARestart(t *testing.T) {
 	if now, _, _ := untilRestart(&open, &base); now.API.AnonymousRead {
 		t.Error("whoever connects over the network may read until the restart")
 	}
+	local := base
+	local.API = config.API{Listen: "127.0.0.1:8081", AnonymousLocal: true}
+	if now, _, _ := untilRestart(&base, &local); now.API.AnonymousRead || !now.API.AnonymousLocal {
+		t.Errorf("from read to local: %+v", now.API)
+	}
 }
 
 // A revoked token is refused at once, also for its event streams, whatever else changes in the file and before anything

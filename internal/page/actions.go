@@ -59,12 +59,12 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 		p.Preview, err = s.preview(r, name, p.Asked, request)
 	case "order":
 		if _, err = s.api.SetOverride(r.Context(), request); err == nil {
-			http.Redirect(w, r, servicePath(name), http.StatusSeeOther)
+			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
 	case "ready":
 		if _, err = s.api.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true}); err == nil {
-			http.Redirect(w, r, servicePath(name), http.StatusSeeOther)
+			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
 	case "probe":

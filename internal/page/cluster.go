@@ -265,5 +265,5 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 		s.showCluster(w, r, &notice{Bad: true, Text: err.Error()}, statusOf(err))
 		return
 	}
-	http.Redirect(w, r, "/cluster", http.StatusSeeOther)
+	placeOf(r).redirect(w, "/cluster")
 }

@@ -40,5 +40,5 @@ func (s *Site) switchDemo(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	placeOf(r).redirect(w, "/")
 }

@@ -10,6 +10,7 @@ import (
 
 // frame is what all pages have in common.
 type frame struct {
+	place
 	Title    string // in the browser's tab, after which comes the program's name
 	Icon     string // of the browser's tab
 	Path     string // of this page, with its query
@@ -46,7 +47,13 @@ func (f *frame) shownBy() string {
 	return ", shown by " + f.Node
 }
 
-func (f *frame) escapedPath() string { return url.QueryEscape(f.Path) }
+// signIn returns the address of the form for signing in, which leads back here.
+func (f *frame) signIn() string { return f.file("/login?next=" + url.QueryEscape(f.Path)) }
+
+func (f *frame) signedIn() bool { return f.Caller.Session != api.RoleNone }
+
+// onlyReads reports whether the session could change something if the address of the page had its secret.
+func (f *frame) onlyReads() bool { return api.AccessOperator.Allows(f.Caller.Session) && f.Tab == "" }
 
 // heading is the headline of a page.
 type heading struct {

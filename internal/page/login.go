@@ -24,6 +24,9 @@ func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, statu
 	if p.Text = "With a token you can change what its role allows."; !api.AccessRead.Allows(f.Caller.Role) {
 		p.Text = "These pages are only for those who have a token."
 	}
+	if f.onlyReads() {
+		p.Text = "You have opened this page without a link of your session, so you can only look. Sign in again to change something."
+	}
 	if p.Code != "" {
 		p.Text = "This address signs you in without a token, once."
 	}
@@ -37,17 +40,18 @@ func (s *Site) login(w http.ResponseWriter, r *http.Request) {
 		s.showLogin(w, r, &login{Next: next, Code: code, Notice: &notice{Bad: true, Text: err.Error()}}, statusOf(err))
 		return
 	}
+	to := placeOf(r)
 	var err error
 	if code != "" {
-		err = s.api.SignInByCode(w, r, code)
+		to.Tab, err = s.api.SignInByCode(w, r, code)
 	} else {
-		err = s.api.SignIn(w, r, strings.TrimSpace(r.PostFormValue("token")))
+		to.Tab, err = s.api.SignIn(w, r, strings.TrimSpace(r.PostFormValue("token")))
 	}
 	if err != nil {
 		s.showLogin(w, r, &login{Next: next, Notice: &notice{Bad: true, Text: err.Error()}}, statusOf(err))
 		return
 	}
-	http.Redirect(w, r, next, http.StatusSeeOther)
+	to.redirect(w, next)
 }
 
 func (s *Site) logout(w http.ResponseWriter, r *http.Request) {
@@ -56,5 +60,5 @@ func (s *Site) logout(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.api.SignOut(w, r)
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	place{Root: api.Root(r)}.redirect(w, "/")
 }

@@ -76,7 +76,7 @@ const (
 
 func (s *Site) frame(r *http.Request, section string) *frame {
 	f := &frame{
-		Section: section, Path: r.URL.RequestURI(), Version: s.version, Now: s.now(), Caller: api.CallerOf(r.Context()),
+		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now(), Caller: api.CallerOf(r.Context()),
 		Embed: r.FormValue("embed") == "1", Icon: "up",
 	}
 	if api.AccessRead.Allows(f.Caller.Role) {

@@ -91,7 +91,7 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	}
 	now := func() time.Time { return start.Add(time.Minute) }
 	o := api.Options{
-		Source: src, Append: src.Append, Records: src.Records, Node: "ams", Version: "v1", Now: now, Admission: api.Admission{AnonymousRole: api.RoleOperator},
+		Source: src, Append: src.Append, Records: src.Records, Node: "ams", Version: "v1", Now: now, Admission: api.Admission{LocalRole: api.RoleOperator},
 	}
 	for _, f := range change {
 		f(&o)
@@ -106,7 +106,7 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 
 func ask(h http.Handler, method, path string, form url.Values) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, path, strings.NewReader(form.Encode()))
-	r.Host = "127.0.0.1:8080"
+	r.Host, r.RemoteAddr = "127.0.0.1:8080", "127.0.0.1:40000"
 	if method == http.MethodPost {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
@@ -180,7 +180,7 @@ func TestOverriddenService(t *testing.T) {
 func TestFindFailedAddress(t *testing.T) {
 	_, h := siteWith(t, 2)
 	for query, want := range map[string]bool{"192.0.2.2": true, "192.0.2.3": false, "192.0.2.99": false} {
-		if got := strings.Contains(ask(h, http.MethodGet, "/?q="+query, nil).Body.String(), `<a class="m" href="/services/s00000.example.org"`); got != want {
+		if got := strings.Contains(ask(h, http.MethodGet, "/?q="+query, nil).Body.String(), `<a class="m" href="./services/s00000.example.org"`); got != want {
 			t.Errorf("%s finds the service: %v, want %v", query, got, want)
 		}
 	}
@@ -218,7 +218,7 @@ func TestHeldChangeLeadsToItsRelease(t *testing.T) {
 		}
 	})
 	for _, path := range []string{"/", "/services/s00001.example.org"} {
-		if body := ask(h, http.MethodGet, path, nil).Body.String(); !strings.Contains(body, `href="/cluster#held"`) {
+		if body := ask(h, http.MethodGet, path, nil).Body.String(); !strings.Contains(body, `./cluster#held"`) {
 			t.Errorf("%s does not lead to the release:\n%s", path, body)
 		}
 	}
@@ -307,11 +307,11 @@ func TestManyServices(t *testing.T) {
 	if len(page) > 300_000 {
 		t.Errorf("the overview has %d bytes", len(page))
 	}
-	rows := regexp.MustCompile(`<a class="m" href="/services/([^"]+)"`).FindAllStringSubmatch(page, -1)
+	rows := regexp.MustCompile(`<a class="m" href="./services/([^"]+)"`).FindAllStringSubmatch(page, -1)
 	if len(rows) != rowsOnPage || rows[0][1] != "s00000.example.org" {
 		t.Errorf("%d rows, the first is %v", len(rows), rows[:1])
 	}
-	more := regexp.MustCompile(`href="(/\?after=[^"#]*)`).FindStringSubmatch(page)
+	more := regexp.MustCompile(`href="\.(/\?after=[^"#]*)`).FindStringSubmatch(page)
 	if more == nil || !strings.Contains(ask(h, http.MethodGet, more[1], nil).Body.String(), "s00100.example.org") {
 		t.Errorf("the next page is %v", more)
 	}

@@ -34,8 +34,11 @@ check(/refused|connect/.test(await page.locator("#problems").innerText()), "the 
 
 const looker = await open({});
 await signIn(looker);
+const tab = new URL(looker.url()).searchParams.get("tab");
 for (const path of ["/", service, "/cluster", "/events", "/login", "/services/none.example", "/?q=health:none"]) {
-  await looker.goto(nodes[0] + path);
+  const to = new URL(nodes[0] + path);
+  to.searchParams.set("tab", tab);
+  await looker.goto(to.href);
   for (const colorScheme of ["light", "dark"]) {
     for (const width of [320, 1440]) {
       await looker.emulateMedia({colorScheme});
@@ -95,7 +98,8 @@ await to(plain.getByRole("button", {name: "Bring it back"}));
 await Promise.all([plain.waitForNavigation(), plain.keyboard.press("Enter")]); // the DNS may be faster than the page
 await ask("wait until all answer all endpoints");
 
-await plain.goto(nodes[0] + "/cluster");
+await to(plain.getByRole("link", {name: "Cluster", exact: true}));
+await Promise.all([plain.waitForNavigation(), plain.keyboard.press("Enter")]);
 await to(plain.locator("#freeze input[name=reason]"));
 await plain.keyboard.type("the network is being moved");
 await plain.keyboard.press("Enter");

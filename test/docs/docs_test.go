@@ -71,7 +71,7 @@ func read(t *testing.T, page string) string {
 	return string(b)
 }
 
-var known = []string{"sh", "console", "yaml", "text", "ini", "json", "nginx"}
+var known = []string{"sh", "console", "yaml", "text", "ini", "json", "nginx", "haproxy", "caddyfile"}
 
 func blocks(t *testing.T, page string) []block {
 	t.Helper()

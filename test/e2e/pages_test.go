@@ -15,9 +15,14 @@ import (
 // browserScript runs a script of test/browser on the machine of the client. answer does what the script asks for.
 func (c *cluster) browserScript(name string, env []string, answer func(what string) string) {
 	c.t.Helper()
+	runBrowser(c.t, c.client, name, env, answer)
+}
+
+func runBrowser(t testing.TB, on *machine, name string, env []string, answer func(what string) string) {
+	t.Helper()
 	dir, err := filepath.Abs("../browser")
 	if err != nil {
-		c.t.Fatal(err)
+		t.Fatal(err)
 	}
 	chromium, err := exec.LookPath("chromium")
 	if err == nil {
@@ -25,19 +30,19 @@ func (c *cluster) browserScript(name string, env []string, answer func(what stri
 	}
 	switch {
 	case err != nil && os.Getenv("ROTA_BROWSER") == "required":
-		c.t.Fatalf("no browser: %v", err)
+		t.Fatalf("no browser: %v", err)
 	case err != nil:
-		c.t.Skipf("this needs Debian's chromium, and `npm ci` in test/browser: %v", err)
+		t.Skipf("this needs Debian's chromium, and `npm ci` in test/browser: %v", err)
 	}
 	script := exec.Command("node", filepath.Join(dir, name))
 	script.Env = append(append(os.Environ(), "CHROMIUM="+chromium), env...)
 	stdin, err := script.StdinPipe()
 	if err != nil {
-		c.t.Fatal(err)
+		t.Fatal(err)
 	}
 	r, w := io.Pipe()
 	script.Stdout, script.Stderr = w, w
-	p := launch(c.t, c.client, script)
+	p := launch(t, on, script)
 	defer p.kill()
 	go func() {
 		<-p.done
@@ -50,10 +55,10 @@ func (c *cluster) browserScript(name string, env []string, answer func(what stri
 			continue
 		}
 		done = done || lines.Text() == "DONE"
-		c.t.Log(lines.Text())
+		t.Log(lines.Text())
 	}
 	if !done {
-		c.t.Fatalf("%s did not come to its end", name)
+		t.Fatalf("%s did not come to its end", name)
 	}
 }
 

@@ -4,6 +4,18 @@
   const find = (selector, root = document) => root.querySelector(selector);
   const live = find("#live"), query = find("#q");
 
+  // A session changes something only with the secret "tab" in the address. A bookmark has none, so it is taken from the browser's storage, which other
+  // ports of this host cannot read.
+  const {tab, live: changes, onlyReads} = document.body.dataset;
+  try {
+    const name = "rota " + new URL(changes, location.href).pathname, here = new URL(location.href), kept = localStorage.getItem(name);
+    if (tab) localStorage.setItem(name, tab);
+    if (onlyReads != null && kept && kept != here.searchParams.get("tab")) {
+      here.searchParams.set("tab", kept);
+      return location.replace(here);
+    }
+  } catch {} // storage may be forbidden
+
   // A part in which somebody types or has chosen something is left alone.
   const inUse = part => part.contains(document.activeElement) && document.activeElement !== document.body ||
     [...part.querySelectorAll("input:not([type=hidden]),select")].some(i => i.type == "checkbox" ? i.checked != i.defaultChecked :
@@ -11,6 +23,7 @@
 
   const show = async () => {
     const answer = await fetch(location.href, {headers: {Accept: "text/html"}});
+    if (answer.redirected) return location.replace(answer.url); // the session is over, and the links of that page are relative to its own address
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (!find("main", next)) throw new Error("no page");
     const old = [...document.querySelectorAll("[data-part]")], parts = [...next.querySelectorAll("[data-part]")];
@@ -67,14 +80,14 @@
     const wanted = !document.hidden && (!live || find("input", live).checked);
     if (!wanted && stream) { stream.close(); stream = null; }
     if (!wanted || stream) return;
-    stream = new EventSource("/live");
+    stream = new EventSource(changes);
     stream.onmessage = e => { if (e.data != seen || !lost.hidden) { seen = e.data; refresh(); } };
-    // The browser connects again by itself, unless the server has refused, since too many pages are open.
-    stream.onerror = () => {
-      refresh(); // tells the reader if the server is away
-      if (stream?.readyState != EventSource.CLOSED) return;
-      stream = null;
-      setTimeout(() => { refresh(); follow(); }, 30000);
+    // The browser connects again by itself, unless it was refused: by a proxy while the server is away, or by the server since too many pages are open.
+    stream.onerror = async () => {
+      const refused = stream?.readyState == EventSource.CLOSED;
+      if (refused) stream = null;
+      await refresh(); // tells the reader if the server is away
+      if (refused) setTimeout(follow, lost.hidden ? 30000 : 2000);
     };
   };
   document.addEventListener("visibilitychange", follow);

@@ -1,0 +1,82 @@
+package api
+
+import (
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/rota-dns/rota/internal/clientlimit"
+)
+
+// A client may send guessBurst wrong tokens at once, and then one in each guessEvery. All clients of one proxy together may send guessClients times
+// as many, because anybody can claim to be a proxy with ever new clients.
+const (
+	guessBurst   = 10
+	guessEvery   = 6 * time.Second
+	guessClients = 10
+)
+
+// guessDelay is how long each token of a sender waits who has sent too many wrong ones. Right tokens wait, too: a quick answer to them would tell that the
+// others are wrong. They are not refused, because their holder may share the address with the sender.
+const guessDelay = 2 * time.Second
+
+// maxDelayed limits the requests that wait, and so the guesses in each guessDelay. It leaves half of maxConns to others.
+var maxDelayed = clientlimit.Limits{All: maxConns.All / 2, PerClient: maxConns.PerClient / 2}
+
+// guesses counts wrong tokens.
+type guesses struct {
+	clients rateLimit[[2]netip.Prefix] // by peer and client
+	peers   rateLimit[netip.Prefix]
+	delayed *clientlimit.Counter // by peer
+}
+
+func newGuesses() *guesses {
+	return &guesses{
+		clients: rateLimit[[2]netip.Prefix]{burst: guessBurst, every: guessEvery},
+		peers:   rateLimit[netip.Prefix]{burst: guessBurst * guessClients, every: guessEvery / guessClients},
+		delayed: clientlimit.NewCounter(maxDelayed),
+	}
+}
+
+// network returns the addresses that count as one client with a.
+func network(a netip.Addr) netip.Prefix {
+	return clientlimit.Source(net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
+}
+
+// checkToken returns the token with this secret. All secrets of the API and of the form for signing in are checked here.
+func (s *Server) checkToken(r *http.Request, secret string) (Token, *refusal) {
+	from, g, now := senderOf(r), s.guesses, s.o.Now()
+	peer := network(from.peer)
+	client := [2]netip.Prefix{peer, network(from.client)}
+	delayed := g.clients.wait(client, now) > 0 || g.peers.wait(peer, now) > 0
+	if delayed && !g.delay(r, peer) {
+		return Token{}, &refusal{http.StatusTooManyRequests, "too many wrong tokens come from this address, so this one was not checked: try again in some seconds"}
+	}
+	t, ok := s.admission.Load().tokenOf(secret)
+	if ok {
+		return t, nil
+	}
+	now = s.o.Now()
+	g.clients.take(client, now)
+	if !delayed { // otherwise one client could use up what all of a proxy have
+		g.peers.take(peer, now)
+	}
+	s.log.Warn("wrong token", from.attrs()...) // the log makes summaries of repeated lines
+	return Token{}, &refusal{http.StatusUnauthorized, "the token is not known here: api.tokens in the configuration has the tokens"}
+}
+
+// delay waits for guessDelay. It returns false if too many wait already, or if the request ends first.
+func (g *guesses) delay(r *http.Request, peer netip.Prefix) bool {
+	leave := g.delayed.Acquire(peer)
+	if leave == nil {
+		return false
+	}
+	defer leave()
+	select {
+	case <-time.After(guessDelay):
+		return true
+	case <-r.Context().Done():
+		return false
+	}
+}

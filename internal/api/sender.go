@@ -1,0 +1,101 @@
+package api
+
+import (
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// proxyHeaders are the headers that proxies add to a request.
+var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"}
+
+// proxied reports whether a request shows that it came through a proxy. Any client can make it look so; that must never give it a right.
+func proxied(r *http.Request) bool {
+	bareNginx := r.Proto == "HTTP/1.0" && r.Header.Get("Connection") == "close" // proxy_pass alone adds no header, and sends rota's own address in Host
+	return bareNginx || slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
+}
+
+// peerAddress returns the address at the other end of the connection. It is invalid on the unix socket.
+func peerAddress(r *http.Request) netip.Addr {
+	a, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return a.Addr().Unmap()
+}
+
+// From returns the source address of a request. No other host can keep a TCP connection from this address. It is
+// invalid if the request came through a proxy.
+func From(r *http.Request) netip.Addr {
+	if proxied(r) {
+		return netip.Addr{}
+	}
+	return peerAddress(r)
+}
+
+// sender is who sent a request, as far as it can be told.
+type sender struct {
+	peer   netip.Addr
+	client netip.Addr // as the peer names it in X-Forwarded-For, which proves nothing; otherwise the peer
+}
+
+func senderOf(r *http.Request) sender {
+	x := sender{peerAddress(r), peerAddress(r)}
+	list := strings.Join(r.Header.Values("X-Forwarded-For"), ",")
+	last := list[strings.LastIndexByte(list, ',')+1:] // a proxy appends to what its client sent
+	if a, err := netip.ParseAddr(strings.TrimSpace(last)); err == nil {
+		x.client = a.Unmap().WithZone("") // a zone may be any text
+	}
+	return x
+}
+
+// attrs returns the sender for a line of the log.
+func (x sender) attrs() []any {
+	if x.client == x.peer {
+		return []any{"from", x.peer.String()}
+	}
+	return []any{"from", x.client.String(), "via", x.peer.String()}
+}
+
+// reach says how a request over TCP has reached the server. It decides what a caller without a token may do.
+type reach uint8
+
+const (
+	reachRemote  reach = iota // from another machine, or through a proxy
+	reachLocal                // from a program of this machine
+	reachRebound              // on loopback, straight from a browser that takes rota for another site
+)
+
+// reachOf returns the reach of a request. The page of another site can resolve its own name to 127.0.0.1, and read rota's answers as its own
+// (DNS rebinding). Its requests have that name in the Host header, with rota's port. Those of a proxy have the proxy's port.
+func (g guard) reachOf(r *http.Request) reach {
+	if !peerAddress(r).IsLoopback() {
+		return reachRemote
+	}
+	host := url.URL{Host: r.Host}
+	name, port := strings.ToLower(strings.TrimSuffix(host.Hostname(), ".")), host.Port()
+	if _, err := netip.ParseAddr(name); err == nil || slices.Contains(g.hosts, name) {
+		if proxied(r) {
+			return reachRemote
+		}
+		return reachLocal
+	}
+	if port == "" {
+		port = map[bool]string{true: "80", false: "443"}[r.TLS == nil]
+	}
+	if own, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok && strconv.Itoa(own.Port) == port {
+		return reachRebound
+	}
+	return reachRemote
+}
+
+// hostNames returns the names that a Host header may have for this machine, besides its addresses.
+func hostNames() []string {
+	names := []string{"localhost"}
+	if h, err := os.Hostname(); err == nil {
+		names = append(names, strings.ToLower(strings.TrimSuffix(h, ".")))
+	}
+	return names
+}
