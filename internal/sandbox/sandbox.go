@@ -29,7 +29,7 @@ func (l *Limits) Missing(n Needs) (missing []error) {
 		return nil
 	}
 	for _, path := range n.Files {
-		for _, folder := range foldersOf(path) {
+		for _, folder := range unique(foldersOf(path)) {
 			if !slices.ContainsFunc(l.folders, func(allowed string) bool { return isBelow(folder, allowed) }) {
 				missing = append(missing, fmt.Errorf("%s: since its start rota can write only in %s (node.sandbox)", path, strings.Join(l.folders, ", ")))
 				break
@@ -48,6 +48,43 @@ func isBelow(path, dir string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
+// systemFolders are patterns for the directories that stay while a system runs.
+var systemFolders = []string{"/var/lib", "/var/log", "/var/cache", "/var/opt", "/var/local", "/var/tmp", "/usr/local", "/dev/*", "/proc/*", "/home/*", "/*"}
+
+// allowedFor returns the directories to allow, so that the process can write in dirs. Landlock allows a directory, not its path, and no right can be
+// added later. But a deploy or a restore may replace the directory or one above it, or change a link on the path. So it gets the directories of the
+// system above them: for each path as it is written, and with links followed.
+func allowedFor(dirs ...string) []string {
+	var out []string
+	for _, dir := range dirs {
+		if dir, err := filepath.Abs(dir); err == nil {
+			out = append(out, systemFolderOf(dir), systemFolderOf(followLinks(dir)))
+		}
+	}
+	return unique(out)
+}
+
+// systemFolderOf returns the nearest of systemFolders that is an absolute path or above it.
+func systemFolderOf(dir string) string {
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if slices.ContainsFunc(systemFolders, func(pattern string) bool { fits, _ := filepath.Match(pattern, dir); return fits }) {
+			break
+		}
+	}
+	return dir
+}
+
+// followLinks returns where an absolute path leads, as far as it exists.
+func followLinks(path string) string {
+	if found, err := filepath.EvalSymlinks(path); err == nil {
+		return found
+	}
+	if up := filepath.Dir(path); up != path {
+		return filepath.Join(followLinks(up), filepath.Base(path))
+	}
+	return path
+}
+
 // foldersOf returns the directories in which a file is written: where its name is, and where the file is to which the name leads.
 func foldersOf(path string) []string {
 	path, err := filepath.Abs(path)
@@ -61,7 +98,7 @@ func foldersOf(path string) []string {
 	if file, err := filepath.EvalSymlinks(path); err == nil && filepath.Dir(file) != "/dev" {
 		dirs = append(dirs, filepath.Dir(file))
 	}
-	return unique(dirs)
+	return dirs
 }
 
 // partsOf returns a directory and what links in it lead to, since somebody may have moved a part of it to another disk.
@@ -85,17 +122,14 @@ func partsOf(dir string) []string {
 		}
 		out = append(out, target)
 	}
-	return unique(out)
+	return out
 }
 
 // unique returns the directories, each once, with links followed.
 func unique(dirs []string) []string {
 	var out []string
 	for _, d := range dirs {
-		if found, err := filepath.EvalSymlinks(d); err == nil {
-			d = found
-		}
-		if !slices.Contains(out, d) {
+		if d = followLinks(d); !slices.Contains(out, d) {
 			out = append(out, d)
 		}
 	}

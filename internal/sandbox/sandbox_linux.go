@@ -36,9 +36,9 @@ const (
 const minimumABI = 2
 
 // Places where every process may write. They are for libraries, and for programs that a reload adds. In /run/rota is the socket of the API if the data
-// directory is read-only.
+// directory is read-only; it is made once, at the start.
 var (
-	commonDirs  = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm", "/dev/pts", "/run/rota"}
+	commonDirs  = append(allowedFor(os.TempDir()), "/tmp", "/var/tmp", "/dev/shm", "/dev/pts", "/run/rota")
 	commonFiles = []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/tty"}
 )
 
@@ -89,6 +89,7 @@ func limitWriting(n Needs) ([]string, error) {
 	for _, path := range n.Files {
 		own = append(own, foldersOf(path)...)
 	}
+	own = allowedFor(own...)
 	if i := slices.IndexFunc(own, missing); i >= 0 {
 		return nil, fmt.Errorf("%s cannot be allowed, because it does not exist yet or cannot be read", own[i])
 	}

@@ -1,15 +1,16 @@
 package sandbox
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -20,6 +21,9 @@ import (
 
 // insideDir names the directory for TestMain to work in, in a process of its own: nothing that Enter does can be undone.
 const insideDir = "ROTA_TEST_SANDBOX"
+
+// entered is the line that this process prints after Enter.
+const entered = "entered"
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(insideDir); dir != "" {
@@ -35,11 +39,18 @@ func TestMain(m *testing.M) {
 // workInside does what rota does with files, on several threads, and what it must not do.
 func workInside(dir string, programs bool) error {
 	commonDirs = []string{"/dev/shm"} // the test's directory is below /tmp
-	n := Needs{DataDir: filepath.Join(dir, "data"), Files: []string{filepath.Join(dir, "zones", "example.org")}}
+	systemFolders = []string{filepath.Join(dir, "*")}
+	in := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
+	n := Needs{DataDir: in("lib/data"), Files: []string{in("srv/dns/zones/example.org"), in("opt/current/example.net"), in("log/rota/log")}}
 	if programs {
 		n.Programs = []string{"a test"}
 	}
 	limits := Enter(n, slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	// The test replaces the directories now, and then closes the standard input.
+	fmt.Println(entered)
+	if _, err := io.ReadAll(os.Stdin); err != nil {
+		return err
+	}
 	var errs []error
 	check := func(what string, err error, allowed bool) {
 		if allowed && err != nil || !allowed && !errors.Is(err, fs.ErrPermission) {
@@ -50,24 +61,25 @@ func workInside(dir string, programs bool) error {
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {
-			in := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
 			name := fmt.Sprint("file", i)
 			results := map[string]error{
-				"write":                os.WriteFile(in("data", name), []byte("x"), 0o600),
-				"make a directory":     os.MkdirAll(in("data", "raft", name), 0o700),
-				"write a zone file":    os.WriteFile(in("zones", name), nil, 0o600),
-				"write through a link": os.WriteFile(in("data", "moved", name), nil, 0o600),
+				"write":                os.WriteFile(in("lib/data", name), []byte("x"), 0o600),
+				"make a directory":     os.MkdirAll(in("lib/data", "raft", name), 0o700),
+				"write a zone file":    os.WriteFile(in("srv/dns/zones", name), nil, 0o600),
+				"write in a release":   os.WriteFile(in("opt/current", name), nil, 0o600),
+				"write a log":          os.WriteFile(in("log/rota", name), nil, 0o600),
+				"write through a link": os.WriteFile(in("lib/data", "moved", name), nil, 0o600),
 			}
-			results["rename to another directory"] = os.Rename(in("data", name), in("data", "raft", name, "snapshot"))
-			results["link to another directory"] = os.Link(in("data", "raft", name, "snapshot"), in("data", name))
-			results["truncate"] = os.Truncate(in("data", name), 0)
-			results["remove"] = os.RemoveAll(in("data", "raft", name))
+			results["rename to another directory"] = os.Rename(in("lib/data", name), in("lib/data", "raft", name, "snapshot"))
+			results["link to another directory"] = os.Link(in("lib/data", "raft", name, "snapshot"), in("lib/data", name))
+			results["truncate"] = os.Truncate(in("lib/data", name), 0)
+			results["remove"] = os.RemoveAll(in("lib/data", "raft", name))
 			_, results["read elsewhere"] = os.ReadFile(in("other", "secret"))
 			forbidden := map[string]error{
 				"write elsewhere":     os.WriteFile(in("other", name), nil, 0o600),
 				"change a file":       os.WriteFile(in("other", "secret"), nil, 0o600),
 				"remove elsewhere":    os.Remove(in("other", fmt.Sprint("old", i))),
-				"rename to elsewhere": os.Rename(in("data", name), in("other", name)),
+				"rename to elsewhere": os.Rename(in("lib/data", name), in("other", name)),
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -121,7 +133,8 @@ func TestEnterWithCgo(t *testing.T) {
 	}
 }
 
-// A real process can write in its directories, with all that rota does there, and nowhere else.
+// A real process can write in its directories, with all that rota does there, and not in other parts of the system. This holds for their paths, also
+// after somebody has put other directories there.
 func TestEnter(t *testing.T) {
 	if abi, err := landlocksys.LandlockGetABIVersion(); err != nil || abi < minimumABI {
 		t.Skipf("the kernel has no usable Landlock (version %d, %v)", abi, err)
@@ -130,26 +143,34 @@ func TestEnter(t *testing.T) {
 	for _, programs := range []string{"", "yes"} {
 		t.Run("programs="+programs, func(t *testing.T) {
 			dir := t.TempDir()
-			for _, d := range []string{"data", "zones", "other", "disk"} {
-				if err := os.Mkdir(filepath.Join(dir, d), 0o700); err != nil {
-					t.Fatal(err)
+			shell := func(script string) {
+				t.Helper()
+				c := exec.CommandContext(t.Context(), "sh", "-ec", script)
+				c.Dir = dir
+				if out, err := c.CombinedOutput(); err != nil {
+					t.Fatalf("%v\n%s", err, out)
 				}
 			}
-			if err := os.Symlink(filepath.Join(dir, "disk"), filepath.Join(dir, "data", "moved")); err != nil {
-				t.Fatal(err)
-			}
-			for i := range 20 {
-				if err := os.WriteFile(filepath.Join(dir, "other", fmt.Sprint("old", i)), nil, 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := os.WriteFile(filepath.Join(dir, "other", "secret"), nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			shell(`mkdir -p lib/data disk/part srv/dns/zones opt/1 opt/2 log/rota other
+				ln -s ../../disk/part lib/data/moved; ln -s 1 opt/current
+				touch other/secret; for i in $(seq 0 19); do touch other/old$i; done`)
 			c := exec.CommandContext(t.Context(), self)
 			c.Env = append(os.Environ(), insideDir+"="+dir, "ROTA_TEST_PROGRAMS="+programs)
-			if out, err := c.CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, strings.TrimSpace(string(out)))
+			stdin, err1 := c.StdinPipe()
+			stdout, err2 := c.StdoutPipe()
+			if err := errors.Join(err1, err2, c.Start()); err != nil {
+				t.Fatal(err)
+			}
+			lines := bufio.NewScanner(stdout)
+			for lines.Scan() {
+				t.Log(lines.Text())
+				if lines.Text() == entered {
+					shell(`for d in lib/data disk/part srv/dns log/rota; do mv $d $d.old; cp -a $d.old $d; done; ln -sfn 2 opt/current`)
+					_ = stdin.Close()
+				}
+			}
+			if err := c.Wait(); err != nil {
+				t.Error(err)
 			}
 		})
 	}

@@ -44,6 +44,18 @@ func TestMissing(t *testing.T) {
 	}
 }
 
+// A directory of the system is allowed, and no more of it than is needed.
+func TestSystemFolderOf(t *testing.T) {
+	for dir, want := range map[string]string{
+		"/var/lib/rota": "/var/lib", "/var/log": "/var/log", "/var/named": "/var", "/var/library/zones": "/var", "/srv/dns/current/zones": "/srv",
+		"/home/ann/dns/rota-data": "/home/ann", "/data": "/data", "/": "/",
+	} {
+		if got := systemFolderOf(dir); got != want {
+			t.Errorf("%s: got %s, want %s", dir, got, want)
+		}
+	}
+}
+
 func TestLimitsPrograms(t *testing.T) {
 	for _, c := range []struct {
 		limits *Limits

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,7 +9,8 @@ import (
 	"testing"
 )
 
-// A node can write the files of the configuration that it started with, and no others. If a reload adds one elsewhere, the node asks for a restart.
+// A node can write the files of the configuration that it started with, also after their directory was replaced. If a reload adds one in another
+// part of the system, the node asks for a restart.
 func TestSandbox(t *testing.T) {
 	t.Parallel()
 	cache, err := os.UserCacheDir() // every process may write in the directories for temporary files
@@ -23,7 +25,7 @@ func TestSandbox(t *testing.T) {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	zone := func(name string) string {
+	zone := func(dir, name string) string {
 		path := filepath.Join(dir, name, "zone")
 		text := fmt.Sprintf("$ORIGIN %s.\n$TTL 300\n@ IN SOA ns1 hostmaster 1 3600 600 86400 30\n@ IN NS ns1\nns1 IN A 127.0.0.1\n", name)
 		if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
@@ -43,7 +45,7 @@ func TestSandbox(t *testing.T) {
 			return strings.Contains(string(text), address)
 		}
 	}
-	first, second := zone("example.org"), zone("example.net")
+	first, second := zone(t.TempDir(), "example.org"), zone(dir, "example.net")
 	config := func(more, services string) string {
 		return fmt.Sprintf(`
 node: {name: e2e, site: here, data_dir: DATA}
@@ -71,6 +73,16 @@ services: {www.example.org: {endpoints: [192.0.2.1], publish: first}%s}
 	n.stop()
 	n.start()
 	eventually(t, "the second zone file is written after a restart", has(second, "192.0.2.2"))
+
+	folder := filepath.Dir(second)
+	if err := errors.Join(os.Rename(folder, folder+".old"), os.CopyFS(folder, os.DirFS(folder+".old"))); err != nil {
+		t.Fatal(err)
+	}
+	n.write(config(fmt.Sprintf(", second: {type: zonefile, path: %q, proof: off}", second), ", www.example.net: {endpoints: [192.0.2.2, 192.0.2.3], publish: second}"))
+	if out, err := n.try("reload"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	eventually(t, "the zone file in the new directory is written", has(second, "192.0.2.3"))
 }
 
 // Without the sandbox a reload may add any file.
