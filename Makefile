@@ -76,7 +76,7 @@ generate: ## write generated files again
 package: ## a tarball, a Debian and an RPM package in dist/: a static binary, the unit file, documents, manual pages
 	./test/package '$(VERSION)' '$(ARCH)'
 
-image: ## a container image for amd64 and arm64 in dist/, without a container engine; PUSH=yes also pushes it to the registry in IMAGE=REGISTRY/NAME:TAG
+image: ## a container image for amd64, arm64 and arm in dist/, without a container engine; PUSH=yes also pushes it to the registry in IMAGE=REGISTRY/NAME:TAG
 	./test/image '$(IMAGE)' '$(PUSH)'
 
 release: ## all files of a release in dist/VERSION, and an APT repository: VERSION=v1.2.3 is a tag of this commit, SIGN_KEY=KEY a key of gpg

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"hash/crc64"
@@ -89,10 +90,7 @@ func (s readOnlySnapshots) List() ([]*raft.SnapshotMeta, error) {
 		}
 	}
 	slices.SortFunc(out, func(a, b *raft.SnapshotMeta) int {
-		if a.Term != b.Term {
-			return int(int64(b.Term - a.Term))
-		}
-		return int(int64(b.Index - a.Index))
+		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
 	return out, nil
 }

@@ -148,7 +148,7 @@ func (r *rrdnsdFile) convert() error {
 }
 
 func (r *rrdnsdFile) interval(t *tree) (scalar, error) {
-	ms, err := strconv.Atoi(t.text)
+	ms, err := strconv.ParseInt(t.text, 10, 64)
 	if err != nil || ms < 1 || ms > 1<<40 {
 		return "", r.errorf(t.line, "probe_interval_ms is %s; want a whole number of milliseconds", t)
 	}

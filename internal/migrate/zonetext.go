@@ -276,25 +276,25 @@ func (r *zoneReader) dynamicRecord(s *source, words []zoneWord, given string, tt
 
 // zoneSeconds reads a TTL: seconds, or with units as in 1h30m.
 func zoneSeconds(text string) (int, error) {
-	total, from := 0, 0
+	total, from := int64(0), 0
 	for i := 0; i <= len(text); i++ {
 		if i < len(text) && '0' <= text[i] && text[i] <= '9' {
 			continue
 		}
-		n, err := strconv.Atoi(text[from:i])
+		n, err := strconv.ParseInt(text[from:i], 10, 32)
 		if from == i && i == len(text) && i > 0 {
 			break // the text ends with a unit
 		}
-		unit := 1
+		unit := int64(1)
 		if i < len(text) {
-			unit = map[byte]int{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}[text[i]|0x20]
+			unit = map[byte]int64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}[text[i]|0x20]
 		}
-		if total += n * unit; err != nil || unit == 0 || n > 1<<31 || total > 1<<31-1 {
+		if total += n * unit; err != nil || unit == 0 || total > 1<<31-1 {
 			return 0, fmt.Errorf("%q is not a TTL, such as 300 or 5m", text)
 		}
 		from = i + 1
 	}
-	return total, nil
+	return int(total), nil
 }
 
 // absoluteName adds the origin to a name without a last dot.

@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -153,7 +154,7 @@ func (z *zone) describeChange(f *trackedChange, out *rota.Propagation) {
 				s.First = append(s.First, rota.FirstSeen{Server: x.String(), Transport: string(p.transport), After: max(0, f.At.Sub(f.Decided)) + max(0, at.Sub(f.heardAt))})
 			}
 		}
-		slices.SortFunc(s.First, func(a, b rota.FirstSeen) int { return int(a.After - b.After) })
+		slices.SortFunc(s.First, func(a, b rota.FirstSeen) int { return cmp.Compare(a.After, b.After) })
 		out.Changes = append(out.Changes, s)
 	}
 	must := z.publicServers()

@@ -92,7 +92,7 @@ func build(programs []string, version, revision string, at time.Time) (v1.ImageI
 	for _, p := range programs {
 		arch, path, ok := strings.Cut(p, "=")
 		if !ok {
-			return nil, fmt.Errorf("%q is not ARCH=PROGRAM, as in amd64=bin/rota", p)
+			return nil, fmt.Errorf("%q is not ARCH=PROGRAM, as in amd64=bin/rota or arm/v6=bin/rota", p)
 		}
 		program, err := os.ReadFile(path)
 		if err != nil {
@@ -102,7 +102,8 @@ func build(programs []string, version, revision string, at time.Time) (v1.ImageI
 		if err != nil {
 			return nil, err
 		}
-		platform := v1.Platform{OS: "linux", Architecture: arch}
+		platform := v1.Platform{OS: "linux"}
+		platform.Architecture, platform.Variant, _ = strings.Cut(arch, "/")
 		image, err := mutate.AppendLayers(mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON), base, top)
 		if err != nil {
 			return nil, err
@@ -112,7 +113,7 @@ func build(programs []string, version, revision string, at time.Time) (v1.ImageI
 			return nil, err
 		}
 		c = c.DeepCopy()
-		c.OS, c.Architecture, c.Created = platform.OS, platform.Architecture, v1.Time{Time: at}
+		c.OS, c.Architecture, c.Variant, c.Created = platform.OS, platform.Architecture, platform.Variant, v1.Time{Time: at}
 		c.Config = v1.Config{
 			User:       fmt.Sprintf("%d:%d", user, user),
 			Entrypoint: []string{"/usr/bin/rota"},

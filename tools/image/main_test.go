@@ -28,11 +28,11 @@ func makeImage(t *testing.T) (tarFile []byte, pushed v1.ImageIndex) {
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
 	args := []string{"-ref", strings.TrimPrefix(server.URL, "http://") + "/rota:1.2", "-out", filepath.Join(dir, "rota.tar"), "-push", "-epoch", "1700000000"}
-	for _, arch := range []string{"amd64", "arm64"} {
-		if err := os.WriteFile(filepath.Join(dir, arch), []byte("program for "+arch), 0o755); err != nil {
+	for _, arch := range []string{"amd64", "arm64", "arm/v6"} {
+		if err := os.WriteFile(filepath.Join(dir, filepath.Base(arch)), []byte("program for "+arch), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		args = append(args, arch+"="+filepath.Join(dir, arch))
+		args = append(args, arch+"="+filepath.Join(dir, filepath.Base(arch)))
 	}
 	var out bytes.Buffer
 	if err := run(args, &out); err != nil {
@@ -73,7 +73,7 @@ func TestImageHasProgramCertificatesAndUser(t *testing.T) {
 		if err := validate.Index(index); err != nil {
 			t.Errorf("%s: %v", from, err)
 		}
-		for _, arch := range []string{"amd64", "arm64"} {
+		for _, arch := range []string{"amd64", "arm64", "arm/v6"} {
 			checkImage(t, from, index, arch)
 		}
 	}
@@ -86,7 +86,7 @@ func checkImage(t *testing.T, from string, index v1.ImageIndex, arch string) {
 		t.Fatal(err)
 	}
 	for _, d := range m.Manifests {
-		if d.Platform.Architecture != arch {
+		if d.Platform.String() != "linux/"+arch {
 			continue
 		}
 		image, err := index.Image(d.Digest)
@@ -97,8 +97,8 @@ func checkImage(t *testing.T, from string, index v1.ImageIndex, arch string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Config.User != "65532:65532" || c.Architecture != arch {
-			t.Errorf("%s: user %q, architecture %q; want 65532:65532 and %s", from, c.Config.User, c.Architecture, arch)
+		if c.Config.User != "65532:65532" || c.Platform().String() != "linux/"+arch {
+			t.Errorf("%s: user %q, architecture %q; want 65532:65532 and %s", from, c.Config.User, c.Platform(), arch)
 		}
 		content := readTar(t, mutate.Extract(image))
 		if got := string(content["usr/bin/rota"]); got != "program for "+arch {
