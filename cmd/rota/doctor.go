@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"slices"
 	"strings"
 
@@ -28,7 +27,7 @@ Nothing is written to the DNS, unless you use --write. The exit code is 3 if the
 	c.Flags().BoolVar(&write, "write", false, "also add a TXT record below _rota.ZONE in each zone, and remove it at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		cfg, err := a.load(config.Options{Env: credentialEnv})
+		cfg, err := a.load(config.Options{})
 		if err != nil {
 			return err
 		}
@@ -57,12 +56,4 @@ Nothing is written to the DNS, unless you use --write. The exit code is 3 if the
 		return err
 	})
 	return c
-}
-
-// credentialEnv returns variables of the environment. Outside of the systemd unit, credentials are read from where the unit has them.
-func credentialEnv(name string) (string, bool) {
-	if v, ok := os.LookupEnv(name); ok || name != "CREDENTIALS_DIRECTORY" {
-		return v, ok
-	}
-	return "/etc/rota", true
 }

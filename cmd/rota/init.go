@@ -250,6 +250,11 @@ func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, sa
 		}
 	}
 	if o.systemd {
+		if o.output != "-" {
+			if err := os.Chmod(o.output, 0o644); err != nil { // for the unit's user, whatever the umask is; the file has no secret
+				return err
+			}
+		}
 		_, err := io.WriteString(a.err, printable(firststeps.SystemdSteps(services, o.output, strings.TrimPrefix(o.key, "file:"))))
 		return err
 	}

@@ -175,7 +175,7 @@ zone-sync-interval-upload: 10
 lb:
   www.example.org: ["tcp://192.0.2.1:443", "http://192.0.2.1:80", "tcp://192.0.2.2:443"]
 `, fromNect + `
-node: {name: fra1, data_dir: /srv/rota}
+node: {name: fra1, data_dir: /var/lib/rota}
 cluster: {election: raft, advertise: "192.0.2.7:4000", listen: ":4000"}
 vantage: {nodes: false, agents: {accept: [a]}}
 publish: {mockjson: {type: mockjson, zones: zones.yaml, state: state.json, read_every: 1h, min_gap: 10s}}

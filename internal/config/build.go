@@ -495,12 +495,11 @@ func (b *builder) content(at place, what, form, name string, limit int) (content
 		c.path = within(at.src, name)
 		c.from = "file:" + c.path
 	case "credential":
-		dir, ok := b.o.Env("CREDENTIALS_DIRECTORY")
-		if !ok && !b.o.NoSecrets {
+		var ok bool
+		if c.path, ok = b.credentialFile(name); !ok && !b.o.NoSecrets {
 			b.fail(at, "LoadCredential= in the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
 			return c, false
 		}
-		c.path = filepath.Join(dir, name)
 	}
 	if b.o.NoSecrets {
 		return c, true
@@ -520,9 +519,9 @@ func (b *builder) content(at place, what, form, name string, limit int) (content
 		c.whole, c.text = whole, text
 		return c, true
 	}
-	raw, others, err := b.open(c.path, limit)
+	raw, others, err := b.open(b.secretFile(c.path), limit)
 	if err != nil {
-		b.fail(at, "", "%s %s: %v", what, c.path, err)
+		b.fail(at, b.credentialHint(c.path, "{credential: %s}", err), "%s %s: %v", what, c.path, err)
 		return c, false
 	}
 	c.others = others

@@ -326,14 +326,14 @@ func (b *builder) pairOfFiles(cert, key *node, private bool) {
 	if cert == nil || key == nil {
 		return
 	}
-	certFile, keyFile := within(cert.at.src, cert.text), within(key.at.src, key.text)
+	certFile, keyFile := within(cert.at.src, cert.text), b.secretFile(within(key.at.src, key.text))
 	certPEM, _, err1 := b.readPEM(certFile)
 	keyPEM, others, err2 := b.readPEM(keyFile)
 	if err1 != nil {
 		b.unusable(cert.at, "", "certificate %s: %v", certFile, err1)
 	}
 	if err2 != nil {
-		b.unusable(key.at, "", "private key %s: %v", keyFile, err2)
+		b.unusable(key.at, b.credentialHint(keyFile, `"${CREDENTIALS_DIRECTORY}/%s"`, err2), "private key %s: %v", keyFile, err2)
 	}
 	if err1 != nil || err2 != nil {
 		return

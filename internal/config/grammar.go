@@ -216,7 +216,7 @@ const autoTLS = "auto"
 func certificateKeys[T any](cert, key func(*T) *string, authority ...field) []field {
 	return append([]field{
 		{key: "cert", doc: "PEM file of the certificate chain.", shape: pathname, bind: toPath(cert)},
-		{key: "key", doc: "PEM file of the private key.", shape: pathname, bind: toPath(key)},
+		{key: "key", doc: "PEM file of the private key.", shape: pathname, bind: toSecretPath(key)},
 	}, authority...)
 }
 

@@ -118,13 +118,22 @@ func plainPathError(err error) error {
 		}
 		return errors.New("no such file")
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("may not be read by this user (uid %d)", os.Getuid())
+		return notPermitted{}
 	}
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
 	return err
 }
+
+// notPermitted is fs.ErrPermission with the user.
+type notPermitted struct{}
+
+func (notPermitted) Error() string {
+	return fmt.Sprintf("may not be read by this user (uid %d)", os.Getuid())
+}
+
+func (notPermitted) Unwrap() error { return fs.ErrPermission }
 
 // source is one file of configuration and its lines.
 type source struct {

@@ -251,11 +251,11 @@ func (n *nect) convert() error {
 	} else if id, ok := set.last("k8s-id"); ok && id.from == "" {
 		node.add("name", quote(id.text), "")
 	}
-	if dir := set.text("raft-dir"); dir != "" && election == "raft" {
-		node.add("data_dir", quote(path.Join(path.Dir(path.Clean(dir)), "rota")), "")
+	if set.text("raft-dir") != "" && election == "raft" {
+		node.add("data_dir", scalar("/var/lib/rota"), "") // the unit and the image let rota write nowhere else
 	}
 	if len(node) > 0 {
-		d.fields.add("node", node, "-instance-id; beside -raft-dir, because its files are of no use to rota")
+		d.fields.add("node", node, "-instance-id; the files in -raft-dir are of no use to rota")
 		if len(node) == 1 {
 			d.fields[len(d.fields)-1].comment = ""
 		}
@@ -347,7 +347,7 @@ func (n *nect) cluster(election string) error {
 		d.fields.add("cluster", cluster, "-raft-address")
 		d.differ("Each node needs its own node.name and cluster.advertise. For each further node, `rota cluster token` on a running one prints a token, and `rota cluster join TOKEN` makes it a member. %s", others)
 		if set.on("raft-bootstrap") {
-			d.differ("Instead of -raft-bootstrap: `rota run --bootstrap` on this node. You can always use this flag, also at later starts.")
+			d.differ("Instead of -raft-bootstrap: `rota run --bootstrap` on this node. You can always use this flag, also at later starts. For the systemd unit, docs/cluster.md has the drop-in.")
 		}
 	case "kubernetes":
 		lease := object{}
@@ -428,6 +428,7 @@ func (n *nect) publisher() (string, error) {
 				return "", n.errorf(provider.line, "-mock-file-state is missing; dnslb does not start without")
 			}
 			publisher.add("state", quote(set.text("mock-file-state")), "")
+			d.differ("Under the systemd unit rota can write the file of -mock-file-state only in /var/lib/rota.")
 		}
 	default:
 		return "", n.errorf(provider.line, "-provider is %q; dnslb has autodns, mock and mockjson", provider.text)

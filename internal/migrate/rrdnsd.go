@@ -177,7 +177,7 @@ func (r *rrdnsdFile) cluster() error {
 	}
 	cluster.add("join", quoteAll(nodes), "")
 	r.doc.fields.add("cluster", cluster, "local_node, nodes")
-	r.doc.differ("On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member.")
+	r.doc.differ("On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member. For the systemd unit, docs/cluster.md has the drop-ins.")
 	r.doc.differ("The nodes always use TLS with certificates of their own, so nodes_protocol has no equal, and no reverse proxy may be between them. One of them leads, and only it updates the DNS.")
 	return nil
 }

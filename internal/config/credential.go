@@ -1,0 +1,48 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+)
+
+// unitFolder has the secrets that config/rota.service passes to its user, who may not read root's files: the file NAME as the credential NAME.
+// Both are the same secret, so a process reads the one that it can. Then one configuration works under the unit and in root's commands.
+const unitFolder = "/etc/rota"
+
+// secretFile returns where this process reads a file with a secret.
+func (b *builder) secretFile(path string) string {
+	dir, passed := b.o.Env("CREDENTIALS_DIRECTORY")
+	if !passed || b.o.NoSecrets || filepath.Dir(path) != unitFolder {
+		return path
+	}
+	if _, _, err := b.o.filesystem.read(path, maxPEM, nil); !errors.Is(err, fs.ErrPermission) {
+		return path
+	}
+	credential := filepath.Join(dir, filepath.Base(path))
+	if text, _, _ := b.o.filesystem.read(credential, maxPEM, nil); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
+		return path
+	}
+	return credential
+}
+
+// credentialFile returns where this process reads a credential, and false if it has no such place.
+func (b *builder) credentialFile(name string) (string, bool) {
+	if dir, passed := b.o.Env("CREDENTIALS_DIRECTORY"); passed {
+		return filepath.Join(dir, name), true
+	}
+	path := filepath.Join(unitFolder, name)
+	_, _, err := b.o.filesystem.read(path, maxPEM, nil)
+	return path, err == nil || errors.Is(err, fs.ErrPermission)
+}
+
+// credentialHint says how to pass a file that the user of a unit may not read. form is how the configuration names a credential, with %s for its name.
+func (b *builder) credentialHint(path, form string, err error) string {
+	if _, passed := b.o.Env("CREDENTIALS_DIRECTORY"); !passed || !errors.Is(err, fs.ErrPermission) {
+		return ""
+	}
+	name := filepath.Base(path)
+	return fmt.Sprintf("add LoadCredential=%s:%s with `systemctl edit rota`, write %s, and restart rota", name, path, fmt.Sprintf(form, name))
+}
