@@ -16,11 +16,22 @@ license: Apache-2.0
 homepage: https://github.com/rota-dns/rota
 contents:
   - {src: "TREE/bin/rota", dst: /usr/bin/rota, file_info: {mode: 0755}}
-  - {src: "TREE/lib/systemd/system/rota.service", dst: /usr/lib/systemd/system/rota.service}
+  - {src: "TREE/lib/systemd/system/rota.service", dst: /usr/lib/systemd/system/rota.service, file_info: {mode: 0644}}
   # If this file differs from that of the last version, an upgrade asks everybody who has edited theirs.
-  - {src: deploy/linux/rota.yaml, dst: /etc/rota/rota.yaml, type: config|noreplace}
+  - {src: deploy/linux/rota.yaml, dst: /etc/rota/rota.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: "TREE/share/", dst: /usr/share/, type: tree}
-scripts:
-  postinstall: deploy/linux/postinstall.sh
-  preremove: deploy/linux/preremove.sh
-  postremove: deploy/linux/postremove.sh
+  - {src: deploy/linux/deb/copyright, dst: /usr/share/doc/rota/copyright, packager: deb, file_info: {mode: 0644}}
+  - {src: "TREE/changelog.gz", dst: /usr/share/doc/rota/changelog.gz, packager: deb, file_info: {mode: 0644}}
+  - {src: deploy/linux/rpm/80-rota.preset, dst: /usr/lib/systemd/system-preset/80-rota.preset, packager: rpm, file_info: {mode: 0644}}
+overrides:
+  deb:
+    scripts:
+      preinstall: deploy/linux/deb/preinst
+      postinstall: deploy/linux/deb/postinst
+      preremove: deploy/linux/deb/prerm
+      postremove: deploy/linux/deb/postrm
+  rpm:
+    scripts:
+      postinstall: deploy/linux/rpm/post
+      preremove: deploy/linux/rpm/preun
+      postremove: deploy/linux/rpm/postun
