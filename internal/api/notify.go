@@ -43,6 +43,8 @@ func (s *Server) TestReceivers(ctx context.Context, in ReceiverTestRequest) (*Li
 	default:
 		return nil, retryLater(problem(http.StatusServiceUnavailable, "somebody else tests the receivers now: try again"))
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxProbeTime) // a silent receiver must leave time for the answer
+	defer cancel()
 	out := s.o.TestReceivers(ctx, in.Receiver, callerOf(ctx).author(in.Author))
 	switch {
 	case len(out) > 0:
