@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -71,32 +73,34 @@ func notifyRunner(user string) notify.Run {
 // notifyView returns what this node may tell now.
 func (n *Node) notifyView() notify.View {
 	now := n.current.Load()
-	v := notify.View{
-		Now: n.raft.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch, Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
-	}
+	v := notify.View{Now: n.raft.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
 	if len(v.Receivers) == 0 {
 		return v
 	}
-	s := n.raft.Status()
+	s, term := n.raft.Status(), n.leadingTerm.Load()
 	v.Cluster = s.Cluster
-	term := n.leadingTerm.Load()
+	all := sync.OnceValue(n.problemsToTell)
 	if term != 0 {
-		v.Keeper, v.Store = fmt.Sprintf("term %d", term), n.storeTold
-		v.Memory = func(receiver string) []string { // what this node told without a leader may be over now
-			return append([]string{n.raft.State().Told(receiver)}, n.toldHere(receiver)...)
-		}
-	} else if s.StaleSince.IsZero() || time.Since(s.StaleSince) < electedWithin {
-		return v
+		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.raft.State().Told, Store: n.storeTold}
 	}
+	v.Own = notify.Topic{
+		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
+		Muted: term != 0 || s.StaleSince.IsZero() || time.Since(s.StaleSince) < electedWithin,
+		Problems: func() []notify.Problem {
+			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool { return p.Kind != "undecided" && p.Kind != "outdated" })
+		},
+	}
+	return v
+}
+
+func (n *Node) problemsToTell() []notify.Problem {
+	var out []notify.Problem
 	for _, f := range n.api.Findings() {
-		if term == 0 && f.Kind != "undecided" && f.Kind != "outdated" {
-			continue
-		}
-		v.Problems = append(v.Problems, notify.Problem{
+		out = append(out, notify.Problem{
 			Kind: f.Kind, Subject: f.Subject, About: f.About, Services: f.Services, Detail: func() notify.Detail { return notify.Detail(f.Complete()) },
 		})
 	}
-	return v
+	return out
 }
 
 // servicesThatMatch returns the services that one of the patterns names.
@@ -113,22 +117,16 @@ func (n *Node) servicesThatMatch(patterns []string) map[string]bool {
 // storeTold stores what a receiver knows in the state of the cluster.
 func (n *Node) storeTold(ctx context.Context, receiver, memory, title string) error {
 	_, err := n.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventTold, Actor: n.name, Reason: title, Told: &rota.Told{Receiver: receiver, Memory: memory}})
-	if err == nil && len(n.toldHere(receiver)) > 0 {
-		err = n.storeToldHere(ctx, receiver, "", "")
-	}
 	return err
 }
 
 // toldHere returns what a receiver knows from this node alone.
-func (n *Node) toldHere(receiver string) []string {
+func (n *Node) toldHere(receiver string) string {
 	all, err := n.readTold()
 	if err != nil {
 		n.log.Warn("the file with what receivers of notifications know cannot be read, so they may be told again", "err", err)
 	}
-	if all[receiver] == "" {
-		return nil
-	}
-	return []string{all[receiver]}
+	return all[receiver]
 }
 
 // readTold reads the file with what receivers know from this node alone.
@@ -157,9 +155,7 @@ func (n *Node) storeToldHere(_ context.Context, receiver, memory, _ string) erro
 	n.telling.Lock()
 	defer n.telling.Unlock()
 	all, _ := n.readTold()
-	if all[receiver] = memory; memory == "" {
-		delete(all, receiver)
-	}
+	all[receiver] = memory
 	b, err := json.Marshal(all)
 	if err != nil {
 		return err

@@ -13,7 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node without a leader says that nothing can be decided.
+// A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node without a leader says that nothing can be decided,
+// and its end of that is no all-clear.
 func TestClusterTells(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -45,7 +46,11 @@ func TestClusterTells(t *testing.T) {
 		first.start()
 		c.advance(10 * time.Minute)
 		expect("the leader stops",
-			second.name+": Over: api.example.test was down, and 1 other problem", second.name+": "+first.name+" is not heard", second.name+": Over: "+first.name+" was not heard")
+			second.name+": "+first.name+" is not heard", second.name+": Over: "+first.name+" was not heard (all clear)")
+
+		c.setStatus(rota.Down, "192.0.2.20", "192.0.2.21")
+		c.advance(2 * time.Minute)
+		expect("a service fails for long", c.leader().name+": api.example.test is DOWN")
 
 		last := c.leader()
 		var stopped []*quickNode

@@ -59,6 +59,9 @@ func (r madeUpReceiver) Send(_ context.Context, x notify.Message) (string, error
 	c := r.m.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if x.AllClear {
+		x.Title += " (all clear)"
+	}
 	c.told = append(c.told, r.m.name+": "+x.Title)
 	return "", nil
 }

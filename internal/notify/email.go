@@ -14,6 +14,8 @@ import (
 	"net/mail"
 	"net/netip"
 	"net/smtp"
+	"net/textproto"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +43,7 @@ type Email struct {
 	trust *tls.Config // for tests; nil: the certificates that this machine trusts
 }
 
-// Send sends one mail to all addresses. If the server refuses some of them, the others get it.
+// Send sends one mail to all addresses. If the server refuses some of them, the others get it. Those with a reply 4yz are deferred (RFC 5321 §4.2.1).
 func (e *Email) Send(ctx context.Context, m Message) (warning string, err error) {
 	from, err := mail.ParseAddress(e.From)
 	if err != nil {
@@ -55,35 +57,47 @@ func (e *Email) Send(ctx context.Context, m Message) (warning string, err error)
 	}
 	c, done, err := e.connect(ctx)
 	if err != nil {
-		return "", e.explain("", err)
+		return "", e.explain(ctx, "", err)
 	}
 	defer done()
 	if err := e.login(c); err != nil {
-		return "", e.explain("login", err)
+		return "", e.explain(ctx, "login", err)
 	}
 	if err := c.Mail(from.Address); err != nil {
-		return "", e.explain("sender "+from.Address, err)
+		return "", e.explain(ctx, "sender "+from.Address, err)
 	}
-	var refused []error
+	var refused, later []string
+	taken := 0
 	for _, a := range to {
-		if err := c.Rcpt(a.Address); err != nil {
-			refused = append(refused, e.explain("recipient "+a.Address, err))
+		if m.only != nil && !slices.Contains(m.only, a.Address) {
+			continue
+		}
+		err := c.Rcpt(a.Address)
+		if err == nil {
+			taken++
+			continue
+		}
+		refused = append(refused, e.explain(ctx, "recipient "+a.Address, err).Error())
+		if reply, ok := errors.AsType[*textproto.Error](err); !ok || reply.Code < 500 {
+			later = append(later, a.Address)
 		}
 	}
-	if len(refused) == len(to) {
-		return "", errors.Join(refused...)
-	}
-	w, err := c.Data()
-	if err == nil {
-		_, err = w.Write(mailText(m, from, to))
-		err = cmp.Or(err, w.Close())
-	}
-	if err != nil {
-		return "", e.explain("mail", err)
+	warning = strings.Join(refused, "; ")
+	if taken > 0 {
+		w, err := c.Data()
+		if err == nil {
+			_, err = w.Write(mailText(m, from, to))
+			err = cmp.Or(err, w.Close())
+		}
+		if err != nil {
+			return "", e.explain(ctx, "mail", err)
+		}
+	} else if m.only == nil {
+		return "", errors.New(warning)
 	}
 	_ = c.Quit() // the server has the mail
-	if len(refused) > 0 {
-		warning = strings.ReplaceAll(errors.Join(refused...).Error(), "\n", "; ")
+	if len(later) > 0 {
+		return "", &deferred{errors.New(warning), later}
 	}
 	return warning, nil
 }
@@ -103,7 +117,6 @@ func (e *Email) connect(ctx context.Context) (c *smtp.Client, done func(), err e
 	defer func() {
 		if err != nil {
 			end()
-			err = cmp.Or(ctx.Err(), err) // not that the connection was closed
 		}
 	}()
 	secure := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
@@ -146,19 +159,10 @@ func (e *Email) login(c *smtp.Client) error {
 	host, _, _ := net.SplitHostPort(e.Server)
 	_, offered := c.Extension("AUTH")
 	auth := smtp.PlainAuth("", e.User, e.Password.Reveal(), host)
-	if words := strings.Fields(strings.ToUpper(offered)); !contains(words, "PLAIN") && contains(words, "LOGIN") {
+	if words := strings.Fields(strings.ToUpper(offered)); !slices.Contains(words, "PLAIN") && slices.Contains(words, "LOGIN") {
 		auth = &loginAuth{e.User, e.Password.Reveal(), host}
 	}
 	return c.Auth(auth)
-}
-
-func contains(words []string, word string) bool {
-	for _, w := range words {
-		if w == word {
-			return true
-		}
-	}
-	return false
 }
 
 // loginAuth is the method LOGIN, the only one that some servers have. net/smtp does not support it.
@@ -186,7 +190,8 @@ func (a *loginAuth) Next(question []byte, more bool) ([]byte, error) {
 	return nil, errors.New("the server asks for something else than user and password")
 }
 
-func (e *Email) explain(what string, err error) error {
+func (e *Email) explain(ctx context.Context, what string, err error) error {
+	err = cmp.Or(ctx.Err(), err) // not that the connection was closed
 	text := humanize.NetworkError(err)
 	if errors.Is(err, context.DeadlineExceeded) {
 		text = "no reply came in time"

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"mime"
@@ -13,6 +14,7 @@ import (
 	"net"
 	"net/http/httptest"
 	"net/mail"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +30,7 @@ type mailServer struct {
 	tls      string // as Email.TLS
 	auth     string // methods that it offers after encryption
 	refuse   string // recipient
+	later    string // recipient that is deferred
 	silent   bool   // it accepts connections and says nothing
 	login    string // "user password"; for the test
 	got      string // the mail
@@ -115,6 +118,10 @@ func (s *mailServer) serve(c net.Conn) {
 				say("550 no such user")
 				continue
 			}
+			if s.later != "" && strings.Contains(rest, s.later) {
+				say("450 try again later")
+				continue
+			}
 			s.to += rest + "\n"
 			say("250 ok")
 		case "DATA":
@@ -173,6 +180,30 @@ func TestEmail(t *testing.T) {
 				t.Errorf("body %q, %v", body, err)
 			}
 		})
+	}
+}
+
+// A recipient with a reply 4yz is to be tried again, and alone. One with a reply 5yz is not.
+func TestEmailDeferred(t *testing.T) {
+	for _, c := range []struct {
+		s           mailServer
+		only, later []string
+		to          string
+	}{
+		{mailServer{later: "b@", refuse: "c@"}, nil, []string{"b@example.org"}, "TO:<a@example.org>\n"},
+		{mailServer{later: "b@"}, []string{"b@example.org"}, []string{"b@example.org"}, ""},
+		{mailServer{}, []string{"b@example.org"}, nil, "TO:<b@example.org>\n"},
+		{mailServer{refuse: "b@"}, []string{"b@example.org"}, nil, ""},
+	} {
+		e := &Email{Server: c.s.start(t), TLS: TLSOff, From: "rota@example.org", To: []string{"a@example.org", "B <b@example.org>", "c@example.org"}}
+		_, err := e.Send(t.Context(), Message{Text: "x", only: c.only})
+		var later []string
+		if x, ok := errors.AsType[*deferred](err); ok {
+			later, err = x.recipients, nil
+		}
+		if err != nil || !slices.Equal(later, c.later) || c.s.to != c.to || (c.s.got == "") != (c.to == "") {
+			t.Errorf("to %q: %v, deferred %q, sent to %q", c.only, err, later, c.s.to)
+		}
 	}
 }
 

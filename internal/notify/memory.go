@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ type Problem struct {
 	About    []string      // each thing that it is about
 	Services []string      // that it is about
 	Detail   func() Detail // with its text, which costs more
+	Muted    bool          // the receiver is not told of it. But what it was told before is not over while this lasts
 }
 
 // ranks compares the kinds of problems that one service can have. All other problems have rank 1.
@@ -30,7 +32,7 @@ func rank(kind string) int {
 // warmup is the kind of a service without verdicts. That proves neither that it is up nor that it is down.
 const warmup = "warmup"
 
-// patience is how long a problem must last before anybody is told. Short problems of these kinds are normal, for example while a machine restarts.
+// patience is how long a problem must last before it causes a message. Short problems of these kinds are normal, for example while a machine restarts.
 var patience = map[string]time.Duration{
 	"failing": time.Minute, "degraded": time.Minute, "silent": 3 * time.Minute, "node": 3 * time.Minute, "differs": 5 * time.Minute,
 }
@@ -43,37 +45,56 @@ const (
 	maxPause = 5 * time.Minute //
 	settling = 2 * time.Minute // in which a new leader ends no problem that its predecessor told: it does not know everything yet
 
-	maxEntries = 500
+	maxEntries = 500 // and reserve more for each step of weight, so that many problems of one kind hide no worse one
+	reserve    = 30
 	maxName    = 300 // bytes
 )
 
 // Memory is what a receiver was told, and what is known about each problem since then. It is a value: the methods return the next one.
+// Its JSON is stored, and older releases read it, too: they ignore keys that they do not know.
 type Memory struct {
 	Told    time.Time `json:"told,omitzero"`   // time of the last message
 	Burst   int       `json:"burst,omitempty"` // messages that followed each other
 	Entries []Entry   `json:"entries,omitempty"`
 
-	began time.Time // when this node took over
+	noEnds time.Time // until when no end is told
 }
 
 // Entry is a problem that a receiver was told, or that it may be told soon.
 type Entry struct {
 	ID      string    `json:"id"` // the same as long as it is the same problem
 	Name    string    `json:"name"`
-	Told    string    `json:"kind,omitempty"`   // worst kind that the receiver knows; empty: it knows no problem
+	Told    string    `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
+	Tried   string    `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
 	Since   time.Time `json:"since,omitzero"`   // when the problem began
 	Times   int       `json:"times,omitempty"`  // how often the receiver was told that it began
 	Now     string    `json:"-"`                // present kind; empty: it is away
 	Changed time.Time `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
-	unsure  bool      // the service has no verdicts, so Now is as it was before
+	held    bool      // the service has no verdicts, or the problem is muted, so Now is as it was before
+}
+
+// open returns the kind of problem that the receiver may believe to last, or "".
+func (e *Entry) open() string { return cmp.Or(e.Tried, e.Told) }
+
+// present reports whether the problem was seen at the last look.
+func (e *Entry) present() bool { return e.Now != "" && !e.held }
+
+// anyOpen reports whether the receiver may believe that some problem lasts.
+func (m Memory) anyOpen() bool {
+	return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.open() != "" })
+}
+
+// anyUntold reports whether something is wrong that the last message does not say.
+func (m Memory) anyUntold() bool {
+	return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.present() && rank(e.Now) > rank(e.Told) })
 }
 
 // Resume returns the memory with which a node continues after another one, or after a restart. Until it has looked, everything is as the receiver knows it.
 func (m Memory) Resume(now time.Time) Memory {
-	m.began, m.Entries = now, slices.Clone(m.Entries)
+	m.noEnds, m.Entries = now.Add(settling), slices.Clone(m.Entries)
 	for i := range m.Entries {
 		e := &m.Entries[i]
-		if e.Now = e.Told; e.Told != "" {
+		if e.Now = e.open(); e.Now != "" {
 			e.Changed = now
 		}
 	}
@@ -100,29 +121,40 @@ func (p *Problem) IDs() []string {
 
 func isOfService(kind string) bool { return kind == warmup || kind != "" && ranks[kind] > 0 }
 
-// Look returns the memory after a look at all problems that the receiver wants to know. Those of the kind warmup only keep what is known of a service.
+// Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
 func (m Memory) Look(now time.Time, found []Problem) Memory {
-	type state struct{ name, kind string }
-	present := map[string]state{}
+	type state struct{ name, kind, muted string }
+	seen := map[string]state{}
 	var order []string
+	anyOpen := m.anyOpen()
 	for i := range found {
 		p := &found[i]
+		if p.Muted && !anyOpen {
+			continue
+		}
 		for j, id := range p.IDs() {
-			was, ok := present[id]
-			if !ok {
+			x := seen[id]
+			switch {
+			case p.Muted || p.Kind == warmup:
+				x.muted = p.Kind
+			case x.kind == "":
 				order = append(order, id)
+				fallthrough
+			case rank(p.Kind) > rank(x.kind):
+				x.name, x.kind = cut(p.About[j], maxName), p.Kind
 			}
-			if !ok || was.kind == warmup || p.Kind != warmup && rank(p.Kind) > rank(was.kind) {
-				present[id] = state{cut(p.About[j], maxName), p.Kind}
-			}
+			seen[id] = x
 		}
 	}
 	entries := make([]Entry, 0, len(m.Entries))
 	for _, e := range m.Entries {
-		x := present[e.ID]
-		delete(present, e.ID)
-		if e.unsure = x.kind == warmup; !e.unsure && x.kind != e.Now {
-			if e.Now == "" && e.Told == "" {
+		x, open := seen[e.ID], e.open()
+		delete(seen, e.ID)
+		if e.held = x.kind == "" && (x.muted == warmup || open != "" && rank(x.muted) >= rank(open)); e.held {
+			x.kind = cmp.Or(e.Now, open)
+		}
+		if x.kind != e.Now {
+			if e.Now == "" && open == "" {
 				e.Since = now
 			}
 			if !(rank(x.kind) > rank(e.Told) && rank(e.Now) > rank(e.Told)) { // a problem that only gets worse is told no later
@@ -130,56 +162,29 @@ func (m Memory) Look(now time.Time, found []Problem) Memory {
 			}
 			e.Now = x.kind
 		}
-		if e.Now != "" && rank(e.Now) < rank(e.Told) && now.Sub(e.Changed) >= e.quiet() {
-			e.Told = e.Now // if it gets worse again, that is news
-		}
-		if e.Now == "" && e.Told == "" && (e.Times == 0 || now.Sub(e.Changed) > forget) {
-			continue
-		}
-		entries = append(entries, e)
-	}
-	least := -1 // if there are too many entries, the one that matters least
-	for _, id := range order {
-		x, ok := present[id]
-		if !ok || x.kind == warmup {
-			continue
-		}
-		e := Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now}
-		if len(entries) < maxEntries {
+		if e.Now != "" || open != "" || e.Times > 0 && now.Sub(e.Changed) <= forget {
 			entries = append(entries, e)
-			continue
 		}
-		if least < 0 {
-			least = leastOf(entries)
-		}
-		if entries[least].weight() < e.weight() {
-			entries[least], least = e, -1
+	}
+	order = slices.DeleteFunc(order, func(id string) bool { return seen[id].kind == "" })
+	if len(entries)+len(order) > maxEntries { // never one that is open: its end has to be told
+		entries = slices.DeleteFunc(entries, func(e Entry) bool { return !e.present() && e.open() == "" })
+	}
+	for _, id := range order {
+		if x := seen[id]; len(entries) < maxEntries+reserve*weight(x.kind) {
+			entries = append(entries, Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now})
 		}
 	}
 	m.Entries = entries
 	return m
 }
 
-// weight says how much a problem matters if there are too many: one that is away least, and a service less than the cluster or a publisher.
-func (e *Entry) weight() int {
-	kind := e.Now
-	if rank(e.Told) > rank(kind) {
-		kind = e.Told
+// weight says how much a problem matters if there are too many, from 0 to 3: a service less than the cluster or a publisher.
+func weight(kind string) int {
+	if isOfService(kind) {
+		return rank(kind) - 1
 	}
-	if kind != "" && !isOfService(kind) {
-		return len(ranks)
-	}
-	return rank(kind)
-}
-
-func leastOf(entries []Entry) int {
-	out := 0
-	for i := range entries {
-		if entries[i].weight() < entries[out].weight() {
-			out = i
-		}
-	}
-	return out
+	return 3
 }
 
 // quiet is how long the problem must be away, or less severe, before that counts.
@@ -192,15 +197,27 @@ func doubled(d time.Duration, times int, most time.Duration) time.Duration {
 	return min(d, most)
 }
 
-// News is what a message says.
+// News is what a message says: everything that is wrong, and everything that is not known to be over. Timers only decide when a message is due.
 type News struct {
-	New   []int  // problems that the receiver does not know, as indexes
-	Known []int  // the others
-	Over  []Past // problems that are over
-	More  int    // problems that are not listed, because there are too many
-	Times int    // the highest number of times that one of the new problems began; 1: none is known from before
+	New    []int  // problems that the receiver may not know as they are, as indexes
+	Known  []int  // the others
+	More   int    // problems that the memory has no room for
+	Open   []Open // all that the receiver is to regard as lasting
+	Over   []Past // problems that are over
+	Times  int    // the highest number of times that one of the new problems began; 1: none is known from before
+	Better bool   // all new problems are less severe than the receiver knows them
 
 	told map[string]string // by id, the kind that the receiver knows after the message
+}
+
+// Open is a problem that is not over.
+type Open struct {
+	ID    string    `json:"id"`
+	Name  string    `json:"name"`
+	Kind  string    `json:"kind"`
+	Since time.Time `json:"since,omitzero"`
+
+	away bool // it is not seen now
 }
 
 // Past is a problem that is over.
@@ -220,55 +237,84 @@ func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
 	if !m.Told.IsZero() && now.Sub(m.Told) < doubled(minPause, m.Burst, maxPause) {
 		return nil
 	}
-	out := &News{told: map[string]string{}}
-	due, lasts := false, false
-	know := map[string]bool{}
+	out := &News{told: map[string]string{}, Better: true}
+	due := false
+	isNew := map[string]bool{} // has all that are present
 	for i := range m.Entries {
 		e := &m.Entries[i]
-		switch ripe := now.Sub(e.Changed); {
-		case e.unsure:
-			continue
-		case rank(e.Now) > rank(e.Told):
-			if ripe -= patience[e.Now]; ripe >= 0 {
-				out.told[e.ID] = e.Now
+		age, open := now.Sub(e.Changed), e.open()
+		switch {
+		case e.present():
+			switch {
+			case e.Tried != "":
+				due = true
+			case rank(e.Now) > rank(e.Told):
+				due = due || age >= patience[e.Now]+timing.Wait
+			case e.Now != e.Told:
+				due = due || age >= e.quiet()+timing.Wait
+			}
+			due = due || e.Told != "" && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat
+			if isNew[e.ID] = e.Now != e.Told || e.Tried != ""; isNew[e.ID] {
 				times := e.Times
 				if e.Told == "" {
 					times++
 				}
-				out.Times = max(out.Times, times)
-				due = due || ripe >= timing.Wait
+				out.Times, out.Better = max(out.Times, times), out.Better && rank(e.Now) < rank(e.Told)
 			}
-		case e.Told != "" && e.Now == "":
-			if ripe -= e.quiet(); ripe >= 0 && now.Sub(m.began) >= settling {
-				out.told[e.ID] = ""
-				out.Over = append(out.Over, Past{e.ID, e.Name, e.Told, e.Since, e.Changed})
-				due = due || ripe >= timing.Wait
-			}
-		}
-		if e.Told != "" && e.Now != "" {
-			know[e.ID], lasts = true, true
+			out.Open = append(out.Open, Open{e.ID, e.Name, e.Now, e.Since, false})
+		case open == "":
+		case !e.held && age >= e.quiet() && !now.Before(m.noEnds):
+			out.Over = append(out.Over, Past{e.ID, e.Name, open, e.Since, e.Changed})
+			due = due || age >= e.quiet()+timing.Wait
+		default:
+			out.Open = append(out.Open, Open{e.ID, e.Name, open, e.Since, true})
 		}
 	}
-	if !due && !(lasts && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat) {
+	if !due {
 		return nil
 	}
 	for i := range found {
 		p := &found[i]
-		ids := p.IDs()
-		switch {
-		case p.Kind == warmup:
-		case slices.ContainsFunc(ids, func(id string) bool { return out.told[id] != "" }):
+		if p.Muted || p.Kind == warmup {
+			continue
+		}
+		switch ids := p.IDs(); {
+		case slices.ContainsFunc(ids, func(id string) bool { return isNew[id] }):
 			out.New = append(out.New, i)
-		case slices.ContainsFunc(ids, func(id string) bool { return know[id] }):
+		case slices.ContainsFunc(ids, func(id string) bool { _, ok := isNew[id]; return ok }):
 			out.Known = append(out.Known, i)
-		case len(m.Entries) >= maxEntries:
+		default:
 			out.More++
 		}
+	}
+	if out.More > 0 && len(out.Open) == 0 { // one end is left for a later message, which can say that nothing is wrong any more
+		p := out.Over[0]
+		out.Open, out.Over = []Open{{p.ID, p.Name, p.Kind, p.Since, true}}, out.Over[1:]
+	}
+	for _, p := range out.Open {
+		out.told[p.ID] = p.Kind
+	}
+	for _, p := range out.Over {
+		out.told[p.ID] = ""
 	}
 	return out
 }
 
-// After returns the memory after the receiver got a message.
+// Before returns the memory from the moment at which a message is sent, and whether it is another one. A try that fails may have arrived, and a node may stop
+// before it knows. So what the message changes is told again, as it is then, until a receiver has taken it.
+func (m Memory) Before(n *News) (_ Memory, changed bool) {
+	m.Entries = slices.Clone(m.Entries)
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		if kind, ok := n.told[e.ID]; ok && kind != e.open() {
+			changed = changed || e.Tried == ""
+			e.Tried = cmp.Or(kind, e.open())
+		}
+	}
+	return m, changed
+}
+
+// After returns the memory after the receiver took a message.
 func (m Memory) After(now time.Time, n *News) Memory {
 	if m.Burst++; m.Told.IsZero() || now.Sub(m.Told) > 2*maxPause {
 		m.Burst = 0
@@ -283,7 +329,7 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		if e.Told == "" {
 			e.Times++
 		}
-		e.Told = kind
+		e.Told, e.Tried = kind, ""
 	}
 	return m
 }

@@ -66,8 +66,11 @@ func (s situation) run(t interface{ Fatal(...any) }, until time.Duration, change
 		found := s.at(now)
 		m = m.Look(at, found)
 		if n := m.Next(at, found, timing); n != nil {
-			x := compose(at, n, found)
+			x := compose(at, n, found, false)
 			out = append(out, fmt.Sprintf("%v %s (%d, %d over)", now, x.Title, len(x.Problems), len(x.Over)))
+			if allClear := strings.Contains(x.Text, "Nothing else is wrong"); !allClear && len(x.Problems) == 0 {
+				out[len(out)-1] += ", not all"
+			}
 			m = m.After(at, n)
 			stored = encode(m)
 		}
@@ -104,13 +107,25 @@ func TestWhatIsTold(t *testing.T) {
 			"it gets worse, then better, then worse again",
 			situation{{0, 10 * m, "panic a"}, {10 * m, 20 * m, "down a"}, {20 * m, 30 * m, "panic a"}, {30 * m, 40 * m, "down a"}},
 			h, nil,
-			"15s a is in PANIC (1, 0 over)\n10m15s a is DOWN (1, 0 over)\n30m15s a is DOWN (1, 0 over)\n41m15s Over: a was down (0, 1 over)",
+			"15s a is in PANIC (1, 0 over)\n10m15s a is DOWN (1, 0 over)\n21m15s Better: a is in PANIC (1, 0 over)\n30m15s a is DOWN (1, 0 over)\n41m15s Over: a was down (0, 1 over)",
+		},
+		{
+			"the second of two returns 45 seconds later, and fails again",
+			situation{{0, 10 * m, "down a"}, {0, 10*m + 45*time.Second, "down b"}, {11*m + 30*time.Second, h, "down b"}},
+			2 * h, nil,
+			"15s a is DOWN, and 1 other new problem (2, 0 over)\n11m15s Over: a was down (0, 1 over), not all\n1h1m15s Over: b was down (0, 1 over)",
+		},
+		{
+			"one ends while another one is young",
+			situation{{0, 10 * m, "down a"}, {11 * m, 12 * m, "silent fra"}},
+			h, nil,
+			"15s a is DOWN (1, 0 over)\n11m15s fra is not heard (1, 1 over)\n13m15s Over: fra was not heard (0, 1 over)",
 		},
 		{"a publisher that fails once", situation{{0, 50 * time.Second, "failing bind example.org"}}, h, nil, ""},
 		{"another zone fails", situation{{0, h, "failing bind a"}, {10 * m, h, "failing bind b"}}, 30 * m, nil, "1m15s bind a cannot be written (1, 0 over)\n11m15s bind b cannot be written (2, 0 over)"},
 		{
 			"worse problems than the many that are known", tooMany, 30 * m, nil,
-			"15s w000 is in PANIC, and 499 other new problems (50, 0 over)\n11m15s bind a cannot be written (50, 0 over)\n20m15s b is DOWN (50, 0 over)",
+			"15s w000 is in PANIC, and 529 other new problems (50, 0 over)\n11m15s bind a cannot be written (50, 0 over)\n20m15s b is DOWN (50, 0 over)",
 		},
 		{"a service without verdicts", situation{{0, 5 * m, "down a"}, {5 * m, 2 * h, "warmup a"}}, h, nil, "15s a is DOWN (1, 0 over)"},
 		{
@@ -175,19 +190,76 @@ func TestManyProblems(t *testing.T) {
 		found = append(found, problem(fmt.Sprintf("down %s%d", strings.Repeat("x", 400), i)))
 		found[i].About[0] = fmt.Sprint(i, found[i].Subject)
 	}
+	for i := range 100 { // these take the reserve
+		found = append(found, problem(fmt.Sprintf("undecided %d%s", i, strings.Repeat("x", 400))))
+	}
 	var m Memory
 	m = m.Look(t0, found)
 	m = m.Look(t0.Add(time.Minute), found)
 	n := m.Next(t0.Add(time.Minute), found, timing)
-	x := compose(t0, n, found)
-	if len(x.Problems) != maxListed || x.More != 10000-maxListed || len(x.Text) > 40000 {
+	x := compose(t0, n, found, false)
+	if len(x.Problems) != maxListed || x.More != len(found)-maxListed || len(x.Text) > 40000 {
 		t.Errorf("%d problems, %d more, %d bytes", len(x.Problems), x.More, len(x.Text))
 	}
 	m = m.After(t0.Add(time.Minute), n)
-	if size := len(encode(m)); size > rota.MaxToldMemory {
+	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil).Next(t0.Add(2*time.Hour), nil, timing))
+	if size := len(encode(ending)); size > rota.MaxToldMemory {
 		t.Errorf("the memory takes %d bytes", size)
 	}
 	if n := m.Next(t0.Add(time.Hour), found, timing); n != nil {
 		t.Errorf("told again: %v", n)
+	}
+}
+
+// If there are more problems than a memory has room for, each alert still ends, and the all-clear comes when the last problem is over.
+func TestEndOfTooManyProblems(t *testing.T) {
+	s := situation{{5 * time.Minute, 10 * time.Minute, "failing bind"}}
+	for i := range 700 {
+		s = append(s, situation{{0, 10 * time.Minute, fmt.Sprintf("down w%03d", i)}}...)
+	}
+	s = append(s, situation{{11*time.Minute + 15*time.Second, 11*time.Minute + 16*time.Second, "down last"}}...) // while the others are told to be over
+	var m Memory
+	firing, status := map[string]bool{}, ""
+	for now := time.Duration(0); now < 20*time.Minute; now += 15 * time.Second {
+		at, found := t0.Add(now), s.at(now)
+		m = m.Look(at, found)
+		n := m.Next(at, found, timing)
+		if n == nil {
+			continue
+		}
+		body := alertmanagerBody(compose(at, n, found, false))
+		if status = body["status"].(string); status == "resolved" && len(found) > 0 {
+			t.Errorf("resolved at %v", now)
+		}
+		for _, a := range body["alerts"].([]alert) {
+			if firing[a.Fingerprint] = true; a.Status == "resolved" {
+				delete(firing, a.Fingerprint)
+			}
+		}
+		m = m.After(at, n)
+	}
+	if status != "resolved" || len(firing) > 0 {
+		t.Errorf("the group is %s, and %d alerts fire", status, len(firing))
+	}
+}
+
+// What the release 1118d54d stored is read, and it finds what it needs in what is stored now.
+func TestStoredForm(t *testing.T) {
+	const released = `{"told":"2026-11-21T02:14:15Z","burst":1,"entries":[{"id":"service a","name":"a","kind":"down","since":"2026-11-21T02:14:00Z","times":1,` +
+		`"changed":"2026-11-21T02:14:00Z"}]}` + "\n"
+	var m Memory
+	if err := json.Unmarshal([]byte(released), &m); err != nil || string(encode(m)) != released {
+		t.Fatalf("%v: %s", err, encode(m))
+	}
+	now, found := t0.Add(time.Hour), []Problem{problem("down b")}
+	m = m.Resume(now).Look(now, found)
+	n := m.Next(now.Add(settling), found, timing)
+	if n == nil || len(n.Over) != 1 || len(n.New) != 1 {
+		t.Fatalf("%+v", n)
+	}
+	m, _ = m.Before(n)
+	var old struct{ Entries []struct{ ID, Kind string } }
+	if err := json.Unmarshal(encode(m), &old); err != nil || fmt.Sprint(old.Entries) != "[{service a down} {service b }]" {
+		t.Errorf("a message that may not have arrived counts as told for an older leader: %v, %v", old, err)
 	}
 }

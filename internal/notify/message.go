@@ -2,6 +2,7 @@ package notify
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ type Detail struct {
 type Listed struct {
 	Detail
 	IDs []string `json:"ids"` // as in Past
-	New bool     `json:"new"` // no earlier message to this receiver had it
+	New bool     `json:"new"` // the receiver may not know it as it is now
 }
 
 // The values of Message.Event.
@@ -50,8 +51,14 @@ type Message struct {
 	Node     string    `json:"node"` // that sends the message
 	At       time.Time `json:"at"`
 	Problems []Listed  `json:"problems"` // new ones first, then the worst first
-	More     int       `json:"more"`     // problems that are not listed
+	More     int       `json:"more"`     // problems that are not listed, also those that are away and not over yet
+	Open     []Open    `json:"open"`
 	Over     []Past    `json:"over"`
+	AllClear bool      `json:"all_clear"` // nothing is wrong that the receiver wants to know
+
+	own       bool     // it is about the node's own lack of a leader, and says nothing about other problems
+	untracked int      // problems that Open does not have
+	only      []string // the recipients that do not have it yet; nil: all
 }
 
 // Limits of a message.
@@ -94,24 +101,30 @@ func (p *Past) phrase() string {
 	return p.Name + " " + words[1]
 }
 
-// compose returns the message for what Memory.Next decided.
-func compose(now time.Time, n *News, found []Problem) Message {
-	m := Message{Version: 1, At: now, Problems: []Listed{}, Over: []Past{}, More: n.More}
-	m.Over = append(m.Over, n.Over...)
+// compose returns the message for what Memory.Next decided. own is as in Message.
+func compose(now time.Time, n *News, found []Problem, own bool) Message {
+	m := Message{
+		Version: 1, At: now, Problems: []Listed{}, More: n.More, Open: append([]Open{}, n.Open...), Over: append([]Past{}, n.Over...),
+		AllClear: len(n.Open) == 0 && !own, own: own, untracked: n.More,
+	}
 	for k, of := range [][]int{n.New, n.Known} {
 		for _, i := range of {
 			if len(m.Problems) == maxListed {
 				m.More++
 				continue
 			}
-			m.Problems = append(m.Problems, Listed{found[i].Detail(), found[i].IDs(), k == 0})
+			ids := slices.DeleteFunc(found[i].IDs(), func(id string) bool { return n.told[id] == "" }) // no end would be told for them
+			m.Problems = append(m.Problems, Listed{found[i].Detail(), ids, k == 0})
 		}
 	}
+	m.More += len(m.away())
 	switch {
 	case len(n.New) > 0:
 		m.Event = EventProblem
 		m.Title = phrase(m.Problems[0].Subject, m.Problems[0].Kind)
-		if n.Times > 2 {
+		if n.Better {
+			m.Title = "Better: " + m.Title
+		} else if n.Times > 2 {
 			m.Title += ", again"
 		}
 		m.Title += andMore(len(n.New)-1, "other new problem")
@@ -123,8 +136,35 @@ func compose(now time.Time, n *News, found []Problem) Message {
 		m.Title = "Still: " + phrase(m.Problems[0].Subject, m.Problems[0].Kind) + andMore(len(n.Known)-1, "other problem")
 	}
 	m.Title = rota.CleanText(m.Title)
-	m.Text = m.write()
+	m.Text = m.write(maxWritten, maxNames)
 	return m
+}
+
+// away names the problems that are not seen now, and not over.
+func (m *Message) away() []string {
+	var out []string
+	for _, p := range m.Open {
+		if p.away {
+			out = append(out, p.Name+" ("+p.Kind+")")
+		}
+	}
+	return out
+}
+
+// shortened returns the text in at most so many bytes. Reasons are left out first, then the ends of lists, so that each part of the message stays.
+func (m *Message) shortened(most int) string {
+	text := m.Text
+	for detailed, named := maxWritten, maxNames; len(text) > most && named > 1; text = m.write(detailed, named) {
+		if detailed > 1 {
+			detailed--
+		} else {
+			named--
+		}
+	}
+	if len(text) > most {
+		text = m.write(0, 1)
+	}
+	return cut(text, most)
 }
 
 func andMore(n int, what string) string {
@@ -134,8 +174,8 @@ func andMore(n int, what string) string {
 	return ", and " + humanize.Count(n, what)
 }
 
-// write returns the text of a message: each problem with its reason, its begin and the command that explains it.
-func (m *Message) write() string {
+// write returns the text of a message: the first problems with reason, begin and the command that explains them, and lists with some names of the others.
+func (m *Message) write(detailed, named int) string {
 	var b strings.Builder
 	written := 0
 	for _, part := range []struct {
@@ -149,7 +189,7 @@ func (m *Message) write() string {
 			switch {
 			case p.New != part.isNew:
 				continue
-			case written == maxWritten:
+			case written == detailed:
 				rest = append(rest, phrase(p.Subject, p.Kind))
 				continue
 			}
@@ -166,11 +206,15 @@ func (m *Message) write() string {
 			if title == "" {
 				title = "Also:\n\n"
 			}
-			b.WriteString(title + lines(rest) + "\n")
+			b.WriteString(title + lines(rest, named) + "\n")
 		}
 	}
-	if m.More > 0 {
-		fmt.Fprintf(&b, "%s not listed here: rota status\n\n", humanize.Count(m.More, "more problem"))
+	away := m.away()
+	if more := m.More - len(away); more > 0 {
+		fmt.Fprintf(&b, "%s not listed here: rota status\n\n", humanize.Count(more, "more problem"))
+	}
+	if len(away) > 0 {
+		b.WriteString("Not known to be over:\n\n" + lines(away, named) + "\n")
 	}
 	if len(m.Over) > 0 {
 		b.WriteString("Over:\n\n")
@@ -182,10 +226,10 @@ func (m *Message) write() string {
 			}
 			over = append(over, text)
 		}
-		b.WriteString(lines(over) + "\n")
-		if len(m.Problems) == 0 {
-			b.WriteString("Nothing else is wrong that this receiver is told.\n\n")
-		}
+		b.WriteString(lines(over, named) + "\n")
+	}
+	if m.AllClear {
+		b.WriteString("Nothing else is wrong that this receiver is told.\n\n")
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
@@ -198,10 +242,10 @@ func since(now, t time.Time) string {
 }
 
 // lines writes a list, one item a line, and only the first ones of a long list.
-func lines(list []string) string {
+func lines(list []string, most int) string {
 	more := ""
-	if n := len(list) - maxNames; n > 0 {
-		list, more = list[:maxNames], fmt.Sprintf("  … and %d more\n", n)
+	if n := len(list) - most; n > 0 {
+		list, more = list[:most], fmt.Sprintf("  … and %d more\n", n)
 	}
 	return "  " + strings.Join(list, "\n  ") + "\n" + more
 }
@@ -213,7 +257,7 @@ func testMessage(now time.Time, by string) Message {
 		text += " by " + by
 	}
 	return Message{
-		Version: 1, Event: EventTest, Title: "Test of notifications", At: now, Problems: []Listed{}, Over: []Past{},
-		Text: rota.CleanText(text) + ". Nothing is wrong.\n",
+		Version: 1, Event: EventTest, Title: "Test of notifications", At: now, Problems: []Listed{}, Open: []Open{}, Over: []Past{},
+		Text: rota.CleanText(text) + ". It says nothing about problems: `rota status` shows them.\n",
 	}
 }

@@ -33,16 +33,26 @@ type View struct {
 	Node      string
 	Receivers []Receiver
 	Edited    time.Time // when the receivers were configured; they are tried at once after an edit, which may have mended them
-	Problems  []Problem // the worst first
 
-	// Keeper says who keeps the memories: a term of the leader, or this node alone. When it changes, they are read again.
-	Keeper string
-	// Memory returns what was stored for a receiver.
-	Memory func(receiver string) []string
-	// Store stores what a receiver knows after a message. title says what it was told. It may take long, and is tried again after an error.
-	Store func(ctx context.Context, receiver, memory, title string) error
 	// Match returns the services that match patterns.
 	Match func(patterns []string) map[string]bool
+
+	All Topic // all problems, which the leader tells
+	Own Topic // that this node has no leader
+}
+
+// Topic is a set of problems that one node at a time tells. A message is about one topic, and says nothing about the other.
+type Topic struct {
+	// Keeper says who tells it and keeps its memories, such as a term of the leader; empty: another node. When it changes, they are read again.
+	Keeper string
+	// Problems returns the problems, the worst first.
+	Problems func() []Problem
+	// Muted is true if all its problems are: only their ends are told.
+	Muted bool
+	// Memory returns what was stored for a receiver.
+	Memory func(receiver string) string
+	// Store stores what a receiver knows. title says what it is told. It may take long, and is tried again after an error.
+	Store func(ctx context.Context, receiver, memory, title string) error
 }
 
 const (
@@ -65,15 +75,39 @@ type Notifier struct {
 // receiver is the state of one Receiver.
 type receiver struct {
 	Status
-	edited time.Time // View.Edited of the last look
+	edited   time.Time // View.Edited of the last look
+	all, own *talk     // nil: another node tells the topic
+	busy     bool      // something is being sent or stored
+	wait     time.Time // earliest next try to send
+}
+
+// talk is the state of one Topic for one receiver, under one keeper.
+type talk struct {
 	keeper string
 	memory Memory
-	busy   bool      // something is being sent or stored
-	wait   time.Time // earliest next try to send
+	stop   context.CancelFunc // ends what is being sent; nil: nothing was
+	ended  bool               // somebody else may have begun to tell the receiver
 
-	unstored  string    // title of the last message, until the memory after it is stored
-	storeWait time.Time // earliest next try to store it
+	unstored  *record   // nil: all is stored
+	storeWait time.Time // earliest next try; zero: the last one did not fail
+
+	owed     *Message // the last message, while some of its recipients are deferred
+	owedWait time.Time
 }
+
+// record is a memory to store.
+type record struct{ memory, title string }
+
+// end stops a talk, so that its last message does not arrive after the first one of the next keeper.
+func (t *talk) end() {
+	if t != nil && t.stop != nil {
+		t.ended = true
+		t.stop()
+	}
+}
+
+// task sends or stores something. What it returns is run by Run, which alone touches receivers.
+type task func(context.Context) (after func())
 
 // Status is what became of the messages to a receiver.
 type Status struct {
@@ -113,10 +147,12 @@ func (n *Notifier) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	done := make(chan func()) // what to do after a task has ended
-	begin := func(r *receiver, task func(context.Context) func()) {
-		r.busy = true
+	begin := func(r *receiver, t *talk, do task) {
+		within, stop := context.WithCancel(ctx)
+		r.busy, t.stop = true, stop
 		tasks.Go(func() {
-			after := task(ctx)
+			defer stop()
+			after := do(within)
 			select {
 			case done <- func() { r.busy = false; after() }:
 			case <-ctx.Done():
@@ -139,7 +175,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 }
 
 // step looks once, and begins to send what is due.
-func (n *Notifier) step(begin func(*receiver, func(context.Context) func())) {
+func (n *Notifier) step(begin func(*receiver, *talk, task)) {
 	v := n.look()
 	for name := range n.receivers {
 		if !slices.ContainsFunc(v.Receivers, func(r Receiver) bool { return r.Name == name }) {
@@ -156,111 +192,161 @@ func (n *Notifier) step(begin func(*receiver, func(context.Context) func())) {
 		if !r.edited.Equal(v.Edited) {
 			r.edited, r.wait = v.Edited, time.Time{}
 		}
-		if r.keeper != v.Keeper {
-			r.keeper, r.unstored, r.memory = v.Keeper, "", n.recall(&v, to.Name).Resume(v.Now)
+		if r.all != nil && v.All.Keeper == "" { // the next leader tries, so no success would end the failures here
+			r.Failures, r.Since, r.Error = 0, time.Time{}, ""
 		}
-		found := to.wants(&v)
-		r.memory = r.memory.Look(v.Now, found)
-		if r.busy {
-			continue
+		r.all, r.own = n.resume(r.all, &v.All, to.Name, v.Now), n.resume(r.own, &v.Own, to.Name, v.Now)
+		if do := n.next(&v, &v.All, to, r, r.all); do != nil {
+			begin(r, r.all, do)
 		}
-		if news := r.memory.Next(v.Now, found, to.Timing); news != nil && !time.Now().Before(r.wait) {
-			m := compose(v.Now.UTC().Round(0), news, found)
-			m.Cluster, m.Node = v.Cluster, v.Node
-			begin(r, n.send(&v, r, to, m, news))
-		} else if r.unstored != "" && !time.Now().Before(r.storeWait) {
-			begin(r, n.store(&v, r))
+		if do := n.next(&v, &v.Own, to, r, r.own); do != nil {
+			begin(r, r.own, do)
 		}
 	}
 }
 
-// recall returns what a receiver knows, as it was stored. One that cannot be read is left out, so the receiver is told again.
-func (n *Notifier) recall(v *View, receiver string) Memory {
-	var out Memory
-	for _, text := range v.Memory(receiver) {
-		var m Memory
-		if text == "" {
-			continue
-		}
+// resume returns the talk under the present keeper of a topic. If what was stored cannot be read, the receiver is told again.
+func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time) *talk {
+	if t != nil && t.keeper == topic.Keeper {
+		return t
+	}
+	t.end()
+	if topic.Keeper == "" {
+		return nil
+	}
+	var m Memory
+	if text := topic.Memory(receiver); text != "" {
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
 			n.log.Warn("what a receiver was told cannot be read, so it may be told again", "receiver", receiver, "err", err)
-			continue
-		}
-		if m.Told.After(out.Told) {
-			out.Told, out.Burst = m.Told, m.Burst
-		}
-		for _, e := range m.Entries {
-			if !slices.ContainsFunc(out.Entries, func(o Entry) bool { return o.ID == e.ID }) {
-				out.Entries = append(out.Entries, e)
-			}
+			m = Memory{}
 		}
 	}
-	return out
+	return &talk{keeper: topic.Keeper, memory: m.Resume(now)}
 }
 
-// wants returns the problems that a receiver is told.
-func (to *Receiver) wants(v *View) []Problem {
+// next looks at a topic, and returns what is to be done for a receiver now, or nil.
+func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk) task {
+	if t == nil {
+		return nil
+	}
+	var found []Problem
+	if !topic.Muted || t.memory.anyOpen() {
+		found = to.judge(v, topic)
+	}
+	t.memory = t.memory.Look(v.Now, found)
+	if r.busy {
+		return nil
+	}
+	now := time.Now()
+	if t.unstored != nil && !now.Before(t.storeWait) {
+		return n.store(v, topic, r, t, nil)
+	}
+	if now.Before(r.wait) {
+		return nil
+	}
+	if news := t.memory.Next(v.Now, found, to.Timing); news != nil {
+		m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
+		m.Cluster, m.Node = v.Cluster, v.Node
+		before, changed := t.memory.Before(news)
+		t.memory, t.owed = before, nil // the new message says all that an older one owes
+		send := n.send(to, r, t, m, func() { t.memory = t.memory.After(v.Now, news) })
+		if changed {
+			if t.unstored = (&record{string(encode(before)), "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
+				return n.store(v, topic, r, t, send)
+			}
+		}
+		return send
+	}
+	if t.owed != nil && !now.Before(t.owedWait) && !t.memory.anyUntold() {
+		return n.send(to, r, t, *t.owed, func() {})
+	}
+	return nil
+}
+
+// judge returns the problems of a topic. Those that the receiver does not want to know are muted.
+func (to *Receiver) judge(v *View, topic *Topic) []Problem {
 	var services map[string]bool
 	if to.Match != nil {
 		services = v.Match(to.Match)
 	}
-	var out []Problem
-	for _, p := range v.Problems {
-		if (p.Kind == warmup || slices.Contains(to.Kinds, p.Kind)) && (services == nil || slices.ContainsFunc(p.Services, func(s string) bool { return services[s] })) && !p.isAboutReceiver(to.Name) {
-			out = append(out, p)
-		}
+	out := slices.Clone(topic.Problems())
+	for i := range out {
+		p := &out[i]
+		matches := services == nil || slices.ContainsFunc(p.Services, func(s string) bool { return services[s] })
+		p.Muted = topic.Muted || p.Kind != warmup && !slices.Contains(to.Kinds, p.Kind) || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out
 }
 
-func (n *Notifier) send(v *View, r *receiver, to Receiver, m Message, news *News) func(context.Context) func() {
-	keeper, now := v.Keeper, v.Now
+// send sends a message. taken is called if some recipient has taken it.
+func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func()) task {
 	return func(ctx context.Context) func() {
 		within, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
 		warning, err := to.Sender.Send(within, m)
 		return func() {
-			r.ended(err, time.Now())
-			switch {
-			case err != nil:
-				n.log.Warn("a receiver of notifications could not be told", "receiver", to.Name, "again_in", time.Until(r.wait).Round(time.Second), "err", err)
+			if t.ended && err != nil {
 				return
-			case warning != "":
-				n.log.Warn("a receiver of notifications was told, but not completely", "receiver", to.Name, "err", warning)
 			}
-			n.log.Info("told", "receiver", to.Name, "message", m.Title)
-			if r.keeper == keeper { // otherwise somebody else may have begun to tell it
-				r.memory, r.unstored, r.storeWait = r.memory.After(now, news), m.Title, time.Time{}
+			pause := r.count(err, time.Now())
+			rest, partly := errors.AsType[*deferred](err)
+			if partly {
+				m.only = rest.recipients
 			}
+			switch {
+			case err == nil:
+				if warning != "" {
+					n.log.Warn("a receiver of notifications was told, but not completely", "receiver", to.Name, "err", warning)
+				}
+				n.log.Info("told", "receiver", to.Name, "message", m.Title)
+				t.owed = nil
+				taken()
+				t.unstored = &record{string(encode(t.memory)), m.Title}
+				return
+			case m.only != nil: // the others do not wait for these. Nothing is stored, so that the next keeper tells everybody again
+				t.owed, t.owedWait = &m, time.Now().Add(pause)
+				taken()
+			default:
+				r.wait = time.Now().Add(pause)
+			}
+			n.log.Warn("a receiver of notifications could not be told", "receiver", to.Name, "again_in", pause.Round(time.Second), "err", err)
 		}
 	}
 }
 
-// store stores the memory after a message, so that nobody repeats it after a restart or on another leader.
-func (n *Notifier) store(v *View, r *receiver) func(context.Context) func() {
-	keeper, title, store, name, text := v.Keeper, r.unstored, v.Store, r.Name, string(encode(r.memory))
+// store stores a memory for the next keeper. If that succeeds, it goes on with then, which may be nil.
+func (n *Notifier) store(v *View, topic *Topic, r *receiver, t *talk, then task) task {
+	what, store, name := *t.unstored, topic.Store, r.Name
 	return func(ctx context.Context) func() {
 		within, cancel := context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
-		err := store(within, name, text, title)
-		return func() {
-			switch {
-			case err != nil:
-				r.storeWait = time.Now().Add(minRetry)
+		if err := store(within, name, what.memory, what.title); err != nil {
+			return func() {
+				// Most likely this node is about to lose its term. The next leader would not know of an end, and keep silent if the problem returns.
+				if t.storeWait.IsZero() {
+					t.memory.noEnds = v.Now.Add(settling)
+				}
+				t.storeWait = time.Now().Add(minRetry)
 				n.log.Debug("what a receiver was told could not be stored", "receiver", name, "err", err)
-			case r.keeper == keeper:
-				r.unstored = ""
 			}
+		}
+		after := func() {}
+		if then != nil {
+			after = then(ctx)
+		}
+		return func() {
+			t.unstored, t.storeWait = nil, time.Time{}
+			after()
 		}
 	}
 }
 
-// ended counts a try.
-func (r *receiver) ended(err error, now time.Time) {
+// count counts a try, and returns how long to wait before the next one.
+func (r *receiver) count(err error, now time.Time) time.Duration {
 	if err == nil {
 		r.Sent++
-		r.Failures, r.Since, r.Error, r.wait = 0, time.Time{}, "", time.Time{}
-		return
+		r.Failures, r.Since, r.Error = 0, time.Time{}, ""
+		return 0
 	}
 	if r.Failures == 0 {
 		r.Since = now
@@ -272,7 +358,7 @@ func (r *receiver) ended(err error, now time.Time) {
 	if x, ok := errors.AsType[*retryLater](err); ok {
 		pause = max(pause, x.after)
 	}
-	r.wait = now.Add(pause)
+	return pause
 }
 
 // troubleBegins is how Trouble begins its text about a receiver.
@@ -323,7 +409,9 @@ func (n *Notifier) Test(ctx context.Context, name, by string) []TestResult {
 			begun := time.Now()
 			warning, err := r.Sender.Send(ctx, m)
 			out[i] = TestResult{Name: r.Name, Type: r.Type, Took: time.Since(begun), Warning: warning}
-			if err != nil {
+			if _, partly := errors.AsType[*deferred](err); partly {
+				out[i].Warning = err.Error()
+			} else if err != nil {
 				out[i].Error = err.Error()
 			}
 		})

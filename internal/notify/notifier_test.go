@@ -36,22 +36,25 @@ func (w *world) set(do func()) {
 func (w *world) view() View {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	v := View{
-		Now: time.Now(), Node: "ams", Edited: w.edited, Keeper: w.keeper, Memory: func(string) []string { return []string{w.stored} },
-		Match: func(p []string) map[string]bool { return map[string]bool{p[0]: true} },
-		Store: func(_ context.Context, _, memory, _ string) error {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			if w.noStore {
-				return errors.New("no majority")
-			}
-			w.stored = memory
-			return nil
-		},
-		Receivers: []Receiver{{Name: "ops", Kinds: []string{"down", "node"}, Timing: timing, Sender: w}},
-	}
+	var found []Problem
 	for _, p := range w.problems {
-		v.Problems = append(v.Problems, problem(p))
+		found = append(found, problem(p))
+	}
+	stored := w.stored
+	v := View{
+		Now: time.Now(), Node: "ams", Edited: w.edited, Receivers: []Receiver{{Name: "ops", Kinds: []string{"down", "node"}, Timing: timing, Sender: w}},
+		All: Topic{
+			Keeper: w.keeper, Problems: func() []Problem { return found }, Memory: func(string) string { return stored },
+			Store: func(_ context.Context, _, memory, _ string) error {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				if w.noStore {
+					return errors.New("no majority")
+				}
+				w.stored = memory
+				return nil
+			},
+		},
 	}
 	return v
 }
@@ -67,6 +70,9 @@ func (w *world) Send(ctx context.Context, m Message) (string, error) {
 	}
 	w.set(func() {
 		text := fmt.Sprintf("%v %s", time.Since(w.begun).Round(time.Second), m.Title)
+		if m.only != nil {
+			text += fmt.Sprint(" to ", m.only)
+		}
 		if fail != nil {
 			text += " FAILED"
 		}
@@ -203,15 +209,66 @@ func TestHangingReceiver(t *testing.T) {
 	})
 }
 
-func TestMatch(t *testing.T) {
-	v := View{Problems: []Problem{problem("down a"), problem("down b"), problem("degraded a"), problem("warmup a")}, Match: func([]string) map[string]bool { return map[string]bool{"a": true} }}
-	v.Problems[1].Services = nil
-	to := Receiver{Kinds: []string{"down"}}
-	if got := to.wants(&v); len(got) != 3 {
-		t.Errorf("all: %d problems", len(got))
-	}
-	to.Match = []string{"a"}
-	if got := to.wants(&v); len(got) != 2 || got[0].Subject != "a" || got[1].Kind != warmup {
-		t.Errorf("of a: %+v", got)
+// A leader that cannot store tells no end at first, because the next one would not know. If it stays the leader, it does.
+func TestEndThatIsNotStored(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.problems = []string{"down a"}
+		w.run(t, func(*Notifier) {
+			time.Sleep(5 * time.Minute)
+			w.set(func() { w.problems, w.noStore = nil, true })
+			time.Sleep(10 * time.Minute)
+		})
+		w.expect(t, "15s a is DOWN", "8m18s Over: a was down")
+	})
+}
+
+// A deferred recipient gets the message later. The others do not get it twice, and do not wait for the next one. The next leader does not forget it.
+func TestDeferredRecipient(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		later := &deferred{errors.New("450 try again later"), []string{"ann"}}
+		w.problems, w.fail = []string{"down a"}, later
+		w.run(t, func(n *Notifier) {
+			time.Sleep(100 * time.Second)
+			w.set(func() { w.problems = []string{"down a", "down b"} })
+			time.Sleep(time.Minute)
+			if r := n.Test(t.Context(), "", ""); len(n.Trouble()) != 1 || r[0].Error != "" || r[0].Warning != later.Error() {
+				t.Errorf("trouble %q, test %+v", n.Trouble(), r)
+			}
+			w.set(func() { w.fail = nil })
+			time.Sleep(10 * time.Minute)
+			w.expect(t, "15s a is DOWN FAILED", "27s a is DOWN to [ann] FAILED", "48s a is DOWN to [ann] FAILED", "1m30s a is DOWN to [ann] FAILED",
+				"1m57s b is DOWN FAILED", "2m41s Test of notifications FAILED", "4m39s b is DOWN to [ann]")
+
+			w.set(func() { w.problems, w.fail = []string{"down a", "down b", "down c"}, later })
+			time.Sleep(20 * time.Second)
+			w.set(func() { w.keeper, w.fail = "term 2", nil })
+			time.Sleep(time.Hour)
+			w.expect(t, "16s c is DOWN FAILED", "22s c is DOWN")
+		})
+	})
+}
+
+// A problem is not over because it has become one that the receiver does not want to know, unless that one is less severe.
+func TestMutedProblems(t *testing.T) {
+	for _, c := range []struct {
+		is   string
+		to   Receiver
+		over bool
+	}{
+		{"degraded a", Receiver{Kinds: []string{"panic"}}, true},
+		{"down a", Receiver{Kinds: []string{"panic"}}, false},
+		{"panic a", Receiver{Kinds: []string{"failing"}}, false},
+		{"panic a", Receiver{Kinds: []string{"panic"}, Match: []string{"b"}}, false},
+	} {
+		v := View{Match: func(p []string) map[string]bool { return map[string]bool{p[0]: true} }}
+		found := c.to.judge(&v, &Topic{Problems: func() []Problem { return []Problem{problem(c.is), problem("panic b")} }})
+		m := Memory{Told: t0, Entries: []Entry{{ID: "service a", Name: "a", Told: "panic"}}}.Resume(t0).Look(t0, found)
+		n := m.Next(t0.Add(time.Hour), found, timing)
+		if over := n != nil && len(n.Over) > 0; over != c.over {
+			t.Errorf("%s for %+v: %+v", c.is, c.to, n)
+		}
+		if wantsB := c.to.Kinds[0] == "panic"; wantsB != (n != nil && slices.Equal(n.New, []int{1})) {
+			t.Errorf("b for %+v: %+v", c.to, n)
+		}
 	}
 }

@@ -24,6 +24,12 @@ type retryLater struct {
 
 func (e *retryLater) Unwrap() error { return e.error }
 
+// deferred is the error of a message that some recipients have. The others are to be tried again.
+type deferred struct {
+	error
+	recipients []string // for Message.only
+}
+
 // Command is a command that internal/process runs.
 type Command struct {
 	Argv  []string // absolute path of the program, and arguments

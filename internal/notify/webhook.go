@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -36,8 +37,16 @@ var Formats = []string{FormatJSON, FormatSlack, FormatDiscord, FormatAlertmanage
 const (
 	maxRead       = 4096 // bytes of a receiver's answer that are read
 	maxReply      = 200  // bytes of it that an error repeats
-	maxDiscord    = 2000 // characters that Discord takes
 	maxRetryAfter = time.Hour
+)
+
+// The sizes of a text in a chat. They are bytes, because chats count characters in different ways.
+const (
+	// Slack splits a text after 4,000 characters, also within a code block. Mattermost takes 16,383, or 4,000 with an old database. Google Chat refuses
+	// more than 4,096, Rocket.Chat more than 5,000.
+	maxSlack   = 4000
+	maxDiscord = 2000
+	maxTitle   = 400
 )
 
 // Webhook sends messages by HTTP. Its URL is a secret, because many services put a token into it.
@@ -149,7 +158,7 @@ func encode(v any) []byte {
 func (w *Webhook) body(m Message) []byte {
 	switch w.format {
 	case FormatSlack:
-		return encode(map[string]string{"text": chatText(m, 1<<20)})
+		return encode(map[string]string{"text": chatText(m, maxSlack)})
 	case FormatDiscord:
 		return encode(map[string]any{"content": chatText(m, maxDiscord), "allowed_mentions": map[string][]string{"parse": {}}})
 	case FormatAlertmanager:
@@ -164,11 +173,13 @@ var inChat = strings.NewReplacer("<", "‹", ">", "›", "`", "'")
 // chatText returns the title, and all other text in a code block, so that names such as *.example.org look as they are.
 func chatText(m Message, most int) string {
 	const begin, end = "\n```\n", "\n```"
-	title, text := inChat.Replace(m.Title), []rune(inChat.Replace(strings.TrimSpace(m.Text)))
-	if room := most - len([]rune(title)) - len(begin) - len(end); len(text) > room {
-		text = append(text[:max(0, room-1)], '…')
+	title := cut(inChat.Replace(m.Title), maxTitle)
+	room := most - len(title) - len(begin) - len(end)
+	text := inChat.Replace(m.Text)
+	for fit := room; len(text) > room; fit = fit * 9 / 10 { // the replaced characters are longer
+		text = inChat.Replace(m.shortened(fit))
 	}
-	return title + begin + string(text) + end
+	return title + begin + strings.TrimSpace(text) + end
 }
 
 // alert is a problem as Alertmanager describes it. All problems have their own alert, with the same labels as long as they last.
@@ -191,16 +202,30 @@ func newAlert(id string) alert {
 	}
 }
 
+// alertmanagerBody returns the body of a message. Receivers keep an incident for each alert, or one for each groupKey, which the status "resolved" ends. So
+// a message that does not know all problems has a group of its own.
 func alertmanagerBody(m Message) map[string]any {
-	alerts, status := []alert{}, "resolved"
+	alerts, status, group := []alert{}, "resolved", "rota:"+m.Cluster
+	if m.own {
+		group += ":node:" + m.Node
+	}
+	listed := map[string]Listed{}
 	for _, p := range m.Problems {
-		status = "firing"
 		for _, id := range p.IDs {
-			a := newAlert(id)
-			a.StartsAt = p.Since
-			a.Annotations = map[string]string{"summary": phrase(p.Subject, p.Kind), "description": p.Text, "command": p.Next}
-			alerts = append(alerts, a)
+			listed[id] = p
 		}
+	}
+	for _, o := range m.Open {
+		status = "firing"
+		a := newAlert(o.ID)
+		a.StartsAt, a.Annotations["summary"] = o.Since, phrase(o.Name, o.Kind)
+		if p, ok := listed[o.ID]; ok {
+			a.StartsAt = cmp.Or(p.Since, o.Since)
+			a.Annotations = map[string]string{"summary": phrase(p.Subject, p.Kind), "description": p.Text, "command": p.Next}
+		} else if o.away {
+			a.Annotations["description"] = "It is not known to be over."
+		}
+		alerts = append(alerts, a)
 	}
 	for _, p := range m.Over {
 		a := newAlert(p.ID)
@@ -209,13 +234,14 @@ func alertmanagerBody(m Message) map[string]any {
 		alerts = append(alerts, a)
 	}
 	if m.Event == EventTest {
+		group += ":test"
 		a := newAlert("test")
 		a.StartsAt, a.EndsAt = m.At, m.At
 		a.Status, a.Annotations["summary"] = "resolved", m.Title
 		alerts = append(alerts, a)
 	}
 	return map[string]any{
-		"version": "4", "groupKey": "rota:" + m.Cluster, "truncatedAlerts": m.More, "status": status, "receiver": "rota",
+		"version": "4", "groupKey": group, "truncatedAlerts": m.untracked, "status": status, "receiver": "rota",
 		"groupLabels": map[string]string{}, "commonLabels": map[string]string{"alertname": "RotaProblem"},
 		"commonAnnotations": map[string]string{}, "externalURL": "", "alerts": alerts,
 	}

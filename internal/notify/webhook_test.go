@@ -3,6 +3,7 @@ package notify
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -20,7 +21,7 @@ func sample() Message {
 	m.Entries = append(m.Entries, Entry{ID: "service old", Name: "old", Told: "down", Since: t0, Changed: t0})
 	now := t0.Add(2 * time.Hour)
 	n := m.Next(now, found, timing)
-	out := compose(now, n, found)
+	out := compose(now, n, found, false)
 	out.Cluster, out.Node = "c", "ams"
 	return out
 }
@@ -81,11 +82,41 @@ func TestWebhookFormats(t *testing.T) {
 	}
 }
 
-// Discord refuses longer texts.
-func TestLongTextForDiscord(t *testing.T) {
-	m := Message{Title: "ü", Text: strings.Repeat("ü", 5000)}
-	if got := []rune(chatText(m, maxDiscord)); len(got) != maxDiscord || !strings.HasSuffix(string(got), "…\n```") {
-		t.Errorf("%d characters, ending with %q", len(got), string(got[len(got)-6:]))
+// Chats refuse or split longer texts. Each part of the message is still there.
+func TestLongTextInChat(t *testing.T) {
+	for _, name := range []string{"checkout-%d.payments-production.eu-central-1.lb.example.org", "%d" + strings.Repeat("<ü", 100)} {
+		var found []Problem
+		var m Memory
+		for i := range 60 {
+			p := problem("down " + fmt.Sprintf(name, i))
+			detail := p.Detail()
+			detail.Text = strings.Repeat("It is so. ", 100)
+			p.Detail = func() Detail { return detail }
+			found = append(found, p)
+		}
+		m.Entries = []Entry{{ID: "service old", Name: "old", Told: "down"}, {ID: "service recent", Name: "recent", Told: "down", Changed: t0.Add(time.Hour)}}
+		x := compose(t0, m.Look(t0, found).Next(t0.Add(time.Hour), found, timing), found, false)
+		for format, most := range map[string]int{FormatSlack: 4000, FormatDiscord: 2000} {
+			var body struct{ Text, Content string }
+			if err := json.Unmarshal((&Webhook{format: format}).body(x), &body); err != nil {
+				t.Fatal(err)
+			}
+			text := body.Text + body.Content
+			for _, part := range []string{"is DOWN", "10 more problems not listed", "recent (down)", "old was down\n```"} {
+				if len(text) > most || !strings.Contains(text, part) {
+					t.Fatalf("%s has %d bytes, want %q in\n%s", format, len(text), part, text)
+				}
+			}
+		}
+	}
+}
+
+// A test message ends no incident, and does not say that all is well.
+func TestTestMessage(t *testing.T) {
+	m := testMessage(t0, "ann")
+	m.Cluster = sample().Cluster
+	if test := alertmanagerBody(m); test["groupKey"] == alertmanagerBody(sample())["groupKey"] || m.AllClear || strings.Contains(m.Text, "wrong") {
+		t.Errorf("%v: %s", test, m.Text)
 	}
 }
 
