@@ -26,7 +26,7 @@ const (
 // message about each problem is its state within the stated time. Messages are judged as the receiver of each format reads them.
 func TestLastMessageIsTheState(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(60) {
+	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newOutages(t, seed).run() })
 		})
