@@ -26,6 +26,9 @@ func (v *view) publisherProblems(in *situation) []foundProblem {
 				out = append(out, v.heldProblem(in, p.Publisher, z))
 			}
 			if z.State != "failing" {
+				if z.Damage != "" {
+					out = append(out, damageProblem(p.Publisher, z))
+				}
 				continue
 			}
 			cause := z.Code
@@ -42,6 +45,13 @@ func (v *view) publisherProblems(in *situation) []foundProblem {
 		}
 	}
 	return out
+}
+
+// damageProblem is a write that has damaged a name. It was repaired, but the next write may do the same.
+func damageProblem(publisher string, z *PublishedZone) foundProblem {
+	subject := publisher + " " + z.Zone.Short()
+	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged, Next: "rota status"}
+	return foundProblem{Problem: p, about: []string{subject}, write: func(p *Problem) { p.Text = z.Damage + "." }}
 }
 
 // heldAfter is how long a change may wait for other reasons than a safety limit, such as missing verdicts after a start.

@@ -283,6 +283,13 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 			`held cdn.example.net, for 5m0s, by tom: Removing 203.0.113.24 from cdn.example.net waits: 4 of 16 records already left in the last 10m, allowed 30 %: 4. Until then clients get the old records, too. tom edited the configuration. [rota plan]
 `,
 		},
+		"a write has emptied a name, which is right again": {
+			func(x *troubled) {
+				x.publisher("cf", PublishedZone{Zone: "example.org.", State: "in-step", Damage: "www.example.org: a write left it empty", Damaged: t0.Add(8 * time.Minute)})
+			},
+			`failing cf example.org, for 2m0s: www.example.org: a write left it empty. [rota status]
+`,
+		},
 		"a publisher is refused everywhere": {
 			func(x *troubled) {
 				x.fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")

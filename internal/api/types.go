@@ -233,6 +233,8 @@ type PublishedZone struct {
 	Next     time.Time         `json:"next,omitzero" doc:"When it tries again, while failing."`
 	Records  []rota.RRset      `json:"records" nullable:"false" doc:"What it read of the names rota owns, sorted by name."`
 	Held     []rota.HeldChange `json:"held,omitempty" doc:"Changes that a safety limit holds."`
+	Damage   string            `json:"damage,omitempty" doc:"For ten minutes after a write has left a name empty or with wrong records: what happened. The name may be right again."`
+	Damaged  time.Time         `json:"damaged,omitzero" doc:"When that was."`
 	Notes    []string          `json:"notes,omitempty" doc:"What else is to be known of the zone there. Records are written all the same."`
 }
 

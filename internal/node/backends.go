@@ -115,9 +115,12 @@ func DescribeCapabilities(c publish.Capabilities) string {
 	case publish.FenceCompare:
 		out = append(out, "rota reads before it writes, and corrects outdated writes afterwards")
 	}
-	if c.Atomic {
+	switch {
+	case c.Atomic:
 		out = append(out, "each write is atomic")
-	} else {
+	case c.Unordered:
+		out = append(out, "the receiver decides in which order records change")
+	default:
 		out = append(out, "records are added before others are removed")
 	}
 	if c.Batch > 0 {

@@ -118,6 +118,10 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) api.PublishedZone {
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
 		Records: z.Records, Notes: z.Notes, Held: z.Held,
 	}
+	if z.Damage != nil && s.Leading {
+		view.Damage, view.Damaged = rota.CleanText(z.Damage.Error()), z.Damaged
+		view.Notes = append([]string{view.Damage}, view.Notes...)
+	}
 	state, why := "", (*publish.Reason)(nil)
 	for _, r := range z.Reasons {
 		if s := reasonState(r); state == "" || s == "failing" && state != s {

@@ -48,7 +48,7 @@ const (
 	zonesAge     = 10 * time.Minute // how long a list of zones is used
 	zonesRetry   = 30 * time.Second // the same for a name without a zone
 	zonesRefused = 5 * time.Second  // how long a refused list is not requested again
-	settleFor    = 30 * time.Second // default of apiBackend.settle
+	settleFor    = 25 * time.Second // default of apiBackend.settle; it ends before a Read does
 	zonesWithin  = time.Minute      // time limit of a list of all zones
 	writeWithin  = time.Minute      // time limit of a Write
 	readWithin   = 30 * time.Second // time limit of a Read with all its requests
@@ -133,28 +133,30 @@ func (l *apiBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) 
 	defer cancel()
 	// Always ask for the fence, too. Otherwise an empty list could mean an empty zone or only empty names.
 	names := withAncestors(zone, append(slices.Clone(keys), FenceKey(zone)))
-	pause := 200 * time.Millisecond
-	for {
-		entries, err := l.listRecords(ctx, zone, names)
-		if err != nil {
-			return Reading{}, err
+	var entries []providerRecord
+	var lag *Reason
+	ok, err := waitForList(ctx, readWithin, func() (_ bool, err error) {
+		lag = nil
+		if entries, err = l.listRecords(ctx, zone, names); err != nil {
+			return false, err
 		}
 		if err := l.checkNotEmptied(zone, entries); err != nil {
-			return Reading{}, err
+			return false, err
 		}
-		lag, late := l.findLag(zone, names, entries)
-		if !late {
-			return reading(zone, keys, entries), nil
-		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			return Reading{}, lag
-		case <-t.C:
-		}
-		pause = min(2*pause, 2*time.Second)
+		lag = l.findLag(zone, names, entries)
+		return lag == nil, nil
+	})
+	if lag != nil {
+		return Reading{}, lag
 	}
+	if !ok {
+		return Reading{}, err
+	}
+	have := reading(zone, keys, entries)
+	if d, ok := l.driver.(interface{ listedAt(rota.Name) time.Time }); ok {
+		have.Listed = d.listedAt(zone)
+	}
+	return have, nil
 }
 
 // listRecords lists the records of the names. If it fails, the reason has the zone.

@@ -80,7 +80,7 @@ func (s *memoryDriver) list(context.Context, rota.Name, []rota.Name) (out []prov
 }
 
 func (s *memoryDriver) commit(ctx context.Context, b Batch, held []providerRecord) error {
-	return stepwise(ctx, s, b, held)
+	return stepwise(ctx, s, 0, b, held)
 }
 
 func (s *memoryDriver) create(_ context.Context, _ rota.Name, e providerRecord) error {
@@ -184,7 +184,7 @@ func (s *writerDriver) list(context.Context, rota.Name, []rota.Name) (out []prov
 }
 
 func (s *writerDriver) commit(ctx context.Context, b Batch, held []providerRecord) error {
-	return stepwise(ctx, s, b, held)
+	return stepwise(ctx, s, 0, b, held)
 }
 
 func (s *writerDriver) create(_ context.Context, _ rota.Name, e providerRecord) error {
@@ -417,7 +417,7 @@ func TestStepwiseCNAME(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				d := cnameDriver{s, func(ctx context.Context, put func()) error { return tt.alias(ctx, s, stop, put) }}
 				start := time.Now()
-				err := stepwise(ctx, d, Batch{
+				err := stepwise(ctx, d, 0, Batch{
 					Zone: memoryZone, Fence: rota.Change{Old: first.RRset(memoryZone), New: first.Next().RRset(memoryZone)},
 					Changes: []rota.Change{
 						{Old: at(www, "192.0.2.1", "192.0.2.2"), New: at(www)},

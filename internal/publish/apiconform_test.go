@@ -44,6 +44,8 @@ type fakeAPI interface {
 	// writes counts the requests that would change something and arrived; requests counts all that were sent.
 	writes() int
 	requests() int
+	// watch has a function called after each request that may have changed records, before its answer.
+	watch(func())
 	// secret is what must never be shown. A fake may also have front() *apiFront, which has each request looked at, and atApex() int,
 	// how many addresses of a family the apex can have.
 	secret() string
@@ -185,6 +187,8 @@ func (f *apiFront) serve(r *http.Request, body []byte) *http.Response {
 }
 
 func (f *apiFront) front() *apiFront { return f }
+
+func (f *apiFront) watch(look func()) { f.after = look }
 
 // RoundTrip passes a request to the handler, or causes a fault.
 func (f *apiFront) RoundTrip(r *http.Request) (*http.Response, error) {

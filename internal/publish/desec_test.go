@@ -23,6 +23,8 @@ type fakeDeSEC struct {
 	stored map[[2]string]desecSet
 	listed bool
 	whole  bool // lists have one page
+
+	unpaced bool // its backends do not wait between the small pages
 }
 
 type desecSet struct {
@@ -43,13 +45,21 @@ func newFakeDeSEC(t testing.TB) fakeAPI {
 	return f
 }
 
+func newUnpacedDeSEC(t testing.TB) fakeAPI {
+	f := newFakeDeSEC(t).(*fakeDeSEC)
+	f.unpaced = true
+	return f
+}
+
 func (f *fakeDeSEC) backend(t testing.TB) Backend {
 	b, err := NewDeSEC(DeSECOptions{URL: deSECURL, Token: hide(f.secret()), Timeout: 2 * time.Second, client: f.apiFront})
 	if err != nil {
 		t.Fatal(err)
 	}
 	unlimited(b)
-	b.(*apiBackend).driver.(*deSEC).rest.o.limits = limitedTo(requestLimit{5, time.Second}) // its lists have many pages here
+	if !f.unpaced {
+		b.(*apiBackend).driver.(*deSEC).rest.o.limits = limitedTo(requestLimit{5, time.Second}) // its lists have many pages here
+	}
 	return b
 }
 

@@ -212,7 +212,7 @@ func (d *digitalOcean) list(ctx context.Context, zone rota.Name, _ []rota.Name) 
 }
 
 func (d *digitalOcean) commit(ctx context.Context, b Batch, held []providerRecord) error {
-	return stepwise(ctx, d, b, held)
+	return stepwise(ctx, d, settleFor, b, held)
 }
 
 func (d *digitalOcean) checkLimit(ctx context.Context, zone rota.Name, n int) error {

@@ -381,7 +381,7 @@ func (d *dynu) commit(ctx context.Context, b Batch, held []providerRecord) error
 			}
 		}
 	}
-	return stepwise(ctx, d, b, held)
+	return stepwise(ctx, d, settleFor, b, held)
 }
 
 func (d *dynu) checkLimit(ctx context.Context, _ rota.Name, n int) error {

@@ -44,6 +44,7 @@ func (o *ExternalDNSOptions) backend(c Common) (Backend, error) {
 type externalDNS struct {
 	rest   *restClient
 	served []rota.Name
+	lists  *sharedList[[]json.RawMessage] // of endpoints
 
 	mu     sync.Mutex // guards what follows
 	forced map[rota.Key]uint32
@@ -58,11 +59,15 @@ func NewExternalDNS(o ExternalDNSOptions) (Backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newAPIBackend(&externalDNS{rest: r, served: o.Zones, forced: map[rota.Key]uint32{}}, settleFor), nil
+	lists := newSharedList(func(ctx context.Context) (endpoints []json.RawMessage, err error) {
+		err = r.get(ctx, "/records", nil, &endpoints) // null is a list without elements, as Go writes one
+		return endpoints, err
+	})
+	return newAPIBackend(&externalDNS{rest: r, served: o.Zones, lists: lists, forced: map[rota.Key]uint32{}}, settleFor), nil
 }
 
 func (x *externalDNS) capabilities() Capabilities {
-	return Capabilities{Fence: FenceCompare, Batch: 500, Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT}}
+	return Capabilities{Fence: FenceCompare, Unordered: true, Batch: 500, Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT}}
 }
 
 // externalDNSEndpoint is an RRset in the protocol.
@@ -111,15 +116,12 @@ func (x *externalDNS) zones(ctx context.Context) ([]rota.Name, error) {
 }
 
 func (x *externalDNS) list(ctx context.Context, zone rota.Name, _ []rota.Name) ([]providerRecord, error) {
-	var answer *[]json.RawMessage
-	if err := x.rest.get(ctx, "/records", nil, &answer); err != nil {
+	endpoints, err := x.lists.get(ctx, zone)
+	if err != nil {
 		return nil, err
 	}
-	if answer == nil {
-		return nil, nil // a list without elements, as Go writes one
-	}
 	var out []providerRecord
-	for _, raw := range *answer {
+	for _, raw := range endpoints {
 		var e externalDNSEndpoint
 		if err := json.Unmarshal(raw, &e); err != nil {
 			return nil, x.rest.malformed(false, "a record cannot be read: %v", err)
@@ -156,6 +158,8 @@ func (x *externalDNS) list(ctx context.Context, zone rota.Name, _ []rota.Name) (
 	return out, nil
 }
 
+func (x *externalDNS) listedAt(zone rota.Name) time.Time { return x.lists.listedAt(zone) }
+
 // externalDNSChanges are the changes to apply. Both lists of an update have the same order.
 type externalDNSChanges struct {
 	Create []json.RawMessage `json:"create,omitempty"`
@@ -177,24 +181,18 @@ func (x *externalDNS) commit(ctx context.Context, b Batch, held []providerRecord
 	if err := x.rest.do(ctx, http.MethodPost, "/records", fence, nil); err != nil {
 		return err
 	}
-	now, err := x.list(ctx, b.Zone, []rota.Name{b.Fence.Key().Name})
-	if err != nil {
-		return inDoubt(err)
-	}
 	var stands []string
-	for _, e := range now {
-		if e.Key == b.Fence.Key() {
-			stands = append(stands, e.Data)
-		}
-	}
+	shown, err := waitForList(ctx, settleFor, func() (bool, error) {
+		now, err := x.list(ctx, b.Zone, nil)
+		stands = sortedData(slices.DeleteFunc(now, func(e providerRecord) bool { return e.Key != b.Fence.Key() }))
+		return !slices.Equal(stands, b.Fence.Old.Data), err
+	})
 	switch {
-	case slices.Equal(stands, b.Fence.New.Data):
-	case slices.Equal(slices.Sorted(slices.Values(stands)), b.Fence.Old.Data):
-		return &Reason{
-			Code: CodeMoving, Transient: true, InDoubt: true, Zone: b.Zone, Server: x.rest.server, Text: "the provider does not show the new fence record yet",
-			Advice: "it catches up by itself",
-		}
-	default:
+	case err != nil:
+		return inDoubt(err)
+	case !shown:
+		return inDoubt(fenceNotApplied(b.Zone))
+	case !slices.Equal(stands, b.Fence.New.Data):
 		return ErrChanged
 	}
 	if len(b.Changes) == 0 {
@@ -211,9 +209,14 @@ func (x *externalDNS) changes(ctx context.Context, changes []rota.Change, held [
 	var out externalDNSChanges
 	var wanted []externalDNSEndpoint
 	at := map[rota.Key]int{} // of a key in wanted
-	for _, c := range changes {
+	olds := make([]json.RawMessage, len(changes))
+	for i, c := range changes {
+		var err error
+		if olds[i], err = x.oldEndpoint(c.Key(), held); err != nil {
+			return out, err
+		}
 		if len(c.New.Data) > 0 {
-			e, err := x.endpoint(c, externalDNSOld(c.Key(), held))
+			e, err := x.endpoint(c, olds[i])
 			if err != nil {
 				return out, err
 			}
@@ -225,37 +228,53 @@ func (x *externalDNS) changes(ctx context.Context, changes []rota.Change, held [
 	if err != nil {
 		return out, err
 	}
-	for _, c := range changes {
-		old := externalDNSOld(c.Key(), held)
-		i, ok := at[c.Key()]
-		switch {
-		case !ok:
-			out.Delete = append(out.Delete, old...)
-		case len(old) == 0:
+	for n, c := range changes {
+		i, stays := at[c.Key()]
+		switch old := olds[n]; {
+		case stays && old != nil:
+			out.Old, out.New = append(out.Old, old), append(out.New, adjusted[i])
+		case stays:
 			out.Create = append(out.Create, adjusted[i])
-		default:
-			out.Old, out.New = append(out.Old, old[0]), append(out.New, adjusted[i])
-			out.Delete = append(out.Delete, old[1:]...)
+		case old != nil:
+			out.Delete = append(out.Delete, old)
 		}
 	}
 	return out, nil
 }
 
-// externalDNSOld returns the endpoints of a key, as they were listed.
-func externalDNSOld(k rota.Key, held []providerRecord) []json.RawMessage {
-	var out []json.RawMessage
-	for _, e := range held {
-		if e.Key == k && !slices.ContainsFunc(out, func(o json.RawMessage) bool { return string(o) == e.ID }) {
-			out = append(out, json.RawMessage(e.ID))
+// oldEndpoint returns an RRset as one endpoint, or nil if it does not exist. Some providers list an endpoint for each
+// record, but take one in delete for all records of its name and type. So the first endpoint gets the targets of all.
+func (x *externalDNS) oldEndpoint(k rota.Key, held []providerRecord) (json.RawMessage, error) {
+	var listed, targets []string
+	var first map[string]json.RawMessage // with the fields that rota does not know
+	for _, r := range held {
+		if r.Key != k || slices.Contains(listed, r.ID) {
+			continue
 		}
+		var e externalDNSEndpoint
+		err := json.Unmarshal([]byte(r.ID), &e)
+		if err == nil && first == nil {
+			err = json.Unmarshal([]byte(r.ID), &first)
+		}
+		if err != nil {
+			return nil, x.rest.malformed(false, "a record cannot be read: %v", err)
+		}
+		listed, targets = append(listed, r.ID), append(targets, e.Targets...)
 	}
-	return out
+	if first == nil {
+		return nil, nil
+	}
+	var err error
+	if first["targets"], err = json.Marshal(targets); err != nil {
+		return nil, err
+	}
+	return json.Marshal(first)
 }
 
 // endpoint returns the new endpoint of an RRset. Labels and properties from others stay.
-func (x *externalDNS) endpoint(c rota.Change, old []json.RawMessage) (e externalDNSEndpoint, _ error) {
-	if len(old) > 0 {
-		if err := json.Unmarshal(old[0], &e); err != nil {
+func (x *externalDNS) endpoint(c rota.Change, old json.RawMessage) (e externalDNSEndpoint, _ error) {
+	if old != nil {
+		if err := json.Unmarshal(old, &e); err != nil {
 			return e, x.rest.malformed(false, "a record cannot be read: %v", err)
 		}
 	}

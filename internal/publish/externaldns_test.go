@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -23,7 +25,18 @@ type fakeWebhook struct {
 	filter map[string]any
 	least  int // TTL that the provider sets as least when it adjusts
 	media  string
+	// eachRecord makes it a provider that lists an endpoint for each record, and deletes in this way.
+	eachRecord webhookDeletion
 }
+
+// webhookDeletion says which records a provider removes.
+type webhookDeletion string
+
+const (
+	byNameAndType       webhookDeletion = "delete takes all of a name and type" // as external-dns' providers for Linode and Civo
+	byValueAfterUpdates webhookDeletion = "delete takes its targets after the updates"
+	byValueOfUpdateOld  webhookDeletion = "an update removes only the targets of updateOld"
+)
 
 func newFakeWebhook(t testing.TB, lines ...string) *fakeWebhook {
 	f := &fakeWebhook{
@@ -72,7 +85,7 @@ func (f *fakeWebhook) endpoints(rows []fakeRecord) []webhookEndpoint {
 			data = strings.TrimSuffix(data, ".")
 		}
 		i := slices.IndexFunc(out, func(e webhookEndpoint) bool { return e.DNSName == name && e.RecordType == r.typ })
-		if i < 0 {
+		if i < 0 || f.eachRecord != "" {
 			i = len(out)
 			out = append(out, webhookEndpoint{DNSName: name, RecordType: r.typ, RecordTTL: r.ttl, SetIdentifier: r.note, Labels: map[string]string{"of": name}})
 		}
@@ -142,6 +155,10 @@ func (f *fakeWebhook) apply(w http.ResponseWriter, body []byte) {
 				f.fakeZone.t.Errorf("the labels of %s are lost: %v", e.DNSName, e.Labels)
 			}
 		}
+		if f.eachRecord != "" {
+			f.applyToRecords(in.Create, in.UpdateOld, in.UpdateNew, in.Delete, is)
+			return nil
+		}
 		for _, e := range in.Delete {
 			f.rows = slices.DeleteFunc(f.rows, is(e))
 		}
@@ -173,6 +190,22 @@ func (f *fakeWebhook) apply(w http.ResponseWriter, body []byte) {
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// applyToRecords applies changes as a provider with eachRecord does. is tells the records of the name and type of an endpoint.
+func (f *fakeWebhook) applyToRecords(create, old, next, deleted []webhookEndpoint, is func(webhookEndpoint) func(fakeRecord) bool) {
+	remove := func(endpoints []webhookEndpoint, byValue bool) {
+		for _, e := range endpoints {
+			f.rows = slices.DeleteFunc(f.rows, func(r fakeRecord) bool { return is(e)(r) && (!byValue || slices.Contains(e.Targets, r.data)) })
+		}
+	}
+	remove(old, f.eachRecord == byValueOfUpdateOld)
+	for _, e := range slices.Concat(create, next) {
+		for _, target := range e.Targets {
+			f.put(fakeRecord{name: e.DNSName + ".", ttl: e.RecordTTL, typ: e.RecordType, data: target})
+		}
+	}
+	remove(deleted, f.eachRecord != byNameAndType)
 }
 
 func TestExternalDNSZones(t *testing.T) {
@@ -264,19 +297,23 @@ func TestExternalDNSAdjust(t *testing.T) {
 }
 
 // The fence is looked at before anything else is written: whoever finds another one there, or the old one, goes no further.
-func TestExternalDNSFence(t *testing.T) {
+func TestExternalDNSFence(t *testing.T) { synctest.Test(t, externalDNSFence) }
+
+func externalDNSFence(t *testing.T) {
 	zone := rota.Name("example.test.")
 	first := Fence{Owner: "test", Epoch: 1, By: "00"}
 	for name, tt := range map[string]struct {
 		shows Fence // after the fence was written
 		moved bool
 		posts int
+		lag   time.Duration
 	}{
-		"ours":        {first.Next(), false, 2},
-		"the old one": {first, false, 1},
-		"another":     {first.take("test", 7), true, 1},
+		"ours":        {first.Next(), false, 2, 0},
+		"ours, late":  {first.Next(), false, 2, 5 * time.Second},
+		"the old one": {first, false, 1, 0},
+		"another":     {first.take("test", 7), true, 1, 0},
 	} {
-		posts := 0
+		posts, start := 0, time.Now()
 		b, err := NewExternalDNS(ExternalDNSOptions{URL: "http://127.0.0.1:8888", Client: roundTrip(func(r *http.Request) (*http.Response, error) {
 			switch {
 			case r.URL.Path == "/adjustendpoints":
@@ -287,7 +324,7 @@ func TestExternalDNSFence(t *testing.T) {
 				return answer(r, 204, "", ""), nil
 			}
 			fence := first
-			if posts > 0 {
+			if posts > 0 && time.Since(start) >= tt.lag {
 				fence = tt.shows
 			}
 			list, err := json.Marshal([]externalDNSEndpoint{{Name: "_rota.example.test", Type: "TXT", TTL: 60, Targets: fence.RRset(zone).Data}})

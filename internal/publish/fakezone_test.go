@@ -140,7 +140,7 @@ func (b *fakeZone) change(f func() error) error {
 	}
 	for _, r := range was {
 		same := func(o fakeRecord) bool { return o.name == r.name && o.typ == r.typ }
-		if addressLike(r.typ) && !slices.ContainsFunc(b.rows, same) {
+		if addressLike(r.typ) && !strings.HasSuffix(r.name, "._rota."+b.zone) && !slices.ContainsFunc(b.rows, same) {
 			b.emptied[r.name] = true
 		}
 	}

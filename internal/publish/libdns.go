@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libdns/libdns"
@@ -36,9 +37,10 @@ type LibDNSOptions struct {
 	// Provider must be a libdns.RecordGetter, RecordAppender, RecordSetter and RecordDeleter. It is called by several goroutines at once
 	// and must heed contexts, as libdns demands.
 	Provider any
+	Observer any           // a second Provider with the same settings, which lists the zone during a call of the first; nil: Provider
 	Zones    []rota.Name   // empty: the provider is a libdns.ZoneLister and is asked
 	MinTTL   uint32        // seconds; what is wanted with less is published with this
-	Settle   time.Duration // how long the provider's lists may lag behind a write; 0: 30 seconds
+	Settle   time.Duration // how long the provider's lists may lag behind a write; 0: settleFor
 	Secrets  []string      // never shown, wherever the provider repeats them
 }
 
@@ -72,12 +74,14 @@ func (o *LibDNSOptions) backend(c Common) (Backend, error) {
 	}
 	resolveForLibDNS()
 	settings := []byte(o.Settings.Reveal())
-	provider, err := maker(settings)
-	if err != nil {
-		return nil, fmt.Errorf("the libdns provider %s does not accept its settings", o.Name) // err may quote them
-	}
 	l := *o
-	l.Provider, l.Zones, l.Secrets = provider, c.Zones, texts(settings)
+	for _, p := range []*any{&l.Provider, &l.Observer} {
+		var err error
+		if *p, err = maker(settings); err != nil {
+			return nil, fmt.Errorf("the libdns provider %s does not accept its settings", o.Name) // err may quote them
+		}
+	}
+	l.Zones, l.Secrets = c.Zones, texts(settings)
 	return NewLibDNS(l)
 }
 
@@ -109,9 +113,13 @@ type libDNSProvider interface {
 // libDNS is the driver. It adds and deletes records one by one, because some providers replace an RRset by deleting
 // it first.
 type libDNS struct {
-	o     LibDNSOptions
-	p     libDNSProvider
-	turns chan struct{} // running calls
+	o       LibDNSOptions
+	p       libDNSProvider
+	turns   chan struct{}                         // running calls
+	timeout time.Duration                         // of one call
+	watch   func(context.Context) context.Context // makes the context of a call that changes records; may be nil
+
+	keepsTTLs atomic.Pointer[string] // why SetRecords is not used; nil: it is
 }
 
 const (
@@ -129,7 +137,20 @@ func NewLibDNS(o LibDNSOptions) (Backend, error) {
 	if _, ok := o.Provider.(libdns.ZoneLister); !ok && len(o.Zones) == 0 {
 		return nil, fmt.Errorf("the libdns provider %s cannot list its zones: name them", o.Name)
 	}
-	return newAPIBackend(&libDNS{o: o, p: p, turns: make(chan struct{}, libDNSCalls)}, cmp.Or(o.Settle, settleFor)), nil
+	observer, ok := o.Observer.(libDNSProvider)
+	if !ok {
+		observer = p
+	}
+	o.Settle = cmp.Or(o.Settle, settleFor)
+	turns := make(chan struct{}, libDNSCalls)
+	return newTestedLibDNS(&libDNS{o: o, p: p, turns: turns, timeout: libDNSTimeout}, &libDNS{o: o, p: observer, turns: turns, timeout: libDNSTimeout}), nil
+}
+
+func (l *libDNS) notes(rota.Name) []string {
+	if why := l.keepsTTLs.Load(); why != nil {
+		return []string{fmt.Sprintf("rota does not change the TTL of existing records, so change it at the provider. In the test of the libdns module %s: %s", l.o.Name, *why)}
+	}
+	return nil
 }
 
 func (l *libDNS) capabilities() Capabilities {
@@ -167,12 +188,15 @@ func libDNSCall[T any](ctx context.Context, l *libDNS, changes bool, do func(con
 		value T
 		err   error
 	}
-	ctx, cancel := context.WithTimeout(ctx, libDNSTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	select {
 	case l.turns <- struct{}{}:
 	case <-ctx.Done():
 		return *new(T), l.reason(fmt.Errorf("%d calls of the provider have not ended: %w", libDNSCalls, ctx.Err()), false)
+	}
+	if changes && l.watch != nil {
+		ctx = l.watch(ctx)
 	}
 	done := make(chan result, 1)
 	go func() {
@@ -263,7 +287,7 @@ func (l *libDNS) all(ctx context.Context, zone rota.Name) ([]libDNSRecord, error
 			}
 		}
 		e := newProviderRecord(name, rr.Type, ttl, text)
-		e.AnyTTL = ttl == 0 // it says none
+		e.AnyTTL = ttl == 0 || l.keepsTTLs.Load() != nil // 0: it says none
 		r.providerRecord = e
 		out = append(out, r)
 	}
@@ -291,7 +315,7 @@ func (l *libDNS) list(ctx context.Context, zone rota.Name, _ []rota.Name) ([]pro
 }
 
 func (l *libDNS) commit(ctx context.Context, b Batch, held []providerRecord) error {
-	return stepwise(ctx, l, b, held)
+	return stepwise(ctx, l, l.o.Settle, b, held)
 }
 
 // own returns a record with the type that libdns has for it.
@@ -362,14 +386,27 @@ func (l *libDNS) remove(ctx context.Context, zone rota.Name, e providerRecord) e
 		return err
 	}
 	var gone []libdns.Record
+	var listed string // the provider's text of the data
 	for _, r := range all {
 		if r.Key == e.Key && r.Data == e.Data {
-			gone = append(gone, r.own)
+			gone, listed = append(gone, r.own), r.rr.Data
 		}
 	}
 	if len(gone) == 0 {
 		return nil
 	}
-	_, err = libDNSCall(ctx, l, true, func(ctx context.Context) ([]libdns.Record, error) { return l.p.DeleteRecords(ctx, zone.String(), gone) })
+	del := func(records ...libdns.Record) error {
+		_, err := libDNSCall(ctx, l, true, func(ctx context.Context) ([]libdns.Record, error) {
+			return l.p.DeleteRecords(ctx, zone.String(), records)
+		})
+		return err
+	}
+	if err = del(gone...); err == nil || e.Key.Type != rota.TypeTXT {
+		return err
+	}
+	// Some providers list a text with quotes, and find it only without them.
+	if plain, perr := l.own(zone, e); perr == nil && plain.RR().Data != listed && del(plain) == nil {
+		return nil
+	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,6 +29,7 @@ type memDNS struct {
 	taken   []func() error
 	calls   int
 	mutated int
+	after   func() // called after a call that may have changed records; may be nil
 }
 
 const libDNSSecret = "libdns-s3cret"
@@ -46,6 +48,7 @@ func (m *memDNS) backend(t testing.TB) Backend {
 
 func (m *memDNS) records(string) []string             { return m.fakeZone.records() }
 func (m *memDNS) edit(_ string, add, remove []string) { m.fakeZone.edit(add, remove) }
+func (m *memDNS) watch(look func())                   { m.after = look }
 func (m *memDNS) secret() string                      { return libDNSSecret }
 
 func (m *memDNS) fail(f apiFault, n int) bool {
@@ -112,6 +115,12 @@ func (m *memDNS) next(changes bool) (apiFault, *heldRequest) {
 
 // mutate carries out a call that changes something, or worse.
 func (m *memDNS) mutate(ctx context.Context, do func() error) error {
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil { // as for an HTTP request
+		trace.GotConn(httptrace.GotConnInfo{})
+	}
+	if m.after != nil {
+		defer m.after()
+	}
 	f, held := m.next(true)
 	if held != nil {
 		close(held.caught)
@@ -326,6 +335,10 @@ func TestLibDNSPanicsAndHangs(t *testing.T) {
 		}
 		if _, err = b2.Read(t.Context(), "example.test.", keys); ReasonOf(err).Code != CodeInternal {
 			t.Errorf("a record that is nil: %v", err)
+		}
+		rude.be(func(bool) {})
+		if err := apiWrite(t, b); err != nil { // with the test of the module
+			t.Fatal(err)
 		}
 		rude.be(func(changes bool) {
 			if changes {

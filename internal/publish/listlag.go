@@ -1,17 +1,18 @@
 package publish
 
 import (
+	"context"
 	"fmt"
-	"slices"
+	"maps"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// written is one RRset before and after a write.
+// written is a change that a list may not show yet.
 type written struct {
-	old, new []string
-	at       time.Time
+	rota.Change
+	at time.Time
 }
 
 // emptyLists counts how often in a row the list of a zone was empty.
@@ -40,37 +41,71 @@ func (l *apiBackend) checkNotEmptied(zone rota.Name, entries []providerRecord) e
 	}
 }
 
-// findLag reports whether a list still shows an RRset as it was before a recent write. After the time settle such a
-// list is accepted.
-func (l *apiBackend) findLag(zone rota.Name, names []rota.Name, entries []providerRecord) (*Reason, bool) {
+// findLag returns a reason if a list still shows an RRset as it was before a recent write. After the time settle such a
+// list is accepted. So is one that has the new fence and a damaged name, because its repair must not wait.
+func (l *apiBackend) findLag(zone rota.Name, names []rota.Name, entries []providerRecord) *Reason {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	recent := l.written[zone]
+	maps.DeleteFunc(recent, func(_ rota.Key, w written) bool { return time.Since(w.at) > l.settle })
 	if len(recent) == 0 {
-		return nil, false
+		return nil
 	}
-	index := map[rota.Key][]string{}
+	index := map[rota.Key][]providerRecord{}
 	for _, e := range entries {
-		index[e.Key] = append(index[e.Key], e.Data)
+		index[e.Key] = append(index[e.Key], e)
 	}
-	listed := map[rota.Name]bool{}
+	now := func(k rota.Key) []string { return sortedData(index[k]) }
+	listed := make(map[rota.Name][]rota.Change, len(names))
 	for _, n := range names {
-		listed[n] = true
+		listed[n] = nil
 	}
 	for k, w := range recent {
-		now := index[k]
-		slices.Sort(now)
-		switch age := time.Since(w.at); {
-		case age > l.settle || slices.Equal(now, w.new):
-			delete(recent, k)
-		case listed[k.Name] && slices.Equal(now, w.old):
-			return &Reason{
-				Code: CodeMoving, Transient: true, Zone: zone,
-				Text: fmt.Sprintf("the API still shows %s as it was before our write of %v ago", k, age.Round(time.Second)), Advice: "it catches up by itself",
-			}, true
+		if changes, ok := listed[k.Name]; ok {
+			listed[k.Name] = append(changes, w.Change)
 		}
 	}
-	return nil, false
+	var late rota.Name
+	damaged := false
+	for _, n := range names {
+		switch e := effectOf(listed[n], now); {
+		case e == effectNew:
+			for _, c := range listed[n] {
+				delete(recent, c.Key())
+			}
+		case e == effectOld && (late == "" || n == FenceKey(zone).Name):
+			late = n
+		case e >= effectDamaged:
+			damaged = true
+		}
+	}
+	if damaged && late != FenceKey(zone).Name {
+		clear(recent)
+		return nil
+	}
+	if late == "" {
+		return nil
+	}
+	return &Reason{
+		Code: CodeMoving, Transient: true, Zone: zone,
+		Text: fmt.Sprintf("the API still shows %s as it was before rota's last write", late.Short()), Advice: "it catches up by itself",
+	}
+}
+
+// waitForList calls look until it returns true or an error, at most for the time within. The pauses grow, because each
+// call lists a zone.
+func waitForList(ctx context.Context, within time.Duration, look func() (bool, error)) (bool, error) {
+	end := time.Now().Add(within)
+	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+		if ok, err := look(); ok || err != nil || !time.Now().Before(end) {
+			return ok && err == nil, err
+		}
+		select {
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-time.After(pause):
+		}
+	}
 }
 
 func (l *apiBackend) remember(b Batch) {
@@ -82,6 +117,6 @@ func (l *apiBackend) remember(b Batch) {
 		l.written[b.Zone] = recent
 	}
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
-		recent[c.Key()] = written{old: c.Old.Data, new: c.New.Data, at: time.Now()}
+		recent[c.Key()] = written{c, time.Now()}
 	}
 }

@@ -31,6 +31,23 @@ type store struct {
 	records func() []string            // all but the SOA, as "www.example.test. 30 IN A 192.0.2.1", sorted
 	edit    func(remove, add []string) // by hand
 	before  []string                   // what is there that is not ours
+	after   func()                     // called after each request that may have changed records; may be nil
+
+	onlyKnownTypes bool
+}
+
+func (s *store) changed() {
+	if s.after != nil {
+		s.after()
+	}
+}
+
+// run runs the script of a store.
+func (s *store) run(ctx context.Context, c Command) (Output, error) {
+	if !slices.Contains(c.Env, "ROTA_ACTION=read") && !slices.Contains(c.Env, "ROTA_ACTION=zones") {
+		defer s.changed()
+	}
+	return commands(ctx, c)
 }
 
 // foreignRecords are in every store; others keep them.
@@ -382,12 +399,12 @@ func (z *jsonZone) change(t testing.TB, remove, add []string) {
 	for _, r := range add {
 		s, data := part(r)
 		set := at(s)
-		set.Data = append(slices.Clone(set.Data), data)
+		set.TTL, set.Data = s.TTL, append(slices.Clone(set.Data), data)
 	}
 	z.RRsets = slices.DeleteFunc(z.RRsets, func(s scriptRRset) bool { return len(s.Data) == 0 })
 }
 
-func execStore(t *testing.T) *store {
+func execStore(t *testing.T) (s *store) {
 	program(t, "jq", "jq")
 	file := filepath.Join(t.TempDir(), "zone.json")
 	load := func() (z jsonZone) {
@@ -415,7 +432,7 @@ func execStore(t *testing.T) *store {
 	save(newJSONZone(t))
 	return &store{
 		backend: func() Backend {
-			b, err := NewExec(ExecOptions{Name: "script", Command: []string{example(t, "publish-json"), file}, Run: commands})
+			b, err := NewExec(ExecOptions{Name: "script", Command: []string{example(t, "publish-json"), file}, Run: s.run})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -438,7 +455,7 @@ func execStore(t *testing.T) *store {
 	}
 }
 
-func simpleStore(t *testing.T) *store {
+func simpleStore(t *testing.T) (st *store) {
 	text := ""
 	for _, r := range foreignRecords {
 		text += r + "\n"
@@ -453,7 +470,7 @@ func simpleStore(t *testing.T) *store {
 	return &store{
 		backend: func() Backend {
 			b, err := NewExec(ExecOptions{
-				Name: "script", Command: []string{example(t, "publish-simple"), host, port, keyfile}, Run: commands,
+				Name: "script", Command: []string{example(t, "publish-simple"), host, port, keyfile}, Run: st.run,
 				Mode: ExecSimple, Servers: RFC2136Options{Servers: []string{s.Addr()}, Timeout: 2 * time.Second},
 			})
 			if err != nil {
@@ -548,12 +565,28 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 const webhookSecret = "0123456789abcdef0123456789abcdef"
 
 func webhookStore(t *testing.T) *store {
+	return webhookStoreBehind(t, func(r *receiver, _ *store) (string, http.RoundTripper) {
+		server := httptest.NewServer(r)
+		t.Cleanup(server.Close)
+		return server.URL, server.Client().Transport
+	})
+}
+
+// webhookStoreInProcess needs no network, so it works with virtual time.
+func webhookStoreInProcess(t *testing.T) *store {
+	return webhookStoreBehind(t, func(r *receiver, s *store) (string, http.RoundTripper) {
+		writes := func(_ *http.Request, body []byte) bool { return strings.Contains(string(body), `"action":"write"`) }
+		return "https://hook.test", &apiFront{handler: r, changes: writes, after: s.changed}
+	})
+}
+
+func webhookStoreBehind(t *testing.T, serve func(*receiver, *store) (url string, client http.RoundTripper)) (s *store) {
 	r := &receiver{t: t, secret: webhookSecret, signs: true, zone: newJSONZone(t), done: map[string]bool{}}
-	server := httptest.NewServer(r)
-	t.Cleanup(server.Close)
-	return &store{
+	s = new(store)
+	url, client := serve(r, s)
+	*s = store{
 		backend: func() Backend {
-			b, err := NewWebhook(WebhookOptions{Name: "hook", URL: server.URL + "/dns", Secret: hide(webhookSecret), Signed: true, Client: server.Client().Transport})
+			b, err := NewWebhook(WebhookOptions{Name: "hook", URL: url + "/dns", Secret: hide(webhookSecret), Signed: true, Client: client})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -570,6 +603,7 @@ func webhookStore(t *testing.T) *store {
 			r.zone.change(t, remove, add)
 		},
 	}
+	return s
 }
 
 // zoneHead begins the zone files of tests, in the ways people write them.
@@ -673,10 +707,27 @@ func newMock(t testing.TB) (m *Mock, state string) {
 	return m, filepath.Join(dir, "state.json")
 }
 
+func mockStoreWithoutState(t *testing.T) *store {
+	zones := filepath.Join(t.TempDir(), "zones.yaml")
+	if err := os.WriteFile(zones, []byte(mockZones), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m, err := NewMock(MockOptions{Zones: zones})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return storeOfMock(t, m)
+}
+
 func mockStore(t *testing.T) *store {
 	m, _ := newMock(t)
+	return storeOfMock(t, m)
+}
+
+func storeOfMock(t *testing.T, m *Mock) *store {
 	return &store{
-		backend: func() Backend { return m },
+		onlyKnownTypes: true, // its file has no others
+		backend:        func() Backend { return m },
 		records: func() []string {
 			m.mu.Lock()
 			defer m.mu.Unlock()

@@ -27,7 +27,8 @@ import (
 // realPowerDNS is a PowerDNS server with an apiFront.
 type realPowerDNS struct {
 	*apiFront
-	server *peers.NameServer
+	server  *peers.NameServer
+	timeout time.Duration // of a request
 }
 
 func newRealPowerDNS(t testing.TB) fakeAPI {
@@ -47,11 +48,12 @@ func newRealPowerDNS(t testing.TB) fakeAPI {
 	return &realPowerDNS{
 		apiFront: &apiFront{handler: proxy, changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }},
 		server:   s,
+		timeout:  500 * time.Millisecond,
 	}
 }
 
 func (p *realPowerDNS) backend(t testing.TB) Backend {
-	b, err := NewPowerDNS(PowerDNSOptions{URL: p.server.API(), Key: hide(peers.APIKey), Timeout: 500 * time.Millisecond, client: p.apiFront})
+	b, err := NewPowerDNS(PowerDNSOptions{URL: p.server.API(), Key: hide(peers.APIKey), Timeout: p.timeout, client: p.apiFront})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
@@ -47,6 +48,16 @@ func newProviderRecord(name rota.Name, kind string, ttl uint32, text string) pro
 	}
 	e.Data = data
 	return e
+}
+
+// sortedData returns the data of records as in a rota.RRset.
+func sortedData(records []providerRecord) []string {
+	var out []string
+	for _, e := range records {
+		out = append(out, e.Data)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // mnemonic returns the name of a type, as APIs write it.

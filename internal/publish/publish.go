@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -44,10 +45,13 @@ type Backend interface {
 // Capabilities describe what one kind of DNS can do. The API shows them.
 type Capabilities struct {
 	Fence  FenceKind   `json:"fence"`             // who refuses a writer that is no longer the leader
-	Atomic bool        `json:"atomic"`            // one Write applies all its changes or none; otherwise it adds records before it removes others
+	Atomic bool        `json:"atomic"`            // one Write applies all its changes or none; otherwise it adds records before it removes others, unless Unordered
 	Batch  int         `json:"batch,omitempty"`   // maximum number of changes in one Write, except for one name that has more; 0: no limit
 	MinTTL uint32      `json:"min_ttl,omitempty"` // seconds; lower TTLs are raised to this
 	Types  []rota.Type `json:"types,omitempty"`   // record types that can be written; nil: all
+
+	// Unordered means that a write is one request to a program that may remove records before it adds others.
+	Unordered bool `json:"unordered,omitempty"`
 }
 
 // FenceKind says who refuses a writer that is no longer the leader.
@@ -68,6 +72,7 @@ type Reading struct {
 	Sets    []rota.RRset
 	Blocked map[rota.Name]*Reason // names that cannot be written, such as names below a delegation
 	AnyTTL  map[rota.Key]bool     // RRsets for which the DNS chooses the TTL
+	Listed  time.Time             // when the records were listed, if zones share their lists (sharedList); otherwise zero
 }
 
 // Batch has the changes for one zone. Each key occurs once, and the changes of one name follow each other. A DNS

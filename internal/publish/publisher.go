@@ -79,7 +79,7 @@ type Options struct {
 	ReadEvery  time.Duration // between two reads of a zone without faults; 0: one minute
 	MinGap     time.Duration // between two writes to one zone; 0: one second
 	MinBackoff time.Duration // before a failed round is tried again; doubled after each failure, ±50 %; 0: half a second
-	MaxBackoff time.Duration // longest wait after transient failures, and shortest wait after others; 0: 30 seconds
+	MaxBackoff time.Duration // longest wait after transient failures, shortest wait after others, and half the wait after an ignored write; 0: 30 seconds
 }
 
 // Publisher writes the wanted records to all zones of one Backend. Its methods may be called at the same time.
@@ -551,6 +551,8 @@ type ZoneStatus struct {
 	Held         []HeldChange  `json:"held"`                   // changes that a safety limit delayed in the last round; do not change them
 	Drift        int           `json:"drift"`                  // number of RRsets that were not as wanted in the last read
 	Repairs      uint64        `json:"repairs"`                // writes that undid changes of somebody else
+	Damage       *Reason       `json:"damage,omitempty"`       // the last write that has damaged a name, for some minutes; the name may be right again
+	Damaged      time.Time     `json:"damaged,omitzero"`       // the time of that write
 	Writes       uint64        `json:"writes"`
 	Changes      uint64        `json:"changes"`
 	Notes        []string      `json:"notes,omitempty"` // further notes for the operator

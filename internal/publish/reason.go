@@ -37,6 +37,7 @@ const (
 	CodeConflict    Code = "conflict"     // another installation owns the zone
 	CodeFenced      Code = "fenced"       // another node of this installation has taken the fence
 	CodeNotApplied  Code = "not-applied"  // the server accepted the change, but did not apply it
+	CodeDamaged     Code = "damaged"      // after a write, a name had lost records or had wrong ones
 	CodeMoving      Code = "moving"       // somebody else keeps changing the records, or the server still shows old ones
 	CodeDenied      Code = "denied"       // the credentials are wrong or lack a permission
 	CodeRateLimited Code = "rate-limited" // too many requests

@@ -116,7 +116,7 @@ type script struct {
 const scriptBatch = 500
 
 func (s *script) capabilities() Capabilities {
-	return Capabilities{Fence: FenceCompare, Batch: scriptBatch}
+	return Capabilities{Fence: FenceCompare, Unordered: true, Batch: scriptBatch}
 }
 
 // exchange sends a request. The id of a write is a hash of its content, so that the receiver can recognize a repeated

@@ -22,9 +22,10 @@ type recordEditor interface {
 
 // stepwise writes a batch record by record: first the fence, then name by name. For each name it adds the new records
 // before it removes the old ones, so the name always has records. A CNAME cannot be beside addresses, so there it
-// removes first (see replaceCNAME). An error after the fence was written is in doubt.
-func stepwise(ctx context.Context, d recordEditor, b Batch, held []providerRecord) error {
-	s := steps{ctx: ctx, d: d, zone: b.Zone, held: map[rota.Key][]providerRecord{}}
+// removes first (see replaceCNAME). An error after the fence was written is in doubt. settle is how long a list may lag
+// behind a request.
+func stepwise(ctx context.Context, d recordEditor, settle time.Duration, b Batch, held []providerRecord) error {
+	s := steps{ctx: ctx, d: d, settle: settle, zone: b.Zone, held: map[rota.Key][]providerRecord{}}
 	for _, e := range held {
 		s.held[e.Key] = append(s.held[e.Key], e)
 	}
@@ -39,7 +40,7 @@ func stepwise(ctx context.Context, d recordEditor, b Batch, held []providerRecor
 		if slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }) {
 			err = s.replaceCNAME(b.Fence, changes)
 		} else {
-			err = doEach(changes, s.add, s.drop)
+			err = s.replace(changes)
 		}
 		if err != nil {
 			return err
@@ -66,6 +67,7 @@ func doEach(changes []rota.Change, steps ...func(rota.Change) error) error {
 type steps struct {
 	ctx    context.Context
 	d      recordEditor
+	settle time.Duration
 	zone   rota.Name
 	held   map[rota.Key][]providerRecord
 	looked time.Time // when the zone last had no fence of another writer
@@ -75,15 +77,23 @@ type steps struct {
 const checkFencesEvery = 5 * time.Second
 
 // fence adds the new fence beside the old one and then lists all fences. If there is a third one, another writer is
-// active: fence removes its own and returns ErrChanged. So of two writers at most one continues. Only then it removes
-// the old fence.
+// active: fence removes its own and returns ErrChanged. So of two writers at most one continues. Only when a list has
+// shown the new fence does it remove the old one: a DNS that ignores additions must not get removals.
 func (s *steps) fence(c rota.Change) error {
 	if err := s.add(c); err != nil {
 		return err
 	}
-	third, mine, err := s.readFences(c)
+	var third bool
+	var mine []providerRecord
+	shown, err := waitForList(s.ctx, s.settle, func() (_ bool, err error) {
+		third, mine, err = s.readFences(c)
+		return third || len(mine) > 0 || len(c.New.Data) == 0, err
+	})
 	if err != nil {
 		return inDoubt(err)
+	}
+	if !shown {
+		return inDoubt(fenceNotApplied(s.zone))
 	}
 	if !third {
 		if err := s.drop(c); err != nil {
@@ -129,6 +139,29 @@ func (s *steps) checkFences(c rota.Change) error {
 		return inDoubt(err)
 	}
 	return nil
+}
+
+// replace adds the new records of a name, and removes the old ones. If none of these stays, a list has to show a new
+// one first, because some providers report success after an error. Otherwise the name stays as it is.
+func (s *steps) replace(changes []rota.Change) error {
+	if err := doEach(changes, s.add); err != nil {
+		return err
+	}
+	if replacesAll(changes) {
+		shown, err := waitForList(s.ctx, s.settle, func() (bool, error) {
+			now, err := s.d.list(s.ctx, s.zone, []rota.Name{changes[0].Key().Name})
+			return slices.ContainsFunc(now, func(e providerRecord) bool {
+				return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key() == e.Key && slices.Contains(c.New.Data, e.Data) })
+			}), err
+		})
+		if err != nil {
+			return inDoubt(err)
+		}
+		if !shown {
+			return nil // the publisher reads the name, and reports it
+		}
+	}
+	return doEach(changes, s.drop)
 }
 
 // replaceCNAMEWithin is the time limit of replaceCNAME, and again of restore after it has failed.
@@ -215,4 +248,13 @@ func (s *steps) drop(c rota.Change) error {
 		}
 	}
 	return nil
+}
+
+// replacesAll reports whether the changes give a name new records in place of all that it has.
+func replacesAll(changes []rota.Change) bool {
+	var added, removed, had int
+	for _, c := range changes {
+		added, removed, had = added+len(c.Added()), removed+len(c.Removed()), had+len(c.Old.Data)
+	}
+	return added > 0 && had > 0 && removed == had
 }

@@ -27,9 +27,10 @@ type zone struct {
 
 	// Only run uses the fields below.
 	dns             *lastRead
-	lastTried       desire   // desire of the last round, without its state
-	leftover        ZonePlan // changes that the last round did not make
-	wasStopped      bool     // the last round was not allowed to write
+	ignored         *ignoredWrites // behind dns
+	lastTried       desire         // desire of the last round, without its state
+	leftover        ZonePlan       // changes that the last round did not make
+	wasStopped      bool           // the last round was not allowed to write
 	fence           Fence
 	ownsFence       bool      // fence was in the zone when it was last read or written
 	inDoubt         bool      // one of our messages may still arrive, so the fence must be changed before the records can be trusted
@@ -38,10 +39,11 @@ type zone struct {
 	lateWritesSince time.Time // when a late write became possible: the fence was taken from another writer, or a request got no answer
 	lastDone        desire    // last desire that the DNS had completely; only its wants
 	created         time.Time
-	unverified      []unverifiedChange     // written, but not read again; or in doubt
-	refused         map[rota.Name]*refusal // names that the server refuses
-	refreshed       uint64                 // newest refresh whose new records were added
-	longStops       uint64                 // CountLongStops when the leadership was last confirmed
+	unverified      []unverifiedChange      // written, but not read again; or in doubt
+	refused         map[rota.Name]*refusal  // names that the server refuses
+	repairs         map[rota.Key]rota.RRset // records that were written again at once, and are still not in the DNS
+	refreshed       uint64                  // newest refresh whose new records were added
+	longStops       uint64                  // CountLongStops when the leadership was last confirmed
 	// imported is the newest instruction when the zone was last taken over.
 	imported uint64
 	question ownerQuestion
@@ -49,11 +51,12 @@ type zone struct {
 }
 
 func newZone(o Options, name rota.Name, term uint64) *zone {
-	dns := &lastRead{Backend: o.Backend}
+	ignored := &ignoredWrites{Backend: o.Backend, pause: o.ignoredPause()}
+	dns := &lastRead{Backend: ignored}
 	o.Backend = dns
 	return &zone{
 		o: o, name: name, term: term, newDesire: make(chan struct{}, 1), newInstruction: make(chan struct{}, 1), refused: map[rota.Name]*refusal{}, created: o.Now(),
-		dns: dns, status: ZoneStatus{Zone: name, Reasons: []*Reason{}, Held: []HeldChange{}},
+		dns: dns, ignored: ignored, repairs: map[rota.Key]rota.RRset{}, status: ZoneStatus{Zone: name, Reasons: []*Reason{}, Held: []HeldChange{}},
 	}
 }
 
@@ -93,6 +96,10 @@ func (z *zone) run(ctx context.Context) error {
 		z.steps.works()
 		d := z.newestDesire()
 		due = due && !z.needsRound(d)
+		if d.instructions.index > z.lastTried.instructions.index { // an operator may have corrected the cause
+			clear(z.refused)
+			z.ignored.endPause()
+		}
 		z.lastTried = desire{wants: d.wants, caps: d.caps, instructions: d.instructions, registry: d.registry, unconfirmed: d.unconfirmed}
 		z.leftover = ZonePlan{}
 		next := pause{max: -1} // no records are wanted: wait for a new desire

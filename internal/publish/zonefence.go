@@ -125,10 +125,7 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*Reason, error) {
 			z.o.Log.Info("took the zone", "publisher", z.o.Name, "zone", z.name.Short(), "fence", now.String())
 			return nil, nil
 		case err == nil:
-			return &Reason{
-				Code: CodeNotApplied, Zone: z.name, Text: "the server accepted the fence record, but does not have it",
-				Advice: "check that the server asked is the primary, and that its policy lets the key change " + FenceKey(z.name).String(),
-			}, nil
+			return fenceNotApplied(z.name), nil
 		case errors.Is(err, ErrChanged):
 			return nil, ErrChanged
 		}

@@ -26,6 +26,9 @@ func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *Reason, reason
 	transient := slices.ContainsFunc(reasons, func(r *Reason) bool { return r.Transient })
 	asked := after(reasons...)
 	p := pause{max: spread(z.readEvery(), 0.1)}
+	if listed := z.dns.have.Listed; !listed.IsZero() { // zones that share a list become due together
+		p.max = max(0, z.readEvery()-time.Since(listed))
+	}
 	switch {
 	case transient:
 		p.max = spread(w.soon.NextBackOff(), 0.5)

@@ -35,6 +35,11 @@ func (z *zone) readBack(ctx context.Context, keys []rota.Key) (Reading, error) {
 			return fenceWithin
 		}
 		index := indexOf(have.Sets)
+		for _, e := range z.effects(index) {
+			if e >= effectDamaged {
+				return 0 // no delay explains this
+			}
+		}
 		if slices.ContainsFunc(z.unverified, func(p unverifiedChange) bool {
 			now := index[p.change.Key()]
 			return !p.doubt && !(slices.Equal(now.Data, p.change.New.Data) && (len(now.Data) == 0 || z.sameTTL(have, p.change.New, now.TTL)))

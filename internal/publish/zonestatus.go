@@ -10,6 +10,9 @@ func (z *zone) Status() ZoneStatus {
 	defer z.mu.Unlock()
 	s := z.status
 	s.Reasons = slices.Clone(s.Reasons)
+	if s.Damage != nil && z.o.Now().Sub(s.Damaged) > damageShownFor {
+		s.Damage, s.Damaged = nil, time.Time{}
+	}
 	return s
 }
 
@@ -78,5 +81,6 @@ func (z *zone) noteOutcome(d desire, whole *Reason, names []*Reason) []*Reason {
 	z.status.Reasons = []*Reason{}
 	z.status.Failures, z.status.LastSuccess, z.status.LastRight = 0, z.status.LastTry, z.status.LastTry
 	z.lastDone = desire{wants: d.wants}
+	clear(z.repairs)
 	return nil
 }

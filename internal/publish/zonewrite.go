@@ -18,6 +18,7 @@ type unverifiedChange struct {
 	start  time.Time
 	epoch  uint64
 	doubt  bool // the server has not confirmed it
+	begun  bool // it is in doubt, but the fence of its write is in the DNS
 }
 
 // refusal is a name that the server refuses to change. It is left out for some time, so that the others can be
@@ -86,11 +87,14 @@ func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Ch
 	before := z.status.Records
 	z.mu.Unlock()
 	z.updateRecords(before, slices.DeleteFunc(keys, func(k rota.Key) bool { return k == FenceKey(z.name) || d.registry.subject(k) != k.Name }), back.Sets)
-	names = append(names, z.verifyChanges(ctx, d, back)...)
-	if cut {
+	missed, repair := z.verifyChanges(ctx, d, back)
+	switch {
+	case cut:
 		return nil, nil, errNewerDesire
+	case repair:
+		return nil, nil, ErrChanged // plan again at once
 	}
-	return whole, names, nil
+	return whole, append(names, missed...), nil
 }
 
 // plan returns the changes to write now, and updates the status.
@@ -287,7 +291,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
-			z.refuse(part, r)
+			z.refuse(part, r, z.o.MaxBackoff/2)
 			continue
 		}
 		if budget--; budget <= 0 {
@@ -324,8 +328,8 @@ func (r *Reason) single() bool {
 	return false
 }
 
-func (z *zone) refuse(changes []rota.Change, r *Reason) {
-	z.refused[r.Name] = &refusal{reason: r, changes: fmt.Sprint(changes), until: time.Now().Add(z.o.MaxBackoff / 2)}
+func (z *zone) refuse(changes []rota.Change, r *Reason, pause time.Duration) {
+	z.refused[r.Name] = &refusal{reason: r, changes: fmt.Sprint(changes), until: time.Now().Add(pause)}
 }
 
 // transact writes one transaction and finds out whether it was applied. It returns ErrChanged if somebody changed an
@@ -359,6 +363,9 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 	case z.fence.Seq == next.Seq && err != nil && !moved && !z.o.Backend.Capabilities().Atomic:
 		// The fence was written, and a later step failed. The next read shows which records were written.
 		z.remember(changes[:n], start, true)
+		for i := len(z.unverified) - n; i < len(z.unverified); i++ {
+			z.unverified[i].begun = true
+		}
 		z.lateWritesSince = time.Now()
 		z.inDoubt = z.inDoubt || z.o.Backend.Capabilities().Fence == FenceServer // then the next change of the fence ends the later steps
 		r := *ReasonOf(err)
@@ -412,13 +419,15 @@ func (z *zone) remember(changes []rota.Change, start time.Time, doubt bool) {
 }
 
 // verifyChanges looks for the written changes in the records that were read, and records those that it finds. A
-// change that the server accepted and did not apply becomes a reason. A change in doubt that was not applied is
-// dropped, because the next plan has it again.
-func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names []*Reason) {
+// change that the server accepted and did not apply becomes a reason, or sets repair if it has to be written again at
+// once. A change in doubt that was not applied is dropped, because the next plan has it again.
+func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names []*Reason, repair bool) {
 	if len(z.unverified) == 0 {
-		return nil
+		return nil, false
 	}
 	index := indexOf(have.Sets)
+	effects := z.effects(index)
+	var missed []rota.Change
 	out := rota.Published{Publisher: z.o.Name, Zone: z.name, Changes: make([]rota.Change, 0, len(z.unverified))}
 	start := time.Now()
 	var open []unverifiedChange
@@ -438,6 +447,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 			c.New.TTL = now.TTL
 		}
 		if now.Equal(c.New) && have.Blocked[c.Key().Name] == nil {
+			delete(z.repairs, c.Key())
 			if c.New.Equal(c.Old) {
 				continue // only the TTL should change, and the DNS uses its own
 			}
@@ -446,7 +456,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 			start = minTime(start, p.start)
 			continue
 		}
-		if p.doubt {
+		if p.doubt && effects[c.Key().Name] < effectDamaged {
 			if z.inDoubt {
 				open = append(open, p)
 			}
@@ -458,17 +468,22 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 			}
 			continue
 		}
-		r := &Reason{
-			Code: CodeNotApplied, Zone: z.name, Name: d.registry.subject(c.Key()),
-			Text:   fmt.Sprintf("the server accepted the change, but its %[2]s records are now %[1]q", now.Data, c.Key().Type),
-			Advice: "check whether the name has other records, whether the server has a policy for it, or whether somebody else changes it",
-		}
-		names = append(names, r)
-		z.refuse([]rota.Change{c}, r)
+		missed = append(missed, rota.Change{Old: now, New: c.New})
 	}
 	z.unverified = open
+	for changes := range d.registry.bySubject(missed) {
+		worst := effectOld
+		for _, c := range changes {
+			worst = max(worst, effects[c.Key().Name])
+		}
+		if r := z.repairOrPause(d.registry.subject(changes[0].Key()), changes, worst); r != nil {
+			names = append(names, r)
+		} else {
+			repair = true
+		}
+	}
 	if len(out.Changes) == 0 {
-		return names
+		return names, repair
 	}
 	out.Took = time.Since(start)
 	z.countWrite(d, out)
@@ -476,7 +491,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 		z.o.Log.Warn("the DNS was changed, but the event could not be recorded", "publisher", z.o.Name, "zone", z.name.Short(),
 			"changes", fmt.Sprint(out.Changes), "err", err)
 	}
-	return names
+	return names, repair
 }
 
 // reportGone reports leftovers that were not in the DNS when the round began, so that nobody waits for their removal, and the same records stay

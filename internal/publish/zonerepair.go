@@ -1,0 +1,74 @@
+package publish
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// damageShownFor is how long the status shows that a write has damaged a name. The repair takes a moment, and a
+// notification needs a problem that lasts some minutes.
+const damageShownFor = 10 * time.Minute
+
+// ignoredPause is the time until a write is repeated that the DNS has accepted and not applied.
+func (o *Options) ignoredPause() time.Duration { return 2 * o.MaxBackoff }
+
+// effects returns what the writes that are not verified yet have made of their names, without those that are right.
+// A write in doubt counts only if it was begun: otherwise somebody else has changed the records.
+func (z *zone) effects(have index) map[rota.Name]effect {
+	changes := make([]rota.Change, 0, len(z.unverified))
+	for _, p := range z.unverified {
+		if !p.doubt || p.begun {
+			changes = append(changes, p.change)
+		}
+	}
+	out := map[rota.Name]effect{}
+	for c := range byName(changes) {
+		if e := effectOf(c, func(k rota.Key) []string { return have[k].Data }); e != effectNew {
+			out[c[0].Key().Name] = e
+		}
+	}
+	return out
+}
+
+// repairOrPause decides about the changes of one name that were not applied. Their Old has the present records. A
+// name with neither its old nor its new records is written again at once, and the result is nil. This happens once
+// for the same new records, unless the name is emptied again. Otherwise the name waits, with the returned reason.
+func (z *zone) repairOrPause(name rota.Name, missed []rota.Change, e effect) *Reason {
+	var records []string
+	for _, c := range missed {
+		records = append(records, fmt.Sprintf("%s records %q instead of %q", c.Key().Type, c.Old.Data, c.New.Data))
+	}
+	has := strings.Join(records, " and ")
+	if e >= effectDamaged {
+		z.noteDamage(name, has)
+	}
+	untried := slices.ContainsFunc(missed, func(c rota.Change) bool { return !z.repairs[c.Key()].Equal(c.New) })
+	if e == effectEmptied || e >= effectPartial && untried {
+		for _, c := range missed {
+			z.repairs[c.Key()] = c.New
+		}
+		return nil
+	}
+	r := &Reason{
+		Code: CodeNotApplied, Zone: z.name, Name: name, Text: "the server accepted the change, but the name has the " + has,
+		Advice: "check whether the name has other records, whether the server has a policy for it, or whether somebody else changes it",
+	}
+	z.refuse(missed, r, z.o.ignoredPause())
+	return r
+}
+
+// noteDamage tells people that a write has damaged a name, because the next one may do so again.
+func (z *zone) noteDamage(name rota.Name, has string) {
+	r := &Reason{
+		Code: CodeDamaged, Zone: z.name, Name: name, Text: "a write left the name with the " + has + ", so rota wrote it again",
+		Advice: "see the log of the server or provider: it may lose records at each change",
+	}
+	z.o.Log.Error("a write has damaged a name", "publisher", z.o.Name, "zone", z.name.Short(), "code", string(r.Code), "reason", r.Error())
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.status.Damage, z.status.Damaged = r, z.o.Now()
+}
