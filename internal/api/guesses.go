@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/clientlimit"
@@ -21,6 +22,12 @@ const (
 // others are wrong. They are not refused, because their holder may share the address with the sender.
 const guessDelay = 2 * time.Second
 
+// The log has guessLines lines about wrong tokens at once, and then one in each guessLineEvery. That is twice what one client can cause.
+const (
+	guessLines     = 2 * guessBurst
+	guessLineEvery = guessEvery / 2
+)
+
 // maxDelayed limits the requests that wait, and so the guesses in each guessDelay. It leaves half of maxConns to others.
 var maxDelayed = clientlimit.Limits{All: maxConns.All / 2, PerClient: maxConns.PerClient / 2}
 
@@ -29,6 +36,9 @@ type guesses struct {
 	clients rateLimit[[2]netip.Prefix] // by peer and client
 	peers   rateLimit[netip.Prefix]
 	delayed *clientlimit.Counter // by peer
+
+	lines    rateLimit[struct{}]
+	unlogged atomic.Int64 // since the last line
 }
 
 func newGuesses() *guesses {
@@ -36,6 +46,7 @@ func newGuesses() *guesses {
 		clients: rateLimit[[2]netip.Prefix]{burst: guessBurst, every: guessEvery},
 		peers:   rateLimit[netip.Prefix]{burst: guessBurst * guessClients, every: guessEvery / guessClients},
 		delayed: clientlimit.NewCounter(maxDelayed),
+		lines:   rateLimit[struct{}]{burst: guessLines, every: guessLineEvery},
 	}
 }
 
@@ -58,11 +69,18 @@ func (s *Server) checkToken(r *http.Request, secret string) (Token, *refusal) {
 		return t, nil
 	}
 	now = s.o.Now()
-	g.clients.take(client, now)
 	if !delayed { // otherwise one client could use up what all of a proxy have
 		g.peers.take(peer, now)
 	}
-	s.log.Warn("wrong token", from.attrs()...) // the log makes summaries of repeated lines
+	if g.clients.take(client, now) == 0 && g.lines.take(struct{}{}, now) == 0 {
+		attrs := from.attrs()
+		if n := g.unlogged.Swap(0); n > 0 {
+			attrs = append(attrs, "not_logged", n)
+		}
+		s.log.Warn("wrong token", attrs...)
+	} else {
+		g.unlogged.Add(1)
+	}
 	return Token{}, &refusal{http.StatusUnauthorized, "the token is not known here: api.tokens in the configuration has the tokens"}
 }
 

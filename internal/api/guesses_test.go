@@ -60,15 +60,36 @@ func TestWrongTokensAreSlowedDown(t *testing.T) {
 			try(wrongToken, "198.51.100.1", fmt.Sprint("192.0.2.", i), 0)
 		}
 		try(wrongToken, "198.51.100.1", "192.0.2.200", guessDelay)
+		time.Sleep(guessLineEvery)
 		try(wrongToken, "198.51.100.2", "fe80::1%text", 0)
 
-		for _, want := range []string{"from=2001:db8::1\n", "from=2001:db8::2\n", "from=192.0.2.1 via=127.0.0.1\n", "from=fe80::1 via=198.51.100.2\n"} {
+		for _, want := range []string{"from=2001:db8::1\n", "from=2001:db8::2\n", "from=192.0.2.1 via=127.0.0.1\n", "from=fe80::1 via=198.51.100.2 not_logged="} {
 			if !strings.Contains(log.String(), `level=WARN msg="wrong token" `+want) {
 				t.Errorf("the log has no line with %q", want)
 			}
 		}
 		if strings.Contains(log.String(), wrongToken) {
 			t.Error("the log has the token")
+		}
+	})
+}
+
+// Many senders do not fill the log, and one does not keep the others out of it.
+func TestLogOfWrongTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		o := options(t, night(t))
+		o.Now, o.Log = time.Now, slog.New(slog.NewTextHandler(&log, nil))
+		s := server(t, o)
+		for range 100 {
+			tryToken(s, wrongToken, "198.51.100.1", "")
+		}
+		log.Reset()
+		for i := range 200 {
+			tryToken(s, wrongToken, fmt.Sprint("192.0.2.", i), "")
+		}
+		if n := strings.Count(log.String(), "wrong token"); n < guessBurst || n > guessLines {
+			t.Errorf("%d lines:\n%s", n, &log)
 		}
 	})
 }

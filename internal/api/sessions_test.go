@@ -197,7 +197,9 @@ func TestSessionsAreLimited(t *testing.T) {
 		now = now.Add(time.Second)
 		signIn(t, s, viewerToken)
 	}
-	status := func(v visitor) int { return call(s, visitor{cookie: v.cookie}.sends(browser("GET", "/api/v1/services", ""))).Code }
+	status := func(v visitor) int {
+		return call(s, visitor{cookie: v.cookie}.sends(browser("GET", "/api/v1/services", ""))).Code
+	}
 	if n := len(s.sessions.open); n != maxSessions+1 || status(ops) != 200 || status(first) != 401 {
 		t.Errorf("%d sessions; that of another token: %d, the oldest: %d", n, status(ops), status(first))
 	}

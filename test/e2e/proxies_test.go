@@ -230,21 +230,6 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 		eventually(t, "the log names the sender", func() bool {
 			return regexp.MustCompile(`wrong token.*from\W+` + one.addr + `\W+via\W+127.0.0.1`).MatchString(n.log.String())
 		})
-		const senders = 50
-		v = newVisitor(t, host, &machine{addr: "127.0.0.1"}, ca)
-		for i := range senders {
-			r, _ := http.NewRequest(http.MethodGet, "http://127.0.0.1:8080/livez", nil)
-			r.Header = http.Header{"Authorization": {"Bearer wrong"}, "X-Forwarded-For": {fmt.Sprint("192.0.2.", i)}}
-			resp, err := v.client.Do(r)
-			if err != nil {
-				t.Fatal(err)
-			}
-			resp.Body.Close()
-		}
-		eventually(t, "the log has a summary", func() bool { return strings.Contains(n.log.String(), "the same again: wrong token") })
-		if lines := strings.Count(n.log.String(), "wrong token"); lines > senders/2 {
-			t.Errorf("%d wrong tokens make %d lines in the log", senders, lines)
-		}
 	})
 
 	t.Run("Chromium", func(t *testing.T) {
