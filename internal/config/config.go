@@ -239,7 +239,7 @@ type Zone struct {
 	Minimum uint32      // how long "no such name" is kept (RFC 2308 §4); default 5 or the smallest service TTL, whichever is less
 	TTL     uint32      // of SOA, NS and static records that say nothing; default 3600
 
-	ApexTTLs map[rota.Type]uint32 // of SOA and NS, if they stand in the records with another TTL than that
+	ApexTTLs map[rota.Type]uint32 // of SOA and NS, if they are written with another TTL than that
 
 	Records []rota.RRset // static records without the apex' SOA and NS, sorted by name and type, data in canonical form
 	Parsed  []dns.RR     // the same records, ready to be answered

@@ -170,8 +170,8 @@ func (z Zone) header(t uint16) dns.RR_Header {
 
 // hasOwnTTL reports whether the zone's SOA or NS records have a TTL that the keys of a zone cannot say.
 func (z Zone) hasOwnTTL(t uint16) bool {
-	_, ok := z.ApexTTLs[rota.Type(t)]
-	return ok
+	ttl, ok := z.ApexTTLs[rota.Type(t)]
+	return ok && (t != dns.TypeSOA || ttl != z.TTL)
 }
 
 // apexText returns the zone's SOA and NS records as a zone file has them, if they have a TTL of their own.

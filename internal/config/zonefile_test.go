@@ -86,6 +86,7 @@ func TestApexTTLs(t *testing.T) {
 		{"ttl: 60", "@ 300 " + soa + "\n@ 900 NS ns.example.net.", 300, 900},
 		{"ttl: 60", "@ " + soa + "\n@ NS ns.example.net.", 60, 60},
 		{"soa: {ttl: 60}", "@ 900 NS a.example.net.\n@ 0 NS b.example.net.\n@ 700 NS c.example.net.", 60, 0},
+		{"delegated: true", "@ 0 " + soa + "\n@ 900 NS ns.example.net.", 0, 900},
 		{"ns: ns.example.net", "@ 300 " + soa, 300, 300},
 	} {
 		c := parse(t, "dns: {zones: {example.org: {records: {file: z}, "+tt.keys+"}}}\nservices: {}\n", tree{"/etc/rota/z": tt.file})

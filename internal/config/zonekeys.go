@@ -6,6 +6,8 @@ import (
 
 	"github.com/miekg/dns"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // dnsKeys are the keys of rota's own name server.
@@ -136,7 +138,15 @@ var soaKeys = []field{
 		bind: to(func(z *Zone) any { return &z.Minimum }),
 	},
 	{
-		key: "ttl", doc: "Default: the zone's.", shape: ttl, // Effective writes it as the zone's
-		bind: by(func(_ *scope, n *node, z *Zone) { z.TTL = ttlOr(n, z.TTL) }, func(*Zone) any { return nil }),
+		key: "ttl", doc: "Default: the zone's.", shape: ttl, zero: true,
+		bind: by(func(_ *scope, n *node, z *Zone) {
+			z.TTL = ttlOr(n, z.TTL)
+			z.ApexTTLs[rota.TypeSOA] = z.TTL
+		}, func(z *Zone) any {
+			if ttl, ok := z.ApexTTLs[rota.TypeSOA]; ok {
+				return ttl // 0, which as the zone's ttl means the default
+			}
+			return nil // Effective writes it as the zone's
+		}),
 	},
 }
