@@ -22,7 +22,11 @@ type Provider struct {
 
 // ProviderFor connects to the DNS of a publisher.
 func ProviderFor(cfg *config.Config, p config.Publisher) (*Provider, error) {
-	backend, err := BackendForReading(p, nil)
+	clusters, err := newKubernetesSources(cfg)
+	if err != nil {
+		return nil, err
+	}
+	backend, err := BackendForReading(p, clusters.statuses(cfg.Cluster.Lease.Namespace))
 	if err != nil {
 		return nil, fmt.Errorf("publish.%s: %w", p.Name, err)
 	}
