@@ -162,6 +162,9 @@ func (k *KubernetesAPI) URL() string {
 // Admin returns the path of a kubeconfig file of a user who may do everything.
 func (k *KubernetesAPI) Admin() string { return k.path("admin.kubeconfig") }
 
+// CA returns the path of the certificate of the cluster's CA.
+func (k *KubernetesAPI) CA() string { return k.path("ca.crt") }
+
 // KubernetesRule says what a user may do, like a rule of a ClusterRole.
 type KubernetesRule struct {
 	Groups    []string `json:"apiGroups"` // "" is the group of Services and Nodes

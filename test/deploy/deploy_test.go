@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
@@ -33,27 +32,10 @@ const (
 
 var update = flag.Bool("update", false, "write the plain manifests again")
 
-// helmProgram returns the Helm of tools/helm.mod. Go builds it if it is not in its cache.
-var helmProgram = sync.OnceValues(func() (string, error) {
-	cmd := exec.Command("go", "tool", "-modfile=tools/helm.mod", "-n", "helm")
-	cmd.Dir = root
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("go tool helm: %w\n%s", err, stderr.Bytes())
-	}
-	return strings.TrimSpace(string(out)), nil
-})
-
 // helm runs Helm with values on standard input.
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
-	program, err := helmProgram()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(program, append(args, "--values", "-")...)
+	cmd := exec.Command(peers.Helm(t), append(args, "--values", "-")...)
 	cmd.Env = append(os.Environ(), "HELM_CACHE_HOME="+t.TempDir(), "HELM_CONFIG_HOME="+t.TempDir(), "HELM_DATA_HOME="+t.TempDir())
 	cmd.Stdin = strings.NewReader(values)
 	var stdout, stderr bytes.Buffer
@@ -85,11 +67,6 @@ type object struct {
 		Resources     []string
 		ResourceNames []string `yaml:"resourceNames"`
 		Verbs         []string
-	}
-	Spec struct {
-		Template struct {
-			Spec struct{ Containers []struct{ Args []string } }
-		}
 	}
 	text string
 }

@@ -4,56 +4,71 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/rota-dns/rota/internal/peers"
 )
 
-// kubernetes is a cluster of Kubernetes without containers: the real API server, controllers and kube-proxy, each node on its own simulated
-// machine. A substitute for the kubelet runs the pods, which are web servers on port 80 with addresses of their own. The client of the network is
-// outside of the cluster.
+// repository is the directory of the project, seen from this test.
+const repository = "../.."
+
+// kubernetes is a cluster of Kubernetes: the real API server, controllers, kube-proxy and CoreDNS, each node on its own simulated machine.
+// Substitutes for the scheduler and the kubelet run the pods. The client of the network is outside of the cluster.
 type kubernetes struct {
 	*testNetwork
 
 	api     *peers.KubernetesAPI
-	control *machine // where the API server and the controllers run
+	control *machine // where the API server, the controllers and the cluster's DNS run
 	workers []*worker
+	images  sync.Map // the registry: *containerImage by name. The image nginx is a web server of the test
+	disks   string   // directory with the volumes of claims
 }
 
 // worker is a node of Kubernetes that runs pods.
 type worker struct {
 	*machine
 
-	t      testing.TB
-	router namespace
-	pods   string // the first three parts of the addresses of its pods
-	api    *peers.KubernetesClient
+	t       testing.TB
+	cluster *kubernetes
+	pods    string // the first three parts of the addresses of its pods
+	api     *peers.KubernetesClient
+	dir     string // for the files of pods
+	started int    // pods until now
 
-	running map[string]*endpoint // by the uid of the pod
-	started int                  // pods until now
-	beat    time.Time            // when the node's Lease was renewed
+	mu      sync.Mutex      // guards the fields below
+	running map[string]*pod // by uid
+	all     []*pod          // also those that have ended
 }
 
 // startKubernetes starts a cluster with some nodes: n1, n2, …
 func startKubernetes(t testing.TB, nodes int) *kubernetes {
 	t.Helper()
-	for _, name := range []string{"kube-controller-manager", "kube-proxy", "kubectl"} {
+	for _, name := range []string{"kube-controller-manager", "kube-proxy", "kubectl", "coredns"} {
 		peers.KubernetesProgram(t, name) // the test is skipped before anything starts
 	}
-	k := &kubernetes{testNetwork: newTestNetwork(t)}
+	k := &kubernetes{testNetwork: newTestNetwork(t), disks: t.TempDir()}
 	k.control = k.machine("control")
 	k.api = peers.StartKubernetesAPI(t, k.control.at())
-	// It would end when the API server is away for 10 s, if it took part in an election.
-	k.daemon(k.control, "kube-controller-manager", "--kubeconfig="+k.api.Admin(), "--leader-elect=false",
-		"--controllers=endpointslice-controller,node-lifecycle-controller,taint-eviction-controller,deployment-controller,replicaset-controller,garbage-collector-controller")
+	// It would end when the API server is away for 10 s, if it took part in an election. It never notices a dead node, so only rota can.
+	k.daemon(k.control, "kube-controller-manager", "--kubeconfig="+k.api.Admin(), "--leader-elect=false", "--node-monitor-grace-period=1h",
+		"--root-ca-file="+k.api.CA(),
+		"--controllers=endpointslice,nodelifecycle,deployment,replicaset,daemonset,statefulset,disruption,garbagecollector,root-ca-cert-publisher")
+	corefile := filepath.Join(t.TempDir(), "Corefile")
+	if err := os.WriteFile(corefile, fmt.Appendf(nil, ".:53 {\nkubernetes cluster.local {\nkubeconfig %s\n}\n}\n", k.api.Admin()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	k.daemon(k.control, "coredns", "-conf", corefile)
 
 	for i := range nodes {
 		k.worker(fmt.Sprintf("n%d", i+1), i+1)
@@ -66,8 +81,11 @@ func startKubernetes(t testing.TB, nodes int) *kubernetes {
 		close(stop)
 		wg.Wait()
 		for _, w := range k.workers {
-			for uid := range w.running {
-				w.end(uid)
+			for _, p := range w.all {
+				if w.stop(string(p.spec.UID), syscall.SIGKILL); t.Failed() && p.web == nil {
+					t.Logf("log of %s/%s:\n%s", p.spec.Namespace, p.name, p.log)
+				}
+				p.f.Close()
 			}
 		}
 	})
@@ -82,7 +100,7 @@ func startKubernetes(t testing.TB, nodes int) *kubernetes {
 				select {
 				case <-stop:
 					return
-				case <-time.After(200 * time.Millisecond):
+				case <-time.After(500 * time.Millisecond):
 				}
 			}
 		})
@@ -106,14 +124,14 @@ const requestLimit = 5 * time.Second
 // worker adds the machine of a node, with kube-proxy.
 func (k *kubernetes) worker(name string, number int) {
 	k.t.Helper()
-	w := &worker{machine: k.machine(name), t: k.t, router: k.router, pods: fmt.Sprintf("10.244.%d", number), running: map[string]*endpoint{}}
+	w := &worker{machine: k.machine(name), t: k.t, cluster: k, dir: k.t.TempDir(), pods: fmt.Sprintf("10.244.%d", number), running: map[string]*pod{}}
 	w.api = k.api.Client(w.at(), requestLimit)
 	w.within(func() {
 		if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644); err != nil {
 			k.t.Fatal(err)
 		}
 	})
-	w.run(k.t, "", "ip", "route", "add", "local", w.pods+".0/24", "dev", "lo")
+	w.run(k.t, "", "ip", "route", "add", "unreachable", w.pods+".0/24")
 	w.plug()
 	k.workers = append(k.workers, w)
 	// A network namespace may not change the limits of the connection table.
@@ -139,130 +157,39 @@ func (k *kubernetes) daemon(at *machine, name string, args ...string) {
 // unplug cuts the node off from everything, also from clients.
 func (w *worker) unplug() {
 	w.t.Helper()
-	w.router.run(w.t, "", "ip", "link", "set", w.name, "down")
+	w.cluster.router.run(w.t, "", "ip", "link", "set", w.name, "down")
 }
 
 // plug connects the node. The route to its pods was lost with the link.
 func (w *worker) plug() {
 	w.t.Helper()
-	w.router.run(w.t, fmt.Sprintf("link set %s up\nroute replace %s.0/24 via %s\n", w.name, w.pods, w.addr), "ip", "-batch", "-")
-}
-
-// object is what these tests read of objects of Kubernetes.
-type object struct {
-	Metadata struct {
-		Name, Namespace, UID string
-		DeletionTimestamp    *time.Time
-	}
-	Spec   struct{ NodeName string }
-	Status struct {
-		Phase      string
-		Conditions []struct{ Type, Status string }
-	}
-}
-
-func (o *object) ready() bool {
-	for _, c := range o.Status.Conditions {
-		if c.Type == "Ready" {
-			return c.Status == "True"
-		}
-	}
-	return false
-}
-
-func (o *object) pod() string {
-	return "/api/v1/namespaces/" + o.Metadata.Namespace + "/pods/" + o.Metadata.Name
+	w.cluster.router.run(w.t, fmt.Sprintf("link set %s up\nroute replace %s.0/24 via %s\n", w.name, w.pods, w.addr), "ip", "-batch", "-")
 }
 
 // kubelet does once what a kubelet does all the time: it reports the node, starts pods, and removes deleted ones.
 func (w *worker) kubelet() error {
-	if time.Since(w.beat) > 10*time.Second {
-		if err := w.renew(); err != nil {
-			return err
-		}
-		w.beat = time.Now()
-	}
 	if err := w.report(); err != nil {
 		return err
 	}
-	var pods struct{ Items []object }
-	if err := w.api.Do(http.MethodGet, "/api/v1/pods?fieldSelector=spec.nodeName="+w.name, nil, &pods); err != nil {
-		return err
-	}
-	kept := map[string]bool{}
-	for _, p := range pods.Items {
-		kept[p.Metadata.UID] = true
-		var err error
-		switch e := w.running[p.Metadata.UID]; {
-		case p.Metadata.DeletionTimestamp != nil:
-			w.end(p.Metadata.UID)
-			err = w.api.Do(http.MethodDelete, p.pod()+"?gracePeriodSeconds=0", nil, nil)
-		case e == nil:
-			err = w.begin(&p)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for uid := range w.running {
-		if !kept[uid] {
-			w.end(uid)
-		}
-	}
-	return nil
+	return w.syncPods()
 }
 
 // report registers the node and says that it is ready.
 func (w *worker) report() error {
-	var node object
+	var node corev1.Node
 	err := w.api.Do(http.MethodGet, "/api/v1/nodes/"+w.name, nil, &node)
 	if statusCode(err) == http.StatusNotFound {
 		err = w.api.Do(http.MethodPost, "/api/v1/nodes", map[string]any{"metadata": map[string]any{
 			"name": w.name, "labels": map[string]string{"kubernetes.io/hostname": w.name, "kubernetes.io/os": "linux"},
 		}}, nil)
 	}
-	if err != nil || node.ready() {
+	if err != nil || len(node.Status.Addresses) > 0 {
 		return err
 	}
 	return w.api.Do(http.MethodPatch, "/api/v1/nodes/"+w.name+"/status", map[string]any{"status": map[string]any{
 		"addresses":  []any{map[string]string{"type": "InternalIP", "address": w.addr}, map[string]string{"type": "Hostname", "address": w.name}},
 		"conditions": condition(true),
 	}}, nil)
-}
-
-// renew renews the Lease of the node. Kubernetes waits 50 s for it.
-func (w *worker) renew() error {
-	const leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-	spec := map[string]any{"spec": map[string]any{
-		"holderIdentity": w.name, "leaseDurationSeconds": 40, "renewTime": time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"),
-	}}
-	err := w.api.Do(http.MethodPatch, leases+"/"+w.name, spec, nil)
-	if statusCode(err) == http.StatusNotFound {
-		spec["metadata"] = map[string]string{"name": w.name}
-		err = w.api.Do(http.MethodPost, leases, spec, nil)
-	}
-	return err
-}
-
-// begin starts the web server of a pod and reports the pod as ready.
-func (w *worker) begin(p *object) error {
-	w.started++
-	e := &endpoint{t: w.t, machine: &machine{namespace: w.namespace, name: p.Metadata.Name + " on " + w.name, addr: fmt.Sprintf("%s.%d", w.pods, w.started)}}
-	if err := e.listen(); err != nil {
-		return err
-	}
-	w.running[p.Metadata.UID] = e
-	return w.api.Do(http.MethodPatch, p.pod()+"/status", map[string]any{"status": map[string]any{
-		"phase": "Running", "startTime": time.Now().UTC().Format(time.RFC3339), "conditions": condition(true),
-		"hostIP": w.addr, "hostIPs": ipList(w.addr), "podIP": e.addr, "podIPs": ipList(e.addr),
-	}}, nil)
-}
-
-func (w *worker) end(uid string) {
-	if e := w.running[uid]; e != nil {
-		e.kill()
-		delete(w.running, uid)
-	}
 }
 
 func ipList(a string) []any { return []any{map[string]string{"ip": a}} }
@@ -282,83 +209,78 @@ func statusCode(err error) int {
 	return 0
 }
 
-// schedule gives a node to each pod that has none, in turn.
+// schedule gives a node to each pod that has none: the one that a DaemonSet names, or that with the fewest pods of the same owner.
 func (k *kubernetes) schedule(api *peers.KubernetesClient) error {
-	var pods struct{ Items []object }
+	var pods corev1.PodList
 	if err := api.Do(http.MethodGet, "/api/v1/pods", nil, &pods); err != nil {
 		return err
 	}
-	count := map[string]int{}
+	count := map[[2]string]int{}
 	for _, p := range pods.Items {
-		count[p.Spec.NodeName]++
+		count[[2]string{p.GenerateName, p.Spec.NodeName}]++
 	}
 	for _, p := range pods.Items {
 		if p.Spec.NodeName != "" {
 			continue
 		}
-		to := k.workers[0]
-		for _, w := range k.workers {
-			if count[w.name] < count[to.name] {
-				to = w
-			}
+		to := slices.MinFunc(k.workers, func(a, b *worker) int {
+			return count[[2]string{p.GenerateName, a.name}] - count[[2]string{p.GenerateName, b.name}]
+		}).name
+		if a := p.Spec.Affinity; a != nil && a.NodeAffinity != nil {
+			to = a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms[0].MatchFields[0].Values[0]
 		}
-		count[to.name]++
-		binding := map[string]any{"metadata": map[string]string{"name": p.Metadata.Name}, "target": map[string]string{"kind": "Node", "name": to.name}}
-		if err := api.Do(http.MethodPost, p.pod()+"/binding", binding, nil); err != nil {
+		count[[2]string{p.GenerateName, to}]++
+		binding := map[string]any{"metadata": map[string]string{"name": p.Name}, "target": map[string]string{"kind": "Node", "name": to}}
+		if err := api.Do(http.MethodPost, podPath(&p)+"/binding", binding, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pod starts a pod with the label app on a node, and waits until it is ready.
-func (k *kubernetes) pod(name, app string, on *worker) {
-	k.t.Helper()
-	k.api.Do(http.MethodPost, "/api/v1/namespaces/default/pods", map[string]any{
-		"metadata": map[string]any{"name": name, "labels": map[string]string{"app": app}},
-		"spec":     map[string]any{"nodeName": on.name, "containers": []any{map[string]string{"name": "web", "image": "web"}}},
-	}, nil)
-	eventually(k.t, "the pod "+name+" is ready", func() bool {
-		var p object
-		k.api.Do(http.MethodGet, "/api/v1/namespaces/default/pods/"+name, nil, &p)
-		return p.ready()
-	})
-}
-
-// setReady says whether a pod is ready, as its kubelet would after a readiness probe. The web server goes on.
-func (k *kubernetes) setReady(pod string, ready bool) {
-	k.t.Helper()
-	k.api.Do(http.MethodPatch, "/api/v1/namespaces/default/pods/"+pod+"/status", map[string]any{"status": map[string]any{"conditions": condition(ready)}}, nil)
-}
-
-// coreDNS starts CoreDNS on port 53 of a machine. In the configuration, KUBECONFIG and ADDRESS are replaced.
-func (k *kubernetes) coreDNS(at *machine, config string) {
-	k.t.Helper()
-	file := filepath.Join(k.t.TempDir(), "Corefile")
-	config = strings.NewReplacer("KUBECONFIG", k.api.Admin(), "ADDRESS", at.addr).Replace(config)
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		k.t.Fatal(err)
+// podsOf returns the pods that run in a namespace and whose names begin with a prefix.
+func (k *kubernetes) podsOf(namespace, prefix string) (all []*pod) {
+	for _, w := range k.workers {
+		w.mu.Lock()
+		for _, p := range w.running {
+			if p.spec.Namespace == namespace && strings.HasPrefix(p.spec.Name, prefix) {
+				all = append(all, p)
+			}
+		}
+		w.mu.Unlock()
 	}
-	k.daemon(at, "coredns", "-conf", file)
+	return all
+}
+
+// ingress returns the addresses in the status of a Service, sorted.
+func (k *kubernetes) ingress(namespace, service string) []string {
+	k.t.Helper()
+	var s corev1.Service
+	k.api.Do(http.MethodGet, "/api/v1/namespaces/"+namespace+"/services/"+service, nil, &s)
+	var out []string
+	for _, i := range s.Status.LoadBalancer.Ingress {
+		out = append(out, i.IP)
+	}
+	slices.Sort(out)
+	return out
 }
 
 // get requests a page from this machine.
-func (p *machine) get(url string) (string, error) { return p.curl("", url) }
+func (p *machine) get(url string) (string, error) {
+	return p.shell("", nil, "curl --silent --show-error --fail --max-time 3 "+url)
+}
 
-// curl runs curl on this machine, which finds names by this name server. With none, the URL has an address.
-func (p *machine) curl(nameserver, url string) (string, error) {
-	host, _, err := net.SplitHostPort(cmp.Or(nameserver, "192.0.2.53:53"))
-	if err != nil {
-		return "", err
-	}
+// shell runs a command of bash on this machine. It finds names by the name server at an address, if there is one.
+func (p *machine) shell(nameserver string, env []string, command string) (string, error) {
 	// resolv.conf changes for this process alone.
-	c := exec.Command("unshare", "--mount", "sh", "-euc", `
-		f=$(mktemp); echo "nameserver $1" >"$f"; mount --bind "$f" /etc/resolv.conf; rm "$f"
-		exec curl --silent --show-error --fail --max-time 3 "$2"`, "sh", host, url)
+	c := exec.Command("unshare", "--mount", "bash", "-euo", "pipefail", "-c",
+		`f=$(mktemp); echo "nameserver $1" >"$f"; mount --bind "$f" /etc/resolv.conf; rm "$f"`+"\n"+command, "bash", cmp.Or(nameserver, "192.0.2.53"))
+	c.Env = append(os.Environ(), env...)
 	var out []byte
+	var err error
 	p.within(func() { out, err = c.CombinedOutput() })
 	if err != nil {
-		return "", fmt.Errorf("curl %s: %w: %s", url, err, out)
+		err = fmt.Errorf("%s: %w: %s", command, err, out)
 	}
-	return string(out), nil
+	return string(out), err
 }

@@ -167,31 +167,13 @@ func (z *hookZone) addresses(name string) []string {
 	return z.records[name+"A"].Data
 }
 
-// leaseRights are all rights that the election needs.
-const leaseRights = `
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata: {name: rota, namespace: default}
-rules:
-  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [rota], verbs: [get, update]}
-  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [rota-state], verbs: [get, list, watch, update]}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata: {name: rota, namespace: default}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rota}
-subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: replica}]
-`
-
 // Two replicas without a disk elect a leader by a Lease. Whatever happens to the leader, only one of them writes at any time, and what a person
 // ordered stays in force.
 func TestLease(t *testing.T) {
 	t.Parallel()
 	k := peers.StartKubernetesAPI(t, peers.Place{})
-	k.Kubectl(leaseRights, "apply", "-f", "-")
-	user := k.User("replica")
+	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml") // for its account: nothing runs its pods here
+	user := k.User("system:serviceaccount:rota:rota")
 	kubeconfig, err := os.ReadFile(user)
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +185,7 @@ func TestLease(t *testing.T) {
 	all := instances(t, fmt.Sprintf(`
 node: {name: "${NAME}", data_dir: "${DATA}"}
 api: {listen: ""}
-cluster: {election: kubernetes, lease: {namespace: default}}
+cluster: {election: kubernetes, lease: {namespace: rota}}
 dns: {listen: "${HOST}%s", zones: {example.test: {ns: [ns1.example.test], soa: {minimum: 1s}, records: "ns1 60 IN A 127.0.0.1"}}}
 publish: {hook: {type: webhook, url: "${HOOK}", secret: 0123456789abcdef0123456789abcdef, zones: [example.test]}}
 services:
