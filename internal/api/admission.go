@@ -21,7 +21,7 @@ import (
 type Admission struct {
 	Tokens        []Token
 	AnonymousRead bool // all requests without a token may read
-	LocalRole     Role // role of requests without a token from programs of this machine, but not from a proxy
+	LocalRole     Role // role of requests without a token on loopback whose Host header names this machine
 
 	// A certificate turns TLS on. It is read from PEM files, and again when they change, or a function returns it at
 	// each handshake.

@@ -227,6 +227,7 @@ func asUnix(r *http.Request) *http.Request {
 func call(s *Server, r *http.Request) *httptest.ResponseRecorder {
 	if r.Host == "example.com" { // the default of httptest
 		r.Host = "127.0.0.1:8080"
+		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080}))
 	}
 	w := httptest.NewRecorder()
 	s.Handler().ServeHTTP(w, r)

@@ -4,21 +4,11 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 )
-
-// proxyHeaders are the headers that proxies add to a request.
-var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"}
-
-// proxied reports whether a request shows that it came through a proxy. Any client can make it look so; that must never give it a right.
-func proxied(r *http.Request) bool {
-	bareNginx := r.Proto == "HTTP/1.0" && r.Header.Get("Connection") == "close" // proxy_pass alone adds no header, and sends rota's own address in Host
-	return bareNginx || slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
-}
 
 // peerAddress returns the address at the other end of the connection. It is invalid on the unix socket.
 func peerAddress(r *http.Request) netip.Addr {
@@ -29,8 +19,10 @@ func peerAddress(r *http.Request) netip.Addr {
 // From returns the source address of a request. No other host can keep a TCP connection from this address. It is
 // invalid if the request came through a proxy.
 func From(r *http.Request) netip.Addr {
-	if proxied(r) {
-		return netip.Addr{}
+	for _, h := range []string{"Forwarded", "X-Forwarded-For", "Via"} {
+		if r.Header.Get(h) != "" {
+			return netip.Addr{}
+		}
 	}
 	return peerAddress(r)
 }
@@ -63,21 +55,24 @@ func (x sender) attrs() []any {
 type reach uint8
 
 const (
-	reachRemote  reach = iota // from another machine, or through a proxy
-	reachLocal                // from a program of this machine
+	reachRemote  reach = iota // at another address than loopback, or under the name of a proxy
+	reachLocal                // on loopback, under an address or a name of this machine; also through a proxy that sends such a Host
 	reachRebound              // on loopback, straight from a browser that takes rota for another site
 )
 
 // reachOf returns the reach of a request. The page of another site can resolve its own name to 127.0.0.1, and read rota's answers as its own
 // (DNS rebinding). Its requests have that name in the Host header, with rota's port. Those of a proxy have the proxy's port.
 func (g guard) reachOf(r *http.Request) reach {
-	if !peerAddress(r).IsLoopback() {
+	own, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if !ok || !own.IP.IsLoopback() {
 		return reachRemote
 	}
-	host := url.URL{Host: r.Host}
-	name, port := strings.ToLower(strings.TrimSuffix(host.Hostname(), ".")), host.Port()
-	if _, err := netip.ParseAddr(name); err == nil || slices.Contains(g.hosts, name) {
-		if proxied(r) {
+	name, port, err := net.SplitHostPort(r.Host)
+	if err != nil {
+		name = r.Host
+	}
+	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil || slices.Contains(g.hosts, strings.ToLower(strings.TrimSuffix(name, "."))) {
+		if _, ok := r.Header["Authorization"]; ok { // as released, a proxy's password (Basic) does not let its clients read
 			return reachRemote
 		}
 		return reachLocal
@@ -85,7 +80,7 @@ func (g guard) reachOf(r *http.Request) reach {
 	if port == "" {
 		port = map[bool]string{true: "80", false: "443"}[r.TLS == nil]
 	}
-	if own, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok && strconv.Itoa(own.Port) == port {
+	if strconv.Itoa(own.Port) == port {
 		return reachRebound
 	}
 	return reachRemote

@@ -125,8 +125,8 @@ type API struct {
 	KeyFile        string
 	AutoTLS        bool // instead of files: with a certificate that rota makes
 	AnonymousRead  bool // whoever connects may look
-	AnonymousLocal bool // programs of this machine may look, but not the clients of a proxy
-	AnonymousActs  bool // programs of this machine may do what an operator may; no key sets it, only `rota demo`
+	AnonymousLocal bool // requests on loopback whose Host header names this machine may look
+	AnonymousActs  bool // such requests may do what an operator may; no key sets it, only `rota demo`
 	Tokens         []Token
 }
 

@@ -117,7 +117,7 @@ var apiTLSKeys = certificateKeys(func(a *API) *string { return &a.CertFile }, fu
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "Who may look without a token. read: whoever connects; local: programs of this machine, but not the clients of a proxy; none. Default: local on a loopback address, none elsewhere.",
+		key: "anonymous", doc: "Who may look without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name; none. Default: local on a loopback address, none elsewhere.",
 		shape: word("none", "local", "read"),
 		bind: by(func(_ *scope, n *node, a *API) {
 			a.AnonymousRead, a.AnonymousLocal = n.text == "read", n.text == "local"

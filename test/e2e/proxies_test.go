@@ -98,7 +98,7 @@ reverse_proxy 127.0.0.1:8080
 	out := map[string]string{"nginx with Debian's proxy_params": "http://rota.example.org:8103/"}
 	for name, port := range map[string]int{"nginx": 8100, "HAProxy": 8200, "Caddy": 8300} {
 		out[name] = fmt.Sprintf("http://rota.example.org:%d/rota/", port)
-		out[name+" with TLS"] = fmt.Sprintf("https://%s:%d/rota/", on.addr, port+1)
+		out[name+" with TLS"] = fmt.Sprintf("https://rota.example.org:%d/rota/", port+1)
 		out[name+" with the least"] = fmt.Sprintf("http://rota.example.org:%d/", port+2)
 	}
 	return out
@@ -115,7 +115,7 @@ type visitor struct {
 func newVisitor(t *testing.T, from, to *machine, ca *authority) *visitor {
 	jar, _ := cookiejar.New(nil)
 	transport := &http.Transport{
-		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: ca.pool()},
+		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: ca.pool(), ServerName: to.addr},
 		DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 			_, port, _ := net.SplitHostPort(address)
 			return from.dial(network, net.JoinHostPort(to.addr, port))
@@ -207,11 +207,12 @@ func TestPagesBehindProxies(t *testing.T) {
 	network := newTestNetwork(t)
 	host, ca := network.machine("host"), newAuthority(t, "proxies")
 	one, two := network.endpoint("one"), network.endpoint("two")
-	n := newNode(t, fmt.Sprintf(`node: {name: ams, data_dir: DATA}
+	config := fmt.Sprintf(`node: {name: ams, data_dir: DATA}
 api: {tokens: [{name: ops, role: operator, token: {env: TOKEN}}]}
 dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns1.example.org]}}}
 services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
-`, one.addr, two.addr))
+`, one.addr, two.addr)
+	n := newNode(t, config)
 	n.machine, n.env = host, []string{"TOKEN=" + proxyToken}
 	n.start()
 	host.run(t, "", "curl", "--noproxy", "*", "-fsS", "http://127.0.0.1:8080/api/v1/services") // programs of the machine need no token
@@ -220,7 +221,17 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 			resp, err := newVisitor(t, network.client, host, ca).client.Get(base + "livez")
 			return err == nil && resp.Body.Close() == nil
 		})
-		t.Run(name, func(t *testing.T) { newVisitor(t, network.client, host, ca).use(base) })
+		t.Run(name, func(t *testing.T) {
+			v := newVisitor(t, network.client, host, ca)
+			if name != "nginx with the least" {
+				v.use(base)
+				return
+			}
+			// It sends rota's address in Host, so its clients read without a token, as released.
+			v.load(http.MethodGet, base+"services/www.lb.test", nil, one.addr)
+			v.load(http.MethodGet, base+"api/v1/services", nil, "www.lb.test")
+			v.load(http.MethodGet, base+"metrics", nil, "# TYPE rota_")
+		})
 	}
 
 	t.Run("wrong tokens", func(t *testing.T) {
@@ -233,6 +244,10 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 	})
 
 	t.Run("Chromium", func(t *testing.T) {
+		// The browser has an address in Host, with which it would read by default.
+		n.stop()
+		n.write(strings.Replace(config, "api: {", "api: {dashboard: {anonymous: none}, ", 1))
+		n.start()
 		got := make(chan http.Header, 1)
 		neighbour := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/rota/" {
