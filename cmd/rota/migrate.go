@@ -210,7 +210,8 @@ func (e *missingFile) Is(target error) bool { return target == fs.ErrNotExist }
 
 // explainOldConfig returns err, or an error with advice if the file at path belongs to a program that `rota migrate` knows.
 func explainOldConfig(path string, err error) error {
-	if info, statErr := os.Stat(path); statErr != nil || !info.Mode().IsRegular() {
+	const largest = 1 << 20 // to recognize a larger file would delay its errors by seconds
+	if info, statErr := os.Stat(path); statErr != nil || !info.Mode().IsRegular() || info.Size() > largest {
 		return err
 	}
 	text, readErr := readMigrated(path)

@@ -14,8 +14,10 @@ var blockedOrder = []string{"failing", "held", "frozen", "released", "dry-run", 
 
 // setClients sets what clients of a service get, and what prevents that they get the answer. With several publishers it names the worst obstacle.
 func (v *view) setClients(svc *rota.Service, out *ServiceView) {
+	added := make(map[string]bool, len(out.Answer))
 	add := func(data string) {
-		if !slices.Contains(out.Clients, data) {
+		if !added[data] {
+			added[data] = true
 			out.Clients = append(out.Clients, data)
 		}
 	}

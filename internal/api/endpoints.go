@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -30,11 +31,9 @@ func (v *view) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	if !e.Address.Is4() {
 		t = rota.TypeAAAA
 	}
-	for _, m := range members(sel) {
-		if m.Address == e.Address {
-			out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
-			out.Published = v.published(svc, t, m, sel)
-		}
+	if m := sel.Candidate(e.Address); m != nil {
+		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
+		out.Published = v.published(svc, t, *m, sel)
 	}
 	return out
 }
@@ -128,18 +127,18 @@ func (v *view) published(svc *rota.Service, t rota.Type, m rota.Candidate, sel *
 
 // why sets the reasons. It explains each address family once for all endpoints.
 func (v *view) why(svc *rota.Service, es []EndpointView) {
+	why := map[netip.Addr]string{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
 		x, ok := v.Explain(svc.Name, t)
 		if !ok {
 			return
 		}
 		for _, e := range x.Endpoints {
-			for i := range es {
-				if es[i].Endpoint == e.Address {
-					es[i].Why = withCause(e.Why, es[i].Unprobed)
-				}
-			}
+			why[e.Address] = e.Why
 		}
+	}
+	for i := range es {
+		es[i].Why = withCause(why[es[i].Endpoint], es[i].Unprobed)
 	}
 }
 

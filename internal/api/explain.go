@@ -1,7 +1,7 @@
 package api
 
 import (
-	"slices"
+	"net/netip"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -15,10 +15,14 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	if x.Endpoints == nil {
 		x.Endpoints = []rota.EndpointExplanation{}
 	}
+	endpoints := make(map[netip.Addr]*rota.Endpoint, len(svc.Endpoints))
+	for i := range svc.Endpoints {
+		endpoints[svc.Endpoints[i].Address] = &svc.Endpoints[i]
+	}
 	for i := range x.Endpoints {
 		cause := ""
-		if j := slices.IndexFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Address == x.Endpoints[i].Address }); j >= 0 {
-			cause = v.notProbedReason(v.votesByCheck(&svc.Endpoints[j]))
+		if e := endpoints[x.Endpoints[i].Address]; e != nil {
+			cause = v.notProbedReason(v.votesByCheck(e))
 		}
 		x.Endpoints[i].Why = withCause(x.Endpoints[i].Why, cause)
 		if x.Endpoints[i].Checks == nil {
@@ -38,10 +42,11 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	if !v.hasAllReports {
 		out.Remembered = v.unknownReason()
 	}
+	seen := map[rota.TargetID]bool{}
 	for _, e := range x.Endpoints {
 		for _, c := range e.Checks {
-			seen := slices.ContainsFunc(out.Now, func(k CheckView) bool { return k.Target == c.Target })
-			if t, ok := v.Target(c.Target); ok && !seen {
+			if t, ok := v.Target(c.Target); ok && !seen[c.Target] {
+				seen[c.Target] = true
 				out.Now = append(out.Now, v.check(t, v.ServicesWith(t.ID)))
 			}
 		}

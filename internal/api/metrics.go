@@ -117,7 +117,7 @@ func (c *Collector) countNew(s *rota.State) {
 	}
 	if respecified {
 		for id := range c.transitions {
-			if svc := s.Service(id.Service); svc == nil || !configured(svc, id.Address) {
+			if sel := s.Selection(id.Service); sel == nil || !configured(sel, id.Address) {
 				delete(c.transitions, id)
 				delete(c.ordered, id)
 			}
@@ -132,16 +132,16 @@ func (c *Collector) orderedTransitions(id rota.EndpointID) uint64 {
 	return c.ordered[id]
 }
 
-// difference returns the texts that are in only one of two lists.
+// difference returns the texts that are in only one of two sorted lists.
 func difference(a, b []string) []string {
 	var out []string
 	for _, x := range a {
-		if !slices.Contains(b, x) {
+		if _, both := slices.BinarySearch(b, x); !both {
 			out = append(out, x)
 		}
 	}
 	for _, x := range b {
-		if !slices.Contains(a, x) {
+		if _, both := slices.BinarySearch(a, x); !both {
 			out = append(out, x)
 		}
 	}
@@ -287,7 +287,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	all, healthy, draining, published, split, observed, unlearnt := 0, 0, 0, 0, 0, 0, 0
 	expected, available, missing := 0, 0, 0
 	for _, m := range members(sel) {
-		if !configured(svc, m.Address) {
+		if m.Cause == rota.CauseRemoved {
 			continue
 		}
 		all++

@@ -209,7 +209,7 @@ func (v *view) leftAllDown(overrides []rota.Override, author string, now time.Ti
 func (v *view) serving(ids []rota.EndpointID) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
 		sel := v.Selection(id.Service)
-		return sel == nil || !slices.ContainsFunc(members(sel), func(m rota.Candidate) bool { return m.Address == id.Address && m.Serves() })
+		return sel == nil || !configured(sel, id.Address) || !sel.Candidate(id.Address).Serves()
 	})
 }
 

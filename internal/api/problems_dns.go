@@ -110,7 +110,7 @@ func (v *view) staleRecords(zones []*PublishedZone) string {
 				if err != nil {
 					continue
 				}
-				if m := candidateOf(sel, 0, &rota.Endpoint{Address: a}); m != nil && !m.Serves() && m.Health == rota.Down && !slices.Contains(down, data) {
+				if m := sel.Candidate(a); m != nil && !m.Serves() && m.Health == rota.Down && !slices.Contains(down, data) {
 					down = append(down, data)
 					if n := s.Name.Short(); !slices.Contains(of, n) {
 						of = append(of, n)

@@ -77,7 +77,7 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 	}
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
-		m := candidateOf(t.sel, i, e)
+		m := t.sel.Candidate(e.Address)
 		o := v.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
 		switch {
 		case v.IsActive(o, v.now) && o.Action == rota.ActionForceUp:
@@ -116,21 +116,6 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 		}
 	}
 	return t
-}
-
-// candidateOf returns the place of the endpoint number i of a service in its selection, or nil.
-func candidateOf(sel *rota.Selection, i int, e *rota.Endpoint) *rota.Candidate {
-	for _, all := range [][]rota.Candidate{sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable} {
-		if i < len(all) && all[i].Address == e.Address { // the order is mostly that of the configuration
-			return &all[i]
-		}
-		for j := range all {
-			if all[j].Address == e.Address {
-				return &all[j]
-			}
-		}
-	}
-	return nil
 }
 
 // judge returns the kind of the problem and since when there is one; an empty kind: there is none.
@@ -274,7 +259,7 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 	}
 	down := 0
 	for _, e := range t.failing {
-		if candidateOf(&rota.Selection{V4: *of}, 0, e) != nil {
+		if e.Address.Zone() == "" && e.Address.Is4() == (of == &t.sel.V4) {
 			down++
 		}
 	}
@@ -283,7 +268,7 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 
 // serves reports whether an endpoint is in the answer.
 func (t *serviceTrouble) serves(e *rota.Endpoint) bool {
-	m := candidateOf(t.sel, 0, e)
+	m := t.sel.Candidate(e.Address)
 	return m != nil && m.Serves()
 }
 

@@ -26,12 +26,7 @@ func (v *view) service(svc *rota.Service) ServiceView {
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.V4.Mode, sel.V6.Mode, sel.At, sel.Index
 	health, held := v.CountEndpoints(svc, v.now)
 	out.Held = held
-	var waits []netip.Addr // up again, and not answered until min_hold is over
-	for _, m := range members(sel) {
-		if m.Cause == rota.CauseHeld && configured(svc, m.Address) {
-			waits = append(waits, m.Address)
-		}
-	}
+	waits := func(m rota.Candidate) bool { return m.Cause == rota.CauseHeld } // up again, and not answered until min_hold is over
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
 	records := v.Records(svc.Name)
 	out.Answer = stringsOf(records.Addresses())
@@ -41,7 +36,7 @@ func (v *view) service(svc *rota.Service) ServiceView {
 	v.setClients(svc, &out)
 	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, v.trials(svc)
 	var unprobed, unsaid, undecided, observed, failing endpointNotes
-	trouble := out.Down+out.Draining+len(out.Trials)+len(waits) > 0
+	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(members(sel), waits)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		votes := v.votesByCheck(e)
@@ -49,9 +44,9 @@ func (v *view) service(svc *rota.Service) ServiceView {
 		unsaid.add(e, v.noReportReason(votes))
 		undecided.add(e, v.undecidedReason(votes))
 		observed.add(e, v.observedReason(e))
-		switch {
+		switch m := sel.Candidate(e.Address); {
 		case !trouble:
-		case slices.Contains(waits, e.Address):
+		case m != nil && waits(*m):
 			failing.add(e, v.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:
 			failing.add(e, v.downReason(svc.Name, e))
@@ -66,8 +61,9 @@ func members(sel *rota.Selection) []rota.Candidate {
 	return slices.Concat(sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable)
 }
 
-func configured(svc *rota.Service, a netip.Addr) bool {
-	return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Address == a })
+func configured(sel *rota.Selection, a netip.Addr) bool {
+	m := sel.Candidate(a)
+	return m != nil && m.Cause != rota.CauseRemoved
 }
 
 // trials returns the names of the service's checks that no endpoint has passed yet.

@@ -54,6 +54,9 @@ type builder struct {
 	shared     rota.CheckSet         // checks of services
 	zones      map[rota.Name]bool    // of rota's own name server
 
+	zoneFiles map[string]*zoneText // by path; nil: it is no text
+	repeats   zoneRepeats
+
 	lastPublish []string // of the last service
 	lastUses    []rota.Use
 

@@ -17,7 +17,7 @@ import (
 func Format(name string, text []byte) ([]byte, error) {
 	l := newLoader(Options{Env: func(string) (string, bool) { return "", true }, HostName: "-", filesystem: nowhere{}})
 	src, ok := l.clean(name, string(text))
-	if !ok {
+	if !ok || !l.fits(src) {
 		return nil, l.failed()
 	}
 	if s := strings.TrimSpace(src.text); strings.HasPrefix(s, "{") || strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {

@@ -186,6 +186,9 @@ func (l *loader) merge(a, b *node, path string) *node {
 
 // tree parses the text of one file.
 func (l *loader) tree(src *source) *node {
+	if !l.fits(src) {
+		return nil
+	}
 	switch strings.ToLower(filepath.Ext(src.name)) {
 	case ".json", ".jsonc", ".hujson":
 		return l.json(src, true)
@@ -493,7 +496,7 @@ func urlWithoutScheme(line string, column int) string {
 // yamlNode turns a parsed value into a node; aliases become copies, merge keys are merged.
 func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node {
 	n := &node{at: place{src, max(y.Line, 1), max(y.Column, 1), 1}}
-	if len(aliases) > 0 && !l.count(n.at) {
+	if len(aliases) > 0 && !(l.count(n.at) && l.insert(n.at, len(y.Value))) {
 		n.bad = true
 		return n
 	}
@@ -520,6 +523,10 @@ func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node
 				l.fail(at, "", "a key is a word, not %s", map[bool]string{true: "a map", false: "a list"}[k.Kind == yaml.MappingNode])
 				continue
 			}
+			if (len(aliases) > 0 || k != y.Content[i]) && !l.insert(at, len(k.Value)) {
+				n.bad = true
+				return n
+			}
 			at.width = scalarWidth(k)
 			value := l.yamlNode(src, v, aliases)
 			if k.Tag == "!!merge" || k.Value == "<<" && k.Style == 0 {
@@ -530,11 +537,7 @@ func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node
 			n.keys = append(n.keys, entry{k.Value, at, value})
 		}
 		l.unique(n)
-		for _, e := range merged {
-			if !n.has(e.key) {
-				n.keys = append(n.keys, e)
-			}
-		}
+		n.addMissing(merged)
 	case yaml.SequenceNode:
 		n.kind = isList
 		n.items = make([]*node, 0, len(y.Content))
@@ -557,6 +560,23 @@ func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node
 		l.substitute(n)
 	}
 	return n
+}
+
+// addMissing adds the entries whose keys a map does not have. Of several with the same key the first counts.
+func (n *node) addMissing(more []entry) {
+	if len(more) == 0 {
+		return
+	}
+	has := make(map[string]bool, len(n.keys)+len(more))
+	for _, e := range n.keys {
+		has[e.key] = true
+	}
+	for _, e := range more {
+		if !has[e.key] {
+			has[e.key] = true
+			n.keys = append(n.keys, e)
+		}
+	}
 }
 
 // mergeKey returns the entries that << brings.
@@ -617,8 +637,14 @@ func (l *loader) substitute(n *node) {
 			n.bad = true
 			return
 		}
+		if !l.insert(n.at, 0) {
+			n.bad = true
+			return
+		}
 		value, ok := l.o.Env(name)
 		switch {
+		case !l.insert(n.at, len(value)):
+			n.bad = true
 		case !ok:
 			l.fail(n.at, "", "environment variable %s is not set", name)
 			n.bad = true

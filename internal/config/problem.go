@@ -105,6 +105,9 @@ func (e *Errors) Error() string {
 // maxProblems bounds how many problems are listed.
 const maxProblems = 200
 
+// maxSuggested bounds how many names a hint lists.
+const maxSuggested = 20
+
 // MaxWarnings bounds how many warnings are kept. They are counted before they are shown: a template that warns does so for each of its services.
 const MaxWarnings = 10_000
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -276,10 +277,13 @@ func (b *builder) publisher(use *node) *publisher {
 	}
 	e, ok := b.defined[use.text]
 	if !ok {
+		if b.onlyCounted() {
+			return nil
+		}
 		known := append(sortedKeys(b.defined), rota.Embedded)
 		hint := didYouMean(use.text, known)
 		if hint == "" {
-			hint = "defined are: " + strings.Join(known, ", ")
+			hint = "defined are: " + humanize.Names(known, maxSuggested)
 		}
 		b.fail(use.at, hint, "unknown publisher %q", short(use.text))
 		return nil
@@ -360,7 +364,7 @@ func (b *builder) namedKey(at place, name string) *Key {
 	case hint == "" && len(known) == 0:
 		hint = "there are no keys; write keys: {NAME: {file: PATH}}"
 	case hint == "":
-		hint = "defined are: " + strings.Join(known, ", ")
+		hint = "defined are: " + humanize.Names(known, maxSuggested)
 	}
 	b.fail(at, hint, "unknown key %q", short(name))
 	return nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -527,12 +528,14 @@ func (s *scope) justNamed(n *node) (rota.Use, bool) {
 func (s *scope) named(at, name, over *node) (rota.Use, bool) {
 	e, ok := s.b.checks[name.text]
 	if !ok {
-		s.refused = true
+		if s.refused = true; s.b.onlyCounted() {
+			return rota.Use{}, false
+		}
 		known := sortedKeys(s.b.checks)
 		hint := didYouMean(name.text, known)
 		switch {
 		case hint == "" && len(known) > 0:
-			hint = "defined are: " + strings.Join(known, ", ")
+			hint = "defined are: " + humanize.Names(known, maxSuggested)
 		case hint == "":
 			hint = "write a URL such as https://{}/health, or define it under checks"
 		}

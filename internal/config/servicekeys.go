@@ -36,7 +36,7 @@ var endpointKeys = []field{
 		bind: to(func(e *rota.Endpoint) any { return &e.Agent }),
 	},
 	{key: "check", doc: "One check, instead of the service's.", shape: inlineCheck{}},
-	{key: "checks", doc: "Checks, instead of the service's.", shape: list{of: inlineCheck{}}},
+	{key: "checks", doc: "Checks, instead of the service's.", shape: list{of: inlineCheck{}, most: maxChecks}},
 }
 
 // templateEndpointKeys are the keys of what each endpoint of a template has.
@@ -72,7 +72,7 @@ func service() shape {
 
 // configuredKeys are what a service has that is configured and not made of a template.
 var configuredKeys = []field{
-	{key: "endpoints", doc: "Addresses that can answer, or host names that have them.", shape: list{of: endpoint(), least: 1}, must: true},
+	{key: "endpoints", doc: "Addresses that can answer, or host names that have them.", shape: list{of: endpoint(), least: 1, most: rota.MaxEndpoints}, must: true},
 	{
 		key: "disabled", doc: "true: its records stay as they are, whatever its checks say, and these come at slow_interval.", shape: boolean,
 		bind: to(func(v *rota.Service) any { return &v.Disabled }),
@@ -94,7 +94,7 @@ var serviceKeys = []field{
 	},
 	{key: "zone", doc: "Zone that holds the name. Default: found.", shape: domain, bind: to(func(v *rota.Service) any { return &v.Zone })},
 	{key: "check", doc: "One check: a name, or a URL with {} for the address.", shape: inlineCheck{}},
-	{key: "checks", doc: "Checks, in order.", shape: list{of: inlineCheck{}}},
+	{key: "checks", doc: "Checks, in order.", shape: list{of: inlineCheck{}, most: maxChecks}},
 	{
 		key: "policy", doc: "How an answer is picked.", shape: object{name: "policy", fields: policyKeys},
 		bind: inside(policyKeys, func(v *rota.Service) any { return &v.Policy }),

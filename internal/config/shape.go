@@ -333,6 +333,7 @@ func (s list) check(x *examiner, n *node, what string) {
 	}
 	if s.most > 0 && len(n.items) > s.most {
 		x.refuse(n, "", "%s has %d entries: want at most %d", what, len(n.items), s.most)
+		return
 	}
 	for _, item := range n.items {
 		s.of.check(x, item, what)
@@ -380,17 +381,15 @@ func otherWord(key string, keys []string) string {
 }
 
 func checkFields(x *examiner, n *node, fields []field, what string) {
+	var keys []string // that an unknown one may have been meant as
 	for _, e := range n.keys {
 		if ignored(e.key) {
 			continue
 		}
 		i := slices.IndexFunc(fields, func(f field) bool { return f.key == e.key })
 		if i < 0 {
-			keys := make([]string, 0, len(fields))
-			for _, f := range fields {
-				if !n.has(f.key) {
-					keys = append(keys, f.key)
-				}
+			if keys == nil {
+				keys = missingKeys(n, fields)
 			}
 			hint := didYouMean(e.key, keys)
 			if w := otherWord(e.key, keys); hint == "" && w != "" {
@@ -515,4 +514,15 @@ func (s variants) known(x *examiner, n *node, what string) {
 			shapes[0].check(x, e.value, what+": "+e.key)
 		}
 	}
+}
+
+// missingKeys returns the keys that a map could have and does not. The result is never nil.
+func missingKeys(n *node, fields []field) []string {
+	keys := make([]string, 0, len(fields))
+	for _, f := range fields {
+		if !n.has(f.key) {
+			keys = append(keys, f.key)
+		}
+	}
+	return keys
 }

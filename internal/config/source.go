@@ -18,16 +18,6 @@ import (
 	"github.com/rota-dns/rota/internal/files"
 )
 
-// Bounds of what is read.
-const (
-	maxConfig  = 16 << 20 // bytes of configuration, all included files together
-	maxSecret  = 64 << 10 // bytes of one secret file
-	maxZone    = 16 << 20 // bytes of one zone file
-	maxInclude = 1000     // files
-	maxDepth   = 100      // levels of nesting
-	maxAliased = 500_000  // values that aliases bring
-)
-
 // filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, puts the text into room if that takes it, and never blocks on
 // a pipe; others is what others than those whom a secret is meant for may do with the file (files.ExcessPermissions). glob returns the files that a pattern of include names, and an error when it could not see
 // all of them.
@@ -272,6 +262,8 @@ type loader struct {
 	sources     Sources
 	budget      int // bytes of configuration left
 	aliased     int // values that aliases may still bring
+	entries     int // of the files that were parsed
+	inserted    int // bytes that aliases and variables have brought
 	included    int
 	stack       []string // files being read, for loops
 	literal     bool     // ${NAME} is no variable
@@ -314,11 +306,7 @@ func newLoader(o Options) *loader {
 }
 
 func (l *loader) problem(p Problem) {
-	if l.said[p] {
-		return
-	}
-	if len(l.problems) >= maxProblems {
-		l.more++
+	if l.said[p] || l.onlyCounted() {
 		return
 	}
 	l.said[p] = true
@@ -332,8 +320,20 @@ func (l *loader) warning(p Problem) {
 	}
 }
 
+// onlyCounted counts an error and reports true if the list of errors is full. Its message is not needed then, and a hint may take a search of all names.
+func (l *loader) onlyCounted() bool {
+	if len(l.problems) < maxProblems {
+		return false
+	}
+	l.more++
+	return true
+}
+
 // fail notes an error at a place.
 func (l *loader) fail(at place, hint, format string, args ...any) {
+	if l.onlyCounted() {
+		return
+	}
 	l.problem(at.problem(fmt.Sprintf(format, args...), hint))
 }
 
@@ -413,7 +413,7 @@ func (l *loader) sorted(ps []Problem) []Problem {
 
 // saw remembers what a file held.
 func (l *loader) saw(path, text string) {
-	if !slices.Contains(l.files, path) {
+	if _, seen := l.sources.digests[path]; !seen {
 		l.files = append(l.files, path)
 	}
 	l.sources.digests[path] = l.hasher.sum(text)

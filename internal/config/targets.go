@@ -88,25 +88,29 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 		paths = paths[:maxInclude]
 	}
 	var out []rota.TargetFile
+	left := targetBudget{bytes: maxConfig, targets: maxTargets, labels: maxTargetLabels}
 	for _, path := range paths {
 		f := rota.TargetFile{Path: path}
 		text, err := all.read(path, maxConfig)
 		if err != nil {
 			f.Trouble = Problem{File: path, Message: err.Error()}.Error()
 		} else {
-			f.Targets, f.Trouble = readTargets(path, text, &all.budget, o)
+			f.Targets, f.Trouble = readTargets(path, text, &left, o)
 		}
 		out = append(out, f)
 	}
 	return out, all.sources, errors.Join(errs...)
 }
 
-// readTargets reads the text of one file. trouble has the first problem. budget is how many bytes may still be read.
-func readTargets(path string, text string, budget *int, o Options) (targets []rota.FileTarget, trouble string) {
+// targetBudget is what the other files of a block may still have.
+type targetBudget struct{ bytes, targets, labels int }
+
+// readTargets reads the text of one file. trouble has the first problem.
+func readTargets(path string, text string, left *targetBudget, o Options) (targets []rota.FileTarget, trouble string) {
 	l := newLoader(o)
-	l.literal, l.budget = true, *budget
+	l.literal, l.budget = true, left.bytes
 	src, ok := l.clean(path, text)
-	*budget = l.budget
+	left.bytes = l.budget
 	var root *node
 	if ok {
 		if onlyComments(src.text) {
@@ -120,11 +124,21 @@ func readTargets(path string, text string, budget *int, o Options) (targets []ro
 	if len(l.problems) > 0 {
 		return nil, l.sorted(l.problems)[0].Error()
 	}
+	after := *left
 	for _, g := range elements(root) {
-		for _, t := range elements(g.get("targets")) {
-			targets = append(targets, rota.FileTarget{Place: fmt.Sprintf("%s:%d:%d", path, t.at.line, t.at.column), Address: t.text, Labels: pairs(g.get("labels"))})
+		list, labels := elements(g.get("targets")), pairs(g.get("labels"))
+		if after.targets -= len(list); after.targets < 0 {
+			return nil, g.at.problemWithoutLines(fmt.Sprintf("the files of one block may have %d targets; spread them over several blocks", maxTargets), "").Error()
+		}
+		if len(list) > 0 && len(labels) > after.labels/len(list) {
+			return nil, g.at.problemWithoutLines(fmt.Sprintf("the targets of one block may have %d labels together; remove some labels", maxTargetLabels), "").Error()
+		}
+		after.labels -= len(list) * len(labels)
+		for _, t := range list {
+			targets = append(targets, rota.FileTarget{Place: fmt.Sprintf("%s:%d:%d", path, t.at.line, t.at.column), Address: t.text, Labels: labels})
 		}
 	}
+	*left = after
 	if len(targets) == 0 {
 		return nil, Problem{File: path, Message: "names no target"}.Error()
 	}

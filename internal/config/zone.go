@@ -47,6 +47,7 @@ type zone struct {
 	nsAt    []place // of NS
 	records []record
 	minimum *node // as configured
+	unread  bool  // its records are beyond a limit
 }
 
 // dns reads the name server and its zones.
@@ -251,7 +252,7 @@ func (b *builder) apex(z *zone, n *node) {
 		}
 		return false
 	})
-	if len(z.NS) == 0 && !n.has("ns") {
+	if len(z.NS) == 0 && !n.has("ns") && !z.unread {
 		b.fail(z.at, "write ns: [NAME]", "zone %s has no name servers", z.Name.Short())
 	}
 }
@@ -270,7 +271,7 @@ func (b *builder) staticRecords(z *zone, n *node) {
 				return p
 			}
 		}
-		b.zoneText(z, n.text, at)
+		b.readZone(z, newZoneText(n.text, at), n.at)
 		return
 	}
 	f := n.get("file")
@@ -278,22 +279,25 @@ func (b *builder) staticRecords(z *zone, n *node) {
 		return
 	}
 	path := within(f.at.src, f.text)
-	src, err := b.zoneFile(path)
+	text, err := b.zoneFile(path)
 	if err != nil {
 		b.fail(f.at, "", "zone file %s: %v", path, err)
 		return
 	}
 	switch {
-	case src == nil:
-	case strings.TrimSpace(src.text) == "": // as a failed export leaves it
+	case text == nil:
+	case strings.TrimSpace(text.at(1).src.text) == "": // as a failed export leaves it
 		b.fail(f.at, "put its records back, or remove records from the zone", "zone file %s is empty", path)
 	default:
-		b.zoneText(z, src.text, src.lineAt)
+		b.readZone(z, text, f.at)
 	}
 }
 
-// zoneFile reads a zone file. It returns nil if the file is no text, which it has reported.
-func (b *builder) zoneFile(path string) (*source, error) {
+// zoneFile reads a zone file, each only once. It returns nil if the file is no text, which it has reported.
+func (b *builder) zoneFile(path string) (*zoneText, error) {
+	if text, read := b.zoneFiles[path]; read {
+		return text, nil
+	}
 	raw, err := b.read(path, maxZone)
 	if err != nil {
 		return nil, err
@@ -302,10 +306,15 @@ func (b *builder) zoneFile(path string) (*source, error) {
 	b.budget = maxZone
 	src, ok := b.clean(path, zoneBytes(raw))
 	b.budget = budget
-	if !ok {
-		return nil, nil
+	var text *zoneText
+	if ok {
+		text = newZoneText(src.text, src.lineAt)
 	}
-	return src, nil
+	if b.zoneFiles == nil {
+		b.zoneFiles = map[string]*zoneText{}
+	}
+	b.zoneFiles[path] = text
+	return text, nil
 }
 
 // lineAt returns the place of the text in a line.

@@ -24,13 +24,19 @@ func (r *zoneReader) generate(words []string, at place) {
 		r.fail(at, "", "$GENERATE %s is no range", short(words[0]))
 		return
 	}
-	if r.generated += (last-first)/step + 1; r.generated > maxZoneGenerated {
+	count := (last-first)/step + 1
+	if r.generated += count; r.generated > maxZoneGenerated {
 		r.fail(at, "generate fewer", "$GENERATE makes %d records, and a zone may have %d of them", r.generated, maxZoneGenerated)
 		return
 	}
 	owner, pattern := r.owner, strings.Join(words[1:], " ")
 	if strings.Count(pattern, `"`) == 2 && strings.HasSuffix(pattern, `"`) { // quotes around all of the data
 		pattern = strings.ReplaceAll(pattern, `"`, "")
+	}
+	if r.counting {
+		longest, _ := numbered(pattern, last)
+		r.repeat(at, count, count*int64(len(longest)))
+		return
 	}
 	for i := first; i <= last; i += step {
 		text, err := numbered(pattern, i)

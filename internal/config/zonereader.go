@@ -23,30 +23,76 @@ type zoneReader struct {
 	owner  string // of the record before; empty: there is none
 	ttl    zoneDefaultTTL
 
+	counting  bool     // it only counts what is repeated, and parses no record
 	wrong     int      // entries that cannot be read
 	generated int64    // records that $GENERATE made
 	included  []string // files that are being read
 }
 
-// zoneText reads records in zone file form (RFC 1035 §5.1, RFC 2308 §4).
-func (b *builder) zoneText(z *zone, text string, at func(line int) place) {
+// zoneText is a text with records in zone file form (RFC 1035 §5.1, RFC 2308 §4).
+type zoneText struct {
+	entries []zoneEntry
+	size    int // bytes
+	at      func(line int) place
+	counted bool // to read it once more is a repetition
+}
+
+func newZoneText(text string, at func(line int) place) *zoneText {
+	return &zoneText{entries: zoneEntries(text), size: len(text), at: at}
+}
+
+// zoneRepeats is what $GENERATE and files that are read more than once add to the size of all zones.
+type zoneRepeats struct{ records, bytes int64 }
+
+func (x zoneRepeats) tooMany() bool {
+	return x.records > maxRepeatedRecords || x.bytes > maxRepeatedText
+}
+
+// readZone reads the records of a zone, whose text is named at a place. It counts them first: eight short files that each include the next one ten times would
+// take hours.
+func (b *builder) readZone(z *zone, text *zoneText, at place) {
+	(&zoneReader{b: b, z: z, origin: z.Name, counting: true}).read(text, at)
+	if b.repeats.tooMany() {
+		z.unread = true
+		return
+	}
 	r := &zoneReader{b: b, z: z, origin: z.Name}
 	r.ttl = zoneDefaultTTL{value: z.TTL, said: z.node.has("ttl")}
 	r.read(text, at)
 	if r.wrong > maxZoneProblems {
-		b.fail(at(1), "", "zone %s: %d more records cannot be read", z.Name.Short(), r.wrong-maxZoneProblems)
+		b.fail(text.at(1), "", "zone %s: %d more records cannot be read", z.Name.Short(), r.wrong-maxZoneProblems)
 	}
 }
 
 func (r *zoneReader) fail(at place, hint, format string, args ...any) {
-	if r.wrong++; r.wrong <= maxZoneProblems {
+	if r.wrong++; r.wrong <= maxZoneProblems && !r.counting {
 		r.b.fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
 	}
 }
 
-func (r *zoneReader) read(text string, at func(line int) place) {
-	for _, e := range zoneEntries(text) {
-		switch at := at(e.line); {
+// repeat counts records that are not in the files as often as they are read.
+func (r *zoneReader) repeat(at place, records, bytes int64) {
+	x := &r.b.repeats
+	if x.tooMany() {
+		return
+	}
+	if x.records, x.bytes = x.records+records, x.bytes+bytes; x.tooMany() {
+		r.b.fail(at, "generate fewer records, or use each file less often", "zone %s: $GENERATE and files that are read more than once give more than %d records or %d MiB",
+			r.z.Name.Short(), maxRepeatedRecords, maxRepeatedText>>20)
+	}
+}
+
+// read reads a text that is named at a place.
+func (r *zoneReader) read(text *zoneText, named place) {
+	if r.counting && text.counted {
+		r.repeat(named, int64(len(text.entries)), int64(text.size))
+	}
+	text.counted = true
+	for _, e := range text.entries {
+		if r.counting && (e.text[0] != '$' || r.b.repeats.tooMany()) {
+			continue
+		}
+		switch at := text.at(e.line); {
 		case e.open:
 			r.fail(at, "", "a parenthesis or quote that starts here is never closed")
 		case len(e.text) > maxZoneEntry:
@@ -109,12 +155,12 @@ func (r *zoneReader) include(path string, origin []string, at place) {
 		r.fail(at, "", "$INCLUDE %s: more than %d files include one another", path, maxZoneIncludes)
 		return
 	}
-	src, err := r.b.zoneFile(path)
+	text, err := r.b.zoneFile(path)
 	if err != nil {
 		r.fail(at, "", "$INCLUDE %s: %v", path, err)
 		return
 	}
-	if src == nil {
+	if text == nil {
 		return
 	}
 	before, owner := r.origin, r.owner
@@ -127,7 +173,7 @@ func (r *zoneReader) include(path string, origin []string, at place) {
 		r.origin = name
 	}
 	r.included = append(r.included, path)
-	r.read(src.text, src.lineAt)
+	r.read(text, at)
 	r.included = r.included[:len(r.included)-1]
 	r.origin, r.owner = before, owner
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 
@@ -28,7 +29,7 @@ type member struct {
 // Each file is used as a whole or not at all: what one that is missing or has an error named last stays. A service that no file names any more keeps its last
 // endpoints. Only a changed configuration can end a service: if it gives the endpoints to another one, or names other files and these can be used.
 func Services(from *rota.FileSource, files []rota.TargetFile, parse Parse, before []rota.Service) ([]rota.Service, []string) {
-	m := maker{from: from, parse: parse}
+	m := maker{from: from, parse: parse, targets: map[rota.Name]int{}, added: map[endpointKey]bool{}}
 	named, troubles := map[string][]member{}, map[string]string{}
 	for _, f := range files {
 		text := f.Trouble
@@ -99,11 +100,20 @@ type maker struct {
 	from   *rota.FileSource
 	parse  Parse
 	checks rota.CheckSet
+
+	targets map[rota.Name]int // by service, of the files that are used
+	added   map[endpointKey]bool
+}
+
+type endpointKey struct {
+	service, host rota.Name
+	address       netip.Addr
 }
 
 // members returns the endpoints that a file names. The error is the first one, with its place.
 func (m *maker) members(f rota.TargetFile) ([]member, error) {
 	var out []member
+	more := map[rota.Name]int{}
 	for _, t := range f.Targets {
 		labels := maps.Clone(t.Labels)
 		if labels == nil {
@@ -114,7 +124,13 @@ func (m *maker) members(f rota.TargetFile) ([]member, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: target %q: %w", t.Place, t.Address, err)
 		}
+		if more[e.service]++; m.targets[e.service]+more[e.service] > rota.MaxEndpoints {
+			return nil, fmt.Errorf("%s: service %s gets more than %d targets: spread them over several services", t.Place, e.service.Short(), rota.MaxEndpoints)
+		}
 		out = append(out, e)
+	}
+	for service, n := range more {
+		m.targets[service] += n
 	}
 	return out, nil
 }
@@ -201,7 +217,8 @@ func (m *maker) add(services map[rota.Name]*rota.Service, e member) {
 	if e.Name != "" {
 		to = &v.ByName
 	}
-	if !slices.ContainsFunc(*to, func(x rota.Endpoint) bool { return x.Address == e.Address && x.Name == e.Name }) {
+	if key := (endpointKey{e.service, e.Name, e.Address}); !m.added[key] {
+		m.added[key] = true
 		*to = append(*to, e.Endpoint)
 	}
 }

@@ -135,3 +135,19 @@ func TestPortOfATarget(t *testing.T) {
 		}
 	}
 }
+
+// A file that would give a service too many endpoints is not used.
+func TestTooManyTargets(t *testing.T) {
+	large := rota.TargetFile{Path: "b"}
+	for i := range rota.MaxEndpoints {
+		large.Targets = append(large.Targets, rota.FileTarget{Place: "b", Address: fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)})
+	}
+	from := rota.FileSource{Name: "file", Paths: []string{"*"}, ServiceName: "web.test"}
+	if now, troubles := Services(&from, []rota.TargetFile{large}, parse, nil); len(troubles) > 0 || len(now[0].Endpoints) != rota.MaxEndpoints {
+		t.Errorf("at the limit: %q", troubles)
+	}
+	now, troubles := Services(&from, []rota.TargetFile{file("a", "192.0.2.1:443"), large}, parse, nil)
+	if len(now[0].Endpoints) != 1 || len(troubles) != 1 || !strings.Contains(troubles[0], "web.test gets more than 50000 targets") {
+		t.Errorf("above the limit: %d endpoints, %q", len(now[0].Endpoints), troubles)
+	}
+}

@@ -172,11 +172,16 @@ func (s *Store) SetService(name rota.Name, state State, up bool, endpoints []End
 		}
 		s.set(&x.endpoints[i].states, at, y.State)
 	}
-	for i := 0; i < len(x.endpoints) && others > 0; i++ {
-		e := &x.endpoints[i]
-		if e.states.last() != None && !slices.ContainsFunc(endpoints, func(y Endpoint) bool { return y.Address == e.address }) {
+	if others == 0 {
+		return
+	}
+	listed := make(map[netip.Addr]bool, len(endpoints))
+	for _, y := range endpoints {
+		listed[y.Address] = true
+	}
+	for i := range x.endpoints {
+		if e := &x.endpoints[i]; e.states.last() != None && !listed[e.address] {
 			s.set(&e.states, at, None)
-			others--
 		}
 	}
 }

@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -32,8 +34,8 @@ func (n *Node) logAnswers(ctx context.Context) error {
 func logAnswersOf(ctx context.Context, log *slog.Logger, r rota.Record) {
 	listed := r.Transitions[:min(len(r.Transitions), maxLoggedAnswers)]
 	for _, t := range listed {
-		log.Log(ctx, answerLevel(t), "answer", "service", t.Service.Short(), "type", t.Type.String(), "before", t.Before,
-			"after", t.After, "mode", t.Mode.String(), "why", t.Why, "event", r.Event.Index)
+		log.Log(ctx, answerLevel(t), "answer", "service", t.Service.Short(), "type", t.Type.String(), "before", shortList(t.Before),
+			"after", shortList(t.After), "mode", t.Mode.String(), "why", shortList(t.Why), "event", r.Event.Index)
 	}
 	more := r.Transitions[len(listed):]
 	if len(more) == 0 {
@@ -46,6 +48,14 @@ func logAnswersOf(ctx context.Context, log *slog.Logger, r rota.Record) {
 		}
 	}
 	log.Log(ctx, level, "the same event changed more answers; `rota events NAME` shows those of a service", "answers", len(more), "in_panic", panics, "event", r.Event.Index)
+}
+
+// shortList cuts a list with more entries than an answer can have addresses, since it would make a line of megabytes. `rota events` has all of it.
+func shortList(list []string) []string {
+	if len(list) <= rota.MaxAnswer {
+		return list
+	}
+	return append(slices.Clone(list[:rota.MaxAnswer]), fmt.Sprintf("and %d more", len(list)-rota.MaxAnswer))
 }
 
 func answerLevel(t rota.Transition) slog.Level {

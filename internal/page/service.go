@@ -77,8 +77,15 @@ type serviceData struct {
 	vantages *api.VantageList
 	proof    *api.Proof
 	changes  []api.ChangeView
-	strips   []api.Strip
 	days     []api.Day
+
+	checksOf map[netip.Addr][]*api.CheckView
+	strips   map[stripKey]api.Strip
+}
+
+type stripKey struct {
+	endpoint netip.Addr
+	vantage  string
 }
 
 func (s *Site) service(w http.ResponseWriter, r *http.Request) {
@@ -107,7 +114,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 
 func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	ctx, name := r.Context(), r.PathValue("name")
-	d := &serviceData{now: s.now()}
+	d := &serviceData{now: s.now(), checksOf: map[netip.Addr][]*api.CheckView{}, strips: map[stripKey]api.Strip{}}
 	var err error
 	if d.detail, err = s.api.Service(ctx, &api.NameInput{Name: name}); err != nil {
 		return nil, err
@@ -122,6 +129,9 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	if err == nil { // a service without endpoints has none
 		d.checks = checks.Items
 	}
+	for i, c := range d.checks {
+		d.checksOf[c.Address] = append(d.checksOf[c.Address], &d.checks[i])
+	}
 	if d.vantages, err = s.api.Vantages(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -134,7 +144,9 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	}
 	d.changes = changes.Items
 	if n, err := rota.ParseName(name); err == nil && s.history != nil {
-		d.strips = s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60)
+		for _, x := range s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60) {
+			d.strips[stripKey{x.Endpoint, x.Vantage}] = x
+		}
 		d.days = s.history.Days(n)
 	}
 	return d, nil
@@ -219,12 +231,14 @@ func (d *serviceData) chain(p *service) []link {
 	x := &d.detail.Service
 	votes, failing := 0, 0
 	var reasons []string
+	seen := map[string]bool{}
 	for _, e := range p.Endpoints {
 		for _, v := range e.Votes {
 			votes++
 			if v.Look.Class == lookDown.Class {
 				failing++
-				if !slices.Contains(reasons, v.Text) {
+				if !seen[v.Text] {
+					seen[v.Text] = true
 					reasons = append(reasons, v.Text)
 				}
 			}
@@ -267,8 +281,10 @@ func (d *serviceData) chain(p *service) []link {
 // asked says what the checks ask.
 func (d *serviceData) asked() string {
 	var names []string
+	seen := map[string]bool{}
 	for _, c := range d.checks {
-		if text := fmt.Sprintf("%s every %s", c.Check, span(c.Interval)); !slices.Contains(names, text) {
+		if text := fmt.Sprintf("%s every %s", c.Check, span(c.Interval)); !seen[text] {
+			seen[text] = true
 			names = append(names, text)
 		}
 	}
@@ -308,11 +324,8 @@ func (d *serviceData) votes(a netip.Addr) []api.VoteView {
 	rank := func(s rota.Status) int {
 		return slices.Index([]rota.Status{rota.Up, rota.Unknown, rota.Draining, rota.Down}, s)
 	}
-	for i := range d.checks {
-		if d.checks[i].Address != a {
-			continue
-		}
-		for _, v := range d.checks[i].Votes {
+	for _, c := range d.checksOf[a] {
+		for _, v := range c.Votes {
 			if old, ok := worst[v.Vantage]; !ok || rank(v.Status) > rank(old.Status) {
 				worst[v.Vantage] = v
 			}
@@ -327,12 +340,7 @@ func (d *serviceData) votes(a netip.Addr) []api.VoteView {
 }
 
 func (d *serviceData) strip(a netip.Addr, vantage string) api.Strip {
-	for _, s := range d.strips {
-		if s.Endpoint == a && s.Vantage == vantage {
-			return s
-		}
-	}
-	return api.Strip{}
+	return d.strips[stripKey{a, vantage}]
 }
 
 func (d *serviceData) past(a netip.Addr, vantage string) []string { return d.strip(a, vantage).States }

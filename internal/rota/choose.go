@@ -128,6 +128,7 @@ func (p *FamilyPick) replaceByFallback(prev *FamilyPick, now time.Time) {
 type family struct {
 	service       *Service
 	prev          *FamilyPick
+	before        addressIndex[Candidate] // of prev
 	now           time.Time
 	candidates    []Candidate
 	takenOut      []bool // a person took out this candidate
@@ -147,7 +148,7 @@ type family struct {
 
 // begin prepares the family for the endpoints of another service.
 func (f *family) begin(v *Service, prev *FamilyPick, now time.Time) {
-	*f = family{service: v, prev: prev, now: now, candidates: f.candidates[:0], takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
+	*f = family{service: v, prev: prev, before: indexCandidates(prev), now: now, candidates: f.candidates[:0], takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
 }
 
 // add adds an endpoint.
@@ -156,7 +157,7 @@ func (f *family) add(s *endpointState) {
 	if s.weight < 100 {
 		m.Asks = s.weight
 	}
-	old := f.prev.candidateAt(len(f.candidates), m.Address)
+	old := f.before.findAt(len(f.candidates), m.Address)
 	if f.prev.Mode == ModeWithdrawn { // an endpoint that was removed from the configuration and added again is new
 		old = nil
 	}
@@ -227,7 +228,7 @@ func (f *family) run(againstFallback int) FamilyPick {
 	}
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
-		old := f.prev.candidateAt(i, m.Address)
+		old := f.before.findAt(i, m.Address)
 		switch {
 		case m.Serves():
 			m.Left = time.Time{}
@@ -330,7 +331,7 @@ func (f *family) allTakenOut(againstFallback int) Mode {
 		if !candidate(i) {
 			continue
 		}
-		if old := f.prev.candidate(f.candidates[i].Address); old != nil && old.Serves() {
+		if old := f.before.find(f.candidates[i].Address); old != nil && old.Serves() {
 			f.candidates[i].Step = StepKept
 			kept = true
 		}
@@ -490,7 +491,7 @@ func (f *family) readmitDraining() {
 }
 
 func (f *family) lastGood(m *Candidate) bool {
-	old := f.prev.candidate(m.Address)
+	old := f.before.find(m.Address)
 	return old != nil && old.Serves()
 }
 

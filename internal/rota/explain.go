@@ -86,10 +86,11 @@ func (s *State) Explain(n Name, t Type) (Explanation, bool) {
 	if t == TypeAAAA {
 		members = append(members, sel.Unpublishable...) // only IPv6 addresses have zone ids
 	}
+	indexed := v.indexed()
 	for _, m := range members {
-		x.Endpoints = append(x.Endpoints, s.explainCandidate(v, m))
+		x.Endpoints = append(x.Endpoints, s.explainCandidate(indexed, m))
 	}
-	x.Steps = s.explainSteps(v, p, members)
+	x.Steps = s.explainSteps(indexed, p, members)
 	return x, true
 }
 
@@ -112,22 +113,22 @@ func (s *State) Why(e EndpointID) string {
 	if v == nil || sel == nil {
 		return ""
 	}
-	for _, members := range [][]Candidate{sel.answered(TypeA).Candidates, sel.answered(TypeAAAA).Candidates, sel.Unpublishable} {
-		for _, m := range members {
-			if m.Address == e.Address {
-				return s.fullReason(v, m)
-			}
-		}
+	m := sel.Candidate(e.Address)
+	if t := addressType(e.Address); m != nil && e.Address.Zone() == "" && sel.Family(t).Mode == ModeWarmup {
+		m = sel.answered(t).candidate(e.Address)
 	}
-	return ""
+	if m == nil {
+		return ""
+	}
+	return s.fullReason(v.indexed(), *m)
 }
 
-func (s *State) explainCandidate(v *Service, m Candidate) EndpointExplanation {
+func (s *State) explainCandidate(v *indexedService, m Candidate) EndpointExplanation {
 	x := EndpointExplanation{
 		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: s.fullReason(v, m), Weight: m.Weight, Share: m.Share,
 		Override: s.Override(EndpointID{v.Name, m.Address}),
 	}
-	if e := v.endpoint(m.Address); e != nil {
+	if e := v.endpoints.find(m.Address); e != nil {
 		x.Name, x.File = e.Name, e.Labels[FileLabel]
 		for _, u := range e.Checks {
 			t := e.Target(u)
@@ -172,8 +173,8 @@ func (s *State) describeTrials(v *Service) string {
 }
 
 // fullReason adds to describeCandidate the newer health that a freeze or a disabled service ignores.
-func (s *State) fullReason(v *Service, m Candidate) string {
-	switch e := v.endpoint(m.Address); {
+func (s *State) fullReason(v *indexedService, m Candidate) string {
+	switch e := v.endpoints.find(m.Address); {
 	case e == nil:
 	case s.freeze != nil:
 		return s.describeCandidate(v, m) + s.ignoredHealth(v.Name, e, m, "; it is %v now, which does not count during the freeze")
@@ -202,15 +203,10 @@ func asks(t Target) string {
 }
 
 func (v *Service) endpoint(a netip.Addr) *Endpoint {
-	for i := range v.Endpoints {
-		if v.Endpoints[i].Address == a {
-			return &v.Endpoints[i]
-		}
-	}
-	return nil
+	return v.indexed().endpoints.find(a)
 }
 
-func (s *State) explainSteps(v *Service, p *FamilyPick, in []Candidate) []StepExplanation {
+func (s *State) explainSteps(v *indexedService, p *FamilyPick, in []Candidate) []StepExplanation {
 	var out []StepExplanation
 	for i, row := range steps {
 		step := Step(i)
@@ -229,7 +225,7 @@ func (s *State) explainSteps(v *Service, p *FamilyPick, in []Candidate) []StepEx
 		}
 		in = rest
 		if row.note != nil {
-			x.Note = row.note(s, v, p)
+			x.Note = row.note(s, v.Service, p)
 		}
 		out = append(out, x)
 	}
@@ -320,7 +316,7 @@ func floor(s Safety) string {
 }
 
 // describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
-func (s *State) describeCandidate(v *Service, m Candidate) string {
+func (s *State) describeCandidate(v *indexedService, m Candidate) string {
 	text := s.describeCause(v, m)
 	if m.Share == 0 || !m.Serves() {
 		return text
@@ -336,10 +332,10 @@ func (s *State) describeCandidate(v *Service, m Candidate) string {
 }
 
 // describeCause makes a sentence of a cause.
-func (s *State) describeCause(v *Service, m Candidate) string {
+func (s *State) describeCause(v *indexedService, m Candidate) string {
 	switch m.Cause {
 	case CauseNone:
-		if e := v.endpoint(m.Address); e != nil && len(e.Checks) == 0 {
+		if e := v.endpoints.find(m.Address); e != nil && len(e.Checks) == 0 {
 			return "up: it has no check"
 		}
 		return s.evidence(v, m, "up")
@@ -404,7 +400,7 @@ func (s *State) describeCause(v *Service, m Candidate) string {
 }
 
 // evidence names the first check whose verdict is the health of the endpoint, with its votes.
-func (s *State) evidence(v *Service, m Candidate, word string) string {
+func (s *State) evidence(v *indexedService, m Candidate, word string) string {
 	for check, verdict := range s.requiredVerdicts(v, m.Address) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
@@ -420,9 +416,9 @@ func (s *State) evidence(v *Service, m Candidate, word string) string {
 }
 
 // requiredVerdicts yields the required checks of an endpoint with their verdicts.
-func (s *State) requiredVerdicts(v *Service, a netip.Addr) iter.Seq2[*Check, Verdict] {
+func (s *State) requiredVerdicts(v *indexedService, a netip.Addr) iter.Seq2[*Check, Verdict] {
 	return func(yield func(*Check, Verdict) bool) {
-		i := slices.IndexFunc(v.Endpoints, func(e Endpoint) bool { return e.Address == a })
+		i := v.endpoints.position(a)
 		if i < 0 {
 			return
 		}
@@ -465,7 +461,7 @@ func agreeing(v Verdict) string {
 }
 
 // describeTrial names the check that says down and is on trial.
-func (s *State) describeTrial(v *Service, m Candidate) string {
+func (s *State) describeTrial(v *indexedService, m Candidate) string {
 	for check, verdict := range s.requiredVerdicts(v, m.Address) {
 		if verdict.Status == Down && s.OnTrial(v.Name, check) {
 			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", check.Name)
@@ -475,7 +471,7 @@ func (s *State) describeTrial(v *Service, m Candidate) string {
 }
 
 // describeMissing names the check without a verdict.
-func (s *State) describeMissing(v *Service, m Candidate) string {
+func (s *State) describeMissing(v *indexedService, m Candidate) string {
 	for check, verdict := range s.requiredVerdicts(v, m.Address) {
 		if verdict.Status == Unknown {
 			return " (" + check.Name + ")"
@@ -496,17 +492,18 @@ func (s *State) describeChanges(v *Service, p, q *FamilyPick) []string {
 	fell := func(old, m *Candidate) bool { // it failed and stays because of a panic
 		return q.Mode.Panic() && !p.Mode.Panic() && m.effectiveHealth() == Down && old.effectiveHealth() != Down
 	}
+	indexed, before, after := v.indexed(), indexCandidates(p), indexCandidates(q)
 	for _, m := range q.Candidates {
-		old := p.candidate(m.Address)
+		old := before.find(m.Address)
 		if old == nil {
 			old = &Candidate{Step: StepEligible}
 		}
 		if old.Serves() != m.Serves() || (old.Step == StepKept) != (m.Step == StepKept) || fell(old, &m) {
-			out = append(out, m.Address.String()+" "+s.describeCandidate(v, m))
+			out = append(out, m.Address.String()+" "+s.describeCandidate(indexed, m))
 		}
 	}
 	for _, m := range p.Candidates {
-		if m.Serves() && q.candidate(m.Address) == nil {
+		if m.Serves() && after.find(m.Address) == nil {
 			out = append(out, m.Address.String()+" "+s.whyAbsent(v.Name))
 		}
 	}

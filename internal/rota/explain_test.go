@@ -75,7 +75,7 @@ func TestExplainWords(t *testing.T) {
 	v.Safety.Fallback = "sorry.example.net."
 	s := &State{}
 	for c := range Cause(len(causeNames)) {
-		why := s.describeCandidate(v, Candidate{Cause: c, Health: Up, Left: epoch})
+		why := s.describeCandidate(v.indexed(), Candidate{Cause: c, Health: Up, Left: epoch})
 		if why == "" || strings.Contains(why, "%!") {
 			t.Errorf("State.cause has no sentence for %v: %q", c, why)
 		}

@@ -83,7 +83,9 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 				return
 			}
 			for i := range v.NumField() { // panics for a new type of field
-				fill(v.Field(i))
+				if v.Type().Field(i).Name != "byAddress" { // it is made from the others
+					fill(v.Field(i))
+				}
 			}
 		}
 	}

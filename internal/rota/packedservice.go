@@ -239,12 +239,13 @@ func (b *servicePacker) kindOf(v *Service) *serviceKind {
 		for _, u := range e.Checks {
 			c := b.keyed(u.Check)
 			k.checks[i] = append(k.checks[i], c)
-			if !u.Observe && !slices.Contains(k.keys, c.key) {
+			if !u.Observe {
 				k.keys = append(k.keys, c.key)
 			}
 		}
 	}
 	slices.Sort(k.keys)
+	k.keys = slices.Clone(slices.Compact(k.keys))
 	return k
 }
 

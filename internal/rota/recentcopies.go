@@ -1,6 +1,9 @@
 package rota
 
-import "sync"
+import (
+	"net/netip"
+	"sync"
+)
 
 // manyEndpoints is the size of packedAddresses from which copies are kept, in bytes: about 100 IPv4 addresses.
 const manyEndpoints = 512
@@ -37,6 +40,12 @@ func (r *recentCopies) unpackSelection(p packedSelection, of Name) *Selection {
 	defer r.mu.Unlock()
 	if r.selection == nil || r.ofSelection != p || r.selection.Service != of {
 		r.selection, r.ofSelection = p.unpack(of), p
+		r.selection.byAddress = map[netip.Addr]*Candidate{}
+		for _, list := range r.selection.candidates() {
+			for i := range *list {
+				r.selection.byAddress[(*list)[i].Address] = &(*list)[i]
+			}
+		}
 	}
 	return r.selection
 }

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -101,21 +102,9 @@ func (p *FamilyPick) addresses(want func(Candidate) bool) []netip.Addr {
 	return out
 }
 
-// candidateAt is candidate for an address that is probably at position i, because the order of the configuration seldom changes.
-func (p *FamilyPick) candidateAt(i int, a netip.Addr) *Candidate {
-	if i < len(p.Candidates) && p.Candidates[i].Address == a {
-		return &p.Candidates[i]
-	}
-	return p.candidate(a)
-}
-
 func (p *FamilyPick) candidate(a netip.Addr) *Candidate {
-	for i := range p.Candidates {
-		if p.Candidates[i].Address == a {
-			return &p.Candidates[i]
-		}
-	}
-	return nil
+	x := indexCandidates(p)
+	return x.find(a)
 }
 
 // Selection is the answer of a service and how it was chosen. It never changes.
@@ -129,6 +118,16 @@ type Selection struct {
 	Next          time.Time   `json:"next,omitzero"`    // when to decide again, even if nothing happens
 	LastFallback  Name        `json:"alias,omitempty"`  // the fallback that answers now, or did last: other name servers may still have it
 	DisabledSince time.Time   `json:"pinned,omitzero"`  // when the service was disabled, or zero; decisions use this time
+
+	byAddress map[netip.Addr]*Candidate // only if there are many; see recentCopies
+}
+
+// Candidate returns the endpoint with an address, or nil.
+func (s *Selection) Candidate(a netip.Addr) *Candidate {
+	if s.byAddress != nil {
+		return s.byAddress[a]
+	}
+	return cmp.Or(s.Family(addressType(a)).candidate(a), (&FamilyPick{Candidates: s.Unpublishable}).candidate(a))
 }
 
 // Family returns the pick for a record type, A or AAAA.
@@ -164,9 +163,10 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 		return x.Serves() == y.Serves() && (x.Step == StepKept) == (y.Step == StepKept) && (!counts || !x.Serves() || x.Counts() == y.Counts())
 	}
 	nobody := &Candidate{Step: StepEligible}
+	mine, others := indexCandidates(p), indexCandidates(o)
 	for i := range p.Candidates {
 		x, y := &p.Candidates[i], nobody
-		if m := o.candidateAt(i, x.Address); m != nil {
+		if m := others.findAt(i, x.Address); m != nil {
 			y = m
 		}
 		if !same(x, y) {
@@ -175,7 +175,7 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 	}
 	for i := range o.Candidates {
 		y := &o.Candidates[i]
-		if y.Serves() && p.candidateAt(i, y.Address) == nil {
+		if y.Serves() && mine.findAt(i, y.Address) == nil {
 			return false
 		}
 	}

@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"slices"
 	"time"
 )
 
@@ -33,18 +32,12 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 	if sel == nil {
 		return health, 0
 	}
-	next := 0 // position of the next endpoint in v, if the order is the same
+	endpoints := v.indexed().endpoints
 	for _, all := range [][]Candidate{sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable} {
 		for i := range all {
-			at := func(e Endpoint) bool { return e.Address == all[i].Address }
-			if next >= len(v.Endpoints) || !at(v.Endpoints[next]) {
-				found := slices.IndexFunc(v.Endpoints, at)
-				if found < 0 { // it is no longer configured
-					continue
-				}
-				next = found
+			if endpoints.findAt(i, all[i].Address) == nil { // it is no longer configured
+				continue
 			}
-			next++
 			health.Add(all[i].Health)
 			if s.overrides.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++

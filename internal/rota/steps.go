@@ -186,7 +186,7 @@ func (f *family) computeShares() {
 		if m.Step != StepKept {
 			continue
 		}
-		if old := f.prev.candidateAt(i, m.Address); old != nil && length > 0 {
+		if old := f.before.findAt(i, m.Address); old != nil && length > 0 {
 			switch {
 			case old.Serves():
 				m.Back = old.Back

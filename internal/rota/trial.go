@@ -185,12 +185,8 @@ func (h *replacedChecks) question(c *compiled, id TargetID) string {
 
 // out reports whether an endpoint is down or draining.
 func (s *Selection) out(a netip.Addr) bool {
-	p := &s.V6
-	if a.Is4() {
-		p = &s.V4
-	}
-	m := p.candidate(a)
-	return m != nil && (m.Health == Down || m.Health == Draining)
+	m := s.Candidate(a)
+	return m != nil && a.Zone() == "" && (m.Health == Down || m.Health == Draining)
 }
 
 func (t *transaction) setTrials(n Name, keys []string) {

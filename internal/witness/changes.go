@@ -63,9 +63,10 @@ func (z *zone) track(changes []Change, now time.Time) {
 		if c.Back {
 			f.denial = z.negativeAnswer(k)
 		}
+		earlier := f.removed
 		for _, d := range c.Old.Data {
-			stays := slices.Contains(c.Expect.Data, d)
-			if i := slices.IndexFunc(f.removed, func(l *removedData) bool { return l.data == d && !l.ttlChanged }); i >= 0 && !stays {
+			_, stays := slices.BinarySearch(c.Expect.Data, d)
+			if i := slices.IndexFunc(earlier, func(l *removedData) bool { return l.data == d && !l.ttlChanged }); i >= 0 && !stays {
 				f.removed[i].ttl = max(f.removed[i].ttl, c.Old.TTL)
 				continue
 			}
@@ -98,7 +99,7 @@ func reasonRank(c Change) int {
 func (f *trackedChange) stillRemoved(e Expect) []*removedData {
 	var out []*removedData
 	for _, l := range f.removed {
-		if !slices.Contains(e.Data, l.data) || l.ttlChanged {
+		if _, back := slices.BinarySearch(e.Data, l.data); !back || l.ttlChanged {
 			out = append(out, l)
 		}
 	}
