@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -23,6 +24,10 @@ func EnterSandbox(cfg *config.Config, log *slog.Logger) *sandbox.Limits {
 // needsOf returns what a node does with this configuration besides reading files and using the network.
 func needsOf(cfg *config.Config) sandbox.Needs {
 	n := sandbox.Needs{DataDir: cfg.Node.DataDir}
+	if !filepath.IsAbs(n.DataDir) {
+		// Somebody tries rota in a directory with everything in it, and may add a zone file there.
+		n.Files = append(n.Files, n.DataDir)
+	}
 	if cfg.Log.File != "" {
 		n.Files = append(n.Files, cfg.Log.File)
 	}

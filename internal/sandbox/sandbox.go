@@ -48,28 +48,32 @@ func isBelow(path, dir string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// systemFolders are patterns for the directories that stay while a system runs.
-var systemFolders = []string{"/var/lib", "/var/log", "/var/cache", "/var/opt", "/var/local", "/var/tmp", "/usr/local", "/dev/*", "/proc/*", "/home/*", "/*"}
+// systemFolders are patterns for the directories of the system and of users. Who may write in them can take over the machine or another program's data.
+var systemFolders = []string{
+	"/boot", "/etc", "/home", "/home/*", "/lib*", "/opt", "/root", "/run", "/usr", "/usr/*", "/usr/local/*", "/dev", "/proc", "/sys",
+	"/var", "/var/cache", "/var/lib", "/var/local", "/var/log", "/var/opt", "/var/run", "/var/spool",
+}
 
 // allowedFor returns the directories to allow, so that the process can write in dirs. Landlock allows a directory, not its path, and no right can be
-// added later. But a deploy or a restore may replace the directory or one above it, or change a link on the path. So it gets the directories of the
-// system above them: for each path as it is written, and with links followed.
+// added later. But a deploy or a restore may replace the directory or one above it, or change a link on the path. So it gets the highest directory
+// that it can have: for each path as it is written, and with links followed.
 func allowedFor(dirs ...string) []string {
 	var out []string
 	for _, dir := range dirs {
 		if dir, err := filepath.Abs(dir); err == nil {
-			out = append(out, systemFolderOf(dir), systemFolderOf(followLinks(dir)))
+			out = append(out, highestAllowed(dir), highestAllowed(followLinks(dir)))
 		}
 	}
 	return unique(out)
 }
 
-// systemFolderOf returns the nearest of systemFolders that is an absolute path or above it.
-func systemFolderOf(dir string) string {
-	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if slices.ContainsFunc(systemFolders, func(pattern string) bool { fits, _ := filepath.Match(pattern, dir); return fits }) {
-			break
-		}
+// highestAllowed returns the highest directory of an absolute path that is below systemFolders, or the path itself if there is none.
+func highestAllowed(dir string) string {
+	ofSystem := func(dir string) bool {
+		return dir == filepath.Dir(dir) || slices.ContainsFunc(systemFolders, func(pattern string) bool { fits, _ := filepath.Match(pattern, dir); return fits })
+	}
+	for !ofSystem(dir) && !ofSystem(filepath.Dir(dir)) {
+		dir = filepath.Dir(dir)
 	}
 	return dir
 }

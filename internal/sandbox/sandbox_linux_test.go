@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 // workInside does what rota does with files, on several threads, and what it must not do.
 func workInside(dir string, programs bool) error {
 	commonDirs = []string{"/dev/shm"} // the test's directory is below /tmp
-	systemFolders = []string{filepath.Join(dir, "*")}
+	systemFolders = []string{dir}
 	in := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
 	n := Needs{DataDir: in("lib/data"), Files: []string{in("srv/dns/zones/example.org"), in("opt/current/example.net"), in("log/rota/log")}}
 	if programs {

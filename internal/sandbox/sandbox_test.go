@@ -44,13 +44,13 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// A directory of the system is allowed, and no more of it than is needed.
-func TestSystemFolderOf(t *testing.T) {
+// No directory of the system is allowed, unless a file of rota is in it.
+func TestHighestAllowed(t *testing.T) {
 	for dir, want := range map[string]string{
-		"/var/lib/rota": "/var/lib", "/var/log": "/var/log", "/var/named": "/var", "/var/library/zones": "/var", "/srv/dns/current/zones": "/srv",
-		"/home/ann/dns/rota-data": "/home/ann", "/data": "/data", "/": "/",
+		"/var/lib/rota": "/var/lib/rota", "/var/log": "/var/log", "/var/named/zones": "/var/named", "/etc/bind/zones/current": "/etc/bind",
+		"/srv/dns/current/zones": "/srv", "/home/ann/dns/rota-data": "/home/ann/dns", "/usr/local/etc/nsd/zones": "/usr/local/etc/nsd", "/data": "/data", "/": "/",
 	} {
-		if got := systemFolderOf(dir); got != want {
+		if got := highestAllowed(dir); got != want {
 			t.Errorf("%s: got %s, want %s", dir, got, want)
 		}
 	}
