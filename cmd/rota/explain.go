@@ -140,6 +140,10 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 	if x.Remembered != "" {
 		line("  votes of other vantages are from the time of the verdict; their current votes are not known here: %s", x.Remembered)
 	}
+	current := make(map[rota.TargetID]*api.CheckView, len(x.Now))
+	for i := range x.Now {
+		current[x.Now[i].Target] = &x.Now[i]
+	}
 	for _, e := range x.Endpoints {
 		if only.IsValid() && e.Address != only {
 			continue
@@ -167,10 +171,8 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 				title = k.Asks + role
 			}
 			line("  check     %s", title)
-			for _, n := range x.Now {
-				if n.Target == k.Target {
-					writeVotes(line, n, now)
-				}
+			if n := current[k.Target]; n != nil {
+				writeVotes(line, *n, now)
 			}
 			trial := ""
 			if k.Trial {

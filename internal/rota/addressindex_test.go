@@ -30,3 +30,27 @@ func TestAddressIndexTakesLinearTime(t *testing.T) {
 		}
 	}
 }
+
+// An edit of a large service, and its explanation, allocate about the same for each endpoint as those of a small one.
+func TestLargeServiceCostsLinearly(t *testing.T) {
+	allocations := func(n int) float64 {
+		v := Service{Name: "www.example.org.", TTL: 30, Publish: []string{"bind"}, Safety: DefaultSafety()}
+		for i := range n {
+			v.Endpoints = append(v.Endpoints, Endpoint{Address: numberedAddress(i + 1), Weight: 1, Checks: []Use{{Check: &testCheck}}})
+		}
+		s, err := new(State).Apply(Event{Index: 1, At: epoch, Kind: EventSpec, Spec: &Spec{Services: []Service{v}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.Endpoints = v.Endpoints[1:]
+		return testing.AllocsPerRun(1, func() {
+			next, err := s.Apply(Event{Index: 2, At: epoch, Kind: EventSpec, Spec: &Spec{Services: []Service{v}}})
+			if x, _ := next.Explain(v.Name, TypeA); err != nil || len(x.Endpoints) != n-1 || len(Transitions(s, next)) != 1 {
+				t.Fatalf("%d of %d endpoints are left: %v", len(x.Endpoints), n, err)
+			}
+		}) / float64(n)
+	}
+	if few, many := allocations(100), allocations(1000); many > 2*few {
+		t.Errorf("%.0f allocations for each of 1,000 endpoints, %.0f for each of 100", many, few)
+	}
+}

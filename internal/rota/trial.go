@@ -45,7 +45,7 @@ func (t *transaction) startTrials(next *compiled) {
 		var keys []string
 		var asked map[string]bool // seldom needed, so it is made only then
 		for _, key := range next.keys(v.Name) {
-			if slices.Contains(before, key) {
+			if _, old := slices.BinarySearch(before, key); old {
 				if slices.Contains(was, key) && !t.proven(v, key) {
 					keys = append(keys, key)
 				}
@@ -107,16 +107,14 @@ func (t *transaction) carryVerdictsOver(next *compiled) {
 		if v == nil || old == nil || t.Selection(n) == nil {
 			continue
 		}
-		at := -1
-		for j, asked := range next.asked(v.Name) {
+		before, askedBefore := old.indexed().endpoints, t.before.asked(n)
+		for j, asked := range next.asked(n) {
 			a := v.Endpoints[j].Address
-			if at++; at >= len(old.Endpoints) || old.Endpoints[at].Address != a { // fast if the order in the configuration is the same
-				at = slices.IndexFunc(old.Endpoints, func(e Endpoint) bool { return e.Address == a })
-			}
-			if at < 0 || slices.Equal(asked, t.before.asked(v.Name)[at]) {
+			at := before.position(a)
+			if at < 0 || slices.Equal(asked, askedBefore[at]) {
 				continue
 			}
-			was := t.before.asked(v.Name)[at]
+			was := askedBefore[at]
 			t.verdicts = h.carryOver(t.verdicts, EndpointID{v.Name, a}, was, asked)
 			t.frozenVerdicts = h.carryOver(t.frozenVerdicts, EndpointID{v.Name, a}, was, asked)
 		}
