@@ -248,7 +248,7 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 		m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
 		m.Cluster, m.Node = v.Cluster, v.Node
 		before, changed := t.memory.Before(news)
-		t.memory, t.owed = before, nil // the new message says all that an older one owes
+		t.memory, t.owed = before, nil // the new message has all that is open, but not the ends that an older one owes
 		send := n.send(to, r, t, m, func() { t.memory = t.memory.After(v.Now, news) })
 		if changed {
 			if t.unstored = (&record{string(encode(before)), "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
