@@ -52,13 +52,17 @@ func (n *Node) previousOwners(cfg *config.Config) []string {
 	return names
 }
 
+// maxMissedRecoveries is how many more recoveries a fence record may claim than this cluster has had. `rota cluster recover`
+// takes the number over, and previousOwners has names for each.
+const maxMissedRecoveries = 100
+
 // noteOwner is told the id of another owner that a publisher has read in a fence record. If that is this cluster after a
 // recovery without this node, it returns how to join it, otherwise "". This cluster then yields as if a node of the other
 // one had answered: the network between them may be down.
 func (n *Node) noteOwner(owner string) string {
 	times, ok := strings.CutPrefix(owner, n.raft.Cluster()+".r")
 	r, err := strconv.ParseUint(times, 10, 64)
-	if !ok || err != nil || r <= n.raft.State().Recoveries() || n.net == nil {
+	if own := n.raft.State().Recoveries(); !ok || err != nil || r <= own || r-own > maxMissedRecoveries || n.net == nil {
 		return ""
 	}
 	if n.Leads() { // the state of another node may still lack the recovery

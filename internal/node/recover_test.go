@@ -53,6 +53,9 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	if kept.noteOwner(old.installationID()) != "" {
 		t.Error("it would yield to a fence record of the one that was given up")
 	}
+	if kept.noteOwner(ownerAfterRecoveries(kept.raft.Cluster(), 1<<40)) != "" {
+		t.Fatal("it yields to a fence record with a number of recoveries that no cluster has")
+	}
 	if v, err := (operator{kept.Node}).Verify(t.Context()); err != nil || v.OK {
 		t.Errorf("rota cluster verify: %+v, %v", v, err)
 	}
