@@ -32,7 +32,7 @@ func TestLimits(t *testing.T) {
 	}{
 		"a long list":         {"x-a: [" + strings.Repeat("1,", rota.MaxEntries) + "]", nil, "more than 1500000 entries in lists and maps"},
 		"a long list in JSON": {`{"x-a": [` + strings.Repeat("1,", rota.MaxEntries) + "]}", nil, "more than 1500000 entries in lists and maps"},
-		"many endpoints":      {with("endpoints: [" + numberedTexts(rota.MaxEndpoints+1, "h%d.test", ",") + "]"), nil, "endpoints has 50001 entries: want at most 50000"},
+		"many endpoints":      {with("endpoints: [" + numberedTexts(rota.MaxEndpoints+1, "h%d.test", ",") + "]"), nil, "endpoints has 20001 entries: want at most 20000"},
 		"many checks":         {with("endpoints: [192.0.2.1]\nchecks: [" + numberedTexts(101, `"tcp://{}:%d"`, ",") + "]"), nil, "checks has 101 entries: want at most 100"},
 		"a variable":          {"x-a: " + strings.Repeat("${LONG}", 100_000), nil, "aliases and variables bring more than 64 MiB"},
 		"an alias":            {"x-a: &a " + strings.Repeat("x", 1<<20) + "\nx-b: [" + strings.Repeat("*a,", 10_000) + "]", nil, "aliases and variables bring more than 64 MiB"},

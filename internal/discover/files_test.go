@@ -147,7 +147,7 @@ func TestTooManyTargets(t *testing.T) {
 		t.Errorf("at the limit: %q", troubles)
 	}
 	now, troubles := Services(&from, []rota.TargetFile{file("a", "192.0.2.1:443"), large}, parse, nil)
-	if len(now[0].Endpoints) != 1 || len(troubles) != 1 || !strings.Contains(troubles[0], "web.test gets more than 50000 targets") {
+	if len(now[0].Endpoints) != 1 || len(troubles) != 1 || !strings.Contains(troubles[0], "web.test gets more than 20000 targets") {
 		t.Errorf("above the limit: %d endpoints, %q", len(now[0].Endpoints), troubles)
 	}
 }

@@ -3,7 +3,7 @@ package rota
 import "net/netip"
 
 // MaxEndpoints is how many endpoints a configuration or files with targets may give to one service. Each verdict selects among all of them again.
-const MaxEndpoints = 50_000
+const MaxEndpoints = 20_000
 
 // addressIndex finds elements of a list by their address. The first searches read the list; later ones use a map, so that a search for each
 // endpoint of a large service takes linear time in all.
