@@ -155,7 +155,7 @@ func (b *simpleExec) Write(ctx context.Context, batch Batch) (int, error) {
 	if err := b.checkNewCNAMEs(ctx, batch.Zone, batch.Changes); err != nil {
 		return n, err
 	}
-	return n, stepwise(ctx, simpleExecEditor{b}, 0, batch, held)
+	return n, stepwise(ctx, simpleExecEditor{b}, settleFor, batch, held)
 }
 
 func providerRecordsOf(sets []rota.RRset) []providerRecord {

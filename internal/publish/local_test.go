@@ -485,6 +485,25 @@ func simpleStore(t *testing.T) (st *store) {
 	}
 }
 
+// A primary may show a change only after the script has ended, as BIND does with inline-signing.
+func TestSimpleScriptWithLateServer(t *testing.T) {
+	t.Parallel()
+	s := simpleStore(t)
+	b := s.backend().(*simpleExec)
+	var late sync.WaitGroup
+	t.Cleanup(late.Wait)
+	b.o.Run = func(ctx context.Context, c Command) (Output, error) {
+		late.Wait()
+		late.Go(func() {
+			time.Sleep(100 * time.Millisecond)
+			commands(context.WithoutCancel(ctx), c)
+		})
+		return Output{}, nil
+	}
+	run(t, fastOptions(newTestState(t, service("late.example.test", addr1)).up(addr1), b), 1)
+	testhelp.Until(t, "the name has its address", func() bool { return slices.Contains(s.records(), "late.example.test. 30 IN A "+addr1) })
+}
+
 // receiver is a correct webhook server: it checks signatures, compares records before it writes, and applies each
 // write once.
 type receiver struct {
