@@ -32,21 +32,23 @@ func stepwise(ctx context.Context, d recordEditor, settle time.Duration, b Batch
 	if err := s.fence(b.Fence); err != nil {
 		return err
 	}
+	var replaced [][]rota.Change
 	for changes := range byName(b.Changes) {
-		if err := s.checkFences(b.Fence); err != nil {
-			return err
-		}
-		var err error
-		if slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }) {
+		err := s.checkFences(b.Fence)
+		switch {
+		case err != nil:
+		case slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }):
 			err = s.replaceCNAME(b.Fence, changes)
-		} else {
-			err = s.replace(changes)
+		case replacesAll(changes):
+			replaced, err = append(replaced, changes), doEach(changes, s.add)
+		default:
+			err = doEach(changes, s.add, s.drop)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.dropReplaced(b.Fence, replaced)
 }
 
 // doEach calls each step for all changes of a name, one step after the other. Its error is in doubt.
@@ -141,27 +143,49 @@ func (s *steps) checkFences(c rota.Change) error {
 	return nil
 }
 
-// replace adds the new records of a name, and removes the old ones. If none of these stays, a list has to show a new
-// one first, because some providers report success after an error. Otherwise the name stays as it is.
-func (s *steps) replace(changes []rota.Change) error {
-	if err := doEach(changes, s.add); err != nil {
-		return err
+// dropReplaced removes the old records of names that keep none of them. A list has to show a new record of the name
+// first, because some providers report success after an error. Otherwise the name stays as it is, and the publisher
+// reports it. All names wait together, so that a late list delays a write only once.
+func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
+	if len(waiting) == 0 {
+		return nil
 	}
-	if replacesAll(changes) {
-		shown, err := waitForList(s.ctx, s.settle, func() (bool, error) {
-			now, err := s.d.list(s.ctx, s.zone, []rota.Name{changes[0].Key().Name})
-			return slices.ContainsFunc(now, func(e providerRecord) bool {
-				return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key() == e.Key && slices.Contains(c.New.Data, e.Data) })
-			}), err
-		})
+	_, err := waitForList(s.ctx, s.settle, func() (bool, error) {
+		var names []rota.Name
+		for _, changes := range waiting {
+			names = append(names, changes[0].Key().Name)
+		}
+		now, err := s.d.list(s.ctx, s.zone, names)
 		if err != nil {
-			return inDoubt(err)
+			return false, err
 		}
-		if !shown {
-			return nil // the publisher reads the name, and reports it
+		var late [][]rota.Change
+		for _, changes := range waiting {
+			if !hasNewRecord(now, changes) {
+				late = append(late, changes)
+				continue
+			}
+			if err := s.checkFences(fence); err != nil {
+				return false, err
+			}
+			if err := doEach(changes, s.drop); err != nil {
+				return false, err
+			}
 		}
+		waiting = late
+		return len(waiting) == 0, nil
+	})
+	if err != nil {
+		return inDoubt(err)
 	}
-	return doEach(changes, s.drop)
+	return nil
+}
+
+// hasNewRecord reports whether a list has one of the new records of the changes.
+func hasNewRecord(list []providerRecord, changes []rota.Change) bool {
+	return slices.ContainsFunc(list, func(e providerRecord) bool {
+		return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key() == e.Key && slices.Contains(c.New.Data, e.Data) })
+	})
 }
 
 // replaceCNAMEWithin is the time limit of replaceCNAME, and again of restore after it has failed.
