@@ -48,7 +48,31 @@ func stepwise(ctx context.Context, d recordEditor, settle time.Duration, b Batch
 			return err
 		}
 	}
-	return s.dropReplaced(b.Fence, replaced)
+	if err := s.dropReplaced(b.Fence, replaced); err != nil {
+		return err
+	}
+	s.awaitLastStep(b)
+	return nil
+}
+
+// awaitLastStep lets a list that showed the fence late catch up with the whole write. Otherwise the publisher would
+// read one of its steps, and take two fences for another writer, or a name between two requests for a damaged one.
+// Errors are ignored, because the publisher reads the zone next.
+func (s *steps) awaitLastStep(b Batch) {
+	if s.lag == 0 {
+		return
+	}
+	changes := append([]rota.Change{b.Fence}, b.Changes...)
+	var names []rota.Name
+	for c := range byName(changes) {
+		names = append(names, c[0].Key().Name)
+	}
+	_, _ = waitForList(s.ctx, min(2*s.lag, s.settle), func() (bool, error) {
+		now, err := s.d.list(s.ctx, s.zone, names)
+		return effectOf(changes, func(k rota.Key) []string {
+			return sortedData(slices.DeleteFunc(slices.Clone(now), func(e providerRecord) bool { return e.Key != k }))
+		}) == effectNew, err
+	})
 }
 
 // doEach calls each step for all changes of a name, one step after the other. Its error is in doubt.
@@ -70,6 +94,7 @@ type steps struct {
 	ctx    context.Context
 	d      recordEditor
 	settle time.Duration
+	lag    time.Duration // until a list showed the new fence; 0: the first one did
 	zone   rota.Name
 	held   map[rota.Key][]providerRecord
 	looked time.Time // when the zone last had no fence of another writer
@@ -87,7 +112,11 @@ func (s *steps) fence(c rota.Change) error {
 	}
 	var third bool
 	var mine []providerRecord
+	added := time.Now()
 	shown, err := waitForList(s.ctx, s.settle, func() (_ bool, err error) {
+		if !s.looked.IsZero() {
+			s.lag = time.Since(added)
+		}
 		third, mine, err = s.readFences(c)
 		return third || len(mine) > 0 || len(c.New.Data) == 0, err
 	})

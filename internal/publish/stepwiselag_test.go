@@ -11,15 +11,29 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// lateLists is a recordEditor whose lists show each new record after lag.
+// lateLists is a driver that writes record by record, and whose lists show each request after lag. Only one goroutine may use it at a time.
 type lateLists struct {
-	lag     time.Duration
-	created map[providerRecord]time.Time
+	lag              time.Duration
+	created, removed map[providerRecord]time.Time
+}
+
+func newLateLists(lag time.Duration) lateLists {
+	return lateLists{lag, map[providerRecord]time.Time{}, map[providerRecord]time.Time{}}
+}
+
+func (d lateLists) capabilities() Capabilities { return Capabilities{Fence: FenceCompare} }
+
+func (d lateLists) zones(context.Context) ([]rota.Name, error) {
+	return []rota.Name{"example.test."}, nil
+}
+
+func (d lateLists) commit(ctx context.Context, b Batch, held []providerRecord) error {
+	return stepwise(ctx, d, settleFor, b, held)
 }
 
 func (d lateLists) list(context.Context, rota.Name, []rota.Name) (out []providerRecord, _ error) {
 	for e, at := range d.created {
-		if time.Since(at) >= d.lag {
+		if gone, ok := d.removed[e]; time.Since(at) >= d.lag && (!ok || time.Since(gone) < d.lag) {
 			out = append(out, e)
 		}
 	}
@@ -34,14 +48,34 @@ func (d lateLists) create(_ context.Context, _ rota.Name, e providerRecord) erro
 func (d lateLists) retime(context.Context, rota.Name, providerRecord, uint32) error { return nil }
 
 func (d lateLists) remove(_ context.Context, _ rota.Name, e providerRecord) error {
-	delete(d.created, e)
+	d.removed[e] = time.Now()
 	return nil
 }
 
-// When many names change to their standby, a write waits for a late list once for the fence and once for all names.
+// A late list shows the fence of the former leader beside the new one for a while. That is no other writer.
+func TestStepwiseNewLeaderWithLateLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newLateLists(2 * time.Second)
+		w := newTestState(t, service("www.example.test", addr1, addr2)).up(addr1, addr2)
+		o := defaultOptions(w, newAPIBackend(d, settleFor))
+		p := run(t, o, 1)
+		time.Sleep(time.Minute)
+		p.stop()
+		w.down(addr1)
+		p = run(t, o, 2)
+		time.Sleep(time.Minute)
+		p.stop()
+		now, _ := d.list(t.Context(), "", nil)
+		if data := sortedData(now); len(data) != 2 || !slices.Contains(data, addr2) || slices.Contains(data, addr1) {
+			t.Errorf("the zone has %q, want one fence and %s", data, addr2)
+		}
+	})
+}
+
+// When many names change to their standby, a write waits for a late list once for all of them.
 func TestStepwiseNamesWaitTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := lateLists{lag: 3 * time.Second, created: map[providerRecord]time.Time{}}
+		d := newLateLists(3 * time.Second)
 		change := func(k rota.Key, from, to string) rota.Change {
 			d.created[providerRecord{Key: k, Data: from}] = time.Time{}
 			return rota.Change{Old: rota.RRset{Name: k.Name, Type: k.Type, Data: []string{from}}, New: rota.RRset{Name: k.Name, Type: k.Type, Data: []string{to}}}
@@ -53,7 +87,7 @@ func TestStepwiseNamesWaitTogether(t *testing.T) {
 		held, _ := d.list(t.Context(), b.Zone, nil)
 		start := time.Now()
 		err := stepwise(t.Context(), d, settleFor, b, held)
-		if took := time.Since(start); err != nil || took > 3*d.lag {
+		if took := time.Since(start); err != nil || took > 4*d.lag {
 			t.Errorf("the write took %v: %v", took, err)
 		}
 		if now, _ := d.list(t.Context(), b.Zone, nil); len(now) != len(held) || slices.ContainsFunc(now, func(e providerRecord) bool { return e.Data == addr1 }) {
