@@ -52,6 +52,7 @@ func isBelow(path, dir string) bool {
 var systemFolders = []string{
 	"/boot", "/etc", "/home", "/home/*", "/lib*", "/opt", "/root", "/run", "/usr", "/usr/*", "/usr/local/*", "/dev", "/proc", "/sys",
 	"/var", "/var/cache", "/var/lib", "/var/local", "/var/log", "/var/opt", "/var/run", "/var/spool",
+	"/var/home", "/var/home/*", "/var/roothome", "/var/usrlocal", "/var/usrlocal/*", // where /home, /root and /usr/local lead on systems with OSTree
 }
 
 // allowedFor returns the directories to allow, so that the process can write in dirs. Landlock allows a directory, not its path, and no right can be

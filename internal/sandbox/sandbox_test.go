@@ -49,6 +49,7 @@ func TestHighestAllowed(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/var/lib/rota": "/var/lib/rota", "/var/log": "/var/log", "/var/named/zones": "/var/named", "/etc/bind/zones/current": "/etc/bind",
 		"/srv/dns/current/zones": "/srv", "/home/ann/dns/rota-data": "/home/ann/dns", "/usr/local/etc/nsd/zones": "/usr/local/etc/nsd", "/data": "/data", "/": "/",
+		"/var/home/ann/dns/rota-data": "/var/home/ann/dns",
 	} {
 		if got := highestAllowed(dir); got != want {
 			t.Errorf("%s: got %s, want %s", dir, got, want)
