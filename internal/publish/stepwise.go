@@ -32,13 +32,15 @@ func stepwise(ctx context.Context, d recordEditor, settle time.Duration, b Batch
 	if err := s.fence(b.Fence); err != nil {
 		return err
 	}
-	var replaced [][]rota.Change
+	var replaced, emptied [][]rota.Change
 	for changes := range byName(b.Changes) {
 		err := s.checkFences(b.Fence)
 		switch {
 		case err != nil:
 		case slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }):
-			err = s.replaceCNAME(b.Fence, changes)
+			if err = s.replaceCNAME(b.Fence, changes); replacesAll(changes) {
+				emptied = append(emptied, changes)
+			}
 		case replacesAll(changes):
 			replaced, err = append(replaced, changes), doEach(changes, s.add)
 		default:
@@ -52,7 +54,29 @@ func stepwise(ctx context.Context, d recordEditor, settle time.Duration, b Batch
 		return err
 	}
 	s.awaitLastStep(b)
+	s.restoreEmptied(b.Fence, emptied)
 	return nil
+}
+
+// restoreEmptied restores the names that replaceCNAME has left without records, because the provider reported success after an error.
+func (s *steps) restoreEmptied(fence rota.Change, emptied [][]rota.Change) {
+	if len(emptied) == 0 {
+		return
+	}
+	now, err := s.d.list(s.ctx, s.zone, namesOf(emptied))
+	for _, changes := range emptied {
+		if err == nil && !hasNewRecord(now, changes) {
+			s.restore(fence, changes)
+		}
+	}
+}
+
+func namesOf(byName [][]rota.Change) []rota.Name {
+	names := make([]rota.Name, len(byName))
+	for i, changes := range byName {
+		names[i] = changes[0].Key().Name
+	}
+	return names
 }
 
 // awaitLastStep lets a list that showed the fence late catch up with the whole write. Otherwise the publisher would
@@ -63,10 +87,7 @@ func (s *steps) awaitLastStep(b Batch) {
 		return
 	}
 	changes := append([]rota.Change{b.Fence}, b.Changes...)
-	var names []rota.Name
-	for c := range byName(changes) {
-		names = append(names, c[0].Key().Name)
-	}
+	names := namesOf(slices.Collect(byName(changes)))
 	_, _ = waitForList(s.ctx, min(2*s.lag, s.settle), func() (bool, error) {
 		now, err := s.d.list(s.ctx, s.zone, names)
 		return effectOf(changes, func(k rota.Key) []string {
@@ -180,11 +201,7 @@ func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
 		return nil
 	}
 	_, err := waitForList(s.ctx, s.settle, func() (bool, error) {
-		var names []rota.Name
-		for _, changes := range waiting {
-			names = append(names, changes[0].Key().Name)
-		}
-		now, err := s.d.list(s.ctx, s.zone, names)
+		now, err := s.d.list(s.ctx, s.zone, namesOf(waiting))
 		if err != nil {
 			return false, err
 		}

@@ -95,3 +95,34 @@ func TestStepwiseNamesWaitTogether(t *testing.T) {
 		}
 	})
 }
+
+// ignoresCNAMEs says that it has created a CNAME, and has not.
+type ignoresCNAMEs struct{ lateLists }
+
+func (d ignoresCNAMEs) commit(ctx context.Context, b Batch, held []providerRecord) error {
+	return stepwise(ctx, d, settleFor, b, held)
+}
+
+func (d ignoresCNAMEs) create(ctx context.Context, zone rota.Name, e providerRecord) error {
+	if e.Key.Type == rota.TypeCNAME {
+		return nil
+	}
+	delete(d.removed, e)
+	return d.lateLists.create(ctx, zone, e)
+}
+
+// A name gets its address back if the fallback that was to replace it does not appear.
+func TestStepwiseRestoresWithoutTheFallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := ignoresCNAMEs{newLateLists(0)}
+		w := newTestState(t, withFallback(service("www.example.test", addr1))).up(addr1)
+		p := run(t, defaultOptions(w, newAPIBackend(d, settleFor)), 1)
+		time.Sleep(time.Minute)
+		w.down(addr1)
+		time.Sleep(3 * time.Second)
+		p.stop()
+		if now, _ := d.list(t.Context(), "", nil); !slices.Contains(sortedData(now), addr1) {
+			t.Errorf("the zone has %q, want %s", sortedData(now), addr1)
+		}
+	})
+}
