@@ -234,7 +234,11 @@ type Timing struct{ Wait, Repeat time.Duration }
 
 // Next returns what to tell the receiver now, or nil. found is the same as in the last Look.
 func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
-	if !m.Told.IsZero() && now.Sub(m.Told) < doubled(minPause, m.Burst, maxPause) {
+	pause := minPause // an all-clear must not stay the last message for long while something is wrong
+	if m.anyOpen() {
+		pause = doubled(minPause, m.Burst, maxPause)
+	}
+	if !m.Told.IsZero() && now.Sub(m.Told) < pause {
 		return nil
 	}
 	out := &News{told: map[string]string{}, Better: true}

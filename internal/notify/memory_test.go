@@ -102,6 +102,12 @@ func TestWhatIsTold(t *testing.T) {
 		{"a short problem", situation{{0, 10 * time.Second, "down a"}}, h, nil, ""},
 		{"a problem and its end", situation{{0, 10 * m, "down a"}}, h, nil, "15s a is DOWN (1, 0 over)\n11m15s Over: a was down (0, 1 over)"},
 		{"a host with forty services", host, h, nil, "15s w00.example.org is DOWN, and 39 other new problems (40, 0 over)\n11m15s Over: w00.example.org was down, and 39 other problems (0, 40 over)"},
+		{
+			"an outage soon after an all-clear",
+			situation{{0, 30 * time.Second, "down a"}, {0, 2 * m, "down b"}, {4 * m, 6 * m, "down c"}},
+			6 * m, nil,
+			"15s a is DOWN, and 1 other new problem (2, 0 over)\n1m45s Over: a was down (1, 1 over)\n3m45s Over: b was down (0, 1 over)\n4m45s c is DOWN (1, 0 over)",
+		},
 		{"it lasts", situation{{0, 9 * h, "down a"}}, 9 * h, nil, "15s a is DOWN (1, 0 over)\n4h0m15s Still: a is DOWN (1, 0 over)\n8h0m15s Still: a is DOWN (1, 0 over)"},
 		{
 			"it gets worse, then better, then worse again",
@@ -141,8 +147,8 @@ func TestWhatIsTold(t *testing.T) {
 3m15s Over: a was down (0, 1 over)
 5m15s a is DOWN (1, 0 over)
 9m15s Over: a was down (0, 1 over)
-15m15s a is DOWN, again (1, 0 over)
-4h15m15s Still: a is DOWN (1, 0 over)
+10m15s a is DOWN, again (1, 0 over)
+4h10m15s Still: a is DOWN (1, 0 over)
 5h1m15s Over: a was down (0, 1 over)`,
 		},
 	} {

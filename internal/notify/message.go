@@ -229,7 +229,7 @@ func (m *Message) write(detailed, named int) string {
 		b.WriteString(lines(over, named) + "\n")
 	}
 	if m.AllClear {
-		b.WriteString("Nothing else is wrong that this receiver is told.\n\n")
+		b.WriteString("Nothing else is wrong, among the problems that this receiver gets.\n\n")
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
