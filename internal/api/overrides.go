@@ -152,12 +152,13 @@ func (v *view) refusalReason(e rota.Event, now time.Time) string {
 // the user forces it; "": there are none.
 func (v *view) leftEmpty(overrides []rota.Override, author string, now time.Time) string {
 	var what []string
-	kept, none := false, false
+	kept, none, fallback := false, false, false
 	for _, family := range []string{"IPv4", "IPv6"} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != (family == "IPv4") })
 		for _, n := range v.AllTakenOut(of, author, now) {
 			what = append(what, fmt.Sprintf("no %s address of %s would be left", family, n.Short()))
-			if v.Service(n).Safety.OnAllDown == rota.OnAllDownNone {
+			onAllDown := v.Service(n).Safety.OnAllDown
+			if fallback = fallback || onAllDown == rota.OnAllDownFallback; onAllDown == rota.OnAllDownNone {
 				none = true
 			} else {
 				kept = true
@@ -179,6 +180,9 @@ func (v *view) leftEmpty(overrides []rota.Override, author string, now time.Time
 		what = append(what, "with --force it is marked, and the last answer is kept until another endpoint serves")
 	default:
 		what = append(what, "with --force they are marked, and the last answer is kept until another endpoint serves")
+	}
+	if fallback {
+		what = append(what, "but if the other address family is down, the fallback answers")
 	}
 	return strings.Join(what, "; ")
 }

@@ -28,7 +28,7 @@ var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: 
 	case err != nil:
 		return fmt.Errorf("%q is no prefix: want one such as 10.0.0.0/8", s)
 	case p != p.Masked():
-		return fmt.Errorf("%s has bits behind its length: write %s", s, p.Masked())
+		return fmt.Errorf("%s has host bits set: write %s", s, p.Masked())
 	}
 	return nil
 }}

@@ -74,3 +74,15 @@ func TestLimitsOfTargets(t *testing.T) {
 		}
 	}
 }
+
+// A file above the limit is reported as one that cannot be used, not as one that is gone.
+func TestTooManyFilesWithTargets(t *testing.T) {
+	all := tree{}
+	for i := range maxInclude + 1 {
+		all[fmt.Sprintf("/t/%04d.json", i)] = `[{"targets": ["192.0.2.1"]}]`
+	}
+	files, _, err := ReadTargets([]string{"/t/*.json"}, options(all))
+	if err != nil || len(files) != maxInclude+1 || files[maxInclude-1].Trouble != "" || !strings.Contains(files[maxInclude].Trouble, "may have 1000 files") {
+		t.Errorf("%d files, the last %+v, %v", len(files), files[len(files)-1], err)
+	}
+}

@@ -83,14 +83,16 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 		paths = append(paths, m.paths...)
 	}
 	slices.Sort(paths)
-	if paths = slices.Compact(paths); len(paths) > maxInclude {
-		errs = append(errs, fmt.Errorf("%d files have targets, and at most %d are read", len(paths), maxInclude))
-		paths = paths[:maxInclude]
-	}
+	paths = slices.Compact(paths)
 	var out []rota.TargetFile
 	left := targetBudget{bytes: maxConfig, targets: maxTargets, labels: maxTargetLabels}
-	for _, path := range paths {
+	for i, path := range paths {
 		f := rota.TargetFile{Path: path}
+		if i >= maxInclude {
+			f.Trouble = Problem{File: path, Message: fmt.Sprintf("is not read: one block may have %d files, and has %d; put more targets into each", maxInclude, len(paths))}.Error()
+			out = append(out, f)
+			continue
+		}
 		text, err := all.read(path, maxConfig)
 		if err != nil {
 			f.Trouble = Problem{File: path, Message: err.Error()}.Error()

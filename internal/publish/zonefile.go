@@ -118,7 +118,7 @@ func (z *ZoneFile) failed(err error, doubt bool) *Reason {
 	r := &Reason{Code: CodeServfail, Transient: true, InDoubt: doubt, Text: rota.CleanReason("%v", err), Advice: "check the disk and the directory of the zone file"}
 	if errors.Is(err, fs.ErrPermission) {
 		r.Code = CodeDenied
-		r.Advice = "let the user that rota runs as read and write the file and its directory, and keep the file's owner and group; if a reload has added the file, restart rota"
+		r.Advice = "let the user that rota runs as read and write the file and its directory, and keep the file's owner and group; if a reload has added the file, or its directory was replaced, restart rota"
 	}
 	return r
 }
