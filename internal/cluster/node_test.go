@@ -93,7 +93,7 @@ func drainEvent(i int, s *rota.State) rota.Event {
 // wantEqual compares two states by their stored form.
 func wantEqual(t testing.TB, want, got *rota.State) {
 	t.Helper()
-	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(rota.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}
 }

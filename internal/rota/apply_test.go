@@ -227,7 +227,7 @@ func TestApplyRefuses(t *testing.T) {
 		}
 		want := s.Snapshot()
 		want.Index = 6
-		if d := cmp.Diff(want, next.Snapshot(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 			t.Errorf("%s changed more than the index:\n%s", e.Kind, d)
 		}
 	}
