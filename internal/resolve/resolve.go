@@ -203,8 +203,8 @@ func (h *Hosts) lookUp(name string, x *host) {
 
 // find returns the addresses of a name, and the form of the name that was found.
 //
-// A name with a dot is tried as absolute first, and with the search domains of /etc/resolv.conf only if it does not
-// exist. With ndots:5, as in containers, the system's resolver does the opposite, and a search domain with a wildcard
+// A name with a dot is tried as absolute first, and with the search domains of /etc/resolv.conf only if that
+// fails. With ndots:5, as in containers, the system's resolver does the opposite, and a search domain with a wildcard
 // would answer for every name. When a name was found as absolute, the search domains are not used any more. Until then
 // form is empty, and both are tried each time.
 func (h *Hosts) find(ctx context.Context, name, found string, old []netip.Addr) (addrs []netip.Addr, form string, err error) {
@@ -218,11 +218,8 @@ func (h *Hosts) find(ctx context.Context, name, found string, old []netip.Addr) 
 	}
 	absolute := strings.TrimSuffix(name, ".") + "."
 	addrs, err = h.lookupBoth(ctx, absolute, old)
-	switch {
-	case err == nil || name == absolute:
+	if err == nil || name == absolute {
 		return addrs, absolute, err
-	case len(old) > 0 && !notFound(err): // the resolver does not answer, so the known addresses stay
-		return nil, "", err
 	}
 	if addrs, rerr := h.lookupBoth(ctx, name, old); rerr == nil {
 		return addrs, "", nil

@@ -268,3 +268,20 @@ func TestDialVerified(t *testing.T) {
 		})
 	}
 }
+
+// The DNS of a Kubernetes cluster that reaches no other resolver answers SERVFAIL for the absolute name. A pod that has moved is found all the same.
+func TestMovedHostInSearchDomain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "rota-1.rota-nodes.rota.svc"
+		b := &fakeResolver{}
+		h := &Hosts{Lookup: b.lookup}
+		h.Learn(name, netip.MustParseAddr("192.0.2.1"))
+		for _, address := range []string{"192.0.2.2", "192.0.2.3"} {
+			b.set(map[string]string{name + ". ip4": fails, name + ". ip6": fails, name + " ip4": address}, false)
+			time.Sleep(maxAge)
+			if got, err := h.Addresses(t.Context(), name); fmt.Sprint(got) != "["+address+"]" {
+				t.Errorf("%v, %v, want %s", got, err, address)
+			}
+		}
+	})
+}
