@@ -93,7 +93,10 @@ func typeInfoOf(t reflect.Type) *typeInfo {
 		f.first, f.read = '{', (*decoder).readStruct
 		for i := range t.NumField() {
 			name, options, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-			if !t.Field(i).IsExported() || t.Field(i).Anonymous || name == "" || name == "-" || strings.Contains(options, "string") {
+			if !t.Field(i).IsExported() && !t.Field(i).Anonymous { // encoding/json ignores it, too
+				continue
+			}
+			if t.Field(i).Anonymous || name == "" || name == "-" || strings.Contains(options, "string") {
 				f.first, f.read, f.fields = 0, nil, nil
 				break
 			}

@@ -32,7 +32,9 @@ func fillFields(v reflect.Value, n *int) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fillFields(v.Field(i), n)
+			if v.Type().Field(i).IsExported() {
+				fillFields(v.Field(i), n)
+			}
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
