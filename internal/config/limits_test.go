@@ -18,7 +18,7 @@ func numberedTexts(n int, format, separator string) string {
 }
 
 // Each of these would take minutes or gigabytes.
-func TestLimits(t *testing.T) {
+func TestLimitsOfInput(t *testing.T) {
 	const zone = "dns: {zones: {example.org: {ns: [a.b], records: {file: z0}}}}\n"
 	includes := tree{"/etc/rota/z7": "a 60 A 192.0.2.1\n"}
 	for i := range 7 {
