@@ -76,8 +76,10 @@ func TestAcceptanceOfTenZones(t *testing.T) {
 			w.changeSpec(func(s *rota.Spec) { s.Services[i].TTL = v.TTL + 1 })
 		}
 		time.Sleep(5 * time.Minute)
+		synctest.Wait() // a list is due at both ends of the hour, and only one of them belongs to it
 		before := f.requests()
 		time.Sleep(time.Hour)
+		synctest.Wait()
 		if n := f.requests() - before; n > 60 {
 			t.Errorf("%d requests in an hour, want at most 60", n)
 		}
