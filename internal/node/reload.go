@@ -298,6 +298,7 @@ func untilRestart(old, next *config.Config) (now *config.Config, held bool, err 
 	fixed("cluster.join", a.Join, b.Join)
 	fixed("cluster.tls", []string{a.CertFile, a.KeyFile, a.CAFile}, []string{b.CertFile, b.KeyFile, b.CAFile})
 	fixed("cluster.nodes", a.Nodes, b.Nodes)
+	fixed("cluster.id", a.ID, b.ID)
 	fixed("cluster.raftadmin", a.RaftAdmin, b.RaftAdmin)
 	fixed("dns.listen", listen(old), listen(next))
 	held = len(changed) > 0
