@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size soak fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage soak fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
@@ -51,6 +51,9 @@ bench-probe: ## probes a second, memory a target and 100,000 targets beside HAPr
 
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000 (half an hour)
 	go test ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -timeout=60m
+
+bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it is more than allowed (3 minutes)
+	go test ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test` has a shorter one)
 	go test ./internal/probe -run=TestSoak -soak=10s -timeout=8h -v
