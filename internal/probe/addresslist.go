@@ -2,6 +2,7 @@ package probe
 
 import (
 	"cmp"
+	"iter"
 	"net/netip"
 	"slices"
 )
@@ -45,4 +46,20 @@ func (l *addressList) at(i int) netip.Addr {
 	}
 	at, _ := slices.BinarySearchFunc(l.others, uint32(i), func(a placedAddress, i uint32) int { return cmp.Compare(a.place, i) })
 	return l.others[at].addr
+}
+
+// all yields each place with its address, in no order.
+func (l *addressList) all() iter.Seq2[int, netip.Addr] {
+	return func(yield func(int, netip.Addr) bool) {
+		for i, v4 := range l.v4 {
+			if v4 != [4]byte{} && !yield(i, netip.AddrFrom4(v4)) {
+				return
+			}
+		}
+		for _, a := range l.others {
+			if !yield(int(a.place), a.addr) {
+				return
+			}
+		}
+	}
 }

@@ -21,8 +21,6 @@ type entryState struct {
 	state   *probeState    // what a probe leaves for the next one; nil: nothing
 	history *targetHistory // guarded by the prober's mu; nil: there are no traces
 
-	slot int64 // the target's regular time for its next probe, without jitter (slots.go); 0: the probe does not come at a regular time
-
 	// The streak, see entry.streak.
 	lastConclusive int64 // last observation that was not unknown; 0: none
 	lastObserved   int64 // last observation; 0: none
@@ -41,7 +39,6 @@ type entryState struct {
 	inFlight     bool  // a probe is in flight; else the target is in the queue
 	lazy         bool  // rota.Target.Lazy
 	fast         bool  // probed at the fast interval, as the pacer counts it
-	slow         bool  // probed at the slow interval
 	removed      bool  // no longer wanted; kept until its probe in flight has ended
 	restarted    bool  // removed and wanted again while a probe was in flight: the result of that probe is ignored
 	early        bool  // the next probe, or the one in flight, comes less than an interval after the one before

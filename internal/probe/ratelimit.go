@@ -3,6 +3,7 @@ package probe
 import (
 	"math/rand/v2"
 	"net/http"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -13,11 +14,12 @@ import (
 // rateLimit is kept for a target that refused a probe with a status that servers use for rate limits. A regular probe
 // comes a whole interval after the one before, an early one sooner.
 type rateLimit struct {
-	regularStatus int  // status that refused the last regular probe; 0: it was not refused
-	earlyStatus   int  // status that refuses early probes, and only these; 0: none is known
-	tooManyInRow  int  // regular probes refused with 429 in a row
-	moved         bool // the target refused a regular probe and now has another slot than the one from its id, which other vantages use too
-	onlyRegular   bool // send only regular probes, even while a change of opinion is pending
+	regularStatus int   // status that refused the last regular probe; 0: it was not refused
+	earlyStatus   int   // status that refuses early probes, and only these; 0: none is known
+	tooManyInRow  int   // regular probes refused with 429 in a row
+	moved         bool  // the target refused a regular probe, so it gets another slot after each early one
+	shift         int64 // how much later than its phase the target's slot is
+	onlyRegular   bool  // send only regular probes, even while a change of opinion is pending
 }
 
 // applyRateLimit decides whether a refusal counts. It returns the observation to use, and whether the next probe must
@@ -87,15 +89,22 @@ func notCounted(o rota.Observation, why string) rota.Observation {
 // onlyRegular reports whether the target gets only regular probes at present.
 func (e *entry) onlyRegular() bool { return e.state != nil && e.state.rateLimit.onlyRegular }
 
-// moveSlot gives e another slot after the target has refused the probe that began at began. It returns the time of the
-// next probe, which is at least an interval later. If the target has refused a regular probe, other clients, such as
-// other vantages, have reached the limit. Then moveSlot adds a quarter of an interval and a random time, so that
-// vantages with a common limit soon probe at different times.
-func (s *scheduler) moveSlot(e *entry, streak rota.Streak, began, now int64) int64 {
-	interval := e.interval(streak).Seconds()
+// afterRefusal returns the time of the next probe after the target has refused the one that began at began. If that was a regular probe, other clients,
+// such as other vantages, have reached the limit. Then the next one comes a quarter of an interval and a random time later, so that vantages with a common
+// limit soon probe at different times.
+func (s *scheduler) afterRefusal(e *entry, streak rota.Streak, began, now int64) int64 {
+	periods := 1.0
 	if !e.early {
-		interval *= 1.25 + rand.Float64()/10
+		periods = 1.25 + rand.Float64()/10
 	}
-	e.slot = max(began+int64(interval*1e9), now)
-	return e.slot
+	return s.moveSlot(e, e.interval(streak), periods, began, now)
+}
+
+// moveSlot moves the slot of e to 1 to 1.5 periods after began, and returns its time. Where other targets have the same address, a slot can move only a
+// little (see nextSlot), and does so only because of a regular probe.
+func (s *scheduler) moveSlot(e *entry, period time.Duration, periods float64, began, now int64) int64 {
+	if !e.early || s.list.phases[e.place].alone() {
+		e.state.rateLimit.shift = mod(began+int64(periods*float64(period))-s.slotOffset(e, period), int64(period))
+	}
+	return max(s.nextSlot(e, period, began+int64(period)/2), now)
 }

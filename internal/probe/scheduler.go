@@ -18,7 +18,7 @@ type finishedProbe struct {
 
 // Parameters of the schedule.
 const (
-	jitter = 0.025 // of the interval, before or after the slot: the time between two probes varies by 5 %
+	jitter = 0.025 // of the time between two slots of an address, before or after the slot: that time varies by 5 %
 	// If the scheduler wakes this much too late, it was not running: the process was stopped or the machine suspended.
 	pauseThreshold = time.Second
 	// Overdue probes are spread over at least this time after a pause, or over their interval if that is shorter.
@@ -176,12 +176,7 @@ func (s *scheduler) popDue(now int64) (e *entry, due int64) {
 	if !ok {
 		return nil, 0
 	}
-	restored := s.list.entry(i) == nil
-	e = s.list.needEntry(i)
-	if restored && !e.early && !e.fast {
-		e.slot = nearestSlot(e.id(), e.plan.check.Interval, due)
-	}
-	return e, due
+	return s.list.needEntry(i), due
 }
 
 // detectPause finds out whether the process was stopped: then it is much later than expected. If so, it spreads the
@@ -205,8 +200,7 @@ func (s *scheduler) detectPause(expected int64) (now int64) {
 			if e.fast && !e.usesSlowInterval(streak) {
 				period = min(period, max(s.pacer.fastInterval(e.plan.check.Timing), pauseSpread))
 			}
-			e.slot = 0
-			s.schedule(e, now+slotOffset(e.id(), period))
+			s.schedule(e, s.within(e, period, now))
 			s.list.summarize(i)
 			n++
 		}
@@ -298,7 +292,7 @@ func (s *scheduler) bringForward(e *entry, now int64) {
 		at = max(at, e.state.broughtForwardAt+int64(e.plan.check.FastInterval))
 	}
 	if at < s.queue.due[e.place] {
-		e.slot, e.state.broughtForwardAt = 0, at
+		e.state.broughtForwardAt = at
 		s.schedule(e, at)
 	}
 }
@@ -325,8 +319,7 @@ func (s *scheduler) recheck(since time.Time) {
 // bringForwardPaced brings the next probe of e forward, so that it starts within the fast interval that the pacer
 // allows.
 func (s *scheduler) bringForwardPaced(e *entry, now int64) {
-	if at := now + slotOffset(e.id(), s.pacer.fastInterval(e.plan.check.Timing)); at < s.queue.due[e.place] {
-		e.slot = 0
+	if at := s.within(e, s.pacer.fastInterval(e.plan.check.Timing), now); at < s.queue.due[e.place] {
 		s.schedule(e, at)
 	}
 }
@@ -390,8 +383,8 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		return
 	case e.restarted:
 		s.clearState(e)
-		e.restarted, e.disconnected, e.slot = false, false, 0
-		s.schedule(e, now+slotOffset(e.id(), s.pacer.fastInterval(e.plan.check.Timing)))
+		e.restarted, e.disconnected = false, false
+		s.schedule(e, s.within(e, s.pacer.fastInterval(e.plan.check.Timing), now))
 	default:
 		c := timeBase{s.base, o.At}
 		was := e.streak(c)
@@ -420,7 +413,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		s.updateOpinion(e, was, is)
 		at := s.nextDue(e, is, began, now)
 		if refused {
-			at = s.moveSlot(e, is, began, now)
+			at = s.afterRefusal(e, is, began, now)
 		}
 		s.schedule(e, at)
 		e.early = at-began < int64(e.plan.check.Interval)*9/10

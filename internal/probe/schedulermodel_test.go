@@ -235,7 +235,7 @@ func probeEveryTarget(t *testing.T, seed uint64) {
 				fail("%s: in flight is %v, and %d are", e.id(), e.inFlight, flying[e.id()])
 			}
 			if at, ok := by[e.id()]; !e.inFlight && (!ok || now() > at && s.inFlight < p.concurrency) {
-				fail("%s should have been probed by %v; it is due at %v, slot %v", e.id(), at, time.Duration(s.dueAt(e)), time.Duration(e.slot))
+				fail("%s should have been probed by %v; it is due at %v", e.id(), at, time.Duration(s.dueAt(e)))
 			}
 		}
 		if s.pacer.fastTargets != hurrying {

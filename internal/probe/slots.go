@@ -1,29 +1,46 @@
 package probe
 
 import (
-	"hash/fnv"
+	"cmp"
+	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// slotOffset returns at which time within a period a target is probed. It is a hash of the target's id. So the targets
-// are spread evenly, and the time of each target stays the same.
-func slotOffset(id rota.TargetID, period time.Duration) int64 {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(id))
-	x := h.Sum64()
-	x ^= x >> 33 // the low bits of FNV depend mostly on the last bytes of the id
-	x *= 0xff51afd7ed558ccd
-	x ^= x >> 33
-	return int64(x % uint64(max(period, 1)))
+// mod returns the remainder from 0 to period-1, also of a negative x.
+func mod(x, period int64) int64 { return (x%period + period) % period }
+
+// slotOffset returns at which time within a period e is probed. The period is its interval or its slow interval. In the slow one it uses some of the slots
+// that it has in the other, so that it still keeps apart from the other targets of its address.
+func (s *scheduler) slotOffset(e *entry, period time.Duration) int64 {
+	interval := e.plan.check.Interval
+	offset := s.list.phases[e.place].offset(interval)
+	if period > interval {
+		offset += int64(textHash(string(e.id()))%uint64(period/interval)) * int64(interval)
+	}
+	return offset
 }
 
-// nearestSlot returns the regular time of a target that is nearest to due, which has jitter.
-func nearestSlot(id rota.TargetID, interval time.Duration, due int64) int64 {
-	first, period := slotOffset(id, interval), int64(max(interval, 1))
-	return first + (due-first+period/2)/period*period
+// nextSlot returns the first regular time of e that is not before from.
+func (s *scheduler) nextSlot(e *entry, period time.Duration, from int64) int64 {
+	offset := s.slotOffset(e, period)
+	if e.state != nil {
+		shift := e.state.rateLimit.shift
+		if p := s.list.phases[e.place]; !p.alone() { // it stays nearer to its own slot than to the next one of its address
+			shift %= p.spacing(e.plan.check.Interval)*2/5 + 1
+		}
+		offset += shift
+	}
+	return from + mod(offset-from, int64(period))
+}
+
+// within returns a time in the window that begins now. The targets of an address get equal distances, and with a whole interval their slots.
+func (s *scheduler) within(e *entry, window time.Duration, now int64) int64 {
+	period := max(window, e.plan.check.Interval)
+	return now + int64(float64(s.nextSlot(e, period, now)-now)/float64(period)*float64(window))
 }
 
 // nextDue returns the time of the next probe of e. The last probe began at began, and streak includes its result.
@@ -40,25 +57,54 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	}
 	useFast := !e.lazy && pending && streak.Last.Status != rota.Unknown && !e.onlyRegular()
 	if s.pacer.setFast(e, useFast); useFast {
-		e.slot = 0
-		return max(began+jittered(int64(s.pacer.fastInterval(t))), now)
+		fast := int64(s.pacer.fastInterval(t))
+		return max(s.betweenSlots(e, began+jittered(fast), fast), now)
 	}
-	if slow := e.usesSlowInterval(streak); slow != e.slow {
-		e.slow, e.slot = slow, 0 // targets that went down together are spread again
+	period := e.interval(streak)
+	if e.early && e.state != nil && e.state.rateLimit.moved {
+		return s.moveSlot(e, period, 1+rand.Float64()/2, began, now)
 	}
-	interval := int64(e.interval(streak))
-	if e.slot != 0 {
-		e.slot += interval
-	} else if e.state != nil && e.state.rateLimit.moved {
-		e.slot = began + interval + rand.Int64N(interval/2)
-	} else {
-		e.slot = slotOffset(e.id(), time.Duration(interval)) - interval // far in the past; moved to the future below
+	slot := s.nextSlot(e, period, max(began+int64(period)/20, now)) // not the slot of the last probe, which the jitter may have brought forward
+	return max(slot+int64(float64(s.list.phases[e.place].spacing(t.Interval))*jitter*(2*rand.Float64()-1)), now)
+}
+
+// betweenSlots returns the time for a fast probe that is wanted at a time. It keeps away from the slots of the other targets of the address, by coming up to
+// half a fast interval sooner. It never comes later: a dead host would be noticed later.
+func (s *scheduler) betweenSlots(e *entry, wanted, fast int64) int64 {
+	p, interval := s.list.phases[e.place], e.plan.check.Interval
+	spacing := p.spacing(interval)
+	if p.alone() || spacing == 0 {
+		return wanted
 	}
-	if e.slot < now { // the first slot that is not too close to now
-		floor := now + jittered(interval)/20
-		e.slot += (floor - e.slot + interval - 1) / interval * interval
+	sinceSlot := func(at int64) int64 { return mod(at-p.offset(interval), spacing) }
+	distance := func(at int64) int64 { return min(sinceSlot(at), spacing-sinceSlot(at)) }
+	enough := min(fast, spacing) / 2
+	sooner := wanted - min(sinceSlot(wanted+enough), fast/2)
+	if distance(wanted) < enough && distance(sooner) > distance(wanted) {
+		return sooner
 	}
-	return max(e.slot+int64(float64(interval)*jitter*(2*rand.Float64()-1)), now)
+	return wanted
+}
+
+// scheduleFirst sets the times of the first probes of the new targets of one address. They are a fast interval apart, or less if the last one could not
+// be found down within an interval.
+//
+// The target whose slot is the first after this round begins it. So at a start the regular probes follow the first ones, and do not fall among them.
+func (s *scheduler) scheduleFirst(fresh []sharer, now int64) {
+	window := func(x sharer) time.Duration {
+		t := s.list.plan(x.place).check.Timing
+		apart := min(time.Duration(len(fresh))*t.FastInterval, max(t.Interval-time.Duration(t.Fall)*t.FastInterval, t.Interval/2))
+		return max(apart, s.pacer.fastInterval(t))
+	}
+	turn := func(x sharer) float64 {
+		return float64(mod(s.list.phases[x.place].offset(x.interval)-now-int64(window(x)), int64(x.interval))) / float64(x.interval)
+	}
+	slices.SortFunc(fresh, func(a, b sharer) int { return cmp.Compare(turn(a), turn(b)) })
+	count := float64(len(fresh))
+	_, start := math.Modf(turn(fresh[0]) * count)
+	for n, x := range fresh {
+		s.queue.set(x.place, now+int64((start+float64(n))/count*float64(window(x))))
+	}
 }
 
 // usesSlowInterval reports whether a target with this streak is probed at the slow interval, unless a change of opinion
@@ -84,8 +130,7 @@ func (s *scheduler) setLazy(e *entry, lazy bool, now int64) {
 	if lazy || e.inFlight { // nextDue uses the new value after the probe in flight
 		return
 	}
-	e.slow, e.slot = false, 0
-	if soon := now + slotOffset(e.id(), e.plan.check.Interval); soon < s.queue.due[e.place] {
+	if soon := s.nextSlot(e, e.plan.check.Interval, now); soon < s.queue.due[e.place] {
 		s.schedule(e, soon)
 	}
 }

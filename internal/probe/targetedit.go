@@ -52,7 +52,12 @@ func (s *scheduler) applyTargets() {
 func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
 	places, added := s.list.placesAfter(x)
 	s.reportOutdated = s.reportOutdated || !places.isEmpty()
+	touched := make([]uint64, 0, len(places.removed)+len(added)) // addresses that get or lose a target
+	for _, t := range added {
+		touched = append(touched, addressHash(t.Address))
+	}
 	for _, i := range places.removed {
+		touched = append(touched, addressHash(s.list.addresses.at(i)))
 		s.removeTarget(i)
 	}
 	s.p.mu.Lock()
@@ -70,6 +75,14 @@ func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
 			delete(s.plans, unused.key)
 		}
 	}
+	s.p.mu.Unlock()
+	var run []sharer
+	sharers := s.list.sharers(touched)
+	for rest := sharers; len(rest) > 0; {
+		run, rest = cutRun(rest, byAddress)
+		s.list.setPhases(run)
+	}
+	s.p.mu.Lock()
 	at := 0
 	for _, t := range x.Set {
 		if at, _ = s.list.findFrom(at, t.ID); t.Lazy != s.list.lazy(at) {
@@ -79,10 +92,13 @@ func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
 	}
 	s.p.mu.Unlock()
 	s.pacer.setTargets(s.list)
-	for n := range added { // all of them are fast
-		if i := places.ofAdded(n); s.list.entry(i) == nil || !s.list.entry(i).restarted {
-			s.queue.set(i, now+slotOffset(s.list.id(i), s.pacer.fastInterval(s.list.plan(i).check.Timing)))
-		}
+	known := func(x sharer) bool { // only new targets are neither in the queue nor in flight
+		e := s.list.entry(x.place)
+		return s.queue.due[x.place] != never || e != nil && e.inFlight
+	}
+	for rest := slices.DeleteFunc(sharers, known); len(rest) > 0; {
+		run, rest = cutRun(rest, byAddress)
+		s.scheduleFirst(run, now)
 	}
 	if s.watcher == nil {
 		s.warnNoKeepalive(added)

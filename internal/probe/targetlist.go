@@ -19,6 +19,7 @@ type targetList struct {
 	opinions  []*rota.Opinion // these also have the targets' ids
 	reported  bool            // opinions is part of a report, so it must be copied before a change
 	addresses addressList
+	phases    []phase
 	summaries []targetSummary
 	entries   []*entry // in no order
 	plans     []*checkPlan
@@ -105,7 +106,7 @@ func (l *targetList) placesAfter(x rota.TargetEdit) (c placeChange, added []rota
 	return c, added
 }
 
-// changePlaces removes targets, whose entries must be marked as removed, and makes room for new ones. These have neither opinions nor plans yet.
+// changePlaces removes targets, whose entries must be marked as removed, and makes room for new ones. These have no opinions, plans or phases yet.
 func (l *targetList) changePlaces(c placeChange, added []rota.Target) {
 	if c.isEmpty() { // for readers of reports, the same slice means that nothing has changed
 		return
@@ -114,6 +115,7 @@ func (l *targetList) changePlaces(c placeChange, added []rota.Target) {
 		l.opinions, l.reported = append(make([]*rota.Opinion, 0, l.len()+len(added)), l.opinions...), false
 	}
 	l.opinions, l.summaries = changePlaces(l.opinions, c, nil), changePlaces(l.summaries, c, targetSummary{})
+	l.phases = changePlaces(l.phases, c, 0)
 	l.addresses.changePlaces(c, func(n int) netip.Addr { return added[n].Address })
 	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.removed })
 	for i, e := range l.entries {
@@ -226,9 +228,7 @@ func (l *targetList) summarize(i int) {
 	if e.early {
 		x.flags |= isEarly
 	}
-	state := e.entryState
-	state.slot = 0 // popDue finds it again
-	if l.restore(i, x) != state {
+	if l.restore(i, x) != e.entryState {
 		return
 	}
 	last := len(l.entries) - 1

@@ -83,7 +83,7 @@ func TestSummaryRestoresEntry(t *testing.T) {
 				if len(s.list.entries) != 0 || before.opinion.Status == rota.Down || before.opinion.Status == rota.Draining {
 					t.Fatalf("%d entries, with the opinion %v", len(s.list.entries), before.opinion.Status)
 				}
-				before.slot = 0 // nextDue finds it again: see TestScheduleKeepsIntervalAndSpread
+
 				if after := s.list.needEntry(0).entryState; after != before {
 					t.Fatalf("%+v, want %+v", after, before)
 				}
