@@ -368,7 +368,7 @@ func TestVantageDetails(t *testing.T) {
 	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventVantages, Vantages: voters})
 	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "ams"}, {ID: "2", Name: "nyc"}}})
 	rs := reports(o.Now())
-	rs[2].Abstain = rota.MassFailureReason
+	rs[2].Abstain = "cut off"
 	o.Reports = func() []*rota.Report { return rs }
 	v := decode[VantageList](t, get(server(t, o), "/api/v1/vantages"))
 	fra := v.Items[1]
@@ -380,7 +380,7 @@ func TestVantageDetails(t *testing.T) {
 	if diff := cmp.Diff(want, fra); diff != "" {
 		t.Error(diff)
 	}
-	if nyc := v.Items[2]; nyc.State != "abstaining" || nyc.Reason != rota.MassFailureReason || nyc.Kind != "node" || v.Voting != 2 {
+	if nyc := v.Items[2]; nyc.State != "abstaining" || nyc.Reason != "cut off" || nyc.Kind != "node" || v.Voting != 2 {
 		t.Errorf("got %+v of %d", nyc, v.Voting)
 	}
 	reg := prometheus.NewPedanticRegistry()
@@ -441,7 +441,7 @@ func TestDissentIsRemembered(t *testing.T) {
 	rs[1] = &changed
 	again("an opinion", at.Add(4*time.Second), true)
 	abstains := *rs[2]
-	abstains.Abstain = rota.MassFailureReason
+	abstains.Abstain = "cut off"
 	rs[2] = &abstains
 	again("an abstention", at.Add(5*time.Second), true)
 	again("reports that grew old", at.Add(time.Hour), true)

@@ -194,11 +194,10 @@ func BenchmarkReports(b *testing.B) {
 			})
 			b.Run(name+"judge", func(b *testing.B) {
 				in = NewInbox(n, nil)
-				j := &judge{node: n}
+				var leader rota.Leader
 				next()
 				take()
-				j.changedTargets(st, n.Reports(), time.Now())
-				j.state = st
+				leader.Next(st, n.Reports(), time.Now(), time.Now())
 				b.ReportAllocs()
 				for b.Loop() {
 					b.StopTimer()
@@ -206,11 +205,7 @@ func BenchmarkReports(b *testing.B) {
 					take()
 					reports := n.Reports()
 					b.StartTimer()
-					targets, _ := j.changedTargets(st, reports, time.Now())
-					if len(targets) != c.want {
-						b.Fatalf("%d moved, want %d", len(targets), c.want)
-					}
-					st.Judge(targets, reports, time.Now())
+					leader.Next(st, reports, time.Now(), time.Now())
 				}
 			})
 		}

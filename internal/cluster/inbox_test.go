@@ -268,7 +268,7 @@ func TestV6_AllVantagesOffline(t *testing.T) {
 		before := b.State().Index()
 		for _, x := range v {
 			x.hold(rota.Down)
-			x.abstain = rota.MassFailureReason
+			x.abstain = "cut off"
 			x.must()
 			time.Sleep(3 * time.Second)
 		}

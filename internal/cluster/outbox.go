@@ -88,7 +88,9 @@ func (p *schedule) due(now time.Time, s delivery) (bool, time.Time) {
 		if free := p.lastAt.Add(minReportInterval); free.After(soon) {
 			soon = free
 		}
-		next = earlier(next, soon)
+		if soon.Before(next) {
+			next = soon
+		}
 	}
 	return !next.After(now), next
 }

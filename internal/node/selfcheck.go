@@ -169,8 +169,8 @@ func describeClock(s clock.WallClock) string {
 		"or restart rota if the wall clock is right now", s.Ahead.Round(time.Second))
 }
 
-// runSelfCheck checks this node until ctx ends: its uplink, what it can no longer probe, and whether too many targets
-// failed at once. While it abstains its report says why, and the log has the begin and the end.
+// runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
+// While it abstains its report says why, and the log has the begin and the end.
 func (n *Node) runSelfCheck(ctx context.Context) error {
 	uplink := probe.New(probe.Options{Vantage: n.name, Log: n.log.With("component", "uplink")})
 	g, ctx := errgroup.WithContext(ctx)
@@ -190,9 +190,6 @@ func (n *Node) runSelfCheck(ctx context.Context) error {
 			other := uplinkAbstention(given, uplink.Report())
 			if other.Cause == "" {
 				other = n.selfCheck.visibilityAbstention(n.prober.VisibilityLoss())
-			}
-			if other.Cause == "" {
-				other = n.failureAbstention()
 			}
 			n.selfCheck.update(other)
 			select {
@@ -224,20 +221,4 @@ func uplinkAbstention(u *config.Uplink, r *rota.Report) rota.Abstention {
 		}
 	}
 	return rota.CutOff(len(down), len(u.Checks), u.Need, humanize.Few(down, ", "))
-}
-
-// failureAbstention returns a reason to abstain if many targets failed here that other vantages see up.
-func (n *Node) failureAbstention() rota.Abstention {
-	st := n.raft.State()
-	if n.prober.CountFailed() < rota.MassFailureLeast || len(st.SpecWithoutServices().Vantages) < 2 {
-		return rota.Abstention{}
-	}
-	text := rota.MassFailure(n.prober.Sights(func(id rota.TargetID) bool {
-		v := st.Verdict(id)
-		return v.Status == rota.Down || v.Status == rota.Draining
-	}), time.Now())
-	if text == "" {
-		return rota.Abstention{}
-	}
-	return rota.Abstention{Cause: rota.AbstainFall, Text: text}
 }

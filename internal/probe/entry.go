@@ -26,8 +26,7 @@ type entryState struct {
 	lastObserved   int64 // last observation; 0: none
 
 	// When the target was last seen. Guarded by the prober's mu.
-	lastUp    int64 // last success or draining; 0: none
-	firstDown int64 // first failure after lastUp; 0: none, or never up
+	lastUp int64 // last success or draining; 0: none
 
 	place uint32 // in the targetList; the entry of a removed target has none
 
@@ -59,7 +58,7 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 		e.state = &probeState{}
 	}
 	e.lastConclusive, e.lastObserved, e.failures, e.successes, e.status = 0, 0, 0, 0, rota.Unknown
-	e.lastUp, e.firstDown, e.visibility, e.took = 0, 0, neverSeen, 0
+	e.lastUp, e.visibility, e.took = 0, neverSeen, 0
 	e.early = true
 }
 

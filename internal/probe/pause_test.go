@@ -83,8 +83,8 @@ func TestPauseIsDetected(t *testing.T) {
 		if last.Status != rota.Up || last.Failures != 0 || last.Last.Class != rota.ClassResource || e.opinion.Status != rota.Up || e.failures != 0 {
 			t.Errorf("a probe cut by a stop was judged: %+v, %d failures", last, e.failures)
 		}
-		if b := p.VisibilityLoss(); b.Lost != 0 || b.Seen != 1 || p.CountFailed() != 0 {
-			t.Errorf("it took the sight of the target: %+v, %d fallen", b, p.CountFailed())
+		if b := p.VisibilityLoss(); b.Lost != 0 || b.Seen != 1 {
+			t.Errorf("it took the sight of the target: %+v", b)
 		}
 		if p.Stats().Pauses != 1 {
 			t.Error("the stop was not counted")

@@ -219,9 +219,6 @@ func TestSoak(t *testing.T) {
 					t.Fatalf("%s is %v (%s) after %v in which it was up", o.Target, o.Status, o.Reason, calm)
 				}
 			}
-			if n := p.CountFailed(); n != 0 {
-				t.Errorf("%d targets count as fallen, and all are up", n)
-			}
 			first, step := p.Report(), check.Interval/10
 			want := float64(count) / 10
 			for range calm / step {

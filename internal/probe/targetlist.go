@@ -260,11 +260,3 @@ func (l *targetList) took(i int) rota.ProbeTime {
 	}
 	return l.summaries[i].took.rounded()
 }
-
-// sight returns lastUp and firstDown of the entry that a target has or would have.
-func (l *targetList) sight(i int) (lastUp, firstDown int64) {
-	if e := l.entry(i); e != nil {
-		return e.lastUp, e.firstDown
-	}
-	return l.summaries[i].lastUp, 0
-}

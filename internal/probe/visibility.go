@@ -24,7 +24,6 @@ func lostBy(c rota.Class) uint8 {
 
 // visibilityCounts are sums over all targets.
 type visibilityCounts struct {
-	failed int                   // were up and have failed since
 	seen   int                   // were ever up, down or draining
 	lost   [len(lossClasses)]int // of these not visible now, by class
 	reason string                // of the last loss
@@ -32,9 +31,6 @@ type visibilityCounts struct {
 
 // add counts t; with n = -1 it removes t from the counts.
 func (e *visibilityCounts) add(t *entry, n int) {
-	if t.firstDown != 0 {
-		e.failed += n
-	}
 	if t.visibility != neverSeen {
 		e.seen += n
 	}
@@ -58,13 +54,8 @@ func (e *visibilityCounts) addAll(l *targetList) {
 // observe updates t and the counts after an observation. An unknown one changes only the visibility.
 func (e *visibilityCounts) observe(t *entry, at int64, o rota.Observation) {
 	e.add(t, -1)
-	switch o.Status {
-	case rota.Up, rota.Draining: // a draining endpoint was reached
-		t.lastUp, t.firstDown = at, 0
-	case rota.Down:
-		if t.firstDown == 0 && t.lastUp != 0 {
-			t.firstDown = at
-		}
+	if o.Status == rota.Up || o.Status == rota.Draining { // a draining endpoint was reached
+		t.lastUp = at
 	}
 	switch {
 	case o.Status != rota.Unknown:
@@ -75,13 +66,6 @@ func (e *visibilityCounts) observe(t *entry, at int64, o rota.Observation) {
 		}
 	}
 	e.add(t, 1)
-}
-
-// CountFailed returns how many targets were up and have failed since.
-func (p *Prober) CountFailed() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.visibility.failed
 }
 
 // RecheckPending reports whether a target is down, or may soon be down, because of probes between from and to. Such a
@@ -128,31 +112,6 @@ func (p *Prober) VisibilityLoss() VisibilityLoss {
 		if n > most {
 			most, out.Class = n, lossClasses[i]
 		}
-	}
-	return out
-}
-
-// Sights returns when each target was last up, for rota.MassFailure. shared must report whether other vantages also find
-// a target down.
-func (p *Prober) Sights(shared func(rota.TargetID) bool) []rota.ProbeTimes {
-	p.mu.Lock()
-	l, c := p.list, timeBase{p.base, time.Now()}
-	out := make([]rota.ProbeTimes, l.len())
-	type fallen struct {
-		id rota.TargetID
-		at int // index in out
-	}
-	var fell []fallen
-	for i := range out {
-		lastUp, firstDown := l.sight(i)
-		out[i] = rota.ProbeTimes{Address: l.addresses.at(i), Up: c.time(lastUp), Down: c.time(firstDown)}
-		if firstDown != 0 {
-			fell = append(fell, fallen{l.id(i), i})
-		}
-	}
-	p.mu.Unlock()
-	for _, f := range fell {
-		out[f.at].Shared = shared(f.id)
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -9,108 +8,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 )
-
-// Targets that were up and have failed since are counted. Targets that were never up, or had unknown results, are not.
-func TestVisibilityCounts(t *testing.T) {
-	s, e := &entry{}, &visibilityCounts{}
-	for i, c := range []struct {
-		see      rota.Status
-		moved    int
-		up, down int64 // offsets; 0: not set
-	}{
-		{rota.Down, 0, 0, 0}, // was never up
-		{rota.Unknown, 0, 0, 0},
-		{rota.Up, 0, 3, 0},
-		{rota.Unknown, 0, 3, 0},
-		{rota.Down, 1, 3, 5},
-		{rota.Down, 0, 3, 5}, // the first failure counts
-		{rota.Unknown, 0, 3, 5},
-		{rota.Up, -1, 8, 0},
-		{rota.Up, 0, 9, 0},
-		{rota.Draining, 0, 10, 0}, // was seen, and has not failed
-		{rota.Down, 1, 10, 11},
-		{rota.Draining, -1, 12, 0},
-	} {
-		was := e.failed
-		e.observe(s, int64(i+1), rota.Observation{Status: c.see})
-		if got := e.failed - was; got != c.moved {
-			t.Errorf("%d: %v moved %d, want %d", i+1, c.see, got, c.moved)
-		}
-		if s.lastUp != c.up || s.firstDown != c.down {
-			t.Errorf("%d: up %v, down %v, want %d, %d", i+1, s.lastUp, s.firstDown, c.up, c.down)
-		}
-	}
-}
-
-// countFailed computes what CountFailed returns from the report.
-func countFailed(p *Prober) int {
-	n := 0
-	for _, s := range p.Sights(func(rota.TargetID) bool { return false }) {
-		if !s.Down.IsZero() {
-			n++
-		}
-	}
-	return n
-}
-
-func TestSights(t *testing.T) {
-	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
-		ts := targets(20)
-		dead := ts[:0:0]
-		w.answer = func(id rota.TargetID, _ int) finding {
-			if slices.ContainsFunc(dead, func(t rota.Target) bool { return t.ID == id }) {
-				return down(rota.ClassTimeout, "no answer")
-			}
-			return up("fine")
-		}
-		kill := func(ts []rota.Target) {
-			w.mu.Lock()
-			dead = ts
-			w.mu.Unlock()
-		}
-		check := func(what string, want, of int) {
-			t.Helper()
-			synctest.Wait()
-			all := p.Sights(func(rota.TargetID) bool { return false })
-			if p.CountFailed() != want || countFailed(p) != want || len(all) != of {
-				t.Errorf("%s: %d fallen, %d by hand, of %d; want %d of %d", what, p.CountFailed(), countFailed(p), len(all), want, of)
-			}
-		}
-		p.Set(ts)
-		time.Sleep(15 * time.Second)
-		check("all are up", 0, 20)
-		kill(ts[:12])
-		time.Sleep(12 * time.Second)
-		check("twelve failed", 12, 20)
-
-		// shared is called only for targets that failed.
-		asked := 0
-		shared := 0
-		for _, s := range p.Sights(func(id rota.TargetID) bool { asked++; return id == ts[3].ID }) {
-			if s.Shared {
-				shared++
-				if s.Address != ts[3].Address || s.Up.IsZero() || !s.Down.After(s.Up) {
-					t.Errorf("%+v", s)
-				}
-			}
-		}
-		if asked != 12 || shared != 1 {
-			t.Errorf("asked of %d, %d shared", asked, shared)
-		}
-
-		p.Set(ts[2:])
-		check("two of those that fell are gone", 10, 18)
-		p.Set(ts)
-		check("they came back and were not seen up since", 10, 20)
-		time.Sleep(30 * time.Second)
-		check("nor seen at all", 10, 20)
-		kill(nil)
-		time.Sleep(12 * time.Second)
-		check("all are up again", 0, 20)
-		p.Set(nil)
-		check("nothing is left", 0, 0)
-	})
-}
 
 // If this machine fails, targets that were seen before are no longer visible. Targets that were never seen do not
 // count, nor do unreadable answers.
@@ -321,8 +218,7 @@ func TestVisibilityOfReaddedTarget(t *testing.T) {
 		p.Set(ts)
 		time.Sleep(15 * time.Second)
 		synctest.Wait()
-		old := p.Sights(func(rota.TargetID) bool { return false })[0]
-		if old.Up.IsZero() {
+		if p.VisibilityLoss().Seen != 1 {
 			t.Fatal("it was not seen")
 		}
 		// A slow probe that fails.
@@ -339,13 +235,10 @@ func TestVisibilityOfReaddedTarget(t *testing.T) {
 		w.mu.Lock()
 		w.took, w.answer = time.Millisecond, func(rota.TargetID, int) finding { return up("fine") }
 		w.mu.Unlock()
-		if now := p.Sights(func(rota.TargetID) bool { return false }); len(now) != 1 || p.CountFailed() != 0 || !now[0].Down.IsZero() {
-			t.Errorf("%+v, %d fallen", now, p.CountFailed())
-		}
 		time.Sleep(15 * time.Second)
 		synctest.Wait()
-		if now := p.Sights(func(rota.TargetID) bool { return false })[0]; !now.Up.After(old.Up) || !now.Down.IsZero() || p.CountFailed() != 0 {
-			t.Errorf("%+v after %+v, %d fallen", now, old, p.CountFailed())
+		if o := p.Report().Opinion(ts[0].ID); o.Status != rota.Up || p.VisibilityLoss().Seen != 1 || p.RecheckPending(time.Time{}, time.Now()) {
+			t.Errorf("%+v, %+v", o, p.VisibilityLoss())
 		}
 	})
 }
@@ -354,25 +247,4 @@ func (w *fakeNetwork) inFlight() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.flying)
-}
-
-// BenchmarkSights measures Sights, which runs twice a second after many failures, and its memory.
-func BenchmarkSights(b *testing.B) {
-	for _, n := range []int{1_000, 100_000} {
-		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			p := New(Options{})
-			s := newScheduler(p, nil)
-			p.Set(targets(n))
-			s.applyTargets()
-			now := time.Now()
-			for _, e := range s.entries() {
-				p.visibility.observe(e, s.now(), rota.Observation{Status: rota.Up})
-				p.visibility.observe(e, s.now()+int64(time.Second), rota.Observation{Status: rota.Down})
-			}
-			b.ReportAllocs()
-			for b.Loop() {
-				rota.MassFailure(p.Sights(func(rota.TargetID) bool { return false }), now.Add(2*time.Second))
-			}
-		})
-	}
 }

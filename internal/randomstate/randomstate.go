@@ -58,6 +58,8 @@ func Spec(t *rapid.T, plain bool) rota.Spec {
 			v.Policy.Answers = rapid.SampledFrom([]int{0, 0, 1, 2}).Draw(t, "answers")
 			v.TTL = rapid.SampledFrom([]uint32{30, 30, 60}).Draw(t, "ttl")
 			v.Policy.SlowStart = rapid.SampledFrom([]time.Duration{0, 10 * time.Minute}).Draw(t, "slow start")
+			v.Policy.Failback = rapid.SampledFrom([]rota.Failback{rota.FailbackAutomatic, rota.FailbackManual}).Draw(t, "failback")
+			v.Policy.ExpectUp = rapid.SampledFrom([]int{0, 0, 0, 1}).Draw(t, "expect up")
 		}
 		for _, a := range pool {
 			if rapid.IntRange(0, 2).Draw(t, "out of the configuration") == 0 {
@@ -70,6 +72,7 @@ func Spec(t *rapid.T, plain bool) rota.Spec {
 				}
 				e.Weight = rapid.SampledFrom([]uint32{0, 1, 1, 10}).Draw(t, "weight")
 				e.Priority = rapid.SampledFrom([]uint16{0, 0, 1}).Draw(t, "priority")
+				e.Site = rapid.SampledFrom([]string{"", "ams", "fra"}).Draw(t, "site")
 			}
 			v.Endpoints = append(v.Endpoints, e)
 		}
@@ -122,13 +125,15 @@ func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
 		Service: s.Services()[rapid.IntRange(0, len(s.Services())-1).Draw(t, "service")].Name,
 		Address: rapid.SampledFrom(pool).Draw(t, "address"),
 	}
-	most := 24
+	most := 25
 	if plain {
 		most = 11
 	}
 	switch rapid.IntRange(0, most).Draw(t, "kind") {
 	case 21, 22, 23, 24:
 		return drawOutage(t, s)
+	case 25:
+		return rota.Event{Kind: rota.EventFailback, Failback: []rota.Name{id.Service}}
 	case 12:
 		return rota.Event{Kind: rota.EventFreeze, Actor: "bob", Reason: "the probes are wrong"}
 	case 13:
@@ -175,10 +180,11 @@ func drawOutage(t *rapid.T, s *rota.State) rota.Event {
 	one := rapid.SampledFrom(pool).Draw(t, "address")
 	family := rapid.Bool().Draw(t, "its whole family")
 	status := rapid.SampledFrom([]rota.Status{rota.Up, rota.Down}).Draw(t, "status")
+	unreachable := status == rota.Down && s.Format() >= 7 && rapid.Bool().Draw(t, "unreachable")
 	e := rota.Event{Kind: rota.EventVerdicts}
 	for _, target := range s.Targets() {
 		if target.Address == one || family && target.Address.Is4() == one.Is4() {
-			e.Verdicts = append(e.Verdicts, rota.Verdict{Target: target.ID, Status: status})
+			e.Verdicts = append(e.Verdicts, rota.Verdict{Target: target.ID, Status: status, Unreachable: unreachable})
 		}
 	}
 	return e

@@ -13,7 +13,7 @@ type AbstainCause string
 // The causes.
 const (
 	AbstainUplink     AbstainCause = "uplink"     // its uplink checks fail
-	AbstainFall       AbstainCause = "fall"       // most of its targets failed at once
+	AbstainFall       AbstainCause = "fall"       // most of its targets failed at once: only older versions abstain for this
 	AbstainResource   AbstainCause = "resource"   // no descriptor, port or memory is left
 	AbstainPermission AbstainCause = "permission" // it has lost a permission that probes need
 	AbstainUnroutable AbstainCause = "unroutable" // it has no route any more
@@ -113,7 +113,7 @@ type Recheck struct {
 // probe is the zero time.
 func (r *Recheck) Next(now time.Time, is Abstention, leftover func(from, to time.Time) bool) (next Abstention, probe time.Time) {
 	switch {
-	case slices.Contains([]AbstainCause{AbstainUplink, AbstainFall, AbstainStopped, AbstainClock}, is.Cause):
+	case slices.Contains([]AbstainCause{AbstainUplink, AbstainStopped, AbstainClock}, is.Cause):
 		if r.cause == "" {
 			r.from = now.Add(-unnoticed)
 		}

@@ -87,9 +87,9 @@ func TestV3_Recheck(t *testing.T) {
 		{42, none, true, "", 0, 0, 0},
 		{43, cut, true, AbstainUplink, 0, 0, 0},
 		{44, none, false, "", 38, 44, 38}, // what is in flight may fall yet
-		{50, Abstention{AbstainFall, MassFailureReason}, true, AbstainFall, 0, 0, 0},
-		{60, none, true, AbstainFall, 45, 60, 45},
-		{119, none, true, AbstainFall, 45, 60, 0},
+		{50, Abstention{AbstainUplink, "cut off"}, true, AbstainUplink, 0, 0, 0},
+		{60, none, true, AbstainUplink, 45, 60, 45},
+		{119, none, true, AbstainUplink, 45, 60, 0},
 		{120, none, true, "", 0, 0, 0},
 	} {
 		var from, to int

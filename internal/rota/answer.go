@@ -110,7 +110,7 @@ func dropByHash(v Name, members []*Candidate, n int) {
 	in := make([]scored, len(members))
 	for i, m := range members {
 		life := slices.Index([]Status{Draining, Up}, m.effectiveHealth())
-		in[i] = scored{m, life, hashCost(v, m), uint64(max(m.Weight, 1)) * percent(m.Share)}
+		in[i] = scored{m, life, hashCost(v, m), cmp.Or(m.Counts(), percent(m.Share))}
 	}
 	slices.SortFunc(in, func(a, b scored) int {
 		// Compares cost/weight without a division.

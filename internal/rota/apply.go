@@ -65,6 +65,7 @@ type transaction struct {
 	before         *compiled
 	undecided      map[Name]bool
 	respecified    map[Name]bool // services with another definition than before
+	failingBack    map[Name]bool // services of an EventFailback
 	serialAdvanced bool
 
 	verdictPacker   verdictPacker
@@ -154,7 +155,16 @@ func (t *transaction) apply(e Event) error {
 		case e.Lead.Term < t.lead.Term || e.Lead.Term == t.lead.Term && t.lead.Node != "" && e.Lead.Node != t.lead.Node:
 			return fmt.Errorf("%s leads in term %d, which is not after %s in term %d", e.Lead.Node, e.Lead.Term, t.lead.Node, t.lead.Term)
 		}
+		was := t.Format()
 		t.lead, t.leasesSince = *e.Lead, t.now
+		switch {
+		case was < 7 && t.Format() >= 7:
+			t.decideAll()
+		case was >= 7 && t.Format() < 7:
+			if err := t.forgetFormat7(); err != nil {
+				return err
+			}
+		}
 		if t.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
 			t.weaker, t.keys, t.joins, t.authority = pmap[EndpointID, []*Override]{}, nil, nil, nil
 			t.removed = slices.Clone(t.removed)
@@ -212,6 +222,8 @@ func (t *transaction) apply(e Event) error {
 		return t.tell(e.Told)
 	case EventResolve:
 		return t.resolve(e.Resolved)
+	case EventFailback:
+		return t.failBack(e.Failback)
 	default:
 		return errors.New("this version does not know this kind of event: upgrade this node")
 	}

@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,6 +11,8 @@ type endpointState struct {
 	endpoint     *Endpoint // without its address
 	address      netip.Addr
 	health       Status
+	since        time.Time // of the verdict that decides the health
+	unreachable  bool      // as in Verdict
 	recovered    bool      // a check is up, and the health is unknown only because other checks have no result
 	weight       uint8     // percent that the endpoint asks for; 0: all
 	trial        bool      // a check on trial is down, which does not count
@@ -39,23 +40,32 @@ type chooser struct {
 	result Selection
 }
 
-// choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses. format is that of the
-// events, because all nodes must choose the same. The result is valid until the next call.
-func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection, now time.Time, index uint64, format int) *Selection {
+// decision is when and under which rules a service is decided.
+type decision struct {
+	now      time.Time // during a freeze, its beginning
+	index    uint64
+	format   int  // of the events, because all nodes must choose the same
+	frozen   bool // health does not change
+	failback bool // a person lets the service return to its best priority
+}
+
+// choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses.
+// The result is valid until the next call.
+func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection, d decision) *Selection {
 	next := &c.result
-	*next = Selection{Service: v.Name, At: now, Index: index}
+	*next = Selection{Service: v.Name, At: d.now, Index: d.index}
 	if prev == nil {
 		prev = &Selection{}
 	}
 	if v.Disabled {
-		if now = prev.DisabledSince; now.IsZero() {
-			now = next.At
+		if !prev.DisabledSince.IsZero() {
+			d.now = prev.DisabledSince
 		}
-		next.DisabledSince = now
+		next.DisabledSince, d.frozen = d.now, true
 	}
 	f4, f6 := &c.v4, &c.v6
-	f4.begin(v, &prev.V4, now)
-	f6.begin(v, &prev.V6, now)
+	f4.begin(v, &prev.V4, d)
+	f6.begin(v, &prev.V6, d)
 	for i := range endpoints {
 		s := &endpoints[i]
 		switch a := s.address; {
@@ -75,13 +85,15 @@ func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection,
 			f6.add(s)
 		}
 	}
+	f4.assess()
+	f6.assess()
 	if v.Policy.Families == FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
-		if p, ok := bestPriority(f4.priorities(), f6.priorities()); ok {
-			f4.common, f6.common = &p, &p
+		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok {
+			f4.common, f6.common = &c, &c
 		}
 	}
 	againstFallback := f4.countAgainstFallback() + f6.countAgainstFallback()
-	if v.Safety.OnAllDown == OnAllDownFallback && format >= 4 && (f4.isDead() && f6.up > 0 || f6.isDead() && f4.up > 0) {
+	if v.Safety.OnAllDown == OnAllDownFallback && d.format >= 4 && (f4.isDead() && f6.up > 0 || f6.isDead() && f4.up > 0) {
 		if v.Policy.Families == FamiliesTogether {
 			againstFallback = 0 // one family alone serves no client, so the fallback answers for both
 		} else {
@@ -90,12 +102,16 @@ func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection,
 	}
 	next.V4 = f4.run(againstFallback)
 	next.V6 = f6.run(againstFallback)
+	if f4.common != nil {
+		to := max(next.V4.FailedOverTo, next.V6.FailedOverTo)
+		next.V4.FailedOverTo, next.V6.FailedOverTo = to, to
+	}
 	next.LastFallback = prev.LastFallback
 	if next.Fallback() {
 		next.LastFallback = v.Safety.Fallback
 		// There can be no other records beside a CNAME (RFC 1034 §3.6.2), so it replaces both families.
-		next.V4.replaceByFallback(&prev.V4, now)
-		next.V6.replaceByFallback(&prev.V6, now)
+		next.V4.replaceByFallback(&prev.V4, d.now)
+		next.V6.replaceByFallback(&prev.V6, d.now)
 	}
 	for _, t := range []time.Time{f4.next, f6.next} {
 		if !t.IsZero() && (next.Next.IsZero() || t.Before(next.Next)) {
@@ -126,29 +142,79 @@ func (p *FamilyPick) replaceByFallback(prev *FamilyPick, now time.Time) {
 
 // family selects endpoints of one address family.
 type family struct {
-	service       *Service
-	prev          *FamilyPick
-	before        addressIndex[Candidate] // of prev
-	now           time.Time
-	candidates    []Candidate
-	takenOut      []bool // a person took out this candidate
-	servesAsLast  []bool // this candidate is drained by a person and up
-	up, down      int    // endpoints with known health, without those that a person took out
-	unknown       int
-	draining      int // without those that a person took out
-	next          time.Time
-	mode          Mode    // set by chooseMode
-	priorityKnown bool    // health decides which priority serves
-	priority      uint16  // if priorityKnown
-	emptied       bool    // it is dead, and the other family serves: its addresses leave the answer
-	common        *uint16 // the priority that both families use; nil: each has its own
+	decision
+	name     Name
+	safety   Safety
+	policy   Policy
+	disabled bool
+	all      []Endpoint // of both families, without their addresses
 
-	priorityMemory []priorityState
+	prev       *FamilyPick
+	before     addressIndex[Candidate] // of prev
+	candidates []Candidate
+	endpoints  []*endpointState // of each candidate
+	up, down   int              // endpoints with known health, without those that a person took out
+	unknown    int
+	draining   int // without those that a person took out
+
+	// Set by assess.
+	priorities []priorityState
+	replaced   []Candidate // removed from the configuration, and still serving
+
+	emptied bool            // it is dead, and the other family serves: its addresses leave the answer
+	common  *priorityChoice // of both families; nil: each has its own
+
+	// Set by chooseMode.
+	mode          Mode
+	priorityKnown bool                  // health decides which priority serves
+	choice        priorityChoice        // if priorityKnown
+	beforeTrouble func(*Candidate) bool // with ModeKeep: whether it served before the trouble began; nil: the last answer counts
+
+	failedOverTo uint16
+	next         time.Time
 }
 
 // begin prepares the family for the endpoints of another service.
-func (f *family) begin(v *Service, prev *FamilyPick, now time.Time) {
-	*f = family{service: v, prev: prev, before: indexCandidates(prev), now: now, candidates: f.candidates[:0], takenOut: f.takenOut[:0], servesAsLast: f.servesAsLast[:0], priorityMemory: f.priorityMemory}
+func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
+	clear(f.endpoints)
+	*f = family{
+		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: indexCandidates(prev),
+		candidates: f.candidates[:0], endpoints: f.endpoints[:0], priorities: f.priorities[:0],
+	}
+	if d.format < 7 {
+		f.policy.Failback, f.policy.ExpectUp = FailbackAutomatic, 0
+	}
+	if f.policy.ExpectUp > 0 {
+		f.safety.FailOpenBelow, f.safety.MinPublished = 0, 1
+	}
+	if f.policy.Failback == FailbackManual && !d.failback {
+		f.failedOverTo = prev.FailedOverTo
+	}
+}
+
+// assess finds out, after all endpoints were added, what the choice of both families needs.
+func (f *family) assess() {
+	f.dropUnexpected()
+	f.assessPriorities()
+	f.replaced = f.replacedEndpoints()
+}
+
+// takenOut reports whether a person took out the candidate at a position.
+func (f *family) takenOut(i int) bool { return f.endpoints[i].override.out() }
+
+// servesAsLast reports whether the candidate at a position is drained by a person and up, so that it serves if no other is up.
+func (f *family) servesAsLast(i int) bool {
+	return f.endpoints[i].servesAsLast && f.candidates[i].Health == Up
+}
+
+// stillWorks reports whether an endpoint only drains, and would serve if no other is up.
+func (f *family) stillWorks() bool {
+	for i := range f.candidates {
+		if f.servesAsLast(i) {
+			return true
+		}
+	}
+	return f.draining > 0
 }
 
 // add adds an endpoint.
@@ -164,16 +230,21 @@ func (f *family) add(s *endpointState) {
 	s.fillHealth(&m, old)
 	if old != nil {
 		m.Left = old.Left
-		if f.service.Disabled {
+		if f.disabled {
 			m.Asks = old.Asks
 		}
+	}
+	if f.failback && m.Health == Up { // the person does not wait for min_hold
+		m.Left = time.Time{}
+	}
+	if f.format >= 7 {
+		f.noteFailure(&m, old, s)
 	}
 	if s.trial {
 		m.Cause = CauseTrial
 	}
-	out := s.override.out()
 	switch {
-	case out:
+	case s.override.out():
 		m.Step, m.Cause = StepEligible, s.override.cause()
 	case s.override != nil:
 		m.Cause = s.override.cause()
@@ -189,8 +260,7 @@ func (f *family) add(s *endpointState) {
 		f.unknown++
 	}
 	f.candidates = append(f.candidates, m)
-	f.takenOut = append(f.takenOut, out)
-	f.servesAsLast = append(f.servesAsLast, s.servesAsLast && m.Health == Up)
+	f.endpoints = append(f.endpoints, s)
 }
 
 // cause returns the cause for the action of an override.
@@ -212,17 +282,18 @@ func (f *family) countAgainstFallback() int {
 	if f.up+f.down == 0 {
 		return f.unknown
 	}
-	return f.up
+	return f.up + len(f.replaced)
 }
 
 // isDead reports whether every endpoint with known health is down. Those that only drain still work.
 func (f *family) isDead() bool {
-	return f.up == 0 && f.down > 0 && f.draining == 0 && !slices.Contains(f.servesAsLast, true)
+	return f.up == 0 && f.down > 0 && !f.stillWorks() && len(f.replaced) == 0
 }
 
 // run selects the endpoints of the family. againstFallback is the sum of countAgainstFallback for both families.
 func (f *family) run(againstFallback int) FamilyPick {
-	p := FamilyPick{Mode: f.decide(againstFallback), Since: f.now, Candidates: f.candidates}
+	p := FamilyPick{Mode: f.decide(againstFallback), Since: f.now}
+	p.Candidates, p.FailedOverTo = f.candidates, f.failedOverTo
 	if p.Mode == f.prev.Mode && !f.prev.Since.IsZero() {
 		p.Since = f.prev.Since
 	}
@@ -234,6 +305,9 @@ func (f *family) run(againstFallback int) FamilyPick {
 			m.Left = time.Time{}
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
 			m.Left = f.now
+			if f.prev.Mode.Panic() && m.Health == Down && !m.Fell.IsZero() { // the panic does not make its hold longer
+				m.Left = m.Fell
+			}
 		}
 	}
 	return p
@@ -243,6 +317,9 @@ func (f *family) run(againstFallback int) FamilyPick {
 func (f *family) decide(againstFallback int) Mode {
 	if len(f.candidates) == 0 {
 		return f.withdraw()
+	}
+	if len(f.replaced) > 0 {
+		return f.serveReplaced()
 	}
 	if f.up+f.down+f.unknown == 0 {
 		mode := f.allTakenOut(againstFallback)
@@ -269,10 +346,11 @@ func (f *family) chooseMode(againstFallback int) Mode {
 	if f.up+f.down == 0 {
 		return ModeNormal // no endpoint has a verdict: all of the best priority serve
 	}
-	safety := f.service.Safety
+	safety := f.safety
 	// If none is down, there is no reason for a panic, even with fewer endpoints than min_published.
-	f.priority, f.priorityKnown = f.healthyPriority()
+	f.choice, f.priorityKnown = f.healthyPriority()
 	if f.priorityKnown = f.priorityKnown && (f.down == 0 || f.up >= safety.MinPublished); f.priorityKnown {
+		f.noteFailover()
 		return ModeNormal
 	}
 	switch {
@@ -284,7 +362,10 @@ func (f *family) chooseMode(againstFallback int) Mode {
 		return ModeNormal
 	}
 	f.readmitDraining()
-	if safety.OnAllDown != OnAllDownAll && f.anyLastGood() {
+	if safety.OnAllDown == OnAllDownAll {
+		return ModeAll
+	}
+	if f.beforeTrouble = f.answerBeforeTrouble(); f.anyLastGood() {
 		return ModeKeep
 	}
 	return ModeAll
@@ -316,7 +397,7 @@ func (f *family) withdraw() Mode {
 // allTakenOut decides the answer if every endpoint was taken out by a person or announces draining. The draining ones continue to serve. The
 // name gets no empty answer unless on_all_down is none.
 func (f *family) allTakenOut(againstFallback int) Mode {
-	switch f.service.Safety.OnAllDown {
+	switch f.safety.OnAllDown {
 	case OnAllDownNone:
 		return ModeNone
 	case OnAllDownFallback:
@@ -325,7 +406,7 @@ func (f *family) allTakenOut(againstFallback int) Mode {
 		}
 	}
 	// Endpoints that a person took out are used only if there are no others.
-	candidate := func(i int) bool { return f.draining == 0 || !f.takenOut[i] }
+	candidate := func(i int) bool { return f.draining == 0 || !f.takenOut(i) }
 	kept := false
 	for i := range f.candidates {
 		if !candidate(i) {
@@ -359,7 +440,7 @@ func (f *family) anyHealthKnown() bool {
 
 // isWarmingUp reports whether too few endpoints have a verdict for a first answer. It notes when to decide again.
 func (f *family) isWarmingUp() bool {
-	if !f.hasNoAnswerYet() || f.unknown == 0 {
+	if !f.hasNoAnswerYet() || f.unknown == 0 || f.policy.ExpectUp > 0 && f.up >= f.policy.ExpectUp {
 		return false
 	}
 	if f.up+f.down+f.draining == 0 {
@@ -369,7 +450,7 @@ func (f *family) isWarmingUp() bool {
 	if f.prev.Mode == ModeWarmup {
 		since = f.prev.Since
 	}
-	end := since.Add(f.service.Grace())
+	end := since.Add(grace(f.all, f.format))
 	if f.now.Before(since) || !f.now.Before(end) { // if the clock went back, do not wait longer
 		return false
 	}
@@ -377,20 +458,27 @@ func (f *family) isWarmingUp() bool {
 	return true
 }
 
-// Grace is how long a service waits until all endpoints have a first verdict, if some have one: the longest time that a check may need.
-func (v *Service) Grace() time.Duration {
-	grace := time.Duration(0)
-	for _, e := range v.Endpoints {
+// Grace is how long a service waits until all endpoints have a first verdict, if some have one.
+func (v *Service) Grace() time.Duration { return grace(v.Endpoints, NewestFormat) }
+
+// grace returns the longest time that a check may need to find an endpoint up. Before format 7 that took Rise successes; now it takes one, and two
+// probes may be lost.
+func grace(endpoints []Endpoint, format int) time.Duration {
+	longest := time.Duration(0)
+	for _, e := range endpoints {
 		for _, u := range e.Checks {
 			if u.Observe {
 				continue
 			}
 			t := u.Check.Timing
-			rounds := time.Duration(max(t.Fall, t.Rise))
-			grace = max(grace, t.Interval+rounds*(t.Timeout+t.FastInterval))
+			rest := time.Duration(max(t.Fall, t.Rise)) * (t.Timeout + t.FastInterval)
+			if format >= 7 {
+				rest = min(rest, 3*(t.Timeout+DefaultTiming().FastInterval))
+			}
+			longest = max(longest, t.Interval+rest)
 		}
 	}
-	return grace
+	return longest
 }
 
 func (f *family) lookAgainAt(t time.Time) {
@@ -399,98 +487,26 @@ func (f *family) lookAgainAt(t time.Time) {
 	}
 }
 
-// healthyPriority returns the priority that serves, and false if there is none: the best one with enough endpoints up. It prefers those with
-// an endpoint that min_hold does not delay.
-func (f *family) healthyPriority() (uint16, bool) {
-	if f.common != nil {
-		return *f.common, true
-	}
-	return bestPriority(f.priorities())
-}
-
-// priorityState is what is known of the endpoints of one priority in one address family.
-type priorityState struct {
-	priority       uint16
-	up, free, down int  // free: up, and not delayed by min_hold
-	enough         bool // are up
-}
-
-func comparePriorities(a, b priorityState) int { return cmp.Compare(a.priority, b.priority) }
-
-// priorities returns the state of each priority that has endpoints, the best first. It is valid until the next call.
-func (f *family) priorities() []priorityState {
-	parts := f.priorityMemory[:0] // one for each sequence of candidates with the same priority
-	for i := range f.candidates {
-		if f.takenOut[i] {
-			continue
-		}
-		m := &f.candidates[i]
-		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
-			parts = append(parts, priorityState{priority: m.Priority})
-		}
-		switch x := &parts[len(parts)-1]; m.effectiveHealth() {
-		case Up:
-			x.up++
-			if !f.held(m) {
-				x.free++
-			}
-		case Down:
-			x.down++
-		}
-	}
-	f.priorityMemory = parts
-	slices.SortFunc(parts, comparePriorities)
-	all := parts[:0]
-	for _, part := range parts {
-		if last := len(all) - 1; last >= 0 && all[last].priority == part.priority {
-			all[last].up += part.up
-			all[last].free += part.free
-			all[last].down += part.down
-		} else {
-			all = append(all, part)
-		}
-	}
-	for i := range all {
-		x := &all[i]
-		// Without the conversion, some machines would combine multiplication and subtraction and round differently.
-		need := float64(f.service.Safety.FailOpenBelow*float64(x.up+x.down)) - 1e-9
-		x.enough = x.up > 0 && float64(x.up) >= need
-	}
-	return all
-}
-
-// bestPriority returns the best priority that has enough endpoints up in each of these families, and false if there is none. It prefers those that have
-// a free endpoint in each.
-func bestPriority(families ...[]priorityState) (best uint16, found bool) {
-	for _, x := range families[0] {
-		enough, free := x.enough, x.free > 0
-		for _, other := range families[1:] {
-			i, has := slices.BinarySearchFunc(other, x, comparePriorities)
-			enough, free = enough && has && other[i].enough, free && has && other[i].free > 0
-		}
-		if enough && free {
-			return x.priority, true
-		}
-		if enough && !found {
-			best, found = x.priority, true
-		}
-	}
-	return best, found
-}
-
 // readmitDraining lets draining endpoints serve again if no endpoint is up: they still work, unlike those that are down.
 func (f *family) readmitDraining() {
 	if f.up > 0 {
 		return
 	}
 	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Cause == CauseAnnounced || f.servesAsLast[i] {
+		if m := &f.candidates[i]; m.Cause == CauseAnnounced || f.servesAsLast(i) {
 			m.Step = StepKept
 		}
 	}
 }
 
+// lastGood reports whether an endpoint belongs to the last good answer. Those of a lost site do not, if only draining ones are left.
 func (f *family) lastGood(m *Candidate) bool {
+	switch {
+	case f.beforeTrouble != nil:
+		return f.beforeTrouble(m)
+	case m.SiteLost && f.up == 0:
+		return false
+	}
 	old := f.before.find(m.Address)
 	return old != nil && old.Serves()
 }

@@ -47,7 +47,7 @@ func TestFallbackWithTwoFamilies(t *testing.T) {
 					}
 				}
 			}
-			sel := new(chooser).choose(v, now, new(chooser).choose(v, good, nil, epoch, 1, c.format), epoch, 2, c.format)
+			sel := new(chooser).choose(v, now, new(chooser).choose(v, good, nil, decision{now: epoch, index: 1, format: c.format}), decision{now: epoch, index: 2, format: c.format})
 			got := strings.Join(append(texts(sel.V4.Serving()), texts(sel.V6.Serving())...), " ")
 			if sel.Fallback() {
 				got += string(v.Safety.Fallback)
@@ -71,11 +71,13 @@ func TestPrioritiesInAnyOrder(t *testing.T) {
 		{Priority: 2, Health: Down},
 		{Priority: 5, Health: Unknown},
 	}
-	want := []priorityState{{priority: 2, up: 1, free: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, free: 1, down: 1, enough: true}}
-	f := family{service: &Service{Safety: Safety{FailOpenBelow: 0.5, MinHold: time.Minute}}, now: epoch, takenOut: make([]bool, len(candidates))}
+	want := []priorityState{{priority: 2, up: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, down: 1, enough: true}}
+	f := family{safety: Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, decision: decision{now: epoch, format: NewestFormat}}
+	f.endpoints = slices.Repeat([]*endpointState{{}}, len(candidates))
 	rapid.Check(t, func(t *rapid.T) {
 		f.candidates = rapid.Permutation(candidates).Draw(t, "order")
-		if got := f.priorities(); !slices.Equal(got, want) {
+		f.assessPriorities()
+		if got := f.priorities; !slices.Equal(got, want) {
 			t.Fatalf("got %+v, want %+v", got, want)
 		}
 	})

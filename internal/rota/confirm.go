@@ -16,7 +16,7 @@ func (s *State) Confirmed(reports []*Report, now time.Time) func(TargetID) bool 
 		if err != nil || q.CountVotes(votes, Up)+q.Agreeing(votes, Down) < need {
 			return false
 		}
-		_, behind := q.decide(s.Verdict(id), votes, voices, now)
+		_, behind := q.decide(s.Verdict(id), votes, voices, s.Format(), now)
 		return !behind
 	}
 }
@@ -48,4 +48,44 @@ func (s *State) Unconfirmed(n Name, since time.Time, confirmed func(TargetID) bo
 		}
 	}
 	return out
+}
+
+// Confirmations knows which verdicts new reports have confirmed since a node began to lead. The state may be days old, for example after a long outage.
+// Queries are answered from it, but an old verdict changes no record in another DNS. Use a new one for each term; the zero value is ready.
+type Confirmations struct {
+	begun   bool
+	since   time.Time // time of the newest event when the term began
+	targets TargetSet
+	open    []TargetID // targets with unconfirmed verdicts, sorted
+}
+
+// Update takes in the newest reports.
+func (c *Confirmations) Update(s *State, reports []*Report, now time.Time) {
+	if !c.begun {
+		c.begun, c.since = true, s.At()
+	}
+	targets := s.TargetSet()
+	if fresh := targets.New(c.targets); len(fresh) > 0 {
+		c.open = append(c.open, fresh...)
+		slices.Sort(c.open)
+	}
+	c.targets = targets
+	if len(c.open) > 0 {
+		confirmed := s.Confirmed(reports, now)
+		c.open = slices.DeleteFunc(c.open, func(id TargetID) bool { return !targets.Has(id) || confirmed(id) })
+	}
+	if len(c.open) == 0 {
+		c.open = nil // its memory is needed only after a start
+	}
+}
+
+// Unconfirmed returns the endpoints of a service whose health is not confirmed yet.
+func (c *Confirmations) Unconfirmed(s *State, n Name) []netip.Addr {
+	if len(c.open) == 0 {
+		return nil
+	}
+	return s.Unconfirmed(n, c.since, func(id TargetID) bool {
+		_, open := slices.BinarySearch(c.open, id)
+		return !open
+	})
 }

@@ -33,11 +33,11 @@ func (t *transaction) decideServices() {
 		*v = service.kind.like
 		v.Name = n
 		prev := memory.last.Selection(&t.State, n)
-		clock := t.now
+		d := decision{now: t.now, index: t.index, format: t.Format(), failback: t.failingBack[n]}
 		if t.freeze != nil {
-			clock = t.freeze.At
+			d.now, d.frozen = t.freeze.At, true
 		}
-		next := memory.chooser.choose(v, t.endpointStates(service, memory), prev, clock, t.index, t.Format())
+		next := memory.chooser.choose(v, t.endpointStates(service, memory), prev, d)
 		next.At = t.now
 		was := service
 		if t.before != t.compiled() {

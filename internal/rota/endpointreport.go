@@ -113,8 +113,9 @@ type voteCounter struct {
 	quorum   Quorum
 	voices   int
 	vantages []voter
-	agent    []voter // one
-	votes    []Vote  // reused for each target
+	agent    []voter         // one
+	votes    []Vote          // reused for each target
+	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
 }
 
 // votesOn returns the votes on a target, its quorum and the number of possible votes. The next call overwrites the votes.
@@ -126,6 +127,9 @@ func (b *voteCounter) votesOn(id TargetID) (votes []Vote, q Quorum, voices int) 
 	b.votes = b.votes[:0]
 	for i := range who {
 		b.votes = append(b.votes, who[i].vote(id))
+	}
+	if len(who) > 1 {
+		b.discountLoneVote()
 	}
 	return b.votes, q, voices
 }

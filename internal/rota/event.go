@@ -32,13 +32,15 @@ const (
 	EventDiscover EventKind = "discover" // a source outside the configuration found, changed or lost services
 	EventTold     EventKind = "told"     // a receiver of notifications was told what is wrong
 	EventResolve  EventKind = "resolve"  // host names of endpoints have other addresses
+	EventFailback EventKind = "failback" // a person let services return to their best priority
 )
 
 // Known reports whether this version knows the kind.
 func (k EventKind) Known() bool {
 	switch k {
 	case EventSpec, EventVerdicts, EventOverride, EventLift, EventTick, EventLead, EventPublished, EventVantages, EventNodes, EventRestore,
-		EventFreeze, EventThaw, EventInstruct, EventRegister, EventDeregister, EventJoin, EventAuthority, EventDiscover, EventTold, EventResolve:
+		EventFreeze, EventThaw, EventInstruct, EventRegister, EventDeregister, EventJoin, EventAuthority, EventDiscover, EventTold, EventResolve,
+		EventFailback:
 		return true
 	}
 	return false
@@ -75,6 +77,7 @@ type Event struct {
 	Instruction *Instruction   `json:"instruction,omitempty"`
 	Told        *Told          `json:"told,omitempty"`
 	Resolved    []ResolvedName `json:"resolved,omitempty"`
+	Failback    []Name         `json:"failback,omitempty"`
 	Frozen      *Freeze        `json:"frozen,omitempty"`     // of restore: the freeze in the backup
 	Instructed  []Instructed   `json:"instructed,omitempty"` // of restore: the releases in the backup
 }

@@ -84,7 +84,7 @@ func ExampleStreak() {
 		fmt.Println(status, "→", s.Status)
 	}
 	// Output:
-	// up → unknown
+	// up → up
 	// up → up
 	// down → up
 	// up → up

@@ -245,7 +245,7 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 	up, down, draining, waiting := 0, 0, 0, 0
 	for _, m := range p.Candidates {
 		switch {
-		case m.Cause == CauseDrained || m.Cause == CauseMaintenance || m.Cause == CauseForcedDown:
+		case m.Cause.Origin() == ByPerson, m.Cause == CauseReplaced:
 		case m.effectiveHealth() == Up:
 			up++
 		case m.effectiveHealth() == Down:
@@ -267,7 +267,10 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 			out += " or is taken out by hand"
 		}
 	}
-	if up+down > 0 && p.basis(v) == BasisNeverUp {
+	if p.ServesReplaced() {
+		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up"
+	}
+	if up+down > 0 && s.basis(v, s.Selection(v.Name), p) == BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
 	}
 	switch p.Mode {
@@ -287,6 +290,9 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		if up+down == 0 {
 			return "PANIC: " + out + "; the last good answer is kept"
 		}
+		if up == 0 && s.Format() >= 7 {
+			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
+		}
 		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety))
 	case ModeAll:
 		if up+down == 0 {
@@ -304,6 +310,15 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		}
 		return "PANIC: no endpoint may serve and on_all_down is none; the answer is empty"
 	}
+	if n := v.Policy.ExpectUp; n > 0 {
+		count += fmt.Sprintf(", %d expected", n)
+	}
+	if sites := v.LostSites(p); len(sites) > 0 {
+		count += "; cannot be reached, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
+	}
+	if p.FailedOverTo != 0 {
+		count += fmt.Sprintf("; stays at priority %d until `rota failback %s`", p.FailedOverTo, v.Name.Short())
+	}
 	return count
 }
 
@@ -317,7 +332,7 @@ func floor(s Safety) string {
 
 // describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
 func (s *State) describeCandidate(v *indexedService, m Candidate) string {
-	text := s.describeCause(v, m)
+	text := causes[m.Cause].sentence(s, v, m)
 	if m.Share == 0 || !m.Serves() {
 		return text
 	}
@@ -329,74 +344,6 @@ func (s *State) describeCandidate(v *indexedService, m Candidate) string {
 		whys = append(whys, fmt.Sprintf("slow start until %s", m.Back.Add(v.Policy.SlowStart/10*9).UTC().Format(time.TimeOnly+"Z")))
 	}
 	return fmt.Sprintf("%s; %d %% of its weight counts (%s)", text, m.Share, strings.Join(whys, ", "))
-}
-
-// describeCause makes a sentence of a cause.
-func (s *State) describeCause(v *indexedService, m Candidate) string {
-	switch m.Cause {
-	case CauseNone:
-		if e := v.endpoints.find(m.Address); e != nil && len(e.Checks) == 0 {
-			return "up: it has no check"
-		}
-		return s.evidence(v, m, "up")
-	case CauseDown:
-		return s.evidence(v, m, "down")
-	case CauseAnnounced:
-		text := s.evidence(v, m, "draining: the endpoint announced it")
-		if m.Serves() {
-			text += "; kept because no other endpoint can serve"
-		}
-		return text
-	case CauseTrial:
-		return s.evidence(v, m, "kept") + s.describeTrial(v, m)
-	case CauseDrained, CauseMaintenance, CauseForcedDown, CauseForcedUp:
-		o := s.Override(EndpointID{v.Name, m.Address})
-		if o == nil {
-			return m.Cause.String()
-		}
-		text := fmt.Sprintf("%s by %s until %s: %s", m.Cause, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason)
-		if m.Health != Unknown {
-			text += "; its checks say " + m.Health.String()
-		}
-		if m.Cause == CauseDrained && m.Serves() {
-			text += "; it serves because no other endpoint is up"
-		}
-		return text
-	case CauseWaiting:
-		return "has no verdict yet" + s.describeMissing(v, m) + s.describeTrial(v, m)
-	case CauseUnproven:
-		return "kept without a verdict: no check says down" + s.describeMissing(v, m) + s.describeTrial(v, m)
-	case CauseHeld:
-		return fmt.Sprintf("up again, held until %s (min_hold %v)", m.Left.Add(v.Safety.MinHold).UTC().Format(time.TimeOnly+"Z"), v.Safety.MinHold)
-	case CauseHoldIgnored:
-		return "up again; min_hold does not apply because no other endpoint can serve"
-	case CauseUnpublished:
-		return "probed but never published: clients cannot use an address with a zone id"
-	case CauseNotLastGood:
-		return s.evidence(v, m, m.Health.String()) + "; it was not in the last good answer"
-	case CauseLowerPriority:
-		return fmt.Sprintf("priority %d is not used while a better one serves", m.Priority)
-	case CausePriorityLost:
-		if v.Policy.Families == FamiliesTogether {
-			return fmt.Sprintf("too few endpoints of priority %d can serve by IPv4 or by IPv6, so both use another priority", m.Priority)
-		}
-		return fmt.Sprintf("too few endpoints of priority %d can serve, so another priority serves", m.Priority)
-	case CauseNoWeight:
-		return "weight 0, and others have a weight"
-	case CauseOverLimit:
-		text := fmt.Sprintf("over the limit of %d answers", v.Policy.MaxInAnswer())
-		if !slices.Contains(v.Publish, Embedded) {
-			return text + "; it is published when another one is removed"
-		}
-		return text + "; in rota's own name server the endpoints take turns"
-	case CauseFallback:
-		return s.evidence(v, m, m.Health.String()) + "; the fallback answers instead"
-	case CauseRemoved:
-		return s.whyAbsent(v.Name)
-	case CauseHealthIgnored:
-		return s.evidence(v, m, "down") + ", but health is ignored"
-	}
-	return ""
 }
 
 // evidence names the first check whose verdict is the health of the endpoint, with its votes.

@@ -25,11 +25,15 @@ import "slices"
 //	5  a new configuration decides only services again that it changes
 //	   Event.Edit: only what an edit of the configuration changed
 //	6  the same events; all nodes read reports in the format ReportCompact
+//	7  Verdict.Unreachable and lost sites; Safety.FailOpenBelowSet and MaxChangeSet
+//	   the answer from before the trouble when no endpoint is up; removed endpoints serve until a new one is up
+//	   a hold that grows; slow start between priorities; a shorter warm-up
+//	   EventFailback and Policy.Failback; Policy.ExpectUp
 //
 // All nodes of a cluster must get the same state from an event, and an older node would ignore fields that it does not know. So each leader
 // says in EventLead which format all nodes support, and events of newer formats are refused until then. Increase NewestFormat for each new
 // kind of event, each new field that Apply uses, and each changed rule of Apply.
-const NewestFormat = 6
+const NewestFormat = 7
 
 // Format returns the newest format that events may have now.
 func (s *State) Format() int { return max(s.lead.Format, 1) }
@@ -37,6 +41,10 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 // Format returns the oldest format that has everything in the event.
 func (e *Event) Format() int {
 	switch {
+	case e.Kind == EventFailback, slices.ContainsFunc(e.Verdicts, func(v Verdict) bool { return v.Unreachable }),
+		e.Spec != nil && e.Spec.needsFormat7(), e.Edit != nil && e.Edit.needsFormat7(),
+		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat7):
+		return 7
 	case e.Edit != nil:
 		return 5
 	case e.Kind == EventTold, e.Kind == EventResolve, e.Planned, e.Instruction != nil && (e.Instruction.Verb == VerbRemove || e.Instruction.Verb == VerbKeep),

@@ -1,5 +1,7 @@
 package rota
 
+import "time"
+
 // severity orders the results of an endpoint's required checks: the worst decides. A check on trial that is down counts like one without a
 // result, but explanations prefer to mention it.
 func severity(s Status, trial bool) int {
@@ -31,6 +33,9 @@ type askedTarget struct {
 	status  Status
 	weight  uint8
 	awaited bool
+
+	unreachable bool
+	since       time.Time
 }
 
 // appendAsked adds the targets of these entries with their verdicts. It reads all verdicts in one short loop, so that the processor waits for their memory only once.
@@ -40,6 +45,7 @@ func appendAsked(to []askedTarget, verdicts pmap[TargetID, *Verdict], entries []
 		a := askedTarget{id: e.key}
 		if v := e.val; v != nil {
 			a.status, a.weight, a.awaited = v.Status, v.Weight, v.Awaited
+			a.unreachable, a.since = v.Unreachable, v.Since
 		}
 		to = append(to, a)
 	}
@@ -95,4 +101,12 @@ func (s *State) health(out *endpointState, asked []askedTarget, trial []string) 
 		out.health = Unknown
 	}
 	out.recovered = out.health == Unknown && recovered(asked)
+	for _, a := range asked {
+		if out.health == Down && a.status == Down {
+			out.unreachable = out.unreachable || a.unreachable
+		}
+		if a.id == worst.target {
+			out.since = a.since
+		}
+	}
 }

@@ -17,6 +17,10 @@ const (
 	candidateHasLeft
 	candidateHasBack
 	candidateHasAddress // one with a zone id, which does not fit into packedAddresses: four bytes for its length, and its text
+	candidateHasFell    // the time, and a byte for Flaps
+	candidateHasTakes
+	candidateIsUnreachable
+	candidateHasSiteLost
 )
 
 // Sizes in packedCandidates, in bytes.
@@ -41,6 +45,20 @@ func appendCandidate(to []byte, m *Candidate) []byte {
 		to[flags] |= candidateHasBack
 		to = appendPackedTime(to, m.Back)
 	}
+	if !m.Fell.IsZero() {
+		to[flags] |= candidateHasFell
+		to = append(appendPackedTime(to, m.Fell), m.Flaps)
+	}
+	if m.Takes != 0 {
+		to[flags] |= candidateHasTakes
+		to = binary.LittleEndian.AppendUint64(to, m.Takes)
+	}
+	if m.Unreachable {
+		to[flags] |= candidateIsUnreachable
+	}
+	if m.SiteLost {
+		to[flags] |= candidateHasSiteLost
+	}
 	if unpackable(m.Address).IsValid() {
 		to[flags] |= candidateHasAddress
 		text := m.Address.String()
@@ -60,6 +78,7 @@ func (p packedCandidates) next(m *Candidate) packedCandidates {
 	*m = Candidate{
 		Health: Status(b[1]), Step: Step(b[2]), Cause: Cause(b[3]), Asks: b[4], Share: b[5],
 		Priority: binary.LittleEndian.Uint16(b[6:]), Weight: binary.LittleEndian.Uint32(b[8:]), New: flags&candidateIsNew != 0,
+		Unreachable: flags&candidateIsUnreachable != 0, SiteLost: flags&candidateHasSiteLost != 0,
 	}
 	p = p[packedCandidateSize:]
 	if flags&candidateHasLeft != 0 {
@@ -67,6 +86,13 @@ func (p packedCandidates) next(m *Candidate) packedCandidates {
 	}
 	if flags&candidateHasBack != 0 {
 		m.Back, p = p.nextTime()
+	}
+	if flags&candidateHasFell != 0 {
+		m.Fell, p = p.nextTime()
+		m.Flaps, p = p[0], p[1:]
+	}
+	if flags&candidateHasTakes != 0 {
+		m.Takes, p = binary.LittleEndian.Uint64([]byte(p[:8])), p[8:]
 	}
 	if flags&candidateHasAddress != 0 {
 		end := 4 + binary.LittleEndian.Uint32([]byte(p[:4]))

@@ -15,13 +15,14 @@ type packedSelection struct {
 
 // selectionKind is a selection without its service and the addresses that fit into packedAddresses. It never changes.
 type selectionKind struct {
-	candidates              packedCandidates // of V4, V6 and Unpublishable
-	counts                  [3]int32         // of these candidates
-	mode4, mode6            Mode
-	since4, since6          time.Time
-	at, next, disabledSince time.Time
-	index                   uint64
-	lastFallback            Name
+	candidates               packedCandidates // of V4, V6 and Unpublishable
+	counts                   [3]int32         // of these candidates
+	mode4, mode6             Mode
+	failedOver4, failedOver6 uint16
+	since4, since6           time.Time
+	at, next, disabledSince  time.Time
+	index                    uint64
+	lastFallback             Name
 }
 
 // candidates returns the lists of candidates, in the order in which they are packed.
@@ -43,7 +44,9 @@ func (p packedSelection) unpack(of Name) *Selection {
 func (p packedSelection) unpackTo(s *Selection, of Name, memory []Candidate) []Candidate {
 	k := p.like
 	*s = Selection{
-		Service: of, At: k.at, Index: k.index, V4: FamilyPick{Mode: k.mode4, Since: k.since4}, V6: FamilyPick{Mode: k.mode6, Since: k.since6},
+		Service: of, At: k.at, Index: k.index,
+		V4:   FamilyPick{Mode: k.mode4, Since: k.since4, FailedOverTo: k.failedOver4},
+		V6:   FamilyPick{Mode: k.mode6, Since: k.since6, FailedOverTo: k.failedOver6},
 		Next: k.next, LastFallback: k.lastFallback, DisabledSince: k.disabledSince,
 	}
 	count := int(k.counts[0] + k.counts[1] + k.counts[2])
@@ -77,7 +80,7 @@ func (b *selectionPacker) withoutKinds() selectionPacker {
 // pack packs a selection. known has addresses that are probably the same, those of the service's endpoints.
 func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelection {
 	k := selectionKind{
-		mode4: s.V4.Mode, mode6: s.V6.Mode, since4: s.V4.Since, since6: s.V6.Since,
+		mode4: s.V4.Mode, mode6: s.V6.Mode, since4: s.V4.Since, since6: s.V6.Since, failedOver4: s.V4.FailedOverTo, failedOver6: s.V6.FailedOverTo,
 		at: s.At, next: s.Next, disabledSince: s.DisabledSince, index: s.Index, lastFallback: s.LastFallback,
 	}
 	candidates, addresses := b.candidates[:0], b.addresses[:0]

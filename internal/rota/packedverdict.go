@@ -30,7 +30,7 @@ func (b *verdictPacker) pack(v *Verdict) *Verdict {
 		return out
 	}
 	out := b.kinds.find(summary, func(o *Verdict) bool {
-		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited &&
+		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited && o.Unreachable == v.Unreachable &&
 			(o.Votes == nil) == (v.Votes == nil) && slices.Equal(o.Votes, v.Votes)
 	})
 	if out == nil {

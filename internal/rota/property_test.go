@@ -288,14 +288,21 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 		}
 		for _, a := range p.Serving() {
 			if !slices.Contains(configured, a) {
-				t.Fatalf("%v answers %v, which is not configured", v.Name, a)
+				// An address that an edit has replaced serves only while no endpoint is up, and no other name server is told to add it.
+				anyUp := slices.ContainsFunc(p.Candidates, func(m Candidate) bool {
+					return m.Health == Up && slices.Contains(configured, m.Address) && m.Cause.Origin() != ByPerson
+				})
+				if !p.ServesReplaced() || anyUp || slices.Contains(told[typ].Set.Data, a.String()) {
+					t.Fatalf("%v answers %v, which is not configured", v.Name, a)
+				}
+				continue
 			}
 			// A drained endpoint that is up serves if no other is up.
 			o := s.Override(EndpointID{v.Name, a})
 			last := o != nil && o.Action == ActionDrain && p.candidate(a).Health == Up &&
 				!slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Health == Up && !slices.Contains(out, m.Address) })
 			if slices.Contains(out, a) && said < len(configured) && !last {
-				t.Fatalf("%v answers %v, which is taken out, in place of another", v.Name, a)
+				t.Fatalf("%v answers %v, which is taken out, in place of another: %+v, %+v", v.Name, a, p, v.Policy)
 			}
 		}
 		checkLiving(t, s, v, p)
@@ -310,7 +317,7 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 			}
 			continue
 		}
-		neverUp := p.basis(v) == BasisNeverUp
+		neverUp := s.basis(v, sel, p) == BasisNeverUp || p.ServesReplaced()
 		if mentioned && w.Unproven != neverUp {
 			t.Fatalf("never up: %v, and other name servers are told %+v", neverUp, w)
 		}
@@ -339,7 +346,7 @@ func checkNeverEmpty(t *rapid.T, s *State, v *Service) {
 		endpoints = true
 		set := records.Of(typ)
 		if len(set.RRs) > 0 != (set.Empty == EmptyNever) {
-			t.Fatalf("%v has %v, and the reason %d for having nothing", set.Key, set.RRs, set.Empty)
+			t.Fatalf("%v has %v, and the reason %d for having nothing: %+v", set.Key, set.RRs, set.Empty, sel)
 		}
 		if len(set.RRs) > 0 || v.Safety.OnAllDown == OnAllDownNone {
 			continue

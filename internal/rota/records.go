@@ -130,16 +130,22 @@ func (s *State) records(n Name, limited bool) Records {
 	var out Records
 	for _, t := range addressTypes {
 		pick := sel.answered(t)
-		if limited {
+		if len(pick.Candidates) == 0 {
+			continue
+		}
+		basis := s.basis(v, sel, pick)
+		if limited && pick.ServesReplaced() {
+			pick, basis = pick.withoutReplaced(n, v.Policy), BasisNeverUp
+		} else if limited {
 			pick = limitedPick(n, pick)
 		}
-		if len(pick.Candidates) > 0 {
-			out = append(out, sel.addressSet(Key{n, t}, v, pick))
-		}
+		set := sel.addressSet(Key{n, t}, v, pick)
+		set.Basis = basis
+		out = append(out, set)
 	}
 	alias := RecordSet{Key: Key{n, TypeCNAME}, TTL: v.TTL}
 	if sel.Fallback() {
-		alias.RRs = []RR{{Target: sel.LastFallback}}
+		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, s.basis(v, sel, &FamilyPick{Mode: ModeFallback})
 		return append(out, alias)
 	}
 	for _, target := range []Name{v.Safety.Fallback, sel.LastFallback} {
@@ -164,7 +170,7 @@ func addressType(a netip.Addr) Type {
 
 // addressSet returns the RRset of one address family of the service v.
 func (s *Selection) addressSet(k Key, v *Service, p *FamilyPick) RecordSet {
-	set := RecordSet{Key: k, TTL: v.TTL, Basis: p.basis(v)}
+	set := RecordSet{Key: k, TTL: v.TTL}
 	for _, m := range p.Candidates {
 		switch {
 		case p.Mode == ModeWithdrawn:

@@ -52,10 +52,18 @@ type Candidate struct {
 	Asks     uint8      `json:"asks,omitempty"`  // percent of its weight that the endpoint asks for, 1 to 99; 0: all
 	Back     time.Time  `json:"back,omitzero"`   // when it came back into the answer, while its slow start lasts
 	Share    uint8      `json:"share,omitempty"` // percent of its weight that counts now, 1 to 99; 0: all
+	Takes    uint64     `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
+
+	// Of its last failure. They stay when it is up again.
+	Fell        time.Time `json:"fell,omitzero"`         // when it became down
+	Flaps       uint8     `json:"flaps,omitempty"`       // how often min_hold is doubled for it
+	Unreachable bool      `json:"unreachable,omitempty"` // as in Verdict
+
+	SiteLost bool `json:"site_lost,omitempty"` // it is down with its site, and counts on neither side of fail_open_below
 }
 
 // Counts returns the weight that counts now, times 100.
-func (m Candidate) Counts() uint64 { return uint64(m.Weight) * percent(m.Share) }
+func (m Candidate) Counts() uint64 { return cmp.Or(m.Takes, uint64(m.Weight)*percent(m.Share)) }
 
 // percent returns a percentage for which 0 means 100.
 func percent(p uint8) uint64 {
@@ -81,6 +89,9 @@ type FamilyPick struct {
 	Mode       Mode        `json:"mode"`
 	Since      time.Time   `json:"since,omitzero"` // of the mode
 	Candidates []Candidate `json:"members,omitempty"`
+
+	// FailedOverTo is the priority to which health has moved the family, and where it stays until EventFailback; 0: none. Only with FailbackManual.
+	FailedOverTo uint16 `json:"failed_over_to,omitempty"`
 }
 
 // Published lists the addresses for other name servers, sorted.
@@ -184,7 +195,7 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 
 func (s *Selection) equal(o *Selection) bool {
 	family := func(a, b *FamilyPick) bool {
-		return a.Mode == b.Mode && a.Since.Equal(b.Since) && slices.Equal(a.Candidates, b.Candidates)
+		return a.Mode == b.Mode && a.Since.Equal(b.Since) && a.FailedOverTo == b.FailedOverTo && slices.Equal(a.Candidates, b.Candidates)
 	}
 	return family(&s.V4, &o.V4) && family(&s.V6, &o.V6) && slices.Equal(s.Unpublishable, o.Unpublishable) && s.Next.Equal(o.Next) && s.LastFallback == o.LastFallback && s.DisabledSince.Equal(o.DisabledSince)
 }

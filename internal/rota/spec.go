@@ -106,7 +106,19 @@ type Safety struct {
 	MinHold       time.Duration `json:"min_hold_ns"`        // shortest time between the removal of an endpoint by health and its return
 	MaxChange     MaxChange     `json:"max_change"`         // how much may be removed from a zone at once; the zero value becomes DefaultMaxChange
 	MaxSites      int           `json:"max_sites"`          // health may remove endpoints of at most this many sites at once; 0: no limit
+
+	// The configuration has the key, even if with the default value. A limit that a person wrote makes no exception for a lost site or host.
+	FailOpenBelowSet bool `json:"fail_open_below_set,omitempty"`
+	MaxChangeSet     bool `json:"max_change_set,omitempty"`
 }
+
+// ExceptsLostSites reports whether the endpoints of a lost site count on neither side of FailOpenBelow.
+func (s Safety) ExceptsLostSites() bool {
+	return !s.FailOpenBelowSet && s.FailOpenBelow == DefaultSafety().FailOpenBelow
+}
+
+// CountsCauses reports whether MaxChange counts the causes of removals before it counts records.
+func (s Safety) CountsCauses() bool { return !s.MaxChangeSet && s.MaxChange == DefaultMaxChange() }
 
 // MaxChange limits how many records may be removed from a zone within a time. Publishers delay the others until a person confirms them.
 type MaxChange struct {
@@ -146,6 +158,15 @@ const (
 	FamiliesTogether Families = "together" // if too few endpoints of one family are up, the other one changes its priority, too
 )
 
+// Failback says when a service returns to a better priority that is up again.
+type Failback string
+
+// The values of Failback.
+const (
+	FailbackAutomatic Failback = ""
+	FailbackManual    Failback = "manual" // after EventFailback
+)
+
 // Policy says which of the serving endpoints an answer has.
 type Policy struct {
 	Answers int  `json:"answers,omitempty"` // largest number of addresses in an answer, for each family; 0: no limit
@@ -156,6 +177,12 @@ type Policy struct {
 	// SlowStart is the time until an endpoint that returns after a failure has its whole weight again. It gets a tenth at once and another
 	// tenth in each step. 0: the whole weight at once; otherwise MinSlowStart to MaxSlowStart. It has no effect with PickRotate.
 	SlowStart time.Duration `json:"slow_start_ns,omitempty"`
+
+	Failback Failback `json:"failback,omitempty"`
+
+	// ExpectUp is how many endpoints of each family pass the checks when all is well, such as the one primary of a database. At most so many
+	// serve, and there is no panic while one is up. 0: all.
+	ExpectUp int `json:"expect_up,omitempty"`
 }
 
 // Bounds of Policy.SlowStart. Each step is an event.
@@ -241,6 +268,12 @@ func (v *Service) contradictions() []error {
 	}
 	if d := v.Policy.SlowStart; d != 0 && (d < MinSlowStart || d > MaxSlowStart) {
 		bad("slow_start %v: want 0, or %v to %v", d, MinSlowStart, MaxSlowStart)
+	}
+	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual {
+		bad("failback %q: want manual, or nothing", f)
+	}
+	if v.Policy.ExpectUp < 0 {
+		bad("expect_up %d is negative", v.Policy.ExpectUp)
 	}
 	switch v.Safety.OnAllDown {
 	case "", OnAllDownKeep, OnAllDownAll, OnAllDownNone:

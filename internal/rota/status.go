@@ -84,6 +84,11 @@ func (c Class) OwnFailure() bool {
 	return false
 }
 
+// Unreachable reports whether the probe failed because nothing answered at the address, or nothing listens there.
+func (c Class) Unreachable() bool {
+	return c == ClassTimeout || c == ClassRefused || c == ClassUnreachable || c == ClassLoss
+}
+
 // Observation is the result of one probe.
 type Observation struct {
 	Status Status        `json:"status"`

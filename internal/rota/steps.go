@@ -1,8 +1,9 @@
 package rota
 
 import (
+	"cmp"
 	"math"
-	"time"
+	"slices"
 )
 
 // Step is a step of the selection. Each endpoint is dropped by exactly one step, or stays in the answer.
@@ -20,8 +21,7 @@ const (
 	numSteps  // must be the last
 )
 
-// steps defines the steps. A new step needs a constant above, a row here and its function. A new cause needs a constant and a name
-// below, and a sentence in State.describeCause.
+// steps defines the steps. A new step needs a constant above, a row here and its function.
 var steps = [numSteps]struct {
 	name string
 	drop func(*family)                              // sets step and cause of the candidates that it drops; nil: drops none
@@ -92,12 +92,38 @@ func (f *family) dropInPanic() {
 	}
 }
 
-// dropOtherPriorities keeps one priority. It also drops endpoints that min_hold delays, unless no other endpoint can serve.
+// dropUnexpected drops the endpoints that are up beyond Policy.ExpectUp. Those stay that a person forces up, then those that served.
+func (f *family) dropUnexpected() {
+	if f.policy.ExpectUp == 0 || f.up <= f.policy.ExpectUp {
+		return
+	}
+	rank := func(m *Candidate) int {
+		switch old := f.before.find(m.Address); {
+		case m.Cause == CauseForcedUp:
+			return 0
+		case old != nil && old.Serves():
+			return 1
+		}
+		return 2
+	}
+	var up []*Candidate
+	f.eachKept(func(m *Candidate) {
+		if m.effectiveHealth() == Up {
+			up = append(up, m)
+		}
+	})
+	slices.SortStableFunc(up, func(a, b *Candidate) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Priority, b.Priority)) })
+	for _, m := range up[f.policy.ExpectUp:] {
+		m.Step, m.Cause = StepEligible, CauseUnexpected
+	}
+}
+
+// dropOtherPriorities keeps one priority. It also drops endpoints that min_hold delays, unless the service cannot do without them.
 func (f *family) dropOtherPriorities() {
 	if !f.usesHealth() {
 		return
 	}
-	best := f.priority
+	best := f.choice.priority
 	if !f.priorityKnown {
 		best = f.bestKeptPriority()
 	}
@@ -107,23 +133,24 @@ func (f *family) dropOtherPriorities() {
 			m.Step, m.Cause = StepPriority, CauseLowerPriority
 		case m.Priority < best && f.held(m):
 			f.hold(m)
+		case m.Priority < best && f.priorityKnown && m.Priority == f.choice.afterFailback:
+			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
 		case m.Priority < best:
 			m.Step, m.Cause = StepPriority, CausePriorityLost
 		}
 	})
-	free := 0
-	f.eachKept(func(m *Candidate) {
-		if !f.held(m) {
-			free++
-		}
-	})
+	holds := false
+	f.eachKept(func(m *Candidate) { holds = holds || !f.held(m) })
+	if f.priorityKnown {
+		holds = f.priorityState(best).free
+	}
 	f.eachKept(func(m *Candidate) {
 		switch {
 		case !f.held(m):
-		case free == 0:
-			m.Cause = CauseHoldIgnored
-		default:
+		case holds:
 			f.hold(m)
+		default:
+			m.Cause = CauseHoldIgnored
 		}
 	})
 }
@@ -142,16 +169,6 @@ func (f *family) bestKeptPriority() uint16 {
 	return best
 }
 
-// held reports whether min_hold delays the return of an endpoint. If the clock went back since the endpoint was removed, it does not.
-func (f *family) held(m *Candidate) bool {
-	return m.Cause != CauseForcedUp && !m.Left.IsZero() && !f.now.Before(m.Left) && f.now.Before(m.Left.Add(f.service.Safety.MinHold))
-}
-
-func (f *family) hold(m *Candidate) {
-	m.Step, m.Cause = StepEligible, CauseHeld
-	f.lookAgainAt(m.Left.Add(f.service.Safety.MinHold))
-}
-
 // markUnproven sets the cause of remaining candidates that are not known to be up.
 func (f *family) markUnproven() {
 	f.eachKept(func(m *Candidate) {
@@ -165,130 +182,28 @@ func (f *family) markUnproven() {
 }
 
 // dropWeightless drops endpoints of weight 0 if others have a weight, and computes the shares. In a panic it keeps them if all endpoints with
-// a weight are down.
+// a weight are down, except in the answer from before the trouble.
 func (f *family) dropWeightless() {
 	some := false
-	f.eachKept(func(m *Candidate) { some = some || m.Weight > 0 && (f.usesHealth() || m.effectiveHealth() == Up) })
+	f.eachKept(func(m *Candidate) {
+		some = some || m.Weight > 0 && (f.usesHealth() || f.beforeTrouble != nil || m.effectiveHealth() == Up)
+	})
 	f.eachKept(func(m *Candidate) {
 		if some && m.Weight == 0 {
 			m.Step, m.Cause = StepWeight, CauseNoWeight
 		}
 	})
 	f.computeShares()
-}
-
-// computeShares computes which percentage of their weight the remaining endpoints get: what they ask for, reduced during slow start. In a
-// panic, all get their whole weight, but a slow start still begins for endpoints that return.
-func (f *family) computeShares() {
-	length := f.service.Policy.SlowStart
-	for i := range f.candidates {
-		m := &f.candidates[i]
-		if m.Step != StepKept {
-			continue
-		}
-		if old := f.before.findAt(i, m.Address); old != nil && length > 0 {
-			switch {
-			case old.Serves():
-				m.Back = old.Back
-			case m.Left.IsZero():
-			case old.Cause == CauseDown, old.Cause == CauseAnnounced, old.Cause == CauseHeld, old.Cause == CauseNotLastGood:
-				m.Back = f.now
-			}
-		}
-		slow := uint64(100)
-		if !m.Back.IsZero() {
-			slow = f.slowStartPercent(m, length/10)
-		}
-		if all := percent(m.Asks) * slow / 100; f.usesHealth() && all < 100 {
-			m.Share = uint8(max(all, 1))
-		}
-	}
-}
-
-// slowStartPercent returns the percentage that an endpoint gets during its slow start. step is the duration of one of its ten steps. If the
-// clock went back since it began, the slow start is over.
-func (f *family) slowStartPercent(m *Candidate, step time.Duration) uint64 {
-	steps := f.now.Sub(m.Back)/step + 1
-	if f.now.Before(m.Back) || steps >= 10 {
-		m.Back = time.Time{}
-		return 100
-	}
-	f.lookAgainAt(m.Back.Add(steps * step))
-	return 10 * uint64(steps)
+	f.handBack()
 }
 
 // dropOverLimit keeps as many endpoints as Policy.Answers allows.
 func (f *family) dropOverLimit() {
-	n := f.service.Policy.Answers
+	n := f.policy.Answers
 	if n <= 0 {
 		return
 	}
 	var in []*Candidate
 	f.eachKept(func(m *Candidate) { in = append(in, m) })
-	dropByHash(f.service.Name, in, n)
-}
-
-// Cause says why a step dropped an endpoint, or why an endpoint was kept although it is not simply up.
-type Cause uint8
-
-// The causes.
-const (
-	CauseNone          Cause = iota
-	CauseDown                // it is down
-	CauseDrained             // an override
-	CauseMaintenance         // an override
-	CauseForcedDown          // an override
-	CauseWaiting             // it has no verdict yet, and others can serve
-	CauseHeld                // it is up again, but min_hold has not passed
-	CauseUnpublished         // its address has a zone id, which only this machine knows
-	CauseNotLastGood         // panic, and it was not in the last good answer
-	CauseLowerPriority       // a better priority serves
-	CauseNoWeight            // weight 0, and others have a weight
-	CauseOverLimit           // the answer already has enough addresses
-	CauseFallback            // the fallback answers instead
-	CauseRemoved             // it was removed from the configuration
-	CauseHealthIgnored       // kept although it is down: panic
-	CauseUnproven            // kept without a verdict
-	CauseHoldIgnored         // kept although min_hold has not passed: no other endpoint can serve
-	CauseForcedUp            // kept by an override
-	CausePriorityLost        // too few of its priority are up, and another priority can serve
-	CauseAnnounced           // the endpoint announced draining
-	CauseTrial               // kept although a check is down: no endpoint has passed this check yet
-	numCauses                // must be the last
-)
-
-var causeNames = [numCauses]string{
-	CauseNone:          "",
-	CauseDown:          "down",
-	CauseDrained:       "drained",
-	CauseMaintenance:   "maintenance",
-	CauseForcedDown:    "forced-down",
-	CauseWaiting:       "waiting",
-	CauseHeld:          "held",
-	CauseUnpublished:   "unpublished",
-	CauseNotLastGood:   "not-last-good",
-	CauseLowerPriority: "lower-tier",
-	CauseNoWeight:      "no-weight",
-	CauseOverLimit:     "over-limit",
-	CauseFallback:      "fallback",
-	CauseRemoved:       "removed",
-	CauseHealthIgnored: "disbelieved",
-	CauseUnproven:      "unproven",
-	CauseHoldIgnored:   "hold-ignored",
-	CauseForcedUp:      "forced-up",
-	CausePriorityLost:  "tier-lost",
-	CauseAnnounced:     "announced",
-	CauseTrial:         "on-trial",
-}
-
-func (c Cause) String() string { return enumName(causeNames[:], int(c)) }
-
-// MarshalText writes the cause in words.
-func (c Cause) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
-
-// UnmarshalText reads a cause in words.
-func (c *Cause) UnmarshalText(b []byte) error {
-	i, err := enumValue(causeNames[:], string(b))
-	*c = Cause(i)
-	return err
+	dropByHash(f.name, in, n)
 }

@@ -6,7 +6,8 @@ import "time"
 //
 // Failures are added up: a single success does not reset them, only OK successes in a row do. So a target that fails every third probe becomes
 // down, and one that alternates keeps its status. If the endpoint itself announces draining, or says that it is down, this counts at once.
-// Coming back always needs Rise successes. Without new results, the opinion becomes unknown after StaleAfter, or after three intervals if that
+// Coming back always needs Rise successes, but if the very first probe succeeds, the target is up at once.
+// Without new results, the opinion becomes unknown after StaleAfter, or after three intervals if that
 // is longer.
 type Streak struct {
 	Status    Status      `json:"status"`
@@ -33,11 +34,12 @@ func (s Streak) Observe(o Observation, t Timing) Streak {
 			s.Status, s.Since, s.Failures, s.Successes = Unknown, o.At, 0, 0
 		}
 	case Up:
+		first := s.Status == Unknown && s.Since.IsZero() && s.Failures+s.Successes == 0
 		s.Successes = min(s.Successes+1, max(t.Rise, t.OK))
 		if s.Successes >= t.OK {
 			s.Failures = 0
 		}
-		if s.Status != Up && s.Successes >= t.Rise {
+		if s.Status != Up && (first || s.Successes >= t.Rise) {
 			s.Status, s.Since, s.Failures = Up, o.At, 0
 		}
 	case Down:

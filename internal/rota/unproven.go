@@ -7,17 +7,32 @@ func (m *Candidate) proven() bool {
 	return m.Health == Up || m.Health != Unknown && !m.New || m.Cause == CauseForcedUp
 }
 
-// basis returns what is known about the endpoints that decide the RRset of this family of the service v.
-func (p *FamilyPick) basis(v *Service) Basis {
-	// If the family leaves the name because the other one serves, all its endpoints count.
-	leaves := p.Mode == ModeNone && v.Safety.OnAllDown != OnAllDownNone
-	has := func(is func(*Candidate) bool) bool {
-		return slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return (leaves || m.Serves()) && is(&m) })
-	}
+// basis returns what is known about the endpoints that decide the RRset of the family p in the selection of the service v.
+func (s *State) basis(v *Service, sel *Selection, p *FamilyPick) Basis {
+	deciding, onlyServing := [][]Candidate{p.Candidates}, true
 	switch {
 	case p.Mode == ModeWarmup:
 		return BasisWarmup
-	case p.Mode.Panic() && !has((*Candidate).proven) && has(func(m *Candidate) bool { return m.New }):
+	case !p.Mode.Panic():
+		return BasisProven
+	case p.Mode == ModeFallback && s.Format() >= 7:
+		deciding, onlyServing = [][]Candidate{sel.V4.Candidates, sel.V6.Candidates}, false
+	case p.Mode == ModeNone:
+		onlyServing = v.Safety.OnAllDown == OnAllDownNone && s.Format() < 7
+	}
+	anyNew := false
+	for _, all := range deciding {
+		for i := range all {
+			switch m := &all[i]; {
+			case onlyServing && !m.Serves():
+			case m.proven():
+				return BasisProven
+			case m.New:
+				anyNew = true
+			}
+		}
+	}
+	if anyNew {
 		return BasisNeverUp
 	}
 	return BasisProven

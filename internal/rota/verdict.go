@@ -83,6 +83,9 @@ type Verdict struct {
 	Votes  []Vote    `json:"votes"`            // at that time, sorted by vantage
 	Weight uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: not reported
 
+	// Unreachable means that the target is down, and a quorum gets no connection or no answer (Class.Unreachable).
+	Unreachable bool `json:"unreachable,omitempty"`
+
 	// Awaited means that an endpoint that is out must wait until this target is up: the target was down before it became unknown, or its check
 	// replaced one that was down. Other targets without a result do not delay an endpoint.
 	Awaited bool `json:"awaited,omitempty"`
@@ -253,10 +256,10 @@ func (q Quorum) VotesOf(vs []Vantage) int {
 	return len(sites)
 }
 
-// decide returns the verdict for the votes, and whether it differs from the last one. A verdict changes only if a quorum agrees on the new
+// decide returns the verdict on a target for its votes, and whether it differs from the last one. A verdict changes only if a quorum agrees on the new
 // status. If up and down both have a quorum (with need: any), the last verdict stays. Votes for down and draining together make a target down;
 // if those for draining alone are enough, it is draining.
-func (q Quorum) decide(last Verdict, votes []Vote, voices int, now time.Time) (Verdict, bool) {
+func (q Quorum) decide(last Verdict, votes []Vote, voices, format int, now time.Time) (Verdict, bool) {
 	need, err := q.Needed(voices)
 	if err != nil {
 		return last, false
@@ -273,7 +276,8 @@ func (q Quorum) decide(last Verdict, votes []Vote, voices int, now time.Time) (V
 	case down:
 		next.Status = Down
 	}
-	if next.Status == last.Status && next.Weight == last.Weight {
+	next.Unreachable = next.Status == Down && format >= 7 && q.unreachable(last.Unreachable, votes, need)
+	if next.Status == last.Status && next.Weight == last.Weight && next.Unreachable == last.Unreachable {
 		return last, false
 	}
 	if next.Status != last.Status {
@@ -281,6 +285,20 @@ func (q Quorum) decide(last Verdict, votes []Vote, voices int, now time.Time) (V
 	}
 	next.Need, next.Votes = need, votes
 	return next, true
+}
+
+// unreachable returns Verdict.Unreachable for a target that is down. It changes only if a quorum sees the other kind of failure, and none the last kind.
+func (q Quorum) unreachable(last bool, votes []Vote, need int) bool {
+	agreed := func(unreachable bool) bool {
+		such := slices.Clone(votes)
+		for i := range such {
+			if such[i].Class.Unreachable() != unreachable {
+				such[i].Status = Unknown
+			}
+		}
+		return q.CountVotes(such, Down) >= need
+	}
+	return last != (agreed(!last) && !agreed(last))
 }
 
 // weight returns the weight in a verdict: the lower median of the weights in votes for up, if a quorum reports one; 0 if a quorum reports
@@ -342,7 +360,7 @@ func (s *State) Judge(targets []TargetID, reports []*Report, now time.Time) []Ve
 			continue
 		}
 		votes, q, voices := b.votesOn(id)
-		if v, ok := q.decide(s.Verdict(id), votes, voices, now); ok {
+		if v, ok := q.decide(s.Verdict(id), votes, voices, s.Format(), now); ok {
 			v.Votes = votesToStore(votes)
 			changed = append(changed, v)
 		}

@@ -104,7 +104,7 @@ func TestQuorumDecides(t *testing.T) {
 		}
 		var last Verdict
 		last.Status, last.Weight = sayingOf(tt.last)
-		got, changed := tt.q.decide(last, vs, tt.q.VotesOf(vantages), epoch)
+		got, changed := tt.q.decide(last, vs, tt.q.VotesOf(vantages), NewestFormat, epoch)
 		text := got.Status.String()
 		if got.Weight != 0 {
 			text += fmt.Sprint("/", got.Weight)
@@ -122,7 +122,7 @@ func TestQuorumDecides(t *testing.T) {
 func TestQuorumOfBoth(t *testing.T) {
 	votes := []Vote{{Vantage: "a", Status: Up}, {Vantage: "b", Status: Down}}
 	for _, last := range []Status{Unknown, Up, Down} {
-		if v, changed := (Quorum{Need: "any"}).decide(Verdict{Status: last}, votes, 2, epoch); changed {
+		if v, changed := (Quorum{Need: "any"}).decide(Verdict{Status: last}, votes, 2, NewestFormat, epoch); changed {
 			t.Errorf("%v became %v", last, v.Status)
 		}
 	}

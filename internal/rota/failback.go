@@ -1,0 +1,57 @@
+package rota
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// noteFailover notes, with FailbackManual, that health has just moved the family to a worse priority. A first start or a drain does not count. If another
+// priority serves for any reason, the earlier failover is over.
+func (f *family) noteFailover() {
+	serving := f.choice.priority
+	if f.policy.Failback != FailbackManual || serving == f.failedOverTo {
+		return
+	}
+	f.failedOverTo = 0
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		failed := !f.takenOut(i) && !m.New && (m.effectiveHealth() == Down || m.effectiveHealth() == Draining)
+		if old := f.before.findAt(i, m.Address); failed && m.Priority < serving && old != nil && old.Serves() && f.prev.Mode != ModeWarmup {
+			f.failedOverTo = serving
+		}
+	}
+}
+
+// failBack lets services return to their best priority, as soon as that has enough endpoints up.
+func (t *transaction) failBack(services []Name) error {
+	if len(services) == 0 {
+		return errors.New("names no service")
+	}
+	t.failingBack = map[Name]bool{}
+	for _, n := range services {
+		if !t.HasService(n) {
+			return fmt.Errorf("there is no service %s", n.Short())
+		}
+		for _, n := range t.NamesOf(n) {
+			if sel := t.Selection(n); sel != nil && sel.FailedOverTo() != 0 {
+				t.failingBack[n] = true
+				t.mustDecide(n)
+			}
+		}
+	}
+	return nil
+}
+
+// FailedOverTo returns the priority at which the service stays until EventFailback, or 0.
+func (s *Selection) FailedOverTo() uint16 { return max(s.V4.FailedOverTo, s.V6.FailedOverTo) }
+
+// AwaitsFailback reports whether a better priority would serve at once after EventFailback.
+func (s *Selection) AwaitsFailback() bool {
+	return s.V4.has(CauseAwaitsFailback) || s.V6.has(CauseAwaitsFailback)
+}
+
+// has reports whether an endpoint has this cause.
+func (p *FamilyPick) has(c Cause) bool {
+	return slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Cause == c })
+}

@@ -1,0 +1,110 @@
+package rota
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	maxLeaderSleep  = 30 * time.Second // the system clock may be changed, so deadlines are checked at least this often
+	minTickInterval = time.Second      // between two ticks that change nothing
+)
+
+// Leader finds out what a leader has to order. It remembers what it has judged, so that a call costs only what has changed. Use a new one for each term;
+// the zero value is ready.
+type Leader struct {
+	state  *State
+	due    time.Time // deadline of state
+	ticked time.Time // time of the last tick
+	judged map[string]judgedReport
+}
+
+// judgedReport is the report of a vantage that was judged last.
+type judgedReport struct {
+	report *Report
+	fresh  bool
+}
+
+// Next returns the events to order now, without index and time: the verdicts that new reports have changed, and a tick when the deadline of the state is reached.
+// Call it again after the state or a report has changed, and at wake at the latest.
+//
+// now is the time by the clock that stamps reports. eventTime is the time that a new event would get, which is later if a former leader's clock was ahead.
+func (l *Leader) Next(s *State, reports []*Report, now, eventTime time.Time) (events []Event, wake time.Time) {
+	targets, wake := l.changedTargets(s, reports, now)
+	if len(targets) > 0 {
+		if verdicts := s.Judge(targets, reports, now); len(verdicts) > 0 {
+			events = append(events, Event{Kind: EventVerdicts, Verdicts: verdicts})
+		}
+	}
+	if l.state != s {
+		l.state, l.due = s, s.Deadline()
+	}
+	switch next := l.ticked.Add(minTickInterval); {
+	case l.due.IsZero():
+	case l.due.After(eventTime):
+		wake = earlier(wake, l.due)
+	case next.After(now):
+		wake = earlier(wake, next)
+	default:
+		l.ticked, events = now, append(events, Event{Kind: EventTick})
+	}
+	return events, wake
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// changedTargets returns the targets whose votes may have changed, and the time when the next report gets too old.
+func (l *Leader) changedTargets(s *State, reports []*Report, now time.Time) (targets []TargetID, wake time.Time) {
+	wake = now.Add(maxLeaderSleep)
+	maxAge := cmp.Or(s.SpecWithoutServices().Quorum.MaxAge, DefaultMaxAge)
+	next := make(map[string]judgedReport, len(reports))
+	for _, r := range reports {
+		h := judgedReport{r, now.Sub(r.At) <= maxAge}
+		if h.fresh {
+			wake = earlier(wake, r.At.Add(maxAge+1))
+		}
+		next[r.Vantage] = h
+		switch was := l.judged[r.Vantage]; {
+		case was == h:
+		case was.fresh != h.fresh:
+			for _, o := range r.Opinions {
+				targets = append(targets, o.Target)
+			}
+			fallthrough // also the targets that are no longer in the report
+		case h.fresh:
+			targets = append(targets, ChangedOpinions(was.report, r)...)
+		}
+	}
+	l.judged = next
+	switch {
+	case l.state == nil || !sameVoters(l.state, s) || l.state.Format() != s.Format():
+		targets = targets[:0]
+		for _, t := range s.Targets() {
+			targets = append(targets, t.ID)
+		}
+		return targets, wake
+	case !s.SameServices(l.state):
+		for n := range ChangedServices(l.state, s) {
+			if v := s.Service(n); v != nil {
+				for i := range v.Endpoints {
+					for _, u := range v.Endpoints[i].Checks {
+						targets = append(targets, v.Endpoints[i].Target(u).ID)
+					}
+				}
+			}
+		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets), wake
+}
+
+// sameVoters reports whether two states have the same vantages and the same quorum. Otherwise every verdict may change.
+func sameVoters(a, b *State) bool {
+	return a.SameServices(b) || a.SpecWithoutServices().Quorum == b.SpecWithoutServices().Quorum && slices.Equal(a.SpecWithoutServices().Vantages, b.SpecWithoutServices().Vantages)
+}

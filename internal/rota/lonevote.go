@@ -1,0 +1,56 @@
+package rota
+
+import "slices"
+
+// A vantage doubts itself only against others: what a quorum sees alike is true, however much it is. With a majority, one vantage changes no verdict
+// anyway. But with a smaller quorum, a vantage whose network is broken could keep every endpoint from coming back.
+
+const (
+	loneFailuresShare = 0.8 // of the targets that another vantage sees up
+	loneFailuresLeast = 10  // targets; with fewer, the way to some hosts may be broken for clients too
+)
+
+// LoneFailuresReason is why a vantage has no vote on a target.
+const LoneFailuresReason = "it alone sees most targets fail, so the fault may be its own"
+
+// discountLoneVote takes the vote from a vantage that is the only one to see the target down, if it alone sees most targets fail. The vantage keeps
+// its vote on all others.
+func (b *voteCounter) discountLoneVote() {
+	if need, _ := b.quorum.Needed(b.voices); need != 1 { // otherwise one vote counts for nothing, and this would only cost time
+		return
+	}
+	isDown := func(v Vote) bool { return v.Status == Down }
+	i := slices.IndexFunc(b.votes, isDown)
+	if i < 0 || slices.ContainsFunc(b.votes[i+1:], isDown) || !slices.ContainsFunc(b.votes, func(v Vote) bool { return v.Status == Up }) {
+		return
+	}
+	v := &b.votes[i]
+	alone, known := b.alone[v.Vantage]
+	if !known {
+		if alone = aloneSeesMostFail(slices.Clone(b.vantages), i); b.alone == nil {
+			b.alone = map[string]bool{}
+		}
+		b.alone[v.Vantage] = alone
+	}
+	if alone {
+		*v = Vote{Vantage: v.Vantage, Site: v.Site, Reason: LoneFailuresReason}
+	}
+}
+
+// aloneSeesMostFail reports whether the vantage at a position sees most of the targets down that others see up.
+func aloneSeesMostFail(all []voter, at int) bool {
+	upElsewhere, downHere := 0, 0
+	for _, o := range all[at].opinions {
+		for i := range all {
+			if i == at {
+				continue
+			}
+			if other := all[i].opinion(o.Target); other != nil && other.Status == Up {
+				upElsewhere++
+				downHere += oneIf(o.Status == Down)
+				break
+			}
+		}
+	}
+	return downHere >= loneFailuresLeast && float64(downHere) >= loneFailuresShare*float64(upElsewhere)
+}

@@ -1,0 +1,135 @@
+package rota
+
+import (
+	"cmp"
+	"slices"
+)
+
+// healthView gives the health with which a rule counts the endpoints.
+type healthView func(*Candidate) Status
+
+// priorityState is what is known of the endpoints of one priority in one address family.
+type priorityState struct {
+	priority uint16
+	up, down int  // down: without those of lost sites
+	enough   bool // are up
+	free     bool // it can serve without the endpoints that min_hold delays
+}
+
+func comparePriorities(a, b priorityState) int { return cmp.Compare(a.priority, b.priority) }
+
+// enoughUp reports whether so many endpoints that are up reach fail_open_below.
+func (f *family) enoughUp(up, down int) bool {
+	// Without the conversion, some machines would combine multiplication and subtraction and round differently.
+	need := float64(f.safety.FailOpenBelow*float64(up+down)) - 1e-9
+	return up > 0 && float64(up) >= need
+}
+
+// assessPriorities finds out which sites are lost, and the state of each priority.
+func (f *family) assessPriorities() {
+	lost := f.lostSites((*Candidate).effectiveHealth)
+	anyHeld := false
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		m.SiteLost = m.effectiveHealth() == Down && f.isLost(i, lost)
+		anyHeld = anyHeld || m.Health == Up && f.held(m)
+	}
+	f.priorities = f.countPriorities(f.priorities, (*Candidate).effectiveHealth, lost)
+	withoutHeld := f.priorities
+	if anyHeld {
+		stillDown := func(m *Candidate) Status {
+			if m.Health == Up && f.held(m) {
+				return Down
+			}
+			return m.effectiveHealth()
+		}
+		withoutHeld = f.countPriorities(nil, stillDown, f.lostSites(stillDown))
+	}
+	for i := range f.priorities {
+		x := &f.priorities[i]
+		if x.free = withoutHeld[i].enough; f.format < 7 {
+			x.free = withoutHeld[i].up > 0
+		}
+	}
+}
+
+// countPriorities returns the state of each priority that has endpoints, the best first, and without free. It may use the memory of parts.
+func (f *family) countPriorities(parts []priorityState, health healthView, lost map[siteKey]bool) []priorityState {
+	parts = parts[:0] // one for each sequence of candidates with the same priority
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		if f.takenOut(i) || m.Cause == CauseUnexpected {
+			continue
+		}
+		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
+			parts = append(parts, priorityState{priority: m.Priority})
+		}
+		switch x, h := &parts[len(parts)-1], health(m); {
+		case h == Up:
+			x.up++
+		case h == Down && !f.isLost(i, lost):
+			x.down++
+		}
+	}
+	slices.SortFunc(parts, comparePriorities)
+	all := parts[:0]
+	for _, part := range parts {
+		if last := len(all) - 1; last >= 0 && all[last].priority == part.priority {
+			all[last].up += part.up
+			all[last].down += part.down
+		} else {
+			all = append(all, part)
+		}
+	}
+	for i := range all {
+		all[i].enough = f.enoughUp(all[i].up, all[i].down)
+	}
+	return all
+}
+
+// priorityState returns the state of a priority; the zero value if it has no endpoints.
+func (f *family) priorityState(priority uint16) priorityState {
+	return findPriority(f.priorities, priority)
+}
+
+func findPriority(all []priorityState, priority uint16) priorityState {
+	if i, ok := slices.BinarySearchFunc(all, priorityState{priority: priority}, comparePriorities); ok {
+		return all[i]
+	}
+	return priorityState{}
+}
+
+// priorityChoice says which priority serves.
+type priorityChoice struct {
+	priority      uint16
+	afterFailback uint16 // the one that would serve after EventFailback
+}
+
+// healthyPriority returns the priority that serves, and false if there is none.
+func (f *family) healthyPriority() (priorityChoice, bool) {
+	if f.common != nil {
+		return *f.common, true
+	}
+	return choosePriority(f.failedOverTo, f.priorities)
+}
+
+// choosePriority chooses among the priorities that have enough endpoints up in each of these families, and returns false if there is none.
+// It prefers failedOverTo, unless that is 0; then the best one that is free in each; then the best one.
+func choosePriority(failedOverTo uint16, families ...[]priorityState) (c priorityChoice, found bool) {
+	stays, foundFree := false, false
+	for _, x := range families[0] {
+		enough, free := x.enough, x.free
+		for _, other := range families[1:] {
+			y := findPriority(other, x.priority)
+			enough, free = enough && y.enough, free && y.free
+		}
+		if enough && (!found || free && !foundFree) {
+			c, found, foundFree = priorityChoice{x.priority, x.priority}, true, free
+		}
+		stays = stays || enough && failedOverTo != 0 && x.priority == failedOverTo
+	}
+	if stays {
+		c.priority = failedOverTo
+	}
+	return c, found
+}

@@ -1,0 +1,71 @@
+package rota
+
+import "slices"
+
+// replacedEndpoints returns the endpoints that serve on although they were removed from the configuration: they were up, no configured endpoint
+// works, and some were never up. So an edit to wrong addresses, or to hosts that are not running yet, costs no clients.
+//
+// While health cannot change, no new endpoint can become up, so an edit counts at once.
+func (f *family) replacedEndpoints() []Candidate {
+	if f.format < 7 || f.up > 0 || f.hasNoAnswerYet() || f.stillWorks() {
+		return nil
+	}
+	anyNew := false
+	f.eachKept(func(m *Candidate) { anyNew = anyNew || !m.proven() })
+	if !anyNew {
+		return nil
+	}
+	var out []Candidate
+	configured := indexCandidates(&FamilyPick{Candidates: f.candidates})
+	for _, m := range f.prev.Candidates {
+		if m.Serves() && m.Health == Up && (!f.frozen || m.Cause == CauseReplaced) && configured.find(m.Address) == nil {
+			out = append(out, Candidate{Address: m.Address, Health: Up, Cause: CauseReplaced, Weight: m.Weight, Priority: m.Priority})
+		}
+	}
+	return out
+}
+
+// serveReplaced makes the answer of the replaced endpoints. It is a panic once a configured endpoint is down.
+func (f *family) serveReplaced() Mode {
+	f.eachKept(func(m *Candidate) {
+		if m.Step, m.Cause = StepEligible, CauseWaiting; m.Health == Down {
+			m.Cause = CauseDown
+		}
+	})
+	f.candidates = append(f.candidates, f.replaced...)
+	f.dropOverLimit()
+	for i := len(f.endpoints); i < len(f.candidates); i++ {
+		f.candidates[i].Cause = CauseReplaced
+	}
+	if f.down > 0 {
+		return ModeKeep
+	}
+	return ModeNormal
+}
+
+// ServesReplaced reports whether the answer has only addresses that were removed from the configuration, because no configured endpoint is up yet.
+func (p *FamilyPick) ServesReplaced() bool {
+	n := len(p.Candidates)
+	return n > 0 && p.Candidates[n-1].Cause == CauseReplaced // they are the last ones
+}
+
+// withoutReplaced returns the pick for other name servers: the configured endpoints of the best priority. Those servers have the old addresses
+// already, and keep them (BasisNeverUp) unless a person releases the name.
+func (p *FamilyPick) withoutReplaced(service Name, policy Policy) *FamilyPick {
+	out := *p
+	out.Candidates = slices.DeleteFunc(slices.Clone(p.Candidates), func(m Candidate) bool { return m.Cause == CauseReplaced })
+	for i := range out.Candidates {
+		if m := &out.Candidates[i]; m.Cause.Origin() != ByPerson && !m.proven() {
+			m.Step = StepKept
+		}
+	}
+	best := out.bestPriority()
+	var in []*Candidate
+	for i := range best.Candidates {
+		if m := &best.Candidates[i]; m.Serves() {
+			in = append(in, m)
+		}
+	}
+	dropByHash(service, in, policy.MaxInAnswer())
+	return best
+}

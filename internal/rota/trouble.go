@@ -1,0 +1,76 @@
+package rota
+
+import (
+	"slices"
+	"time"
+)
+
+// TroubleGap is the longest time between two failures that belong to one trouble.
+const TroubleGap = time.Minute
+
+// noteFailure copies from old what is known of the last failure of an endpoint, and notes a new one.
+func (f *family) noteFailure(m, old *Candidate, s *endpointState) {
+	if old != nil && (!old.New || m.New) { // the time before it was first up is no failure
+		m.Fell, m.Flaps, m.Unreachable = old.Fell, old.Flaps, old.Unreachable
+	}
+	if m.Health != Down {
+		return
+	}
+	if s.health == Down {
+		m.Unreachable = s.unreachable
+	}
+	if old != nil && old.Health == Down && !m.Fell.IsZero() {
+		return
+	}
+	fell := f.now
+	if since := s.since.Round(0).UTC(); s.health == Down && !since.IsZero() && since.Before(fell) { // it may have failed during a freeze
+		fell = since
+	}
+	planned := s.override != nil || old != nil && old.Health == Draining
+	m.Fell, m.Flaps = fell, f.countFlaps(m, fell, planned)
+}
+
+// answerBeforeTrouble returns which endpoints served before the trouble began in which the last one failed. It returns nil if an endpoint still works,
+// or if there was a panic even before.
+//
+// When no endpoint passes, the checks tell nothing. The last answer would have only the endpoints that happened to be probed last.
+func (f *family) answerBeforeTrouble() func(*Candidate) bool {
+	if f.format < 7 || f.up > 0 || f.stillWorks() || f.policy.ExpectUp > 0 {
+		return nil
+	}
+	// Endpoints that were never up count only if all are such: rota has started during the trouble.
+	var proven []time.Time
+	f.eachKept(func(m *Candidate) {
+		if m.Health == Down && !m.New {
+			proven = append(proven, m.Fell)
+		}
+	})
+	inTrouble := func(m *Candidate) bool { return m.Health == Down }
+	if len(proven) > 0 {
+		began := troubleBegan(proven)
+		inTrouble = func(m *Candidate) bool { return m.Health == Down && !m.New && !m.Fell.Before(began) }
+	} else if f.unknown > 0 {
+		return nil
+	}
+	before := func(m *Candidate) Status {
+		if inTrouble(m) {
+			return Up
+		}
+		return m.Health
+	}
+	choice, ok := choosePriority(f.failedOverTo, f.countPriorities(nil, before, f.lostSites(before)))
+	if !ok {
+		return nil
+	}
+	return func(m *Candidate) bool { return m.Priority == choice.priority && inTrouble(m) }
+}
+
+// troubleBegan returns the first failure of the trouble that has the last one. It sorts failures.
+func troubleBegan(failures []time.Time) time.Time {
+	slices.SortFunc(failures, time.Time.Compare)
+	i := len(failures) - 1
+	for i > 0 && failures[i].Sub(failures[i-1]) <= TroubleGap {
+		i--
+	}
+	return failures[i]
+}
