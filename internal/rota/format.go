@@ -49,13 +49,14 @@ func (e *Event) Format() int {
 		return 5
 	case e.Kind == EventTold, e.Kind == EventResolve, e.Planned, e.Instruction != nil && (e.Instruction.Verb == VerbRemove || e.Instruction.Verb == VerbKeep),
 		e.Spec != nil && (len(e.Spec.Maintenance) > 0 || slices.ContainsFunc(e.Spec.Services, needsFormat4) || e.Spec.has((*Check).needsFormat4)),
+		e.Spec != nil && slices.ContainsFunc(e.Spec.Registers, func(r RegisterTemplate) bool { return needsFormat4(r.Service) }),
 		e.Discovered != nil && (e.Discovered.Leave || slices.ContainsFunc(e.Discovered.Services, needsFormat4) ||
 			(&Spec{Services: e.Discovered.Services}).has((*Check).needsFormat4)):
 		return 4
 	case e.Kind == EventDiscover, e.Spec != nil && e.Spec.has(func(c *Check) bool { return c.AcceptRefused }):
 		return 3
 	case e.Author != "", e.Guarded, e.Kind == EventRestore && stacked(e.Overrides), e.Spec != nil && (e.Spec.has((*Check).SendsFrom) || e.Spec.namesAgents()),
-		e.Kind == EventJoin, e.Kind == EventAuthority, len(e.Keys) > 0:
+		e.Kind == EventJoin, e.Kind == EventAuthority, len(e.Keys) > 0, slices.ContainsFunc(e.Removed, func(r Removed) bool { return r.GivenUp }):
 		return 2
 	}
 	return 1
