@@ -263,7 +263,7 @@ func violation(f file, imp string) string {
 		return ""
 	case slices.Contains(apiUsers[mine], theirs):
 		return ""
-	case mine == "sim" || mine == "node" || mine == "demo":
+	case mine == "sim" || mine == "scenario" || mine == "node" || mine == "demo":
 		return "" // they connect the packages
 	case f.test && testOnly[module+"/internal/"+theirs] != "":
 		return ""

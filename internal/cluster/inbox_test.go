@@ -108,7 +108,7 @@ func sendRegularly(d time.Duration, vs ...*vantage) {
 		for _, v := range vs {
 			v.must()
 		}
-		time.Sleep(reportInterval)
+		time.Sleep(rota.ReportInterval)
 	}
 	vs[0].settle()
 }
@@ -509,7 +509,7 @@ func TestDuplicateVantage(t *testing.T) {
 		twin.must()
 		v[0].refused(v[0].pack(), ErrReplay) // may have been under way
 		for range 4 {
-			time.Sleep(reportInterval)
+			time.Sleep(rota.ReportInterval)
 			twin.must()
 			err := v[0].send()
 			if !errors.Is(err, ErrDuplicateSender) && !errors.Is(err, ErrReplay) {
@@ -526,10 +526,10 @@ func TestDuplicateVantage(t *testing.T) {
 		if n := strings.Count(b.said.String(), "report refused"); n > 9 {
 			b.Errorf("%d lines", n)
 		}
-		time.Sleep(reportInterval)
+		time.Sleep(rota.ReportInterval)
 		twin.must()
 		st, _ = in.Stats()
-		if got := time.Since(st[0].DuplicateSeen); got != reportInterval {
+		if got := time.Since(st[0].DuplicateSeen); got != rota.ReportInterval {
 			b.Errorf("last seen twice %v ago", got)
 		}
 	})

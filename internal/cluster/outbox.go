@@ -10,13 +10,10 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// How often a vantage reports.
+// Times of a report that fails.
 const (
-	reportInterval    = 10 * time.Second       // even if nothing has changed
-	minReportInterval = 500 * time.Millisecond // between two reports
-	reportGather      = 50 * time.Millisecond  // changes within this time are sent together
-	reportTimeout     = 5 * time.Second        // of one report
-	reportRetry       = time.Second            // pause after a failure; doubled each time, up to reportInterval
+	reportTimeout = 5 * time.Second // of one report
+	reportRetry   = time.Second     // pause after a failure; doubled each time, up to rota.ReportInterval
 )
 
 // Outbox sends the reports of one vantage to the leader: when they change, regularly when they do not, and at once to a
@@ -71,9 +68,9 @@ func (p *schedule) due(now time.Time, s delivery) (bool, time.Time) {
 	case p.lastAt.IsZero() || s.leader != p.last.leader:
 		return true, now
 	}
-	next := p.lastAt.Add(reportInterval)
+	next := p.lastAt.Add(rota.ReportInterval)
 	if p.failures > 0 {
-		next = p.lastAt.Add(min(reportRetry<<min(p.failures-1, 10), reportInterval))
+		next = p.lastAt.Add(min(reportRetry<<min(p.failures-1, 10), rota.ReportInterval))
 	}
 	switch {
 	case s.sameContent(p.last):
@@ -84,8 +81,8 @@ func (p *schedule) due(now time.Time, s delivery) (bool, time.Time) {
 	// After a failure, a changed report waits for the next try. New targets do not wait: they may have been the reason
 	// for the failure.
 	if !p.changed.IsZero() && (p.failures == 0 || !s.sameTargets(p.last)) {
-		soon := p.changed.Add(reportGather)
-		if free := p.lastAt.Add(minReportInterval); free.After(soon) {
+		soon := p.changed.Add(rota.ReportGather)
+		if free := p.lastAt.Add(rota.MinReportInterval); free.After(soon) {
 			soon = free
 		}
 		if soon.Before(next) {

@@ -285,7 +285,7 @@ func TestOutboxToInbox(t *testing.T) {
 			v.hold(rota.Down, 0)
 			p.report.store(mustRead(b, v.table, v.pack()))
 		}
-		time.Sleep(minReportInterval)
+		time.Sleep(rota.MinReportInterval)
 		b.want(0, rota.Down)
 		cancel()
 		wg.Wait()

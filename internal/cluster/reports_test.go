@@ -90,7 +90,7 @@ func TestReportsReachTheLeader(t *testing.T) {
 		f := m.follower()
 		before = m.sent.Load()
 		vs[f.name].say(st, rota.Down)
-		time.Sleep(3 * minReportInterval)
+		time.Sleep(3 * rota.MinReportInterval)
 		if got := m.sent.Load() - before; got < 1 || got > 2 {
 			t.Errorf("%d reports after a change", got)
 		}

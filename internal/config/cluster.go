@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -231,12 +230,6 @@ func (b *builder) healthagent(n, agents *node) {
 	b.c.Healthagent = h
 }
 
-// uplinkTiming is how the uplink is watched, whatever the services' checks do: one failure counts, and a second passes between
-// questions, so that a node knows that it is cut off before an opinion on a service turns, which takes several failures.
-var uplinkTiming = rota.Timing{
-	Interval: time.Second, FastInterval: time.Second, Timeout: time.Second, Fall: 1, Rise: 2, OK: 1,
-}
-
 // uplink reads how this node finds out that it is cut off.
 func (b *builder) uplink(n *node) {
 	if n == nil {
@@ -264,7 +257,7 @@ func (s *scope) uplinkChecks(n *node) []rota.Target {
 			continue
 		}
 		asked := *use.Check
-		asked.Name, asked.Timing = asked.Describe(), uplinkTiming
+		asked.Name, asked.Timing = asked.Describe(), rota.UplinkTiming()
 		t := rota.NewTarget(addr, asked)
 		if at, twice := seen[t.ID]; twice {
 			s.b.fail(c.at, "", "%s: %s appears twice: first at %s", s.what, uplinkURL(t), at.as(c.at))

@@ -123,7 +123,7 @@ func TestCluster(t *testing.T) {
 
 func TestVantage(t *testing.T) {
 	target := func(a string, c rota.Check) rota.Target {
-		c.Timing = uplinkTiming
+		c.Timing = rota.UplinkTiming()
 		return rota.NewTarget(netip.MustParseAddr(a), c)
 	}
 	pem := func(h Healthagent) *Healthagent {

@@ -51,7 +51,7 @@ func TestEntryCountsLikeStreak(t *testing.T) {
 				t.Fatalf("%+v, want %+v", is, want)
 			}
 			e.setStreak(c, is)
-			e.opinion, opinion = nextOpinion(e.opinion, was, is), nextOpinion(opinion, whole, want)
+			e.opinion, opinion = e.opinion.Next(was, is), opinion.Next(whole, want)
 			if *e.opinion != *opinion {
 				t.Fatalf("opinion %+v, want %+v", e.opinion, opinion)
 			}

@@ -41,7 +41,7 @@ func (p *Prober) LastProbes(id rota.TargetID) (LastProbes, bool) {
 	switch last := &out.Streak.Last; last.Status {
 	case rota.Up:
 		last.Class, last.Took = rota.ClassOK, e.took.rounded().Duration()
-	case rota.Down, e.opinion.Status: // then the opinion has the reason of this result, see nextOpinion
+	case rota.Down, e.opinion.Status: // then the opinion has the reason of this result, see Opinion.Next
 		last.Class, last.Reason = e.opinion.Class, e.opinion.Reason
 	}
 	return out, e.lastObserved != 0

@@ -6,38 +6,11 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// nextOpinion returns the opinion after an observation; the same pointer if nothing in it has changed. The reason is
-// that of the observation that changed the status, of the last failure, or of the success that reset the failure count.
-// The weight is that of the last success.
-func nextOpinion(last *rota.Opinion, was, is rota.Streak) *rota.Opinion {
-	o := is.Last
-	next := *last
-	next.Status, next.Since = is.Status, is.Since
-	switch {
-	case is.Status != was.Status,
-		o.Status == rota.Down,
-		is.Status == rota.Unknown,
-		was.Failures > 0 && is.Failures == 0:
-		next.Class, next.Reason = o.Class, o.Reason
-	}
-	switch {
-	case next.Status != rota.Up:
-		next.Weight = 0
-	case o.Status == rota.Up:
-		next.Weight = rota.RoundWeight(last.Weight, o.Weight)
-	}
-	if next.Status == last.Status && next.Class == last.Class && next.Reason == last.Reason && next.Weight == last.Weight {
-		return last
-	}
-	changed := next // declared here, so that an unchanged opinion needs no memory
-	return &changed
-}
-
 // updateOpinion sets the opinion of an entry after an observation; was and is are the streaks before and after it. It
 // also counts the changes of opinions, and how often a success has reset the failures of a target that stayed up. The
 // caller holds the prober's mu.
 func (s *scheduler) updateOpinion(e *entry, was, is rota.Streak) {
-	if next := nextOpinion(e.opinion, was, is); next != e.opinion {
+	if next := e.opinion.Next(was, is); next != e.opinion {
 		next.Reason = s.reasons.intern(next.Reason)
 		if next.Status != e.opinion.Status {
 			s.changedOpinions = append(s.changedOpinions, next)

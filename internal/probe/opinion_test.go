@@ -299,7 +299,7 @@ func TestNextOpinion(t *testing.T) {
 		o, s, moved := &rota.Opinion{}, rota.Streak{}, false
 		for _, x := range c.in {
 			next := s.Observe(x, timing)
-			n := nextOpinion(o, s, next)
+			n := o.Next(s, next)
 			moved, o, s = n != o, n, next
 		}
 		if got := fmt.Sprintf("%v %s %s", o.Status, o.Class, o.Reason); got != c.want || moved != c.new {

@@ -55,7 +55,7 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	if !pending && streak.Last.Status != rota.Unknown && e.state != nil {
 		e.state.rateLimit.onlyRegular = false
 	}
-	useFast := !e.lazy && pending && streak.Last.Status != rota.Unknown && !e.onlyRegular()
+	useFast := !e.lazy && streak.Urgent(t) && !e.onlyRegular()
 	if s.pacer.setFast(e, useFast); useFast {
 		fast := int64(s.pacer.fastInterval(t))
 		return max(s.betweenSlots(e, began+jittered(fast), fast), now)

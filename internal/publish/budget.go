@@ -22,7 +22,7 @@ func (l *limiter) nextRelease() time.Time {
 
 // budget counts the removals for one MaxChange.
 type budget struct {
-	out   int // records that were removed within MaxChange.Per and have not come back, without those that an operator took out
+	out   int // records that were removed within MaxChange.Per and have not come back, as far as they count
 	base  int // records that the DNS had within MaxChange.Per
 	allow int // maximum of out; -1: no limit
 
@@ -39,7 +39,7 @@ func (l *limiter) budget(m rota.MaxChange) *budget {
 			continue
 		}
 		b.base++
-		if !l.byPerson(r) {
+		if l.counts(r) {
 			b.out++
 			if next := at.Add(m.Per); b.next.IsZero() || next.Before(b.next) {
 				b.next = next
@@ -56,10 +56,13 @@ func (l *limiter) budget(m rota.MaxChange) *budget {
 	return b
 }
 
-// countRemoved returns how many records a change removes, without those that an operator took out.
+// counts reports whether the removal of a record counts for max_change.
+func (l *limiter) counts(r record) bool { return !l.explained[r] && !l.byPerson(r) }
+
+// countRemoved returns how many removals of a change count.
 func (l *limiter) countRemoved(c rota.Change) (n int) {
 	for _, x := range c.Removed() {
-		if !l.byPerson(record{c.Key(), x}) {
+		if l.counts(record{c.Key(), x}) {
 			n++
 		}
 	}

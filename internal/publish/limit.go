@@ -17,13 +17,13 @@ type HeldChange = rota.HeldChange
 // and perhaps some old ones.
 //
 // There are three limits: min_published for each address family, max_sites, and max_change. For max_change each
-// record uses the limit of its own service, and all removals in the zone count. The limits do not apply to endpoints
+// record uses the limit of its own service, and all removals in the zone count, unless they have few causes. The limits do not apply to endpoints
 // that an operator has taken out by an override, or to names that an operator has released by an apply. When a CNAME
 // replaces the addresses of a name, all of them are removed or none.
 func (d desire) limit(p ZonePlan, have Reading, left removals, now time.Time) ZonePlan {
 	waits := p.Held
 	p.Held = []HeldChange{}
-	l := limiter{desire: d, have: indexOf(have.Sets), recentRemovals: left, now: now, budgets: map[rota.MaxChange]*budget{}}
+	l := limiter{desire: d, have: indexOf(have.Sets), recentRemovals: left, now: now, budgets: map[rota.MaxChange]*budget{}, siteOf: map[rota.Name]map[string]string{}}
 	if !slices.ContainsFunc(p.Changes, func(c rota.Change) bool { return len(c.Removed()) > 0 }) {
 		p.Held = waits
 		return p
@@ -38,6 +38,7 @@ func (d desire) limit(p ZonePlan, have Reading, left removals, now time.Time) Zo
 		units = append(units, changes)
 	}
 	l.rankSites(units)
+	l.explainRemovals(p.Changes)
 	slices.SortStableFunc(units, func(a, b []rota.Change) int { return cmp.Compare(l.rank(a), l.rank(b)) })
 	p.Changes = []rota.Change{}
 	for _, u := range units {
@@ -77,7 +78,9 @@ type limiter struct {
 	total          int // records of rota in the DNS
 	removed        int // records that this plan removes
 	budgets        map[rota.MaxChange]*budget
-	sites          map[string]int // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
+	siteOf         map[rota.Name]map[string]string // by address, as far as needed
+	explained      map[record]bool                 // removals with so few causes that max_change does not count them
+	sites          map[string]int                  // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
 }
 
 // rank orders names: first those that an operator has released, because they are removed in any case, then those that
@@ -205,10 +208,12 @@ func (l *limiter) recordsToKeep(c rota.Change) (keep []string, why string) {
 			held(x, fmt.Sprintf("min_published is %d, and only %d would be left; rota apply --force releases it", s.MinPublished, len(c.New.Data)))
 		case !l.siteAllows(r, s):
 			held(x, l.whySites(s))
-		case !l.fits(b, 1):
+		case !l.explained[r] && !l.fits(b, 1):
 			held(x, l.whyBudget(s.MaxChange))
 		default:
-			l.removed++
+			if !l.explained[r] {
+				l.removed++
+			}
 			if configured {
 				spare--
 			}

@@ -14,14 +14,11 @@ import (
 func (d desire) member(r record) *rota.Candidate {
 	sel := d.state.Selection(r.key.Name)
 	a, err := netip.ParseAddr(r.data)
-	if sel == nil || err != nil {
+	if sel == nil || err != nil || a.Is4() != (r.key.Type == rota.TypeA) {
 		return nil
 	}
-	members := sel.Family(r.key.Type).Candidates
-	for i := range members {
-		if members[i].Address == a {
-			return &members[i]
-		}
+	if m := sel.Candidate(a); m != nil && m.Cause != rota.CauseReplaced {
+		return m
 	}
 	return nil
 }
@@ -39,40 +36,28 @@ func (l *limiter) crowdedOut(r record) bool {
 	return i >= 0 && len(l.wants[i].Set.Data) >= rota.MaxAnswer && !slices.Contains(l.wants[i].Set.Data, r.data)
 }
 
-func byPerson(m *rota.Candidate) bool {
-	if m == nil {
-		return false
-	}
-	switch m.Cause {
-	case rota.CauseDrained, rota.CauseMaintenance, rota.CauseForcedDown:
-		return true
-	}
-	return false
-}
+func byPerson(m *rota.Candidate) bool { return m != nil && m.Cause.Origin() == rota.ByPerson }
 
 // byHealth reports whether the endpoint was taken out because of its health.
 func byHealth(m *rota.Candidate) bool {
-	if m == nil || m.Serves() {
-		return false
-	}
-	switch m.Cause {
-	case rota.CauseDown, rota.CauseAnnounced, rota.CauseHeld, rota.CauseNotLastGood, rota.CausePriorityLost:
-		return true
-	}
-	return false
+	return m != nil && !m.Serves() && m.Cause.Origin() == rota.ByHealth
 }
 
 // site returns the site of the endpoint of a record.
 func (l *limiter) site(r record) string {
-	a, err := netip.ParseAddr(r.data)
-	if v := l.state.Service(r.key.Name); v != nil && err == nil {
-		for _, e := range v.Endpoints {
-			if e.Address == a {
-				return e.Site
+	sites, known := l.siteOf[r.key.Name]
+	if !known {
+		sites = map[string]string{}
+		if v := l.state.Service(r.key.Name); v != nil {
+			for _, e := range v.Endpoints {
+				if e.Site != "" {
+					sites[e.Address.String()] = e.Site
+				}
 			}
 		}
+		l.siteOf[r.key.Name] = sites
 	}
-	return ""
+	return sites[r.data]
 }
 
 // rankSites ranks the sites for max_sites. Sites where health has already removed records come first, then those with

@@ -53,6 +53,12 @@ const (
 	unnoticed = 5 * time.Second
 )
 
+// UplinkTiming is the timing of uplink checks. One failure counts, so a vantage knows that it is cut off before its opinion on an endpoint changes, which
+// takes several.
+func UplinkTiming() Timing {
+	return Timing{Interval: time.Second, FastInterval: time.Second, Timeout: time.Second, Fall: 1, Rise: 2, OK: 1}
+}
+
 // CutOff decides whether a vantage abstains because its uplink checks fail: down of its checks are down, and need must be up. which lists
 // those that are down.
 func CutOff(down, checks, need int, which string) Abstention {

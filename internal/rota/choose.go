@@ -308,6 +308,8 @@ func (f *family) run(againstFallback int) FamilyPick {
 			if f.prev.Mode.Panic() && m.Health == Down && !m.Fell.IsZero() { // the panic does not make its hold longer
 				m.Left = m.Fell
 			}
+		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && f.format >= 7: // its priority left a moment before it failed
+			m.Left = m.Fell
 		}
 	}
 	return p

@@ -28,6 +28,33 @@ type Opinion struct {
 	Weight uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: nothing was said
 }
 
+// Next returns the opinion after an observation; the same pointer if nothing in it has changed. The reason is
+// that of the observation that changed the status, of the last failure, or of the success that reset the failure count.
+// The weight is that of the last success.
+func (o *Opinion) Next(was, is Streak) *Opinion {
+	seen := is.Last
+	next := *o
+	next.Status, next.Since = is.Status, is.Since
+	switch {
+	case is.Status != was.Status,
+		seen.Status == Down,
+		is.Status == Unknown,
+		was.Failures > 0 && is.Failures == 0:
+		next.Class, next.Reason = seen.Class, seen.Reason
+	}
+	switch {
+	case next.Status != Up:
+		next.Weight = 0
+	case seen.Status == Up:
+		next.Weight = RoundWeight(o.Weight, seen.Weight)
+	}
+	if next.Status == o.Status && next.Class == o.Class && next.Reason == o.Reason && next.Weight == o.Weight {
+		return o
+	}
+	changed := next // declared here, so that an unchanged opinion needs no memory
+	return &changed
+}
+
 // weightStep is the step of weights in opinions, in percent. Measured weights always change a little, and each change of a verdict is an
 // event.
 const weightStep = 5
@@ -49,6 +76,13 @@ func RoundWeight(last, weight uint8) uint8 {
 func (o *Opinion) NotProbed() bool {
 	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == notProbed || o.Reason == "")
 }
+
+// When a vantage sends its report.
+const (
+	ReportInterval    = 10 * time.Second       // even if nothing has changed
+	MinReportInterval = 500 * time.Millisecond // between two reports
+	ReportGather      = 50 * time.Millisecond  // changes within this time are sent together
+)
 
 // Report has all opinions of one vantage, never only the changes. So the next report replaces a lost one.
 type Report struct {

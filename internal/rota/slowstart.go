@@ -80,7 +80,7 @@ func (f *family) handBack() {
 	}
 	for _, m := range standby {
 		high, low := bits.Mul64(missing, uint64(max(m.Weight, 1)))
-		takes, _ := bits.Div64(high, low, standbyWeight)
-		m.Step, m.Cause, m.Takes = StepKept, CauseHandingBack, max(takes, 1)
+		takes, rest := bits.Div64(high, low, standbyWeight)
+		m.Step, m.Cause, m.Takes = StepKept, CauseHandingBack, takes+min(rest, 1)
 	}
 }

@@ -72,6 +72,9 @@ func (s Streak) Pending(t Timing) bool {
 	return s.Failures > 0 || s.Successes > 0 || s.Last.At.IsZero()
 }
 
+// Urgent reports whether the next probe comes after the fast interval. A failure of the machine that probes is no reason for that.
+func (s Streak) Urgent(t Timing) bool { return s.Pending(t) && s.Last.Status != Unknown }
+
 // Slow reports whether the target has been down for SlowAfter without a success, so the next probe comes after the slow interval. It compares
 // the times of observations, which have monotonic readings, so a jump of the clock does not matter.
 func (s Streak) Slow() bool {

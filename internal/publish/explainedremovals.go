@@ -1,0 +1,96 @@
+package publish
+
+import (
+	"net/netip"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// max_change is there for a wrong file and a broken check. Both have many causes at once. One host, one site or one pool is one cause, however many
+// records it has in the zone.
+
+// explainRemovals finds the removals, planned and recent, that have too few causes for max_change to count them. Those by health are explained if
+// fewer than min_records sites and pools cause them, or no more than the share of all pools. Those by the configuration are explained if they are all of
+// one address.
+func (l *limiter) explainRemovals(planned []rota.Change) {
+	if l.state.Format() < 7 {
+		return
+	}
+	limit := rota.DefaultMaxChange()
+	var byHealth, byConfiguration []record
+	removedAddresses := map[string]bool{}
+	add := func(r record) {
+		switch m := l.member(r); {
+		case r.key.Type != rota.TypeA && r.key.Type != rota.TypeAAAA, !l.safety(r.key.Name).CountsCauses():
+		case m == nil, m.Cause == rota.CauseRemoved:
+			byConfiguration, removedAddresses[r.data] = append(byConfiguration, r), true
+		case m.Cause.Origin() == rota.ByHealth, m.Cause.Origin() == rota.ByPreference:
+			byHealth = append(byHealth, r)
+		}
+	}
+	for r, at := range l.recentRemovals {
+		if l.now.Sub(at) < limit.Per && !l.have.holds(r) {
+			add(r)
+		}
+	}
+	for _, c := range planned {
+		for _, x := range c.Removed() {
+			add(record{c.Key(), x})
+		}
+	}
+	l.explained = map[record]bool{}
+	explain := func(records []record) {
+		for _, r := range records {
+			l.explained[r] = true
+		}
+	}
+	if len(removedAddresses) == 1 {
+		explain(byConfiguration)
+	}
+	if l.haveFewCauses(byHealth, limit) {
+		explain(byHealth)
+	}
+}
+
+// haveFewCauses reports whether removals by health have few enough causes.
+func (l *limiter) haveFewCauses(removed []record, limit rota.MaxChange) bool {
+	sites, hosts := map[string]bool{}, map[netip.Addr]bool{}
+	for _, r := range removed {
+		// A host that answers and fails its check says nothing about its site.
+		if m, site := l.member(r), l.site(r); site != "" && (m.Unreachable || m.Health != rota.Down) {
+			sites[site] = true
+		} else {
+			hosts[m.Address] = true
+		}
+	}
+	if len(sites)+len(hosts) < limit.MinRecords {
+		return true // no need to look at the whole zone
+	}
+	poolOf, pools := l.pools()
+	failed := map[rota.Name]bool{}
+	for a := range hosts {
+		failed[poolOf[a]] = true
+	}
+	causes := len(sites) + len(failed)
+	return causes < limit.MinRecords || float64(causes) <= limit.Share*float64(pools)
+}
+
+// pools returns the pool of each endpoint in the zone, and how many there are. A pool is named by the first service that has the address.
+func (l *limiter) pools() (poolOf map[netip.Addr]rota.Name, count int) {
+	poolOf = map[netip.Addr]rota.Name{}
+	for wants := range byService(l.wants) {
+		v, known := l.state.Service(wants[0].Service), len(poolOf)
+		if v == nil {
+			continue
+		}
+		for _, e := range v.Endpoints {
+			if poolOf[e.Address] == "" {
+				poolOf[e.Address] = v.Name
+			}
+		}
+		if len(poolOf) > known {
+			count++
+		}
+	}
+	return poolOf, count
+}
