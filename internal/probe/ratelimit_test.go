@@ -56,7 +56,7 @@ func TestRequestLimitIsNoFailure(t *testing.T) {
 			fails func(time.Duration) bool
 			up    time.Duration // it must be up from then on
 		}{
-			{"at the start", nil, 25 * time.Second},
+			{"the first request is lost", once(-1), 25 * time.Second},
 			{"one request is lost", once(time.Minute), 25 * time.Second},
 			{"back after an hour", func(since time.Duration) bool { return since < time.Hour }, time.Hour + 60*time.Second},
 		} {

@@ -133,11 +133,8 @@ func keepIntervalAndSpread(t *testing.T, o Options) {
 			if at[0] > time.Second {
 				t.Fatalf("%s: first probe after %v, want within the fast interval", id, at[0])
 			}
-			// Rise is 2: one fast probe, then one at the slot, then the interval.
-			if gap := at[1] - at[0]; gap < 950*time.Millisecond || gap > 1050*time.Millisecond {
-				t.Errorf("%s: second probe after %v, want 1s ± 5 %%", id, gap)
-			}
-			for i := 3; i < len(at); i++ {
+			// The first success is enough, so one probe at the slot follows, then the interval.
+			for i := 2; i < len(at); i++ {
 				if gap := at[i] - at[i-1]; gap < 9500*time.Millisecond || gap > 10500*time.Millisecond {
 					t.Fatalf("%s: gap %v, want 10s ± 5 %%", id, gap)
 				}

@@ -11,7 +11,8 @@ import (
 
 // The measure compares what clients get with what somebody would answer who knew the truth. It uses nothing that rota has decided.
 //
-// Lost is the share of clients that get an address which does not serve, while another one does. Missing is the share of the right answer that clients
+// Lost is the share of clients that get an address which does not serve, or which a person has drained, while another one serves.
+// Missing is the share of the right answer that clients
 // do not get. Both are summed over time.
 
 const (
@@ -110,7 +111,7 @@ func (w *world) sharesAt(d *dns) shares {
 		}
 		var all, lost, found float64
 		for a, weight := range got {
-			if all += weight; !w.byAddress[a].serves() {
+			if all += weight; !w.byAddress[a].serves() || w.byAddress[a].drained {
 				lost += weight
 			}
 		}

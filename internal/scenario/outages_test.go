@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-var full = flag.Bool("full", false, "try 2,000 addresses with each number of nodes, and 10,000 random outages")
+var full = flag.Bool("full", false, "try 2,000 addresses in each outage and with each number of nodes, and 10,000 random outages")
 
 // outage is a story, with what must be true in it besides the measure.
 type outage struct {
@@ -154,9 +154,13 @@ var stories = []struct {
 	}},
 }
 
-// restart restarts rota. The time to notice begins again, after an election.
 func (w *world) restart() {
 	w.restartAll()
+	w.allowElection()
+}
+
+// allowElection lets the time to notice begin again, after an election.
+func (w *world) allowElection() {
 	extra := w.noticeTime() + 3*time.Second
 	for _, d := range w.dns {
 		d.allowed += w.sharesAt(d).lost * extra.Seconds()
@@ -385,6 +389,7 @@ func returnsCold(w *world) {
 	w.set(dead, main...)
 	w.wait(2 * time.Minute)
 	w.set(healthy, main...)
+	w.expectMissing(6 * time.Minute) // if another DNS has no room for all, the standby has some of it meanwhile
 	last, parts := 0.0, map[float64]bool{}
 	for range 5*60 + 20 {
 		w.wait(time.Second)
@@ -498,7 +503,7 @@ func settings(o outage) (all []setting) {
 	for _, vantages := range [][2]int{{1, 0}, {3, 0}, {5, 0}, {1, 2}} {
 		for _, size := range []int{20, 2, 2000} {
 			for _, silent := range []bool{false, true} {
-				if o.fixedSize && size != 20 || size == 2000 && !*full && (vantages[0] != 3 || silent) {
+				if o.fixedSize && size != 20 || size == 2000 && !*full && (vantages[0] != 3 || silent || !strings.HasSuffix(o.name, " fails")) {
 					continue
 				}
 				all = append(all, setting{nodes: vantages[0], agents: vantages[1], size: size, silent: silent, seed: uint64(7*len(all) + len(o.name))})

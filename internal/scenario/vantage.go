@@ -84,9 +84,11 @@ func (v *vantage) setTargets(targets []rota.Target) {
 		} else {
 			v.opinions[i] = opinions[p.position]
 		}
-		soon := p.ID == "" || p.Lazy && !t.Lazy
+		isNew, wakes := p.ID == "", p.Lazy && !t.Lazy
 		p.Target, p.position, v.targets[i] = t, i, p
-		if soon {
+		if isNew {
+			v.planProbe(p, time.Duration(p.offset*float64(t.Check.FastInterval)))
+		} else if wakes {
 			v.planProbe(p, v.untilSlot(p, t.Check.Interval))
 		}
 	}
