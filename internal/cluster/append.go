@@ -108,7 +108,7 @@ func (n *Node) Now() time.Time {
 	return now
 }
 
-// withDefaults sets the time and the actor of an event if they are missing.
+// withDefaults sets the time and the actor of an event if they are missing. It leaves out what older nodes neither know nor need.
 func (n *Node) withDefaults(e rota.Event) rota.Event {
 	if e.At.IsZero() {
 		e.At = n.Now()
@@ -117,7 +117,7 @@ func (n *Node) withDefaults(e rota.Event) rota.Event {
 	if e.Actor == "" {
 		e.Actor = n.name
 	}
-	return e
+	return n.State().ForAllNodes(e)
 }
 
 // AppendLocal is Append without forwarding: it returns ErrNotLeader when this node does not lead. It is for events that

@@ -438,6 +438,13 @@ func (s *scope) timing(at *node, name string, from []*node) rota.Timing {
 		}
 		t.SlowInterval = t.Interval
 	}
+	if len(s.layers) > 0 && expectsUp(s.layers[0]) && t.SlowInterval > t.Interval { // replicas are down for ever, and any of them may be promoted
+		if slow != nil && m <= len(from) { // written for the check or the service, not under defaults
+			s.b.warn(slow.at, "remove it", "%s: with expect_up and a slow_interval of %s, a new primary is seen late", s.what, formatDuration(t.SlowInterval))
+		} else {
+			t.SlowInterval = t.Interval
+		}
+	}
 	if iv != nil && t.Interval > 10*time.Minute {
 		s.b.warn(iv.at, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
 	}

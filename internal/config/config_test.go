@@ -161,7 +161,6 @@ func TestFullSaysOnlyNotSupportedYet(t *testing.T) {
 		"api: tls: acme",
 		"dns: dot", "dns: doh", "dns: geoip",
 		`zone "lb.example.org": dnssec`, `zone "lb.example.org": transfer`, `zone "lb.example.org": update`,
-		`service "shop.example.org": policy: failback`,
 		`service "api.lb.example.org": endpoints: place`, `service "api.lb.example.org": endpoints: capacity`,
 		`service "api.lb.example.org": endpoints: place`, `service "api.lb.example.org": endpoints: capacity`,
 		`service "api.lb.example.org": policy: place`, `service "api.lb.example.org": policy: stay`, `service "api.lb.example.org": policy: best_of`,

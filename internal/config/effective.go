@@ -47,7 +47,14 @@ func mapOf(kv ...any) *mapping {
 	return m
 }
 
+// unwritten describes a default that would mean something else if it were written. It becomes a comment.
+type unwritten string
+
 func (m *mapping) set(key string, value any) {
+	if text, ok := value.(unwritten); ok {
+		m.HeadComment += fmt.Sprintf("%s: %s\n", key, text)
+		return
+	}
 	m.Content = append(m.Content, scalarNode(key), valueNode(value))
 }
 

@@ -41,7 +41,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{rota.Endpoint{}, "endpointKeys", endpointKeys, []string{"Checks"}},
 		{rota.Service{}, "serviceKeys", slices.Concat(configuredKeys, serviceKeys), []string{"Name", "Endpoints", "ByName", "SameAs"}},
 		{rota.Policy{}, "policyKeys", policyKeys, nil},
-		{rota.Safety{}, "safetyKeys", safetyKeys, nil},
+		{rota.Safety{}, "safetyKeys", safetyKeys, []string{"FailOpenBelowSet", "MaxChangeSet"}},
 		{rota.MaxChange{}, "maxChangeKeys", maxChangeKeys, nil},
 		{rota.Quorum{}, "vantageKeys", vantageKeys, nil},
 		{RateLimit{}, "rateLimitKeys", rateLimitKeys, nil},

@@ -57,6 +57,8 @@ var notifyOn = []struct {
 	{"service_down", []string{"down"}, true},
 	{"service_panic", []string{"panic"}, true},
 	{"service_degraded", []string{"degraded"}, false},
+	{"too_many_up", []string{"unexpected"}, true},
+	{"failback_waits", []string{"failback"}, true},
 	{"publish_failed", []string{"failing"}, true},
 	{"change_held", []string{"held"}, true},
 	{"dns_differs", []string{"differs"}, true},

@@ -159,7 +159,8 @@ func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []ro
 	if len(v.Endpoints)+len(v.ByName) > 0 && !slices.ContainsFunc(v.Endpoints, checked) && !slices.ContainsFunc(v.ByName, checked) && !s.refused {
 		b.warn(e.at, "add check: https://{}/health or another", "service %q has no check: its endpoints always count as up", name.Short())
 	}
-	if v.Safety.MinPublished > len(v.Endpoints) && len(v.Endpoints) > 0 && len(v.ByName) == 0 {
+	b.policyFits(&v, n, what)
+	if v.Safety.MinPublished > len(v.Endpoints) && v.Policy.ExpectUp == 0 && len(v.Endpoints) > 0 && len(v.ByName) == 0 {
 		b.warn(n.get("safety").get("min_published").placeOr(e.at), "", "service %q: min_published %d is above its %d endpoints: health is never believed",
 			name.Short(), v.Safety.MinPublished, len(v.Endpoints))
 	}
@@ -184,6 +185,7 @@ func lastIfEqual[T comparable](last *[]T, next []T) []T {
 func (b *builder) common(v *rota.Service, n *node, what string, at place) {
 	v.Safety = b.safety(n.child("safety"), v.Safety)
 	b.readMap(serviceKeys, n, v)
+	b.againstExpectUp(v, n, what)
 	if n.has("check") && n.has("checks") {
 		b.fail(n.get("check").placeOr(at), "", "%s has both check and checks", what)
 	}
@@ -510,7 +512,7 @@ func (s *scope) use(n *node) (rota.Use, bool) {
 // has the name of the service in it.
 func (s *scope) justNamed(n *node) (rota.Use, bool) {
 	b := s.b
-	if b.part == nil || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].has(f.key) }) {
+	if b.part == nil || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].has(f.key) }) {
 		return s.named(n, n, nil)
 	}
 	if u, known := b.part.named[n.text]; known {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"math"
 	"net/netip"
 	"slices"
@@ -131,8 +132,17 @@ var policyKeys = []field{
 		shape: word("separate", "together"), bind: to(func(p *rota.Policy) any { return &p.Families }),
 	},
 	{
-		key: "failback", doc: "auto (default): a better tier is taken as soon as it is up.",
-		shape: word("auto", "manual"), later: unless("auto"),
+		key: "failback", doc: "automatic (default; also auto): a better priority is used as soon as it is up. manual: after a failover, not before rota failback.",
+		shape: word("automatic", "auto", "manual"),
+		bind: by(func(_ *scope, n *node, p *rota.Policy) {
+			if n.text == string(rota.FailbackManual) {
+				p.Failback = rota.FailbackManual
+			}
+		}, func(p *rota.Policy) any { return string(p.Failback) }),
+	},
+	{
+		key: "expect_up", doc: "So many endpoints of each address family pass the checks when all is well, such as the 1 primary of a database. Default: all.",
+		shape: integer(1, rota.MaxEndpoints), bind: to(func(p *rota.Policy) any { return &p.ExpectUp }),
 	},
 	{
 		key: "place", doc: "Prefer what is near the client.",
@@ -148,8 +158,17 @@ var safetyKeys = []field{
 		shape: integer(1, 10000), bind: to(func(s *rota.Safety) any { return &s.MinPublished }),
 	},
 	{
-		key: "fail_open_below", doc: "A smaller share up than this, per address family: health is not believed. Default: 50%.",
-		shape: percent, zero: true, bind: to(func(s *rota.Safety) any { return &s.FailOpenBelow }),
+		key: "fail_open_below", doc: "A smaller share up than this, per address family: health is not believed. Default: 50%, not counting a lost site.",
+		shape: percent, zero: true,
+		bind: by(func(_ *scope, n *node, s *rota.Safety) {
+			s.FailOpenBelow = percentOr(n, s.FailOpenBelow)
+			s.FailOpenBelowSet = s.FailOpenBelow == rota.DefaultSafety().FailOpenBelow // any other value shows by itself that it was written
+		}, func(s *rota.Safety) any {
+			if s.ExceptsLostSites() {
+				return unwritten(formatPercent(s.FailOpenBelow) + ", not counting a lost site")
+			}
+			return s.FailOpenBelow
+		}),
 	},
 	{
 		key: "on_all_down", doc: "What is answered then: keep (default), all, fallback or none.",
@@ -160,8 +179,18 @@ var safetyKeys = []field{
 		bind: inside(fallbackKeys, func(s *rota.Safety) any { return s }),
 	},
 	{
-		key: "max_change", doc: "What may leave a zone at once; the rest is held until a person says otherwise.", shape: object{fields: maxChangeKeys},
-		bind: inside(maxChangeKeys, func(s *rota.Safety) any { return &s.MaxChange }),
+		key: "max_change", doc: "What may leave a zone at once; the rest is held until a person says otherwise. Without this key, one host or site may always leave.",
+		shape: object{fields: maxChangeKeys},
+		bind: by(func(sc *scope, n *node, s *rota.Safety) {
+			sc.read(maxChangeKeys, []*node{n}, &s.MaxChange)
+			written := s.MaxChangeSet || slices.ContainsFunc(maxChangeKeys, func(f field) bool { return n.has(f.key) })
+			s.MaxChangeSet = written && s.MaxChange == rota.DefaultMaxChange()
+		}, func(s *rota.Safety) any {
+			if m := s.MaxChange; s.CountsCauses() {
+				return unwritten(fmt.Sprintf("{records: %s, per: %s, min_records: %d}, not counting one host or site", formatPercent(m.Share), formatDuration(m.Per), m.MinRecords))
+			}
+			return mapOf().write(maxChangeKeys, &s.MaxChange)
+		}),
 	},
 	{
 		key: "max_sites", doc: "Health may take the endpoints of at most so many sites out at once. Default: 0, no limit.", shape: integer(0, 10000), zero: true,

@@ -129,11 +129,13 @@ func (r *rrdnsdFile) convert() error {
 		d.fields.add("defaults", object{{"interval", every, ""}}, "probe_interval_ms: "+t.text)
 	}
 	if t := r.root.get("enable_fail_open"); t != nil {
-		share := map[string]scalar{"true": "50%", "false": "0%"}[t.text]
-		if share == "" {
+		switch t.text {
+		case "true": // rota's default, which makes no exception for a lost site if it is written
+		case "false":
+			d.fields.add("safety", object{{"fail_open_below", scalar("0%"), ""}}, "enable_fail_open: "+t.text)
+		default:
 			return r.errorf(t.line, "enable_fail_open is %s; want true or false", t)
 		}
-		d.fields.add("safety", object{{"fail_open_below", share, ""}}, "enable_fail_open: "+t.text)
 	} else {
 		d.differ("If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the same, add `safety: {fail_open_below: 0%%}`.")
 	}

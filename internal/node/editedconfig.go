@@ -51,7 +51,7 @@ func earlierMeaning(cfg *config.Config) (string, error) {
 		Spec   *rota.Spec
 		Agents []config.Agent
 		Nodes  bool
-	}{rest.With(services), cfg.Agents, cfg.NodesVote})
+	}{new(rest.With(services).Unmarked()), cfg.Agents, cfg.NodesVote})
 	return fmt.Sprintf("%x", sha256.Sum256(b)), err
 }
 
@@ -75,12 +75,16 @@ func (n *Node) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 		Services []byte
 		Agents   []config.Agent
 		Nodes    bool
-	}{rest, services.Sum[:], cfg.Agents, cfg.NodesVote})
+	}{rest.Unmarked(), services.Sum[:], cfg.Agents, cfg.NodesVote})
 	if err != nil {
 		return rota.ConfigHashes{}, err
 	}
-	sum := sha256.Sum256(b)
-	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint()}
+	templates, err := json.Marshal(rest.Registers)
+	if err != nil {
+		return rota.ConfigHashes{}, err
+	}
+	sum, marks := sha256.Sum256(b), sha256.Sum256(append(templates, services.Marks[:]...))
+	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
 	n.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
 }
@@ -156,12 +160,13 @@ type configDifference struct {
 	cfg      *config.Config
 	with     rota.Spec // in force, without services
 	services rota.ServiceList
+	lacks    bool // rota.State.LacksMarks
 	text     string
 }
 
 // isOf reports whether the comparison was with the configuration in force of this state.
 func (d *configDifference) isOf(st *rota.State) bool {
-	return d.services.Same(st.ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
+	return d.lacks == st.LacksMarks() && d.services.Same(st.ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
 }
 
 // whyConfigDiffers returns a text if this node's file differs from the configuration in force, or "".
@@ -174,13 +179,13 @@ func (n *Node) whyConfigDiffers() string {
 	if d := n.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
 		return d.text
 	}
-	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices()}
+	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices(), lacks: st.LacksMarks()}
 	rest, services, err := specOf(cfg)
 	if err != nil {
 		return ""
 	}
 	rest.Vantages = in.Vantages
-	if e, err := st.EventFor(rest, services); err == nil && e != nil {
+	if same, err := st.HasInForce(rest, services); err == nil && !same {
 		d.text = "the configuration file of this node differs from the configuration in force, which was edited on another node, restored, or read by another version of rota: " +
 			"copy that file to this node, or edit this file to put it in force"
 	}

@@ -32,7 +32,7 @@ func newKubernetesSources(cfg *config.Config) (*kubernetesSources, error) {
 	for _, from := range cfg.Kubernetes {
 		s, err := kube.New(kube.Options{
 			Source:     from,
-			Before:     func() []rota.Service { return k.before(from.Name) },
+			Before:     func() []rota.Service { return k.before(&from) },
 			Apply:      k.apply,
 			ParseCheck: func(text string) (*rota.Check, error) { return parseAnnotatedCheck(text, from.Timing) },
 		})
@@ -56,12 +56,13 @@ func parseAnnotatedCheck(pattern string, t rota.Timing) (*rota.Check, error) {
 }
 
 // before returns the services of a source that the state has.
-func (k *kubernetesSources) before(source string) []rota.Service {
+func (k *kubernetesSources) before(from *rota.KubernetesSource) []rota.Service {
 	n := k.node.Load()
 	if n == nil {
 		return nil
 	}
-	return servicesOf(n.raft.State(), source)
+	st := n.raft.State()
+	return st.AssumeMarks(servicesOf(st, from.Name), from.Service.Safety)
 }
 
 // apply orders the changes of a source.
@@ -75,6 +76,8 @@ func (k *kubernetesSources) apply(ctx context.Context, d rota.Discovered) error 
 // may name the same services, as when a block gets another name.
 func (n *Node) runSources(ctx context.Context) error {
 	return n.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		marks := n.raft.State().KnowsMarks()
+		g.Go(func() error { return n.untilMarksChange(ctx, marks) })
 		var read sync.WaitGroup
 		for _, f := range now.cfg.TargetFiles {
 			read.Add(1)

@@ -228,7 +228,7 @@ func (u *underLease) trouble() []string {
 // isPersonsOrder reports whether an event is an order that is confirmed only after it is stored for the next leader.
 func isPersonsOrder(k rota.EventKind) bool {
 	switch k {
-	case rota.EventOverride, rota.EventLift, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventRestore:
+	case rota.EventOverride, rota.EventLift, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventRestore, rota.EventFailback:
 		return true
 	}
 	return false

@@ -327,7 +327,7 @@ func (n *Node) Run(ctx context.Context) error {
 	)
 	parts = append(parts, part{"witness", n.dnsWatch.Run}, part{"dns watch", n.runDNSWatch})
 	if n.net != nil {
-		parts = append(parts, part{"configuration", n.applyEditedFile})
+		parts = append(parts, part{"configuration", n.applyEditedFile}, part{"written keys", n.markWrittenKeys})
 	}
 	if n.healthd != nil {
 		parts = append(parts, part{"healthagents", n.healthagents})

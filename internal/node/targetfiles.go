@@ -88,7 +88,7 @@ func (n *Node) readTargetFiles(ctx context.Context, from rota.FileSource, applie
 
 // changesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong.
 func changesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile) ([]rota.Discovered, []string) {
-	before := servicesOf(st, from.Name)
+	before := st.AssumeMarks(servicesOf(st, from.Name), from.Service.Safety)
 	now, troubles := discover.Services(from, files, discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
 	changes := rota.Differences(from.Name, before, now)
 	for i := range changes {

@@ -119,8 +119,11 @@ func TestReachesMore(t *testing.T) {
 }
 
 func TestEditedSince(t *testing.T) {
-	had := ConfigHashes{"a", "1"}
-	for now, want := range map[ConfigHashes]bool{had: false, {"a", "2"}: false, {"b", "1"}: false, {"b", "2"}: true} {
+	if older := (ConfigHashes{"a", "1", ""}); (ConfigHashes{"a", "2", "x"}).EditedSince(older) {
+		t.Error("an upgrade and a new comment count as an edit")
+	}
+	had := ConfigHashes{"a", "1", "x"}
+	for now, want := range map[ConfigHashes]bool{had: false, {"a", "2", "x"}: false, {"b", "1", "x"}: false, {"b", "2", "x"}: true, {"a", "2", "y"}: true} {
 		if now.EditedSince(had) != want {
 			t.Errorf("%+v after %+v: want edited %v", now, had, want)
 		}

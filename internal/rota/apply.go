@@ -120,6 +120,7 @@ func (t *transaction) apply(e Event) error {
 	}
 	switch e.Kind {
 	case EventSpec:
+		t.lacksMarks = false
 		switch {
 		case e.Edit != nil:
 			edited, err := t.edited(e.Edit)
@@ -159,6 +160,7 @@ func (t *transaction) apply(e Event) error {
 		t.lead, t.leasesSince = *e.Lead, t.now
 		switch {
 		case was < 7 && t.Format() >= 7:
+			t.lacksMarks = t.compiled().configured.n+len(t.compiled().spec.Registers) > 0
 			t.decideAll()
 		case was >= 7 && t.Format() < 7:
 			if err := t.forgetFormat7(); err != nil {
@@ -241,6 +243,7 @@ func (t *transaction) restore(e Event) error {
 	if err := t.applySpec(*e.Spec); err != nil {
 		return err
 	}
+	t.lacksMarks = e.LacksMarks && t.KnowsMarks()
 	t.overrides, t.weaker = pmap[EndpointID, *Override]{}, pmap[EndpointID, []*Override]{}
 	if err := t.restoreHosts(e.Registrations); err != nil {
 		return err

@@ -3,6 +3,7 @@ package rota
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 )
 
 // ConfigHashes identifies a version of the configuration. Meaning is a hash of what decisions depend on, without the node's own name and
@@ -10,12 +11,13 @@ import (
 type ConfigHashes struct {
 	Meaning string `json:"meaning"`
 	Files   string `json:"files"`
+	Marks   string `json:"marks,omitempty"` // a hash of the marks of written keys, which are not in Meaning; empty: from a version without them
 }
 
 // EditedSince reports whether somebody edited the files since had. Then both hashes differ. If only Meaning differs, a newer version of rota
 // reads the same files in another way.
 func (m ConfigHashes) EditedSince(had ConfigHashes) bool {
-	return m.Meaning != had.Meaning && m.Files != had.Files
+	return (m.Meaning != had.Meaning || had.Marks != "" && m.Marks != had.Marks) && m.Files != had.Files
 }
 
 // NeverHadOtherNodes reports whether the cluster has one member and never had another. Then no other configuration file can be newer.
@@ -26,8 +28,9 @@ func (s *State) NeverHadOtherNodes(members int) bool {
 // ListHash is a hash of the services in a list. It combines a hash of each service, so that the one of the next list costs only what has changed. The zero value is
 // that of an empty list.
 type ListHash struct {
-	Sum [sha256.Size]byte
-	of  ServiceList
+	Sum   [sha256.Size]byte // without the marks of written keys
+	Marks [sha256.Size]byte
+	of    ServiceList
 }
 
 // Of returns the hash of another list.
@@ -37,15 +40,24 @@ func (h ListHash) Of(next ServiceList) (ListHash, error) {
 			if v == nil {
 				continue
 			}
+			if hasMarks(v) {
+				toggle(&h.Marks, fmt.Append(nil, v.Name, v.Safety.FailOpenBelowSet, v.Safety.MaxChangeSet))
+				v.dropMarks() // of a copy
+			}
 			text, err := json.Marshal(v)
 			if err != nil {
 				return ListHash{}, err
 			}
-			for i, b := range sha256.Sum256(text) {
-				h.Sum[i] ^= b // the second time removes it
-			}
+			toggle(&h.Sum, text)
 		}
 	}
 	h.of = next
 	return h, nil
+}
+
+// toggle adds the hash of a text to a sum. The second time removes it.
+func toggle(sum *[sha256.Size]byte, text []byte) {
+	for i, b := range sha256.Sum256(text) {
+		sum[i] ^= b
+	}
 }

@@ -78,8 +78,9 @@ type Event struct {
 	Told        *Told          `json:"told,omitempty"`
 	Resolved    []ResolvedName `json:"resolved,omitempty"`
 	Failback    []Name         `json:"failback,omitempty"`
-	Frozen      *Freeze        `json:"frozen,omitempty"`     // of restore: the freeze in the backup
-	Instructed  []Instructed   `json:"instructed,omitempty"` // of restore: the releases in the backup
+	Frozen      *Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
+	Instructed  []Instructed   `json:"instructed,omitempty"`  // of restore: the releases in the backup
+	LacksMarks  bool           `json:"lacks_marks,omitempty"` // of restore: see State.LacksMarks
 }
 
 // Lead is the leader and its term. Terms only grow.

@@ -41,7 +41,7 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 // Format returns the oldest format that has everything in the event.
 func (e *Event) Format() int {
 	switch {
-	case e.Kind == EventFailback, slices.ContainsFunc(e.Verdicts, func(v Verdict) bool { return v.Unreachable }),
+	case e.Kind == EventFailback, e.LacksMarks, slices.ContainsFunc(e.Verdicts, func(v Verdict) bool { return v.Unreachable }),
 		e.Spec != nil && e.Spec.needsFormat7(), e.Edit != nil && e.Edit.needsFormat7(),
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat7):
 		return 7

@@ -6,9 +6,7 @@ import (
 )
 
 // needsFormat7 reports whether a service has settings that nodes before format 7 do not know.
-func needsFormat7(v Service) bool { return v.Safety.needsFormat7() || v.Policy.needsFormat7() }
-
-func (s Safety) needsFormat7() bool { return s.FailOpenBelowSet || s.MaxChangeSet }
+func needsFormat7(v Service) bool { return v.Safety.marked() || v.Policy.needsFormat7() }
 
 func (p Policy) needsFormat7() bool { return p.Failback != FailbackAutomatic || p.ExpectUp != 0 }
 
@@ -23,6 +21,7 @@ func (x *SpecEdit) needsFormat7() bool {
 
 // forgetFormat7 removes from the state what older nodes do not know, and decides the services again by their rules.
 func (t *transaction) forgetFormat7() error {
+	t.lacksMarks = false
 	for _, verdicts := range []*pmap[TargetID, *Verdict]{&t.verdicts, &t.frozenVerdicts} {
 		for id, v := range verdicts.all() {
 			if v.Unreachable {
@@ -56,7 +55,7 @@ func (t *transaction) forgetFormat7() error {
 }
 
 func (v *Service) forgetFormat7() {
-	v.Safety.FailOpenBelowSet, v.Safety.MaxChangeSet = false, false
+	v.dropMarks()
 	v.Policy.Failback, v.Policy.ExpectUp = FailbackAutomatic, 0
 }
 

@@ -5,7 +5,11 @@ import (
 )
 
 // StatusCounts says how many endpoints, or targets, have each status.
-type StatusCounts struct{ Up, Down, Draining, Unknown int }
+type StatusCounts struct {
+	Up, Down, Draining, Unknown int
+	ExpectedDown                int  // of Down: see Expectation.Down
+	TooFew                      bool // fewer are up than Policy.ExpectUp
+}
 
 // Add counts one endpoint or target.
 func (c *StatusCounts) Add(s Status) {
@@ -32,13 +36,15 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 	if sel == nil {
 		return health, 0
 	}
-	endpoints := v.indexed().endpoints
+	endpoints, expected := v.indexed().endpoints, v.Expectation(sel)
+	health.TooFew = expected.Missing() > 0
 	for _, all := range [][]Candidate{sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable} {
 		for i := range all {
 			if endpoints.findAt(i, all[i].Address) == nil { // it is no longer configured
 				continue
 			}
 			health.Add(all[i].Health)
+			health.ExpectedDown += oneIf(expected.Down(&all[i]))
 			if s.overrides.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++
 			}
@@ -61,7 +67,7 @@ func ServiceStatus(s *Selection, endpoints StatusCounts, overridden int) string 
 		return "panic"
 	case s.V4.Mode == ModeWarmup || s.V6.Mode == ModeWarmup:
 		return "warmup"
-	case endpoints.Up < endpoints.Total() || overridden > 0:
+	case endpoints.Up+endpoints.ExpectedDown < endpoints.Total() || endpoints.TooFew || overridden > 0 || len(s.Unexpected()) > 0:
 		return "degraded"
 	}
 	return "up"

@@ -17,6 +17,7 @@ type Snapshot struct {
 	OtherZones uint32         `json:"other_zones_serial,omitempty"` // 0: Serial
 	Spec       Spec           `json:"spec"`
 	SpecIndex  uint64         `json:"spec_index,omitempty"`
+	LacksMarks bool           `json:"lacks_marks,omitempty"`
 	Verdicts   []Verdict      `json:"verdicts"`
 	Overrides  []Override     `json:"overrides"` // the strictest of each endpoint
 	Weaker     []Override     `json:"weaker_overrides,omitempty"`
@@ -91,7 +92,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out.Keys, out.Joins, out.Told = s.keys, s.joins, s.told
 	out.Frozen, out.Instructed = s.freeze, s.instructed
 	out.Leftovers, out.LeasesSince, out.Discovered, out.Resolved = s.leftovers, s.leasesSince, s.discovered, s.resolved
-	out.Ended = s.ended
+	out.Ended, out.LacksMarks = s.ended, s.lacksMarks
 	out.Unmanaged = s.unmanaged
 	for _, h := range s.hosts {
 		out.Registrations = append(out.Registrations, h.Registration)

@@ -21,37 +21,63 @@ type SpecEdit struct {
 // EventFor returns an event that puts a configuration with these services in force, or nil if it is in force already. rest has no services. If another
 // configuration is put in force before the event is applied, the event may be refused with ErrSpecChanged.
 func (s *State) EventFor(rest Spec, services ServiceList) (*Event, error) {
+	x, err := s.editTo(rest, services, s.KnowsMarks())
+	switch {
+	case err != nil || x.isEmpty():
+		return nil, err
+	case s.Format() < 5 || x.changes >= services.Len():
+		return &Event{Kind: EventSpec, Spec: x.rest.With(x.services)}, nil
+	}
+	return &Event{Kind: EventSpec, Edit: x.edit(s.specIndex)}, nil
+}
+
+// specDifference is how much a configuration differs from the one in force.
+type specDifference struct {
+	old, services ServiceList
+	rest          Spec
+	restDiffers   bool
+	changes, set  int // services; of these, those that are not removed
+}
+
+// editTo compares a configuration, with or without its marks of written keys, with the one in force.
+func (s *State) editTo(rest Spec, services ServiceList, marks bool) (*specDifference, error) {
 	old, err := s.compiled().withoutResolved()
 	if err != nil {
 		return nil, err
 	}
-	changes, set := 0, 0
-	eachChange(old.configured, services.list, func(_, now *packedService) { changes, set = changes+1, set+oneIf(now != nil) })
+	if !marks {
+		rest = rest.Unmarked()
+		if services, err = services.unmarked(); err != nil {
+			return nil, err
+		}
+	}
+	d := &specDifference{old: ServiceList{old.configured}, services: services, rest: rest}
+	eachChange(old.configured, services.list, func(_, now *packedService) { d.changes, d.set = d.changes+1, d.set+oneIf(now != nil) })
 	a, err := json.Marshal(old.spec)
 	if err != nil {
 		return nil, err
 	}
 	b, err := json.Marshal(rest)
-	switch {
-	case err != nil:
-		return nil, err
-	case string(a) == string(b) && changes == 0:
-		return nil, nil
-	case s.Format() < 5 || changes >= services.Len():
-		return &Event{Kind: EventSpec, Spec: rest.With(services)}, nil
+	d.restDiffers = string(a) != string(b)
+	return d, err
+}
+
+func (d *specDifference) isEmpty() bool { return !d.restDiffers && d.changes == 0 }
+
+// edit returns the difference as an edit of the configuration that the event with this index put in force.
+func (d *specDifference) edit(of uint64) *SpecEdit {
+	x := &SpecEdit{Of: of, Services: slices.Grow([]Service(nil), d.set)}
+	if d.restDiffers {
+		x.Rest = new(d.rest)
 	}
-	x := &SpecEdit{Of: s.specIndex, Services: slices.Grow([]Service(nil), set)}
-	if string(a) != string(b) {
-		x.Rest = &rest
-	}
-	eachChange(old.configured, services.list, func(was, now *packedService) {
+	eachChange(d.old.list, d.services.list, func(was, now *packedService) {
 		if now == nil {
 			x.Gone = append(x.Gone, was.name)
 		} else {
 			x.Services = append(x.Services, *now.unpack())
 		}
 	})
-	return &Event{Kind: EventSpec, Edit: x}, nil
+	return x
 }
 
 // With returns a copy of the spec that has these services.

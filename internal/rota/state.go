@@ -29,6 +29,7 @@ type State struct {
 
 	spec       *compiled
 	specIndex  uint64                        // of the event that put the configuration in force, for SpecEdit.Of
+	lacksMarks bool                          // see LacksMarks
 	verdicts   pmap[TargetID, *Verdict]      // without Target, because many share one
 	overrides  pmap[EndpointID, *Override]   // the strictest of each endpoint, which counts
 	weaker     pmap[EndpointID, []*Override] // the others of each endpoint, the strictest first; no empty slices

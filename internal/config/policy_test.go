@@ -1,0 +1,87 @@
+package config
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// withPolicy returns a configuration with top-level keys, and a service of three endpoints with further keys.
+func withPolicy(top, service string) string {
+	return "dns: {listen: '127.0.0.1:53', zones: {example.org: {ns: [ns1.example.net]}}}\nchecks: {db: {type: tcp, port: 5432}}\n" + top +
+		"\nservices:\n  a.example.org: {endpoints: [192.0.2.1], check: db}\n  db.example.org: {endpoints: [192.0.2.1, 192.0.2.2, 192.0.2.3], check: db, " + service + "}\n"
+}
+
+// A default that a person writes makes no exception, at any level. The effective configuration has the same meaning as the file.
+func TestWrittenDefaults(t *testing.T) {
+	for _, c := range []struct {
+		top, service  string
+		sites, causes bool
+	}{
+		{"", "", true, true},
+		{"safety: {min_hold: 0s, max_change: {}}", "safety: {max_sites: 1}", true, true},
+		{"safety: {fail_open_below: 50%}", "safety: {max_sites: 1}", false, true},
+		{"safety: {fail_open_below: 20%}", "safety: {fail_open_below: 50%}", false, true},
+		{"safety: {max_change: {per: 10m}}", "safety: {max_change: {}}", true, false},
+		{"safety: {max_change: {records: 60%}}", "safety: {max_change: {records: 30%}}", true, false},
+		{"", "safety: {fail_open_below: 10%, max_change: {min_records: 3}}", false, false},
+	} {
+		file := parse(t, withPolicy(c.top, c.service))
+		for name, cfg := range map[string]*Config{"the file": file, "the effective configuration": parse(t, string(file.Effective()))} {
+			if s := cfg.Spec.Services[1].Safety; s.ExceptsLostSites() != c.sites || s.CountsCauses() != c.causes {
+				t.Errorf("%s of %q and %q: %+v", name, c.top, c.service, s)
+			}
+		}
+	}
+	if text := string(parse(t, withPolicy("", "")).Effective()); !strings.Contains(text, "# fail_open_below: 50%") || !strings.Contains(text, "# max_change: {records: 30%") {
+		t.Errorf("the defaults are not shown:\n%s", text)
+	}
+}
+
+func TestFailbackKey(t *testing.T) {
+	for word, want := range map[string]rota.Failback{"auto": rota.FailbackAutomatic, "automatic": rota.FailbackAutomatic, "manual": rota.FailbackManual} {
+		if got := parse(t, withPolicy("", "policy: {failback: "+word+"}")).Spec.Services[1].Policy.Failback; got != want {
+			t.Errorf("%s is read as %q", word, got)
+		}
+	}
+}
+
+// Replicas are down for ever, and must be checked as often as the primary. Other services with the same check keep their slow interval.
+func TestExpectUpChecksReplicasOften(t *testing.T) {
+	for _, c := range []struct {
+		top, service string
+		other, want  time.Duration
+	}{
+		{"", "", 30 * time.Second, 10 * time.Second},
+		{"defaults: {interval: 2s, slow_interval: 1m}", "", time.Minute, 2 * time.Second},
+		{"", "slow_interval: 20s", 30 * time.Second, 20 * time.Second},
+	} {
+		services := parse(t, withPolicy(c.top, "policy: {expect_up: 1}, "+c.service)).Spec.Services
+		for i, want := range []time.Duration{c.other, c.want} {
+			if got := services[i].Endpoints[0].Checks[0].Check.SlowInterval; got != want {
+				t.Errorf("%q and %q: %s has %v, want %v", c.top, c.service, services[i].Name, got, want)
+			}
+		}
+	}
+}
+
+func TestPolicyThatContradicts(t *testing.T) {
+	for _, c := range []struct{ top, service, want string }{
+		{"", "policy: {failback: manual}", "failback: manual has no effect: all endpoints have priority 1"},
+		{"", "policy: {expect_up: 1}, safety: {fail_open_below: 0%}", "fail_open_below has no effect with expect_up"},
+		{"", "policy: {expect_up: 1}, safety: {min_published: 2}", "min_published has no effect with expect_up"},
+		{"", "policy: {expect_up: 1}, slow_interval: 1m", "a new primary is seen late"},
+		{"safety: {on_all_down: all}", "policy: {expect_up: 1}", "clients also get the replicas"},
+		{"safety: {fail_open_below: 30%}", "policy: {expect_up: 3}", ""},
+	} {
+		got := said(parse(t, withPolicy(c.top, c.service)).Warnings)
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%q and %q: warnings %q, want %q", c.top, c.service, got, c.want)
+		}
+	}
+	if got := said(problems(t, withPolicy("", "policy: {expect_up: 4}"))); !strings.Contains(got, "expect_up is 4, and it has only 3 IPv4 endpoints") {
+		t.Errorf("more than there are: %s", got)
+	}
+}

@@ -1,0 +1,106 @@
+package rota
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// writtenFile returns a configuration with a service and a template, in which fail_open_below and max_change are written or not.
+func writtenFile(t *testing.T, written bool, ttl uint32) (Spec, ServiceList) {
+	v := Service{TTL: ttl, Safety: DefaultSafety(), Publish: []string{"bind"}}
+	v.Safety.FailOpenBelowSet, v.Safety.MaxChangeSet = written, written
+	rest := Spec{Registers: []RegisterTemplate{{Name: "vms", HostName: "{id}-{service}", ServiceName: "{service}.sky.example.org", Service: v, Endpoint: Endpoint{Weight: 1}}}}
+	v.Name, v.Endpoints = "www.example.org.", []Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}}
+	list, err := ListOf([]Service{v})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rest, list
+}
+
+// Written keys stop no upgrade, and count as soon as all nodes know them.
+func TestMarksOfWrittenKeys(t *testing.T) {
+	st := new(State)
+	apply := func(e Event) {
+		t.Helper()
+		if e = st.ForAllNodes(e); e.Format() > st.Format() {
+			t.Fatalf("an event %s of format %d in format %d", e.Kind, e.Format(), st.Format())
+		}
+		e.Index, e.At = st.Index()+1, time.Unix(1e9, 0)
+		next, err := st.Apply(e)
+		if err == nil {
+			st, err = Restore(next.Snapshot())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	lead := func(format int) { apply(Event{Kind: EventLead, Lead: &Lead{Node: "a", Term: 1, Format: format}}) }
+	event := func(e *Event, err error) *Event {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return e
+	}
+	marked := func() bool {
+		return st.Service("www.example.org.").Safety.FailOpenBelowSet && st.Spec().Registers[0].Service.Safety.MaxChangeSet
+	}
+	rest, list := writtenFile(t, true, 30)
+	whole := rest.With(list)
+	found := &Discovered{Source: "files", Services: list.Services()}
+	found.Services[0].Name = "found.example.org."
+
+	lead(6)
+	apply(Event{Kind: EventSpec, Spec: whole})
+	apply(Event{Kind: EventSpec, Edit: &SpecEdit{Of: st.specIndex, Services: whole.Services, Rest: &rest}})
+	apply(Event{Kind: EventDiscover, Discovered: found})
+	apply(Event{Kind: EventRestore, Spec: whole, LacksMarks: true})
+	if !hasMarks(&whole.Services[0]) || !hasMarks(&rest.Registers[0].Service) {
+		t.Error("the node's own configuration has lost its marks")
+	}
+	if event(st.EventFor(rest, list)) != nil || event(st.EventForMarks(rest, list)) != nil {
+		t.Error("the file differs from the configuration in force while older nodes run")
+	}
+	if d := Differences("files", st.AssumeMarks([]Service{st.Discovered()[0].Service}, found.Services[0].Safety), found.Services); d != nil {
+		t.Errorf("a source sees changes: %+v", d)
+	}
+
+	lead(7)
+	if event(st.EventForMarks(writtenFile(t, true, 60))) != nil {
+		t.Error("an older file is put in force")
+	}
+	e := event(st.EventForMarks(rest, list))
+	if e == nil {
+		t.Fatal("the marks are not added")
+	}
+	if apply(*e); !marked() {
+		t.Error("the marks are not in force")
+	}
+
+	apply(*event(st.EventFor(writtenFile(t, false, 30))))
+	if same, _ := st.HasInForce(rest, list); same || marked() || event(st.EventForMarks(rest, list)) != nil {
+		t.Error("a person removed the keys on one node, and another node brings them back or does not say that it differs")
+	}
+
+	apply(Event{Kind: EventRestore, Spec: new(whole.Unmarked()), LacksMarks: true})
+	if event(st.EventForMarks(rest, list)) == nil {
+		t.Error("the marks are not added to a backup of an older release")
+	}
+}
+
+// The hash that earlier releases stored stays the same, and a written key is an edit all the same.
+func TestHashOfWrittenKeys(t *testing.T) {
+	var hashes [2]ListHash
+	for i, written := range []bool{false, true} {
+		_, list := writtenFile(t, written, 30)
+		var err error
+		if hashes[i], err = hashes[i].Of(list); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if hashes[0].Sum != hashes[1].Sum || hashes[0].Marks == hashes[1].Marks {
+		t.Errorf("without the keys %x and %x, with them %x and %x", hashes[0].Sum, hashes[0].Marks, hashes[1].Sum, hashes[1].Marks)
+	}
+}
