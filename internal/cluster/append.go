@@ -68,6 +68,11 @@ func (n *Node) appendOnce(ctx context.Context, e rota.Event) (rota.Event, error)
 	if !ok || leader.Self {
 		return e, fmt.Errorf("append %s: %w", e.Kind, ErrNoLeader)
 	}
+	if n.net.Format != nil && n.net.Format(leader.ID) > 0 && n.formatOf(leader) < e.Format() { // it could not even read the event
+		if err := n.checkFormat(e); err != nil {
+			return e, fmt.Errorf("event %q: %w", e.Kind, err)
+		}
+	}
 	if !n.raftCalls.enter() {
 		return e, ErrClosed
 	}

@@ -93,10 +93,13 @@ func (s *State) HasInForce(rest Spec, services ServiceList) (bool, error) {
 
 // EventForMarks returns the event that adds the marks of a configuration to the one in force. It is nil if none are missing, or if the two differ in more.
 func (s *State) EventForMarks(rest Spec, services ServiceList) (*Event, error) {
+	if !s.lacksMarks {
+		return nil, nil
+	}
 	if same, err := s.HasInForce(rest, services); !same {
 		return nil, err
 	}
-	x, err := s.editTo(rest, services, s.lacksMarks)
+	x, err := s.editTo(rest, services, true)
 	if err != nil || x.isEmpty() {
 		return nil, err
 	}

@@ -75,8 +75,8 @@ func TestMarksOfWrittenKeys(t *testing.T) {
 	if e == nil {
 		t.Fatal("the marks are not added")
 	}
-	if apply(*e); !marked() {
-		t.Error("the marks are not in force")
+	if apply(*e); !marked() || event(st.EventForMarks(rest, list)) != nil {
+		t.Error("the marks are not in force, or the next node changes them")
 	}
 
 	apply(*event(st.EventFor(writtenFile(t, false, 30))))
