@@ -23,7 +23,7 @@ type HeldChange = rota.HeldChange
 func (d desire) limit(p ZonePlan, have Reading, left removals, now time.Time) ZonePlan {
 	waits := p.Held
 	p.Held = []HeldChange{}
-	l := limiter{desire: d, have: indexOf(have.Sets), recentRemovals: left, now: now, budgets: map[rota.MaxChange]*budget{}, siteOf: map[rota.Name]map[string]string{}}
+	l := limiter{desire: d, have: indexOf(have.Sets), recentRemovals: left, now: now, budgets: map[rota.MaxChange]*budget{}, names: map[rota.Name]*nameInLimit{}}
 	if !slices.ContainsFunc(p.Changes, func(c rota.Change) bool { return len(c.Removed()) > 0 }) {
 		p.Held = waits
 		return p
@@ -78,9 +78,9 @@ type limiter struct {
 	total          int // records of rota in the DNS
 	removed        int // records that this plan removes
 	budgets        map[rota.MaxChange]*budget
-	siteOf         map[rota.Name]map[string]string // by address, as far as needed
-	explained      map[record]bool                 // removals with so few causes that max_change does not count them
-	sites          map[string]int                  // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
+	names          map[rota.Name]*nameInLimit // as far as needed
+	explained      map[record]bool            // removals with so few causes that max_change does not count them
+	sites          map[string]int             // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
 }
 
 // rank orders names: first those that an operator has released, because they are removed in any case, then those that
@@ -97,14 +97,6 @@ func (l *limiter) rank(changes []rota.Change) int {
 		}
 	}
 	return 1
-}
-
-// safety returns the limits of the service, or the defaults for a registered host without a service.
-func (l *limiter) safety(name rota.Name) rota.Safety {
-	if v := l.state.Service(name); v != nil {
-		return v.Safety
-	}
-	return rota.DefaultSafety()
 }
 
 // limitName adds the changes of one name to the plan, as far as the limits allow.

@@ -11,8 +11,37 @@ import (
 )
 
 // member returns the endpoint of a record with the decision about it, or nil if no endpoint has this address.
-func (d desire) member(r record) *rota.Candidate {
-	sel := d.state.Selection(r.key.Name)
+func (d desire) member(r record) *rota.Candidate { return memberOf(d.state.Selection(r.key.Name), r) }
+
+// nameInLimit is what the limits look up for each record of a name. The state makes a new copy of it at each call.
+type nameInLimit struct {
+	selection *rota.Selection
+	safety    rota.Safety       // the defaults for a registered host without a service
+	sites     map[string]string // by address
+}
+
+func (l *limiter) name(n rota.Name) *nameInLimit {
+	if x := l.names[n]; x != nil {
+		return x
+	}
+	x := &nameInLimit{selection: l.state.Selection(n), safety: rota.DefaultSafety(), sites: map[string]string{}}
+	if v := l.state.Service(n); v != nil {
+		x.safety = v.Safety
+		for _, e := range v.Endpoints {
+			if e.Site != "" {
+				x.sites[e.Address.String()] = e.Site
+			}
+		}
+	}
+	l.names[n] = x
+	return x
+}
+
+func (l *limiter) member(r record) *rota.Candidate { return memberOf(l.name(r.key.Name).selection, r) }
+
+func (l *limiter) safety(n rota.Name) rota.Safety { return l.name(n).safety }
+
+func memberOf(sel *rota.Selection, r record) *rota.Candidate {
 	a, err := netip.ParseAddr(r.data)
 	if sel == nil || err != nil || a.Is4() != (r.key.Type == rota.TypeA) {
 		return nil
@@ -44,27 +73,13 @@ func byHealth(m *rota.Candidate) bool {
 }
 
 // site returns the site of the endpoint of a record.
-func (l *limiter) site(r record) string {
-	sites, known := l.siteOf[r.key.Name]
-	if !known {
-		sites = map[string]string{}
-		if v := l.state.Service(r.key.Name); v != nil {
-			for _, e := range v.Endpoints {
-				if e.Site != "" {
-					sites[e.Address.String()] = e.Site
-				}
-			}
-		}
-		l.siteOf[r.key.Name] = sites
-	}
-	return sites[r.data]
-}
+func (l *limiter) site(r record) string { return l.name(r.key.Name).sites[r.data] }
 
 // rankSites ranks the sites for max_sites. Sites where health has already removed records come first, then those with
 // the most removals in this plan.
 func (l *limiter) rankSites(units [][]rota.Change) {
 	l.sites = map[string]int{}
-	if !slices.ContainsFunc(l.wants, func(w rota.Want) bool { return l.safety(w.Service).MaxSites > 0 }) {
+	if !slices.ContainsFunc(units, func(changes []rota.Change) bool { return l.safety(changes[0].Key().Name).MaxSites > 0 }) {
 		return
 	}
 	for _, w := range l.wants {

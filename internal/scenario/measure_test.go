@@ -11,8 +11,7 @@ import (
 
 // The measure compares what clients get with what somebody would answer who knew the truth. It uses nothing that rota has decided.
 //
-// Lost is the share of clients that get an address which does not serve, or which a person has drained, while another one serves.
-// Missing is the share of the right answer that clients
+// Lost is the share of clients that get an address which does not serve, while another one does. Missing is the share of the right answer that clients
 // do not get. Both are summed over time.
 
 const (
@@ -36,7 +35,10 @@ type dns struct {
 	first  []netip.Addr
 }
 
-type shares struct{ lost, missing float64 }
+type shares struct {
+	lost, missing float64
+	drained       bool // clients get a host that a person has drained, while another one serves
+}
 
 // answer returns the weight of each address that clients get.
 func (w *world) answer(d *dns, name rota.Name, t rota.Type) map[netip.Addr]float64 {
@@ -111,9 +113,10 @@ func (w *world) sharesAt(d *dns) shares {
 		}
 		var all, lost, found float64
 		for a, weight := range got {
-			if all += weight; !w.byAddress[a].serves() || w.byAddress[a].drained {
+			if all += weight; !w.byAddress[a].serves() {
 				lost += weight
 			}
+			d.now.drained = d.now.drained || w.byAddress[a].drained
 		}
 		for _, h := range s.right {
 			if got[h.Address] > 0 {
@@ -146,14 +149,14 @@ func (w *world) wait(d time.Duration) {
 	for ; d > 0; d -= sampleEvery {
 		w.run.Advance(sampleEvery)
 		now := w.run.Now()
-		if w.measuring {
-			w.watched += sampleEvery
-		}
-		excused := w.excuse != nil && w.excuse()
-		if excused {
-			w.excused += sampleEvery
-			w.excusedUntil = now.Add(w.returnTime())
+		if w.excuse != nil && w.excuse() {
+			w.excusedUntil = now.Add(rota.DefaultTiming().SlowInterval + w.noticeTime()) // until a host that was down for long is probed
 			w.expectMissing(w.returnTime())
+		}
+		if w.sharesAt(w.dns[0]); w.measuring && slices.ContainsFunc(w.measured, func(s *service) bool { return len(s.right) > 0 }) {
+			if w.watched += sampleEvery; now.Before(w.excusedUntil) {
+				w.excused += sampleEvery
+			}
 		}
 		for _, dns := range w.dns {
 			s := w.sharesAt(dns)
@@ -164,6 +167,9 @@ func (w *world) wait(d time.Duration) {
 			dns.missing += s.missing * sampleEvery.Seconds()
 			if s.lost > 0 && now.After(w.lostUntil) {
 				w.failf("%s: %.0f %% of clients are still lost", dns.publisher, 100*s.lost)
+			}
+			if s.drained && now.After(w.lostUntil) {
+				w.failf("%s: clients still get a drained host", dns.publisher)
 			}
 			if s.missing > 1e-9 && now.After(w.missingUntil) {
 				w.failf("%s: %.0f %% of the right answer are still missing", dns.publisher, 100*s.missing)

@@ -32,7 +32,8 @@ func newRandomOutage(seed uint64, format int) *randomOutage {
 	r := rand.New(rand.NewPCG(seed, 1))
 	o := &randomOutage{random: r, stopped: map[string]bool{}}
 	o.world = newWorld(setting{nodes: oneOf(r, 1, 3, 3, 5), agents: oneOf(r, 0, 0, 2), silent: r.IntN(2) == 0, seed: seed, format: format})
-	siteNames := oneOf(r, []string{""}, []string{"ams"}, []string{"ams", "fra"}, []string{"ams", "fra"}, []string{"ams", "fra", "nyc"})
+	two, three := []string{"ams", "fra"}, []string{"ams", "fra", "nyc"}
+	siteNames := oneOf(r, []string{""}, []string{"ams"}, two, two, two, three, three, three)
 	pools := make([][]*host, oneOf(r, 1, 1, 1, 2, 5))
 	for i, name := range siteNames {
 		priority, size := uint16(1+r.IntN(i+1)), oneOf(r, 1, 1, 2, 3, 4, 8, 30/len(pools))
@@ -185,8 +186,8 @@ func TestRandomOutages(t *testing.T) {
 				}
 				watched, excused = watched+o.watched, excused+o.excused
 			}
-			t.Logf("for %v of %v nobody could know the truth, or a person had frozen the answers", excused, watched)
-			if count > 1 && excused > watched/3 {
+			t.Logf("for %v of the %v in which a host served, nobody could know the truth, or a person had frozen the answers", excused, watched)
+			if count > 1 && excused > watched/2 {
 				t.Error("too little was measured")
 			}
 		})
