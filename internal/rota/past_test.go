@@ -29,6 +29,7 @@ type pastCheck struct {
 func TestPastDoesNotCount(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &pastCheck{t: t, s: &State{}, now: epoch, withoutResult: map[TargetID]bool{}}
+		l.s, _ = l.s.Apply(Event{Index: 1, At: epoch, Kind: EventLead, Lead: &Lead{Format: rapid.SampledFrom([]int{1, NewestFormat}).Draw(t, "format")}})
 		for i := range 2 {
 			v := Service{Name: MustParseName(fmt.Sprintf("s%d.example.org", i)), TTL: 30, Publish: []string{"bind"}, Safety: DefaultSafety()}
 			for _, a := range pool[:rapid.IntRange(1, 5).Draw(t, "endpoints")] {

@@ -19,7 +19,7 @@ type referenceFamily struct {
 	still  time.Time // when the service was disabled, or zero
 }
 
-// TestReference compares the answers with those of a second implementation, written only from the rules in DESIGN.md. It has no steps,
+// TestReference compares the answers with those of a second implementation, of the rules of format 1, which a cluster with older nodes needs. It has no steps,
 // priorities, weights, holds, limits and fallbacks.
 func TestReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

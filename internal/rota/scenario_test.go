@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,9 +24,12 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 //	service NAME ADDRESS[,priority=N][,weight=N][,nocheck]… [fall_open P%] [min_published N] [hold D] [answers N] [on_all_down WORD] [fallback NAME] [ttl N] [slow_start D] [disabled]
 //	                                      further attributes: path=P (another path), also=P (a second check), alike (another interval), hasty (another timeout), monitor=ADDRESS, observe
 //	vantages NAME[@SITE]… [need Q] [of sites] [max_age D]
+//	format N                              of events from now on; a scenario that does not begin with it runs with the first format and with the newest
+//	old LINE, new LINE                    only with the first format, or only with the newest
+//	failback SERVICE                      for a service with the attribute manual; others: written (fail_open_below), expect_up N, max_sites N, together
 //	load                                  apply the services and vantages as an event
 //	at D LINE                             go to D after the start, then LINE
-//	verdict ADDRESS[/PATH] up|down|draining|unknown[/N]  of all services that ask it
+//	verdict ADDRESS[/PATH] up|down|unreachable|draining|unknown[/N]  of all services that ask it
 //	report VANTAGE ADDRESS=STATUS… | report VANTAGE abstain WHY ADDRESS=STATUS…      the report is packed and judged; new verdicts are an
 //	                                      event. ADDRESS may be all; STATUS may end in /N, a weight in percent
 //	judge                                 count the votes again, for example after a report expired
@@ -42,6 +46,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 //	expect split SERVICE N/M              N of M targets are up for one vantage and down for another
 //	expect outliers NAME… | none          vantages that contradict the others
 //	expect alltakenout|onlydownleft|kept SERVICE/ADDRESS…  the effect of draining these
+//	expect nothing of format 7            in the snapshot
 //	refuse LINE                           the line must give an error
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
@@ -55,21 +60,34 @@ func TestScenarios(t *testing.T) {
 		}
 		for _, story := range archive.Files {
 			t.Run(strings.TrimSuffix(filepath.Base(f), ".txtar")+"/"+story.Name, func(t *testing.T) {
-				w := &scenario{t: t, now: epoch, state: &State{}}
-				for i, line := range strings.Split(string(story.Data), "\n") {
-					line, _, _ = strings.Cut(line, "#")
-					if line = strings.TrimSpace(line); line == "" {
-						continue
-					}
-					w.line = fmt.Sprintf("%s:%s:%d: %s", filepath.Base(f), story.Name, i+1, line)
-					if err := w.do(line); err != nil {
-						t.Fatalf("%s\n\t%v", w.line, err)
-					}
+				text := string(story.Data)
+				if !strings.HasPrefix(text, "format ") {
+					playScenario(t, filepath.Base(f)+":"+story.Name, text, 1)
 				}
-				w.replay()
+				playScenario(t, filepath.Base(f)+":"+story.Name, text, NewestFormat)
 			})
 		}
 	}
+}
+
+func playScenario(t *testing.T, name, text string, format int) {
+	w := &scenario{t: t, now: epoch, state: &State{}}
+	if format > 1 {
+		if err := w.do(fmt.Sprint("format ", format)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		w.line = fmt.Sprintf("%s:%d: format %d: %s", name, i+1, w.state.Format(), line)
+		if err := w.do(line); err != nil {
+			t.Fatalf("%s\n\t%v", w.line, err)
+		}
+	}
+	w.replay()
 }
 
 // scenario is a running scenario.
@@ -141,7 +159,20 @@ func (w *scenario) do(line string) error {
 		if err != nil {
 			return err
 		}
-		return w.apply(Event{Kind: EventLead, Lead: &Lead{Node: args[0], Term: term}})
+		return w.apply(Event{Kind: EventLead, Lead: &Lead{Node: args[0], Term: term, Format: w.state.Lead().Format}})
+	case "format":
+		lead := w.state.Lead()
+		if _, err := fmt.Sscan(rest, &lead.Format); err != nil {
+			return err
+		}
+		return w.apply(Event{Kind: EventLead, Lead: &lead})
+	case "old", "new":
+		if (word == "new") != (w.state.Format() == NewestFormat) {
+			return nil
+		}
+		return w.do(rest)
+	case "failback":
+		return w.apply(Event{Kind: EventFailback, Failback: []Name{MustParseName(rest)}})
 	case "restart":
 		return w.restart()
 	case "refuse":
@@ -230,6 +261,14 @@ func parseService(args []string) (Service, error) {
 			v.Policy.SlowStart, err = time.ParseDuration(next())
 		case "together":
 			v.Policy.Families = FamiliesTogether
+		case "manual":
+			v.Policy.Failback = FailbackManual
+		case "written":
+			v.Safety.FailOpenBelowSet = true
+		case "expect_up":
+			v.Policy.ExpectUp, err = strconv.Atoi(next())
+		case "max_sites":
+			v.Safety.MaxSites, err = strconv.Atoi(next())
 		case "disabled":
 			v.Disabled = true
 		case "answers":
@@ -345,7 +384,7 @@ func sayingOf(text string) (s Status, weight uint8) {
 func (w *scenario) asked(address string) []Target {
 	address, path, one := strings.Cut(address, "/")
 	return slices.DeleteFunc(slices.Clone(w.state.Targets()), func(t Target) bool {
-		return t.Address.String() != address || t.Check.Port != 80 || one && t.Check.Path != "/"+path
+		return address != "all" && t.Address.String() != address || t.Check.Port != 80 || one && t.Check.Path != "/"+path
 	})
 }
 
@@ -356,8 +395,8 @@ func (w *scenario) verdict(args []string) error {
 	}
 	e := Event{Kind: EventVerdicts}
 	for _, t := range targets {
-		s, weight := sayingOf(args[1])
-		e.Verdicts = append(e.Verdicts, Verdict{Target: t.ID, Status: s, Weight: weight, Since: w.now, Need: 1, Votes: []Vote{
+		s, weight := sayingOf(strings.Replace(args[1], "unreachable", "down", 1))
+		e.Verdicts = append(e.Verdicts, Verdict{Target: t.ID, Status: s, Unreachable: args[1] == "unreachable", Weight: weight, Since: w.now, Need: 1, Votes: []Vote{
 			{Vantage: "ams1", Site: "ams", Status: s, Weight: weight, Class: ClassTimeout, Reason: "no answer in 3 s"},
 		}})
 	}
@@ -496,6 +535,11 @@ func (w *scenario) expect(args []string, rest string) error {
 		return nil
 	}
 	switch what {
+	case "nothing": // of format 7
+		if key := regexp.MustCompile(`"(unreachable|fell|flaps|site_lost|takes|failback|failed_over_to)":`).Find(snapshotBytes(w.t, w.state)); key != nil {
+			return fmt.Errorf("the state has %s", key)
+		}
+		return nil
 	case "A", "AAAA", "CNAME":
 		return same(w.told(what), slices.Concat(more)...)
 	case "weights": // ADDRESS=N of all serving endpoints, in hundredths of the weight

@@ -88,7 +88,8 @@ func (o *randomOutage) step() {
 	site, vantage := o.sites[at], oneOf(r, o.vantages...).Name
 	canOrder, kind := o.run.Leader() != "", r.IntN(14)
 	if kind <= 8 || !o.brokenAt.IsZero() {
-		defer func() { o.lastChange = o.run.Now() }()
+		o.lastChange = o.run.Now()
+		defer func() { o.lastChange = o.run.Now() }() // some steps take time
 	}
 	working := healthy
 	if !o.brokenAt.IsZero() {
@@ -126,6 +127,7 @@ func (o *randomOutage) step() {
 		}
 	case 11:
 		o.blind[vantage] = !o.blind[vantage]
+		o.mostFailures++ // with its vote, each other vantage can make a short failure count once more
 		o.tell("%s reaches no host: %v", vantage, o.blind[vantage])
 	case 12:
 		o.stop(vantage, !o.stopped[vantage] && r.IntN(2) == 0)
