@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage soak fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage soak outages fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
@@ -57,6 +57,9 @@ bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it i
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test` has a shorter one)
 	go test ./internal/probe -run=TestSoak -soak=10s -timeout=8h -v
+
+outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test` has a part)
+	go test ./internal/scenario -full -timeout=90m
 
 fuzz: ## every fuzz target for SECONDS=10
 	./test/fuzz $(SECONDS)
