@@ -526,7 +526,7 @@ func (p *Publisher) removals(zone rota.Name) removals {
 // Status is how a publisher stands.
 type Status struct {
 	Publisher    string       `json:"publisher"`
-	Leading      bool         `json:"leading"` // false: the other values are from the time when this node last led
+	Leading      bool         `json:"leading"` // false: the zones have only the counts of the term in which this node last led
 	Term         uint64       `json:"term,omitempty"`
 	DryRun       bool         `json:"dry_run,omitempty"` // it never writes
 	Frozen       string       `json:"frozen,omitempty"`  // why it writes nothing now
@@ -559,7 +559,7 @@ type ZoneStatus struct {
 	Lag          time.Duration `json:"lag_ns"`          // time from the last decision until its change was read again
 }
 
-// Status returns the present status.
+// Status returns the present status. After its term it says nothing about the DNS: another leader may have changed that since.
 func (p *Publisher) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -569,8 +569,14 @@ func (p *Publisher) Status() Status {
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zones)) {
 		z := p.zones[n].Status()
+		if !p.leading {
+			z = ZoneStatus{Zone: n, Reasons: []*Reason{}, Held: []HeldChange{}, Repairs: z.Repairs, Writes: z.Writes, Changes: z.Changes}
+		}
 		z.Notes = slices.Concat(NotesOf(p.o.Backend, n), z.Notes)
 		out.Zones = append(out.Zones, z)
+	}
+	if !p.leading {
+		return out
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zoneless)) {
 		r := *p.zoneless[n]
