@@ -126,6 +126,9 @@ func EventText(r rota.Record) string {
 			if len(d.Gone) > 0 {
 				out = append(out, d.Source+" no longer has "+humanize.Count(len(d.Gone), "service"))
 			}
+			if len(out) == 0 && len(d.Inputs) > 0 {
+				out = append(out, d.Source+" was read, and its services are the same")
+			}
 		}
 	case rota.EventResolve:
 		for _, r := range e.Resolved {

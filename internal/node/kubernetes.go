@@ -73,41 +73,78 @@ func (k *kubernetesSources) apply(ctx context.Context, d rota.Discovered) error 
 }
 
 // runSources runs the sources of the configuration in force. Services of sources that it no longer has are forgotten, but not before the files were read: they
-// may name the same services, as when a block gets another name.
+// may name the same services, as when a block gets another name. A source of which another node has had a newer block is left alone.
 func (n *Node) runSources(ctx context.Context) error {
 	return n.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
 		marks := n.raft.State().KnowsMarks()
 		g.Go(func() error { return n.untilMarksChange(ctx, marks) })
+		if err := n.noteBlocks(); err != nil {
+			g.Go(func() error { return err })
+			return
+		}
 		var read sync.WaitGroup
 		for _, f := range now.cfg.TargetFiles {
-			read.Add(1)
-			g.Go(func() error { n.readTargetFiles(ctx, f, sync.OnceFunc(read.Done)); return nil })
+			if !n.hasOlderBlock(f.Name) {
+				read.Add(1)
+				g.Go(func() error { n.readTargetFiles(ctx, f, sync.OnceFunc(read.Done)); return nil })
+			}
 		}
-		for _, name := range n.raft.State().Sources() {
+		for _, name := range sourcesIn(n.raft.State()) {
 			if !slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == name }) &&
-				!slices.ContainsFunc(now.cfg.TargetFiles, func(f rota.FileSource) bool { return f.Name == name }) {
-				g.Go(func() error { read.Wait(); n.endSource(ctx, name); return nil })
+				!slices.ContainsFunc(now.cfg.TargetFiles, func(f rota.FileSource) bool { return f.Name == name }) && !n.hasOlderBlock(name) {
+				g.Go(func() error {
+					read.Wait()
+					n.orderSource(ctx, "it is no longer configured", rota.Discovered{Source: name, Ended: true})
+					return nil
+				})
 			}
 		}
 		if now.kubernetes == nil {
 			return
 		}
 		for i, s := range now.kubernetes.sources {
-			g.Go(func() error { return s.Run(ctx, n.log.With("component", "kubernetes")) })
-			g.Go(func() error { n.writeKubernetesEvents(ctx, s, now.cfg.Kubernetes[i].Name); return nil })
+			if name := now.cfg.Kubernetes[i].Name; !n.hasOlderBlock(name) {
+				g.Go(func() error { return s.Run(ctx, n.log.With("component", "kubernetes")) })
+				g.Go(func() error { n.writeKubernetesEvents(ctx, s, name); return nil })
+				g.Go(func() error { n.keepBlockInForce(ctx, name); return nil })
+			}
 		}
 	})
 }
 
-// endSource forgets the services of a source that is no longer configured. During a freeze it waits.
-func (n *Node) endSource(ctx context.Context, name string) {
-	e := rota.Event{Kind: rota.EventDiscover, Actor: n.name, Reason: "it is no longer configured", Discovered: &rota.Discovered{Source: name, Ended: true}}
+// sourcesIn returns the sources that have services or a block in force.
+func sourcesIn(st *rota.State) []string {
+	out := slices.Clone(st.Sources())
+	for _, x := range st.SourceInputs() {
+		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
+			out = append(out, x.Source)
+		}
+	}
+	return out
+}
+
+// keepBlockInForce tells the other nodes that a source is configured, as soon as all of them can store that.
+func (n *Node) keepBlockInForce(ctx context.Context, source string) {
+	for block := n.editedSources.block(source); block.Hash != "" && ctx.Err() == nil; {
+		changed := n.raft.Changed()
+		if inputs := newInputs(n.raft.State(), block); len(inputs) > 0 {
+			n.orderSource(ctx, "it is configured", rota.Discovered{Source: source, Inputs: inputs})
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		}
+	}
+}
+
+// orderSource appends that a source was added to the configuration, or removed from it. During a freeze it waits.
+func (n *Node) orderSource(ctx context.Context, reason string, d rota.Discovered) {
 	for {
-		_, err := n.raft.Append(ctx, e)
+		_, err := n.raft.Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: n.name, Reason: reason, Discovered: &d})
 		if err == nil || clock.Pause(ctx, 10*time.Second, nil) != nil {
 			return
 		}
-		n.log.Warn("the services of a source that is no longer configured are still there", "source", name, "err", err)
+		n.log.Warn("a change of the discover blocks is not in force yet", "source", d.Source, "because", reason, "err", err)
 	}
 }
 
@@ -133,7 +170,7 @@ func (k *kubernetesSources) unread(st *rota.State) string {
 		return ""
 	}
 	for _, s := range k.sources {
-		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Sources(), now.Source) {
+		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Sources(), now.Source) && !k.node.Load().hasOlderBlock(now.Source) {
 			return now.Source
 		}
 	}

@@ -60,6 +60,7 @@ type Node struct {
 	selfReports   *cluster.SelfReports
 	hostNames     *discover.Names
 	fileTroubles  fileTroubles
+	editedSources editedSources
 	prober        *probe.Prober
 	dns           *nameserver.Server // nil: answers no queries
 	dnsWatch      *dnsWatch
@@ -327,7 +328,7 @@ func (n *Node) Run(ctx context.Context) error {
 	)
 	parts = append(parts, part{"witness", n.dnsWatch.Run}, part{"dns watch", n.runDNSWatch})
 	if n.net != nil {
-		parts = append(parts, part{"configuration", n.applyEditedFile}, part{"written keys", n.markWrittenKeys})
+		parts = append(parts, part{"configuration", n.applyEditedFile}, part{"written keys", n.markWrittenKeys}, part{"edits of sources", n.watchSourceEdits})
 	}
 	if n.healthd != nil {
 		parts = append(parts, part{"healthagents", n.healthagents})

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,7 @@ type quickNode struct {
 	name    string
 	address string // of the cluster port
 	dir     string
+	text    string // its configuration, in place of the shared one; guarded by the mu of the cluster
 
 	running atomic.Pointer[Node] // nil: it is stopped
 	stop    context.CancelFunc
@@ -155,7 +157,7 @@ func newQuickCluster(t *testing.T, dir, text string, more func() prometheus.Coll
 	return c
 }
 
-// config is the configuration of a node.
+// config is the configuration of a node, with its name for {node}.
 func (m *quickNode) config() (*config.Config, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
@@ -166,7 +168,7 @@ publish:
   bind: {type: rfc2136, servers: 192.0.2.53, zone: %[4]s, proof: {servers: 192.0.2.53}}
   slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
   trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
-%[5]s`, m.name, m.dir, m.address, quickZone, m.c.text), WithKinds(config.Options{}))
+%[5]s`, m.name, m.dir, m.address, quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), WithKinds(config.Options{}))
 }
 
 // bootstrap makes a cluster of the nodes and starts them.
@@ -363,7 +365,7 @@ func (m *quickNode) start() {
 		},
 	}
 	for _, part := range []func(context.Context) error{
-		n.watchFreezeFile, n.collector.Run, n.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.runDNSWatch, n.applyEditedFile, n.lead, n.notifier.Run,
+		n.watchFreezeFile, n.collector.Run, n.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.runDNSWatch, n.applyEditedFile, n.watchSourceEdits, n.lead, n.notifier.Run,
 	} {
 		m.parts.Go(func() { _ = part(ctx) }) // returns only when ctx ends
 	}

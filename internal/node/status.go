@@ -58,6 +58,7 @@ func (n *Node) trouble(s cluster.Status) []string {
 	}
 	out = append(out, n.hostNameTrouble()...)
 	out = append(out, n.fileTrouble()...)
+	out = append(out, n.sourceDifferences()...)
 	if u := n.environment.lease; u != nil {
 		out = append(out, u.trouble()...)
 	}

@@ -53,9 +53,18 @@ func (f *fileTroubles) all() []string {
 func (n *Node) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
 	defer applied()
 	defer n.fileTroubles.set(from.Name, "")
+	block := n.editedSources.block(from.Name)
 	for ctx.Err() == nil {
 		files, sources, missing := config.ReadTargets(from.Paths, config.Options{})
-		changes, troubles := changesOf(n.raft.State(), &from, files)
+		own := n.noteFiles(&from, files)
+		st := n.raft.State()
+		changes, troubles := changesOf(st, &from, files, own)
+		if inputs := newInputs(st, append([]rota.SourceInput{block}, own...)...); len(inputs) > 0 {
+			if len(changes) == 0 {
+				changes = []rota.Discovered{{Source: from.Name}}
+			}
+			changes[len(changes)-1].Inputs = inputs // in force when all changes are
+		}
 		if missing != nil {
 			troubles = append(strings.Split(missing.Error(), "\n"), troubles...)
 		}
@@ -80,16 +89,22 @@ func (n *Node) readTargetFiles(ctx context.Context, from rota.FileSource, applie
 			continue
 		}
 		applied()
-		looking, changed := context.WithCancel(ctx)
-		_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, false }, changed) // ends when the files have changed
-		changed()
+		awaitFiles(ctx, sources, func() bool { return n.raft.State().Format() != st.Format() }) // the state may take the versions of the files now
 	}
 }
 
-// changesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong.
-func changesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile) ([]rota.Discovered, []string) {
+// awaitFiles returns when files have changed, when again reports true, or when ctx ends.
+func awaitFiles(ctx context.Context, sources config.Sources, again func() bool) {
+	looking, changed := context.WithCancel(ctx)
+	defer changed()
+	_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, again() }, changed) // only the error of looking
+}
+
+// changesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
+// other nodes may have had newer ones.
+func changesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, []string) {
 	before := st.AssumeMarks(servicesOf(st, from.Name), from.Service.Safety)
-	now, troubles := discover.Services(from, files, discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
+	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
 	changes := rota.Differences(from.Name, before, now)
 	for i := range changes {
 		changes[i].Leave = true // whoever removes a service from a configuration keeps its records, too
@@ -136,7 +151,7 @@ func WithTargetFiles(cfg *config.Config, st *rota.State) (next *rota.State, miss
 		if none != nil {
 			missing = append(missing, strings.Split(none.Error(), "\n")...)
 		}
-		changes, wrong := changesOf(st, &cfg.TargetFiles[i], files)
+		changes, wrong := changesOf(st, &cfg.TargetFiles[i], files, nil)
 		troubles = append(troubles, wrong...)
 		for j := range changes {
 			if st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventDiscover, Discovered: &changes[j]}); err != nil {

@@ -71,6 +71,7 @@ func (t *transaction) discover(d *Discovered) error {
 	if err := t.useDiscovered(next, changed); err != nil {
 		return err
 	}
+	t.noteInputs(d)
 	if d.Ended || d.Leave {
 		t.rememberRemoved(&before)
 		return nil

@@ -13,6 +13,8 @@ type Discovered struct {
 	Gone     []Name    `json:"gone,omitempty"`     // services that no longer exist; publishers remove the records of DNS names
 	Leave    bool      `json:"leave,omitempty"`    // publishers keep the records of Gone, as with services that are removed from the configuration
 	Ended    bool      `json:"ended,omitempty"`    // the source was removed from the configuration; the records of its services stay, as with those of a file
+
+	Inputs []SourceInput `json:"inputs,omitempty"` // versions that come into force, without Index
 }
 
 // KubernetesSource says which Services of a Kubernetes cluster get addresses and names.

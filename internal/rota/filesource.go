@@ -45,6 +45,20 @@ func (f *FileSource) Reads(file string) bool {
 	return slices.ContainsFunc(f.Paths, func(p string) bool { return matchParts(strings.Split(p, "/"), parts) })
 }
 
+// NameOf returns the path of a file below the folder that all patterns have in common. It is the same on nodes that have the files in different folders.
+func (f *FileSource) NameOf(file string) string {
+	for patterns := slices.Clone(f.Paths); len(patterns) > 0; _, file, _ = strings.Cut(file, "/") {
+		folder, _, _ := strings.Cut(patterns[0], "/")
+		for i := range patterns {
+			var common bool
+			if patterns[i], common = strings.CutPrefix(patterns[i], folder+"/"); !common || strings.ContainsAny(folder, "*?[") {
+				return file
+			}
+		}
+	}
+	return file
+}
+
 // matchParts compares a path with a pattern in which ** stands for any number of folders.
 func matchParts(pattern, parts []string) bool {
 	switch {

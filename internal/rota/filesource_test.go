@@ -35,6 +35,24 @@ func TestFilesOfASource(t *testing.T) {
 	}
 }
 
+func TestNameOfAFile(t *testing.T) {
+	for _, c := range []struct {
+		patterns   []string
+		file, want string
+	}{
+		{[]string{"a.json"}, "a.json", "a.json"},
+		{[]string{"/n1/t/a.json"}, "/n1/t/a.json", "a.json"},
+		{[]string{"/n1/*/a.json"}, "/n1/t/a.json", "t/a.json"},
+		{[]string{"/n1/**/x/*.json"}, "/n1/t/u/x/a.json", "t/u/x/a.json"},
+		{[]string{"/n1/t/a.json", "/n1/tt/a.json"}, "/n1/tt/a.json", "tt/a.json"},
+		{[]string{"/n1/a.json", "t/a.json"}, "/n1/a.json", "/n1/a.json"},
+	} {
+		if got := (&FileSource{Paths: c.patterns}).NameOf(c.file); got != c.want {
+			t.Errorf("%v: %s has the name %s, want %s", c.patterns, c.file, got, c.want)
+		}
+	}
+}
+
 // Nodes of older versions know no such sources: as leaders they would end them.
 func TestServicesOfFilesNeedFormat4(t *testing.T) {
 	for leave, want := range map[bool]int{true: 4, false: 3} {

@@ -29,6 +29,7 @@ import "slices"
 //	   the answer from before the trouble when no endpoint is up; removed endpoints serve until a new one is up
 //	   a hold that grows; slow start between priorities; a shorter warm-up
 //	   EventFailback and Policy.Failback; Policy.ExpectUp
+//	   Discovered.Inputs: which discover blocks and files with targets are in force
 //
 // All nodes of a cluster must get the same state from an event, and an older node would ignore fields that it does not know. So each leader
 // says in EventLead which format all nodes support, and events of newer formats are refused until then. Increase NewestFormat for each new
@@ -43,7 +44,7 @@ func (e *Event) Format() int {
 	switch {
 	case e.Kind == EventFailback, e.LacksMarks, slices.ContainsFunc(e.Verdicts, func(v Verdict) bool { return v.Unreachable }),
 		e.Spec != nil && e.Spec.needsFormat7(), e.Edit != nil && e.Edit.needsFormat7(),
-		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat7):
+		e.Discovered != nil && (len(e.Discovered.Inputs) > 0 || slices.ContainsFunc(e.Discovered.Services, needsFormat7)):
 		return 7
 	case e.Edit != nil:
 		return 5

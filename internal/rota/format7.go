@@ -38,6 +38,7 @@ func (t *transaction) forgetFormat7() error {
 		t.selections = t.selections.with(n, t.selectionPacker.pack(sel, packed.addresses))
 	}
 	t.decideAll()
+	t.inputs = nil
 
 	s, err := t.compiled().edit(func(v *Service) bool { return needsFormat7(*v) }, (*Service).forgetFormat7)
 	if err != nil {

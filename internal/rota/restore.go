@@ -82,7 +82,7 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	s.keys, s.joins, s.told = snap.Keys, snap.Joins, snap.Told
 	s.freeze, s.instructed = snap.Frozen, snap.Instructed
 	s.hosts, s.claims, s.leftovers, s.leasesSince = hosts, claimsOf(hosts), snap.Leftovers, snap.LeasesSince
-	s.discovered, s.resolved = snap.Discovered, snap.Resolved
+	s.discovered, s.inputs, s.resolved = snap.Discovered, snap.Inputs, snap.Resolved
 	s.ended, s.unmanaged, s.lacksMarks = snap.Ended, snap.Unmanaged, snap.LacksMarks
 	s.verdicts, s.frozenVerdicts = c.restoreVerdicts(r.verdicts), c.restoreVerdicts(r.frozen)
 	for i := range snap.Overrides {

@@ -41,6 +41,7 @@ type Snapshot struct {
 	Leftovers     []Leftover          `json:"leftovers,omitempty"`
 	Unmanaged     []Leftover          `json:"unmanaged,omitempty"`
 	Discovered    []DiscoveredService `json:"discovered,omitempty"`
+	Inputs        []SourceInput       `json:"source_inputs,omitempty"`
 	Told          []Told              `json:"told,omitempty"`
 	Resolved      []ResolvedName      `json:"resolved,omitempty"`
 	LeasesSince   time.Time           `json:"revived,omitzero"` // as in State
@@ -94,6 +95,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out.Leftovers, out.LeasesSince, out.Discovered, out.Resolved = s.leftovers, s.leasesSince, s.discovered, s.resolved
 	out.Ended, out.LacksMarks = s.ended, s.lacksMarks
 	out.Unmanaged = s.unmanaged
+	out.Inputs = s.inputs
 	for _, h := range s.hosts {
 		out.Registrations = append(out.Registrations, h.Registration)
 	}

@@ -49,6 +49,7 @@ type State struct {
 	leftovers   []Leftover          // sorted by name, type and publisher
 	unmanaged   []Leftover          // of removed services, sorted likewise; publishers do not touch them
 	discovered  []DiscoveredService // by sources, sorted by name
+	inputs      []SourceInput       // sorted by source and file
 	resolved    []ResolvedName      // sorted by name; only names that endpoints have
 	leasesSince time.Time           // leases count from this time at the earliest, because hosts could not renew them before
 }

@@ -1,0 +1,259 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/clock"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// The rule of editedconfig.go also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
+// Only the leader applies them. So each node notes when its own were edited, and as leader leaves out those that are older than what is in force.
+
+// sourceEditsFile has editedSources.stored.
+const sourceEditsFile = "sources.json"
+
+// lastEdit is the version of a file that a node has had since the event with this index.
+type lastEdit struct {
+	Hash  string `json:"hash"`
+	Index uint64 `json:"index"`
+}
+
+// editedSources knows the versions that a node of a cluster has.
+type editedSources struct {
+	mu     sync.Mutex // guards what follows
+	stored struct {
+		Config lastEdit                       `json:"config"`
+		Files  map[string]map[string]lastEdit `json:"files"` // by source and file
+	}
+	unedited map[string]bool               // sources whose files were there before this node noted any edit, until they are read
+	blocks   map[string]string             // hashes, by source; nil: the configuration was not noted yet
+	files    map[string][]rota.SourceInput // as read last, by source
+	differs  map[rota.SourceInput]time.Time
+}
+
+// kubernetesBlock stands for the hash of a block of type kubernetes. Its settings may differ from node to node, and a leader has to follow the cluster
+// with any of them.
+const kubernetesBlock = "kubernetes"
+
+// noteBlocks notes the discover blocks of the configuration, and whether it was edited.
+func (n *Node) noteBlocks() error {
+	if n.net == nil {
+		return nil
+	}
+	s := &n.editedSources
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cfg := n.current.Load().cfg
+	mark, err := n.configMark(cfg)
+	if err != nil {
+		return err
+	}
+	blocks := map[string]string{}
+	for _, k := range cfg.Kubernetes {
+		blocks[k.Name] = kubernetesBlock
+	}
+	for _, f := range cfg.TargetFiles {
+		if blocks[f.Name], err = discover.BlockHash(f); err != nil {
+			return err
+		}
+	}
+	now := lastEdit{fmt.Sprint(mark.Meaning, " ", blocks), n.raft.State().Index()}
+	if s.blocks == nil {
+		s.files, s.unedited = map[string][]rota.SourceInput{}, map[string]bool{}
+		if !n.readSourceEdits() {
+			now.Index = 0
+			for name := range blocks {
+				s.unedited[name] = true
+			}
+		}
+	}
+	s.blocks = blocks
+	maps.DeleteFunc(s.files, func(name string, _ []rota.SourceInput) bool { return blocks[name] == "" })
+	if now.Hash != s.stored.Config.Hash {
+		s.stored.Config = now
+		maps.DeleteFunc(s.stored.Files, func(name string, _ map[string]lastEdit) bool { return blocks[name] == "" })
+		n.writeSourceEdits()
+	}
+	return nil
+}
+
+// noteFiles notes which files of a source were edited, and returns their versions. One that cannot be used keeps its last version, so it is no edit if
+// it comes back the same.
+func (n *Node) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.SourceInput {
+	if n.net == nil {
+		return nil
+	}
+	own := discover.Inputs(from, read)
+	s := &n.editedSources
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stored.Files[from.Name] == nil {
+		s.stored.Files[from.Name] = map[string]lastEdit{}
+	}
+	had, index, edited := s.stored.Files[from.Name], n.raft.State().Index(), false
+	if s.unedited[from.Name] {
+		index = 0
+	}
+	for i, x := range own {
+		if had[x.File].Hash != x.Hash {
+			had[x.File], edited = lastEdit{x.Hash, index}, true
+		}
+		own[i].Index = had[x.File].Index
+	}
+	if edited {
+		n.writeSourceEdits()
+	}
+	s.files[from.Name], s.unedited[from.Name] = own, false
+	return own
+}
+
+// readSourceEdits reports whether earlier edits are known. The caller holds the lock.
+func (n *Node) readSourceEdits() bool {
+	path, stored := filepath.Join(n.dir, sourceEditsFile), &n.editedSources.stored
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, stored)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.log.Error("it is unknown whether discover blocks or files with targets were edited while this node was stopped, so they count as not edited", "file", path, "err", err)
+	}
+	if err != nil || stored.Files == nil {
+		stored.Config, stored.Files = lastEdit{}, map[string]map[string]lastEdit{}
+		return false
+	}
+	return true
+}
+
+// writeSourceEdits stores the edits. The caller holds the lock.
+func (n *Node) writeSourceEdits() {
+	path := filepath.Join(n.dir, sourceEditsFile)
+	text, err := json.Marshal(n.editedSources.stored)
+	if err == nil {
+		_, err = files.Write(path, bytes.NewReader(append(text, '\n')))
+	}
+	if err != nil {
+		n.log.Error("the hashes of discover blocks and files with targets could not be stored; at the next start this node may treat them as edited", "file", path, "err", err)
+	}
+}
+
+// block returns this node's version of a discover block. Its Hash is empty if it has none.
+func (s *editedSources) block(source string) rota.SourceInput {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return rota.SourceInput{Source: source, Hash: s.blocks[source], Index: s.stored.Config.Index}
+}
+
+// hasOlderBlock reports whether a source was added, changed or removed on another node after the configuration of this one was edited.
+func (n *Node) hasOlderBlock(source string) bool {
+	return n.net != nil && n.raft.State().HasNewerInput(n.editedSources.block(source))
+}
+
+// newInputs returns those of a node's versions that it has to put in force as leader.
+func newInputs(st *rota.State, own ...rota.SourceInput) []rota.SourceInput {
+	if st.Format() < 7 {
+		return nil
+	}
+	var out []rota.SourceInput
+	for _, x := range own {
+		if in := st.InputInForce(x); x.Hash != "" && (in.Hash != x.Hash || in.Path != x.Path) && !st.HasNewerInput(x) {
+			x.Index = 0
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// watchSourceEdits notes edits until ctx ends, also while the node does not lead. It begins when the node has the cluster's events: what was edited while it
+// was stopped counts as edited at its start.
+func (n *Node) watchSourceEdits(ctx context.Context) error {
+	for s := n.raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = n.raft.Status() {
+		if clock.Pause(ctx, readFilesEvery, n.raft.Changed()) != nil {
+			return nil
+		}
+	}
+	return n.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		if err := n.noteBlocks(); err != nil {
+			g.Go(func() error { return err })
+			return
+		}
+		for _, from := range now.cfg.TargetFiles {
+			g.Go(func() error {
+				for ctx.Err() == nil {
+					read, sources, _ := config.ReadTargets(from.Paths, config.Options{}) // the leader reports what cannot be read
+					n.noteFiles(&from, read)
+					awaitFiles(ctx, sources, func() bool { return false })
+				}
+				return nil
+			})
+		}
+	})
+}
+
+// differsAfter is how long a node may have another version than the one in force before it says so. Nodes get a new file, and find it, one after the other.
+const differsAfter = 5 * readFilesEvery
+
+// sourceDifferences says which blocks and files of this node are not those in force.
+func (n *Node) sourceDifferences() []string {
+	st, s := n.raft.State(), &n.editedSources
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var out []string
+	differs := map[rota.SourceInput]time.Time{}
+	for _, block := range st.SourceInputs() {
+		if block.File != "" || s.blocks == nil {
+			continue
+		}
+		var texts []string
+		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
+		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
+			older := st.HasNewerInput(x)
+			if st.InputInForce(x).Hash == x.Hash || !older && (n.Leads() || st.Frozen() != nil) {
+				continue
+			}
+			if differs[x] = s.differs[x]; differs[x].IsZero() {
+				differs[x] = time.Now()
+			}
+			if n.Leads() || time.Since(differs[x]) >= differsAfter {
+				texts = append(texts, describeDifference(x, older))
+			}
+			if x.File == "" { // its files may be quite others
+				break
+			}
+		}
+		if len(texts) > 0 {
+			out = append(out, fmt.Sprintf("discover %q: %s", block.Source, listed(texts)))
+		}
+	}
+	s.differs = differs
+	return out
+}
+
+func describeDifference(own rota.SourceInput, older bool) string {
+	switch {
+	case own.File == "" && older:
+		return "this block was added, changed or removed on another node, so its services stay as they are while this node leads: " +
+			"copy the configuration file of that node to this one, or edit the block here"
+	case own.File == "":
+		return "this block was added, changed or removed on this node, but only the leader's counts: copy the configuration file to the other nodes"
+	case older:
+		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or change the targets in this one"
+	}
+	return own.Path + " was changed on this node, but only the leader's file counts: copy it to the other nodes"
+}
