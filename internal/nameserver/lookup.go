@@ -262,7 +262,7 @@ func (l *search) serviceAddresses(v *view, s *rota.Service, t uint16, owner stri
 	if t != dns.TypeA && t != dns.TypeAAAA {
 		return nil
 	}
-	cs, policy := candidates(l.records().Of(rota.Type(t)), s.Name == v.name), s.Policy
+	cs, policy := candidates(l.records().Of(rota.Type(t)), s.Name == v.name, s.Policy.Pick), s.Policy
 	if len(cs) > 1 {
 		policy.Answers = policy.FitInAnswer(rota.Type(t), l.otherOctets(s.Name, owner))
 	}

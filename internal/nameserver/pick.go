@@ -12,17 +12,29 @@ import (
 type candidate struct {
 	addr   netip.Addr
 	weight uint64 // rota.Candidate.Counts
+	last   bool   // it is down and others are not; its weight is 0
 }
 
 // candidates returns the addresses of an RRset that can be in an answer. apex says that its name is that of the zone.
-func candidates(set rota.RecordSet, apex bool) []candidate {
+//
+// In a panic those that are down come last, and only if the answer has room for them: most clients try the first address first.
+func candidates(set rota.RecordSet, apex bool, p rota.Pick) []candidate {
 	rrs := set.RRs
 	if apex && len(set.Replaced) > 0 {
 		rrs = set.Replaced
 	}
 	out := make([]candidate, len(rrs))
+	mixed := slices.ContainsFunc(rrs, func(rr rota.RR) bool { return rr.Down != rrs[0].Down })
 	for i, rr := range rrs {
-		out[i] = candidate{rr.Address, rr.Weight}
+		c := candidate{addr: rr.Address, weight: rr.Weight}
+		switch {
+		case !mixed:
+		case rr.Down:
+			c.weight, c.last = 0, true
+		case p == rota.PickRotate || rr.Weight == 0:
+			c.weight = 1
+		}
+		out[i] = c
 	}
 	return out
 }
@@ -61,7 +73,7 @@ func pick(cs []candidate, policy rota.Policy, rnd draw) []netip.Addr {
 func weighted(cs []candidate, p rota.Pick) bool {
 	switch cmp.Or(p, rota.PickWeighted) {
 	case rota.PickRotate:
-		return false
+		return slices.ContainsFunc(cs, func(c candidate) bool { return c.last })
 	case p:
 		return true
 	}

@@ -1,11 +1,15 @@
 package nameserver
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/big"
 	"net/netip"
+	"slices"
 	"testing"
+
+	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -42,7 +46,7 @@ func everyOutcome(f func(rnd draw, probability func() *big.Rat)) {
 func candidatesOf(weights ...uint64) []candidate {
 	var out []candidate
 	for i, w := range weights {
-		out = append(out, candidate{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), w})
+		out = append(out, candidate{addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), weight: w})
 	}
 	return out
 }
@@ -152,13 +156,52 @@ func TestPickShares(t *testing.T) {
 	v.Policy.Answers = 1
 	got := [3]*big.Rat{new(big.Rat), new(big.Rat), new(big.Rat)}
 	everyOutcome(func(rnd draw, probability func() *big.Rat) {
-		first := pick(candidates(st.Records(v.Name).Of(rota.TypeA), false), v.Policy, rnd)[0]
+		first := pick(candidates(st.Records(v.Name).Of(rota.TypeA), false, v.Policy.Pick), v.Policy, rnd)[0]
 		p := got[first.As4()[3]]
 		p.Add(p, probability())
 	})
 	for i, want := range []string{"20/41", "1/41", "20/41"} {
 		if got[i].RatString() != want {
 			t.Errorf("%d is answered with %s, want %s", i, got[i].RatString(), want)
+		}
+	}
+}
+
+// TestLivingFirstInPanic: in a panic the addresses that are up begin each answer, and take turns. The others only fill it. This also holds after a
+// change of health that leaves the addresses as they are, and for stored answers.
+func TestLivingFirstInPanic(t *testing.T) {
+	dead := []string{"192.0.2.1", "192.0.2.3", "192.0.2.5"}
+	for _, policy := range []rota.Policy{{}, {Answers: 1}, {Answers: 3}, {Pick: rota.PickRotate}, {Pick: rota.PickRotate, Answers: 2}, {Pick: rota.PickWeighted}} {
+		v := service("www.example.org", "192.0.2.1*9", "192.0.2.2", "192.0.2.3", "192.0.2.4*2", "192.0.2.5")
+		v.Policy = policy
+		st := stateOf(t, []rota.Service{v})
+		s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		st = judge(t, st, dead...)
+		s.Refresh()
+		stored, _, err := readStored(storedBy(t, s))
+		if err != nil {
+			t.Fatal(err)
+		}
+		query, _ := new(dns.Msg).SetQuestion("www.example.org.", dns.TypeA).Pack()
+		first := map[string]bool{}
+		for seed := range uint64(50) {
+			sameAnswers(t, s.source.Load(), query, true, seed)
+			var m dns.Msg
+			if err := m.Unpack(stored.source.Load().preparedAnswerTo(query, true, seeded(seed))); err != nil || len(m.Answer) != cmp.Or(policy.Answers, 5) {
+				t.Fatalf("%+v: %v, %v", policy, err, m.Answer)
+			}
+			for i, rr := range m.Answer {
+				if slices.Contains(dead, rr.(*dns.A).A.String()) != (i >= 2) {
+					t.Fatalf("%+v: %v", policy, m.Answer)
+				}
+			}
+			first[m.Answer[0].String()] = true
+		}
+		if len(first) != 2 {
+			t.Errorf("%+v: answers begin with %v", policy, first)
 		}
 	}
 }

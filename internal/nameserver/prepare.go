@@ -168,7 +168,7 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service) *preparedN
 			return p
 		}
 		for family, t := range addressTypes {
-			all := candidates(records.Of(t), p.apex)
+			all := candidates(records.Of(t), p.apex, service.Policy.Pick)
 			if len(all) > maxPackedSet {
 				return p // lookup answers
 			}

@@ -29,6 +29,7 @@ type RR struct {
 	Address netip.Addr
 	Target  Name
 	Weight  uint64 // Candidate.Counts
+	Down    bool   // its checks fail, and a panic keeps it
 
 	overLimit bool // it only takes turns in rota's own name server
 }
@@ -181,7 +182,7 @@ func (s *Selection) addressSet(k Key, v *Service, p *FamilyPick) RecordSet {
 			if set.RRs == nil {
 				set.RRs = make([]RR, 0, len(p.Candidates))
 			}
-			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), overLimit: m.Step == StepLimit})
+			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), Down: m.effectiveHealth() == Down, overLimit: m.Step == StepLimit})
 		}
 	}
 	slices.Sort(set.Former)
