@@ -184,7 +184,7 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 			}
 			line("  verdict   %s%s%s, %d of %d needed to change it%s", humanize.Emphasized(k.Verdict.Status.String()), since(k.Verdict.Since, now), asks, x.Need, x.Voices, trial)
 		}
-		if len(e.Checks) == 0 {
+		if len(e.Checks) == 0 && e.Cause != rota.CauseReplaced && e.Cause != rota.CauseRemoved {
 			line("  verdict   up: it has no check")
 		}
 		if o := e.Override; o != nil {

@@ -20,6 +20,7 @@ type headline struct {
 	services  []api.ServiceView
 	problems  []api.Problem // the worst first
 	overrides []rota.Override
+	releases  bool   // with `rota plan`: `rota apply --force` would release a change that it shows
 	shown     string // the command that shows the headline, which must not name itself as the next one
 }
 
@@ -79,6 +80,10 @@ func (h *headline) write(b *strings.Builder) {
 		return
 	}
 	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p api.Problem) bool { return p.Kind == "removed" }) // nobody waits for it
+	if len(problems) > 0 && problems[0].ClientsFail() {
+		writeDead(b, &problems[0], h.shown)
+		return
+	}
 	var concerned []api.ServiceView
 	var what, next string
 	named := false // whether the problem names the services
@@ -98,9 +103,6 @@ func (h *headline) write(b *strings.Builder) {
 	case worst.Obstacle != "" && worst.Blocked != "standby":
 		concerned = []api.ServiceView{worst}
 		what, next = worst.Blocked+": "+worst.Obstacle, "rota plan"
-		if h.shown == next && worst.Blocked != "held" {
-			next = "" // a release helps only against a safety limit
-		}
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
@@ -114,7 +116,9 @@ func (h *headline) write(b *strings.Builder) {
 	}
 	switch {
 	case next == "rota plan" && h.shown == next:
-		next = "rota apply --force --reason TEXT"
+		if next = ""; h.releases {
+			next = "rota apply --force --reason TEXT"
+		}
 	case strings.HasPrefix(next, h.shown) && len(concerned) > 0:
 		next = "rota check " + rota.ShellWord(concerned[0].Service)
 	}
@@ -123,6 +127,33 @@ func (h *headline) write(b *strings.Builder) {
 		fmt.Fprintf(b, "; next: `%s`", next)
 	}
 	b.WriteString("\n\n")
+}
+
+// writeDead writes the headline of a problem because of which clients get a dead address. The first line has all that somebody needs to act; the second
+// one says who sees what.
+func writeDead(b *strings.Builder, p *api.Problem, shown string) {
+	first, rest, _ := strings.Cut(strings.TrimSuffix(p.Text, "."), ". ")
+	second, _, _ := strings.Cut(rest, ". ")
+	b.WriteString(p.Subject + ": " + strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(first))
+	switch next := p.Next; {
+	case next == "":
+	case p.Service != "" && (next == shown || strings.HasPrefix(next, shown+" ")):
+		b.WriteString("; " + api.NextText("rota check "+rota.ShellWord(p.Service), false))
+	default:
+		b.WriteString("; " + api.NextText(next, p.Ends))
+	}
+	if second != "" {
+		b.WriteString("\n" + p.Word() + ": " + second)
+	}
+	b.WriteString("\n\n")
+}
+
+// rememberedText is what to write before numbers of endpoints that are up, if a problem makes them outdated.
+func rememberedText(problems []api.Problem) string {
+	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.StopsVerdicts() }) {
+		return "LAST KNOWN, may be wrong now: "
+	}
+	return ""
 }
 
 // overridesOfServices returns the overrides without those of removed services, which change no answer.
@@ -213,6 +244,9 @@ func clientsOf(s *api.ServiceView) []string {
 
 // panicText says in plain words whom a service answers whose status is PANIC, and why.
 func panicText(s *api.ServiceView) string {
+	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
+		return ""
+	}
 	why := "too few endpoints are up to believe the checks"
 	if s.Up == 0 {
 		why = "no endpoint is up"
@@ -228,10 +262,6 @@ func panicText(s *api.ServiceView) string {
 	} {
 		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
 			continue
-		}
-		if x.mode == rota.ModeNone && s.ModeA != s.ModeAAAA && len(s.Answer) > 0 {
-			x.text = "so clients get only addresses of the other family"
-			why = map[bool]string{true: "no IPv4 endpoint is up", false: "no IPv6 endpoint is up"}[s.ModeA == x.mode]
 		}
 		return why + ", " + x.text
 	}

@@ -75,6 +75,7 @@ func TestFirstTwoLines(t *testing.T) {
 		}
 	}
 	all, two := "www.example.org: clients get 192.0.2.10, 192.0.2.11 and 192.0.2.12", "www.example.org: clients get 192.0.2.10 and 192.0.2.12"
+	dead := "www.example.org: clients get 192.0.2.11, which fails its checks, because rota cannot write to cf: "
 	for name, x := range map[string]struct {
 		outage              func(*api.Options, *fold)
 		clients, wrong, run string
@@ -90,15 +91,30 @@ func TestFirstTwoLines(t *testing.T) {
 		},
 		"BIND does not answer": {
 			failing("unreachable", "connection refused (server 192.0.2.53:53); check that the server runs"),
-			all + "; rota wants 192.0.2.10 and 192.0.2.12", "failing: cf example.org cannot write: connection refused (server 192.0.2.53:53)", "rota get publishers",
+			dead + "connection refused (server 192.0.2.53:53); next: `rota get publishers`", "dead: ams and nyc find 192.0.2.11 down", "",
 		},
 		"BIND refuses the key": {
-			failing("denied", "NOTAUTH: the server does not accept the key; compare the secrets"),
-			all + "; rota wants 192.0.2.10 and 192.0.2.12", "failing: cf example.org cannot write: NOTAUTH: the server does not accept the key", "rota get publishers",
+			func(o *api.Options, f *fold) {
+				healthy(o, f)
+				zone(o, written)
+				failing("denied", "NOTAUTH: the server does not accept the key; compare the secrets")(o, f)
+			},
+			two + "; rota wants 192.0.2.10, 192.0.2.11 and 192.0.2.12", "failing: cf example.org cannot write: NOTAUTH: the server does not accept the key", "rota get publishers",
 		},
 		"another rota owns the zone": {
 			failing("conflict", `the zone is written since 2026-11-21 by rota "old", this is "new"; stop one of them`),
-			all + "; rota wants 192.0.2.10 and 192.0.2.12", `failing: cf example.org cannot write: the zone is written since 2026-11-21 by rota "old", this is "new"`, "rota get publishers",
+			dead + `the zone is written since 2026-11-21 by rota "old", this is "new"; next: ` + "`rota get publishers`", "dead: ams and nyc find 192.0.2.11 down", "",
+		},
+		"a freeze keeps an endpoint that has failed": {
+			func(o *api.Options, f *fold) {
+				verdicts(f, rota.Up)
+				if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(50 * time.Second), Kind: rota.EventFreeze, Actor: "tom"}); err != nil {
+					t.Fatal(err)
+				}
+				verdicts(f, rota.Down)
+				zone(o, func(z *api.PublishedZone) { z.State = "in-step" })
+			},
+			"www.example.org: clients get 192.0.2.11, which fails its checks, because tom froze all answers; to end it: `rota drain dead:www.example.org --reason down`", "", "",
 		},
 		"no majority": {
 			func(o *api.Options, f *fold) {
@@ -152,7 +168,7 @@ func TestFirstTwoLines(t *testing.T) {
 				if command != "status" && strings.HasPrefix(next, "rota "+strings.Fields(command)[0]) {
 					next = "rota check www.example.org"
 				}
-				if len(lines) < 3 || lines[0] != clients || !strings.HasPrefix(lines[1], x.wrong) || !strings.HasSuffix(lines[1], "; next: `"+next+"`") {
+				if len(lines) < 3 || lines[0] != clients || !strings.HasPrefix(lines[1], x.wrong) || next != "" && !strings.HasSuffix(lines[1], "; next: `"+next+"`") {
 					t.Errorf("`rota %s` begins with\n%s\nwant\n%s\n%s…; next: `%s`\n%s", command, strings.Join(lines[:min(2, len(lines))], "\n"), clients, x.wrong, next, &errs)
 				}
 			}
@@ -232,7 +248,6 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 	}
 }
 
-// An address family is named only if it has left the answer.
 func TestPanicText(t *testing.T) {
 	for _, x := range []struct {
 		v4, v6 rota.Mode
@@ -241,8 +256,6 @@ func TestPanicText(t *testing.T) {
 	}{
 		{rota.ModeKeep, rota.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
 		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up to believe the checks, so clients get all endpoints"},
-		{rota.ModeNone, rota.ModeNormal, 1, "no IPv4 endpoint is up, so clients get only addresses of the other family"},
-		{rota.ModeNormal, rota.ModeNone, 1, "no IPv6 endpoint is up, so clients get only addresses of the other family"},
 	} {
 		if got := panicText(&api.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
 			t.Errorf("%s and %s: %q, want %q", x.v4, x.v6, got, x.want)
@@ -283,5 +296,44 @@ func TestBadService(t *testing.T) {
 		if got := isBad(api.ServiceView{Status: x.status, Blocked: x.blocked, Clients: x.clients, Answer: []string{"192.0.2.1"}}); got != x.want {
 			t.Errorf("%s, %q: %v, want %v", x.status, x.blocked, got, x.want)
 		}
+	}
+}
+
+// An address family that has left a name is no panic, and neither are addresses that serve until their replacements are up.
+func TestNoPanic(t *testing.T) {
+	for want, s := range map[string]api.ServiceView{
+		"degraded (no IPv6)":           {Status: "degraded", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeNone, Lost: "IPv6"},
+		"degraded (no IPv4, fallback)": {Status: "degraded", ModeA: rota.ModeFallback, ModeAAAA: rota.ModeFallback, Lost: "IPv4"},
+		"DOWN (old addresses serve)":   {Status: "down", ModeA: rota.ModeKeep, Replaced: []string{"192.0.2.1"}},
+	} {
+		if got := serviceStatusText(s) + panicText(&s); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+// `rota plan` suggests a release only if that would let a change be written.
+func TestPlanSuggestsRelease(t *testing.T) {
+	for _, releases := range []bool{true, false} {
+		h := headline{
+			shown: "rota plan", releases: releases, services: []api.ServiceView{{Service: "www.example.org"}},
+			problems: []api.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
+		}
+		var b strings.Builder
+		if h.write(&b); strings.Contains(b.String(), "apply --force") != releases {
+			t.Errorf("%v:\n%s", releases, &b)
+		}
+	}
+}
+
+// While no verdict can change, the numbers of endpoints that are up are not given as those of today.
+func TestRememberedCounts(t *testing.T) {
+	o := overview{Problems: &api.List[api.Problem]{Items: []api.Problem{{Kind: "undecided", Text: "No node leads."}}}}
+	o.Services.Items = []api.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
+	var all, one strings.Builder
+	o.write(&all, t0)
+	(&selected{Services: o.Services.Items, Problems: o.Problems.Items}).write(&one, "a.example.org", t0)
+	if !strings.Contains(all.String(), "LAST KNOWN, may be wrong now: 1 service: 1 up") || !strings.HasPrefix(one.String(), "LAST KNOWN") {
+		t.Errorf("%s\n%s", &all, &one)
 	}
 }

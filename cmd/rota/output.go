@@ -173,11 +173,22 @@ func checkTitle(address netip.Addr, check string) string {
 // serviceStatusText writes the status of a service, and during a panic the mode that selects the answer.
 func serviceStatusText(s api.ServiceView) string {
 	text := humanize.Emphasized(s.Status)
+	switch {
+	case len(s.Replaced) > 0:
+		return text + " (old addresses serve)"
+	case s.Lost != "" && s.ModeA == rota.ModeFallback:
+		return text + " (no " + s.Lost + ", fallback)"
+	case s.Lost != "":
+		return text + " (no " + s.Lost + ")"
+	}
 	var modes []string
 	for _, m := range []rota.Mode{s.ModeA, s.ModeAAAA} {
 		if word := strings.TrimPrefix(m.String(), "panic-"); m.Panic() && !slices.Contains(modes, word) {
 			modes = append(modes, word)
 		}
+	}
+	if len(modes) == 0 && len(s.Dead) > 0 {
+		return text + ", DEAD ADDRESS"
 	}
 	if len(modes) == 0 {
 		return text

@@ -32,6 +32,7 @@ func (a *app) overrideCommand(verb, short string, action rota.Action) *cobra.Com
 	c := &cobra.Command{
 		Use: verb + " MATCH --reason TEXT", Short: short, Args: cobra.ExactArgs(1), SuggestFor: []string{string(action)},
 		Long: short + ". The override ends when it expires, or with `rota ready`. It survives restarts.\n" + matchHelp +
+			"\ndead:MATCH names only the endpoints that fail their checks, in services whose clients get such an address and that have another one." +
 			"\nThe command is refused with exit code 4 if a service would have no IPv4 or no IPv6 address left. With --force the override is set\n" +
 			"anyway; then rota keeps the last answer until another endpoint can serve, unless on_all_down is none.",
 	}

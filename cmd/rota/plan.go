@@ -36,6 +36,9 @@ func (a *app) planCommand() *cobra.Command {
 		if err := a.get(cmd.Context(), cl, f, "/api/v1/plan", where, &l, func(b *strings.Builder) {
 			if len(args) == 0 {
 				first := readHeadline(cmd.Context(), cl, "", "rota plan")
+				first.releases = slices.ContainsFunc(l.Items, func(p api.Plan) bool {
+					return slices.ContainsFunc(p.Held, func(h rota.HeldChange) bool { return h.Releasable() })
+				})
 				first.write(b)
 			}
 			writePlans(b, l.Items)

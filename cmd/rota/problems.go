@@ -34,20 +34,22 @@ func writeProblems(b *strings.Builder, problems []api.Problem, now time.Time) {
 		for _, line := range wrapped(p.Text, problemWidth-width) {
 			b.WriteString(indent + line + "\n")
 		}
-		if p.Next != "" {
+		if p.Ends {
+			b.WriteString(indent + "to end it: " + p.Next + "\n")
+		} else if p.Next != "" {
 			b.WriteString(indent + "next: " + p.Next + "\n")
 		}
 	}
 	b.WriteByte('\n')
 }
 
-// wrapped breaks a text at spaces into lines of at most width characters. Longer words stay whole.
+// wrapped breaks a text at spaces into lines of at most width characters. Longer words stay whole, and so do commands in backquotes, which people copy.
 func wrapped(text string, width int) []string {
 	var out []string
 	line, n := "", 0
 	for _, word := range strings.Fields(text) {
 		w := utf8.RuneCountInString(word)
-		if n > 0 && n+1+w > width {
+		if n > 0 && n+1+w > width && strings.Count(line, "`")%2 == 0 {
 			out, line, n = append(out, line), "", 0
 		}
 		if n > 0 {

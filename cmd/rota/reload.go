@@ -1,15 +1,18 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/humanize"
 )
 
@@ -37,9 +40,38 @@ func (a *app) reloadCommand() *cobra.Command {
 			if known && cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &after) == nil {
 				_, err = io.WriteString(a.err, printable(removedSince(before.Items, after.Items)))
 			}
+			if err == nil {
+				_, err = io.WriteString(a.err, printable(replacedWarning(cmd.Context(), cl)))
+			}
 			return err
 		},
 	}
+}
+
+// replacedWarning says which services still answer with addresses that are no longer configured. It asks only for the first ones that wait for verdicts or
+// are held, and says nothing if it gets no answer: the reload is as good.
+func replacedWarning(ctx context.Context, cl *client.Client) string {
+	problems, err := cl.Problems(ctx, "")
+	if err != nil || problems == nil {
+		return ""
+	}
+	var waiting, names []string
+	for _, p := range problems.Items {
+		if p.Kind == "warmup" || p.Kind == "held" {
+			waiting = append(append(waiting, p.Services...), p.Service)
+		}
+	}
+	waiting = slices.DeleteFunc(waiting, func(name string) bool { return name == "" })
+	for _, name := range waiting[:min(len(waiting), maxListed)] {
+		var one api.ServiceDetail
+		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) == nil && len(one.Service.Replaced) > 0 {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("note: clients of %s get the old addresses until a new one is up; `rota status` says if none is\n", humanize.Names(names, 3))
 }
 
 // removedSince describes the removed services that are only in after.

@@ -46,8 +46,8 @@ func (a *app) statusCommand() *cobra.Command {
 			}
 			return cobra.NoArgs(c, args)
 		},
-		Long: "Show what is wrong, the worst first, and then the status of the node and of all services. If something is wrong, the first line says what clients\n" +
-			"get, and the second one what is wrong and what to type next. With NAME, show only the services and endpoints that it names. NAME is SERVICE,\n" +
+		Long: "Show what is wrong, the worst first, and then the status of the node and of all services. If something is wrong, the first two lines say what\n" +
+			"clients get, what is wrong and what to type next. With NAME, show only the services and endpoints that it names. NAME is SERVICE,\n" +
 			"SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE; * stands for any text in a service's name.\n\n" +
 			"The exit code is 0 if the status could be read, whatever it says. With --detailed-exitcode it is 3 if a service is not up, if its clients get other\n" +
 			"addresses than rota wants because a publisher fails or is stopped, or if another installation owns a zone of this one. With --nagios the command is\n" +
@@ -136,7 +136,7 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 	}
 	first.write(b)
 	writeFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
-	b.WriteString(totalsText(o.Services.Items) + "\n\n")
+	b.WriteString(rememberedText(first.problems) + totalsText(o.Services.Items) + "\n\n")
 	if o.Problems != nil {
 		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), func(p api.Problem) bool { return p.Kind == "frozen" }), now)
 	}
@@ -199,7 +199,7 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 	b.WriteByte('\n')
 	items := slices.Clone(o.Services.Items)
 	slices.SortStableFunc(items, func(x, y api.ServiceView) int {
-		return cmp.Or(cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Trials), len(x.Trials)))
+		return cmp.Or(cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)), cmp.Compare(len(y.Trials), len(x.Trials)))
 	})
 	hidden := 0
 	if len(items) > maxListed {
@@ -226,10 +226,11 @@ func (o *overview) inGroup(service string) bool {
 // totalsText counts services and endpoints by their status.
 func totalsText(services []api.ServiceView) string {
 	count := map[string]int{}
-	endpoints, up, down, overridden := 0, 0, 0, 0
+	endpoints, up, down, overridden, dead := 0, 0, 0, 0, 0
 	for i := range services {
 		s := &services[i]
 		count[s.Status]++
+		dead += len(s.Dead)
 		endpoints, up, down, overridden = endpoints+s.Endpoints, up+s.Up, down+s.Down, overridden+s.Held
 	}
 	text := fmt.Sprintf("%s: %d up", humanize.Count(len(services), "service"), count["up"])
@@ -246,6 +247,9 @@ func totalsText(services []api.ServiceView) string {
 	}
 	if overridden > 0 {
 		text += fmt.Sprintf(", %d with an override", overridden)
+	}
+	if dead > 0 {
+		text += fmt.Sprintf("; %d answered in spite of failing checks", dead)
 	}
 	return text
 }
@@ -266,7 +270,7 @@ func (o *overview) writeServices(b *strings.Builder, items []api.ServiceView, no
 		if text := panicText(&s); text != "" {
 			t.note(text)
 		}
-		for _, reasons := range [][]string{s.Failing, s.Undecided, s.Observed, overrides[s.Service]} {
+		for _, reasons := range [][]string{otherNotes(&s), s.Failing, s.Undecided, s.Observed, overrides[s.Service]} {
 			for i, r := range reasons {
 				if i == maxFailing {
 					t.note(fmt.Sprintf("%s: see `rota explain %s`", humanize.Count(len(reasons)-i, "more reason"), s.Service))
@@ -284,6 +288,9 @@ func (o *overview) writeServices(b *strings.Builder, items []api.ServiceView, no
 	}
 	t.write(b, true, true)
 }
+
+// otherNotes returns the notes of a service without the one about dead addresses, which its problem has.
+func otherNotes(s *api.ServiceView) []string { return s.Notes[min(len(s.Dead), len(s.Notes), 1):] }
 
 // pluginTimeout is shorter than that of NRPE, which kills a plugin after 10 s, before it prints anything.
 const pluginTimeout = 8 * time.Second
@@ -354,6 +361,13 @@ func (a *app) pluginStatus(ctx context.Context, name string) error {
 	w.Publishers = publishers.Items
 	if w.Cluster, err = cl.Cluster(ctx); err != nil {
 		return err
+	}
+	problems, err := cl.Problems(ctx, name)
+	if err != nil {
+		return err
+	}
+	if problems != nil {
+		w.Problems = problems.Items
 	}
 	if name != "" {
 		s := &services[0]

@@ -41,7 +41,7 @@ func (a *app) statusOf(ctx context.Context, cl *client.Client, f format, match s
 // isBad reports whether a service is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
 // written is not bad, and neither is a dry run.
 func isBad(s api.ServiceView) bool {
-	return s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
+	return len(s.Dead) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
 }
 
 // readSelected reads what matches, or everything if match is empty.
@@ -83,7 +83,7 @@ func readSelected(ctx context.Context, cl *client.Client, match string) (*select
 		return s, err
 	}
 	for _, p := range problems.Items {
-		if match == "" || slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return p.Concerns(x.Service) }) {
+		if match == "" || p.StopsVerdicts() || slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return p.Concerns(x.Service) }) {
 			s.Problems = append(s.Problems, p)
 		}
 	}
@@ -91,6 +91,10 @@ func readSelected(ctx context.Context, cl *client.Client, match string) (*select
 }
 
 func (s *selected) write(b *strings.Builder, match string, now time.Time) {
+	if len(s.Problems) > 0 && s.Problems[0].ClientsFail() {
+		writeDead(b, &s.Problems[0], "rota status")
+	}
+	b.WriteString(rememberedText(s.Problems))
 	if len(s.Services) == 1 {
 		x := &s.Services[0]
 		fmt.Fprintf(b, "%s: %s, %d of %s up\nclients get %s (ttl %d)", x.Service, serviceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"),
@@ -104,6 +108,9 @@ func (s *selected) write(b *strings.Builder, match string, now time.Time) {
 		}
 		if text := panicText(x); text != "" {
 			b.WriteString(text + "\n")
+		}
+		for _, note := range otherNotes(x) {
+			b.WriteString(note + "\n")
 		}
 		if failsOnTrial(*x) {
 			fmt.Fprintf(b, "%s; next: `rota check %s`\n", trialText(x), rota.ShellWord(x.Service))
@@ -128,6 +135,7 @@ func (s *selected) write(b *strings.Builder, match string, now time.Time) {
 		b.WriteString(strings.TrimSuffix(text.String(), "\n"))
 	}
 	if down := func(e api.EndpointView) bool { return e.Verdict == rota.Down && e.Override == nil && !e.InAnswer }; len(s.Endpoints) > 0 &&
+		!slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return len(x.Replaced) > 0 }) &&
 		!slices.ContainsFunc(s.Endpoints, func(e api.EndpointView) bool { return !down(e) }) {
 		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `rota drain %s --reason repair`\n", rota.ShellWord(match))
 	}

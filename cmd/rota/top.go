@@ -158,7 +158,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- byte) {
 
 // lines returns the screen as lines that fit into a window. A width or height of 0 has no limit.
 func (s *screen) lines(width, height int, now time.Time) []string {
-	head := totalsText(s.state.Services)
+	head := rememberedText(s.state.Problems) + totalsText(s.state.Services)
 	if s.failure != nil {
 		head = "NO ANSWER, this may be old: " + s.failure.Error()
 	}

@@ -66,7 +66,11 @@ type Options struct {
 	// ErrSaidBefore, ErrSaidOften, or the error of rota.State.ReportedTarget.
 	Say func(ctx context.Context, x rota.EndpointReport) error
 
-	Frozen func() *rota.Freeze                  // the freeze of this node alone; nil: it is not frozen
+	Frozen func() *rota.Freeze // the freeze of this node alone; nil: it is not frozen
+
+	// Answered returns the state from which the name server of this node answers while Frozen returns a freeze.
+	Answered func() *rota.State
+
 	Freeze func(f rota.Freeze, here bool) error // freezes this node, without the cluster; here: the cluster is not to be frozen
 	Thaw   func(actor string) error             // ends that; no error if it was not frozen
 

@@ -24,7 +24,14 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 	wants := v.WantsOf(svc)
 	for _, publisher := range svc.Publish {
 		if publisher == rota.Embedded {
-			for _, a := range out.Answer {
+			own := out.Answer
+			if v.nodeFreeze != nil {
+				own = answerOf(v.answered.Records(svc.Name))
+			}
+			if !slices.Equal(own, out.Answer) {
+				out.Blocked, out.Obstacle = "frozen", "this node is frozen, so its name server keeps its answers"
+			}
+			for _, a := range own {
 				add(a)
 			}
 			continue
@@ -41,6 +48,14 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 			}
 		}
 	}
+}
+
+// answerOf returns the addresses of a name, or its fallback.
+func answerOf(records rota.Records) []string {
+	if alias := records.Alias(); alias != "" {
+		return []string{alias.Short()}
+	}
+	return stringsOf(records.Addresses())
 }
 
 // recordsOf returns the addresses and aliases of a name that the publisher read last. It searches, because a zone may have 100,000 names.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
@@ -90,6 +91,9 @@ func EventText(r rota.Record) string {
 		verdicts := make([]string, len(e.Verdicts))
 		for i, v := range e.Verdicts {
 			verdicts[i] = v.Target.Question() + " " + humanize.Emphasized(v.Status.String())
+			if !v.Since.IsZero() && e.At.Sub(v.Since) > 2*time.Second && v.Status == rota.Down { // it is no new fall: only the kind of failure has changed
+				verdicts[i] += " since " + v.Since.UTC().Format(time.DateTime+"Z")
+			}
 		}
 		out = append(out, humanize.Few(verdicts, "; "))
 	case rota.EventOverride:

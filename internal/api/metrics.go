@@ -263,7 +263,7 @@ func (v *view) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable
 		return false
 	}
 	health, overridden := v.CountEndpoints(svc, v.now)
-	if health.Up != health.Total() || overridden > 0 || svc.Disabled || sel.V4.Mode.Panic() || sel.V6.Mode.Panic() || len(v.Trials(svc.Name)) > 0 {
+	if health.Up != health.Total() || overridden > 0 || svc.Disabled || sel.HasPanicMode() || len(v.Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {
@@ -286,8 +286,11 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	name := svc.Name.Short()
 	all, healthy, draining, published, split, observed, unlearnt := 0, 0, 0, 0, 0, 0, 0
 	expected, available, missing := 0, 0, 0
-	for _, m := range members(sel) {
-		if m.Cause == rota.CauseRemoved {
+	for _, m := range sel.Candidates() {
+		if m.Cause == rota.CauseReplaced && m.Step == rota.StepKept {
+			published++
+		}
+		if m.Cause == rota.CauseRemoved || m.Cause == rota.CauseReplaced { // it is no endpoint of the service
 			continue
 		}
 		all++
@@ -319,7 +322,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 		}
 		w.Bool("rota_endpoint_verdict_counts", "0 while a person has spoken of the endpoint or its service is disabled, so that its verdict decides nothing.",
 			v.overrideAction(svc.Name, m.Address) == "" && !svc.Disabled, "service", name, "endpoint", m.Address.String())
-		w.Gauge("rota_endpoint_share", "Share of its weight that counts, 0 to 1.", float64(m.Counts())/float64(max(uint64(m.Weight)*100, 1)),
+		w.Gauge("rota_endpoint_share", "Share of its weight that counts, 0 to 1.", min(1, float64(m.Counts())/float64(max(uint64(m.Weight)*100, 1))),
 			"service", name, "endpoint", m.Address.String())
 	}
 	for i := range svc.Endpoints {
@@ -353,7 +356,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	if v.hasAllReports {
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}
-	w.Bool("rota_service_panic", "1 while health is not believed.", sel.V4.Mode.Panic() || sel.V6.Mode.Panic(), "service", name)
+	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
 }
 
 // overrideAction returns the action of the override that is in effect for an endpoint, or "".

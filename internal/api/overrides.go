@@ -62,9 +62,9 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 	if reason == "" && !req.DryRun {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: an override needs a reason")
 	}
-	ids, err := v.Match(req.Match)
+	ids, err := v.matchToOverride(req.Match)
 	if err != nil {
-		return nil, v.noMatch(req.Match, err)
+		return nil, err
 	}
 	now, author := v.now.UTC().Round(0), c.author(req.Author)
 	if author == rota.PlannedAuthor {

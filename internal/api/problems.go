@@ -16,10 +16,12 @@ import (
 
 // Problem is something that is wrong, in words for people.
 type Problem struct {
-	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,failing,differs,degraded,held,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service is up, or it has none; failing: a publisher cannot write; differs: name servers do not answer what is wanted; degraded: some endpoints are down; held: a safety limit delays a change; silent: a vantage does not vote; node: anything else that is wrong with a node; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
+	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,failing,differs,degraded,held,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; failing: a publisher cannot write; differs: name servers do not answer what is wanted; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; silent: a vantage does not vote; node: anything else that is wrong with a node; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
 	Subject   string    `json:"subject" doc:"What it is about, such as www.example.org, or bind example.org."`
 	Text      string    `json:"text" doc:"What happens, who sees it and what clients get meanwhile, in a few short sentences."`
 	Next      string    `json:"next,omitempty" doc:"A command that says more, or helps."`
+	Ends      bool      `json:"ends,omitempty" doc:"That command ends the problem."`
+	Dead      []string  `json:"dead,omitempty" doc:"Addresses that clients get although they fail their checks, at most 100. The first sentence of the text says why. Such problems come first."`
 	Since     time.Time `json:"since,omitzero" doc:"Since when it is as the text says; absent: not known."`
 	By        string    `json:"by,omitempty" doc:"Who caused it, if a person did."`
 	Service   string    `json:"service,omitempty" doc:"The service, if it is about one."`
@@ -37,6 +39,7 @@ const (
 	problemFrozen    = "frozen"
 	problemPanic     = "panic"
 	problemDown      = "down"
+	problemDead      = "dead"
 	problemFailing   = "failing"
 	problemDiffers   = "differs"
 	problemDegraded  = "degraded"
@@ -49,7 +52,7 @@ const (
 
 // problemKinds has all kinds, the worst first. Those of services have the order of ServiceView.Severity.
 var problemKinds = []string{
-	problemOutdated, problemUndecided, problemFrozen, problemDown, problemPanic, problemFailing, problemDiffers, problemDegraded, problemHeld,
+	problemOutdated, problemUndecided, problemFrozen, problemDown, problemPanic, problemDead, problemFailing, problemDiffers, problemDegraded, problemHeld,
 	problemSilent, problemNode, problemWarmup, problemRemoved,
 }
 
@@ -67,6 +70,14 @@ func (p *Problem) Word() string {
 	}
 	return p.Kind
 }
+
+// StopsVerdicts reports whether the problem means that verdicts are only remembered, whatever the checks find now.
+func (p *Problem) StopsVerdicts() bool {
+	return p.Kind == problemOutdated || p.Kind == problemUndecided
+}
+
+// ClientsFail reports whether clients get an address that fails its checks.
+func (p *Problem) ClientsFail() bool { return len(p.Dead) > 0 || p.Kind == problemDead }
 
 // Concerns reports whether the problem is about a service.
 func (p *Problem) Concerns(service string) bool {
@@ -92,6 +103,7 @@ type foundProblem struct {
 	Problem
 	about []string       // each thing that it is about, where the subject names only some; nil: the subject
 	write func(*Problem) // nil: the text is complete
+	inDNS bool           // another DNS keeps a dead address that rota does not want there
 }
 
 // complete writes the text.
@@ -177,11 +189,18 @@ func (s *Server) situation(v *view) *situation {
 	return &in
 }
 
-// problems returns what is wrong, the worst first, and of one kind the newest first.
+// problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first.
 func (v *view) problems(in *situation) []foundProblem {
 	found := slices.Concat(v.clusterProblems(in), v.freezeProblems(in), v.serviceProblems(in), v.publisherProblems(in), v.nameServerProblems(in), v.maintenanceProblems(), v.removedProblems(in))
+	rank := func(f *foundProblem) int {
+		if f.ClientsFail() {
+			return 0
+		}
+		return 1
+	}
 	slices.SortStableFunc(found, func(a, b foundProblem) int {
 		return cmp.Or(
+			cmp.Compare(rank(&a), rank(&b)),
 			cmp.Compare(slices.Index(problemKinds, a.Kind), slices.Index(problemKinds, b.Kind)),
 			b.Since.Compare(a.Since),
 			cmp.Compare(a.Subject, b.Subject),

@@ -71,6 +71,10 @@ func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
 		if strings.Contains(text, rota.TroubleUndecided) || strings.HasPrefix(text, TroubleTwoClusters) || strings.HasPrefix(text, TroubleAbstains) {
 			return
 		}
+		if rest, ok := strings.CutPrefix(text, TroubleDead+": "); ok {
+			out = append(out, Problem{Kind: problemDead, Subject: "the leader " + node, Node: node, Text: strings.Replace(rest, "; on this node", "; on "+node, 1) + "."})
+			return
+		}
 		out = append(out, Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Text: sentence(text), Next: next})
 	}
 	for _, text := range c.Trouble {
@@ -128,6 +132,9 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 		p.Text = fmt.Sprintf("%s receives nothing new from the leader %s. %s", c.Node, c.Leader, old)
 	case undecided != "":
 		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", undecided+" Answers stay as they are."
+		if strings.Contains(undecided, TroubleNoQuorum) {
+			p.Next = "rota get vantages"
+		}
 		if len(silent) > 0 && c.Leader == "" {
 			p.Text += " These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + "."
 		}

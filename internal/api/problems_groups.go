@@ -13,6 +13,7 @@ import (
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
 	kind     string
+	lostSite bool // the cause is that sites cannot be reached
 	since    time.Time
 	services []serviceTrouble // at least one
 }
@@ -20,18 +21,68 @@ type troubleGroup struct {
 // cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
 func (t *serviceTrouble) cause(kind string) string {
 	switch {
-	case t.sel == nil || len(t.Endpoints) == 0:
+	case t.sel == nil || len(t.Endpoints) == 0 || kind == problemHeld:
 		return ""
 	case kind == problemWarmup:
 		return kind
+	case kind == problemDead:
+		return fmt.Sprint(kind, t.dead.keeper)
+	case kind == problemDegraded && t.onlySitesLost():
+		return lostSitesCause + strings.Join(t.LostSitesOf(t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
-		return kind + " " + strings.Join(t.seen, ", ")
+		cause := kind + " " + t.PanicKey(t.sel) + strings.Join(t.seen, ", ")
+		if t.sel.LostFamily() != "" {
+			cause += lostFamilyText(t.sel)
+		}
+		if t.dead != nil {
+			cause += fmt.Sprint(t.dead.keeper)
+		}
+		return cause
 	case len(t.taken) > 0:
 		last := lastTaken(t.taken)
 		return kind + " by " + last.Author + " " + last.Set.String()
 	}
 	return ""
+}
+
+// lostSitesCause begins the cause of services whose endpoints are down with their sites.
+const lostSitesCause = "sites "
+
+// onlySitesLost reports whether all failing endpoints are down with their sites.
+func (t *serviceTrouble) onlySitesLost() bool {
+	return !slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {
+		m := t.sel.Candidate(e.Address)
+		return m == nil || !m.SiteLost
+	})
+}
+
+// deadAddresses returns the first addresses that clients of the services get although they fail their checks.
+func (g *troubleGroup) deadAddresses() []string {
+	all := g.distinct((*serviceTrouble).deadAddresses)
+	return all[:min(len(all), rota.MaxAnswer)]
+}
+
+// distinct returns each text of the services once.
+func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
+	var out []string
+	seen := map[string]bool{}
+	for i := range g.services {
+		for _, a := range texts(&g.services[i]) {
+			if !seen[a] {
+				seen[a], out = true, append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+func (t *serviceTrouble) failingAddresses() []string {
+	out := make([]string, len(t.failing))
+	for i, e := range t.failing {
+		out[i] = e.Address.String()
+	}
+	return out
 }
 
 // downReason returns the reason that most votes against an endpoint have.
@@ -58,16 +109,21 @@ func (v *view) groupProblem(in *situation, g *troubleGroup) foundProblem {
 	switch {
 	case g.kind == problemWarmup:
 		p.Subject, p.Next = many, "rota get endpoints"
+	case g.kind == problemDead:
+		p.Subject, p.Next = many, "rota status "+first.dead.addresses()[0]
+	case g.lostSite:
+		sites := first.LostSitesOf(first.sel)
+		p.Subject, p.Next = sitesText(sites), "rota status "+rota.ShellWord("site:"+sites[0])
 	case len(first.failing) > 0:
-		var addresses []string
-		for _, e := range first.failing {
-			addresses = append(addresses, e.Address.String())
-		}
+		addresses := first.failingAddresses()
 		p.Subject, p.Next = humanize.Names(addresses, maxNamed)+" in "+many, "rota status "+addresses[0]
 	default:
 		p.Subject, p.Next = many, "rota get overrides"
 	}
-	return foundProblem{Problem: p, about: p.Services, write: func(p *Problem) { v.writeGroup(in, p, g) }}
+	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
+		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
+	}
+	return foundProblem{Problem: p, about: p.Services, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
@@ -80,6 +136,11 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 			p.Text = before + "."
 		}
 		p.Text = "They wait for their first verdicts. " + first.Name.Short() + ": " + p.Text
+	case p.Kind == problemDead:
+		p.Text = "Their clients get " + first.dead.text(g.distinct((*serviceTrouble).deadAddresses)) + ". " + sightsText(v.deadSights(first.dead)) + first.dead.advice
+	case g.lostSite:
+		p.Text = fmt.Sprintf("No connection to %s: %s down, and clients get the other sites. %s", p.Subject,
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), sightsText(v.sights(first.Name, first.failing)))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
@@ -88,13 +149,20 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 			p.Text += " The checks fail, too: " + v.sights(first.Name, first.alsoDown)[0].sentence() + "."
 		}
 	default:
-		seen := v.sights(first.Name, first.failing)
-		for _, s := range seen[:min(len(seen), maxReasons)] {
-			p.Text += s.sentence() + ". "
-		}
-		p.Text += v.groupOutcome(g) + v.expiredText(in, first)
+		p.Text = sightsText(v.sights(first.Name, first.failing)) + v.groupOutcome(g) + v.expiredText(in, first)
 	}
-	p.Text += " Services: " + humanize.Names(p.Services, maxNamed) + "."
+	if p.Kind == problemDown || p.Kind == problemPanic {
+		first.explainPanic(p, "Their clients", g.distinct((*serviceTrouble).deadAddresses))
+	}
+	p.Text = strings.TrimSpace(p.Text) + " Services: " + humanize.Names(p.Services, maxNamed) + "."
+}
+
+// areCount returns such as "1 address is" or "3 addresses are".
+func areCount(n int) string {
+	if n == 1 {
+		return "1 address is"
+	}
+	return fmt.Sprintf("%d addresses are", n)
 }
 
 // groupOutcome says what follows for the answers of the services.
@@ -103,10 +171,14 @@ func (v *view) groupOutcome(g *troubleGroup) string {
 	if len(g.services[0].failing) > 1 {
 		they, them = "They", "them"
 	}
-	switch g.kind {
-	case problemDown:
+	switch first := &g.services[0]; {
+	case g.kind == problemDown && first.sel.LostFamily() != "":
+		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
+	case g.kind == problemDown && first.dead != nil: // the first sentence says why
+		return g.answers(v.State)
+	case g.kind == problemDown:
 		return "No endpoint of these services is up. " + g.answers(v.State)
-	case problemPanic:
+	case g.kind == problemPanic:
 		return "That is too many of their endpoints to believe. " + g.answers(v.State)
 	}
 	var old []string

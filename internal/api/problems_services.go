@@ -14,7 +14,8 @@ import (
 // serviceTrouble is what is wrong with a service, before it is put into words.
 type serviceTrouble struct {
 	*rota.Service
-	sel *rota.Selection
+	sel  *rota.Selection
+	dead *deadAnswer // nil: clients get no endpoint that fails its checks
 
 	failing  []*rota.Endpoint // down, and no person has spoken of them
 	waiting  []*rota.Endpoint // without a verdict
@@ -22,8 +23,11 @@ type serviceTrouble struct {
 	taken    []*rota.Override // of the endpoints that a person has taken out
 	alsoDown []*rota.Endpoint // of these: those that fail their checks, too
 	up       int
+	hidden   bool      // an endpoint counts as up although a verdict may be down: it is forced up, or a check is on trial
 	since    time.Time // when the last of the failing ones failed
 	seen     []string  // of each failing endpoint: the address that is probed, and the reason of the verdict
+
+	failsOnTrial bool // one of those without a verdict fails a check that is on trial
 }
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
@@ -35,8 +39,12 @@ func (v *view) serviceProblems(in *situation) []foundProblem {
 	if in.only != nil {
 		services = slices.Values([]*rota.Service{in.only})
 	}
+	doubted := v.doubted()
 	for svc := range services {
 		t := v.serviceTrouble(svc)
+		if t.sel != nil && (doubted[svc.Name] || t.up < len(svc.Endpoints) || t.hidden) {
+			t.dead = v.deadAnswer(svc, t.sel)
+		}
 		kind, since := t.judge()
 		if kind == "" {
 			continue
@@ -44,7 +52,7 @@ func (v *view) serviceProblems(in *situation) []foundProblem {
 		cause := t.cause(kind)
 		g := byCause[cause]
 		if g == nil {
-			g = &troubleGroup{kind: kind}
+			g = &troubleGroup{kind: kind, lostSite: strings.HasPrefix(cause, lostSitesCause)}
 			groups = append(groups, g)
 		}
 		if cause != "" {
@@ -55,23 +63,27 @@ func (v *view) serviceProblems(in *situation) []foundProblem {
 	}
 	out := make([]foundProblem, 0, len(groups))
 	for _, g := range groups {
-		if len(g.services) > 1 {
+		if len(g.services) > 1 || g.lostSite {
 			out = append(out, v.groupProblem(in, g))
 			continue
 		}
 		t := &g.services[0]
 		name := t.Name.Short()
-		out = append(out, foundProblem{
-			Problem: Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)},
-			write:   func(p *Problem) { v.writeService(in, p, t) },
-		})
+		p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)}
+		if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
+			p.Subject += " over " + t.sel.LostFamily()
+		}
+		if t.dead != nil {
+			p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
+		}
+		out = append(out, foundProblem{Problem: p, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { v.writeService(in, p, t) }})
 	}
 	return out
 }
 
 // serviceTrouble counts the endpoints of a service. It must be cheap for a service without trouble.
 func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
-	t := serviceTrouble{Service: svc, sel: v.Selection(svc.Name)}
+	t := serviceTrouble{Service: svc, sel: v.Selection(svc.Name), hidden: len(v.Trials(svc.Name)) > 0}
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t
 	}
@@ -81,7 +93,7 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 		o := v.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
 		switch {
 		case v.IsActive(o, v.now) && o.Action == rota.ActionForceUp:
-			t.up++
+			t.up, t.hidden = t.up+1, true
 			continue
 		case v.IsActive(o, v.now):
 			t.taken = append(t.taken, o)
@@ -99,6 +111,7 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 			if ok && d.Status != rota.Unknown && !trial { // a freeze keeps the health of its beginning in the selection
 				health = d.Status
 			}
+			t.failsOnTrial = t.failsOnTrial || trial
 			if health == rota.Down {
 				t.since = laterOf(t.since, d.Since)
 				t.seen = append(t.seen, cmp.Or(e.Monitor, e.Address).String()+" "+downReason(d.Votes))
@@ -124,27 +137,28 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 	switch {
 	case sel == nil:
 		return problemWarmup, time.Time{}
-	case !sel.DisabledSince.IsZero():
+	case !sel.DisabledSince.IsZero() && t.dead == nil:
 		return "", time.Time{}
 	case len(t.Endpoints) == 0:
 		return problemDown, sel.At
+	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
+		return problemHeld, laterOf(t.since, sel.At)
 	case t.up == 0 && len(t.failing) > 0:
 		return problemDown, t.since
-	case sel.V4.Mode.Panic() || sel.V6.Mode.Panic():
-		return problemPanic, laterOf(panicSince(&sel.V4), panicSince(&sel.V6))
+	}
+	switch p := sel.Panic(); {
+	case p != nil && sel.DisabledSince.IsZero():
+		return problemPanic, p.Since
+	case t.dead != nil:
+		return problemDead, t.dead.since
+	case sel.LostFamily() != "":
+		return problemDown, t.since
 	case len(t.failing) > 0:
 		return problemDegraded, t.since
 	case len(t.waiting) > 0:
 		return problemWarmup, sel.At
 	}
 	return "", time.Time{}
-}
-
-func panicSince(p *rota.FamilyPick) time.Time {
-	if p.Mode.Panic() {
-		return p.Since
-	}
-	return time.Time{}
 }
 
 func laterOf(a, b time.Time) time.Time {
@@ -184,23 +198,98 @@ func (v *view) writeService(in *situation, p *Problem, t *serviceTrouble) {
 	case p.Kind == problemWarmup:
 		p.Text = v.waitingText(t)
 		return
+	case p.Kind == problemHeld:
+		v.writeReplaced(p, t)
+		return
+	case p.Kind == problemDead:
+		p.Text = "Clients get " + t.dead.text(t.dead.addresses()) + ". " + sightsText(v.deadSights(t.dead)) + t.dead.advice
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
 		v.writeTakenOut(p, t)
-		return
+	default:
+		seen := v.sights(t.Name, t.failing)
+		p.Text = sightsText(seen) + v.outcome(t, &seen[0])
+		if len(t.taken) > 0 {
+			p.Text += fmt.Sprintf(" %s taken out by hand.", areMore(len(t.taken)))
+		}
+		p.Text += v.expiredText(in, t)
 	}
-	seen, told := v.sights(t.Name, t.failing), 0
-	for _, s := range seen[:min(len(seen), maxReasons)] {
-		p.Text += s.sentence() + ". "
-		told += len(s.endpoints)
+	if p.Kind != problemDead {
+		t.explainPanic(p, "Clients", t.deadAddresses())
 	}
-	if more := len(t.failing) - told; more > 0 {
-		p.Text += areMore(more) + " down for other reasons. "
+	p.Text = strings.TrimSpace(p.Text)
+}
+
+// deadAddresses returns what clients get although it fails its checks.
+func (t *serviceTrouble) deadAddresses() []string {
+	if t.dead == nil {
+		return nil
 	}
-	p.Text += v.outcome(t, &seen[0])
-	if len(t.taken) > 0 {
-		p.Text += fmt.Sprintf(" %s taken out by hand.", areMore(len(t.taken)))
+	return t.dead.addresses()
+}
+
+// explainPanic begins the text of a problem with the dead addresses that clients get, and ends it with what helps.
+func (t *serviceTrouble) explainPanic(p *Problem, clients string, dead []string) {
+	key := t.PanicKey(t.sel)
+	switch {
+	case t.dead != nil:
+		p.Text = strings.TrimSpace(clients + " get " + t.dead.text(dead) + ". " + p.Text + " " + t.dead.advice)
+	case key != "":
+		p.Text += " `" + rota.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
 	}
-	p.Text += v.expiredText(in, t)
+	if key != "" {
+		p.Text += " " + sentence(key)
+	}
+}
+
+// sightsText says who sees what, in sentences that each end with a space.
+func sightsText(seen []sight) string {
+	text, more := "", 0
+	for i := range seen {
+		if i < maxReasons {
+			text += seen[i].sentence() + ". "
+		} else {
+			more += len(seen[i].endpoints)
+		}
+	}
+	if more > 0 {
+		text += areMore(more) + " down for other reasons. "
+	}
+	return text
+}
+
+// writeReplaced describes an edit that replaced all addresses by ones that fail.
+func (v *view) writeReplaced(p *Problem, t *serviceTrouble) {
+	var seen []sight
+	for _, e := range slices.Concat(t.failing, t.waiting) {
+		if f := v.failure(e); f != nil {
+			seen = append(seen, v.sight(e, f.verdict, f.votes))
+		}
+	}
+	p.Text = sentence(replacedText(stringsOf(t.sel.Replaced()))) + " " + sightsText(groupSights(seen)) + sentence(useAnywayText(p.Service))
+}
+
+func replacedText(addresses []string) string {
+	return "clients still get " + humanize.Names(addresses, maxNamed) + ", no longer configured and not checked, because no new endpoint is up"
+}
+
+func useAnywayText(service string) string {
+	return "to use the new ones anyway: `rota force up " + rota.ShellWord(service) + " --reason anyway`"
+}
+
+// lostFamilyText says what follows if all endpoints of one address family are down.
+func lostFamilyText(sel *rota.Selection) string {
+	if sel.Fallback() {
+		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so clients get the fallback"
+	}
+	return "no " + sel.LostFamily() + " endpoint is up, so clients get only addresses of the other family"
+}
+
+// sitesText returns such as "site ams" or "sites ams and fra".
+func sitesText(sites []string) string {
+	if len(sites) == 1 {
+		return "site " + sites[0]
+	}
+	return "sites " + humanize.Names(sites, maxNamed)
 }
 
 // expiredText says that an override of an endpoint that is down has expired.
@@ -241,29 +330,27 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 	if len(t.failing) > 1 {
 		they = "they"
 	}
-	of := t.panicFamily()
-	switch {
-	case of == nil && v.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves):
+	records := v.Records(t.Name)
+	switch p := t.sel.Panic(); {
+	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
+		return sentence(t.answer(records))
+	case p != nil && t.up == 0:
+		return "No endpoint is up, so " + t.answer(records) + "."
+	case p != nil && p.Up == 0:
+		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), t.answer(records))
+	case p != nil:
+		return fmt.Sprintf("That is %d of %d %s, too many to believe, so %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), t.answer(records))
+	case t.sel.LostFamily() != "":
+		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(records), maxNamed) + "."
+	case t.dead != nil:
+		return ""
+	case v.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves):
 		return "A freeze keeps " + map[string]string{"it": "it", "they": "them"}[they] + " in the answer."
-	case of == nil:
-		if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !v.keepsOld(p, t) }); len(old) > 0 {
-			return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
-		}
-		return sentence(decides+they+" left the answer") + " " + sentence(t.answer(v.Records(t.Name)))
-	case t.up == 0:
-		return "No endpoint is up, so " + t.answer(v.Records(t.Name)) + "."
-	case of.Mode == rota.ModeNone:
-		return fmt.Sprintf("No%s endpoint is up, so %s.", t.familyWord(of), t.answer(v.Records(t.Name)))
-	case of.Mode == rota.ModeFallback:
-		return "One address family has no endpoint that is up, and families is together, so " + t.answer(v.Records(t.Name)) + "."
 	}
-	down := 0
-	for _, e := range t.failing {
-		if e.Address.Zone() == "" && e.Address.Is4() == (of == &t.sel.V4) {
-			down++
-		}
+	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !v.keepsOld(p, t) }); len(old) > 0 {
+		return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
 	}
-	return fmt.Sprintf("That is %d of %d%s endpoints, too many to believe, so %s.", down, len(of.Candidates), t.familyWord(of), t.answer(v.Records(t.Name)))
+	return sentence(decides+they+" left the answer") + " " + sentence(t.answer(records))
 }
 
 // serves reports whether an endpoint is in the answer.
@@ -272,34 +359,13 @@ func (t *serviceTrouble) serves(e *rota.Endpoint) bool {
 	return m != nil && m.Serves()
 }
 
-// panicFamily returns the address family that is in panic, or nil.
-func (t *serviceTrouble) panicFamily() *rota.FamilyPick {
-	for _, f := range []*rota.FamilyPick{&t.sel.V4, &t.sel.V6} {
-		if f.Mode.Panic() {
-			return f
-		}
-	}
-	return nil
-}
-
-// familyWord names the address family, if the service has both.
-func (t *serviceTrouble) familyWord(f *rota.FamilyPick) string {
-	switch {
-	case len(t.sel.V4.Candidates) == 0 || len(t.sel.V6.Candidates) == 0:
-		return ""
-	case f == &t.sel.V4:
-		return " IPv4"
-	}
-	return " IPv6"
-}
-
 // answer says what clients get now.
 func (t *serviceTrouble) answer(records rota.Records) string {
 	if alias := records.Alias(); alias != "" {
 		return "clients get the fallback " + alias.Short()
 	}
 	now := stringsOf(records.Addresses())
-	f := t.panicFamily()
+	f := t.sel.Panic()
 	switch {
 	case len(now) == 0:
 		return "clients get no address"

@@ -23,9 +23,26 @@ type sight struct {
 
 // sights groups the failing endpoints of a service by what is seen of them, the largest group first, and of equal ones the newest.
 func (v *view) sights(n rota.Name, failing []*rota.Endpoint) []sight {
+	all := make([]sight, len(failing))
+	for i, e := range failing {
+		worst, _, _ := v.DecidingVerdict(n, e)
+		all[i] = v.sight(e, worst, v.votes(worst.Target))
+	}
+	return groupSights(all)
+}
+
+// deadSights is sights for the endpoints that clients get although they fail.
+func (v *view) deadSights(d *deadAnswer) []sight {
+	all := make([]sight, len(d.failures))
+	for i, f := range d.failures {
+		all[i] = v.sight(f.Endpoint, f.verdict, f.votes)
+	}
+	return groupSights(all)
+}
+
+func groupSights(all []sight) []sight {
 	var out []sight
-	for _, e := range failing {
-		s := v.sight(n, e)
+	for _, s := range all {
 		i := slices.IndexFunc(out, func(o sight) bool {
 			return o.class == s.class && o.reason == s.reason && slices.Equal(o.by, s.by) && slices.Equal(o.against, s.against)
 		})
@@ -33,7 +50,7 @@ func (v *view) sights(n rota.Name, failing []*rota.Endpoint) []sight {
 			out = append(out, s)
 			continue
 		}
-		out[i].endpoints = append(out[i].endpoints, e)
+		out[i].endpoints = append(out[i].endpoints, s.endpoints...)
 	}
 	slices.SortStableFunc(out, func(a, b sight) int {
 		return cmp.Or(cmp.Compare(len(b.endpoints), len(a.endpoints)), b.since.Compare(a.since))
@@ -42,13 +59,11 @@ func (v *view) sights(n rota.Name, failing []*rota.Endpoint) []sight {
 }
 
 // sight returns what the vantages see of an endpoint that is down: now, or if that has changed already, at the time of the verdict.
-func (v *view) sight(n rota.Name, e *rota.Endpoint) sight {
-	worst, _, _ := v.DecidingVerdict(n, e)
+func (v *view) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
 	q, voices := v.QuorumFor(worst.Target)
 	s := sight{endpoints: []*rota.Endpoint{e}, voices: voices, since: worst.Since}
 	s.need, _ = q.Needed(voices)
 	isDown := func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }
-	votes := v.votes(worst.Target)
 	if !slices.ContainsFunc(votes, isDown) {
 		votes = worst.Votes
 	}

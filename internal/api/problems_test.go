@@ -203,12 +203,12 @@ func TestProblems(t *testing.T) {
 					x.fail(time.Duration(i+1)*time.Minute, a, "status 503, want 200", "ams", "fra", "nyc")
 				}
 			},
-			`panic api.example.org, for 7m0s: ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. [rota explain api.example.org]
+			`panic api.example.org, for 7m0s: Clients get 192.0.2.23, which fails its checks, because too few endpoints are up to believe the checks. ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 `,
 		},
 		"down": {
 			func(x *troubled) { x.fail(time.Minute, "203.0.113.24", "connect: timed out", "ams", "fra", "nyc") },
-			`down cdn.example.net, for 9m0s: ams, fra and nyc cannot connect to 203.0.113.24 (timed out). No endpoint is up, so the last good answer stays: 203.0.113.24. [rota explain cdn.example.net]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (timed out). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
 `,
 		},
 		"the worst first": {
@@ -219,8 +219,8 @@ func TestProblems(t *testing.T) {
 				}
 				x.fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`down cdn.example.net, for 9m0s: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No endpoint is up, so the last good answer stays: 203.0.113.24. [rota explain cdn.example.net]
-panic api.example.org, for 8m0s: ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. [rota explain api.example.org]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
+panic api.example.org, for 8m0s: Clients get 192.0.2.23, which fails its checks, because too few endpoints are up to believe the checks. ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
@@ -251,7 +251,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "cdn.example.net", "203.0.113.24")
 				x.fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic cdn.example.net, for 9m0s, by mira: mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). [rota explain cdn.example.net]
+			`panic cdn.example.net, for 9m0s, by mira: Clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
 `,
 		},
 		"a zone fails because of another name": {
@@ -306,8 +306,8 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					}}}}, Disagreements: []rota.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
 				}
 			},
-			`failing cf example.org and example.net, for 5m0s: It cannot write: access denied; renew the credentials. Clients of www.example.org may still get 198.51.100.10, which is down. [rota get publishers]
-degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), ams can. 2 of 3 decide, so it should leave the answer, but cf still has the old records. [rota explain www.example.org]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), ams can. rota tries again by itself. Until it can write, remove the record there by hand. [rota get publishers]
+failing cf example.org and example.net, for 5m0s: It cannot write: access denied; renew the credentials. Clients of www.example.org may still get 198.51.100.10, which is down. [rota get publishers]
 `,
 		},
 		"one name server has stopped": {
@@ -383,8 +383,8 @@ degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 
 				x.must(x.T, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
 				x.fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 			},
-			`frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count. Reason: “move?[2J?fake”. [rota thaw]
-degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), ams can. A freeze keeps it in the answer. [rota explain www.example.org]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), ams can. ` + "`rota thaw`" + ` ends the freeze. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
+frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count. Reason: “move?[2J?fake”. [rota thaw]
 `,
 		},
 		"a new service": {
@@ -431,7 +431,7 @@ degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 
 				x.must(x.T, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventSpec, Spec: spec})
 				x.fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
-			`down 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), ams can. No endpoint of these services is up. Clients get what on_all_down says, by default the last good answers. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
+			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), ams can. Clients get what on_all_down says, by default the last good answers. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
 degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), ams can. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
 `,
 		},
@@ -465,7 +465,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.must(x.T, e)
 				x.fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each (“disk”). Clients get what on_all_down says, by default the last good answers. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each (“disk”). Clients get what on_all_down says, by default the last good answers. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"two services fail for different reasons": {
@@ -473,7 +473,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 				x.fail(time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 			},
-			`down cdn.example.net, for 9m0s: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No endpoint is up, so the last good answer stays: 203.0.113.24. [rota explain cdn.example.net]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},

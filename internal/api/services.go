@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -23,20 +24,17 @@ func (v *view) service(svc *rota.Service) ServiceView {
 	if sel == nil {
 		return out
 	}
-	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.V4.Mode, sel.V6.Mode, sel.At, sel.Index
+	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
 	health, held := v.CountEndpoints(svc, v.now)
 	out.Held = held
 	waits := func(m rota.Candidate) bool { return m.Cause == rota.CauseHeld } // up again, and not answered until min_hold is over
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
-	records := v.Records(svc.Name)
-	out.Answer = stringsOf(records.Addresses())
-	if alias := records.Alias(); alias != "" {
-		out.Answer = []string{alias.Short()}
-	}
+	out.Answer = answerOf(v.Records(svc.Name))
 	v.setClients(svc, &out)
+	v.setNotes(svc, sel, &out)
 	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, v.trials(svc)
 	var unprobed, unsaid, undecided, observed, failing endpointNotes
-	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(members(sel), waits)
+	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		votes := v.votesByCheck(e)
@@ -56,14 +54,42 @@ func (v *view) service(svc *rota.Service) ServiceView {
 	return out
 }
 
-// members returns all endpoints of a selection.
-func members(sel *rota.Selection) []rota.Candidate {
-	return slices.Concat(sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable)
+// setNotes sets what is unusual about the answer of a service.
+func (v *view) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView) {
+	note := func(text string) {
+		if text != "" {
+			out.Notes = append(out.Notes, text)
+		}
+	}
+	if d := v.deadAnswer(svc, sel); d != nil {
+		out.Dead = d.addresses()
+		note("clients get " + d.text(out.Dead) + "; " + NextText(d.command(out.Service), d.ends))
+	}
+	note(svc.PanicKey(sel))
+	if replaced := sel.Replaced(); len(replaced) > 0 {
+		out.Replaced = stringsOf(replaced)
+		note(replacedText(out.Replaced) + "; " + useAnywayText(out.Service))
+	}
+	if out.Lost = sel.LostFamily(); out.Lost != "" {
+		note(lostFamilyText(sel))
+	}
+	if sites := svc.LostSitesOf(sel); len(sites) > 0 {
+		note(sitesText(sites) + " cannot be reached")
+	}
+	var standby []string
+	for _, m := range sel.Candidates() {
+		if m.Cause == rota.CauseHandingBack {
+			standby = append(standby, m.Address.String())
+		}
+	}
+	if len(standby) > 0 {
+		note("a part of the clients stays with " + humanize.Names(standby, maxNamed) + " during the slow start of a better priority")
+	}
 }
 
 func configured(sel *rota.Selection, a netip.Addr) bool {
 	m := sel.Candidate(a)
-	return m != nil && m.Cause != rota.CauseRemoved
+	return m != nil && m.Cause != rota.CauseRemoved && m.Cause != rota.CauseReplaced
 }
 
 // trials returns the names of the service's checks that no endpoint has passed yet.

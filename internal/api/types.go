@@ -33,6 +33,10 @@ type ServiceView struct {
 	Clients   []string          `json:"clients" nullable:"false" doc:"Addresses, or the fallback's name, that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last. Empty: nothing, or blocked says that it is not known."`
 	Blocked   string            `json:"blocked,omitempty" enum:"pending,held,failing,unread,standby,frozen,dry-run,released" doc:"Why clients may get something else than the answer: the state of the publisher. Absent: they get the answer."`
 	Obstacle  string            `json:"obstacle,omitempty" doc:"The same in words for people."`
+	Dead      []string          `json:"dead,omitempty" doc:"Addresses that clients get although they fail their checks. The first of the notes says why."`
+	Replaced  []string          `json:"replaced,omitempty" doc:"Addresses that were removed from the configuration, and serve until a configured endpoint is up."`
+	Lost      string            `json:"lost_family,omitempty" enum:"IPv4,IPv6" doc:"The address family that has left the answer because all its endpoints are down, while the other one has some that are up."`
+	Notes     []string          `json:"notes,omitempty" doc:"What is unusual about the answer, and what ends it, in words for people."`
 	TTL       uint32            `json:"ttl" doc:"Seconds."`
 	ModeA     rota.Mode         `json:"mode_a"`
 	ModeAAAA  rota.Mode         `json:"mode_aaaa"`
@@ -284,6 +288,8 @@ type ClusterStatus struct {
 
 // Beginnings of texts in ClusterHealth.Trouble. The list of problems tells them in another way.
 const (
+	TroubleNoQuorum    = "too few vantages vote" // after rota.TroubleUndecided
+	TroubleDead        = "clients get a dead address"
 	TroubleAbstains    = "this node abstains"
 	TroubleTwoClusters = "there are two clusters with the same id"
 )
@@ -327,7 +333,7 @@ type PublisherAnswer struct {
 
 // OverrideRequest sets an override.
 type OverrideRequest struct {
-	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE." example:"www.example.org/192.0.2.10"`
+	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
 	Action string `json:"action" enum:"drain,maintenance,force-up,force-down"`
 	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; default 24h, at most 366d."`
 	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`

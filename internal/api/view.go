@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -22,6 +23,11 @@ type view struct {
 	hasAllReports bool   // this node receives the reports of all vantages
 	leader        string // the node that does, if it is another one; empty: there is no leader
 	removed       bool   // this node was removed from the cluster
+	undecided     string // why no new verdict reaches this node, after "because"; empty: they do
+	takesNoOrders bool   // with undecided: overrides do not reach it either
+
+	nodeFreeze *rota.Freeze // of this node alone
+	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
 }
 
 func (s *Server) view() *view {
@@ -30,6 +36,9 @@ func (s *Server) view() *view {
 		State:     s.o.Source.State(), now: s.o.Now(), reports: s.o.Reports(), publishers: s.o.Publishers(), probes: s.o.Probes, node: s.o.Node,
 	}
 	v.readCluster(s.o.Cluster)
+	if s.o.Frozen != nil && s.o.Answered != nil {
+		v.nodeFreeze, v.answered = s.o.Frozen(), s.o.Answered()
+	}
 	return v
 }
 
@@ -43,6 +52,20 @@ func (v *view) readCluster(cluster func() ClusterStatus) {
 	v.hasAllReports, v.removed = c.Leading, c.Removed
 	if c.Leader != c.Node {
 		v.leader = c.Leader
+	}
+	p := nodeState(&c, nil, v.now)
+	if p == nil || !p.StopsVerdicts() {
+		return
+	}
+	switch v.takesNoOrders = !strings.Contains(p.Text, TroubleNoQuorum); {
+	case !v.takesNoOrders:
+		v.undecided = TroubleNoQuorum
+	case p.Kind == problemOutdated:
+		v.undecided = "this node receives no new decisions"
+	case c.Leader == "":
+		v.undecided = "no node leads"
+	default:
+		v.undecided = "the cluster cannot decide"
 	}
 }
 

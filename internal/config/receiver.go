@@ -55,8 +55,8 @@ var notifyOn = []struct {
 	byDefault bool
 }{
 	{"service_down", []string{"down"}, true},
-	{"service_panic", []string{"panic"}, true},
-	{"service_degraded", []string{"degraded"}, false},
+	{"service_panic", []string{"panic", "dead"}, true},
+	{"service_degraded", []string{"degraded", "dead"}, false},
 	{"too_many_up", []string{"unexpected"}, true},
 	{"failback_waits", []string{"failback"}, true},
 	{"publish_failed", []string{"failing"}, true},

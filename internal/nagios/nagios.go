@@ -37,6 +37,7 @@ type Situation struct {
 	Vantages   api.VantageList
 	Publishers []api.PublisherStatus
 	Freeze     api.FreezeView
+	Problems   []api.Problem
 }
 
 // JudgeAll returns the status of all services, with the worst ones first, and the number of those that are OK.
@@ -94,7 +95,12 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 		}
 	}
 	failing := strings.Join(v.Failing, ", ")
+	if len(v.Dead) > 0 && len(v.Notes) > 0 {
+		found(Critical, "%s", v.Notes[0])
+	}
 	switch {
+	case len(v.Replaced) > 0:
+		found(Warning, "no new endpoint is up, so clients still get %s, no longer configured", humanize.Few(v.Replaced, " "))
 	case len(s.Members) == 0 && len(v.Answer) == 0:
 		found(Critical, "it has no endpoint, and nothing is answered")
 	case len(s.Members) == 0:
@@ -105,6 +111,8 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 		found(Warning, "all endpoints are taken out by hand")
 	case ready == 0 && down > 0:
 		found(Critical, "no endpoint is up (%s)", failing)
+	case v.Lost != "":
+		found(Critical, "no %s endpoint is up (%s)", v.Lost, failing)
 	case v.Status == "panic":
 		found(Critical, "too few endpoints are up, so the answer also has some that are down (%s)", failing)
 	case unknown > 0 && ready == 0:
@@ -139,6 +147,12 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 			found(Warning, "FROZEN: %s", f)
 		}
 	}
+	for _, p := range w.Problems {
+		if p.ClientsFail() && p.Node != "" && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
+			found(Warning, "%s: %s", p.Subject, strings.TrimSuffix(p.Text, "."))
+		}
+	}
+	stops := slices.IndexFunc(w.Problems, func(p api.Problem) bool { return p.StopsVerdicts() })
 	switch c := w.Cluster; {
 	case c != nil && c.Leader == "":
 		found(Warning, "no node leads, so that nothing changes")
@@ -148,8 +162,14 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 		found(Warning, "%s", strings.Join(c.Trouble, "; "))
 	case w.Vantages.Voting >= 0 && w.Vantages.Voting < w.Vantages.Need:
 		found(Warning, "too few vantages report for a verdict, %d of %d needed", w.Vantages.Voting, w.Vantages.Need)
+	case stops >= 0:
+		found(Warning, "%s", strings.TrimSuffix(w.Problems[stops].Text, "."))
 	}
-	return code, strings.Join(append([]string{fmt.Sprintf("%d of %s up", v.Up, humanize.Count(v.Endpoints, "endpoint"))}, why...), "; ")
+	count := fmt.Sprintf("%d of %s up", v.Up, humanize.Count(v.Endpoints, "endpoint"))
+	if stops >= 0 || len(v.Dead) > v.Down { // the verdicts are old, or do not count
+		return code, strings.Join(append(why, "last known: "+count), "; ")
+	}
+	return code, strings.Join(append([]string{count}, why...), "; ")
 }
 
 // judgePublisher adds the faults of a publisher that affect a service.

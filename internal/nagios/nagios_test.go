@@ -58,6 +58,14 @@ func TestNagiosCodes(t *testing.T) {
 		text              string
 	}{
 		{"uuu", "up", nil, OK, "3 of 3 endpoints up"},
+		{"uu", "disabled", func(s *api.ServiceDetail, _ *Situation) {
+			s.Service.Dead, s.Service.Notes = []string{"192.0.2.1"}, []string{"clients get 192.0.2.1"}
+		}, Critical, "clients get 192.0.2.1; it is disabled in the configuration; last known: 2 of 2 endpoints up"},
+		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) {
+			w.Problems = []api.Problem{{Kind: "undecided", Text: "Too few vote."}}
+		}, Warning, "Too few vote; last known: 2 of 2 endpoints up"},
+		{"ud", "degraded", func(s *api.ServiceDetail, _ *Situation) { s.Service.Lost = "IPv6" }, Critical, "no IPv6 endpoint is up"},
+		{"d", "down", func(s *api.ServiceDetail, _ *Situation) { s.Service.Replaced = []string{"192.0.2.1"} }, Warning, "clients still get 192.0.2.1"},
 		{"uum", "degraded", nil, OK, "1 taken out by hand"},
 		{"uur", "degraded", nil, OK, "2 of 3 endpoints up"},
 		{"df", "degraded", nil, Warning, "connect: refused"},

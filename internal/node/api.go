@@ -43,6 +43,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		},
 		Ready:         n.ready,
 		Frozen:        n.nodeFreeze,
+		Answered:      n.answeredState,
 		Freeze:        n.freezeNode,
 		Thaw:          n.thawNode,
 		Registry:      n.registry(),

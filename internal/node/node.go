@@ -84,6 +84,7 @@ type Node struct {
 	agentsChanged    notifier                     // fired when the state or the leader may have changed; apart from decisionsChanged, since many agents may wait for it
 	reportChanged    notifier                     // fired when this vantage's report may have changed
 	joinProblem      atomic.Pointer[string]       // why this node is not yet a member, or not yet a voter; nil: no problem is known
+	leaderTrouble    atomic.Pointer[[]string]     // see watchLeaderTrouble
 	otherCluster     atomic.Pointer[otherCluster] // another cluster with the id of this one; nil: none was found
 	newcomers        pendingNewcomers             // not yet vantages
 	sites            sites                        // that agents reported
@@ -321,6 +322,7 @@ func (n *Node) Run(ctx context.Context) error {
 		part{"api certificate", n.keepAPICertificate},
 		part{"metrics", n.collector.Run},
 		part{"log of answers", n.logAnswers},
+		part{"trouble of the leader", n.watchLeaderTrouble},
 		part{"prober", n.prober.Run},
 		part{"vantage", n.followState},
 		part{"self-check", n.runSelfCheck},
@@ -413,7 +415,7 @@ func (n *Node) NameServer() *nameserver.Server { return n.dns }
 // Settled reports whether a service's answer comes from verdicts, not from the time before the first ones.
 func (n *Node) Settled(name rota.Name) bool {
 	sel := n.raft.State().Selection(name)
-	return sel != nil && sel.V4.Mode != rota.ModeWarmup && sel.V6.Mode != rota.ModeWarmup
+	return sel != nil && !sel.WarmingUp()
 }
 
 // Socket is the path of the API's unix socket.

@@ -30,6 +30,9 @@ type health struct {
 func (n *Node) health() *health {
 	s := n.raft.Status()
 	h := health{Leader: s.Leader, Stuck: s.Stuck, Unwritten: s.Unwritten, Event: s.Applied, Trouble: n.trouble(s)}
+	if found := n.leaderTrouble.Load(); found != nil && n.Leads() {
+		h.Trouble = append(h.Trouble, *found...)
+	}
 	if !s.StaleSince.IsZero() {
 		h.Stale = max(time.Since(s.StaleSince), 1)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that. What receivers
+// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, and the dead addresses that stay in its answers. What receivers
 // know from it is in a file, because it can order no event.
 
 // toldFile has what receivers know from this node alone: memories by receiver.
@@ -87,7 +87,7 @@ func (n *Node) notifyView() notify.View {
 		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
 		Muted: term != 0 || s.StaleSince.IsZero() || time.Since(s.StaleSince) < electedWithin,
 		Problems: func() []notify.Problem {
-			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool { return p.Kind != "undecided" && p.Kind != "outdated" })
+			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool { return p.Kind != "undecided" && p.Kind != "outdated" && (p.Kind != "dead" || p.Services == nil) })
 		},
 	}
 	return v

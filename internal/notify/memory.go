@@ -20,7 +20,7 @@ type Problem struct {
 }
 
 // ranks compares the kinds of problems that one service can have. All other problems have rank 1.
-var ranks = map[string]int{"": 0, "degraded": 1, "panic": 2, "down": 3}
+var ranks = map[string]int{"": 0, "degraded": 1, "dead": 2, "panic": 2, "down": 3}
 
 func rank(kind string) int {
 	if r, ok := ranks[kind]; ok {
@@ -34,7 +34,7 @@ const warmup = "warmup"
 
 // patience is how long a problem must last before it causes a message. Short problems of these kinds are normal, for example while a machine restarts.
 var patience = map[string]time.Duration{
-	"failing": time.Minute, "degraded": time.Minute, "silent": 3 * time.Minute, "node": 3 * time.Minute, "differs": 5 * time.Minute,
+	"dead": 15 * time.Second, "failing": time.Minute, "degraded": time.Minute, "silent": 3 * time.Minute, "node": 3 * time.Minute, "differs": 5 * time.Minute,
 }
 
 const (

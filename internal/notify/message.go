@@ -16,6 +16,8 @@ type Detail struct {
 	Subject   string    `json:"subject"`
 	Text      string    `json:"text"`
 	Next      string    `json:"next,omitempty"`
+	Ends      bool      `json:"ends,omitempty"`
+	Dead      []string  `json:"dead,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	By        string    `json:"by,omitempty"`
 	Service   string    `json:"service,omitempty"`
@@ -75,6 +77,7 @@ var phrases = map[string][2]string{
 	"undecided": {"cannot decide", "could not decide"},
 	"down":      {"is DOWN", "was down"},
 	"panic":     {"is in PANIC", "was in panic"},
+	"dead":      {"has a dead address in its answer", "had a dead address in its answer"},
 	"failing":   {"cannot be written", "could not be written"},
 	"differs":   {"is answered wrongly", "was answered wrongly"},
 	"degraded":  {"is partly up", "was partly up"},
@@ -197,7 +200,9 @@ func (m *Message) write(detailed, named int) string {
 			b.WriteString(title)
 			title = ""
 			b.WriteString(phrase(p.Subject, p.Kind) + since(m.At, p.Since) + ".\n  " + cut(p.Text, maxDetail) + "\n")
-			if p.Next != "" {
+			if p.Ends {
+				b.WriteString("  To end it: " + p.Next + "\n")
+			} else if p.Next != "" {
 				b.WriteString("  " + p.Next + "\n")
 			}
 			b.WriteString("\n")

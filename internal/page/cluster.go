@@ -111,7 +111,7 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 		}
 	}
 	for _, x := range found {
-		if !slices.Contains([]string{"panic", "down", "degraded", "warmup"}, x.Kind) {
+		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup"}, x.Kind) {
 			h = problemHeading([]api.Problem{x})
 			break
 		}
@@ -181,7 +181,7 @@ func newHeld(publisher string, z api.PublishedZone) heldRow {
 		changes = append(changes, x.Change.String())
 	}
 	h.Text = humanize.Names(changes, 5) + ": " + z.Held[0].Why + "."
-	h.Command = "rota apply --force --publisher " + rota.ShellWord(publisher) + " --reason \"…\""
+	h.Command = "rota apply " + rota.ShellWord(publisher+"/"+h.Zone) + " --force --reason TEXT"
 	return h
 }
 

@@ -75,6 +75,7 @@ type notice struct {
 type problemRow struct {
 	Look                    look
 	Subject, Text, Next, By string
+	Remedy                  string // see remedy
 	Link, LinkText          string
 	Since                   time.Time
 }

@@ -118,6 +118,9 @@ func (s *Site) overviewHeading(ctx context.Context, all []api.ServiceView, found
 		h.Text = "Nothing is held, drained or frozen."
 	}
 	h.Sums = []sum{{"services up", of(up, len(all))}, {"endpoints up", of(endpointsUp, endpoints)}}
+	if slices.ContainsFunc(found, func(p api.Problem) bool { return p.StopsVerdicts() }) {
+		h.Sums[0].What, h.Sums[1].What = "services up, last known", "endpoints up, last known"
+	}
 	if v, err := s.api.Vantages(ctx, nil); err == nil && v.Voting >= 0 {
 		h.Sums = append(h.Sums, sum{"vantages heard", of(v.Voting, v.Voices)})
 	}
@@ -136,11 +139,19 @@ func problemHeading(found []api.Problem) heading {
 	if worst.Kind == "frozen" {
 		h.Title, h.Text = "Frozen by "+cmp.Or(worst.By, "somebody"), worst.Text
 	}
-	h.Title = strings.TrimSuffix(h.Title, ".")
+	h.Title, h.Text = strings.TrimSuffix(h.Title, "."), strings.TrimSpace(h.Text+remedy(worst))
 	if n := len(found) - 1; n > 0 {
 		h.Text = strings.TrimSpace(h.Text + " And " + humanize.Count(n, "more problem") + ".")
 	}
 	return h
+}
+
+// remedy returns a sentence with the command that ends a problem, after a space; or "".
+func remedy(p *api.Problem) string {
+	if !p.Ends {
+		return ""
+	}
+	return " To end it: `" + p.Next + "`."
 }
 
 // isAlarm reports whether clients may get wrong answers because of a problem, or will when the next endpoint fails.
@@ -154,9 +165,9 @@ func problemRows(found []api.Problem, service string) []problemRow {
 		if service != "" && !x.Concerns(service) {
 			continue
 		}
-		r := problemRow{Look: problemLook(x), Subject: x.Subject, Text: x.Text, Next: x.Next, By: x.By, Since: x.Since}
+		r := problemRow{Look: problemLook(x), Subject: x.Subject, Text: x.Text, Next: x.Next, Remedy: remedy(x), By: x.By, Since: x.Since}
 		switch {
-		case x.Kind == "held": // also of a single service, whose page cannot release it
+		case x.Kind == "held" && x.Publisher != "": // also of a single service, whose page cannot release it
 			r.Link, r.LinkText = "/cluster#held", "Check and release"
 		case x.Service != "":
 			r.Link, r.LinkText = servicePath(x.Service), "See who sees what"
@@ -237,6 +248,9 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 
 func (s *Site) serviceRow(x *api.ServiceView) serviceRow {
 	r := serviceRow{Look: serviceLook(x.Status), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
+	if len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic" {
+		r.Look = lookDown.as("dead address")
+	}
 	if len(x.Answer) > 0 {
 		r.First = x.Answer[0]
 	}

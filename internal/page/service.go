@@ -199,10 +199,12 @@ func (d *serviceData) heading(p *service) heading {
 	h := heading{Look: serviceLook(x.Status), Bad: x.Status != "up" && x.Status != "disabled" && x.Status != "warmup"}
 	h.Title = x.Service + " is " + h.Look.Word
 	if len(p.Problems) > 0 {
-		h.Look, h.Text = p.Problems[0].Look, p.Problems[0].Text
+		h.Look, h.Text = p.Problems[0].Look, p.Problems[0].Text+p.Problems[0].Remedy
 		h.Bad = true
 	}
 	switch {
+	case len(x.Dead) > 0 && (x.Status == "up" || x.Status == "disabled" || x.Status == "warmup"):
+		h.Title = x.Service + " has a dead address in its answer"
 	case x.Status == "empty":
 		h.Title = x.Service + " has no address"
 	case x.Status == "disabled":
@@ -259,8 +261,16 @@ func (d *serviceData) chain(p *service) []link {
 	}
 	answer := link{Name: "Answer", Look: lookUp.as(addresses(len(x.Answer))), Text: fmt.Sprintf("Caches may keep it for %d s.", x.TTL)}
 	switch {
+	case len(x.Replaced) > 0:
+		answer.Look, answer.Text = lookHeld.as("old addresses"), "No new endpoint is up, so those that were removed stay: "+humanize.Few(x.Replaced, ", ")+"."
+		verdict.Cut = true
+	case x.Lost != "":
+		answer.Look, answer.Text = lookDown.as("no "+x.Lost), "No "+x.Lost+" endpoint is up. "+clientsGet(x.Answer)
 	case x.ModeA.Panic() || x.ModeAAAA.Panic():
 		answer.Look, answer.Text = lookPanic.as("panic"), "Too few endpoints are up, so the last good answer stays: "+humanize.Few(x.Answer, ", ")+"."
+		verdict.Cut = true
+	case slices.ContainsFunc(x.Dead, func(a string) bool { return slices.Contains(x.Answer, a) }):
+		answer.Look, answer.Text = lookDown.as("dead address"), "In spite of failing checks it has "+humanize.Few(x.Dead, ", ")+"."
 		verdict.Cut = true
 	case len(x.Answer) == 0:
 		answer.Look, answer.Text = lookDown.as("no address"), "Clients get no address."

@@ -71,7 +71,7 @@ func problemLook(p *api.Problem) look {
 	switch p.Kind {
 	case "panic":
 		l = lookPanic
-	case "down":
+	case "down", "dead":
 		l = lookDown
 	case "degraded":
 		l = lookPart

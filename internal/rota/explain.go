@@ -242,20 +242,8 @@ func (s *State) panicNote(v *Service, p *FamilyPick) string {
 
 // summary says in one sentence why the family has its answer.
 func (s *State) summary(v *Service, p *FamilyPick) string {
-	up, down, draining, waiting := 0, 0, 0, 0
-	for _, m := range p.Candidates {
-		switch {
-		case m.Cause.Origin() == ByPerson, m.Cause == CauseReplaced:
-		case m.effectiveHealth() == Up:
-			up++
-		case m.effectiveHealth() == Down:
-			down++
-		case m.effectiveHealth() == Draining:
-			draining++
-		default:
-			waiting++
-		}
-	}
+	c := p.count()
+	up, down, draining, waiting := c.Up, c.Down, c.Draining, c.Unknown
 	count := fmt.Sprintf("%d of %d up", up, up+down)
 	if waiting > 0 {
 		count += fmt.Sprintf(", %d without a verdict yet", waiting)
@@ -268,10 +256,15 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		}
 	}
 	if p.ServesReplaced() {
-		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up"
+		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up, or `rota force up` says so"
 	}
 	if up+down > 0 && s.basis(v, s.Selection(v.Name), p) == BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
+	}
+	if lost := s.lostFamily(v, p); lost != "" && p.Mode == ModeFallback {
+		return fmt.Sprintf("%s; no %s endpoint is up and families is together, so the fallback %s answers", count, lost, v.Safety.Fallback.Short())
+	} else if lost != "" {
+		return fmt.Sprintf("%s, so the name has no %s address while the other family serves", count, lost)
 	}
 	switch p.Mode {
 	case ModeAbsent:
@@ -293,7 +286,7 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		if up == 0 && s.Format() >= 7 {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}
-		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety))
+		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + v.panicAdvice(p)
 	case ModeAll:
 		if up+down == 0 {
 			if draining > 0 {
@@ -301,7 +294,7 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 			}
 			return "PANIC: " + out + " and there is no last good answer; all are in the answer"
 		}
-		return fmt.Sprintf("PANIC: %s, %s; health is ignored and every endpoint is in the answer", count, floor(v.Safety))
+		return fmt.Sprintf("PANIC: %s, %s; health is ignored and every endpoint is in the answer", count, floor(v.Safety)) + v.panicAdvice(p)
 	case ModeFallback:
 		return fmt.Sprintf("PANIC: no endpoint is up; the fallback %s answers", v.Safety.Fallback.Short())
 	case ModeNone:
@@ -320,6 +313,17 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		count += fmt.Sprintf("; stays at priority %d until `rota failback %s`", p.FailedOverTo, v.Name.Short())
 	}
 	return count
+}
+
+// lostFamily is Selection.LostFamily if that is the reason for the mode of p.
+func (s *State) lostFamily(v *Service, p *FamilyPick) string {
+	if p.Mode != ModeNone && p.Mode != ModeFallback {
+		return ""
+	}
+	if sel := s.Selection(v.Name); sel != nil {
+		return sel.LostFamily()
+	}
+	return ""
 }
 
 // floor names the limits below which health is ignored.

@@ -63,9 +63,9 @@ func ServiceStatus(s *Selection, endpoints StatusCounts, overridden int) string 
 		return "disabled"
 	case endpoints.Up == 0 && endpoints.Down > 0:
 		return "down"
-	case s.V4.Mode.Panic() || s.V6.Mode.Panic():
+	case s.Panic() != nil:
 		return "panic"
-	case s.V4.Mode == ModeWarmup || s.V6.Mode == ModeWarmup:
+	case s.WarmingUp():
 		return "warmup"
 	case endpoints.Up+endpoints.ExpectedDown < endpoints.Total() || endpoints.TooFew || overridden > 0 || len(s.Unexpected()) > 0:
 		return "degraded"

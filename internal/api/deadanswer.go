@@ -1,0 +1,341 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// One rule finds all cases in which clients get an address that does not work: it compares what they get with what the checks find, and asks for the
+// reason only afterwards. So a new guard cannot keep such an address without anybody being told.
+
+// passingFor is how long it may take in an ordinary failover until votes are a verdict, or until a verdict is in the DNS.
+const passingFor = 10 * time.Second
+
+// failure is an endpoint that fails its checks.
+type failure struct {
+	*rota.Endpoint
+	verdict rota.Verdict // on the target that fails; if it is not down, too few vote for a new one
+	votes   []rota.Vote
+	since   time.Time
+	check   *rota.Check
+}
+
+// failure returns why an endpoint fails its checks, whether that counts for the answer or not; or nil. If all vantages that have an opinion agree, it
+// counts instead of the verdict, which may be only remembered.
+func (v *view) failure(e *rota.Endpoint) *failure {
+	var unjudged *failure
+	for _, u := range e.Checks {
+		if u.Observe {
+			continue
+		}
+		id := e.Target(u).ID
+		f := &failure{Endpoint: e, verdict: v.Verdict(id), check: u.Check}
+		if v.undecided != "" {
+			f.votes = v.Votes(id, v.reports, v.now)
+		} else {
+			f.votes = v.votes(id)
+		}
+		var seen rota.StatusCounts
+		for _, x := range f.votes {
+			if seen.Add(x.Status); x.Status == rota.Down && (f.since.IsZero() || x.Since.Before(f.since)) {
+				f.since = x.Since
+			}
+		}
+		switch {
+		case seen.Down == 0 && seen.Up > 0:
+		case f.verdict.Status == rota.Down:
+			f.since = f.verdict.Since
+			return f
+		case seen.Down > 0 && seen.Up+seen.Draining == 0 && (v.hasAllReports || v.undecided != "") && v.now.Sub(f.since) >= passingFor:
+			unjudged = cmp.Or(unjudged, f)
+		}
+	}
+	return unjudged
+}
+
+// doubted returns the services with a target that some vantage finds down although its verdict is not. Others need no look at their votes.
+func (v *view) doubted() map[rota.Name]bool {
+	out := map[rota.Name]bool{}
+	for _, r := range v.reports {
+		if r == nil {
+			continue
+		}
+		for _, o := range r.Opinions {
+			if o.Status == rota.Down && v.Verdict(o.Target).Status != rota.Down {
+				for _, n := range v.ServicesWith(o.Target) {
+					out[n] = true
+				}
+			}
+		}
+	}
+	return out
+}
+
+// deadAnswer is the endpoints that clients of a service get although they fail their checks.
+type deadAnswer struct {
+	failures []*failure
+	since    time.Time
+	keeper        // of the first one
+	inDNS    bool // that is a publisher
+}
+
+// keeper is what keeps a failed endpoint in an answer.
+type keeper struct {
+	why    string // follows "because"
+	advice string // sentences
+	next   string // a command; empty: it depends on the service, see command
+	ends   bool   // the command ends it
+	limit  bool   // it is a safety limit, which holds no removal by an override
+}
+
+// deadAnswer returns what clients of a service get although it fails its checks, or nil.
+func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
+	var d *deadAnswer
+	var wanted []netip.Addr
+	outlets := v.outlets(svc)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		m := sel.Candidate(e.Address)
+		if m == nil {
+			continue
+		}
+		at := slices.IndexFunc(outlets, func(o outlet) bool { return o.gives(m) })
+		if at < 0 {
+			continue
+		}
+		f := v.failure(e)
+		if f == nil {
+			continue
+		}
+		k, passing := v.keeperInDNS(svc, &outlets[at])
+		if m.Serves() {
+			k, passing = v.keeperInSelection(svc, sel, m, f)
+		}
+		if passing && v.now.Sub(laterOf(f.since, sel.At)) < passingFor {
+			continue
+		}
+		if m.Serves() {
+			wanted = append(wanted, e.Address)
+		}
+		if d == nil {
+			d = &deadAnswer{keeper: k, inDNS: !m.Serves() && outlets[at].zone != nil}
+		}
+		d.failures, d.since = append(d.failures, f), laterOf(d.since, f.since)
+	}
+	if d != nil && d.next == "" {
+		v.chooseRemedy(d, svc, sel, wanted, outlets)
+	}
+	return d
+}
+
+// outlet is a DNS in which a service is published.
+type outlet struct {
+	publisher string
+	zone      *PublishedZone // nil: rota's own name server, or it is not known
+	has       map[string]bool
+	known     bool // has is what clients get; otherwise they get the answer
+}
+
+func (v *view) outlets(svc *rota.Service) []outlet {
+	out := make([]outlet, len(svc.Publish))
+	for i, publisher := range svc.Publish {
+		o := outlet{publisher: publisher}
+		var data []string
+		if publisher != rota.Embedded {
+			o.zone = v.zoneOf(publisher, svc)
+			o.known = v.hasAllReports && o.zone != nil && (!o.zone.Read.IsZero() || len(o.zone.Records) > 0)
+			for _, s := range o.zone.recordsOf(svc.Name) {
+				data = append(data, s.Data...)
+			}
+		} else if o.known = v.nodeFreeze != nil || v.Selection(svc.Name).WarmingUp(); o.known {
+			state := v.State
+			if v.nodeFreeze != nil {
+				state = v.answered
+			}
+			data = answerOf(state.Records(svc.Name))
+		}
+		if len(data) > 0 {
+			o.has = make(map[string]bool, len(data))
+		}
+		for _, d := range data {
+			o.has[d] = true
+		}
+		out[i] = o
+	}
+	return out
+}
+
+// gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
+func (o *outlet) gives(m *rota.Candidate) bool {
+	if o.known {
+		return o.has[m.Address.String()]
+	}
+	return m.Serves() && (o.publisher == rota.Embedded || !m.New && m.Health != rota.Unknown)
+}
+
+// keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
+func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, m *rota.Candidate, f *failure) (k keeper, passing bool) {
+	o := v.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
+	overridden, p := v.IsActive(o, v.now), sel.Panic()
+	switch {
+	case overridden && o.Action == rota.ActionForceUp:
+		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."
+	case overridden:
+		k.why = "no other endpoint is left"
+	case !sel.DisabledSince.IsZero():
+		k.why, k.advice = "the service is disabled", "Checks count again when `disabled` is removed from its configuration."
+	case v.Frozen() != nil && m.Health != rota.Down:
+		k.why, k.advice = cmp.Or(v.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
+	case f.verdict.Status != rota.Down:
+		k.why = cmp.Or(v.undecided, TroubleNoQuorum)
+	case v.OnTrial(svc.Name, f.check):
+		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
+	case p != nil && p.Up == 0:
+		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up"
+	case p != nil:
+		k.why = "too few endpoints are up to believe the checks"
+	default:
+		return keeper{why: "other endpoints have no verdict yet"}, true
+	}
+	return k, false
+}
+
+// keeperInDNS says why a DNS still has an endpoint that rota does not want there. passing is as in keeperInSelection.
+func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool) {
+	z := o.zone
+	if v.nodeFreeze != nil {
+		return keeper{why: cmp.Or(v.nodeFreeze.Actor, "somebody") + " froze this node", next: "rota thaw", ends: true}, false
+	}
+	if z == nil {
+		return keeper{}, true
+	}
+	place := rota.ShellWord(o.publisher + "/" + z.Zone.Short())
+	held := slices.IndexFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name })
+	switch {
+	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
+		return keeper{why: v.cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers"}, false
+	case z.State == "released":
+		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
+	case z.State == "dry-run":
+		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
+	case held >= 0 && z.Held[held].Releasable():
+		why, _, _ := strings.Cut(z.Held[held].Why, "; ")
+		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true}, false
+	case held >= 0:
+		return keeper{why: o.publisher + " waits: " + z.Held[held].Why, next: "rota plan"}, true
+	}
+	return keeper{why: o.publisher + " does not have the change yet", next: "rota get publishers"}, true
+}
+
+// chooseRemedy finds out whether a drain ends it. An override counts in a panic, in a freeze, in a disabled service, without a quorum and
+// against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
+func (v *view) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selection, wanted []netip.Addr, outlets []outlet) {
+	if v.takesNoOrders {
+		d.next, d.advice = "rota cluster status", "No command can change an answer until the cluster decides again."
+		return
+	}
+	drained := map[netip.Addr]bool{}
+	for _, a := range v.drainable(svc, sel) {
+		drained[a] = true
+	}
+	if slices.ContainsFunc(wanted, func(a netip.Addr) bool { return !drained[a] }) {
+		d.advice = cmp.Or(d.advice, "No other endpoint can serve instead: repair one, or the check.")
+		return
+	}
+	for i := range outlets {
+		if k, passing := v.keeperInDNS(svc, &outlets[i]); !passing && !k.limit {
+			d.next, d.advice = k.next, strings.TrimSpace(d.advice+" Also, "+k.why+".")
+			return
+		}
+	}
+	d.ends, d.advice = true, strings.TrimSpace(d.advice+" A drain keeps failed endpoints out for 24 hours, or until `rota ready`.")
+}
+
+// drainable returns the endpoints of a service that fail their checks, in the address families that have another one to answer with.
+func (v *view) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
+	var out []netip.Addr
+	left := map[bool]bool{} // by whether it is IPv4
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		switch m := sel.Candidate(e.Address); {
+		case m == nil, m.Cause.Origin() == rota.ByPerson, m.Cause == rota.CauseUnpublished:
+		case v.failure(e) != nil:
+			out = append(out, e.Address)
+		case m.Health != rota.Down || m.Cause == rota.CauseForcedUp:
+			left[e.Address.Is4()] = true
+		}
+	}
+	return slices.DeleteFunc(out, func(a netip.Addr) bool { return !left[a.Is4()] })
+}
+
+// matchToOverride is State.Match for new overrides, which also knows rota.DeadPrefix.
+func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
+	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
+	ids, err := v.Match(pattern)
+	if err != nil {
+		return nil, v.noMatch(pattern, err)
+	}
+	if !onlyDead {
+		return ids, nil
+	}
+	seen, dead := map[rota.Name]bool{}, map[rota.EndpointID]bool{}
+	for _, id := range ids {
+		if seen[id.Service] {
+			continue
+		}
+		seen[id.Service] = true
+		if svc, sel := v.Service(id.Service), v.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
+			for _, a := range v.drainable(svc, sel) {
+				dead[rota.EndpointID{Service: id.Service, Address: a}] = true
+			}
+		}
+	}
+	if ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !dead[id] }); len(ids) == 0 {
+		return nil, problem(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
+	}
+	return ids, nil
+}
+
+func (d *deadAnswer) addresses() []string {
+	out := make([]string, len(d.failures))
+	for i, f := range d.failures {
+		out[i] = f.Address.String()
+	}
+	return out
+}
+
+// text names addresses with the reason why clients get them.
+func (d *deadAnswer) text(addresses []string) string {
+	which := "fails its"
+	if len(addresses) > 1 {
+		which = "fail their"
+	}
+	return fmt.Sprintf("%s, which %s checks, because %s", humanize.Names(addresses, maxNamed), which, d.why)
+}
+
+// command returns what to type about one service.
+func (d *deadAnswer) command(service string) string {
+	switch {
+	case d.next != "":
+		return d.next
+	case d.ends:
+		return rota.DrainDead(service)
+	}
+	return "rota explain " + rota.ShellWord(service)
+}
+
+// NextText names a command, and says whether it ends a problem.
+func NextText(command string, ends bool) string {
+	if ends {
+		return "to end it: `" + command + "`"
+	}
+	return "next: `" + command + "`"
+}

@@ -1,0 +1,144 @@
+package rota
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// What is unusual about a selection, for those who tell people about it.
+
+// Candidates returns the candidates of both families, and those that cannot be published.
+func (s *Selection) Candidates() []Candidate {
+	return slices.Concat(s.V4.Candidates, s.V6.Candidates, s.Unpublishable)
+}
+
+// WarmingUp reports whether a family has too few verdicts for its first answer.
+func (s *Selection) WarmingUp() bool { return s.V4.Mode == ModeWarmup || s.V6.Mode == ModeWarmup }
+
+// HasPanicMode reports whether a family has one of the modes of a panic, also if it has only left the name.
+func (s *Selection) HasPanicMode() bool { return s.V4.Mode.Panic() || s.V6.Mode.Panic() }
+
+// FamilyName returns IPv4 or IPv6 for the type of an address record.
+func FamilyName(t Type) string {
+	if t == TypeAAAA {
+		return "IPv6"
+	}
+	return "IPv4"
+}
+
+// count counts the endpoints that no person took out by the health that the steps use.
+func (p *FamilyPick) count() (c StatusCounts) {
+	for i := range p.Candidates {
+		if m := &p.Candidates[i]; m.Cause.Origin() != ByPerson && m.Cause != CauseReplaced && m.Cause != CauseRemoved {
+			c.Add(m.effectiveHealth())
+		}
+	}
+	return c
+}
+
+// LostFamily names the address family that has left the answer because all its endpoints are down, while the other one has some that are up;
+// or it returns "". The checks are believed then, so it is no panic, although it has the mode of one.
+func (s *Selection) LostFamily() string {
+	lost := func(p, other *FamilyPick) bool {
+		if p.Mode != ModeNone && p.Mode != ModeFallback {
+			return false
+		}
+		c := p.count()
+		return c.Up == 0 && c.Down > 0 && other.count().Up > 0
+	}
+	switch {
+	case lost(&s.V4, &s.V6):
+		return FamilyName(TypeA)
+	case lost(&s.V6, &s.V4):
+		return FamilyName(TypeAAAA)
+	}
+	return ""
+}
+
+// Replaced returns the addresses that serve although they were removed from the configuration, because no configured endpoint is up yet.
+func (s *Selection) Replaced() []netip.Addr {
+	var out []netip.Addr
+	for _, t := range addressTypes {
+		if p := s.Family(t); p.ServesReplaced() {
+			out = append(out, p.Serving()...)
+		}
+	}
+	return out
+}
+
+// Panic is an address family in which health does not choose the answer.
+type Panic struct {
+	StatusCounts // of the endpoints that no person took out
+	Mode         Mode
+	Since        time.Time
+	Family       string // IPv4 or IPv6; empty: the service has only one
+	Endpoints    int
+}
+
+// Panic returns the first family that is in panic, or nil. A lost family is not, and neither is one whose replaced addresses serve.
+func (s *Selection) Panic() *Panic {
+	for _, t := range addressTypes {
+		p := s.Family(t)
+		if !p.Mode.Panic() || p.ServesReplaced() || (p.Mode == ModeNone || p.Mode == ModeFallback) && s.LostFamily() != "" {
+			continue
+		}
+		out := &Panic{StatusCounts: p.count(), Mode: p.Mode, Since: p.Since, Endpoints: len(p.Candidates)}
+		if len(s.V4.Candidates) > 0 && len(s.V6.Candidates) > 0 {
+			out.Family = FamilyName(t)
+		}
+		return out
+	}
+	return nil
+}
+
+// DeadPrefix before a pattern of Match limits it to the endpoints that fail their checks, in the services whose clients get such an address.
+const DeadPrefix = "dead:"
+
+// DrainDead returns the command that takes these endpoints out of the services that a pattern names.
+func DrainDead(pattern string) string {
+	return "rota drain " + ShellWord(DeadPrefix+pattern) + " --reason down"
+}
+
+// PanicKey says which key of the configuration ends the panic of a service, or returns "" if there is none, or no endpoint is up.
+func (v *Service) PanicKey(s *Selection) string {
+	for _, t := range addressTypes {
+		if key := v.panicKey(s.Family(t)); key != "" {
+			return key
+		}
+	}
+	return ""
+}
+
+func (v *Service) panicKey(p *FamilyPick) string {
+	if p.Mode != ModeKeep && p.Mode != ModeAll {
+		return ""
+	}
+	c := p.count()
+	// The replicas of a database answer, and have never passed the check for the primary.
+	failed := slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Health == Down && (!m.New || m.Unreachable) })
+	switch {
+	case c.Up == 0 || c.Down == 0:
+		return ""
+	case c.Up == 1 && !failed:
+		return "if only one endpoint is meant to pass, such as a primary, set expect_up: 1; else lower safety.fail_open_below"
+	case c.Up < v.Safety.MinPublished:
+		return fmt.Sprintf("to believe the checks, lower safety.min_published (now %d) and safety.fail_open_below", v.Safety.MinPublished)
+	}
+	return "to believe the checks, lower safety.fail_open_below"
+}
+
+// panicAdvice says what ends the panic of a family with endpoints that are up, as the end of a sentence; or it returns "".
+func (v *Service) panicAdvice(p *FamilyPick) string {
+	key := v.panicKey(p)
+	if key == "" {
+		return ""
+	}
+	return fmt.Sprintf("; `%s` ends it; %s", DrainDead(v.Name.Short()), key)
+}
+
+// LostSitesOf returns the sites that are lost in any address family of the service, sorted.
+func (v *Service) LostSitesOf(s *Selection) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(v.LostSites(&s.V4), v.LostSites(&s.V6)))))
+}
