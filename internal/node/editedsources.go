@@ -198,7 +198,7 @@ func (n *Node) watchSourceEdits(ctx context.Context) error {
 				for ctx.Err() == nil {
 					read, sources, _ := config.ReadTargets(from.Paths, config.Options{}) // the leader reports what cannot be read
 					n.noteFiles(&from, read)
-					awaitFiles(ctx, sources, func() bool { return false })
+					awaitFiles(ctx, sources)
 				}
 				return nil
 			})

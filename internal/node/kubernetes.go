@@ -106,7 +106,12 @@ func (n *Node) runSources(ctx context.Context) error {
 			if name := now.cfg.Kubernetes[i].Name; !n.hasOlderBlock(name) {
 				g.Go(func() error { return s.Run(ctx, n.log.With("component", "kubernetes")) })
 				g.Go(func() error { n.writeKubernetesEvents(ctx, s, name); return nil })
-				g.Go(func() error { n.keepBlockInForce(ctx, name); return nil })
+				if inputs := newInputs(n.raft.State(), n.editedSources.block(name)); len(inputs) > 0 {
+					g.Go(func() error {
+						n.orderSource(ctx, "it is configured", rota.Discovered{Source: name, Inputs: inputs})
+						return nil
+					})
+				}
 			}
 		}
 	})
@@ -121,20 +126,6 @@ func sourcesIn(st *rota.State) []string {
 		}
 	}
 	return out
-}
-
-// keepBlockInForce tells the other nodes that a source is configured, as soon as all of them can store that.
-func (n *Node) keepBlockInForce(ctx context.Context, source string) {
-	for block := n.editedSources.block(source); block.Hash != "" && ctx.Err() == nil; {
-		changed := n.raft.Changed()
-		if inputs := newInputs(n.raft.State(), block); len(inputs) > 0 {
-			n.orderSource(ctx, "it is configured", rota.Discovered{Source: source, Inputs: inputs})
-		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		}
-	}
 }
 
 // orderSource appends that a source was added to the configuration, or removed from it. During a freeze it waits.

@@ -89,15 +89,15 @@ func (n *Node) readTargetFiles(ctx context.Context, from rota.FileSource, applie
 			continue
 		}
 		applied()
-		awaitFiles(ctx, sources, func() bool { return n.raft.State().Format() != st.Format() }) // the state may take the versions of the files now
+		awaitFiles(ctx, sources)
 	}
 }
 
-// awaitFiles returns when files have changed, when again reports true, or when ctx ends.
-func awaitFiles(ctx context.Context, sources config.Sources, again func() bool) {
+// awaitFiles returns when files have changed, or when ctx ends.
+func awaitFiles(ctx context.Context, sources config.Sources) {
 	looking, changed := context.WithCancel(ctx)
 	defer changed()
-	_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, again() }, changed) // only the error of looking
+	_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, false }, changed) // only the error of looking
 }
 
 // changesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
