@@ -116,7 +116,7 @@ func runInstead(c *cobra.Command, args []string, path ...string) error {
 
 // completed lists the commands whose first argument is a service, or an endpoint as SERVICE/ADDRESS.
 var completed = []string{
-	"explain", "drain", "maint", "force up", "force down", "ready", "check", "get services", "get endpoints", "get checks", "refresh", "propagation", "report", "status", "events", "top",
+	"explain", "drain", "maint", "force up", "force down", "ready", "failback", "check", "get services", "get endpoints", "get checks", "refresh", "propagation", "report", "status", "events", "top",
 }
 
 // addCompletion lets shells complete names of services and endpoints of the running rota.

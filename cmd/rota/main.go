@@ -189,7 +189,7 @@ func (a *app) commands() []commandGroup {
 		}},
 		{"Take endpoints out of the DNS, and bring them back:", []*cobra.Command{
 			a.drainCommand(), a.overrideCommand("maint", "Take endpoints out of the DNS for maintenance", rota.ActionMaintenance),
-			a.forceCommand(), a.readyCommand(), a.maintenanceCommand(), a.freezeCommand(), a.thawCommand(),
+			a.forceCommand(), a.readyCommand(), a.failbackCommand(), a.maintenanceCommand(), a.freezeCommand(), a.thawCommand(),
 		}},
 		{"Records in the DNS:", []*cobra.Command{
 			a.planCommand(), a.applyCommand(), a.recordsCommand(false), a.recordsCommand(true),

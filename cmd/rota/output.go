@@ -187,6 +187,9 @@ func serviceStatusText(s api.ServiceView) string {
 			modes = append(modes, word)
 		}
 	}
+	if s.AwaitsFailback {
+		text += ", awaits FAILBACK"
+	}
 	if len(modes) == 0 && len(s.Dead) > 0 {
 		return text + ", DEAD ADDRESS"
 	}

@@ -226,11 +226,11 @@ func (o *overview) inGroup(service string) bool {
 // totalsText counts services and endpoints by their status.
 func totalsText(services []api.ServiceView) string {
 	count := map[string]int{}
-	endpoints, up, down, overridden, dead := 0, 0, 0, 0, 0
+	endpoints, up, down, expected, overridden, dead := 0, 0, 0, 0, 0, 0
 	for i := range services {
 		s := &services[i]
 		count[s.Status]++
-		dead += len(s.Dead)
+		dead, expected = dead+len(s.Dead), expected+s.ExpectedDown
 		endpoints, up, down, overridden = endpoints+s.Endpoints, up+s.Up, down+s.Down, overridden+s.Held
 	}
 	text := fmt.Sprintf("%s: %d up", humanize.Count(len(services), "service"), count["up"])
@@ -242,8 +242,11 @@ func totalsText(services []api.ServiceView) string {
 		}
 	}
 	text += fmt.Sprintf("; %s: %d up", humanize.Count(endpoints, "endpoint"), up)
-	if down > 0 {
-		text += fmt.Sprintf(", %d down", down)
+	if down > expected {
+		text += fmt.Sprintf(", %d down", down-expected)
+	}
+	if expected > 0 {
+		text += fmt.Sprintf(", %d down as expected", expected)
 	}
 	if overridden > 0 {
 		text += fmt.Sprintf(", %d with an override", overridden)

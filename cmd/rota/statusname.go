@@ -134,7 +134,10 @@ func (s *selected) write(b *strings.Builder, match string, now time.Time) {
 		writeProblems(&text, s.Problems, now)
 		b.WriteString(strings.TrimSuffix(text.String(), "\n"))
 	}
-	if down := func(e api.EndpointView) bool { return e.Verdict == rota.Down && e.Override == nil && !e.InAnswer }; len(s.Endpoints) > 0 &&
+	down := func(e api.EndpointView) bool {
+		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
+	}
+	if len(s.Endpoints) > 0 &&
 		!slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return len(x.Replaced) > 0 }) &&
 		!slices.ContainsFunc(s.Endpoints, func(e api.EndpointView) bool { return !down(e) }) {
 		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `rota drain %s --reason repair`\n", rota.ShellWord(match))
@@ -188,6 +191,8 @@ func endpointRank(e *api.EndpointView) int {
 	switch {
 	case e.Override != nil && e.Override.Action != rota.ActionForceUp:
 		return 2
+	case e.Expected:
+		return 4
 	case e.Verdict == rota.Down:
 		return 0
 	case e.Verdict != rota.Up:
@@ -207,6 +212,9 @@ func endpointStatusText(e *api.EndpointView) string {
 
 // endpointVerdictText writes the verdict of an endpoint, and whether it is of a check on trial.
 func endpointVerdictText(e *api.EndpointView) string {
+	if e.Expected {
+		return "down (expected)"
+	}
 	text := humanize.Emphasized(e.Verdict.String())
 	if e.Trial {
 		text += " (on trial)"

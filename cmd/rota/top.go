@@ -227,7 +227,7 @@ func (s *screen) serviceLines(now time.Time) []string {
 func (s *screen) endpointLines(now time.Time) []string {
 	endpoints := slices.Clone(s.state.Endpoints)
 	if !s.all {
-		endpoints = slices.DeleteFunc(endpoints, func(e api.EndpointView) bool { return e.Verdict == rota.Up && e.Override == nil })
+		endpoints = slices.DeleteFunc(endpoints, func(e api.EndpointView) bool { return (e.Verdict == rota.Up || e.Expected) && e.Override == nil })
 	}
 	slices.SortStableFunc(endpoints, func(x, y api.EndpointView) int {
 		if s.byName {

@@ -33,6 +33,7 @@ func (v *view) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	}
 	if m := sel.Candidate(e.Address); m != nil {
 		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
+		out.Expected = out.Verdict == rota.Down && svc.Expectation(sel).Down(m)
 		out.Published = v.published(svc, t, *m, sel)
 	}
 	return out

@@ -127,7 +127,7 @@ func (f *eventFilter) pick(records []rota.Record, limit int) []rota.Record {
 // concerns reports whether something is left of a record.
 func concerns(r *rota.Record) bool {
 	e := &r.Event
-	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
+	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
 		e.Edit != nil && len(e.Edit.Services)+len(e.Edit.Gone) > 0
 }
 
@@ -137,10 +137,11 @@ func (f *eventFilter) part(r rota.Record) rota.Record {
 	e.Verdicts = keep(e.Verdicts, func(v rota.Verdict) bool { return f.targets[v.Target] })
 	e.Overrides = keep(e.Overrides, func(o rota.Override) bool { return f.selects(o.Endpoint) })
 	e.Lift = keep(e.Lift, f.selects)
+	selected := func(n rota.Name) bool { _, has := f.services[n]; return has }
+	e.Failback = keep(e.Failback, selected)
 	r.Transitions = keep(r.Transitions, func(t rota.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
 	if e.Edit != nil {
 		x := *e.Edit
-		selected := func(n rota.Name) bool { _, has := f.services[n]; return has }
 		x.Services = keep(x.Services, func(v rota.Service) bool { return selected(v.Name) })
 		x.Gone = keep(x.Gone, selected)
 		e.Edit = &x

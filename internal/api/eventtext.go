@@ -108,6 +108,10 @@ func EventText(r rota.Record) string {
 			lifted[i] = "ready " + id.String()
 		}
 		out = append(out, humanize.Few(lifted, "; "))
+	case rota.EventFailback:
+		if len(e.Failback) > 0 { // a filter may have left none
+			out = append(out, "failback "+humanize.Few(shortNames(e.Failback), ", "))
+		}
 	case rota.EventTick:
 		out = append(out, "an override or a waiting time has ended")
 	case rota.EventFreeze:
@@ -188,7 +192,7 @@ func EventText(r rota.Record) string {
 		out = append(out, "REFUSED: "+r.Refused)
 	}
 	switch e.Kind {
-	case rota.EventOverride, rota.EventLift, rota.EventVantages, rota.EventFreeze, rota.EventThaw, rota.EventInstruct:
+	case rota.EventOverride, rota.EventLift, rota.EventVantages, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventFailback:
 		if e.Reason != "" {
 			return strings.TrimSpace(strings.Join(out, "; ") + " (" + e.Reason + ")")
 		}

@@ -263,7 +263,7 @@ func (v *view) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable
 		return false
 	}
 	health, overridden := v.CountEndpoints(svc, v.now)
-	if health.Up != health.Total() || overridden > 0 || svc.Disabled || sel.HasPanicMode() || len(v.Trials(svc.Name)) > 0 {
+	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {
@@ -286,6 +286,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	name := svc.Name.Short()
 	all, healthy, draining, published, split, observed, unlearnt := 0, 0, 0, 0, 0, 0, 0
 	expected, available, missing := 0, 0, 0
+	expectation := svc.Expectation(sel)
 	for _, m := range sel.Candidates() {
 		if m.Cause == rota.CauseReplaced && m.Step == rota.StepKept {
 			published++
@@ -320,8 +321,8 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 			w.Bool("rota_endpoint_verdict", "1 for the verdict that the quorum holds of the endpoint.", m.Health == s,
 				"service", name, "endpoint", m.Address.String(), "verdict", s.String())
 		}
-		w.Bool("rota_endpoint_verdict_counts", "0 while a person has spoken of the endpoint or its service is disabled, so that its verdict decides nothing.",
-			v.overrideAction(svc.Name, m.Address) == "" && !svc.Disabled, "service", name, "endpoint", m.Address.String())
+		w.Bool("rota_endpoint_verdict_counts", "0 while a person has spoken of the endpoint, its service is disabled, or it is down as expect_up expects, so that its verdict decides nothing.",
+			v.overrideAction(svc.Name, m.Address) == "" && !svc.Disabled && !expectation.Down(&m), "service", name, "endpoint", m.Address.String())
 		w.Gauge("rota_endpoint_share", "Share of its weight that counts, 0 to 1.", min(1, float64(m.Counts())/float64(max(uint64(m.Weight)*100, 1))),
 			"service", name, "endpoint", m.Address.String())
 	}
@@ -340,11 +341,19 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 			unlearnt++
 		}
 	}
+	if svc.Policy.ExpectUp > 0 {
+		replicas := max(missing-expectation.Missing(), 0)
+		expected, missing = expected-replicas, missing-replicas
+		w.Gauge("rota_service_unexpected_endpoints", "Endpoints that are up beyond expect_up; only with that key.", float64(len(sel.Unexpected())), "service", name)
+	}
+	if svc.Policy.Failback == rota.FailbackManual {
+		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", sel.AwaitsFailback(), "service", name)
+	}
 	// The first five have the same labels, so that queries can divide one by another.
 	policy := string(svc.Safety.OnAllDown)
 	w.Gauge("rota_service_endpoints", "Endpoints that are configured.", float64(all), "service", name, "policy", policy)
 	w.Gauge("rota_service_healthy_endpoints", "Endpoints whose verdict is up.", float64(healthy), "service", name, "policy", policy)
-	w.Gauge("rota_service_expected_endpoints", "Endpoints that no person has taken out.", float64(expected), "service", name, "policy", policy)
+	w.Gauge("rota_service_expected_endpoints", "Endpoints that no person has taken out, without those that expect_up expects to be down.", float64(expected), "service", name, "policy", policy)
 	w.Gauge("rota_service_available_endpoints", "Of those expected, the ones that are up, or forced up.", float64(available), "service", name, "policy", policy)
 	w.Gauge("rota_service_missing_endpoints", "Of those expected, the ones that neither are up nor drain by their own word.", float64(missing), "service", name, "policy", policy)
 	w.Gauge("rota_service_draining_endpoints", "Endpoints that say themselves that they drain.", float64(draining), "service", name)

@@ -16,7 +16,7 @@ import (
 
 // Problem is something that is wrong, in words for people.
 type Problem struct {
-	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,failing,differs,degraded,held,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; failing: a publisher cannot write; differs: name servers do not answer what is wanted; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; silent: a vantage does not vote; node: anything else that is wrong with a node; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
+	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,unexpected,failing,differs,degraded,held,failback,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; unexpected: more endpoints are up than expect_up; failing: a publisher cannot write; differs: name servers do not answer what is wanted; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; failback: a better priority is up again, and waits for a person; silent: a vantage does not vote; node: anything else that is wrong with a node; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
 	Subject   string    `json:"subject" doc:"What it is about, such as www.example.org, or bind example.org."`
 	Text      string    `json:"text" doc:"What happens, who sees it and what clients get meanwhile, in a few short sentences."`
 	Next      string    `json:"next,omitempty" doc:"A command that says more, or helps."`
@@ -48,12 +48,15 @@ const (
 	problemNode      = "node"
 	problemWarmup    = "warmup"
 	problemRemoved   = "removed"
+
+	problemUnexpected = "unexpected"
+	problemFailback   = "failback"
 )
 
 // problemKinds has all kinds, the worst first. Those of services have the order of ServiceView.Severity.
 var problemKinds = []string{
-	problemOutdated, problemUndecided, problemFrozen, problemDown, problemPanic, problemDead, problemFailing, problemDiffers, problemDegraded, problemHeld,
-	problemSilent, problemNode, problemWarmup, problemRemoved,
+	problemOutdated, problemUndecided, problemFrozen, problemDown, problemPanic, problemDead, problemUnexpected, problemFailing, problemDiffers, problemDegraded, problemHeld,
+	problemFailback, problemSilent, problemNode, problemWarmup, problemRemoved,
 }
 
 // Word returns the kind in a word or two for people.
@@ -61,6 +64,8 @@ func (p *Problem) Word() string {
 	switch p.Kind {
 	case problemDegraded:
 		return "partly up"
+	case problemUnexpected:
+		return "too many up"
 	case problemSilent:
 		return "not heard"
 	case problemUndecided:
@@ -191,7 +196,7 @@ func (s *Server) situation(v *view) *situation {
 
 // problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first.
 func (v *view) problems(in *situation) []foundProblem {
-	found := slices.Concat(v.clusterProblems(in), v.freezeProblems(in), v.serviceProblems(in), v.publisherProblems(in), v.nameServerProblems(in), v.maintenanceProblems(), v.removedProblems(in))
+	found := slices.Concat(v.clusterProblems(in), v.freezeProblems(in), v.serviceProblems(in), v.policyProblems(in), v.publisherProblems(in), v.nameServerProblems(in), v.maintenanceProblems(), v.removedProblems(in))
 	rank := func(f *foundProblem) int {
 		if f.ClientsFail() {
 			return 0

@@ -87,6 +87,7 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t
 	}
+	expected := svc.Expectation(t.sel)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := t.sel.Candidate(e.Address)
@@ -112,6 +113,9 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 				health = d.Status
 			}
 			t.failsOnTrial = t.failsOnTrial || trial
+			if health == rota.Down && expected.Down(m) {
+				continue
+			}
 			if health == rota.Down {
 				t.since = laterOf(t.since, d.Since)
 				t.seen = append(t.seen, cmp.Or(e.Monitor, e.Address).String()+" "+downReason(d.Votes))

@@ -186,6 +186,7 @@ func (s *Server) routes(a huma.API) {
 	s.historyRoutes(a)
 	s.clusterRoutes(a)
 	s.probeRoutes(a)
+	s.failbackRoutes(a)
 	s.notifyRoutes(a)
 
 	s.plain("GET /openapi.json", AccessPublic, func(w http.ResponseWriter, _ *http.Request) {

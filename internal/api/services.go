@@ -32,6 +32,8 @@ func (v *view) service(svc *rota.Service) ServiceView {
 	out.Answer = answerOf(v.Records(svc.Name))
 	v.setClients(svc, &out)
 	v.setNotes(svc, sel, &out)
+	setPolicy(svc, sel, health, &out)
+	expected := svc.Expectation(sel)
 	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, v.trials(svc)
 	var unprobed, unsaid, undecided, observed, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
@@ -43,7 +45,7 @@ func (v *view) service(svc *rota.Service) ServiceView {
 		undecided.add(e, v.undecidedReason(votes))
 		observed.add(e, v.observedReason(e))
 		switch m := sel.Candidate(e.Address); {
-		case !trouble:
+		case !trouble, expected.Down(m):
 		case m != nil && waits(*m):
 			failing.add(e, v.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:

@@ -53,6 +53,12 @@ type ServiceView struct {
 	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
 	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
+
+	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a person orders a failback."`
+	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
+	ExpectUp       int      `json:"expect_up,omitempty" doc:"As configured: so many endpoints of each address family are up when all is well."`
+	ExpectedDown   int      `json:"expected_down,omitempty" doc:"Of those that are down, the ones that expect_up expects to be, such as replicas."`
+	Unexpected     []string `json:"unexpected,omitempty" doc:"Addresses that are up beyond expect_up, and so are not answered."`
 }
 
 // Severity orders services by their status: the worst has the lowest number.
@@ -82,6 +88,7 @@ type EndpointView struct {
 	Endpoint  netip.Addr        `json:"endpoint"`
 	Verdict   rota.Status       `json:"verdict" enum:"up,down,draining,unknown" doc:"What the quorum holds: the worst of the required checks."`
 	Trial     bool              `json:"on_trial,omitempty" doc:"No endpoint has passed the check that is down yet, so that this does not count."`
+	Expected  bool              `json:"expected_down,omitempty" doc:"It is down as expected: as many others are up as expect_up says."`
 	Votes     VotesView         `json:"votes"`
 	Since     time.Time         `json:"since,omitzero" doc:"Since when the verdict holds."`
 	Failures  int               `json:"failures,omitempty" doc:"Failures this node counts and has not forgiven."`

@@ -30,7 +30,7 @@ func (b *builder) budgets() {
 			continue
 		}
 		at := b.root.get("safety").get("max_change").placeOr(b.root.child("services").placeOr(b.root.at))
-		b.warn(at, fmt.Sprintf("write safety: {max_change: {records: %d%%}}, or leave it and use rota apply --force when it happens",
+		b.warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
 			int(math.Ceil(100*float64(worst.records)/float64(total)))),
 			"publisher %q: when %s dies, %d of %d records should leave, and max_change lets %d go: the others stay for %s",
 			name, worst.what, worst.records, total, allowed, formatDuration(m.Per))
@@ -55,6 +55,9 @@ func lossOf(services rota.ServiceList, publisher string) (total int, worst loss,
 				}
 			}
 			total += all
+			if v.Safety.CountsCauses() { // one address or site may always leave
+				continue
+			}
 			leaves := func(n int) bool {
 				left := all - n
 				return left >= max(1, v.Safety.MinPublished) && float64(left) >= v.Safety.FailOpenBelow*float64(all)

@@ -88,6 +88,7 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 			taken++
 		case e.Verdict == rota.Up || e.Trial || e.State == string(rota.ActionForceUp):
 			ready++
+		case e.Expected:
 		case e.Verdict == rota.Down:
 			down++
 		case e.Verdict == rota.Unknown:
@@ -124,6 +125,17 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 	}
 	if unknown > 0 && ready > 0 && v.Status != "disabled" {
 		found(Warning, "%s without a verdict", humanize.Count(unknown, "endpoint"))
+	}
+	switch {
+	case len(v.Unexpected) > 0:
+		found(Critical, "more endpoints are up than expect_up: %d, and %s is not answered", v.ExpectUp, humanize.Few(v.Unexpected, " "))
+	case v.ExpectUp > v.Endpoints && v.Endpoints > 0:
+		found(Warning, "expect_up is %d", v.ExpectUp)
+	case v.ExpectedDown > 0:
+		found(OK, "%d down, as expected", v.ExpectedDown)
+	}
+	if v.AwaitsFailback {
+		found(Warning, "a better priority is up again, and waits for `rota failback %s`", rota.ShellWord(v.Service))
 	}
 	if len(v.Trials) > 0 {
 		found(Warning, "no endpoint has passed %s yet, so this check is not used", strings.Join(v.Trials, ", "))

@@ -67,6 +67,11 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
+	case "failback":
+		if _, err = s.api.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason}); err == nil {
+			placeOf(r).redirect(w, servicePath(name))
+			return
+		}
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:

@@ -111,7 +111,7 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 		}
 	}
 	for _, x := range found {
-		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup"}, x.Kind) {
+		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback"}, x.Kind) {
 			h = problemHeading([]api.Problem{x})
 			break
 		}

@@ -100,7 +100,7 @@ func (s *Site) overviewHeading(ctx context.Context, all []api.ServiceView, found
 		if x.Servers > 0 {
 			asked++
 		}
-		endpoints, endpointsUp, drained = endpoints+x.Endpoints, endpointsUp+x.Up, drained+x.Held
+		endpoints, endpointsUp, drained = endpoints+x.Endpoints-x.ExpectedDown, endpointsUp+x.Up, drained+x.Held
 	}
 	switch {
 	case len(found) > 0:
@@ -155,7 +155,9 @@ func remedy(p *api.Problem) string {
 }
 
 // isAlarm reports whether clients may get wrong answers because of a problem, or will when the next endpoint fails.
-func isAlarm(kind string) bool { return kind != "warmup" && kind != "silent" && kind != "node" }
+func isAlarm(kind string) bool {
+	return kind != "warmup" && kind != "silent" && kind != "failback" && kind != "node"
+}
 
 // problemRows returns the rows of problems; with a service, only those that concern it.
 func problemRows(found []api.Problem, service string) []problemRow {
@@ -169,6 +171,8 @@ func problemRows(found []api.Problem, service string) []problemRow {
 		switch {
 		case x.Kind == "held" && x.Publisher != "": // also of a single service, whose page cannot release it
 			r.Link, r.LinkText = "/cluster#held", "Check and release"
+		case x.Kind == "failback" && service == "":
+			r.Link, r.LinkText = servicePath(append(slices.Clip(x.Services), x.Service)[0]), "Check and fail back"
 		case x.Service != "":
 			r.Link, r.LinkText = servicePath(x.Service), "See who sees what"
 		case len(x.Services) > 0: // each of their pages shows the same votes

@@ -26,6 +26,7 @@ type service struct {
 	Servers   []serverRow
 	Days      days
 	Overrides []overrideRow
+	Failback  string // what the button for a failback does; empty: there is none
 	Changes   []changeRow
 	Command   string // an example of what the form does, for a shell
 
@@ -45,6 +46,7 @@ type endpointRow struct {
 	Look          look
 	Address, Site string
 	Note          string // whether clients get it
+	Expected      bool   // it is down as expected
 	Past          strip
 	Votes         []voteRow
 }
@@ -176,6 +178,12 @@ func (p *service) fill(d *serviceData) {
 			p.Overrides = append(p.Overrides, overrideRow{actionLook(o.Action), o.Endpoint.Address.String(), o.Reason, o.Author, o.Set, o.Expires})
 		}
 	}
+	switch {
+	case x.AwaitsFailback:
+		p.Failback = fmt.Sprintf("A better priority is up again. After a failback it gets the clients of priority %d.", x.FailedOverTo)
+	case x.FailedOverTo != 0:
+		p.Failback = fmt.Sprintf("The service stays at priority %d. After a failback it returns as soon as a better one is up.", x.FailedOverTo)
+	}
 	example := order{Endpoint: "ADDRESS", Action: string(rota.ActionDrain), For: "2h", Reason: "…"}
 	if len(p.Endpoints) > 0 {
 		example.Endpoint = p.Endpoints[0].Address
@@ -213,6 +221,12 @@ func (d *serviceData) heading(p *service) heading {
 		h.Title, h.Text = x.Service+" gets its first verdicts", "Until then the DNS stays as it is."
 	case x.Held > 0 && len(p.Problems) == 0:
 		h.Title, h.Text, h.Bad = x.Service+": "+humanize.Count(x.Held, "endpoint")+" with an override", clientsGet(x.Answer), false
+	case x.AwaitsFailback && x.Status == "up":
+		h.Title = x.Service + " waits for a failback"
+	case len(x.Unexpected) > 0:
+		h.Title = x.Service + " has too many endpoints up"
+	case x.ExpectedDown > 0 && len(p.Problems) == 0:
+		h.Text = fmt.Sprintf("%d of %d endpoints up, as expected. %s", x.Up, x.Endpoints, clientsGet(x.Answer))
 	case x.Up < x.Endpoints:
 		h.Title = fmt.Sprintf("%s: %d of %d endpoints up", x.Service, x.Up, x.Endpoints)
 	case len(p.Problems) == 0:
@@ -235,6 +249,9 @@ func (d *serviceData) chain(p *service) []link {
 	var reasons []string
 	seen := map[string]bool{}
 	for _, e := range p.Endpoints {
+		if e.Expected {
+			continue
+		}
 		for _, v := range e.Votes {
 			votes++
 			if v.Look.Class == lookDown.Class {
@@ -252,11 +269,13 @@ func (d *serviceData) chain(p *service) []link {
 		checks.Look, checks.Text = lookUnknown.as("none"), "No check asks these endpoints."
 	case failing > 0:
 		checks.Look, checks.Text = lookDown.as(fmt.Sprintf("%d of %d fail", failing, votes)), humanize.Names(reasons, 3)+"."
+	case x.ExpectedDown > 0:
+		checks.Look, checks.Text = lookUp.as("as expected"), d.asked()
 	default:
 		checks.Text = d.asked()
 	}
 	verdict := link{Name: "Verdict", Look: lookUp.as(of(x.Up, x.Endpoints) + " up"), Text: p.Decide}
-	if x.Down > 0 {
+	if x.Down > x.ExpectedDown {
 		verdict.Look = lookDown.as(of(x.Down, x.Endpoints) + " down")
 	}
 	answer := link{Name: "Answer", Look: lookUp.as(addresses(len(x.Answer))), Text: fmt.Sprintf("Caches may keep it for %d s.", x.TTL)}
@@ -303,6 +322,9 @@ func (d *serviceData) asked() string {
 
 func (d *serviceData) endpointRow(e *api.EndpointView) endpointRow {
 	out := endpointRow{Look: healthLook(e.Verdict), Address: e.Endpoint.String(), Site: e.Site, Past: newStrip(d.past(e.Endpoint, ""), "min")}
+	if out.Expected = e.Expected; e.Expected {
+		out.Look = lookUnknown.as("down, as expected")
+	}
 	if e.Override != nil {
 		out.Look = actionLook(e.Override.Action)
 	}
@@ -311,6 +333,8 @@ func (d *serviceData) endpointRow(e *api.EndpointView) endpointRow {
 		out.Note = "still in the answer"
 	case e.Cause == rota.CauseHeld:
 		out.Note = "not in the answer until min_hold is over"
+	case e.Cause == rota.CauseAwaitsFailback:
+		out.Note = "not in the answer until a failback"
 	case !e.InAnswer:
 		out.Note = "not in the answer"
 	}

@@ -75,7 +75,7 @@ func problemLook(p *api.Problem) look {
 		l = lookDown
 	case "degraded":
 		l = lookPart
-	case "held", "frozen":
+	case "held", "frozen", "failback":
 		l = lookHeld
 	case "silent", "warmup", "removed":
 		l = lookUnknown

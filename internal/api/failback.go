@@ -1,0 +1,118 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// FailbackRequest lets services with manual failback return to their best priority.
+type FailbackRequest struct {
+	Services []string `json:"services" minItems:"1" maxItems:"1000" nullable:"false" doc:"Each is SERVICE, in which * stands for any text, or ADDRESS, site:NAME or label:KEY=VALUE for the services with such an endpoint."`
+	Reason   string   `json:"reason,omitempty" maxLength:"200"`
+	Author   string   `json:"author,omitempty" maxLength:"64"`
+	DryRun   bool     `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
+}
+
+// FailbackReply says what a failback does.
+type FailbackReply struct {
+	Event    uint64       `json:"event,omitempty" doc:"Index of the event. Absent: a dry run, or none of the services has manual failback."`
+	Services []FailedBack `json:"services" nullable:"false" doc:"Those of the services that have manual failback; if none has, all."`
+}
+
+// FailedBack is what a failback does to one service.
+type FailedBack struct {
+	Service string   `json:"service"`
+	Result  string   `json:"result" enum:"now,later,nothing" doc:"now: a better priority serves again; later: it will as soon as it is up; nothing: the service was not waiting."`
+	Answer  []string `json:"answer" nullable:"false" doc:"Addresses, or the fallback's name, that may be answered afterwards."`
+	Text    string   `json:"text" doc:"The same in words for people."`
+}
+
+func (s *Server) failbackRoutes(a huma.API) {
+	register(s, a, route{
+		http.MethodPost, "/api/v1/failback", "failback", AccessOperator, "Let services with manual failback return to their best priority", []int{403, 404, 409, 422, 503},
+	}, fromBody(s.Failback))
+}
+
+// Failback lets services return to their best priority, in the name of the request's caller.
+func (s *Server) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
+	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
+		return nil, err
+	}
+	c, v := callerOf(ctx), s.view()
+	names, err := v.servicesMatching(in.Services)
+	if err != nil {
+		return nil, err
+	}
+	out, after := &FailbackReply{}, v
+	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
+	if manual := keep(names, func(n rota.Name) bool { return v.Service(n).Policy.Failback == rota.FailbackManual }); len(manual) > 0 {
+		names = manual
+		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.author(in.Author))
+		e := rota.Event{At: v.now.UTC().Round(0), Kind: rota.EventFailback, Actor: c.actor, Reason: reason, Failback: names}
+		if after, err = v.after(e); err == nil && !in.DryRun {
+			e, err = s.o.Append(ctx, e)
+			out.Event = e.Index
+		}
+		if err != nil {
+			return nil, s.appendProblem(err)
+		}
+	}
+	for _, n := range names {
+		out.Services = append(out.Services, v.failedBack(n, after))
+	}
+	return out, nil
+}
+
+// servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.
+func (v *view) servicesMatching(patterns []string) ([]rota.Name, error) {
+	var out []rota.Name
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
+		names := v.MatchServices(p)
+		if len(names) == 0 {
+			return nil, v.noMatch(p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
+		}
+		out = append(out, names...)
+		slices.Sort(out)
+		out = slices.Compact(out) // each time, because many patterns may name all services
+	}
+	return out, nil
+}
+
+// failedBack says how a service differs in the view after its failback.
+func (v *view) failedBack(n rota.Name, after *view) FailedBack {
+	out := FailedBack{Service: n.Short(), Result: "nothing", Answer: orEmptyStrings(answerOf(after.Records(n)))}
+	get := after.clientsGetText(n)
+	switch sel := v.Selection(n); {
+	case v.Service(n).Policy.Failback != rota.FailbackManual:
+		out.Text = "nothing was waiting, because its failback is automatic"
+	case sel == nil || sel.FailedOverTo() == 0:
+		out.Text = "nothing was waiting; " + get
+	case sel.AwaitsFailback():
+		out.Result, out.Text = "now", "fails back now; "+get
+	case v.Frozen() != nil:
+		out.Result, out.Text = "later", "fails back after `rota thaw`, as soon as a better priority is up; until then "+get
+	default:
+		out.Result, out.Text = "later", "fails back as soon as a better priority is up; until then "+get
+	}
+	return out
+}
+
+// failbackNote says that a service stays at a worse priority until a person comes, or is empty.
+func failbackNote(sel *rota.Selection) string {
+	command := "`rota failback " + rota.ShellWord(sel.Service.Short()) + "`"
+	switch {
+	case sel.AwaitsFailback():
+		return fmt.Sprintf("a better priority is up again, and priority %d serves until %s", sel.FailedOverTo(), command)
+	case sel.FailedOverTo() != 0:
+		return fmt.Sprintf("it has failed over to priority %d, and stays there until %s", sel.FailedOverTo(), command)
+	}
+	return ""
+}

@@ -1,0 +1,112 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// withPolicy returns a cluster in which api.example.org has a policy and three endpoints, which are up. The last one has priority 2.
+func withPolicy(t *testing.T, p rota.Policy) *troubled {
+	x := newTroubled(t)
+	svc := service("api.example.org", "192.0.2.20", "192.0.2.21", "192.0.2.22")
+	svc.Policy, svc.Safety.MinHold = p, 0
+	for i := range svc.Endpoints {
+		svc.Endpoints[i].Priority = uint16(1 + i/2)
+	}
+	x.must(t, rota.Event{At: t0, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+	spec := x.spec()
+	spec.Services[0] = svc
+	x.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: spec})
+	return x
+}
+
+func (x *troubled) recover(after time.Duration, address string) {
+	delete(x.down, address)
+	v := verdict(address, rota.Up, "")
+	v.Since = t0.Add(after)
+	x.must(x.T, rota.Event{At: v.Since, Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
+}
+
+// says checks the status of the service, the beginning of the list of problems, and the sum of each of some of its metrics.
+func (x *troubled) says(status, problems string, metrics map[string]float64) {
+	x.Helper()
+	if got := decode[ServiceDetail](x.T, get(server(x.T, x.o), "/api/v1/services/api.example.org")).Service; got.Status != status || status == "up" && len(got.Failing) > 0 {
+		x.Errorf("the status is %s, with %q; want %s", got.Status, got.Failing, status)
+	}
+	if got := x.list(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
+		x.Errorf("problems:\n%swant:\n%s", got, problems)
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(NewCollector(CollectorOptions{Source: x.fold, Records: x.Records, Reports: x.o.Reports, Now: x.o.Now}))
+	families, err := registry.Gather()
+	if err != nil {
+		x.Fatal(err)
+	}
+	sums := map[string]float64{}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			if strings.Contains(m.String(), "api.example.org") {
+				sums[f.GetName()] += m.GetGauge().GetValue()
+			}
+		}
+	}
+	for name, want := range metrics {
+		if got, ok := sums[name]; !ok || got != want {
+			x.Errorf("%s is %v (there: %v), want %v", name, got, ok, want)
+		}
+	}
+}
+
+func TestFailback(t *testing.T) {
+	x := withPolicy(t, rota.Policy{Failback: rota.FailbackManual})
+	order := func(more, result, answer string) {
+		t.Helper()
+		got := decode[FailbackReply](t, post(server(t, x.o), "/api/v1/failback", `{"services":["api.*"]`+more+`}`)).Services
+		if len(got) != 1 || got[0].Result != result || strings.Join(got[0].Answer, " ") != answer {
+			t.Errorf("got %+v, want %s with %s", got, result, answer)
+		}
+	}
+	const awaits = "rota_service_awaits_failback"
+	x.failAll(time.Minute, "192.0.2.20", "192.0.2.21")
+	order(`,"dry_run":true`, "later", "192.0.2.22")
+	x.says("degraded", "degraded api.example.org", map[string]float64{awaits: 0})
+	x.recover(5*time.Minute, "192.0.2.20")
+	x.recover(6*time.Minute, "192.0.2.21")
+	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
+	x.says("up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a person. Until then priority 2 serves: clients get 192.0.2.22. "+
+		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
+
+	if w := post(server(t, x.o), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {
+		t.Errorf("an unknown service: %d %s", w.Code, w.Body)
+	}
+	order(`,"reason":"data is copied"`, "now", "192.0.2.20 192.0.2.21")
+	x.says("up", "", map[string]float64{awaits: 0})
+	if got := EventText(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
+		t.Errorf("the event reads %q", got)
+	}
+	order("", "nothing", "192.0.2.20 192.0.2.21")
+}
+
+func TestExpectUp(t *testing.T) {
+	metrics := func(missing, counting, unexpected float64) map[string]float64 {
+		return map[string]float64{"rota_service_missing_endpoints": missing, "rota_endpoint_verdict_counts": counting, "rota_service_unexpected_endpoints": unexpected}
+	}
+	x := withPolicy(t, rota.Policy{ExpectUp: 1})
+	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
+	x.says("up", "", metrics(0, 1, 0))
+	x.recover(2*time.Minute, "192.0.2.20")
+	x.says("degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up: 1, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
+	x.failAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
+	x.says("down", "down api.example.org", metrics(1, 3, 0))
+
+	x = withPolicy(t, rota.Policy{ExpectUp: 2})
+	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
+	x.says("degraded", "degraded api.example.org", metrics(1, 3, 0))
+	withPolicy(t, rota.Policy{ExpectUp: 4}).says("degraded", "degraded api.example.org, for 10m0s: It has too few endpoints for expect_up: 4.", nil)
+}

@@ -1,0 +1,108 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
+func (v *view) policyProblems(in *situation) []foundProblem {
+	services := v.ServicesLike(func(svc *rota.Service) bool {
+		return svc.Policy.Failback == rota.FailbackManual || svc.Policy.ExpectUp > 0
+	})
+	if in.only != nil {
+		services = slices.Values([]*rota.Service{in.only})
+	}
+	var out []foundProblem
+	var waiting []rota.Name
+	var since time.Time
+	for svc := range services {
+		sel := v.Selection(svc.Name)
+		if sel == nil || !sel.DisabledSince.IsZero() {
+			continue
+		}
+		if sel.AwaitsFailback() {
+			waiting, since = append(waiting, svc.Name), laterOf(since, v.upSince(svc, sel, rota.CauseAwaitsFailback))
+		}
+		name := svc.Name.Short()
+		p := Problem{Subject: name, Service: name, Next: "rota explain " + rota.ShellWord(name)}
+		switch health, _ := v.CountEndpoints(svc, v.now); {
+		case len(sel.Unexpected()) > 0:
+			p.Kind, p.Since = problemUnexpected, v.upSince(svc, sel, rota.CauseUnexpected)
+			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(v.clientsGetText(svc.Name)) + " If only one may take writes, check all of them now."
+		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
+			p.Kind, p.Since = problemDegraded, sel.At
+			p.Text = fmt.Sprintf("It has too few endpoints for expect_up: %d. %s", svc.Policy.ExpectUp, sentence(v.clientsGetText(svc.Name)))
+		default:
+			continue
+		}
+		out = append(out, foundProblem{Problem: p})
+	}
+	if len(waiting) > 0 {
+		out = append(out, v.failbackProblem(waiting, since))
+	}
+	return out
+}
+
+// upSince returns when the last of the endpoints with this cause came up.
+func (v *view) upSince(svc *rota.Service, sel *rota.Selection, cause rota.Cause) (since time.Time) {
+	for i := range svc.Endpoints {
+		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Cause == cause {
+			d, _, _ := v.DecidingVerdict(svc.Name, &svc.Endpoints[i])
+			since = laterOf(since, d.Since)
+		}
+	}
+	return since
+}
+
+// failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
+func (v *view) failbackProblem(waiting []rota.Name, since time.Time) foundProblem {
+	names := shortNames(waiting)
+	words := make([]string, min(len(names), maxNamed))
+	for i := range words {
+		words[i] = rota.ShellWord(names[i])
+	}
+	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
+	p.Text = "A better priority is up again, and waits for a person. "
+	if len(names) == 1 {
+		p.Subject, p.Service = names[0], names[0]
+		p.Text += fmt.Sprintf("Until then priority %d serves: %s.", v.Selection(waiting[0]).FailedOverTo(), v.clientsGetText(waiting[0]))
+		return foundProblem{Problem: p}
+	}
+	p.Subject, p.Services = humanize.Count(len(names), "service"), names
+	p.Text += "Until then clients get the standby. Services: " + humanize.Names(names, maxNamed) + "."
+	if len(names) > maxNamed {
+		p.Next, p.Ends = "rota failback '*' --dry-run", false
+	}
+	return foundProblem{Problem: p, about: names}
+}
+
+func (v *view) clientsGetText(n rota.Name) string {
+	return "clients get " + cmp.Or(humanize.Names(answerOf(v.Records(n)), maxNamed), "no address")
+}
+
+// unexpectedNote says which endpoints are up beyond expect_up, or is empty.
+func unexpectedNote(svc *rota.Service, sel *rota.Selection) string {
+	extra := stringsOf(sel.Unexpected())
+	if len(extra) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("more endpoints are up than expect_up: %d, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
+}
+
+// setPolicy sets what manual failback and expect_up mean for a service now.
+func setPolicy(svc *rota.Service, sel *rota.Selection, health rota.StatusCounts, out *ServiceView) {
+	out.FailedOverTo, out.AwaitsFailback = sel.FailedOverTo(), sel.AwaitsFailback()
+	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
+	for _, note := range []string{failbackNote(sel), unexpectedNote(svc, sel)} {
+		if note != "" {
+			out.Notes = append(out.Notes, note)
+		}
+	}
+}
