@@ -25,14 +25,15 @@ type clusterOptions struct {
 	names     []string // the name of each node; empty: n1 and so on
 	of        string   // vantage.of; empty: nodes
 	endpoints int
-	bind      bool   // also publish in a BIND
-	road      bool   // messages to the BIND can be delayed
-	cluster   string // more keys of the cluster section, beginning with a comma
-	uplink    bool   // every node has an uplink check
-	check     string // of the endpoints; empty: http
-	pace      string // of the check: keys of a configuration; empty: quick
-	hold      string // safety.min_hold; empty: none
-	pages     string // file with the token of an operator: the nodes show their web pages on port 8080; empty: they do not
+	keys      []string // more keys of each endpoint, such as its site; empty: none
+	bind      bool     // also publish in a BIND
+	road      bool     // messages to the BIND can be delayed
+	cluster   string   // more keys of the cluster section, beginning with a comma
+	uplink    bool     // every node has an uplink check
+	check     string   // of the endpoints; empty: http
+	pace      string   // of the check: keys of a configuration; empty: quick
+	hold      string   // safety.min_hold; empty: none
+	pages     string   // file with the token of an operator: the nodes show their web pages on port 8080; empty: they do not
 }
 
 // cluster has several nodes, each on its own simulated machine, with their endpoints, the BIND they write to, and a watcher for every name
@@ -124,6 +125,13 @@ func (c *cluster) configOf(n *node, site string) string {
 	pace := cmp.Or(c.shape.pace, "interval: 1s, timeout: 1s, fast_interval: 250ms, fall: 2, rise: 2, ok: 2")
 	check := cmp.Or(c.shape.check, "http://{}:80/")
 	addresses, uplink, api := strings.Join(c.all, ", "), "", `listen: ""`
+	if len(c.shape.keys) > 0 {
+		var list []string
+		for i, e := range c.endpoints {
+			list = append(list, fmt.Sprintf("{address: %s, %s}", e.addr, c.shape.keys[i]))
+		}
+		addresses = strings.Join(list, ", ")
+	}
 	if c.shape.pages != "" {
 		api = fmt.Sprintf("listen: \"%s:8080\", dashboard: {anonymous: read}, tokens: [{name: ops, role: operator, token: {file: %q}}]", n.machine.addr, c.shape.pages)
 	}
