@@ -121,7 +121,8 @@ func TestVantages(t *testing.T) {
 	c.same()
 }
 
-// V6: all nodes lose the network of the endpoints at once. This is more likely a fault of the network than of the endpoints.
+// V6: all nodes lose the network of the endpoints at once. With uplink checks they abstain. Without them no endpoint passes, so the checks tell
+// nothing. In both cases clients get all endpoints.
 func TestNetworkLost(t *testing.T) {
 	for name, uplink := range map[string]bool{"with-uplink-checks": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
@@ -145,14 +146,13 @@ func TestNetworkLost(t *testing.T) {
 				return strings.Contains(story, "PANIC") || uplink && strings.Contains(story, "abstain")
 			}
 			eventually(t, "the loss of all is seen and not believed", disbelieved)
-			if !uplink {
-				time.Sleep(several) // only endpoints that failed before the others are removed; after that nothing changes
-				for _, w := range c.watchers {
-					w.hold(w.newest()...)
+			if !uplink { // the first endpoint to fail may have left for a moment
+				for _, e := range c.endpoints {
+					c.seenDown(e, "n1", "n2", "n3")
 				}
+				c.until("clients get the answer from before the trouble", c.all)
 			}
-			time.Sleep(several) // the watchers judge
-			c.hold()
+			c.stays(c.all...)
 			c.heal()
 			eventually(t, "they are believed again", func() bool { return !disbelieved() })
 			c.until("all is well in the end", c.all)
