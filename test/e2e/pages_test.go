@@ -18,13 +18,14 @@ func (c *cluster) browserScript(name string, env []string, answer func(what stri
 	runBrowser(c.t, c.client, name, env, answer)
 }
 
-func runBrowser(t testing.TB, on *machine, name string, env []string, answer func(what string) string) {
+// needBrowser returns the directory of the scripts and the path of Chromium, or skips the test.
+func needBrowser(t testing.TB) (dir, chromium string) {
 	t.Helper()
 	dir, err := filepath.Abs("../browser")
 	if err != nil {
 		t.Fatal(err)
 	}
-	chromium, err := exec.LookPath("chromium")
+	chromium, err = exec.LookPath("chromium")
 	if err == nil {
 		_, err = os.Stat(filepath.Join(dir, "node_modules"))
 	}
@@ -34,6 +35,12 @@ func runBrowser(t testing.TB, on *machine, name string, env []string, answer fun
 	case err != nil:
 		t.Skipf("this needs Debian's chromium, and `npm ci` in test/browser: %v", err)
 	}
+	return dir, chromium
+}
+
+func runBrowser(t testing.TB, on *machine, name string, env []string, answer func(what string) string) {
+	t.Helper()
+	dir, chromium := needBrowser(t)
 	script := exec.Command("node", filepath.Join(dir, name))
 	script.Env = append(append(os.Environ(), "CHROMIUM="+chromium), env...)
 	stdin, err := script.StdinPipe()
@@ -66,6 +73,7 @@ func runBrowser(t testing.TB, on *machine, name string, env []string, answer fun
 // and the leader dies.
 func TestPages(t *testing.T) {
 	t.Parallel()
+	needBrowser(t) // watchers that end before their first answer would fail the test
 	const token = "0123456789abcdef0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
