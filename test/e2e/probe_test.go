@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,37 +78,41 @@ func TestDark(t *testing.T) {
 	}
 }
 
-// P5: an endpoint that alternates every 1 to 5 s is removed at most once in each min_hold, from rota's own name server and from BIND. One that
+// P5: an endpoint that fails again during its hold stays out, of rota's own name server and of BIND, and then for twice the time. One that
 // fails now and then is never removed, and the log says that its failures were damped.
 func TestFlapping(t *testing.T) {
 	t.Parallel()
-	// Without min_hold, the longest absence would be the time down plus rise: 7 s.
-	const hold, short = 15 * time.Second, 10 * time.Second
+	const hold = 10 * time.Second
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true, hold: hold.String()}))
-	flaps, ails := c.endpoints[0], c.endpoints[1]
+	n, flaps, ails := c.nodes[0], c.endpoints[0], c.endpoints[1]
 	ails.failEvery.Store(7)
-	random := rand.New(rand.NewPCG(5, 5))
-	some := func() time.Duration { return time.Second + time.Duration(random.Int64N(int64(4*time.Second))) }
-	held := false
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
-		flaps.kill()
-		time.Sleep(some())
-		flaps.start()
-		time.Sleep(some())
-		held = held || strings.Contains(c.nodes[0].rota("explain", www), "held until")
+	verdictsAre := func(want string) { // each of the two names has its own target
+		eventually(t, "all verdicts on it are "+want, func() bool {
+			type check struct{ Address, Verdict string }
+			var list struct{ Items []check }
+			return n.get("/api/v1/checks", &list) == nil &&
+				!slices.ContainsFunc(list.Items, func(x check) bool { return x.Address == flaps.addr && x.Verdict != want })
+		})
 	}
+	var failed time.Time
+	held := false
+	for range 2 {
+		failed = time.Now()
+		flaps.kill()
+		verdictsAre("down")
+		c.until("it has left", c.without(flaps))
+		flaps.start()
+		verdictsAre("up")
+		held = held || strings.Contains(n.rota("explain", www), "held until")
+	}
+	c.until("it is back", c.all)
 	for _, w := range c.watchers {
 		gone := w.absences(flaps.addr)
 		if len(gone) == 0 {
-			t.Errorf("%s: it never left and came back", w.server)
+			t.Fatalf("%s: it never left and came back", w.server)
 		}
-		for i, a := range gone {
-			if out := a[1].Sub(a[0]); out < short {
-				t.Errorf("%s: it was out for %v only, the hold-down is %v", w.server, out, hold)
-			}
-			if i > 0 && a[0].Sub(gone[i-1][0]) < short {
-				t.Errorf("%s: it left twice within %v, the hold-down is %v", w.server, a[0].Sub(gone[i-1][0]), hold)
-			}
+		if out := gone[len(gone)-1][1].Sub(failed); out < 2*hold {
+			t.Errorf("%s: it was back %v after its second failure, want %v at least", w.server, out, 2*hold)
 		}
 		if n := len(w.absences(ails.addr)); n > 0 {
 			t.Errorf("%s: one that fails now and then left %d times", w.server, n)

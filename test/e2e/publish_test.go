@@ -62,24 +62,48 @@ func code(err error) string {
 	return err.Error()
 }
 
-// A site fails, and with it half of the records. As many are removed as the budget allows, in two DNS servers alike. The others are held,
-// shown with the reason, and removed after a person releases them.
-func TestSiteDiesWithinTheBudget(t *testing.T) {
-	t.Parallel()
+// startTwoSites starts the hosts, BIND, Knot and a node with more lines of configuration, and waits until both DNS servers have all records.
+func startTwoSites(t *testing.T, more string) (n *node, servers []*peers.Nginx, both []*peers.NameServer) {
+	t.Helper()
 	port := peers.FreePort(t, three...)
-	servers := startThree(t, port)
+	servers = startThree(t, port)
 	bind := startBind(t, "")
 	knot := peers.Start(t, peers.Knot, peers.Config{Zones: []peers.Zone{{Name: zoneName + "."}}})
-	n := newNode(t, twoSites(port, fmt.Sprintf("  bind: {type: rfc2136, servers: [%q], key: ddns, proof: {servers: [%q]}}\n  knot: {type: rfc2136, servers: [%q], key: ddns, proof: {servers: [%q]}}",
-		bind.Addr(), bind.Addr(), knot.Addr(), knot.Addr()), "[bind, knot]"))
+	n = newNode(t, twoSites(port, fmt.Sprintf("  bind: {type: rfc2136, servers: [%q], key: ddns, proof: {servers: [%q]}}\n  knot: {type: rfc2136, servers: [%q], key: ddns, proof: {servers: [%q]}}",
+		bind.Addr(), bind.Addr(), knot.Addr(), knot.Addr()), "[bind, knot]")+more)
 	n.start()
-	both := []*peers.NameServer{bind, knot}
+	both = []*peers.NameServer{bind, knot}
 	for _, s := range both {
 		eventually(t, "all is published", func() bool {
 			return len(slices.DeleteFunc(s.Dump(zoneName+"."), func(rr string) bool { return !strings.Contains(rr, " 5 IN A ") })) == 2*sites
 		})
 	}
-	w := watch(t, bind.Addr(), "s00.example.org", three[:2]...)
+	return n, servers, both
+}
+
+// A site fails, and with it half of the records. That is one cause, so by default all of them are removed, and no person is needed.
+func TestSiteDies(t *testing.T) {
+	t.Parallel()
+	n, servers, both := startTwoSites(t, "")
+	servers[0].Kill()
+	for _, s := range both {
+		eventually(t, "the site has left", func() bool { return left(t, s, three[0], three[1]) == 0 })
+	}
+	if out := n.rota("get", "changes", "--held"); strings.Contains(out, three[0]) {
+		t.Errorf("changes are held:\n%s", out)
+	}
+	servers[0].Restart()
+	for _, s := range both {
+		eventually(t, "the site is back", func() bool { return left(t, s, three[0], three[1]) == sites })
+	}
+}
+
+// A max_change that somebody wrote also limits the loss of a site. As many records are removed as it allows, in two DNS servers alike. The others
+// are held, shown with the reason, and removed after a person releases them.
+func TestSiteDiesWithinTheBudget(t *testing.T) {
+	t.Parallel()
+	n, servers, both := startTwoSites(t, "safety: {max_change: {records: 30%}}\n")
+	w := watch(t, both[0].Addr(), "s00.example.org", three[:2]...)
 
 	servers[0].Kill()
 	const allowed = 7 // 30 % of 24
