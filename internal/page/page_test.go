@@ -1,6 +1,7 @@
 package page
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -50,6 +51,21 @@ func TestFilter(t *testing.T) {
 	for _, text := range []string{"health:fine", "site:a site:b", "label:tier", string(make([]byte, maxFilter+1))} {
 		if _, err := parseFilter(text); err == nil {
 			t.Errorf("%.20q is accepted", text)
+		}
+	}
+}
+
+// If clients get a dead address, the headline says so, why, and the command that ends it; also that of a service that counts as up.
+func TestHeadlineOfDeadAddress(t *testing.T) {
+	found := []api.Problem{{
+		Kind: "dead", Subject: "a.example.org", Service: "a.example.org", Dead: []string{"192.0.2.1"}, Next: "rota thaw", Ends: true,
+		Text: "Clients get 192.0.2.1, which fails its checks, because tom froze this node. rota cannot connect.",
+	}}
+	d := serviceData{detail: new(api.ServiceDetail)}
+	d.detail.Service = api.ServiceView{Service: "a.example.org", Status: "up", Dead: found[0].Dead}
+	for _, h := range []heading{problemHeading(found), d.heading(&service{Problems: problemRows(found, "")})} {
+		if !h.Bad || strings.Contains(h.Title, " is up") || !strings.Contains(h.Title+h.Text, "because tom froze") || !strings.HasSuffix(h.Text, "To end it: `rota thaw`.") {
+			t.Errorf("%+v", h)
 		}
 	}
 }
