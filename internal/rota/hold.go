@@ -9,13 +9,14 @@ const (
 	maxGrownHold = 10 * time.Minute // a longer min_hold does not grow
 )
 
-// countFlaps returns Candidate.Flaps after a new failure. One that was announced, or that happens during an override, does not add to it.
+// countFlaps returns Candidate.Flaps after a new failure. One that was announced, or that happens during an override, does not add to it. Nor does one
+// within min_hold: the vantages see one short outage at different times, so it can change the verdict twice.
 func (f *family) countFlaps(m *Candidate, fell time.Time, planned bool) uint8 {
 	if m.Fell.IsZero() || f.safety.MinHold <= 0 || fell.Before(m.Fell) {
 		return 0
 	}
 	flaps := int64(m.Flaps) - int64(fell.Sub(m.Fell)/f.safety.MinHold/flapWindow)
-	if !planned {
+	if !planned && fell.Sub(m.Fell) >= f.safety.MinHold {
 		flaps++
 	}
 	return uint8(min(max(flaps, 0), maxFlaps))

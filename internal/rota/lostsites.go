@@ -28,7 +28,7 @@ func (f *family) isLost(i int, lost map[siteKey]bool) bool {
 	return len(lost) > 0 && f.candidates[i].Unreachable && lost[f.siteKey(i)]
 }
 
-// lostSites returns the sites that are lost. Such a site has so many unreachable endpoints that it is below fail_open_below, another site is not,
+// lostSites returns the sites that are lost. Most endpoints of such a site are unreachable, another site reaches fail_open_below,
 // and one of these is true:
 //   - all its endpoints are unreachable;
 //   - another site of its priority has no failure at all, so a site that fails host by host costs no more than one that fails at once;
@@ -52,7 +52,7 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 	for k, x := range sites {
 		otherWorks := severalWork || workingSite != "" && workingSite != k.site
 		whole := x.up+x.draining == 0 && x.unreachable == x.down
-		if x.unreachable > 0 && !f.enoughUp(x.up, x.unreachable) && otherWorks && (whole || hasFaultless[k.priority] || x.wasLost) {
+		if 2*x.unreachable > x.up+x.down && otherWorks && (whole || hasFaultless[k.priority] || x.wasLost) {
 			lost[k], names[k.site] = true, true
 		}
 	}

@@ -55,19 +55,21 @@ func (w *world) answer(d *dns, name rota.Name, t rota.Type) map[netip.Addr]float
 	return out
 }
 
-// right returns the hosts that should answer for a name: those that serve, of the best priority at which half do. Sites that are dead as a whole do not
-// count. believable is false if no priority has half: from outside, that looks like a broken check.
-func (w *world) right(s *service) (right []*host, believable bool) {
+// right returns the hosts that should answer for a name: those that serve, of the best priority at which half do. The dead hosts of a site do not count
+// if they are more than this share of it. believable is false if no priority has half: from outside, that looks like a broken check.
+func (w *world) right(s *service, siteDeadAbove float64) (right []*host, believable bool) {
 	usable := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h.drained || h.removed || !h.Address.Is4() })
-	siteLives := map[string]bool{"": true}
+	atSite, deadAtSite := map[string]float64{}, map[string]float64{}
 	for _, h := range usable {
-		siteLives[h.Site] = siteLives[h.Site] || h.fault != dead
+		if atSite[h.Site]++; h.fault == dead && h.Site != "" {
+			deadAtSite[h.Site]++
+		}
 	}
 	for priority := uint16(1); priority <= 3; priority++ {
 		var serving []*host
 		count := 0
 		for _, h := range usable {
-			if h.Priority == priority && siteLives[h.Site] {
+			if h.Priority == priority && (h.fault != dead || deadAtSite[h.Site] <= siteDeadAbove*atSite[h.Site]) {
 				if count++; h.serves() {
 					serving = append(serving, h)
 				}
@@ -105,33 +107,38 @@ func (w *world) sharesAt(d *dns) shares {
 			w.failf("%s: %s is empty", d.publisher, s.Name)
 		}
 		if s.rightAt != w.truths {
-			s.right, s.believable = w.right(s)
+			// If most of a site is dead, but not all, both are right: to go on without it, and to use the standby.
+			s.right, s.believable = w.right(s, 1-1e-9)
+			s.alsoRight, _ = w.right(s, 0.5)
 			s.rightAt = w.truths
 		}
 		if len(s.right) == 0 {
 			continue
 		}
-		var all, lost, found float64
+		var all, lost float64
 		for a, weight := range got {
 			if all += weight; !w.byAddress[a].serves() {
 				lost += weight
 			}
 			d.now.drained = d.now.drained || w.byAddress[a].drained
 		}
-		for _, h := range s.right {
-			if got[h.Address] > 0 {
-				found++
+		missing := func(right []*host) float64 {
+			found, room := 0, len(right)
+			for _, h := range right {
+				if got[h.Address] > 0 {
+					found++
+				}
 			}
-		}
-		room := len(s.right)
-		if d.publisher != rota.Embedded {
-			room = min(room, rota.MaxAnswer)
+			if d.publisher != rota.Embedded {
+				room = min(room, rota.MaxAnswer)
+			}
+			return max(0, 1-float64(found)/float64(room))
 		}
 		if all == 0 {
 			lost, all = 1, 1
 		}
 		d.now.lost += lost / all / float64(len(w.measured))
-		d.now.missing += max(0, 1-found/float64(room)) / float64(len(w.measured))
+		d.now.missing += min(missing(s.right), missing(s.alsoRight)) / float64(len(w.measured))
 	}
 	return d.now
 }
@@ -238,5 +245,8 @@ func (w *world) failf(format string, args ...any) {
 		w.failure = fmt.Sprintf("%v: ", w.sinceStart()) + fmt.Sprintf(format, args...)
 		x, _ := w.run.State().Explain(w.measured[0].Name, rota.TypeA)
 		w.failure += "\nrota says: " + x.Summary
+		for _, e := range x.Endpoints[:min(len(x.Endpoints), 15)] {
+			w.failure += fmt.Sprintf("\n\t%v, priority %d: %s", e.Address, w.byAddress[e.Address].Priority, e.Why)
+		}
 	}
 }

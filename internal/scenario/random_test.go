@@ -127,7 +127,6 @@ func (o *randomOutage) step() {
 		}
 	case 11:
 		o.blind[vantage] = !o.blind[vantage]
-		o.mostFailures++ // with its vote, each other vantage can make a short failure count once more
 		o.tell("%s reaches no host: %v", vantage, o.blind[vantage])
 	case 12:
 		o.stop(vantage, !o.stopped[vantage] && r.IntN(2) == 0)

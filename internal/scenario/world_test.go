@@ -38,9 +38,9 @@ type service struct {
 	rota.Service
 	hosts []*host
 
-	rightAt    int // value of world.truths
-	right      []*host
-	believable bool
+	rightAt          int // value of world.truths
+	right, alsoRight []*host
+	believable       bool
 }
 
 // setting is what an outage is tried with.
