@@ -77,6 +77,7 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	awaitLeadership(t, n)
 	spec := n.raft.State().Spec()
 	spec.Vantages = append(slices.Clone(spec.Vantages), rota.Vantage{Name: "fra", Site: "fra"})
+	spec.Services[0].Policy = rota.Policy{Failback: rota.FailbackManual, ExpectUp: 1} // these keys have metrics of their own
 	if _, err := n.raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventSpec, Actor: "a", Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
