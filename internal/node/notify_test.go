@@ -78,7 +78,7 @@ func TestEveryKindCanBeTold(t *testing.T) {
 	field, _ := reflect.TypeFor[api.Problem]().FieldByName("Kind")
 	c := parsed(t, `node: {data_dir: %q}
 services: {}
-notify: [{type: command, command: [cat], on: [service_down, service_panic, service_degraded, publish_failed, change_held, dns_differs, undecided, frozen, vantage_silent, node_trouble]}]
+notify: [{type: command, command: [cat], on: [service_down, service_panic, service_degraded, too_many_up, failback_waits, publish_failed, change_held, dns_differs, undecided, frozen, vantage_silent, node_trouble]}]
 `, t.TempDir())
 	told := (&config.Receiver{On: c.Receivers[0].On}).Kinds()
 	for _, kind := range strings.Split(field.Tag.Get("enum"), ",") {
