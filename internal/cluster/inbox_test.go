@@ -274,7 +274,7 @@ func TestV6_AllVantagesOffline(t *testing.T) {
 		}
 		sendRegularly(4*time.Minute, v[:]...)
 		b.want(0, rota.Up)
-		if got := b.votes(0); strings.Count(got, "abstains: most of what it watches fell at once") != 3 {
+		if got := b.votes(0); strings.Count(got, "abstains: cut off") != 3 {
 			b.Error(got)
 		}
 		for _, x := range v {

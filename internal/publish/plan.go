@@ -367,7 +367,7 @@ func why(st *rota.State, name rota.Name, c rota.Change) string {
 	if sel := st.Selection(name); sel != nil {
 		mode = sel.Family(t).Mode
 		if mode == rota.ModeAbsent && c.Key().Type == rota.TypeCNAME {
-			mode = sel.V6.Mode
+			mode = sel.Family(rota.TypeAAAA).Mode
 			summary, _ = st.Summary(name, rota.TypeAAAA)
 		}
 	}
