@@ -72,7 +72,7 @@ func (a *app) addHabits(root *cobra.Command) {
 }
 
 // advice finds commands in texts that ask the running rota that the user named. Commands for other nodes are followed by "there" or "on".
-var advice = regexp.MustCompile("(`|next: |to end it: )rota ((?:status|explain|check|events|get|drain|maint|force|ready|freeze|thaw|plan|apply|import|records|drift|refresh|propagation|maintenance|top)\\b[^`\n]*)(`(?: there| on )?)?")
+var advice = regexp.MustCompile("(`|next: |to end it: )rota ((?:status|explain|check|events|get|drain|maint|force|ready|failback|freeze|thaw|plan|apply|import|records|drift|refresh|propagation|maintenance|top)\\b[^`\n]*)(`(?: there| on )?)?")
 
 // placeholder finds commands that are not complete, such as those with MATCH, or that ask no rota.
 var placeholder = regexp.MustCompile(`\b[A-Z]{4,}\b|--help`)
