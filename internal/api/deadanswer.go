@@ -96,11 +96,17 @@ type keeper struct {
 	limit  bool   // it is a safety limit, which holds no removal by an override
 }
 
+type keeperOfOutlet struct {
+	keeper
+	passing bool
+}
+
 // deadAnswer returns what clients of a service get although it fails its checks, or nil.
 func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
-	outlets := v.outlets(svc)
+	outlets, panicked := v.outlets(svc), sel.Panic()
+	inDNS := make([]*keeperOfOutlet, len(outlets)) // the same for all endpoints
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := sel.Candidate(e.Address)
@@ -115,9 +121,16 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		if f == nil {
 			continue
 		}
-		k, passing := v.keeperInDNS(svc, &outlets[at])
-		if m.Serves() {
-			k, passing = v.keeperInSelection(svc, sel, m, f)
+		var k keeper
+		var passing bool
+		switch {
+		case m.Serves():
+			k, passing = v.keeperInSelection(svc, sel, panicked, m, f)
+		case inDNS[at] == nil:
+			k, passing = v.keeperInDNS(svc, &outlets[at])
+			inDNS[at] = &keeperOfOutlet{k, passing}
+		default:
+			k, passing = inDNS[at].keeper, inDNS[at].passing
 		}
 		if passing && v.now.Sub(laterOf(f.since, sel.At)) < passingFor {
 			continue
@@ -182,9 +195,9 @@ func (o *outlet) gives(m *rota.Candidate) bool {
 }
 
 // keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
-func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, m *rota.Candidate, f *failure) (k keeper, passing bool) {
+func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota.Panic, m *rota.Candidate, f *failure) (k keeper, passing bool) {
 	o := v.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
-	overridden, p := v.IsActive(o, v.now), sel.Panic()
+	overridden := v.IsActive(o, v.now)
 	switch {
 	case overridden && o.Action == rota.ActionForceUp:
 		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."

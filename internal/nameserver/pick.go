@@ -24,12 +24,12 @@ func candidates(set rota.RecordSet, apex bool, p rota.Pick) []candidate {
 		rrs = set.Replaced
 	}
 	out := make([]candidate, len(rrs))
-	mixed := slices.ContainsFunc(rrs, func(rr rota.RR) bool { return rr.Down != rrs[0].Down })
+	mixed := slices.ContainsFunc(rrs, func(rr rota.RR) bool { return rr.Last != rrs[0].Last })
 	for i, rr := range rrs {
 		c := candidate{addr: rr.Address, weight: rr.Weight}
 		switch {
 		case !mixed:
-		case rr.Down:
+		case rr.Last:
 			c.weight, c.last = 0, true
 		case p == rota.PickRotate || rr.Weight == 0:
 			c.weight = 1

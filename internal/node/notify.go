@@ -87,7 +87,9 @@ func (n *Node) notifyView() notify.View {
 		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
 		Muted: term != 0 || s.StaleSince.IsZero() || time.Since(s.StaleSince) < electedWithin,
 		Problems: func() []notify.Problem {
-			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool { return p.Kind != "undecided" && p.Kind != "outdated" && (p.Kind != "dead" || p.Services == nil) })
+			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool {
+				return p.Kind != "undecided" && p.Kind != "outdated" && (p.Kind != "dead" || p.Services == nil)
+			})
 		},
 	}
 	return v

@@ -42,7 +42,7 @@ func (n *Node) appendMarks(ctx context.Context) error {
 	if err != nil || e == nil {
 		return err
 	}
-	e.Reason = "fail_open_below and max_change count as they are written"
+	e.Reason = "all nodes are upgraded, so all keys count as they are written"
 	if _, err := n.raft.Append(ctx, *e); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ type nameInLimit struct {
 	selection *rota.Selection
 	safety    rota.Safety       // the defaults for a registered host without a service
 	sites     map[string]string // by address
+	served    bool              // an endpoint that is up is in the answer
 }
 
 func (l *limiter) name(n rota.Name) *nameInLimit {
@@ -28,6 +29,10 @@ func (l *limiter) name(n rota.Name) *nameInLimit {
 	if v := l.state.Service(n); v != nil {
 		x.safety = v.Safety
 		for _, e := range v.Endpoints {
+			if !x.served && x.selection != nil {
+				m := x.selection.Candidate(e.Address)
+				x.served = m != nil && m.Serves() && m.Health == rota.Up
+			}
 			if e.Site != "" {
 				x.sites[e.Address.String()] = e.Site
 			}

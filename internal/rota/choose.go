@@ -151,6 +151,7 @@ type family struct {
 
 	prev       *FamilyPick
 	before     addressIndex[Candidate] // of prev
+	noneWasUp  bool                    // in prev
 	candidates []Candidate
 	endpoints  []*endpointState // of each candidate
 	up, down   int              // endpoints with known health, without those that a person took out
@@ -181,6 +182,7 @@ func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
 		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: indexCandidates(prev),
 		candidates: f.candidates[:0], endpoints: f.endpoints[:0], priorities: f.priorities[:0],
 	}
+	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == Up })
 	if d.format < 7 {
 		f.policy.Failback, f.policy.ExpectUp = FailbackAutomatic, 0
 	}
@@ -194,6 +196,7 @@ func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
 
 // assess finds out, after all endpoints were added, what the choice of both families needs.
 func (f *family) assess() {
+	f.followFailover()
 	f.dropUnexpected()
 	f.assessPriorities()
 	f.replaced = f.replacedEndpoints()
@@ -304,10 +307,7 @@ func (f *family) run(againstFallback int) FamilyPick {
 		case m.Serves():
 			m.Left = time.Time{}
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
-			m.Left = f.now
-			if f.prev.Mode.Panic() && m.Health == Down && !m.Fell.IsZero() { // the panic does not make its hold longer
-				m.Left = m.Fell
-			}
+			f.noteRemoval(m)
 		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && f.format >= 7: // its priority left a moment before it failed
 			m.Left = m.Fell
 		}

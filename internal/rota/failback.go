@@ -6,6 +6,27 @@ import (
 	"slices"
 )
 
+// followFailover keeps the hold with its endpoints if an edit has given them another priority. It ends if no priority is better than theirs.
+func (f *family) followFailover() {
+	if f.failedOverTo == 0 {
+		return
+	}
+	var best, held []uint16
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		if old := f.before.findAt(i, m.Address); old != nil && old.Priority == f.failedOverTo {
+			held = append(held, m.Priority)
+		}
+		best = append(best, m.Priority)
+	}
+	if len(held) > 0 {
+		f.failedOverTo = slices.Min(held)
+	}
+	if len(best) == 0 || slices.Min(best) >= f.failedOverTo {
+		f.failedOverTo = 0
+	}
+}
+
 // noteFailover notes, with FailbackManual, that health has just moved the family to a worse priority. A first start or a drain does not count. If another
 // priority serves for any reason, the earlier failover is over.
 func (f *family) noteFailover() {
@@ -17,7 +38,9 @@ func (f *family) noteFailover() {
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		failed := !f.takenOut(i) && !m.New && (m.effectiveHealth() == Down || m.effectiveHealth() == Draining)
-		if old := f.before.findAt(i, m.Address); failed && m.Priority < serving && old != nil && old.Serves() && f.prev.Mode != ModeWarmup {
+		old := f.before.findAt(i, m.Address)
+		served := old != nil && (old.Serves() && f.prev.Mode != ModeWarmup || f.prev.Mode == ModeFallback || f.prev.Mode == ModeNone) // or none did
+		if failed && served && m.Priority < serving {
 			f.failedOverTo = serving
 		}
 	}

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -40,19 +41,24 @@ func (t *transaction) forgetFormat7() error {
 	t.decideAll()
 	t.inputs = nil
 
-	s, err := t.compiled().edit(func(v *Service) bool { return needsFormat7(*v) }, (*Service).forgetFormat7)
+	s, err := t.compiled().withoutFormat7()
 	if err != nil {
 		return err
-	}
-	s.spec.Registers = slices.Clone(s.spec.Registers)
-	for i := range s.spec.Registers {
-		s.spec.Registers[i].Service.forgetFormat7()
 	}
 	discovered := slices.Clone(t.discovered)
 	for i := range discovered {
 		discovered[i].Service.forgetFormat7()
 	}
 	return t.useServices(s, discovered, nil)
+}
+
+// withoutFormat7 returns the configuration without the settings that older nodes do not know.
+func (c configuration) withoutFormat7() (configuration, error) {
+	c.spec.Registers = slices.Clone(c.spec.Registers)
+	for i := range c.spec.Registers {
+		c.spec.Registers[i].Service.forgetFormat7()
+	}
+	return c.edit(func(v *Service) bool { return needsFormat7(*v) }, (*Service).forgetFormat7)
 }
 
 func (v *Service) forgetFormat7() {
@@ -66,11 +72,53 @@ func (p *FamilyPick) forgetFormat7() {
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
 		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
-		switch m.Cause {
-		case CauseReplaced, CauseHandingBack:
-			m.Cause = CauseNone
-		case CauseAwaitsFailback, CauseUnexpected:
-			m.Cause = CauseLowerPriority
+		m.Cause = m.Cause.beforeFormat7()
+	}
+}
+
+// beforeFormat7 returns the nearest cause that older versions know.
+func (c Cause) beforeFormat7() Cause {
+	switch c {
+	case CauseReplaced, CauseHandingBack:
+		return CauseNone
+	case CauseAwaitsFailback, CauseUnexpected:
+		return CauseLowerPriority
+	}
+	return c
+}
+
+// toStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node
+// that is downgraded.
+func (s *Selection) toStore() *Selection {
+	return s.withCandidates(func(m Candidate) Candidate {
+		if older := m.Cause.beforeFormat7(); older != m.Cause {
+			m.Cause, m.StoredCause = older, m.Cause
+		}
+		return m
+	})
+}
+
+// fromStored undoes toStore.
+func (s *Selection) fromStored() *Selection {
+	return s.withCandidates(func(m Candidate) Candidate {
+		m.Cause, m.StoredCause = cmp.Or(m.StoredCause, m.Cause), CauseNone
+		return m
+	})
+}
+
+// withCandidates returns the selection with changed candidates. It is a copy only if one has changed.
+func (s *Selection) withCandidates(change func(Candidate) Candidate) *Selection {
+	changes := func(m Candidate) bool { return change(m).Cause != m.Cause }
+	if !slices.ContainsFunc(s.V4.Candidates, changes) && !slices.ContainsFunc(s.V6.Candidates, changes) {
+		return s
+	}
+	out := *s
+	out.byAddress = nil
+	for _, p := range []*FamilyPick{&out.V4, &out.V6} {
+		p.Candidates = slices.Clone(p.Candidates)
+		for i, m := range p.Candidates {
+			p.Candidates[i] = change(m)
 		}
 	}
+	return &out
 }

@@ -14,7 +14,7 @@ var fieldFormats = map[string]map[int]string{
 	"AppliedEvent":      {1: "id index"},
 	"Auth":              {1: "user secret"},
 	"Authority":         {2: "roots signs next begun since author without_agents"},
-	"Candidate":         {1: "address health step cause weight priority new left asks back share", 7: "takes fell flaps unreachable site_lost"},
+	"Candidate":         {1: "address health step cause weight priority new left asks back share", 7: "takes fell flaps unreachable site_lost newer_cause"},
 	"Change":            {1: "old new why"},
 	"Check":             {1: "name kind port method path host header status expect_header body follow max_body data json auth http2 drain_header reuse watch server_name verify cert_days client_cert client_key ca rules on_error no_ping query query_type rcode transport recurse service tls command max_age_ns send expect count loss", 2: "path_from data_from send_from", 3: "accept_refused", 4: "body_not greeting proxy_protocol"},
 	"Discovered":        {3: "source services gone ended", 4: "leave", 7: "inputs"},

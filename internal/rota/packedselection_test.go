@@ -83,7 +83,7 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 				return
 			}
 			for i := range v.NumField() { // panics for a new type of field
-				if v.Type().Field(i).Name != "byAddress" { // it is made from the others
+				if name := v.Type().Field(i).Name; name != "byAddress" && name != "StoredCause" { // they are made from the others
 					fill(v.Field(i))
 				}
 			}

@@ -317,7 +317,7 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 			}
 			continue
 		}
-		neverUp := s.basis(v, sel, p) == BasisNeverUp || p.ServesReplaced()
+		neverUp := s.basis(v, sel, p) == BasisNeverUp
 		if mentioned && w.Unproven != neverUp {
 			t.Fatalf("never up: %v, and other name servers are told %+v", neverUp, w)
 		}

@@ -29,7 +29,7 @@ type RR struct {
 	Address netip.Addr
 	Target  Name
 	Weight  uint64 // Candidate.Counts
-	Down    bool   // its checks fail, and a panic keeps it
+	Last    bool   // it comes after the others, because its checks fail and only a panic keeps it
 
 	overLimit bool // it only takes turns in rota's own name server
 }
@@ -136,7 +136,7 @@ func (s *State) records(n Name, limited bool) Records {
 		}
 		basis := s.basis(v, sel, pick)
 		if limited && pick.ServesReplaced() {
-			pick, basis = pick.withoutReplaced(n, v.Policy), BasisNeverUp
+			pick = pick.withoutReplaced(n, v.Policy)
 		} else if limited {
 			pick = limitedPick(n, pick)
 		}
@@ -172,6 +172,8 @@ func addressType(a netip.Addr) Type {
 // addressSet returns the RRset of one address family of the service v.
 func (s *Selection) addressSet(k Key, v *Service, p *FamilyPick) RecordSet {
 	set := RecordSet{Key: k, TTL: v.TTL}
+	// Who writes fail_open_below or on_all_down: all wants the clients spread over more endpoints than pass.
+	livingFirst := p.Mode == ModeKeep && v.Safety.ExceptsLostSites()
 	for _, m := range p.Candidates {
 		switch {
 		case p.Mode == ModeWithdrawn:
@@ -182,7 +184,7 @@ func (s *Selection) addressSet(k Key, v *Service, p *FamilyPick) RecordSet {
 			if set.RRs == nil {
 				set.RRs = make([]RR, 0, len(p.Candidates))
 			}
-			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), Down: m.effectiveHealth() == Down, overLimit: m.Step == StepLimit})
+			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), Last: livingFirst && m.effectiveHealth() == Down, overLimit: m.Step == StepLimit})
 		}
 	}
 	slices.Sort(set.Former)

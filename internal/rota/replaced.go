@@ -3,16 +3,20 @@ package rota
 import "slices"
 
 // replacedEndpoints returns the endpoints that serve on although they were removed from the configuration: they were up, no configured endpoint
-// works, and some were never up. So an edit to wrong addresses, or to hosts that are not running yet, costs no clients.
+// works, and some have just been added and were never up. So an edit to wrong addresses, or to hosts that are not running yet, costs no clients.
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
 	if f.format < 7 || f.up > 0 || f.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
-	anyNew := false
-	f.eachKept(func(m *Candidate) { anyNew = anyNew || !m.proven() })
-	if !anyNew {
+	awaited := false
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		added := m.Health == Unknown || f.before.findAt(i, m.Address) == nil
+		awaited = awaited || !m.proven() && (added || f.prev.ServesReplaced())
+	}
+	if !awaited {
 		return nil
 	}
 	var out []Candidate

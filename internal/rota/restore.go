@@ -41,7 +41,7 @@ func (r *Restorer) AddFrozenVerdict(v *Verdict) {
 
 // AddSelection adds one of Snapshot.Selections.
 func (r *Restorer) AddSelection(s *Selection) {
-	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(s, "")})
+	r.selections = append(r.selections, pentry[Name, packedSelection]{s.Service, r.selectionPacker.pack(s.fromStored(), "")})
 }
 
 // Restore is the function Restore for a snapshot that also has what was added.

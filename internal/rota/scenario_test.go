@@ -46,7 +46,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 //	expect split SERVICE N/M              N of M targets are up for one vantage and down for another
 //	expect outliers NAME… | none          vantages that contradict the others
 //	expect alltakenout|onlydownleft|kept SERVICE/ADDRESS…  the effect of draining these
-//	expect nothing of format 7            in the snapshot
+//	expect nothing of format 7            in the snapshot; likewise: expect causes that older versions know
 //	refuse LINE                           the line must give an error
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
@@ -535,6 +535,13 @@ func (w *scenario) expect(args []string, rest string) error {
 		return nil
 	}
 	switch what {
+	case "causes": // that older versions know
+		for _, sel := range w.state.Snapshot().Selections {
+			if i := slices.IndexFunc(sel.V4.Candidates, func(m Candidate) bool { return m.Cause > CauseTrial }); i >= 0 {
+				return fmt.Errorf("the snapshot has %v", sel.V4.Candidates[i].Cause)
+			}
+		}
+		return nil
 	case "nothing": // of format 7
 		if key := regexp.MustCompile(`"(unreachable|fell|flaps|site_lost|takes|failback|failed_over_to)":`).Find(snapshotBytes(w.t, w.state)); key != nil {
 			return fmt.Errorf("the state has %s", key)

@@ -60,6 +60,8 @@ type Candidate struct {
 	Unreachable bool      `json:"unreachable,omitempty"` // as in Verdict
 
 	SiteLost bool `json:"site_lost,omitempty"` // it is down with its site, and counts on neither side of fail_open_below
+
+	StoredCause Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
 }
 
 // Counts returns the weight that counts now, times 100.

@@ -110,7 +110,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	if s.selections.len() > 0 {
 		lists.Selections = func(yield func(*Selection) bool) {
 			for _, n := range sortedKeys(s.selections) {
-				if !yield(s.Selection(n)) {
+				if !yield(s.Selection(n).toStore()) {
 					return
 				}
 			}

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -52,17 +53,40 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	} else if f.unknown > 0 {
 		return nil
 	}
-	before := func(m *Candidate) Status {
-		if inTrouble(m) {
-			return Up
+	upIf := func(such func(*Candidate) bool) healthView {
+		return func(m *Candidate) Status {
+			if such(m) {
+				return Up
+			}
+			return m.Health
 		}
-		return m.Health
 	}
+	// If one site still answers, though with errors, the checks do tell that another is lost.
+	if lost := f.lostSites(upIf(func(m *Candidate) bool { return inTrouble(m) && !m.Unreachable })); len(lost) > 0 {
+		gone, fell := map[netip.Addr]bool{}, inTrouble
+		for i := range f.candidates {
+			gone[f.candidates[i].Address] = f.isLost(i, lost)
+		}
+		inTrouble = func(m *Candidate) bool { return fell(m) && !gone[m.Address] }
+	}
+	before := upIf(inTrouble)
 	choice, ok := choosePriority(f.failedOverTo, f.countPriorities(nil, before, f.lostSites(before)))
 	if !ok {
 		return nil
 	}
 	return func(m *Candidate) bool { return m.Priority == choice.priority && inTrouble(m) }
+}
+
+// noteRemoval notes when health took an endpoint out of the answer. A panic in which the checks still told something does not make its hold longer. But if
+// none passed, its failure counts from now: so it is a part of the trouble again if the endpoint that has ended the panic fails soon.
+func (f *family) noteRemoval(m *Candidate) {
+	switch m.Left = f.now; {
+	case !f.prev.Mode.Panic() || m.Health != Down || m.Fell.IsZero():
+	case f.noneWasUp:
+		m.Fell = f.now
+	default:
+		m.Left = m.Fell
+	}
 }
 
 // troubleBegan returns the first failure of the trouble that has the last one. It sorts failures.

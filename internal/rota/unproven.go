@@ -13,6 +13,8 @@ func (s *State) basis(v *Service, sel *Selection, p *FamilyPick) Basis {
 	switch {
 	case p.Mode == ModeWarmup:
 		return BasisWarmup
+	case p.ServesReplaced():
+		return BasisNeverUp
 	case !p.Mode.Panic():
 		return BasisProven
 	case p.Mode == ModeFallback && s.Format() >= 7:

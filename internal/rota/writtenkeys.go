@@ -91,12 +91,20 @@ func (s *State) HasInForce(rest Spec, services ServiceList) (bool, error) {
 	return err == nil && x.isEmpty(), err
 }
 
-// EventForMarks returns the event that adds the marks of a configuration to the one in force. It is nil if none are missing, or if the two differ in more.
+// EventForMarks returns the event that adds the marks of a configuration to the one in force, and the keys that it lost while an older node was a member. It is nil if none are missing, or if the two differ in more.
 func (s *State) EventForMarks(rest Spec, services ServiceList) (*Event, error) {
 	if !s.lacksMarks {
 		return nil, nil
 	}
-	if same, err := s.HasInForce(rest, services); !same {
+	plain, err := configuration{spec: rest, configured: services.list}.withoutFormat7()
+	if err != nil {
+		return nil, err
+	}
+	same, err := s.HasInForce(rest, services)
+	if !same && err == nil {
+		same, err = s.HasInForce(plain.spec, ServiceList{plain.configured})
+	}
+	if !same {
 		return nil, err
 	}
 	x, err := s.editTo(rest, services, true)

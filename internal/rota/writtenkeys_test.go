@@ -104,3 +104,31 @@ func TestHashOfWrittenKeys(t *testing.T) {
 		t.Errorf("without the keys %x and %x, with them %x and %x", hashes[0].Sum, hashes[0].Marks, hashes[1].Sum, hashes[1].Marks)
 	}
 }
+
+// The keys of format 7 leave the state while an older node is a member. Nobody edits the file afterwards, so they have to return by themselves.
+func TestKeysReturnAfterAnOlderNode(t *testing.T) {
+	rest, list := writtenFile(t, true, 30)
+	c, err := configuration{configured: list.list}.edit(func(*Service) bool { return true }, func(v *Service) { v.Policy.ExpectUp = 1 })
+	if err != nil {
+		t.Fatal(err)
+	}
+	list = ServiceList{c.configured}
+	st := new(State)
+	apply := func(e Event) {
+		e.Index, e.At = st.Index()+1, epoch
+		if st, err = st.Apply(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(Event{Kind: EventLead, Lead: &Lead{Format: 7}})
+	apply(Event{Kind: EventSpec, Spec: rest.With(list)})
+	apply(Event{Kind: EventLead, Lead: &Lead{Format: 6}})
+	apply(Event{Kind: EventLead, Lead: &Lead{Format: 7}})
+	e, err := st.EventForMarks(rest, list)
+	if e == nil {
+		t.Fatalf("no event: %v", err)
+	}
+	if apply(*e); st.Service("www.example.org.").Policy.ExpectUp != 1 {
+		t.Error("expect_up is not in force")
+	}
+}

@@ -22,7 +22,7 @@ type randomOutage struct {
 
 	stopped    map[string]bool // vantages
 	frozen     bool
-	lastChange time.Time // of a host, other than by the broken check
+	lastChange time.Time // of what probes find, other than by the broken check
 	brokenAt   time.Time // since when the check of all hosts fails; zero: it does not
 }
 
@@ -87,7 +87,7 @@ func (o *randomOutage) step() {
 	at := r.IntN(len(o.sites))
 	site, vantage := o.sites[at], oneOf(r, o.vantages...).Name
 	canOrder, kind := o.run.Leader() != "", r.IntN(14)
-	if kind <= 8 || !o.brokenAt.IsZero() {
+	if kind <= 8 || kind == 11 || !o.brokenAt.IsZero() {
 		o.lastChange = o.run.Now()
 		defer func() { o.lastChange = o.run.Now() }() // some steps take time
 	}

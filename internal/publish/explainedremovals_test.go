@@ -1,0 +1,74 @@
+package publish
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Each zone has 50 names with two addresses, so max_change allows 30 removals.
+func TestLimitCountsCauses(t *testing.T) {
+	shared := func(int) []string { return []string{"192.0.2.1", "198.51.100.1"} }
+	own := func(i int) []string { return []string{fmt.Sprint("192.0.2.", i+1), fmt.Sprint("198.51.100.", i+1)} }
+	fail := func(unreachable bool, endpoints ...int) func(*testState) {
+		return func(w *testState) {
+			e := rota.Event{Kind: rota.EventVerdicts}
+			for _, v := range w.State().Services() {
+				for _, i := range endpoints {
+					x := verdict(rota.Down, v.Endpoints[i].Address.String())
+					x.Unreachable = unreachable
+					e.Verdicts = append(e.Verdicts, x)
+				}
+			}
+			w.apply(e)
+		}
+	}
+	keep := func(n int) func(*testState) {
+		return func(w *testState) {
+			w.changeSpec(func(s *rota.Spec) {
+				for i := range s.Services {
+					s.Services[i].Endpoints = s.Services[i].Endpoints[:n]
+				}
+			})
+		}
+	}
+	for _, c := range []struct {
+		name          string
+		addresses     func(int) []string
+		safety        func(*rota.Safety)
+		happens       func(*testState)
+		removed, held int
+	}{
+		{"one host", shared, nil, fail(false, 0), 50, 0},
+		{"one host, and max_change is written", shared, func(s *rota.Safety) { s.MaxChangeSet = true }, fail(true, 0), 30, 20},
+		{"one site", own, nil, fail(true, 0), 50, 0},
+		{"errors in all pools", own, nil, fail(false, 0), 30, 20},
+		{"all probes are blocked, and names would be empty", own, func(s *rota.Safety) { s.OnAllDown = rota.OnAllDownNone }, fail(true, 0, 1), 30, 70},
+		{"an edit removes one host", shared, nil, keep(1), 50, 0},
+		{"an edit removes many hosts", own, nil, keep(1), 30, 20},
+		{"an edit removes the only host", func(int) []string { return []string{"192.0.2.1"} }, nil, keep(0), 15, 35},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var services []rota.Service
+			var all []string
+			for i := range 50 {
+				v := service(fmt.Sprintf("s%02d.example.test", i), c.addresses(i)...)
+				if v.Safety = rota.DefaultSafety(); c.safety != nil {
+					c.safety(&v.Safety)
+				}
+				for j := range v.Endpoints {
+					v.Endpoints[j].Site = []string{"ams", "fra"}[j]
+				}
+				services, all = append(services, v), append(all, c.addresses(i)...)
+			}
+			w := newTestState(t, services...)
+			w.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+			have := wanted(w.up(all...))
+			c.happens(w)
+			if p := planned(w, have, removals{}); gone(p.Changes) != c.removed || heldOf(p) != c.held {
+				t.Errorf("%d removed and %d held, want %d and %d", gone(p.Changes), heldOf(p), c.removed, c.held)
+			}
+		})
+	}
+}
