@@ -211,6 +211,8 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 		k.why = cmp.Or(v.undecided, TroubleNoQuorum)
 	case v.OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
+	case p != nil && p.Up == 0 && p.Drained > 0:
+		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up"
 	case p != nil:

@@ -243,7 +243,7 @@ func TestUnusualAnswers(t *testing.T) {
 				})
 				judge(x, rota.Down, "192.0.2.20", "192.0.2.21", "192.0.2.22", "198.51.100.10", "198.51.100.11", "198.51.100.12", "198.51.100.13")
 			},
-			"degraded site ams, for 8m0s: No connection to site ams: 7 addresses are down, and clients get the other sites. ams, fra and nyc cannot connect to " +
+			"degraded site ams, for 8m0s: No connection to site ams: 7 addresses are down, and clients get the other endpoints. ams, fra and nyc cannot connect to " +
 				"192.0.2.20, 192.0.2.21 and 192.0.2.22 (refused). Services: api.example.org and www.example.org. [rota status site:ams]\n",
 			"site ams",
 		},
@@ -253,7 +253,7 @@ func TestUnusualAnswers(t *testing.T) {
 				judge(x, rota.Down, "192.0.2.99")
 			},
 			"held api.example.org, for 8m0s: Clients still get 192.0.2.20, 192.0.2.21, 192.0.2.22 and 1 more, no longer configured and not checked, because no new endpoint is up. " +
-				"ams, fra and nyc cannot connect to 192.0.2.99 (refused). To use the new ones anyway: `rota force up api.example.org --reason anyway`. [rota explain api.example.org]\n",
+				"ams, fra and nyc cannot connect to 192.0.2.99 (refused). Correct a wrong address or check and reload; to use the new ones anyway: `rota force up api.example.org --reason anyway`. [rota explain api.example.org]\n",
 			"rota force up",
 		},
 		"no IPv6": {

@@ -95,7 +95,7 @@ func (v *view) failedBack(n rota.Name, after *view) FailedBack {
 		out.Text = "nothing was waiting, because its failback is automatic"
 	case sel == nil || sel.FailedOverTo() == 0:
 		out.Text = "nothing was waiting; " + get
-	case sel.AwaitsFailback():
+	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(v.Records(n))): // it also ends min_hold
 		out.Result, out.Text = "now", "fails back now; "+get
 	case v.Frozen() != nil:
 		out.Result, out.Text = "later", "fails back after `rota thaw`, as soon as a better priority is up; until then "+get

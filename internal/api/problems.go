@@ -106,9 +106,10 @@ type situation struct {
 // foundProblem is a problem whose text is not complete yet. Texts cost much more than finding, so only those that are shown are written.
 type foundProblem struct {
 	Problem
-	about []string       // each thing that it is about, where the subject names only some; nil: the subject
-	write func(*Problem) // nil: the text is complete
-	inDNS bool           // another DNS keeps a dead address that rota does not want there
+	about    []string       // each thing that it is about, where the subject names only some; nil: the subject
+	write    func(*Problem) // nil: the text is complete
+	lostSite bool
+	inDNS    bool // another DNS keeps a dead address that rota does not want there
 }
 
 // complete writes the text.
@@ -156,6 +157,7 @@ type Finding struct {
 	Subject  string
 	About    []string       // each thing that it is about, where the subject names only some
 	Services []string       // that it is about
+	LostSite bool           // it is of the kind degraded, because a whole site is down
 	Complete func() Problem // returns the problem with its text, which costs much more than finding it
 }
 
@@ -166,7 +168,7 @@ func (s *Server) Findings() []Finding {
 	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
-		out[i] = Finding{Kind: f.Kind, Subject: rota.CleanText(f.Subject), About: f.about, Services: f.Services, Complete: f.complete}
+		out[i] = Finding{Kind: f.Kind, Subject: rota.CleanText(f.Subject), About: f.about, Services: f.Services, LostSite: f.lostSite, Complete: f.complete}
 		if f.Service != "" {
 			out[i].Services = []string{f.Service}
 		}

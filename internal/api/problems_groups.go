@@ -123,7 +123,7 @@ func (v *view) groupProblem(in *situation, g *troubleGroup) foundProblem {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return foundProblem{Problem: p, about: p.Services, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
+	return foundProblem{Problem: p, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
@@ -139,7 +139,7 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 	case p.Kind == problemDead:
 		p.Text = "Their clients get " + first.dead.text(g.distinct((*serviceTrouble).deadAddresses)) + ". " + sightsText(v.deadSights(first.dead)) + first.dead.advice
 	case g.lostSite:
-		p.Text = fmt.Sprintf("No connection to %s: %s down, and clients get the other sites. %s", p.Subject,
+		p.Text = fmt.Sprintf("No connection to %s: %s down, and clients get the other endpoints. %s", p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), sightsText(v.sights(first.Name, first.failing)))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)

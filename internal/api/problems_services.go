@@ -277,7 +277,7 @@ func replacedText(addresses []string) string {
 }
 
 func useAnywayText(service string) string {
-	return "to use the new ones anyway: `rota force up " + rota.ShellWord(service) + " --reason anyway`"
+	return "correct a wrong address or check and reload; to use the new ones anyway: `rota force up " + rota.ShellWord(service) + " --reason anyway`"
 }
 
 // lostFamilyText says what follows if all endpoints of one address family are down.

@@ -91,7 +91,12 @@ func (b *builder) unkept(v *rota.Service, others []string) {
 		return
 	}
 	var lost []string
-	if v.Policy.SlowStart > 0 {
+	standby := slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Priority != v.Endpoints[0].Priority })
+	if v.Policy.SlowStart > 0 && standby && v.Policy.Pick != rota.PickRotate {
+		at, _ := b.placeOf(v.Name)
+		b.warn(at, "leave it out if two priorities must not serve together",
+			"service %q: during policy.slow_start, %s has the addresses of two priorities, because a DNS record has no weight", v.Name.Short(), publisherList(others))
+	} else if v.Policy.SlowStart > 0 {
 		lost = append(lost, "policy.slow_start")
 	}
 	if v.Policy.Pick == rota.PickRotate {

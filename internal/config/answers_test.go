@@ -39,6 +39,7 @@ func TestWarnsOfAnswers(t *testing.T) {
 		{"weights on both", "publish: [b, dns]", unequal, "", []string{unwritten, together}},
 		{"weights by turns", own, unequal, "answers: 1", nil},
 		{"slow start in a record", bind, endpoints(2, ""), "slow_start: 1m", []string{`policy.slow_start is without effect in publisher "b"`}},
+		{"slow start from a standby", bind, "192.0.2.1, {address: 192.0.2.2, priority: 2}", "slow_start: 1m", []string{`publisher "b" has the addresses of two priorities`}},
 		{"turns in a record", bind, endpoints(2, ""), "slow_start: 1m, pick: rotate", []string{`policy.slow_start and policy.pick are without effect in publisher "b"`}},
 		{"slow start on both", "publish: [b, dns]", endpoints(2, ""), "slow_start: 1m", []string{`policy.slow_start is without effect in publisher "b"`}},
 		{"slow start that is kept", own, endpoints(2, ""), "slow_start: 1m, pick: rotate", nil},

@@ -99,7 +99,8 @@ func (n *Node) problemsToTell() []notify.Problem {
 	var out []notify.Problem
 	for _, f := range n.api.Findings() {
 		out = append(out, notify.Problem{
-			Kind: f.Kind, Subject: f.Subject, About: f.About, Services: f.Services, Detail: func() notify.Detail { return notify.Detail(f.Complete()) },
+			Kind: f.Kind, Subject: f.Subject, About: f.About, Services: f.Services, LostSite: f.LostSite,
+			Detail: func() notify.Detail { return notify.Detail(f.Complete()) },
 		})
 	}
 	return out

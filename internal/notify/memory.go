@@ -16,6 +16,7 @@ type Problem struct {
 	About    []string      // each thing that it is about
 	Services []string      // that it is about
 	Detail   func() Detail // with its text, which costs more
+	LostSite bool          // a receiver of the kind down is told of it, too
 	Muted    bool          // the receiver is not told of it. But what it was told before is not over while this lasts
 }
 

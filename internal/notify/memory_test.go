@@ -275,3 +275,13 @@ func TestStoredForm(t *testing.T) {
 		t.Errorf("a message that may not have arrived counts as told for an older leader: %v, %v", old, err)
 	}
 }
+
+// By default a receiver is not told of single hosts. A whole site is as important as a service.
+func TestLostSiteIsToldAsDown(t *testing.T) {
+	topic := Topic{Problems: func() []Problem { return []Problem{{Kind: "degraded"}, {Kind: "degraded", LostSite: true}} }}
+	for kind, told := range map[string]bool{"down": true, "frozen": false} {
+		if got := (&Receiver{Kinds: []string{kind}}).judge(&View{}, &topic); !got[0].Muted || got[1].Muted == told {
+			t.Errorf("a receiver of %s: %+v", kind, got)
+		}
+	}
+}

@@ -273,7 +273,8 @@ func (to *Receiver) judge(v *View, topic *Topic) []Problem {
 	for i := range out {
 		p := &out[i]
 		matches := services == nil || slices.ContainsFunc(p.Services, func(s string) bool { return services[s] })
-		p.Muted = topic.Muted || p.Kind != warmup && !slices.Contains(to.Kinds, p.Kind) || !matches || p.isAboutReceiver(to.Name)
+		wanted := slices.Contains(to.Kinds, p.Kind) || p.LostSite && slices.Contains(to.Kinds, "down")
+		p.Muted = topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out
 }

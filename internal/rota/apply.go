@@ -66,6 +66,7 @@ type transaction struct {
 	undecided      map[Name]bool
 	respecified    map[Name]bool // services with another definition than before
 	failingBack    map[Name]bool // services of an EventFailback
+	releasing      map[Name]bool // services whose replaced addresses a VerbApply ends
 	serialAdvanced bool
 
 	verdictPacker   verdictPacker

@@ -46,6 +46,7 @@ type decision struct {
 	index    uint64
 	format   int  // of the events, because all nodes must choose the same
 	frozen   bool // health does not change
+	released bool // a person lets publishers write what they hold back
 	failback bool // a person lets the service return to its best priority
 }
 
@@ -169,6 +170,7 @@ type family struct {
 	mode          Mode
 	priorityKnown bool                  // health decides which priority serves
 	choice        priorityChoice        // if priorityKnown
+	recovering    bool                  // with ModeKeep: see awaitRecovery
 	beforeTrouble func(*Candidate) bool // with ModeKeep: whether it served before the trouble began; nil: the last answer counts
 
 	failedOverTo uint16
@@ -352,6 +354,10 @@ func (f *family) chooseMode(againstFallback int) Mode {
 	// If none is down, there is no reason for a panic, even with fewer endpoints than min_published.
 	f.choice, f.priorityKnown = f.healthyPriority()
 	if f.priorityKnown = f.priorityKnown && (f.down == 0 || f.up >= safety.MinPublished); f.priorityKnown {
+		if f.recovering = f.awaitRecovery(); f.recovering {
+			f.priorityKnown = false
+			return ModeKeep
+		}
 		f.noteFailover()
 		return ModeNormal
 	}

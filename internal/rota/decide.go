@@ -33,7 +33,7 @@ func (t *transaction) decideServices() {
 		*v = service.kind.like
 		v.Name = n
 		prev := memory.last.Selection(&t.State, n)
-		d := decision{now: t.now, index: t.index, format: t.Format(), failback: t.failingBack[n]}
+		d := decision{now: t.now, index: t.index, format: t.Format(), failback: t.failingBack[n], released: t.releasing[n]}
 		if t.freeze != nil {
 			d.now, d.frozen = t.freeze.At, true
 		}

@@ -283,6 +283,9 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		if up+down == 0 {
 			return "PANIC: " + out + "; the last good answer is kept"
 		}
+		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
+			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
+		}
 		if up == 0 && s.Format() >= 7 {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}

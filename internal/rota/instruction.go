@@ -91,6 +91,9 @@ func (t *transaction) instruct(e Event) error {
 			return err
 		}
 	}
+	if x.Verb == VerbApply {
+		t.releaseReplaced(x.Names)
+	}
 	return t.addInstruction(x)
 }
 

@@ -7,7 +7,7 @@ import "slices"
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
-	if f.format < 7 || f.up > 0 || f.hasNoAnswerYet() || f.stillWorks() {
+	if f.format < 7 || f.released || f.up > 0 || f.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
 	awaited := false
@@ -45,6 +45,17 @@ func (f *family) serveReplaced() Mode {
 		return ModeKeep
 	}
 	return ModeNormal
+}
+
+// releaseReplaced ends the replaced addresses of services that a person has released, because their publishers write the new ones now.
+func (t *transaction) releaseReplaced(services []Name) {
+	t.releasing = map[Name]bool{}
+	for _, n := range services {
+		if sel := t.Selection(n); sel != nil && (sel.V4.ServesReplaced() || sel.V6.ServesReplaced()) {
+			t.releasing[n] = true
+			t.mustDecide(n)
+		}
+	}
 }
 
 // ServesReplaced reports whether the answer has only addresses that were removed from the configuration, because no configured endpoint is up yet.

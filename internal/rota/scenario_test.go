@@ -26,6 +26,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 //	vantages NAME[@SITE]… [need Q] [of sites] [max_age D]
 //	format N                              of events from now on; a scenario that does not begin with it runs with the first format and with the newest
 //	old LINE, new LINE                    only with the first format, or only with the newest
+//	release SERVICE                       as rota apply --force
 //	failback SERVICE                      for a service with the attribute manual; others: written (fail_open_below), expect_up N, max_sites N, together
 //	load                                  apply the services and vantages as an event
 //	at D LINE                             go to D after the start, then LINE
@@ -171,6 +172,8 @@ func (w *scenario) do(line string) error {
 			return nil
 		}
 		return w.do(rest)
+	case "release":
+		return w.apply(Event{Kind: EventInstruct, Instruction: &Instruction{Verb: VerbApply, Publisher: "bind", Names: []Name{MustParseName(rest)}}})
 	case "failback":
 		return w.apply(Event{Kind: EventFailback, Failback: []Name{MustParseName(rest)}})
 	case "restart":

@@ -80,6 +80,9 @@ func (f *family) dropIneligible() {
 func (f *family) dropInPanic() {
 	f.eachKept(func(m *Candidate) {
 		lives := m.effectiveHealth() == Up || m.effectiveHealth() == Draining
+		if f.recovering && f.policy.Failback == FailbackManual { // clients must not go to the standby and back without a person
+			lives = false
+		}
 		switch {
 		case f.mode == ModeFallback:
 			m.Step, m.Cause = StepPanic, CauseFallback

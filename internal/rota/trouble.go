@@ -77,6 +77,37 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	return func(m *Candidate) bool { return m.Priority == choice.priority && inTrouble(m) }
 }
 
+// awaitRecovery reports whether a panic goes on although enough endpoints are up, and notes when to decide again. After a shared cause is mended, all
+// pass at their next probe. Those that happen to be probed first must not get all clients, and cause no failover. So if none was up a moment ago, the
+// endpoints of the answer that still answer with errors get one round of probes. Their failures count from its beginning, as in noteRemoval.
+func (f *family) awaitRecovery() bool {
+	if f.format < 7 || f.prev.Mode != ModeKeep || f.policy.ExpectUp > 0 || f.frozen {
+		return false
+	}
+	var began time.Time
+	var awaited []*Candidate
+	for i := range f.candidates {
+		switch m, since := &f.candidates[i], f.endpoints[i].since.Round(0).UTC(); {
+		case m.Step != StepKept:
+		case m.effectiveHealth() == Up && (m.Cause == CauseForcedUp || m.Fell.IsZero() || since.IsZero()):
+			return false // it has not come back just now
+		case m.Health == Up && (began.IsZero() || since.Before(began)):
+			began = since
+		case m.Health == Down && !m.Unreachable && f.lastGood(m):
+			awaited = append(awaited, m)
+		}
+	}
+	end := began.Add(grace(f.all, f.format))
+	if len(awaited) == 0 || f.now.Before(began) || !f.now.Before(end) {
+		return false
+	}
+	for _, m := range awaited {
+		m.Fell = began
+	}
+	f.lookAgainAt(end)
+	return true
+}
+
 // noteRemoval notes when health took an endpoint out of the answer. A panic in which the checks still told something does not make its hold longer. But if
 // none passed, its failure counts from now: so it is a part of the trouble again if the endpoint that has ended the panic fails soon.
 func (f *family) noteRemoval(m *Candidate) {

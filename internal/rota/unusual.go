@@ -75,6 +75,7 @@ type Panic struct {
 	Since        time.Time
 	Family       string // IPv4 or IPv6; empty: the service has only one
 	Endpoints    int
+	Drained      int // by a person, and up
 }
 
 // Panic returns the first family that is in panic, or nil. A lost family is not, and neither is one whose replaced addresses serve.
@@ -85,6 +86,9 @@ func (s *Selection) Panic() *Panic {
 			continue
 		}
 		out := &Panic{StatusCounts: p.count(), Mode: p.Mode, Since: p.Since, Endpoints: len(p.Candidates)}
+		for _, m := range p.Candidates {
+			out.Drained += oneIf(m.Cause == CauseDrained && m.Health == Up)
+		}
 		if len(s.V4.Candidates) > 0 && len(s.V6.Candidates) > 0 {
 			out.Family = FamilyName(t)
 		}
