@@ -160,9 +160,8 @@ func (t *transaction) apply(e Event) error {
 		was := t.Format()
 		t.lead, t.leasesSince = *e.Lead, t.now
 		switch {
-		case was < 7 && t.Format() >= 7:
+		case was < 7 && t.Format() >= 7: // no service is decided again, so an upgrade changes no answer
 			t.lacksMarks = t.compiled().configured.n+len(t.compiled().spec.Registers) > 0
-			t.decideAll()
 		case was >= 7 && t.Format() < 7:
 			if err := t.forgetFormat7(); err != nil {
 				return err

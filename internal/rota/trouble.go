@@ -20,7 +20,7 @@ func (f *family) noteFailure(m, old *Candidate, s *endpointState) {
 	if s.health == Down {
 		m.Unreachable = s.unreachable
 	}
-	if old != nil && old.Health == Down && !m.Fell.IsZero() {
+	if old != nil && old.Health == Down { // if that was before format 7, it gets no time: an upgrade changes no answer
 		return
 	}
 	fell := f.now
@@ -46,10 +46,10 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 			proven = append(proven, m.Fell)
 		}
 	})
-	inTrouble := func(m *Candidate) bool { return m.Health == Down }
+	inTrouble := func(m *Candidate) bool { return m.Health == Down && !m.Fell.IsZero() }
 	if len(proven) > 0 {
 		began := troubleBegan(proven)
-		inTrouble = func(m *Candidate) bool { return m.Health == Down && !m.New && !m.Fell.Before(began) }
+		inTrouble = func(m *Candidate) bool { return m.Health == Down && !m.New && !m.Fell.IsZero() && !m.Fell.Before(began) }
 	} else if f.unknown > 0 {
 		return nil
 	}
@@ -109,12 +109,12 @@ func (f *family) awaitRecovery() bool {
 }
 
 // noteRemoval notes when health took an endpoint out of the answer. A panic in which the checks still told something does not make its hold longer. But if
-// none passed, its failure counts from now: so it is a part of the trouble again if the endpoint that has ended the panic fails soon.
+// none passed, it has no hold, and its failure counts from now: so it is a part of the trouble again if the endpoint that has ended the panic fails soon.
 func (f *family) noteRemoval(m *Candidate) {
 	switch m.Left = f.now; {
 	case !f.prev.Mode.Panic() || m.Health != Down || m.Fell.IsZero():
 	case f.noneWasUp:
-		m.Fell = f.now
+		m.Left, m.Fell = time.Time{}, f.now
 	default:
 		m.Left = m.Fell
 	}

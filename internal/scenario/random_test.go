@@ -127,6 +127,12 @@ func (o *randomOutage) step() {
 		}
 	case 11:
 		o.blind[vantage] = !o.blind[vantage]
+		if o.blind[vantage] && len(o.vantages) == 1 { // all hosts seem to fail
+			for _, h := range o.all {
+				h.failures++
+				o.mostFailures = max(o.mostFailures, h.failures)
+			}
+		}
 		o.tell("%s reaches no host: %v", vantage, o.blind[vantage])
 	case 12:
 		o.stop(vantage, !o.stopped[vantage] && r.IntN(2) == 0)
