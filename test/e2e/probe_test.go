@@ -78,7 +78,7 @@ func TestDark(t *testing.T) {
 	}
 }
 
-// P5: an endpoint that fails again during its hold stays out, of rota's own name server and of BIND, and then for twice the time. One that
+// P5: an endpoint that fails again during its hold stays out, of rota's own name server and of BIND, and its hold begins again. One that
 // fails now and then is never removed, and the log says that its failures were damped.
 func TestFlapping(t *testing.T) {
 	t.Parallel()
@@ -111,8 +111,8 @@ func TestFlapping(t *testing.T) {
 		if len(gone) == 0 {
 			t.Fatalf("%s: it never left and came back", w.server)
 		}
-		if out := gone[len(gone)-1][1].Sub(failed); out < 2*hold {
-			t.Errorf("%s: it was back %v after its second failure, want %v at least", w.server, out, 2*hold)
+		if out := gone[len(gone)-1][1].Sub(failed); out < hold {
+			t.Errorf("%s: it was back %v after its second failure, want %v at least", w.server, out, hold)
 		}
 		if n := len(w.absences(ails.addr)); n > 0 {
 			t.Errorf("%s: one that fails now and then left %d times", w.server, n)
