@@ -110,8 +110,8 @@ func TestMain(m *testing.M) {
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
 	n := mustOpen(t, dir)
-	if n.State().Index() != 0 {
-		t.Fatalf("a new node is at index %d", n.State().Index())
+	if n.State().CountServices() != 0 { // its index may have grown already: it elects itself at once
+		t.Fatal("a new node has services")
 	}
 	waitForLeader(t, n)
 	id := n.Status().Cluster
