@@ -64,7 +64,8 @@ func checkRegistered(t *rapid.T, s, next *State, k EventKind) {
 	}
 }
 
-// checkFreeze checks that during a freeze only overrides and configurations change answers, and that instructions to publishers never do.
+// checkFreeze checks that during a freeze only overrides and configurations change answers, and that instructions to publishers never do,
+// except that a release ends replaced addresses.
 func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 	if s.Frozen() == nil && next.At().Before(s.At()) {
 		return // after a jump of the clock, delays are decided again
@@ -78,7 +79,9 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 		ended[id.Service] = ended[id.Service] || s.Frozen() == nil && !strictest.ActiveAt(next.At())
 	}
 	for _, n := range names(s, next) {
-		if !sameSelection(s, next, n) && !ended[n] {
+		sel := s.Selection(n)
+		released := k == EventInstruct && s.Frozen() == nil && sel != nil && (sel.V4.ServesReplaced() || sel.V6.ServesReplaced())
+		if !sameSelection(s, next, n) && !ended[n] && !released {
 			t.Fatalf("%s changed the answer of %v, frozen before: %v", k, n, s.Frozen())
 		}
 	}

@@ -49,7 +49,9 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	inTrouble := func(m *Candidate) bool { return m.Health == Down && !m.Fell.IsZero() }
 	if len(proven) > 0 {
 		began := troubleBegan(proven)
-		inTrouble = func(m *Candidate) bool { return m.Health == Down && !m.New && !m.Fell.IsZero() && !m.Fell.Before(began) }
+		inTrouble = func(m *Candidate) bool {
+			return m.Health == Down && !m.New && !m.Fell.IsZero() && !m.Fell.Before(began)
+		}
 	} else if f.unknown > 0 {
 		return nil
 	}
