@@ -97,7 +97,7 @@ func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection,
 	if v.Safety.OnAllDown == OnAllDownFallback && d.format >= 4 && (f4.isDead() && f6.up > 0 || f6.isDead() && f4.up > 0) {
 		if v.Policy.Families == FamiliesTogether {
 			againstFallback = 0 // one family alone serves no client, so the fallback answers for both
-		} else {
+		} else if d.format < 7 || !f4.isWarmingUp() && !f6.isWarmingUp() { // during its warm-up a family may answer with endpoints that are not up
 			f4.emptied, f6.emptied = f4.isDead(), f6.isDead()
 		}
 	}
