@@ -466,10 +466,8 @@ func (f *family) isWarmingUp() bool {
 	return true
 }
 
-// Grace is how long a service waits until all endpoints have a first verdict, if some have one.
-func (v *Service) Grace() time.Duration { return grace(v.Endpoints, NewestFormat) }
-
-// grace returns the longest time that a check may need to find an endpoint up. Before format 7 that took Rise successes; now it takes one, and two
+// grace returns how long a service waits for the other verdicts if some endpoints have one: the longest time that a check may need to find an endpoint up.
+// Before format 7 that took Rise successes; now it takes one, and two
 // probes may be lost.
 func grace(endpoints []Endpoint, format int) time.Duration {
 	longest := time.Duration(0)

@@ -31,7 +31,7 @@ func (f *family) isLost(i int, lost map[siteKey]bool) bool {
 // lostSites returns the sites that are lost. Most endpoints of such a site are unreachable, another site reaches fail_open_below,
 // and one of these is true:
 //   - all its endpoints are unreachable;
-//   - another site of its priority has no failure at all, so a site that fails host by host costs no more than one that fails at once;
+//   - another site of its priority has no failure at all, so a site that fails host by host causes no panic before its last host is gone;
 //   - it was lost before, so it stays lost while its first hosts return.
 func (f *family) lostSites(health healthView) map[siteKey]bool {
 	if f.format < 7 || !f.safety.ExceptsLostSites() ||
