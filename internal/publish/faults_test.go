@@ -217,7 +217,8 @@ func flood(t *testing.T, x *testServer) {
 	}
 	w.down("192.0.2.1")
 	testhelp.Until(t, "the last state", func() bool {
-		return x.holds("www.example.test.", dns.TypeA, "192.0.2.2")() && settled(p.Publisher, w.State().At())
+		// A round during the flood may have written these records. Then the last change needs none.
+		return x.holds("www.example.test.", dns.TypeA, "192.0.2.2")() && !p.Status().Zones[0].LastRight.Before(w.State().At())
 	})
 	most := 2 + int(time.Since(began)/o.MinGap)
 	if n, _ := sent.count(); n > most {
