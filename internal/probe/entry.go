@@ -11,6 +11,9 @@ import (
 type entry struct {
 	entryState
 	cancel func() // cancels the probe in flight; nil: there is none
+
+	overlap *overlap // nil: there is one probe in flight at most
+	target  *entry   // nil, unless this entry only stands for an overlapping probe of that one
 }
 
 // entryState is a type of its own so that it can be compared. Times are offsets: nanoseconds since the scheduler began,
@@ -35,6 +38,7 @@ type entryState struct {
 	status    rota.Status // of the last observation
 	took      typicalTime
 
+	timedOut     bool  // the last observation was a timeout
 	inFlight     bool  // a probe is in flight; else the target is in the queue
 	lazy         bool  // rota.Target.Lazy
 	fast         bool  // probed at the fast interval, as the pacer counts it
@@ -58,7 +62,7 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 		e.state = &probeState{}
 	}
 	e.lastConclusive, e.lastObserved, e.failures, e.successes, e.status = 0, 0, 0, 0, rota.Unknown
-	e.lastUp, e.visibility, e.took = 0, neverSeen, 0
+	e.lastUp, e.visibility, e.took, e.timedOut = 0, neverSeen, 0, false
 	e.early = true
 }
 
@@ -88,18 +92,22 @@ func (c timeBase) time(m int64) time.Time {
 	return c.now.Add(time.Duration(m) - c.now.Sub(c.base))
 }
 
-// streak returns the streak of e. Its last observation has no class, reason, weight and duration, since nothing uses
+// streak returns the streak of e. Its last observation has no reason, weight and duration, and no class but that of a timeout, since nothing uses
 // them.
 func (e *entry) streak(c timeBase) rota.Streak {
+	last := rota.Observation{Status: e.status, At: c.time(e.lastObserved)}
+	if e.timedOut {
+		last.Class = rota.ClassTimeout
+	}
 	return rota.Streak{
 		Status: e.opinion.Status, Since: e.opinion.Since,
 		Failures: int(e.failures), Successes: int(e.successes),
-		Seen: c.time(e.lastConclusive), Last: rota.Observation{Status: e.status, At: c.time(e.lastObserved)},
+		Seen: c.time(e.lastConclusive), Last: last,
 	}
 }
 
 // setStreak stores s. Its Status and Since are in e.opinion.
 func (e *entry) setStreak(c timeBase, s rota.Streak) {
 	e.lastConclusive, e.lastObserved, e.status = c.offset(s.Seen), c.offset(s.Last.At), s.Last.Status
-	e.failures, e.successes = uint16(s.Failures), uint16(s.Successes)
+	e.failures, e.successes, e.timedOut = uint16(s.Failures), uint16(s.Successes), s.Last.Class == rota.ClassTimeout
 }

@@ -34,8 +34,8 @@ type run struct {
 	secrets    []secretPattern // credential and all other texts that must not be shown
 }
 
-// probeState is what a probe of a target leaves for the next one. Only the probe in flight uses it; there is one at
-// most.
+// probeState is what a probe of a target leaves for the next one. Only the probe in flight uses it, and of probes
+// that overlap only the first.
 type probeState struct {
 	sample any       // of kinds with usesPrevious
 	conn   *keptConn // a kept connection; nil: none

@@ -219,14 +219,21 @@ func (s *scheduler) schedule(e *entry, at int64) {
 
 // start begins the probe of e. The caller holds the prober's mu.
 func (s *scheduler) start(ctx context.Context, e *entry) {
-	s.inFlight++
 	e.inFlight = true
 	if state := e.state; state != nil {
 		if state.watcher = s.watcher; e.plan.check.Watch && state.onDisconnect == nil {
 			state.onDisconnect = func() { s.engine.post(func() { s.confirmDisconnect(e) }) }
 		}
 	}
-	j := job{e.id(), s.list.addresses.at(int(e.place)), e.plan, e.state}
+	s.launch(ctx, e, job{e.id(), s.list.addresses.at(int(e.place)), e.plan, e.state})
+	if s.probesAtOnce(e) > 1 {
+		s.planOverlap(ctx, e)
+	}
+}
+
+// launch runs a job in the engine or on a goroutine, and sets e.cancel.
+func (s *scheduler) launch(ctx context.Context, e *entry, j job) {
+	s.inFlight++
 	if s.engine.start(e, j) {
 		return
 	}
@@ -353,13 +360,8 @@ func (s *scheduler) summarizeForgotten() {
 
 // handleResult handles one result. The caller holds the prober's mu.
 func (s *scheduler) handleResult(f finishedProbe, now int64) {
-	e, t := f.e, f.trace
+	e, t := endProbe(f.e), f.trace
 	s.inFlight--
-	e.inFlight = false
-	if e.cancel != nil {
-		e.cancel()
-		e.cancel = nil
-	}
 	o := t.Observation
 	began := int64(t.Started.Sub(s.base))
 	// The pause may have caused the failure. An unknown result is ignored too: the last conclusive result seems old
@@ -378,6 +380,8 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 	}
 	s.p.stats.ended(t.Kind, o)
 	switch {
+	case e.inFlight && (e.removed || e.restarted):
+		return
 	case e.removed:
 		s.removeEntry(e)
 		return
@@ -411,6 +415,9 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
 		}
 		s.updateOpinion(e, was, is)
+		if e.inFlight {
+			return
+		}
 		at := s.nextDue(e, is, began, now)
 		if refused {
 			at = s.afterRefusal(e, is, began, now)

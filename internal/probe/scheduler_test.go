@@ -38,13 +38,14 @@ type fakeNetwork struct {
 	started map[rota.TargetID][]time.Duration
 	begin   time.Time
 	flying  map[rota.TargetID]int
-	most    int // maximum of probes in flight
-	twice   bool
+	most    int  // maximum of probes in flight
+	twice   bool // a probe began while another of its target was in flight, and not after a timeout
+	last    map[rota.TargetID]rota.Class
 }
 
 func newFakeNetwork() *fakeNetwork {
 	return &fakeNetwork{
-		begin: time.Now(), started: map[rota.TargetID][]time.Duration{}, flying: map[rota.TargetID]int{},
+		begin: time.Now(), started: map[rota.TargetID][]time.Duration{}, flying: map[rota.TargetID]int{}, last: map[rota.TargetID]rota.Class{},
 		answer: func(rota.TargetID, int) finding { return up("fine") }, took: time.Millisecond,
 	}
 }
@@ -60,7 +61,7 @@ func (w *fakeNetwork) probe(ctx context.Context, j job, _ *pinger) *Trace {
 	start := time.Now()
 	w.mu.Lock()
 	w.flying[j.id]++
-	w.twice = w.twice || w.flying[j.id] > 1
+	w.twice = w.twice || w.flying[j.id] > 1 && w.last[j.id] != rota.ClassTimeout
 	n := len(w.started[j.id])
 	w.started[j.id] = append(w.started[j.id], start.Sub(w.begin))
 	total := 0
@@ -80,6 +81,7 @@ func (w *fakeNetwork) probe(ctx context.Context, j job, _ *pinger) *Trace {
 	case <-ctx.Done():
 	}
 	w.mu.Lock()
+	w.last[j.id] = f.class
 	if w.flying[j.id]--; w.flying[j.id] == 0 {
 		delete(w.flying, j.id)
 	}

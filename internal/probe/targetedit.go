@@ -122,9 +122,7 @@ func (s *scheduler) removeTarget(i int) {
 		return
 	}
 	s.removedInFlight[e.id()] = e
-	if e.cancel != nil {
-		e.cancel()
-	}
+	e.cancelProbes()
 }
 
 // planFor returns the plan of a check. Equal checks share one.

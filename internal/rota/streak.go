@@ -75,6 +75,15 @@ func (s Streak) Pending(t Timing) bool {
 // Urgent reports whether the next probe comes after the fast interval. A failure of the machine that probes is no reason for that.
 func (s Streak) Urgent(t Timing) bool { return s.Pending(t) && s.Last.Status != Unknown }
 
+// ProbesAtOnce returns how many probes of a target may be in flight. After a timeout, those that are still needed for Fall start a fast interval
+// apart, also if the one before still waits. Otherwise a silent host would be noticed only after Fall timeouts. A command may not expect to run twice.
+func (c *Check) ProbesAtOnce(s Streak) int {
+	if s.Last.Status != Down || s.Last.Class != ClassTimeout || !s.Pending(c.Timing) || c.Kind == KindExec {
+		return 1
+	}
+	return max(1, c.Fall-s.Failures)
+}
+
 // Slow reports whether the target has been down for SlowAfter without a success, so the next probe comes after the slow interval. It compares
 // the times of observations, which have monotonic readings, so a jump of the clock does not matter.
 func (s Streak) Slow() bool {

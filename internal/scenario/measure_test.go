@@ -19,8 +19,6 @@ const (
 
 	// An outage may cost its first share for interval + fall × fast_interval + timeout + 3 s, and nothing after that.
 	noticeTime = 19 * time.Second
-	// Each probe of a silent host takes the timeout, which is longer than the fast interval: interval + fall × timeout + 3 s.
-	noticeTimeIfSilent = 22 * time.Second
 )
 
 // dns is one way in which clients get answers, with what they have lost there.
@@ -157,7 +155,7 @@ func (w *world) wait(d time.Duration) {
 		w.run.Advance(sampleEvery)
 		now := w.run.Now()
 		if w.excuse != nil && w.excuse() {
-			w.excusedUntil = now.Add(rota.DefaultTiming().SlowInterval + w.noticeTime()) // until a host that was down for long is probed
+			w.excusedUntil = now.Add(rota.DefaultTiming().SlowInterval + noticeTime) // until a host that was down for long is probed
 			w.expectMissing(w.returnTime())
 		}
 		if w.sharesAt(w.dns[0]); w.measuring && slices.ContainsFunc(w.measured, func(s *service) bool { return len(s.right) > 0 }) {
@@ -188,18 +186,11 @@ func (w *world) wait(d time.Duration) {
 	}
 }
 
-func (w *world) noticeTime() time.Duration {
-	if w.silent {
-		return noticeTimeIfSilent
-	}
-	return noticeTime
-}
-
 // returnTime is how long a host may be missing after it serves again: until it is probed at the slow interval, or its hold ends. The hold is twice as
 // long for each failure that it had before.
 func (w *world) returnTime() time.Duration {
 	hold := min(rota.DefaultSafety().MinHold<<min(max(w.mostFailures-1, 0), 5), 10*time.Minute)
-	return max(rota.DefaultTiming().SlowInterval, hold) + w.noticeTime()
+	return max(rota.DefaultTiming().SlowInterval, hold) + noticeTime
 }
 
 func (w *world) expectMissing(d time.Duration) {
@@ -223,10 +214,10 @@ func (w *world) change(do func()) {
 		if d.publisher == rota.Embedded {
 			own = share
 		}
-		d.allowed += max(share, own) * w.noticeTime().Seconds() // another DNS has only some of very many addresses
+		d.allowed += max(share, own) * noticeTime.Seconds() // another DNS has only some of very many addresses
 	}
-	w.lostUntil = w.run.Now().Add(w.noticeTime())
-	w.expectMissing(w.noticeTime())
+	w.lostUntil = w.run.Now().Add(noticeTime)
+	w.expectMissing(noticeTime)
 }
 
 // finish waits until all must be right, and compares the sums.

@@ -121,7 +121,7 @@ var stories = []struct {
 		}
 		w.boot()
 		w.change(func() {})
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.beginMeasuring()
 		w.expectOnly(right)
 	}},
@@ -161,7 +161,7 @@ func (w *world) restart() {
 
 // allowElection lets the time to notice begin again, after an election.
 func (w *world) allowElection() {
-	extra := w.noticeTime() + 3*time.Second
+	extra := noticeTime + 3*time.Second
 	for _, d := range w.dns {
 		d.allowed += w.sharesAt(d).lost * extra.Seconds()
 	}
@@ -186,7 +186,7 @@ var outages = []outage{
 		bad := pool[:len(pool)/2]
 		w.start()
 		w.oneByOne(failing, 100*time.Second, bad)
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.expectOnly(pool[len(bad):])
 		w.oneByOne(healthy, 50*time.Second, bad)
 	}},
@@ -227,7 +227,7 @@ var outages = []outage{
 		}
 		w.excuse = func() bool { return pool[len(pool)-1].fault == healthy } // a host that cannot be reached looks dead
 		w.oneByOne(filtered, time.Duration(min(len(pool), 20))*10*time.Second, pool)
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.expectOnly(pool)
 	}},
 	{"a file loses nine tenths of its endpoints", true, func(w *world) {
@@ -280,7 +280,7 @@ var outages = []outage{
 		w.set(dead, db[0])
 		w.wait(15 * time.Second)
 		w.set(healthy, db[1])
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.expectOnly(db[1:2])
 	}},
 	{"for some seconds there are two primaries of three", true, func(w *world) {
@@ -290,7 +290,7 @@ var outages = []outage{
 		w.wait(30 * time.Second)
 		w.expectNoChange()
 		w.set(failing, db[0])
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.expectOnly(db[2:])
 	}},
 	{"the main site dies while the standby is drained", false, func(w *world) {
@@ -298,7 +298,7 @@ var outages = []outage{
 		w.start()
 		w.drain(true, standby)
 		w.set(dead, main...)
-		w.wait(w.noticeTime())
+		w.wait(noticeTime)
 		w.expectOnly(standby)
 	}},
 	{"with manual failback the main site waits for a person", false, manualFailback},
@@ -325,10 +325,10 @@ func diesHostByHost(w *world, build func(*world) (hit, right []*host)) {
 		}
 	}
 	w.oneByOne(dead, 2*time.Minute, hit)
-	w.wait(w.noticeTime())
+	w.wait(noticeTime)
 	w.expectOnly(right)
 	// Those that are left get the clients of those that have gone, so each failure costs more than its part of the first share.
-	w.expectSums(2*share*w.noticeTime().Seconds(), math.Inf(1))
+	w.expectSums(2*share*noticeTime.Seconds(), math.Inf(1))
 }
 
 // looksLikeBrokenCheck reports whether most hosts of a name have failed without an explanation.
@@ -376,7 +376,7 @@ func replaceAll(w *world, what rota.OnAllDown) {
 	// While the first new hosts are up, the others look like a broken check. And another DNS keeps old records beyond max_change.
 	w.excuse = func() bool { return true }
 	w.set(healthy, next...)
-	w.wait(w.noticeTime())
+	w.wait(noticeTime)
 	if !slices.Equal(w.own(), addresses(next)) {
 		w.failf("the new addresses are up, and the answer has %d others", len(w.own()))
 	}
@@ -434,7 +434,7 @@ func ipv6ThenOneHost(w *world, what rota.OnAllDown) {
 	w.set(dead, six...)
 	w.wait(time.Minute)
 	w.set(dead, four[0])
-	w.wait(w.noticeTime())
+	w.wait(noticeTime)
 	w.expectOnly(four[1:])
 }
 
@@ -479,7 +479,7 @@ func manualFailback(w *world) {
 	w.expectOnly(main)
 	failOver()
 	w.set(dead, standby...)
-	w.wait(w.noticeTime())
+	w.wait(noticeTime)
 	w.expectOnly(main)
 	w.set(healthy, standby...)
 	w.excuse = nil

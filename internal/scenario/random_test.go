@@ -63,7 +63,7 @@ func (o *randomOutage) nobodyCouldKnow() bool {
 		}
 	}
 	noMajority := 2*voting <= len(o.vantages) || 2*nodes <= o.nodes
-	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-rota.TroubleGap-o.noticeTime()))
+	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-rota.TroubleGap-noticeTime))
 	return o.frozen || noMajority || hiddenChange || o.looksLikeBrokenCheck()
 }
 

@@ -32,9 +32,9 @@ type process struct {
 type probed struct {
 	rota.Target
 	streak   rota.Streak
-	position int    // in targets and opinions; -1: it is no target any more
-	planned  uint64 // only the probe that was planned last runs
-	running  bool
+	position int     // in targets and opinions; -1: it is no target any more
+	planned  uint64  // only the probe that was planned last runs
+	running  int     // probes
 	offset   float64 // of its regular probes, as a part of the interval
 }
 
@@ -107,22 +107,32 @@ func (v *vantage) planProbe(p *probed, in time.Duration) {
 	p.planned++
 	planned := p.planned
 	v.after(in, func() {
-		if p.planned != planned || p.running || p.position < 0 {
-			return
+		if p.planned == planned && p.running == 0 && p.position >= 0 {
+			v.probe(p)
 		}
-		o := v.run.o.Probe(v.Name, p.Target)
-		if o.Took == 0 {
-			v.observe(p, o)
-			return
-		}
-		p.running = true
-		v.after(o.Took, func() { v.observe(p, o) })
 	})
+}
+
+func (v *vantage) probe(p *probed) {
+	o := v.run.o.Probe(v.Name, p.Target)
+	if p.running++; o.Took == 0 {
+		v.observe(p, o)
+		return
+	}
+	v.after(o.Took, func() { v.observe(p, o) })
+	overlaps := func() bool { return !p.Lazy && p.running < p.Check.ProbesAtOnce(p.streak) }
+	if planned := p.planned; overlaps() {
+		v.after(p.Check.FastInterval, func() {
+			if p.planned == planned && p.running > 0 && p.position >= 0 && overlaps() {
+				v.probe(p)
+			}
+		})
+	}
 }
 
 // observe takes the result of a probe that ends now, and plans the next one.
 func (v *vantage) observe(p *probed, o rota.Observation) {
-	if p.running = false; p.position < 0 {
+	if p.running--; p.position < 0 {
 		return
 	}
 	o.At = v.run.now
@@ -136,6 +146,7 @@ func (v *vantage) observe(p *probed, o rota.Observation) {
 		v.reportSoon()
 	}
 	switch {
+	case p.running > 0:
 	case !p.Lazy && p.streak.Urgent(timing):
 		v.planProbe(p, timing.FastInterval-o.Took)
 	case p.Lazy || p.streak.Slow():

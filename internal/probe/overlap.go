@@ -1,0 +1,85 @@
+package probe
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// overlap has the probes that start while another probe of their target still waits: see rota.Check.ProbesAtOnce. The target returns to the queue when
+// the last of them has ended.
+type overlap struct {
+	running []*entry    // one for each probe in flight: the target's own entry, or one that only has cancel and target
+	next    *time.Timer // starts another probe
+	ended   bool
+}
+
+// planOverlap starts another probe of e after the fast interval, if one is still in flight then. The caller holds the prober's mu.
+func (s *scheduler) planOverlap(ctx context.Context, e *entry) {
+	if e.overlap == nil {
+		e.overlap = &overlap{running: []*entry{e}}
+	}
+	o := e.overlap
+	o.next = time.AfterFunc(s.pacer.fastInterval(e.plan.check.Timing), func() {
+		s.engine.post(func() {
+			if !o.ended { // else e may belong to another target by now
+				s.startOverlapping(ctx, e)
+			}
+		})
+	})
+}
+
+// startOverlapping starts one more probe of e, if its result is still needed. Half of the places for probes stay free for the other targets.
+func (s *scheduler) startOverlapping(ctx context.Context, e *entry) {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	if e.removed || e.restarted || len(e.overlap.running) >= s.probesAtOnce(e) || s.inFlight >= s.p.concurrency/2 {
+		return
+	}
+	more := &entry{target: e}
+	e.overlap.running = append(e.overlap.running, more)
+	s.p.stats.started(e.plan.check.Kind, 0)
+	s.launch(ctx, more, job{id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan}) // the first probe has the probeState
+	s.planOverlap(ctx, e)
+}
+
+func (s *scheduler) probesAtOnce(e *entry) int {
+	if !e.fast || !e.timedOut {
+		return 1
+	}
+	return e.plan.check.ProbesAtOnce(e.streak(timeBase{s.base, time.Now()}))
+}
+
+// endProbe notes that the probe of an entry has ended. It returns the entry of the target, which stays in flight while another of its probes does.
+func endProbe(of *entry) *entry {
+	if of.cancel != nil {
+		of.cancel()
+		of.cancel = nil
+	}
+	e := of
+	if of.target != nil {
+		e = of.target
+	}
+	if o := e.overlap; o != nil {
+		if o.running = slices.DeleteFunc(o.running, func(x *entry) bool { return x == of }); len(o.running) > 0 {
+			return e
+		}
+		o.next.Stop()
+		o.ended, e.overlap = true, nil
+	}
+	e.inFlight = false
+	return e
+}
+
+// cancelProbes cancels all probes of e.
+func (e *entry) cancelProbes() {
+	running := []*entry{e}
+	if e.overlap != nil {
+		running = e.overlap.running
+	}
+	for _, x := range running {
+		if x.cancel != nil {
+			x.cancel()
+		}
+	}
+}
