@@ -14,13 +14,14 @@ type overlap struct {
 	ended   bool
 }
 
-// planOverlap starts another probe of e after the fast interval, if one is still in flight then. The caller holds the prober's mu.
+// planOverlap starts another probe of e after the overlap interval, if one is still in flight then. The caller holds the prober's mu.
 func (s *scheduler) planOverlap(ctx context.Context, e *entry) {
 	if e.overlap == nil {
 		e.overlap = &overlap{running: []*entry{e}}
 	}
-	o := e.overlap
-	o.next = time.AfterFunc(s.pacer.fastInterval(e.plan.check.Timing), func() {
+	o, paced := e.overlap, e.plan.check.Timing
+	paced.FastInterval = s.pacer.fastInterval(paced)
+	o.next = time.AfterFunc(paced.OverlapInterval(), func() {
 		s.engine.post(func() {
 			if !o.ended { // else e may belong to another target by now
 				s.startOverlapping(ctx, e)

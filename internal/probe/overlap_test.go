@@ -11,7 +11,7 @@ import (
 
 // Probes 0 to 2 succeed. From probe 3 on, each takes the timeout.
 func TestProbesThatConfirmATimeoutOverlap(t *testing.T) {
-	const first, s = 3, time.Second
+	const first, s, ms = 3, time.Second, time.Millisecond
 	timeout := down(rota.ClassTimeout, "connect: timed out")
 	for _, c := range []struct {
 		name     string
@@ -22,10 +22,10 @@ func TestProbesThatConfirmATimeoutOverlap(t *testing.T) {
 		starts   []time.Duration // after that of the first one that fails
 		downFrom time.Duration
 	}{
-		{"silent", rota.KindTCP, 3, timeout, 0, []time.Duration{0, 3 * s, 4 * s}, 7 * s},
+		{"silent", rota.KindTCP, 3, timeout, 0, []time.Duration{0, 3 * s, 3250 * ms}, 6250 * ms},
 		{"fall 2", rota.KindTCP, 2, timeout, 0, []time.Duration{0, 3 * s}, 6 * s},
-		{"fall 7", rota.KindTCP, 7, timeout, 0, []time.Duration{0, 3 * s, 4 * s, 5 * s, 6 * s, 7 * s, 8 * s}, 11 * s},
-		{"a success in between", rota.KindTCP, 3, timeout, first + 2, []time.Duration{0, 3 * s, 4 * s, 6 * s}, 9 * s},
+		{"fall 7", rota.KindTCP, 7, timeout, 0, []time.Duration{0, 3 * s, 3800 * ms, 4600 * ms, 5400 * ms, 6200 * ms, 7 * s}, 10 * s},
+		{"a success in between", rota.KindTCP, 3, timeout, first + 2, []time.Duration{0, 3 * s, 3250 * ms, 6 * s}, 9 * s},
 		{"a slow error is no timeout", rota.KindTCP, 3, down(rota.ClassStatus, "status 500"), 0, []time.Duration{0, 3 * s, 6 * s}, 9 * s},
 		{"commands", rota.KindExec, 3, timeout, 0, []time.Duration{0, 3 * s, 6 * s}, 9 * s},
 	} {

@@ -122,7 +122,7 @@ func (v *vantage) probe(p *probed) {
 	v.after(o.Took, func() { v.observe(p, o) })
 	overlaps := func() bool { return !p.Lazy && p.running < p.Check.ProbesAtOnce(p.streak) }
 	if planned := p.planned; overlaps() {
-		v.after(p.Check.FastInterval, func() {
+		v.after(p.Check.OverlapInterval(), func() {
 			if p.planned == planned && p.running > 0 && p.position >= 0 && overlaps() {
 				v.probe(p)
 			}
