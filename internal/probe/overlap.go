@@ -30,11 +30,11 @@ func (s *scheduler) planOverlap(ctx context.Context, e *entry) {
 	})
 }
 
-// startOverlapping starts one more probe of e, if its result is still needed. Half of the places for probes stay free for the other targets.
+// startOverlapping starts one more probe of e, if its result is still needed. Half of Options.Concurrency stays free for the other targets.
 func (s *scheduler) startOverlapping(ctx context.Context, e *entry) {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
-	if e.removed || e.restarted || len(e.overlap.running) >= s.probesAtOnce(e) || s.inFlight >= s.p.concurrency/2 {
+	if ctx.Err() != nil || e.removed || e.restarted || len(e.overlap.running) >= s.probesAtOnce(e) || s.inFlight >= s.p.concurrency/2 {
 		return
 	}
 	more := &entry{target: e}
@@ -45,7 +45,7 @@ func (s *scheduler) startOverlapping(ctx context.Context, e *entry) {
 }
 
 func (s *scheduler) probesAtOnce(e *entry) int {
-	if !e.fast || !e.timedOut {
+	if !e.fast || !e.timedOut || kindsByName[e.plan.check.Kind].usesPrevious {
 		return 1
 	}
 	return e.plan.check.ProbesAtOnce(e.streak(timeBase{s.base, time.Now()}))

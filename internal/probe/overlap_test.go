@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,7 @@ func TestProbesThatConfirmATimeoutOverlap(t *testing.T) {
 		{"fall 7", rota.KindTCP, 7, timeout, 0, []time.Duration{0, 3 * s, 3800 * ms, 4600 * ms, 5400 * ms, 6200 * ms, 7 * s}, 10 * s},
 		{"a success in between", rota.KindTCP, 3, timeout, first + 2, []time.Duration{0, 3 * s, 3250 * ms, 6 * s}, 9 * s},
 		{"a slow error is no timeout", rota.KindTCP, 3, down(rota.ClassStatus, "status 500"), 0, []time.Duration{0, 3 * s, 6 * s}, 9 * s},
+		{"agents, whose answers build on each other", rota.KindAgentCheck, 3, timeout, 0, []time.Duration{0, 3 * s, 6 * s}, 9 * s},
 		{"commands", rota.KindExec, 3, timeout, 0, []time.Duration{0, 3 * s, 6 * s}, 9 * s},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -71,31 +73,103 @@ func TestProbesThatConfirmATimeoutOverlap(t *testing.T) {
 	}
 }
 
-// Removing a target ends all of its probes. If it is added again at once, their results do not count.
+// silentUntilOverlap sets targets whose probes take the timeout, and returns when the first of them has two in flight.
+func silentUntilOverlap(p *Prober, w *fakeNetwork, n int) {
+	w.took = 3 * time.Second
+	w.always(down(rota.ClassTimeout, "connect: timed out"))
+	p.Set(targets(n))
+	time.Sleep(5500 * time.Millisecond)
+	synctest.Wait()
+}
+
 func TestOverlappingProbesEndWithTheirTarget(t *testing.T) {
-	for _, again := range []bool{false, true} {
-		inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
-			w.took = 3 * time.Second
-			w.always(down(rota.ClassTimeout, "connect: timed out"))
-			p.Set(targets(1))
-			time.Sleep(5500 * time.Millisecond)
-			synctest.Wait()
-			if n := p.Stats().InFlight; n != 2 {
-				t.Fatalf("%d probes in flight, want 2", n)
+	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
+		silentUntilOverlap(p, w, 1)
+		before := p.Stats().InFlight
+		p.Set(nil)
+		synctest.Wait()
+		if after := p.Stats().InFlight; before != 2 || after != 0 {
+			t.Errorf("%d probes in flight, and %d after the removal; want 2 and 0", before, after)
+		}
+	})
+}
+
+// A target that is removed and added again is probed only when all its former probes have ended.
+func TestOverlappingProbesOfATargetThatIsAddedAgain(t *testing.T) {
+	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
+		id := targets(1)[0].ID
+		w.wait = func(rota.TargetID) time.Duration { return time.Duration(len(w.started[id])) * 3 * time.Second }
+		p.probe = func(ctx context.Context, j job, ping *pinger) *Trace {
+			return w.probe(context.WithoutCancel(ctx), j, ping)
+		}
+		silentUntilOverlap(p, w, 1)
+		p.Set(nil)
+		synctest.Wait()
+		p.Set(targets(1))
+		time.Sleep(10 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if at := w.started[id]; len(at) != 4 || at[3] < at[2]+9*time.Second {
+			t.Errorf("probes at %v, want the fourth after the end of the third, which takes 9 s", at)
+		}
+	})
+}
+
+func TestOverlappingProbesLeaveRoomForOthers(t *testing.T) {
+	inBubble(t, Options{Concurrency: 12}, func(p *Prober, w *fakeNetwork) {
+		silentUntilOverlap(p, w, 6)
+		if n := p.Stats().InFlight; n != 6 {
+			t.Errorf("%d probes in flight, want one for each of 6 targets", n)
+		}
+	})
+}
+
+// The endpoint allows one request a second, and is too slow twice.
+func TestOverlappingProbeMeetsARateLimit(t *testing.T) {
+	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
+		limited := down(rota.ClassStatus, "status 503")
+		limited.limitStatus = 503
+		w.wait = func(id rota.TargetID) time.Duration {
+			if n := len(w.started[id]) - 1; n == 3 || n == 4 {
+				return 3 * time.Second
 			}
-			p.Set(nil)
-			if again {
-				p.Edit(rota.TargetEdit{Set: targets(1)})
+			return time.Millisecond
+		}
+		w.answer = func(_ rota.TargetID, n int) finding {
+			switch n {
+			case 3, 4:
+				return down(rota.ClassTimeout, "response: timed out")
+			case 5:
+				return limited
 			}
-			synctest.Wait()
-			if n := p.Stats().InFlight; n != 0 {
-				t.Errorf("%d probes of a removed target are in flight", n)
-			}
-			w.always(up("fine"))
-			time.Sleep(5 * time.Second)
-			if o := p.Report().Opinions; again && o[0].Status != rota.Up || !again && len(o) != 0 {
-				t.Errorf("added again: %v; opinions: %v", again, o)
-			}
-		})
-	}
+			return up("fine")
+		}
+		p.Set(targets(1))
+		time.Sleep(2 * time.Minute)
+		if o := p.Report().Opinions[0]; o.Status != rota.Up || o.Since.Sub(w.begin) > 2*time.Second {
+			t.Errorf("%v since %v, want up from the start", o.Status, o.Since.Sub(w.begin))
+		}
+	})
+}
+
+// The engine runs what was posted also while it closes. A probe that began then would delay the end by its timeout.
+func TestNoOverlappingProbeStartsAfterTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(Options{})
+		s, g := newScheduler(p, nil), &fakeEngine{jobs: map[*entry]job{}, cancelled: map[*entry]bool{}, begun: func(rota.TargetID) {}}
+		s.engine = g
+		p.Set(targets(1))
+		s.applyTargets()
+		e := s.list.needEntry(0)
+		e.setStreak(timeBase{s.base, time.Now()}, rota.Streak{Failures: 1, Last: rota.Observation{Status: rota.Down, Class: rota.ClassTimeout}})
+		ctx, cancel := context.WithCancel(t.Context())
+		s.start(ctx, e)
+		cancel()
+		time.Sleep(time.Second)
+		synctest.Wait()
+		posted := len(g.posted)
+		if g.handleEvents(); posted != 1 || s.inFlight != 1 {
+			t.Errorf("%d starts were due and %d probes are in flight, want 1 and 1", posted, s.inFlight)
+		}
+	})
 }

@@ -30,8 +30,8 @@ type rateLimit struct {
 //
 // Other statuses, such as 503, may also mean that the endpoint is down: a proxy answers 503 if its server is down, and
 // Varnish adds Retry-After. Such a status counts as a failure of a regular probe, and early probes may confirm it. It
-// does not count if an early probe gets it first, right after a success.
-func (s *scheduler) applyRateLimit(e *entry, t *Trace, o rota.Observation) (rota.Observation, bool) {
+// does not count if an early probe gets it first, right after a success or while another probe was in flight.
+func (s *scheduler) applyRateLimit(e *entry, t *Trace, o rota.Observation, overlapped bool) (rota.Observation, bool) {
 	status := t.limitStatus
 	if o.Status != rota.Down {
 		status = 0
@@ -54,9 +54,9 @@ func (s *scheduler) applyRateLimit(e *entry, t *Trace, o rota.Observation) (rota
 	}
 	l := &e.state.rateLimit
 	tooMany := status == http.StatusTooManyRequests
-	afterSuccess := e.fast && e.status == rota.Up && status != l.regularStatus && !o.Sure
+	tooSoon := e.fast && (e.status == rota.Up || overlapped) && status != l.regularStatus && !o.Sure
 	switch {
-	case e.early && (tooMany || status == l.earlyStatus || afterSuccess):
+	case e.early && (tooMany || status == l.earlyStatus || tooSoon):
 		l.earlyStatus, l.onlyRegular = status, true
 		return notCounted(o, "this probe came before the interval was over, and the endpoint may limit requests"), true
 	case tooMany:

@@ -375,7 +375,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 	}
 	refused := false
 	if !ignored && !e.removed && !e.restarted {
-		o, refused = s.applyRateLimit(e, t, o)
+		o, refused = s.applyRateLimit(e, t, o, f.e != e)
 		t.Observation = o
 	}
 	s.p.stats.ended(t.Kind, o)

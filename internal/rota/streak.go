@@ -76,7 +76,7 @@ func (s Streak) Pending(t Timing) bool {
 func (s Streak) Urgent(t Timing) bool { return s.Pending(t) && s.Last.Status != Unknown }
 
 // ProbesAtOnce returns how many probes of a target may be in flight. After a timeout, those that are still needed for Fall start
-// Timing.OverlapInterval apart, also if the one before still waits. Otherwise a silent host would be noticed only after Fall timeouts. A command may not expect to run twice.
+// Timing.OverlapInterval apart, also if the one before still waits. Otherwise a silent host would be noticed only after Fall timeouts. A command may fail if it runs twice at once.
 func (c *Check) ProbesAtOnce(s Streak) int {
 	if s.Last.Status != Down || s.Last.Class != ClassTimeout || !s.Pending(c.Timing) || c.Kind == KindExec {
 		return 1
@@ -85,7 +85,8 @@ func (c *Check) ProbesAtOnce(s Streak) int {
 }
 
 // OverlapInterval returns the time between the starts of probes that overlap: the fast interval, or less, so that the last one ends within
-// Fall × FastInterval + Timeout after the first failed probe began. It is at least a quarter of the fast interval, so that they never come together.
+// Fall × FastInterval + Timeout after the first failed probe began. But it is at least a quarter of the fast interval, so that they never come together: with
+// the default timing the last one ends after 6.25 s.
 func (t Timing) OverlapInterval() time.Duration {
 	left := time.Duration(t.Fall)*t.FastInterval - t.Timeout
 	return min(max(left/time.Duration(max(t.Fall-2, 1)), t.FastInterval/4), t.FastInterval)
