@@ -99,9 +99,7 @@ func TestOverlappingProbesOfATargetThatIsAddedAgain(t *testing.T) {
 	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
 		id := targets(1)[0].ID
 		w.wait = func(rota.TargetID) time.Duration { return time.Duration(len(w.started[id])) * 3 * time.Second }
-		p.probe = func(ctx context.Context, j job, ping *pinger) *Trace {
-			return w.probe(context.WithoutCancel(ctx), j, ping)
-		}
+		w.ignoresCancel = true
 		silentUntilOverlap(p, w, 1)
 		p.Set(nil)
 		synctest.Wait()

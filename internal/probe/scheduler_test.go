@@ -41,6 +41,8 @@ type fakeNetwork struct {
 	most    int  // maximum of probes in flight
 	twice   bool // a probe began while another of its target was in flight, and not after a timeout
 	last    map[rota.TargetID]rota.Class
+
+	ignoresCancel bool // a cancelled probe takes its whole time
 }
 
 func newFakeNetwork() *fakeNetwork {
@@ -70,6 +72,9 @@ func (w *fakeNetwork) probe(ctx context.Context, j job, _ *pinger) *Trace {
 	}
 	w.most = max(w.most, total)
 	took, answer := w.took, w.answer
+	if w.ignoresCancel {
+		ctx = context.WithoutCancel(ctx)
+	}
 	if w.wait != nil {
 		took = w.wait(j.id)
 	}
