@@ -250,30 +250,40 @@ func TestStaleWriter(t *testing.T) {
 var wan = flag.Duration("wan", 40*time.Second, "how long TestSlowAndLossy goes on")
 
 // L14: the leader stays the same while all connections between nodes are slow and lose packets.
+//
+// This process delays the packets. If it stands still, all connections are cut at once, and the leader is right to step down. So the test does not run beside
+// others, and a run in which the delay was doubled is repeated if the leader has changed.
 func TestSlowAndLossy(t *testing.T) {
-	t.Parallel()
+	const delay = 150 * time.Millisecond
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	for i, a := range c.nodes {
 		for _, b := range c.nodes[i+1:] {
-			c.worsen(a.machine, b.machine, 150*time.Millisecond, 5) // in each direction: a round trip takes 300 ms
+			c.worsen(a.machine, b.machine, delay, 5) // in each direction: a round trip takes 300 ms
 		}
 	}
 	c.leader()
 	time.Sleep(several) // messages from before may still cause an election
-	before, err := c.leader().status()
-	if err != nil {
-		t.Fatal(err)
-	}
 	w := c.write(c.endpoints[1])
 	c.hold(c.all...)
-	for end := time.Now().Add(*wan); time.Now().Before(end); {
-		w.progress("writes are taken over a slow way")
+	for run := 1; ; run++ {
+		before, err := c.leader().status()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(*wan); time.Now().Before(end); {
+			w.progress("writes are taken over a slow way")
+		}
+		after, err := c.leader().status()
+		if err == nil && after.Term == before.Term && after.Leader == before.Leader {
+			break
+		}
+		late := c.slow.extraDelay()
+		t.Logf("in %v the leader changed from %s (term %d) to %s (term %d); packets were up to %v late: %v", *wan, before.Leader, before.Term, after.Leader, after.Term, late, err)
+		if late < delay || run == 4 {
+			t.FailNow()
+		}
 	}
 	c.hold()
-	after, err := c.leader().status()
-	if err != nil || after.Term != before.Term || after.Leader != before.Leader {
-		t.Errorf("in %v the leader changed from %s (term %d) to %s (term %d): %v", *wan, before.Leader, before.Term, after.Leader, after.Term, err)
-	}
 	c.endpoints[0].kill()
 	c.until("verdicts are taken over a slow way", c.without(c.endpoints[0]))
 	c.heal()
