@@ -36,6 +36,7 @@ const (
 	CauseHandingBack          // kept although a better priority serves: that one is in its slow start
 	CauseAwaitsFailback       // its priority could serve again, and waits for a person
 	CauseUnexpected           // it is up, and so are as many others as Policy.ExpectUp says
+	CausePending              // the status of its Service lacks it
 	numCauses                 // must be the last
 )
 
@@ -120,7 +121,7 @@ var causes = [numCauses]struct {
 	}},
 	CauseAnnounced: {"announced", ByHealth, func(s *State, v *indexedService, m Candidate) string {
 		text := s.evidence(v, m, "draining: the endpoint announced it")
-		if m.Serves() {
+		if m.Serves() && m.Until.IsZero() {
 			text += "; kept because no other endpoint can serve"
 		}
 		return text
@@ -140,6 +141,7 @@ var causes = [numCauses]struct {
 	CauseUnexpected: {"unexpected", ByPreference, func(s *State, v *indexedService, m Candidate) string {
 		return s.evidence(v, m, "up") + fmt.Sprintf(", but expect_up is %d, and so many already serve", v.Policy.ExpectUp)
 	}},
+	CausePending: {"pending", ByPreference, says("not in the status of its Service yet, so kube-proxy would refuse clients")},
 }
 
 func says(text string) sentence {
@@ -156,7 +158,7 @@ func describeOverride(action string) sentence {
 		if m.Health != Unknown {
 			text += "; its checks say " + m.Health.String()
 		}
-		if m.Cause == CauseDrained && m.Serves() {
+		if m.Cause == CauseDrained && m.Serves() && m.Until.IsZero() {
 			text += "; it serves because no other endpoint is up"
 		}
 		return text

@@ -150,6 +150,9 @@ type family struct {
 	disabled bool
 	all      []Endpoint // of both families, without their addresses
 
+	shared       bool
+	removalDelay time.Duration
+
 	prev       *FamilyPick
 	before     addressIndex[Candidate] // of prev
 	noneWasUp  bool                    // in prev
@@ -157,7 +160,8 @@ type family struct {
 	endpoints  []*endpointState // of each candidate
 	up, down   int              // endpoints with known health, without those that a person took out
 	unknown    int
-	draining   int // without those that a person took out
+	draining   int                 // without those that a person took out
+	unready    map[netip.Addr]bool // as in Conditions
 
 	// Set by assess.
 	priorities []priorityState
@@ -182,7 +186,7 @@ func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
 	clear(f.endpoints)
 	*f = family{
 		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: indexCandidates(prev),
-		candidates: f.candidates[:0], endpoints: f.endpoints[:0], priorities: f.priorities[:0],
+		candidates: f.candidates[:0], endpoints: f.endpoints[:0], priorities: f.priorities[:0], shared: v.Shared, removalDelay: v.RemovalDelay,
 	}
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == Up })
 	if d.format < 7 {
@@ -199,6 +203,7 @@ func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
 // assess finds out, after all endpoints were added, what the choice of both families needs.
 func (f *family) assess() {
 	f.followFailover()
+	f.dropPending()
 	f.dropUnexpected()
 	f.assessPriorities()
 	f.replaced = f.replacedEndpoints()
@@ -245,6 +250,7 @@ func (f *family) add(s *endpointState) {
 	if f.format >= 7 {
 		f.noteFailure(&m, old, s)
 	}
+	f.noteConditions(&m, old, s)
 	if s.trial {
 		m.Cause = CauseTrial
 	}
@@ -308,6 +314,7 @@ func (f *family) run(againstFallback int) FamilyPick {
 		switch {
 		case m.Serves():
 			m.Left = time.Time{}
+		case m.Cause == CauseAnnounced && f.endpoints[i].endpoint.Conditions.Draining: // a pod that moves is no failure, so it has no hold
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
 			f.noteRemoval(m)
 		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && f.format >= 7: // its priority left a moment before it failed
@@ -342,6 +349,7 @@ func (f *family) decide(againstFallback int) Mode {
 			step.drop(f)
 		}
 	}
+	f.delayRemovals()
 	return f.mode
 }
 
@@ -505,12 +513,13 @@ func (f *family) readmitDraining() {
 	}
 }
 
-// lastGood reports whether an endpoint belongs to the last good answer. Those of a lost site do not, if only draining ones are left.
+// lastGood reports whether an endpoint belongs to the last good answer. Those of a lost site do not, if only draining ones are left;
+// nor do those without a ready pod, if another one works.
 func (f *family) lastGood(m *Candidate) bool {
 	switch {
 	case f.beforeTrouble != nil:
 		return f.beforeTrouble(m)
-	case m.SiteLost && f.up == 0:
+	case m.SiteLost && f.up == 0, f.unready[m.Address] && (f.up > 0 || f.stillWorks()):
 		return false
 	}
 	old := f.before.find(m.Address)

@@ -73,7 +73,7 @@ func TestPrioritiesInAnyOrder(t *testing.T) {
 	}
 	want := []priorityState{{priority: 2, up: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, down: 1, enough: true}}
 	f := family{safety: Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, decision: decision{now: epoch, format: NewestFormat}}
-	f.endpoints = slices.Repeat([]*endpointState{{}}, len(candidates))
+	f.endpoints = slices.Repeat([]*endpointState{{endpoint: &Endpoint{}}}, len(candidates))
 	rapid.Check(t, func(t *rapid.T) {
 		f.candidates = rapid.Permutation(candidates).Draw(t, "order")
 		f.assessPriorities()

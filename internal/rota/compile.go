@@ -72,22 +72,6 @@ func foundAs(found []DiscoveredService, n Name) []DiscoveredService {
 	return found[from:to]
 }
 
-// own returns the service with this name without the endpoints of registered hosts, or nil. If several have the same name, the one in the spec counts,
-// then that of the first source. A service with SameAs is left out if the other one does not exist.
-func (c *compiled) own(n Name) *Service {
-	if p := serviceNamed(c.configured, n); p != nil {
-		return p.unpack()
-	}
-	all := foundAs(c.found, n)
-	for i := range all {
-		v := &all[i].Service
-		if v.SameAs == "" || serviceNamed(c.configured, v.SameAs) == nil && slices.ContainsFunc(foundAs(c.found, v.SameAs), func(x DiscoveredService) bool { return x.Service.SameAs == "" }) {
-			return v
-		}
-	}
-	return nil
-}
-
 // edit is the way from one compiled configuration to the next.
 type edit struct {
 	next    *compiled
@@ -210,7 +194,9 @@ func (b *compiler) candidates() []Name {
 	eachChange(b.before.configured, b.c.configured, func(was, now *packedService) { out = append(out, cmp.Or(now, was).name) })
 	sorted := len(out)
 	if was, now := b.before.found, b.c.found; !sameSlice(was, now) {
-		equal := func(x, y *DiscoveredService) bool { return b.packer.same.equal(&x.Service, &y.Service) }
+		equal := func(x, y *DiscoveredService) bool {
+			return x.Since == y.Since && b.packer.same.equal(&x.Service, &y.Service)
+		}
 		changedItems(was, now, func(a, b *DiscoveredService) int { return compareDiscovered(*a, *b) }, equal, func(x *DiscoveredService) {
 			out = append(out, x.Service.Name)
 		})
@@ -278,7 +264,7 @@ func (b *compiler) define(candidates []Name) (errs []error) {
 	}
 	for _, n := range candidates {
 		was, now := serviceNamed(b.before.services, n), serviceNamed(b.c.configured, n)
-		if now == nil || len(hosts[n]) > 0 {
+		if now == nil || now.kind.like.Shared || len(hosts[n]) > 0 {
 			v := b.c.own(n)
 			if v == nil && len(hosts[n]) == 0 {
 				if was != nil {
@@ -365,7 +351,7 @@ func (b *compiler) index() *edit {
 	c, before := b.c, b.before
 	e := &edit{next: c, changed: make([]Name, 0, len(b.edits))}
 	c.services, c.targets, c.table = before.services, before.targets, before.table
-	c.aliases, c.hostNames, c.endpoints = before.aliases, before.hostNames, before.endpoints
+	c.aliases, c.hostNames, c.endpoints = c.findAliases(), before.hostNames, before.endpoints
 	c.sources = before.sources
 	if !sameSlice(before.found, c.found) {
 		c.sources = nil
@@ -378,7 +364,7 @@ func (b *compiler) index() *edit {
 	if len(b.edits) == 0 {
 		return e
 	}
-	aliases, hostNames := false, false
+	hostNames := false
 	services := make([]replacement[packedService], 0, len(b.edits))
 	for _, x := range b.edits {
 		e.changed = append(e.changed, x.name)
@@ -389,7 +375,7 @@ func (b *compiler) index() *edit {
 			services = append(services, replacement[packedService]{item: *x.was, removed: true})
 		}
 		for _, p := range []*packedService{x.was, x.now} {
-			aliases, hostNames = aliases || p != nil && p.kind.like.SameAs != "", hostNames || p != nil && len(p.kind.like.ByName) > 0
+			hostNames = hostNames || p != nil && len(p.kind.like.ByName) > 0
 		}
 	}
 	if len(c.found) == 0 && !slices.ContainsFunc(c.hosts, func(h *registered) bool { return h.service != "" }) {
@@ -403,14 +389,6 @@ func (b *compiler) index() *edit {
 		c.services = c.services.with(services)
 	}
 	b.indexTargets(e)
-	if aliases {
-		c.aliases = map[Name][]Name{}
-		for p := range c.services.all() {
-			if of := p.kind.like.SameAs; of != "" {
-				c.aliases[of] = append(c.aliases[of], p.name)
-			}
-		}
-	}
 	if hostNames {
 		c.hostNames = nil
 		for p := range c.services.all() {

@@ -85,6 +85,7 @@ func (t *transaction) endpointStates(p *packedService, memory *decisionMemory) [
 	trial, _ := t.trials.get(p.name)
 	for i := range out {
 		t.health(&out[i], memory.asked.of(i), trial)
+		out[i].applyConditions()
 	}
 	return out
 }

@@ -43,6 +43,7 @@ func (d *definitions) equalTargets(a, b *packedService) bool {
 // alike reports whether two services differ at most in their names and in addresses that fit into packedAddresses.
 func (d *definitions) alike(a, b *Service) bool {
 	return a.TTL == b.TTL && a.Zone == b.Zone && a.Safety == b.Safety && a.Policy == b.Policy && a.SameAs == b.SameAs &&
+		a.Namespace == b.Namespace && a.Shared == b.Shared && a.RemovalDelay == b.RemovalDelay &&
 		a.Disabled == b.Disabled && slices.Equal(a.Publish, b.Publish) && maps.Equal(a.Labels, b.Labels) &&
 		d.equalEndpoints(a.Endpoints, b.Endpoints, unpackable) &&
 		(len(a.ByName)+len(b.ByName) == 0 || d.equalEndpoints(a.ByName, b.ByName, func(a netip.Addr) netip.Addr { return a }))
@@ -52,7 +53,7 @@ func (d *definitions) alike(a, b *Service) bool {
 func (d *definitions) equalEndpoints(a, b []Endpoint, part func(netip.Addr) netip.Addr) bool {
 	return sameSlice(a, b) || (a == nil) == (b == nil) && slices.EqualFunc(a, b, func(x, y Endpoint) bool {
 		return part(x.Address) == part(y.Address) && x.Name == y.Name && x.Monitor == y.Monitor && x.Weight == y.Weight && x.Priority == y.Priority &&
-			x.Site == y.Site && x.Agent == y.Agent && maps.Equal(x.Labels, y.Labels) &&
+			x.Site == y.Site && x.Agent == y.Agent && x.Conditions == y.Conditions && maps.Equal(x.Labels, y.Labels) &&
 			(sameSlice(x.Checks, y.Checks) || (x.Checks == nil) == (y.Checks == nil) && slices.EqualFunc(x.Checks, y.Checks, func(u, v Use) bool {
 				return u.Observe == v.Observe && d.equalChecks(u.Check, v.Check)
 			}))

@@ -14,13 +14,14 @@ const MaxDiscovered = 50_000
 type DiscoveredService struct {
 	Source  string  `json:"source"`
 	Service Service `json:"service"`
+	Since   uint64  `json:"since,omitempty"` // index of the event with which it first asked for the name, if a Kubernetes namespace asks for that
 }
 
 func compareDiscovered(a, b DiscoveredService) int {
 	return cmp.Or(cmp.Compare(a.Service.Name, b.Service.Name), cmp.Compare(a.Source, b.Source))
 }
 
-// Discovered returns the services that sources have found, sorted by name. Those whose name the configuration has, too, are not in use. The
+// Discovered returns the services that sources have found, sorted by name. Those in TakenNames are not in use. The
 // slice must not be changed.
 func (s *State) Discovered() []DiscoveredService { return s.discovered }
 
@@ -45,7 +46,7 @@ func (t *transaction) discover(d *Discovered) error {
 		if v.Safety.MaxChange == (MaxChange{}) {
 			v.Safety.MaxChange = DefaultMaxChange()
 		}
-		fresh = append(fresh, DiscoveredService{Source: d.Source, Service: t.withAddresses(v, t.resolved)})
+		fresh = append(fresh, DiscoveredService{Source: d.Source, Service: t.withAddresses(v, t.resolved), Since: t.askedSince(d.Source, &v)})
 	}
 	if d.Ended {
 		for _, x := range t.discovered {
@@ -155,11 +156,13 @@ func (s *State) discoveredNames() map[Name]bool {
 
 // SourceOf returns the name of the source that has found a service, or an empty one.
 func (s *State) SourceOf(n Name) string {
-	i, _ := slices.BinarySearchFunc(s.discovered, n, func(x DiscoveredService, n Name) int { return cmp.Compare(x.Service.Name, n) })
-	if i == len(s.discovered) || s.discovered[i].Service.Name != n {
-		return ""
+	if owners := s.compiled().owners(n); len(owners) > 0 {
+		return owners[0].Source
 	}
-	return s.discovered[i].Source
+	if all := foundAs(s.discovered, n); len(all) > 0 {
+		return all[0].Source
+	}
+	return ""
 }
 
 // Sources returns the names of the sources that have found services, sorted.

@@ -2,6 +2,7 @@ package rota
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +32,8 @@ type KubernetesSource struct {
 	AddressAnnotations []string // of nodes, in this order
 	AddressTypes       []string // of node addresses, in this order, if no annotation is there
 	AllReadyNodes      bool     // with externalTrafficPolicy Cluster: all ready nodes, not only those with a ready pod
+	NodeSelector       string   // label selector of the nodes that may be published
+	DrainCordoned      bool     // a cordoned node counts as drained
 	ControlPlane       bool     // control-plane nodes may be published
 	NodePorts          []uint16 // ports that nodes need, but that Services may take from them
 	IPMode             IPMode
@@ -39,11 +42,44 @@ type KubernetesSource struct {
 	Names     []NameTemplate // for Services of type LoadBalancer
 	Hostnames []NameGrant    // names that annotations, Ingresses and routes may ask for; empty: none
 
+	// Which objects get names. Empty: all.
+	Sources            []string // of KubernetesSources
+	IngressClasses     []string
+	Selector           string // label selector
+	AnnotationSelector string // the same for annotations
+
+	AnnotationPrefix string // of the annotations of external-dns; empty: both that it has had by default
+
+	// Of the cluster's endpoints in shared names.
+	Site     string
+	Priority uint16
+	Weight   uint32 // of all together
+
 	StatusPublish []string // publishers of type kubernetes-service
 	OwnZones      []Name   // of rota's own name server
 	Service       Service  // settings of the services, without Name and Endpoints; Publish has the publishers of names
 	Endpoint      Endpoint // settings of the endpoints, without Address and Monitor; without Checks the source chooses one
 	Timing        Timing   // of checks that the source chooses or that annotations name
+}
+
+// SharesNames reports whether the cluster may have names together with others.
+func (k *KubernetesSource) SharesNames() bool {
+	return slices.ContainsFunc(k.Hostnames, func(g NameGrant) bool { return g.Shared })
+}
+
+// KubernetesSources are the kinds of objects that can ask for names, as external-dns calls them.
+var KubernetesSources = []string{"service", "ingress", "gateway-httproute", "gateway-grpcroute", "gateway-tlsroute", "crd"}
+
+// LeaseTiming has the times of the election by a Lease, with the meanings that they have in client-go.
+type LeaseTiming struct {
+	Duration      time.Duration // others take the Lease if it was not renewed for this long
+	RenewDeadline time.Duration // a leader stops leading this long after it sent the last renewal that succeeded
+	RetryPeriod   time.Duration // between the starts of two requests
+}
+
+// DefaultLeaseTiming works with an API server that takes 5 seconds for each answer, or is away for 10, as client-go's defaults do.
+func DefaultLeaseTiming() LeaseTiming {
+	return LeaseTiming{Duration: 15 * time.Second, RenewDeadline: 13 * time.Second, RetryPeriod: time.Second}
 }
 
 // NameOfService stands for the DNS name of a Service in Host and ServerName of the checks of a KubernetesSource. Nobody writes it.
@@ -62,6 +98,7 @@ type NameTemplate struct {
 type NameGrant struct {
 	Namespaces []string // patterns such as team-*; empty: all
 	Domains    []Name   // names in these domains, and the domains themselves
+	Shared     bool     // as in Service
 }
 
 // IPMode is the ipMode of the addresses in the status of a Service.

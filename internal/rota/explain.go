@@ -340,6 +340,9 @@ func floor(s Safety) string {
 // describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
 func (s *State) describeCandidate(v *indexedService, m Candidate) string {
 	text := causes[m.Cause].sentence(s, v, m)
+	if !m.Until.IsZero() {
+		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", while clients have it in their caches"
+	}
 	if m.Share == 0 || !m.Serves() {
 		return text
 	}
@@ -355,6 +358,9 @@ func (s *State) describeCandidate(v *indexedService, m Candidate) string {
 
 // evidence names the first check whose verdict is the health of the endpoint, with its votes.
 func (s *State) evidence(v *indexedService, m Candidate, word string) string {
+	if reason := v.overruled(m); reason != "" {
+		return m.Health.String() + ": " + reason
+	}
 	for check, verdict := range s.requiredVerdicts(v, m.Address) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
@@ -367,6 +373,16 @@ func (s *State) evidence(v *indexedService, m Candidate, word string) string {
 		return text + ")"
 	}
 	return word
+}
+
+// overruled returns the condition that has decided the health of an endpoint, or "".
+func (v *indexedService) overruled(m Candidate) string {
+	if e := v.endpoints.find(m.Address); e != nil {
+		if health, reason := e.Conditions.overrule(m.Health); health == m.Health {
+			return reason
+		}
+	}
+	return ""
 }
 
 // requiredVerdicts yields the required checks of an endpoint with their verdicts.

@@ -37,7 +37,7 @@ func (f *family) noteFailover() {
 	f.failedOverTo = 0
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		failed := !f.takenOut(i) && !m.New && (m.effectiveHealth() == Down || m.effectiveHealth() == Draining)
+		failed := !f.takenOut(i) && !f.endpoints[i].endpoint.Conditions.Draining && !m.New && (m.effectiveHealth() == Down || m.effectiveHealth() == Draining)
 		old := f.before.findAt(i, m.Address)
 		served := old != nil && (old.Serves() && f.prev.Mode != ModeWarmup || f.prev.Mode == ModeFallback || f.prev.Mode == ModeNone) // or none did
 		if failed && served && m.Priority < serving {

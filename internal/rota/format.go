@@ -30,6 +30,7 @@ import "slices"
 //	   a hold that grows; slow start between priorities; a shorter warm-up
 //	   EventFailback and Policy.Failback; Policy.ExpectUp
 //	   Discovered.Inputs: which discover blocks and files with targets are in force
+//	   Endpoint.Conditions; Service.Namespace, Shared and RemovalDelay
 //
 // All nodes of a cluster must get the same state from an event, and an older node would ignore fields that it does not know. So each leader
 // says in EventLead which format all nodes support, and events of newer formats are refused until then. Increase NewestFormat for each new

@@ -7,7 +7,10 @@ import (
 )
 
 // needsFormat7 reports whether a service has settings that nodes before format 7 do not know.
-func needsFormat7(v Service) bool { return v.Safety.marked() || v.Policy.needsFormat7() }
+func needsFormat7(v Service) bool {
+	return v.Safety.marked() || v.Policy.needsFormat7() || v.Namespace != "" || v.Shared || v.RemovalDelay != 0 ||
+		slices.ContainsFunc(v.Endpoints, hasConditions) || slices.ContainsFunc(v.ByName, hasConditions)
+}
 
 func (p Policy) needsFormat7() bool { return p.Failback != FailbackAutomatic || p.ExpectUp != 0 }
 
@@ -47,6 +50,7 @@ func (t *transaction) forgetFormat7() error {
 	}
 	discovered := slices.Clone(t.discovered)
 	for i := range discovered {
+		discovered[i].Since = 0
 		discovered[i].Service.forgetFormat7()
 	}
 	return t.useServices(s, discovered, nil)
@@ -64,6 +68,13 @@ func (c configuration) withoutFormat7() (configuration, error) {
 func (v *Service) forgetFormat7() {
 	v.dropMarks()
 	v.Policy.Failback, v.Policy.ExpectUp = FailbackAutomatic, 0
+	v.dropKubernetesRules()
+}
+
+// dropKubernetesRules removes what a Kubernetes source adds since format 7. Its events cannot wait for the upgrade of all nodes.
+func (v *Service) dropKubernetesRules() {
+	v.Namespace, v.Shared, v.RemovalDelay = "", false, 0
+	v.Endpoints, v.ByName = withoutConditions(v.Endpoints), withoutConditions(v.ByName)
 }
 
 // forgetFormat7 keeps the answer, which a freeze may need for longer.
@@ -72,7 +83,7 @@ func (p *FamilyPick) forgetFormat7() {
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
 		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
-		m.Cause = m.Cause.beforeFormat7()
+		m.Cause, m.Until = m.Cause.beforeFormat7(), time.Time{}
 	}
 }
 
@@ -83,6 +94,8 @@ func (c Cause) beforeFormat7() Cause {
 		return CauseNone
 	case CauseAwaitsFailback, CauseUnexpected:
 		return CauseLowerPriority
+	case CausePending:
+		return CauseWaiting
 	}
 	return c
 }

@@ -1,6 +1,9 @@
 package rota
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // severity orders the results of an endpoint's required checks: the worst decides. A check on trial that is down counts like one without a
 // result, but explanations prefer to mention it.
@@ -70,7 +73,7 @@ func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 
 // DecidingVerdict returns the verdict that decides the health of an endpoint: the first of the worst of its required checks. During a freeze
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
-// false if the endpoint has no required check.
+// false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
 func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok bool) {
 	var required []pentry[TargetID, *Verdict]
 	for _, u := range e.Checks {
@@ -79,6 +82,13 @@ func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok boo
 		}
 	}
 	worst := s.worst(appendAsked(nil, s.verdicts, required), s.Trials(n))
+	if health, reason := e.Conditions.overrule(worst.status); reason != "" {
+		v = Verdict{Target: worst.target, Status: health, Votes: []Vote{{Vantage: OwnAgent, Status: health, Reason: reason}}}
+		if sel := s.Selection(n); sel != nil && health == Down {
+			v.Since = cmp.Or(sel.Candidate(e.Address), &Candidate{}).Fell
+		}
+		return v, false, true
+	}
 	return s.Verdict(worst.target), worst.trial, worst.target != ""
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // packedCandidates has candidates one after the other. A Candidate has about 100 bytes and three pointers, which the garbage collector must read; a packed one
-// mostly has 12 bytes. Its first byte has the flags below. Then follow health, step, cause, asks, share, priority and weight, and the parts that the flags name.
+// mostly has 13 bytes. Its first two have the flags below. Then follow health, step, cause, asks, share, priority and weight, and the parts that the flags name.
 // Times are read as UTC, like all times of the state.
 type packedCandidates string
 
@@ -21,49 +21,55 @@ const (
 	candidateHasTakes
 	candidateIsUnreachable
 	candidateHasSiteLost
+	candidateHasUntil
 )
 
 // Sizes in packedCandidates, in bytes.
 const (
-	packedCandidateSize = 12 // without the parts that the flags name
+	packedCandidateSize = 13 // without the parts that the flags name
 	packedTimeSize      = 12
 )
 
 // appendCandidate adds a candidate to packed ones.
 func appendCandidate(to []byte, m *Candidate) []byte {
-	flags := len(to)
-	to = append(to, 0, byte(m.Health), byte(m.Step), byte(m.Cause), m.Asks, m.Share)
+	start, flags := len(to), uint16(0)
+	to = append(to, 0, 0, byte(m.Health), byte(m.Step), byte(m.Cause), m.Asks, m.Share)
 	to = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint16(to, m.Priority), m.Weight)
 	if m.New {
-		to[flags] |= candidateIsNew
+		flags |= candidateIsNew
 	}
 	if !m.Left.IsZero() {
-		to[flags] |= candidateHasLeft
+		flags |= candidateHasLeft
 		to = appendPackedTime(to, m.Left)
 	}
 	if !m.Back.IsZero() {
-		to[flags] |= candidateHasBack
+		flags |= candidateHasBack
 		to = appendPackedTime(to, m.Back)
 	}
+	if !m.Until.IsZero() {
+		flags |= candidateHasUntil
+		to = appendPackedTime(to, m.Until)
+	}
 	if !m.Fell.IsZero() {
-		to[flags] |= candidateHasFell
+		flags |= candidateHasFell
 		to = append(appendPackedTime(to, m.Fell), m.Flaps)
 	}
 	if m.Takes != 0 {
-		to[flags] |= candidateHasTakes
+		flags |= candidateHasTakes
 		to = binary.LittleEndian.AppendUint64(to, m.Takes)
 	}
 	if m.Unreachable {
-		to[flags] |= candidateIsUnreachable
+		flags |= candidateIsUnreachable
 	}
 	if m.SiteLost {
-		to[flags] |= candidateHasSiteLost
+		flags |= candidateHasSiteLost
 	}
 	if unpackable(m.Address).IsValid() {
-		to[flags] |= candidateHasAddress
+		flags |= candidateHasAddress
 		text := m.Address.String()
 		to = append(binary.LittleEndian.AppendUint32(to, uint32(len(text))), text...)
 	}
+	binary.LittleEndian.PutUint16(to[start:], flags)
 	return to
 }
 
@@ -74,10 +80,10 @@ func appendPackedTime(to []byte, t time.Time) []byte {
 // next sets m to the first candidate, and returns the others.
 func (p packedCandidates) next(m *Candidate) packedCandidates {
 	b := []byte(p[:packedCandidateSize])
-	flags := b[0]
+	flags := binary.LittleEndian.Uint16(b)
 	*m = Candidate{
-		Health: Status(b[1]), Step: Step(b[2]), Cause: Cause(b[3]), Asks: b[4], Share: b[5],
-		Priority: binary.LittleEndian.Uint16(b[6:]), Weight: binary.LittleEndian.Uint32(b[8:]), New: flags&candidateIsNew != 0,
+		Health: Status(b[2]), Step: Step(b[3]), Cause: Cause(b[4]), Asks: b[5], Share: b[6],
+		Priority: binary.LittleEndian.Uint16(b[7:]), Weight: binary.LittleEndian.Uint32(b[9:]), New: flags&candidateIsNew != 0,
 		Unreachable: flags&candidateIsUnreachable != 0, SiteLost: flags&candidateHasSiteLost != 0,
 	}
 	p = p[packedCandidateSize:]
@@ -86,6 +92,9 @@ func (p packedCandidates) next(m *Candidate) packedCandidates {
 	}
 	if flags&candidateHasBack != 0 {
 		m.Back, p = p.nextTime()
+	}
+	if flags&candidateHasUntil != 0 {
+		m.Until, p = p.nextTime()
 	}
 	if flags&candidateHasFell != 0 {
 		m.Fell, p = p.nextTime()

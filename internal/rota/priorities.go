@@ -11,7 +11,7 @@ type healthView func(*Candidate) Status
 // priorityState is what is known of the endpoints of one priority in one address family.
 type priorityState struct {
 	priority uint16
-	up, down int  // down: without those of lost sites
+	up, down int  // down: without those of lost sites and nodes
 	enough   bool // are up
 	free     bool // it can serve without the endpoints that min_hold delays
 }
@@ -47,7 +47,9 @@ func (f *family) assessPriorities() {
 	}
 	for i := range f.priorities {
 		x := &f.priorities[i]
-		if x.free = withoutHeld[i].enough; f.format < 7 {
+		// A cluster that has served without its lost nodes can do so during their hold, too.
+		served := f.shared && slices.ContainsFunc(f.prev.Candidates, func(m Candidate) bool { return m.Priority == x.priority && m.Serves() })
+		if x.free = withoutHeld[i].enough; f.format < 7 || served && f.prev.Mode == ModeNormal {
 			x.free = withoutHeld[i].up > 0
 		}
 	}
@@ -58,7 +60,7 @@ func (f *family) countPriorities(parts []priorityState, health healthView, lost 
 	parts = parts[:0] // one for each sequence of candidates with the same priority
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if f.takenOut(i) || m.Cause == CauseUnexpected {
+		if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending {
 			continue
 		}
 		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
@@ -67,7 +69,7 @@ func (f *family) countPriorities(parts []priorityState, health healthView, lost 
 		switch x, h := &parts[len(parts)-1], health(m); {
 		case h == Up:
 			x.up++
-		case h == Down && !f.isLost(i, lost):
+		case h == Down && !f.isLost(i, lost) && !f.explainedByKubernetes(i):
 			x.down++
 		}
 	}

@@ -113,7 +113,11 @@ func (t *transaction) withAddresses(v Service, resolved []ResolvedName) Service 
 		}
 		out, seen[e.Address] = append(out, e), true
 	}
-	known = append(known, before.Endpoints...)
+	for _, e := range before.Endpoints {
+		if !before.Shared || e.Labels[ClusterLabel] == v.ByName[0].Labels[ClusterLabel] { // not those of other clusters
+			known = append(known, e)
+		}
+	}
 	add := func(like Endpoint, a netip.Addr) {
 		if !seen[a] {
 			like.Address, seen[a] = a, true
@@ -122,7 +126,9 @@ func (t *transaction) withAddresses(v Service, resolved []ResolvedName) Service 
 	}
 	for _, e := range v.ByName {
 		for _, a := range t.AddressesOf(e.Name) {
-			add(e, a)
+			if v.Namespace == "" || a.IsGlobalUnicast() { // an annotation must not make vantages probe their own machines
+				add(e, a)
+			}
 		}
 	}
 	for _, e := range v.ByName {

@@ -45,7 +45,7 @@ type Candidate struct {
 	Health   Status     `json:"health"` // the worst of its required checks, without overrides; if this is unknown, the last known one
 	Step     Step       `json:"step"`   // that dropped it, or StepKept
 	Cause    Cause      `json:"cause,omitempty"`
-	Weight   uint32     `json:"weight"` // as configured
+	Weight   uint32     `json:"weight"` // as configured; of a cluster, its part
 	Priority uint16     `json:"priority"`
 	New      bool       `json:"new,omitempty"`   // it has a verdict and was never up
 	Left     time.Time  `json:"left,omitzero"`   // when health took it out of the answer
@@ -53,6 +53,7 @@ type Candidate struct {
 	Back     time.Time  `json:"back,omitzero"`   // when it came back into the answer, while its slow start lasts
 	Share    uint8      `json:"share,omitempty"` // percent of its weight that counts now, 1 to 99; 0: all
 	Takes    uint64     `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
+	Until    time.Time  `json:"until,omitzero"`  // when it leaves, if only Service.RemovalDelay keeps it
 
 	// Of its last failure. They stay when it is up again.
 	Fell        time.Time `json:"fell,omitzero"`         // when it became down

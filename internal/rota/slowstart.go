@@ -35,7 +35,7 @@ func (f *family) computeShares() {
 // returns reports whether an endpoint that serves now was out because of a failure: its own, or that of its priority.
 func (f *family) returns(m, old *Candidate) bool {
 	switch old.Cause {
-	case CauseDown, CauseAnnounced, CauseNotLastGood:
+	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending:
 		return !m.Left.IsZero()
 	case CauseHeld, CauseAwaitsFailback:
 		return true

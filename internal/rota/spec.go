@@ -37,6 +37,16 @@ type Service struct {
 	// SameAs is another service with the same endpoints. Its overrides count for this service, too, and this one has none of its own.
 	SameAs Name `json:"same_as,omitempty"`
 
+	// Namespace is the Kubernetes namespace that asks for the name; empty: none does.
+	Namespace string `json:"namespace,omitempty"`
+
+	// Shared allows one service with the endpoints of all that ask for the name and have Shared, too.
+	Shared bool `json:"shared,omitempty"`
+
+	// RemovalDelay is how long an endpoint stays after it was drained. The status of a Kubernetes Service needs an address for as long as clients have it
+	// from a DNS name.
+	RemovalDelay time.Duration `json:"removal_delay_ns,omitempty"`
+
 	// ByName has the endpoints that are configured by host name, without Address. In a State, Endpoints has one for each address of the names.
 	ByName []Endpoint `json:"by_name,omitempty"`
 
@@ -59,6 +69,8 @@ type Endpoint struct {
 	Labels   map[string]string `json:"labels,omitempty"` // for State.Match
 	Agent    string            `json:"agent,omitempty"`  // name of the token that may report its status for checks of KindAgent; empty: only operators may
 	Checks   []Use             `json:"checks"`           // without a check it counts as up
+
+	Conditions Conditions `json:"conditions,omitzero"`
 }
 
 // Use is a check of an endpoint.

@@ -196,6 +196,7 @@ func (f *family) dropWeightless() {
 			m.Step, m.Cause = StepWeight, CauseNoWeight
 		}
 	})
+	f.divideClusterWeights()
 	f.computeShares()
 	f.handBack()
 }

@@ -196,17 +196,23 @@ func (t *transaction) setTrials(n Name, keys []string) {
 	}
 }
 
-// proven reports whether some endpoint of the service passes the check with this key already, because another service has the same check.
+// proven reports whether the check with this key needs no trial: an endpoint of the service passes it already, because another service has the same
+// check; or it is only for lost nodes, which are expected to fail it.
 func (t *transaction) proven(v *Service, key string) bool {
+	onlyLost := true
 	for i := range v.Endpoints {
 		e := &v.Endpoints[i]
 		for _, u := range e.Checks {
-			if u.Check.Key() == key && t.verdictInForce(newTarget(e.probed(), u.Check, key).ID).Status == Up {
+			if u.Check.Key() != key {
+				continue
+			}
+			if t.verdictInForce(newTarget(e.probed(), u.Check, key).ID).Status == Up {
 				return true
 			}
+			onlyLost = onlyLost && e.Conditions.Lost
 		}
 	}
-	return false
+	return onlyLost
 }
 
 // endTrials ends the trials of a check in these services, because the target id is up.

@@ -55,6 +55,8 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	} else if f.unknown > 0 {
 		return nil
 	}
+	failed := inTrouble
+	inTrouble = func(m *Candidate) bool { return failed(m) && !f.unready[m.Address] } // no check is needed to know that these do not serve
 	upIf := func(such func(*Candidate) bool) healthView {
 		return func(m *Candidate) Status {
 			if such(m) {

@@ -50,7 +50,7 @@ func (s *State) KnowsMarks() bool { return s.Format() >= 7 }
 // LacksMarks reports whether the configuration in force is from before all nodes knew the marks of written keys, and they know them now.
 func (s *State) LacksMarks() bool { return s.lacksMarks }
 
-// ForAllNodes returns the event without the marks of written keys if a node does not know them. It does not change what e points to.
+// ForAllNodes returns the event without the marks of written keys, and without the conditions of Kubernetes, if a node does not know them. It does not change what e points to.
 func (s *State) ForAllNodes(e Event) Event {
 	if s.KnowsMarks() {
 		return e
@@ -68,7 +68,11 @@ func (s *State) ForAllNodes(e Event) Event {
 	}
 	if e.Discovered != nil {
 		d := *e.Discovered
-		d.Services = unmarkedServices(d.Services)
+		d.Services = slices.Clone(d.Services)
+		for i := range d.Services {
+			d.Services[i].dropMarks()
+			d.Services[i].dropKubernetesRules()
+		}
 		e.Discovered = &d
 	}
 	return e

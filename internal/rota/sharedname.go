@@ -1,0 +1,176 @@
+package rota
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+// Several sources may ask for one name. The configuration comes first, then the source that has asked for the longest time. The others get nothing, unless
+// they share the name with that owner: then it is one service with the endpoints of all.
+
+// ClusterLabel is the label with the Kubernetes cluster of an endpoint of a shared name.
+const ClusterLabel = "cluster"
+
+// SharesWith reports whether two services with the same name, which sources have found, become one.
+func (v *Service) SharesWith(o *Service) bool {
+	return v.Shared && o.Shared && v.Namespace == o.Namespace
+}
+
+// askedSince returns DiscoveredService.Since for a service that a source has found. Those that share a name count as equally old, so that the
+// name stays with them when the first one goes.
+func (t *transaction) askedSince(source string, v *Service) uint64 {
+	all := foundAs(t.discovered, v.Name)
+	if v.Namespace == "" && !slices.ContainsFunc(all, func(x DiscoveredService) bool { return x.Service.Namespace != "" }) {
+		return 0 // of files, the first source in the alphabet has the name
+	}
+	since := t.index
+	for _, x := range all {
+		if x.Source == source && cmp.Or(x.Service.Namespace, v.Namespace) == v.Namespace || x.Service.SharesWith(v) {
+			since = min(since, x.Since)
+		}
+	}
+	return since
+}
+
+// owners returns what is in use of all that sources have found with a name, sorted by source.
+func (c *compiled) owners(n Name) []*DiscoveredService {
+	configured := serviceNamed(c.configured, n)
+	var out []*DiscoveredService
+	all := foundAs(c.found, n)
+	for i := range all {
+		if v := &all[i].Service; c.hasOriginal(v) && (configured == nil || configured.kind.like.Shared && v.Shared) {
+			out = append(out, &all[i])
+		}
+	}
+	if len(out) < 2 {
+		return out
+	}
+	first := slices.MinFunc(out, func(a, b *DiscoveredService) int { return cmp.Compare(a.Since, b.Since) })
+	return slices.DeleteFunc(out, func(x *DiscoveredService) bool { return x != first && !x.Service.SharesWith(&first.Service) })
+}
+
+// findAliases returns for each service the other names that have its endpoints, sorted.
+func (c *compiled) findAliases() (out map[Name][]Name) {
+	for i := range c.found {
+		if x := &c.found[i]; x.Service.SameAs != "" && slices.Contains(c.owners(x.Service.Name), x) {
+			if out == nil {
+				out = map[Name][]Name{}
+			}
+			out[x.Service.SameAs] = append(out[x.Service.SameAs], x.Service.Name)
+		}
+	}
+	return out
+}
+
+// hasOriginal reports whether a source has found the service that v.SameAs names, if it names one.
+func (c *compiled) hasOriginal(v *Service) bool {
+	return v.SameAs == "" || serviceNamed(c.configured, v.SameAs) == nil &&
+		slices.ContainsFunc(foundAs(c.found, v.SameAs), func(x DiscoveredService) bool { return x.Service.SameAs == "" })
+}
+
+// own returns the service with this name without the endpoints of registered hosts, or nil.
+func (c *compiled) own(n Name) *Service {
+	var parts []*Service
+	if p := serviceNamed(c.configured, n); p != nil {
+		parts = append(parts, p.unpack())
+	}
+	for _, x := range c.owners(n) {
+		parts = append(parts, &x.Service)
+	}
+	switch {
+	case len(parts) == 0:
+		return nil
+	case !parts[0].Shared:
+		return parts[0]
+	}
+	return new(JoinServices(parts...))
+}
+
+// JoinServices returns one service with the endpoints and publishers of all, the lowest TTL, and the other settings of the first. Of endpoints with the
+// same address, the one counts that is more likely to serve.
+func JoinServices(parts ...*Service) Service {
+	v := *parts[0]
+	v.SameAs, v.Endpoints, v.ByName, v.Publish = "", []Endpoint{}, nil, nil
+	rank := func(c Conditions) int { return 2*oneIf(c.Unready) + oneIf(c.Draining || c.Pending) }
+	at := map[netip.Addr]int{}
+	for _, p := range parts {
+		v.TTL, v.Zone, v.ByName = min(v.TTL, p.TTL), cmp.Or(v.Zone, p.Zone), append(v.ByName, p.ByName...)
+		for _, publisher := range p.Publish {
+			if !slices.Contains(v.Publish, publisher) {
+				v.Publish = append(v.Publish, publisher)
+			}
+		}
+		for _, e := range p.Endpoints {
+			if i, twice := at[e.Address]; !twice {
+				at[e.Address], v.Endpoints = len(v.Endpoints), append(v.Endpoints, e)
+			} else if old := &v.Endpoints[i]; cmp.Or(rank(e.Conditions)-rank(old.Conditions), cmp.Compare(e.Priority, old.Priority)) < 0 {
+				*old = e
+			}
+		}
+	}
+	return v
+}
+
+// NameOwner is who has a name that another source asks for, too.
+type NameOwner struct {
+	Source    string // empty: the configuration
+	Namespace string // as in Service
+}
+
+func (o NameOwner) String() string {
+	switch {
+	case o.Source == "":
+		return "a service of the configuration"
+	case o.Namespace == "":
+		return fmt.Sprintf("discover %q", o.Source)
+	}
+	return fmt.Sprintf("namespace %s of cluster %s", o.Namespace, o.Source)
+}
+
+// TakenNames returns the names that a source asks for and others have.
+func (s *State) TakenNames(source string) map[Name]NameOwner {
+	out := map[Name]NameOwner{}
+	for i := range s.discovered {
+		x := &s.discovered[i]
+		if x.Source != source {
+			continue
+		}
+		switch owners := s.compiled().owners(x.Service.Name); {
+		case slices.ContainsFunc(owners, func(o *DiscoveredService) bool { return o.Source == source }):
+		case len(owners) > 0:
+			out[x.Service.Name] = NameOwner{owners[0].Source, owners[0].Service.Namespace}
+		case s.IsConfigured(x.Service.Name):
+			out[x.Service.Name] = NameOwner{}
+		}
+	}
+	return out
+}
+
+// maxWeightScale keeps the largest weight, 65535, within 32 bits when it is scaled.
+const maxWeightScale = 1 << 16
+
+// divideClusterWeights divides the weight of each cluster among its endpoints that serve. All weights are multiplied, so that they stay whole numbers.
+func (f *family) divideClusterWeights() {
+	if !f.shared {
+		return
+	}
+	cluster := func(i int) string { return f.endpoints[i].endpoint.Labels[ClusterLabel] }
+	serving := map[string]uint64{}
+	for i := range f.candidates {
+		if f.candidates[i].Step == StepKept && cluster(i) != "" {
+			serving[cluster(i)]++
+		}
+	}
+	scale := uint64(1)
+	for i := range f.candidates {
+		if n := serving[cluster(i)]; n > 0 && uint64(f.candidates[i].Weight)*scale%n != 0 {
+			scale = min(scale*n, maxWeightScale)
+		}
+	}
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		m.Weight = uint32(uint64(m.Weight) * scale / max(serving[cluster(i)], 1))
+	}
+}
