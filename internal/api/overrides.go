@@ -209,11 +209,11 @@ func (v *view) leftAllDown(overrides []rota.Override, author string, now time.Ti
 	return "only addresses that are down would be left of " + strings.Join(names, ", ") + "; with --force they are taken out, and on_all_down decides the answer"
 }
 
-// serving returns those of the endpoints that are in the answer, with or without an override.
+// serving returns those of the endpoints that stay in the answer, with or without an override.
 func (v *view) serving(ids []rota.EndpointID) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
 		sel := v.Selection(id.Service)
-		return sel == nil || !configured(sel, id.Address) || !sel.Candidate(id.Address).Serves()
+		return sel == nil || !configured(sel, id.Address) || !sel.Candidate(id.Address).Serves() || !sel.Candidate(id.Address).Until.IsZero()
 	})
 }
 

@@ -194,6 +194,9 @@ func (v *view) writeService(in *situation, p *Problem, t *serviceTrouble) {
 		return
 	case len(t.Endpoints) == 0:
 		p.Text = "It has no endpoint. "
+		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(v.SourceOf(t.Name)+".")) {
+			p.Text += "`kubectl get events -n " + rota.ShellWord(namespace) + "` says why. "
+		}
 		if names := v.Unresolved(t.Service); len(names) > 0 {
 			p.Text = "No address is known yet of " + humanize.Names(shortNames(names), maxNamed) + ". "
 		}

@@ -48,7 +48,7 @@ func parseKubernetesName(most int) func(string) error {
 // cluster reads how nodes agree. What only one kind of election has is judged in any case, and kept with that one only.
 func (b *builder) cluster() {
 	n := b.root.get("cluster")
-	c := Cluster{Election: Singleton, Listen: defaultClusterListen, Lease: Lease{Name: "rota"}}
+	c := Cluster{Election: Singleton, Listen: defaultClusterListen, Lease: Lease{Name: "rota", LeaseTiming: rota.DefaultLeaseTiming()}}
 	b.readMap(clusterKeys, n, &c)
 	known := n.get("election") != nil || !n.has("election")
 	for _, f := range clusterKeys {
@@ -68,6 +68,10 @@ func (b *builder) cluster() {
 		b.c.Cluster = Cluster{Election: c.Election}
 		return
 	case Kubernetes:
+		if l := c.Lease; l.RenewDeadline >= l.Duration || 2*l.RetryPeriod > l.RenewDeadline {
+			b.fail(n.get("lease").at, "make duration longer than renew_deadline, and that at least twice retry_period",
+				"cluster: lease has duration %s, renew_deadline %s and retry_period %s", formatDuration(l.Duration), formatDuration(l.RenewDeadline), formatDuration(l.RetryPeriod))
+		}
 		b.c.Cluster = Cluster{Election: c.Election, Lease: c.Lease}
 		return
 	}

@@ -61,10 +61,10 @@ func TestCluster(t *testing.T) {
 		{"nothing", "{}", Cluster{Election: Singleton}, ""},
 		{"singleton", "{election: singleton}", Cluster{Election: Singleton}, ""},
 		{"singleton, nothing said", `{election: singleton, join: [], nodes: [], tls: {}, raftadmin: ""}`, Cluster{Election: Singleton}, ""},
-		{"kubernetes", "{election: kubernetes}", Cluster{Election: Kubernetes, Lease: Lease{Name: "rota"}}, ""},
+		{"kubernetes", "{election: kubernetes}", Cluster{Election: Kubernetes, Lease: Lease{Name: "rota", LeaseTiming: rota.DefaultLeaseTiming()}}, ""},
 		{
 			"kubernetes with a Lease", "{election: kubernetes, lease: {namespace: dns, name: rota-2}}",
-			Cluster{Election: Kubernetes, Lease: Lease{Namespace: "dns", Name: "rota-2"}},
+			Cluster{Election: Kubernetes, Lease: Lease{Namespace: "dns", Name: "rota-2", LeaseTiming: rota.DefaultLeaseTiming()}},
 			"",
 		},
 		{"raft", "{election: raft}", Cluster{Election: Raft, Listen: ":3648"}, ""},
@@ -215,6 +215,7 @@ func TestVantage(t *testing.T) {
 func TestBadCluster(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{"{election: rafft}", `"rafft"`},
+		{"{election: kubernetes, lease: {duration: 10s}}", "lease has duration 10s, renew_deadline 13s and retry_period 1s"},
 		{"{election: kubernetes, listen: ':1'}", "listen needs election: raft; replicas under a Lease do not talk to each other"},
 		{"{election: kubernetes, lease: {name: Rota}}", "lower-case"},
 		{"{election: kubernetes, lease: {namespace: a_b}}", "lower-case"},

@@ -61,6 +61,18 @@ var leaseKeys = []field{
 		shape: scalar{want: "the name of a Lease", json: "string", parse: parseKubernetesName(maxLeaseName)},
 		bind:  to(func(l *Lease) any { return &l.Name }),
 	},
+	{
+		key: "duration", doc: "Another replica takes the Lease if it was not renewed for this long. Default: 15s.", shape: duration(2*time.Second, time.Hour),
+		bind: to(func(l *Lease) any { return &l.Duration }),
+	},
+	{
+		key: "renew_deadline", doc: "The leader stops if it could not renew the Lease for this long. One request may take half of it. Default: 13s.",
+		shape: duration(time.Second, time.Hour), bind: to(func(l *Lease) any { return &l.RenewDeadline }),
+	},
+	{
+		key: "retry_period", doc: "Time between two requests. Default: 1s.", shape: duration(100*time.Millisecond, time.Hour),
+		bind: to(func(l *Lease) any { return &l.RetryPeriod }),
+	},
 }
 
 var clusterTLSKeys = certificateKeys(func(c *Cluster) *string { return &c.CertFile }, func(c *Cluster) *string { return &c.KeyFile }, field{

@@ -171,6 +171,7 @@ const (
 type Lease struct {
 	Namespace string // empty: that of the pod
 	Name      string // default "rota"
+	rota.LeaseTiming
 }
 
 // Ownership says which records are rota's.
@@ -271,6 +272,7 @@ type Options struct {
 	KeyNames   bool                        // with NoSecrets: name and algorithm of a TSIG key are read all the same where they can be
 	Program    func(name string) error     // why a program that a check runs cannot be run here, which is warned of; nil: that is not looked at
 	User       func(name string) error     // why programs cannot be run here as a user, which is warned of; nil: that is not looked at
+	Selector   func(text string) error     // why a text is no label selector of Kubernetes; nil: that is not looked at
 	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	Now        func() time.Time            // default time.Now
 	filesystem filesystem                  // default: the machine's

@@ -211,11 +211,12 @@ func (b *builder) discover(zones []rota.Name, base rota.Service) {
 			name = fmt.Sprintf("%s-%d", typ, count[typ])
 		}
 		at := n.at
-		if v := n.get(map[string]string{"register": "name", "kubernetes": "cluster", "file": "name"}[typ]); v != nil {
+		key := map[string]string{"register": "name", "kubernetes": "cluster", "file": "name"}[typ]
+		if v := n.get(key); v != nil {
 			name, at = v.text, v.at
 		}
 		if before, twice := seen[name]; twice {
-			b.fail(at, "write name: NAME", "discover: %q appears twice: first at %s", name, before.as(at))
+			b.fail(at, "write "+key+": NAME", "discover: %q appears twice: first at %s", name, before.as(at))
 		}
 		seen[name] = at
 		if typ == "kubernetes" {

@@ -39,9 +39,16 @@ var kubernetesKeys = []field{
 		bind: inside(nodeAddressKeys, func(k *rota.KubernetesSource) any { return k }),
 	},
 	{
-		key: "nodes", doc: "with-ready-pods (default), or all-ready for Services with externalTrafficPolicy Cluster.", shape: word("with-ready-pods", "all-ready"),
-		bind: by(func(_ *scope, n *node, k *rota.KubernetesSource) { k.AllReadyNodes = n.text == "all-ready" }, func(k *rota.KubernetesSource) any {
-			return map[bool]string{true: "all-ready"}[k.AllReadyNodes]
+		key: "nodes", doc: "Which nodes are published: with-ready-pods (default), all-ready, or a map.", shape: either{publishedNodes, object{fields: nodesKeys}},
+		bind: by(func(s *scope, n *node, k *rota.KubernetesSource) {
+			if k.AllReadyNodes = n.text == "all-ready"; n.kind == isMap {
+				s.read(nodesKeys, []*node{n}, k)
+			}
+		}, func(k *rota.KubernetesSource) any {
+			if k.NodeSelector == "" && !k.DrainCordoned {
+				return publishedNodesOf(k)
+			}
+			return mapOf().write(nodesKeys, k)
 		}),
 	},
 	{key: "control_plane", doc: "true: control-plane nodes get traffic, too.", shape: boolean, bind: to(func(k *rota.KubernetesSource) any { return &k.ControlPlane })},
@@ -90,7 +97,7 @@ var kubernetesKeys = []field{
 		}),
 	},
 	{
-		key: "hostnames", doc: "Names that annotations, Ingresses and HTTPRoutes may ask for. Default: none.", shape: list{of: object{name: "hostnames", fields: grantKeys}, single: true, most: 1000},
+		key: "hostnames", doc: "Names that annotations, Ingresses and routes may ask for. Default: none.", shape: list{of: object{name: "hostnames", fields: grantKeys}, single: true, most: 1000},
 		bind: by(func(s *scope, n *node, k *rota.KubernetesSource) {
 			for _, g := range elements(n) {
 				var grant rota.NameGrant
@@ -100,9 +107,79 @@ var kubernetesKeys = []field{
 		}, func(k *rota.KubernetesSource) any { return mapsOf(grantKeys, k.Hostnames) }),
 	},
 	{
+		key: "sources", doc: "Kinds of objects that may ask for names, as in external-dns. Default: all.",
+		shape: list{of: word(rota.KubernetesSources...), single: true, least: 1, most: 100},
+		bind:  bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.Sources }),
+	},
+	{
+		key: "ingress_classes", doc: "Only Ingresses of these classes get names. Default: all.", shape: list{of: required, single: true, least: 1, most: 100},
+		bind: bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.IngressClasses }),
+	},
+	{
+		key: "selector", doc: "Only objects with these labels get names, such as dns=public. Default: all.", shape: selector,
+		bind: bindSelector(func(k *rota.KubernetesSource) *string { return &k.Selector }),
+	},
+	{
+		key: "annotation_selector", doc: "Only objects with these annotations get names. Default: all.", shape: selector,
+		bind: bindSelector(func(k *rota.KubernetesSource) *string { return &k.AnnotationSelector }),
+	},
+	{
+		key: "annotation_prefix", doc: "Of the annotations of external-dns. Default: external-dns.kubernetes.io/, then external-dns.alpha.kubernetes.io/.",
+		shape: scalar{want: "a prefix such as external-dns.kubernetes.io/", json: "string", parse: parseAnnotationPrefix},
+		bind:  to(func(k *rota.KubernetesSource) any { return &k.AnnotationPrefix }),
+	},
+	{key: "site", doc: "Of the cluster, in shared names. Default: as cluster.", shape: required, bind: to(func(k *rota.KubernetesSource) any { return &k.Site })},
+	{
+		key: "priority", doc: "Of the cluster, in shared names; lower is preferred. Default: 1.", shape: integer(0, 65535), zero: true,
+		bind: to(func(k *rota.KubernetesSource) any { return &k.Priority }),
+	},
+	{
+		key: "weight", doc: "Of the whole cluster, in shared names. Default: 1.", shape: integer(0, 65535), zero: true,
+		bind: to(func(k *rota.KubernetesSource) any { return &k.Weight }),
+	},
+	{
 		key: "resync", doc: "How often everything is compared again. Default: 5m.", shape: duration(time.Second, day),
 		bind: to(func(k *rota.KubernetesSource) any { return &k.Resync }),
 	},
+}
+
+var publishedNodes = word("with-ready-pods", "all-ready")
+
+func publishedNodesOf(k *rota.KubernetesSource) any {
+	return map[bool]string{true: "all-ready"}[k.AllReadyNodes]
+}
+
+var nodesKeys = []field{
+	{
+		key: "publish", doc: "with-ready-pods (default), or all-ready for Services with externalTrafficPolicy Cluster.", shape: publishedNodes,
+		bind: by(func(_ *scope, n *node, k *rota.KubernetesSource) { k.AllReadyNodes = n.text == "all-ready" }, publishedNodesOf),
+	},
+	{
+		key: "selector", doc: "Only nodes with these labels, such as pool=edge. Default: all.", shape: selector,
+		bind: bindSelector(func(k *rota.KubernetesSource) *string { return &k.NodeSelector }),
+	},
+	{key: "drain_cordoned", doc: "true: a cordoned node is drained.", shape: boolean, bind: to(func(k *rota.KubernetesSource) any { return &k.DrainCordoned })},
+}
+
+var selector = scalar{want: "a selector as for kubectl, such as pool=edge", json: "string", parse: filledLine}
+
+// bindSelector binds a key to a label selector.
+func bindSelector(of func(*rota.KubernetesSource) *string) binding {
+	return by(func(s *scope, n *node, k *rota.KubernetesSource) {
+		if *of(k) = n.text; s.b.o.Selector == nil {
+			return
+		}
+		if err := s.b.o.Selector(n.text); err != nil {
+			s.b.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), rota.CleanReason("%v", err))
+		}
+	}, func(k *rota.KubernetesSource) any { return *of(k) })
+}
+
+func parseAnnotationPrefix(s string) error {
+	if domain, ok := strings.CutSuffix(s, "/"); !ok || parseKubernetesName(253)(domain) != nil {
+		return fmt.Errorf("%q is no prefix of annotations: want a domain and a slash, such as external-dns.kubernetes.io/", short(s))
+	}
+	return nil
 }
 
 var nodeAddressKeys = []field{
@@ -141,6 +218,10 @@ var grantKeys = []field{
 			}
 			return out
 		}),
+	},
+	{
+		key: "shared", doc: "true: objects in namespaces of the same name, also of other clusters, may have these names together.", shape: boolean,
+		bind: to(func(g *rota.NameGrant) any { return &g.Shared }),
 	},
 }
 
@@ -189,7 +270,7 @@ func parseClusterLabel(s string) error {
 func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.Service) rota.KubernetesSource {
 	what := fmt.Sprintf("discover %q", name)
 	k := rota.KubernetesSource{
-		Name: name, Resync: 5 * time.Minute, OwnZones: zones,
+		Name: name, Resync: 5 * time.Minute, OwnZones: zones, Site: name, Priority: 1, Weight: 1,
 		AddressAnnotations: []string{"rota-dns.org/address", "dnslb.loadworks.com/address"}, AddressTypes: []string{"ExternalIP", "InternalIP"},
 		Service: base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1},
 	}
@@ -198,6 +279,11 @@ func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.
 	s := scope{b: b, what: what, service: rota.NameOfService, layers: []*node{n, b.root.get("defaults")}}
 	k.Endpoint.Checks = s.checks(n)
 	k.Timing = s.timing(n, "of the nodes", nil)
+	for _, key := range []string{"site", "priority", "weight"} {
+		if v := n.get(key); v != nil && !k.SharesNames() && (k.Site != name || k.Priority != 1 || k.Weight != 1) {
+			b.warn(v.at, "write shared: true in hostnames", "%s: %s has no effect, because the cluster shares no name", what, key)
+		}
+	}
 	own := false
 	for _, at := range append(withFaults(n.get("alias")), n.get("name")) {
 		if at == nil {
@@ -219,10 +305,36 @@ func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.
 		own = own || inside
 	}
 	b.publishersOf(n, what, &k)
+	b.checkSharedSettings(n, what, &k)
 	if len(k.Service.Publish) == 0 && len(k.Names)+len(k.Hostnames) > 0 || slices.Equal(k.Service.Publish, []string{rota.Embedded}) && len(k.Names) > 0 && !own {
 		b.warn(n.at, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names are published by nobody", what)
 	}
 	return k
+}
+
+// checkSharedSettings refuses clusters that could share a name and have different settings for it. The name is one service.
+func (b *builder) checkSharedSettings(n *node, what string, k *rota.KubernetesSource) {
+	domains := func(k *rota.KubernetesSource) (out []rota.Name) {
+		for _, g := range k.Hostnames {
+			if g.Shared {
+				out = append(out, g.Domains...)
+			}
+		}
+		return out
+	}
+	within := func(names, domains []rota.Name) bool {
+		return slices.ContainsFunc(names, func(n rota.Name) bool { return slices.ContainsFunc(domains, n.In) })
+	}
+	for i := range b.c.Kubernetes {
+		other := &b.c.Kubernetes[i]
+		if !within(domains(k), domains(other)) && !within(domains(other), domains(k)) {
+			continue
+		}
+		if !slices.Equal(slices.Sorted(slices.Values(k.Service.Publish)), slices.Sorted(slices.Values(other.Service.Publish))) ||
+			k.Service.Policy != other.Service.Policy || k.Service.Safety != other.Service.Safety {
+			b.fail(n.at, "write the same in both blocks", "%s shares names with discover %q, but has other publishers of names, another policy or another safety", what, other.Name)
+		}
+	}
 }
 
 // publishersOf finds out who publishes the names and the status of Services.

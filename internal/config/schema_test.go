@@ -115,7 +115,7 @@ func TestSchemaFileIsUpToDate(t *testing.T) {
 }
 
 // underLease has the keys of the cluster that rich cannot have, because it uses raft.
-const underLease = "cluster: {election: kubernetes, lease: {namespace: dns, name: rota-2}}\n"
+const underLease = "cluster: {election: kubernetes, lease: {namespace: dns, name: rota-2, duration: 1m, renew_deadline: 40s, retry_period: 5s}}\n"
 
 // rich uses every other supported key.
 const rich = `
@@ -240,6 +240,7 @@ services:
     labels: {team: x}
   kinds.lb.example.org:
     disabled: true
+    shared: true
     endpoints: [{address: 192.0.2.6, agent: worker, checks: [said, api]}, 192.0.2.7, "agent-check://192.0.2.8:9", "grpcs://192.0.2.9:7/x", "dns://192.0.2.10/a.b"]
     checks: [kept, node, disk, secured, names, cart, plugin, weights, "grpc://{}:5/x"]
     policy: {slow_start: 5m}

@@ -78,6 +78,10 @@ var configuredKeys = []field{
 		key: "disabled", doc: "true: its records stay as they are, whatever its checks say, and these come at slow_interval.", shape: boolean,
 		bind: to(func(v *rota.Service) any { return &v.Disabled }),
 	},
+	{
+		key: "shared", doc: "true: Kubernetes clusters that share this name add their endpoints.", shape: boolean,
+		bind: to(func(v *rota.Service) any { return &v.Shared }),
+	},
 	{key: "records", doc: "Further records kept in step.", later: filled, shape: object{fields: []field{
 		{key: "https", shape: object{fields: []field{{key: "alpn", shape: texts}, {key: "priority", shape: integer(0, 65535)}}}},
 		{key: "srv", shape: list{of: required, single: true}},

@@ -172,6 +172,61 @@ func (t *translation) askNode(s *corev1.Service, c *rota.Check) {
 	}
 }
 
+// clientCheck returns a check that passes only if a node passes a connection to a pod, or nil if the Service has no port for that.
+func (t *translation) clientCheck(s *corev1.Service, e *rota.Endpoint) []rota.Use {
+	i := slices.IndexFunc(s.Spec.Ports, isTCP)
+	if i < 0 {
+		return nil
+	}
+	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Count: connections(s), Timing: t.source.Timing}
+	if t.cluster.inside || t.proxy || e.Monitor.IsValid() || s.Spec.Type == corev1.ServiceTypeNodePort {
+		c.Port = uint16(s.Spec.Ports[i].NodePort)
+	}
+	if c.Port == 0 {
+		return nil
+	}
+	c.Name = c.Describe()
+	return t.use(c)
+}
+
+// checksOfLost returns the checks of an endpoint whose node is not ready. There a refused connection is not enough: the machine may run without Kubernetes.
+func (t *translation) checksOfLost(s *corev1.Service, e *rota.Endpoint) []rota.Use {
+	out := slices.Clone(e.Checks)
+	for i, u := range out {
+		if !u.Check.AcceptRefused {
+			continue
+		}
+		if checks := t.clientCheck(s, e); checks != nil {
+			out[i].Check = checks[0].Check
+			continue
+		}
+		c := *u.Check
+		c.AcceptRefused = false
+		out[i].Check = t.checks.Share(c)
+	}
+	return out
+}
+
+// directChecks returns the checks of addresses that belong to no Service of rota. By default that is a connection to the port, unless it is 0.
+func (t *translation) directChecks(o object, names []rota.Name, port uint16) []rota.Use {
+	checks := t.source.Endpoint.Checks
+	if text := o.GetAnnotations()[AnnotationCheck]; text == "none" {
+		return nil
+	} else if text != "" {
+		if c, err := t.annotatedCheck(text); err != nil {
+			t.notice(o, "BadCheck", "annotation %s is refused: %v. The default check is used.", AnnotationCheck, err)
+		} else {
+			checks = []rota.Use{{Check: c}}
+		}
+	}
+	if len(checks) > 0 || port == 0 {
+		return t.chosen(checks, nil, hostOf(names), false)
+	}
+	c := rota.Check{Timing: t.source.Timing, Kind: rota.KindTCP, Port: port}
+	c.Name = c.Describe()
+	return t.use(c)
+}
+
 // connections returns how many connections a check may open. With the policy Cluster, kube-proxy passes each to any pod, for about 50
 // seconds also to those of a node that has died. This must not count against the nodes that live.
 func connections(s *corev1.Service) int {

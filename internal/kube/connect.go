@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"strings"
 
 	"k8s.io/client-go/dynamic"
@@ -23,6 +24,8 @@ func Connect(kubeconfig string) (API, error) {
 
 // connect returns also a client for objects of other kinds. Both share their connections.
 func connect(kubeconfig string) (API, dynamic.Interface, error) {
+	transport := &renewedTransport{kubeconfig: kubeconfig}
+	transport.text = transport.readFiles()
 	c, err := config(kubeconfig)
 	if err != nil && kubeconfig != "" {
 		return nil, nil, err
@@ -30,15 +33,10 @@ func connect(kubeconfig string) (API, dynamic.Interface, error) {
 	if missing := err; err != nil {
 		c = &rest.Config{Host: "https://kubernetes.invalid", Dial: func(context.Context, string, string) (net.Conn, error) { return nil, missing }}
 	}
-	c.UserAgent = "rota"
-	c.QPS, c.Burst = 500, 1000 // when a node dies, perhaps a thousand Services have to lose its address; the API server limits clients itself
-	if c.Dial == nil && c.Transport == nil {
-		c.Dial = new(resolve.Hosts).DialContext
-	}
-	shared, err := rest.HTTPClientFor(c)
-	if err != nil {
+	if err := transport.use(withSettings(c)); err != nil {
 		return nil, nil, fmt.Errorf("kubernetes: %w", err)
 	}
+	shared := &http.Client{Transport: transport}
 	client, err := newServer(c, shared)
 	if err != nil {
 		return nil, nil, fmt.Errorf("kubernetes: %w", err)
@@ -48,6 +46,22 @@ func connect(kubeconfig string) (API, dynamic.Interface, error) {
 		return nil, nil, fmt.Errorf("kubernetes: %w", err)
 	}
 	return client, other, nil
+}
+
+// withSettings adds to a configuration what no kubeconfig says.
+func withSettings(c *rest.Config) *rest.Config {
+	c.UserAgent = "rota"
+	c.QPS, c.Burst = 500, 1000 // when a node dies, perhaps a thousand Services have to lose its address; the API server limits clients itself
+	if c.Dial == nil && c.Transport == nil {
+		c.Dial = new(resolve.Hosts).DialContext
+	}
+	return c
+}
+
+func loadingRules(kubeconfig string) *clientcmd.ClientConfigLoadingRules {
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath = kubeconfig
+	return rules
 }
 
 func config(kubeconfig string) (*rest.Config, error) {
@@ -60,9 +74,13 @@ func config(kubeconfig string) (*rest.Config, error) {
 			return nil, fmt.Errorf("kubernetes: the account of this pod cannot be used: %w", err)
 		}
 	}
-	rules := clientcmd.NewDefaultClientConfigLoadingRules()
-	rules.ExplicitPath = kubeconfig
-	c, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
+	// Not client-go's deferred loading: for an empty file it would use the account of the pod, and so another cluster.
+	rules := loadingRules(kubeconfig)
+	var c *rest.Config
+	files, err := rules.Load()
+	if err == nil {
+		c, err = clientcmd.NewNonInteractiveClientConfig(*files, "", &clientcmd.ConfigOverrides{}, rules).ClientConfig()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("kubernetes: no usable kubeconfig (%s): %w", strings.Join(rules.GetLoadingPrecedence(), ", "), err)
 	}

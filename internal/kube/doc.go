@@ -1,8 +1,11 @@
 // Package kube turns the Services of a Kubernetes cluster into services of rota.
 //
-// A Source watches Services, EndpointSlices, Nodes, Ingresses, Gateways and HTTPRoutes. translate, a pure function, decides which nodes serve
+// A Source watches Services, EndpointSlices, Nodes, and the other kinds of kind.go. translate, a pure function, decides which nodes serve
 // which Service, under which names, and how they are checked. Whether a node is up, and so what is published, is decided by internal/rota as for
 // any other service.
+//
+// Who has a name (nameowner.go), a port at an address (guard.go) or a status (owner.go) keeps it. What is free goes to the oldest object, and the others
+// get an Event.
 //
 // Only this package uses client-go. internal/node connects it with the rest.
 package kube

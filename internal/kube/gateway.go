@@ -6,20 +6,12 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// gatewayAPI is the version of the Gateway API that rota reads. Clusters have it only if somebody has installed its CRDs.
-var gatewayAPI = schema.GroupVersion{Group: "gateway.networking.k8s.io", Version: "v1"}
-
-var (
-	gatewayResource = gatewayAPI.WithResource("gateways")
-	routeResource   = gatewayAPI.WithResource("httproutes")
-)
+// gatewayGroup is the API group of the Gateway API.
+const gatewayGroup = "gateway.networking.k8s.io"
 
 // gateway has the fields of a Gateway that rota needs. DeepCopyObject copies only its metadata, which is enough for Events.
 type gateway struct {
@@ -52,13 +44,14 @@ type allowedKind struct {
 	Kind string `json:"kind"`
 }
 
-// httpRoute has the fields of an HTTPRoute that rota needs. DeepCopyObject copies only its metadata, which is enough for Events.
-type httpRoute struct {
+// gatewayRoute has the fields of an HTTPRoute, GRPCRoute or TLSRoute that rota needs. DeepCopyObject copies only its metadata, which is enough for Events.
+type gatewayRoute struct {
 	metav1.PartialObjectMetadata `json:",inline"`
 
 	Spec struct {
 		Hostnames  []string    `json:"hostnames"`
 		ParentRefs []parentRef `json:"parentRefs"`
+		Rules      []routeRule `json:"rules"`
 	} `json:"spec"`
 	Status struct {
 		Parents []struct {
@@ -83,41 +76,49 @@ type parentRef struct {
 
 // Kinds of objects of the Gateway API.
 const (
-	gatewayType   = "Gateway"
-	httpRouteType = "HTTPRoute"
+	gatewayType  = "Gateway"
+	tlsRouteType = "TLSRoute"
 )
 
-// gatewayObject returns a Gateway or an HTTPRoute with only the fields that translate needs. The API server has checked their types by the schema in
-// the CRD. An object that has others all the same gets no names.
-func (t *trimmer) gatewayObject(o *unstructured.Unstructured) any {
-	if o.GetKind() == gatewayType {
-		g := &gateway{}
-		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, g); err != nil {
-			g.Spec.Listeners = nil
+// routeRule has the fields of a rule that say which Services serve a route.
+type routeRule struct {
+	Matches []struct {
+		Path struct {
+			Value string `json:"value"`
+		} `json:"path"`
+	} `json:"matches"`
+	BackendRefs []struct {
+		Kind      string `json:"kind"`
+		Namespace string `json:"namespace"`
+		Name      string `json:"name"`
+		Weight    *int32 `json:"weight"`
+	} `json:"backendRefs"`
+}
+
+func (r *gatewayRoute) backends() (out []backend) {
+	for _, rule := range r.Spec.Rules {
+		root := len(rule.Matches) == 0
+		for _, m := range rule.Matches {
+			root = root || m.Path.Value == "/"
 		}
-		g.ObjectMeta = t.meta(&g.ObjectMeta)
-		return g
+		for _, b := range rule.BackendRefs {
+			if cmp.Or(b.Kind, "Service") != "Service" {
+				b.Name = ""
+			}
+			if b.Weight == nil || *b.Weight > 0 {
+				out = append(out, backend{objectKey{serviceLabel, cmp.Or(b.Namespace, r.Namespace), b.Name}, root})
+			}
+		}
 	}
-	r := &httpRoute{}
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, r); err != nil {
-		r.Spec.ParentRefs = nil
-	}
-	r.ObjectMeta = t.meta(&r.ObjectMeta)
-	for i := range r.Spec.ParentRefs {
-		r.Spec.ParentRefs[i].setDefaults(r.Namespace)
-	}
-	for i := range r.Status.Parents {
-		r.Status.Parents[i].ParentRef.setDefaults(r.Namespace)
-	}
-	return r
+	return out
 }
 
 func (p *parentRef) setDefaults(namespace string) {
-	p.Group, p.Kind, p.Namespace = cmp.Or(p.Group, gatewayAPI.Group), cmp.Or(p.Kind, gatewayType), cmp.Or(p.Namespace, namespace)
+	p.Group, p.Kind, p.Namespace = cmp.Or(p.Group, gatewayGroup), cmp.Or(p.Kind, gatewayType), cmp.Or(p.Namespace, namespace)
 }
 
 // accepted returns what the controller of a Gateway says about a route that belongs to it; "" if it has said nothing.
-func (r *httpRoute) accepted(p parentRef) metav1.ConditionStatus {
+func (r *gatewayRoute) accepted(p parentRef) metav1.ConditionStatus {
 	for _, x := range r.Status.Parents {
 		for _, c := range x.Conditions {
 			if x.ParentRef == p && c.Type == "Accepted" {
@@ -132,11 +133,15 @@ func (l *listener) forWeb() bool { return l.Protocol == "HTTP" || l.Protocol == 
 
 // takes reports whether a listener of a Gateway serves a route. If it selects namespaces by their labels, the controller has checked these before it
 // accepted the route.
-func (l *listener) takes(g *gateway, r *httpRoute, p parentRef) bool {
+func (l *listener) takes(g *gateway, r *gatewayRoute, p parentRef) bool {
 	from := cmp.Or(l.AllowedRoutes.Namespaces.From, "Same")
-	return l.forWeb() && (p.SectionName == "" || p.SectionName == l.Name) && (p.Port == 0 || p.Port == l.Port) &&
+	fits := l.forWeb()
+	if r.Kind == tlsRouteType {
+		fits = l.Protocol == "TLS"
+	}
+	return fits && (p.SectionName == "" || p.SectionName == l.Name) && (p.Port == 0 || p.Port == l.Port) &&
 		(from != "Same" || g.Namespace == r.Namespace) &&
-		(len(l.AllowedRoutes.Kinds) == 0 || slices.ContainsFunc(l.AllowedRoutes.Kinds, func(k allowedKind) bool { return k.Kind == httpRouteType }))
+		(len(l.AllowedRoutes.Kinds) == 0 || slices.ContainsFunc(l.AllowedRoutes.Kinds, func(k allowedKind) bool { return k.Kind == r.Kind }))
 }
 
 // commonHost returns the host names that a listener and a route have in common. "" as an argument stands for all names, and as the result for none
@@ -160,29 +165,25 @@ func covers(wider, host string) bool {
 // gatewayName is a DNS name with the Gateways that serve it.
 type gatewayName struct {
 	name     rota.Name
-	of       object // that asks for it: a Gateway or an HTTPRoute
+	of       object // that asks for it: a Gateway or a route
+	backends []backend
 	gateways []*gateway
-	ttl      uint32 // 0: that of the first Gateway
+	ttl      uint32 // 0: that of the Gateways
 }
 
-// gateways adds the names of Gateways, which are in their annotations, and those of HTTPRoutes.
+// gateways adds the names of Gateways, which are in their annotations, and those of routes.
 func (t *translation) gateways() {
 	byKey := map[objectKey]*gateway{}
 	var all []gatewayName
-	slices.SortFunc(t.cluster.gateways, older)
-	for _, g := range t.cluster.gateways {
-		if g.DeletionTimestamp == nil {
-			byKey[keyOf(g)] = g
-			for _, n := range t.hostnames(g, &g.ObjectMeta) {
-				all = append(all, gatewayName{name: n, of: g, gateways: []*gateway{g}})
-			}
+	gateways := oldestFirst(t.cluster.gateways)
+	for _, g := range gateways {
+		byKey[keyOf(g)] = g
+		for _, n := range t.hostnames(g) {
+			all = append(all, gatewayName{name: n, of: g, gateways: []*gateway{g}})
 		}
 	}
-	slices.SortFunc(t.cluster.routes, older)
-	for _, r := range t.cluster.routes {
-		if r.DeletionTimestamp == nil {
-			all = append(all, t.routeNames(r, byKey)...)
-		}
+	for _, r := range oldestFirst(t.cluster.routes) {
+		all = append(all, t.routeNames(r, byKey)...)
 	}
 	names := map[*gateway][]rota.Name{}
 	for _, x := range all {
@@ -190,24 +191,23 @@ func (t *translation) gateways() {
 			names[g] = append(names[g], x.name)
 		}
 	}
-	services := map[*gateway]rota.Service{}
-	for _, g := range t.cluster.gateways {
+	claims := map[*gateway]claim{}
+	for _, g := range gateways {
 		if len(names[g]) > 0 {
-			services[g] = t.gatewayService(g, names[g])
+			claims[g] = t.gatewayClaim(g, names[g])
 		}
 	}
 	for _, x := range all {
-		v := services[x.gateways[0]]
-		for _, g := range x.gateways[1:] {
-			v = withEndpointsOf(v, services[g])
+		for _, g := range x.gateways {
+			c := claims[g]
+			c.service.TTL, c.backends = cmp.Or(x.ttl, c.service.TTL), x.backends
+			t.claim(x.of, x.name, c)
 		}
-		v.Labels, v.TTL = t.labels(keyOf(x.of)), cmp.Or(x.ttl, v.TTL)
-		t.addNameOrOld(x.of, x.name, v)
 	}
 }
 
-// routeNames returns the names of an HTTPRoute. They are limited by the host names of the listeners, which a route without names has itself.
-func (t *translation) routeNames(r *httpRoute, gateways map[objectKey]*gateway) []gatewayName {
+// routeNames returns the names of a route. They are limited by the host names of the listeners, which a route without names has itself.
+func (t *translation) routeNames(r *gatewayRoute, gateways map[objectKey]*gateway) []gatewayName {
 	type place struct {
 		gateway  *gateway
 		host     string // of the listener
@@ -216,7 +216,10 @@ func (t *translation) routeNames(r *httpRoute, gateways map[objectKey]*gateway) 
 	var places []place
 	for _, p := range r.Spec.ParentRefs {
 		g, accepted := gateways[objectKey{gatewayLabel, p.Namespace, p.Name}], r.accepted(p)
-		if g == nil || p.Group != gatewayAPI.Group || p.Kind != gatewayType || accepted == metav1.ConditionFalse {
+		if t.cluster.isUnread(gatewayLabel, p.Namespace) {
+			t.keepNames(keyOf(r))
+		}
+		if g == nil || p.Group != gatewayGroup || p.Kind != gatewayType || accepted == metav1.ConditionFalse {
 			continue
 		}
 		for i := range g.Spec.Listeners {
@@ -231,21 +234,24 @@ func (t *translation) routeNames(r *httpRoute, gateways map[objectKey]*gateway) 
 	}
 	var hosts []string
 	for _, h := range own {
+		before := len(hosts)
 		for _, p := range places {
-			host := commonHost(p.host, h)
-			if _, err := t.hostname(host, r.Namespace); err == nil && !slices.Contains(hosts, host) { // many have names that are no business of rota
+			if host := commonHost(p.host, h); host != "" {
 				hosts = append(hosts, host)
 			}
 		}
+		if len(hosts) == before {
+			hosts = append(hosts, h) // no Gateway has it, which an Event says below
+		}
 	}
-	names := t.hostnames(r, &r.ObjectMeta, hosts...)
+	names := t.hostnames(r, hosts...)
 	var ttl uint32
-	if _, value := either(&r.ObjectMeta, AnnotationTTL, externalTTL); value != "" {
-		ttl = t.ttl(r, &r.ObjectMeta, names)
+	if _, value := t.annotation(r, AnnotationTTL); value != "" {
+		ttl = t.ttl(r, names)
 	}
 	var out []gatewayName
 	for _, n := range names {
-		x := gatewayName{name: n, of: r, ttl: ttl}
+		x := gatewayName{name: n, of: r, backends: r.backends(), ttl: ttl}
 		old := slices.Contains(t.oldNames[keyOf(r)], n) // such a name stays if the status of the route is lost
 		for _, p := range places {
 			if (p.accepted || old) && (p.host == "" || covers(p.host, n.Short())) && !slices.Contains(x.gateways, p.gateway) {
@@ -254,13 +260,15 @@ func (t *translation) routeNames(r *httpRoute, gateways map[objectKey]*gateway) 
 		}
 		if len(x.gateways) > 0 {
 			out = append(out, x)
+		} else {
+			t.inform(r, "NotAccepted", "%s is not published: no Gateway that rota reads has accepted the route for this name", n.Short())
 		}
 	}
 	return out
 }
 
-// gatewayService returns the service that names of a Gateway have.
-func (t *translation) gatewayService(g *gateway, names []rota.Name) rota.Service {
+// gatewayClaim returns the claim for names of a Gateway.
+func (t *translation) gatewayClaim(g *gateway, names []rota.Name) claim {
 	var addresses []string
 	for _, a := range g.Status.Addresses {
 		addresses = append(addresses, a.Value)
@@ -271,22 +279,13 @@ func (t *translation) gatewayService(g *gateway, names []rota.Name) rota.Service
 			ports = append(ports, uint16(l.Port))
 		}
 	}
+	for _, l := range g.Spec.Listeners {
+		if l.Protocol == "TLS" {
+			ports = append(ports, uint16(l.Port))
+		}
+	}
 	if len(ports) == 0 {
 		ports = webPorts
 	}
-	return t.webService(g, &g.ObjectMeta, names, addresses, ports)
-}
-
-// withEndpointsOf returns the service of a name that several Gateways serve.
-func withEndpointsOf(a, b rota.Service) rota.Service {
-	switch {
-	case len(b.Endpoints) == 0 || a.SameAs != "" && a.SameAs == b.SameAs:
-		return a
-	case len(a.Endpoints) == 0:
-		return b
-	}
-	a.SameAs, a.Endpoints = "", append(slices.Clone(a.Endpoints), b.Endpoints...)
-	slices.SortStableFunc(a.Endpoints, func(a, b rota.Endpoint) int { return a.Address.Compare(b.Address) })
-	a.Endpoints = slices.CompactFunc(a.Endpoints, func(a, b rota.Endpoint) bool { return a.Address == b.Address })
-	return a
+	return t.webClaim(g, names, addresses, ports)
 }

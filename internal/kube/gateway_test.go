@@ -30,6 +30,12 @@ import (
 	"github.com/rota-dns/rota/internal/testhelp"
 )
 
+var (
+	gatewayAPI      = schema.GroupVersion{Group: gatewayGroup, Version: "v1"}
+	gatewayResource = gatewayAPI.WithResource("gateways")
+	routeResource   = gatewayAPI.WithResource("httproutes")
+)
+
 // gatewayAPIObject returns an object of the Gateway API as the API server sends it: spec and status are JSON.
 func gatewayAPIObject(kind, namespace, name, spec, status string) *unstructured.Unstructured {
 	text := fmt.Sprintf(`{
@@ -158,13 +164,13 @@ func TestNamesOfGateways(t *testing.T) {
 	w.set(append(objects, gatewayAt("main", "10.0.0.1", anyHost), route("True", "www.shop.test"))...)
 	w.wantNames(t, "at the start", www)
 	v := w.before[2]
-	if v.SameAs != "envoy.default.kubernetes." || v.Labels[routeLabel] != "site" || v.Labels[namespaceLabel] != "shop" {
+	if v.SameAs != "envoy.default.kubernetes." || v.Labels[httpRouteLabel] != "site" || v.Labels[namespaceLabel] != "shop" {
 		t.Errorf("the name is %+v", v)
 	}
 	w.set(append(objects, gatewayAt("main", "", anyHost), route("", "www.shop.test", "new.shop.test"))...)
 	w.wantNames(t, "all status is lost", www)
 	w.set(objects...)
-	w.cluster.noGateways = true
+	w.cluster.unread = map[part]bool{{kind: gatewayLabel}: true, {kind: httpRouteLabel}: true}
 	w.wantNames(t, "Gateways cannot be read", www)
 	w.set(append(objects, gatewayAt("main", "10.0.0.1", anyHost), route("False", "www.shop.test"))...)
 	w.wantNames(t, "refused from now on")
@@ -397,7 +403,7 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 		testhelp.Until(t, "everything was read", func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			return s.status.Connected && allSynced(s.run.gateways) && allSynced(s.run.routes)
+			return s.status.Connected && len(s.run.unread()) == 0
 		})
 	}
 	if log.String()+deniedLog.String() != "" {

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -36,14 +37,43 @@ var neededByNodes = []port{
 	{corev1.ProtocolTCP, 2380},
 }
 
-// claim is a Service with the addresses on which it has a port.
-type claim struct {
-	service   objectKey
-	addresses []netip.Addr // sorted
+// portAt is a port at one address.
+type portAt struct {
+	port
+	address netip.Addr
 }
 
-// guard removes the addresses that a Service must not get: kube-proxy takes its ports from everybody else there, and reports nothing. Older Services
-// come first.
+// reservePorts lets Services keep their ports at the addresses that they have: those that rota gave them, and then those in their status.
+func (t *translation) reservePorts(services []*corev1.Service) {
+	for _, s := range services {
+		if old := t.before[serviceName(t.source, s.Namespace, s.Name)]; old != nil && takes(t.source, s) {
+			for i := range old.Endpoints {
+				t.takePorts(s, old.Endpoints[i].Address)
+			}
+		}
+	}
+	for _, s := range services {
+		for _, a := range statusAddresses(s) {
+			t.takePorts(s, a)
+		}
+	}
+}
+
+// takePorts gives a Service all its ports at an address. If another one has one of them, it gives none, and returns that port and false.
+func (t *translation) takePorts(s *corev1.Service, a netip.Addr) (portAt, bool) {
+	k := keyOf(s)
+	for _, p := range s.Spec.Ports {
+		if other, taken := t.ports[portAt{portOf(p), a}]; taken && other != k {
+			return portAt{portOf(p), a}, false
+		}
+	}
+	for _, p := range s.Spec.Ports {
+		t.ports[portAt{portOf(p), a}] = k
+	}
+	return portAt{}, true
+}
+
+// guard removes the addresses that a Service must not get: kube-proxy takes its ports from everybody else there, and reports nothing.
 func (t *translation) guard(s *corev1.Service, endpoints []rota.Endpoint) []rota.Endpoint {
 	for _, x := range s.Spec.Ports {
 		if p := portOf(x); slices.Contains(neededByNodes, p) && !slices.Contains(t.source.NodePorts, p.number) {
@@ -51,32 +81,16 @@ func (t *translation) guard(s *corev1.Service, endpoints []rota.Endpoint) []rota
 			return []rota.Endpoint{}
 		}
 	}
-	for _, x := range s.Spec.Ports {
-		p := portOf(x)
-		for _, other := range t.ports[p] {
-			var taken []string
-			endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e rota.Endpoint) bool {
-				_, found := slices.BinarySearchFunc(other.addresses, e.Address, netip.Addr.Compare)
-				if found {
-					taken = append(taken, e.Address.String())
-				}
-				return found
-			})
-			if len(taken) > 0 {
-				t.notice(s, "PortTaken", "the Service does not get %s, because port %d/%s there belongs to %s, which is older", strings.Join(taken[:min(len(taken), 5)], ", "), p.number, p.protocol, other.service)
-			}
+	var taken []string
+	endpoints = slices.DeleteFunc(endpoints, func(e rota.Endpoint) bool {
+		p, ok := t.takePorts(s, e.Address)
+		if !ok && len(taken) < 5 {
+			taken = append(taken, fmt.Sprintf("port %d/%s at %s belongs to %s", p.number, p.protocol, p.address, t.ports[p]))
 		}
-	}
-	if len(endpoints) == 0 {
-		return endpoints
-	}
-	mine := claim{service: keyOf(s)}
-	for _, e := range endpoints {
-		mine.addresses = append(mine.addresses, e.Address)
-	}
-	slices.SortFunc(mine.addresses, netip.Addr.Compare)
-	for _, x := range s.Spec.Ports {
-		t.ports[portOf(x)] = append(t.ports[portOf(x)], mine)
+		return !ok
+	})
+	if len(taken) > 0 {
+		t.notice(s, "PortTaken", "the Service does not get the addresses of all its nodes: %s. Use another port, or other nodes with the annotation %s.", strings.Join(taken, ", "), AnnotationNodes)
 	}
 	return endpoints
 }

@@ -15,26 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Annotations of rota.
-const (
-	// AnnotationStatusBy marks a Service whose status rota writes. It is set by the patch that writes the status, so that rota knows after a
-	// restart, and without its own data, that the addresses there are its own. Only its presence counts for that. The value says who wrote them,
-	// and differs after each write: see Statuses.
-	AnnotationStatusBy = "rota-dns.org/status-by"
-
-	AnnotationHostname = "rota-dns.org/hostname" // of Services and Ingresses: names, separated by commas
-	AnnotationTTL      = "rota-dns.org/ttl"      // seconds, or a duration such as 1m
-	AnnotationTarget   = "rota-dns.org/target"   // addresses instead of those of the nodes
-	AnnotationCheck    = "rota-dns.org/check"    // a URL with {} for the address, or none
-)
-
-// The same annotations of external-dns. Those of rota come first.
-const (
-	externalHostname = "external-dns.alpha.kubernetes.io/hostname"
-	externalTTL      = "external-dns.alpha.kubernetes.io/ttl"
-	externalTarget   = "external-dns.alpha.kubernetes.io/target"
-)
-
 // Options of a Source.
 type Options struct {
 	Source rota.KubernetesSource
@@ -43,18 +23,20 @@ type Options struct {
 	Before func() []rota.Service
 	// Apply adds the changes to rota's state. If it returns an error, the source reads Before again and repeats what is still missing.
 	Apply func(context.Context, rota.Discovered) error
+	// State returns rota's state, for the answers of names and for who else has them; nil: an empty one.
+	State func() *rota.State
 	// ParseCheck reads a check as in the configuration: a URL with {} for the address.
 	ParseCheck func(text string) (*rota.Check, error)
 
 	Client  API               // nil: that of Source.Kubeconfig
-	Dynamic dynamic.Interface // for Gateways, together with Client
+	Dynamic dynamic.Interface // for CRDs, together with Client
 }
 
 // Source watches a Kubernetes cluster. Its methods may be called at any time, also while Run does not run.
 type Source struct {
 	options Options
 	client  API
-	dynamic dynamic.Interface // nil: Gateways are not read
+	dynamic dynamic.Interface // nil: CRDs are not read
 	inside  bool              // the vantages are in the cluster
 
 	mu      sync.Mutex
@@ -73,6 +55,12 @@ func New(o Options) (*Source, error) {
 	if o.Source.Service.Safety.MaxChange == (rota.MaxChange{}) {
 		o.Source.Service.Safety.MaxChange = rota.DefaultMaxChange() // as rota's state does, which is compared with
 	}
+	if o.State == nil {
+		o.State = func() *rota.State { return &rota.State{} }
+	}
+	if o.Source.Inside == rota.InsideAuto && o.Source.Kubeconfig != "" && o.Source.SharesNames() {
+		o.Source.Inside = rota.InsideNo // one of several clusters: most vantages are elsewhere, and do not reach its private addresses
+	}
 	s := &Source{options: o, client: o.Client, dynamic: o.Dynamic, failing: map[string]metav1.StatusReason{}, status: Status{Source: o.Source.Name}}
 	s.inside = o.Source.Inside == rota.InsideYes || o.Source.Inside == rota.InsideAuto && runsInPod()
 	if s.client == nil {
@@ -87,7 +75,7 @@ func New(o Options) (*Source, error) {
 // Status says whether a source knows its cluster.
 type Status struct {
 	Source    string    `json:"source"`
-	Connected bool      `json:"connected"`       // everything was read, and is being watched; optionalKinds do not count
+	Connected bool      `json:"connected"`       // all Nodes, Services and EndpointSlices were read, and are being watched
 	Since     time.Time `json:"since,omitzero"`  // of Connected
 	Error     string    `json:"error,omitempty"` // the last one, also if it is over
 	ErrorAt   time.Time `json:"error_at,omitzero"`
@@ -97,16 +85,11 @@ type Status struct {
 	Notices   int       `json:"notices"`  // what people should know about objects of the cluster, such as refused annotations; each has an Event
 }
 
-// Kinds of objects that rota can do without.
+// Requests that no informer makes.
 const (
-	ingressKind = "Ingresses"
-	gatewayKind = "Gateways"
-	routeKind   = "HTTPRoutes"
-	eventKind   = "Events"
-	proxyKind   = "the ConfigMap of kube-proxy"
+	eventKind = "Events"
+	proxyKind = "the ConfigMap of kube-proxy"
 )
-
-var optionalKinds = []string{ingressKind, gatewayKind, routeKind, eventKind, proxyKind}
 
 // Status returns whether the source knows its cluster.
 func (s *Source) Status() Status {
@@ -117,13 +100,21 @@ func (s *Source) Status() Status {
 
 // connect sets Status.Connected. The caller holds s.mu.
 func (s *Source) connect() {
-	broken := false
-	for kind := range s.failing {
-		broken = broken || !slices.ContainsFunc(optionalKinds, func(x string) bool { return strings.HasPrefix(kind, x) }) // a namespace may follow
-	}
+	broken := s.run != nil && slices.ContainsFunc(s.run.informers, func(i informer) bool {
+		_, fails := s.failing[i.watcher.kind]
+		return fails && (i.part.kind == nodeLabel || i.part.kind == serviceLabel)
+	})
 	if now := s.run != nil && s.synced && !broken; now != s.status.Connected {
 		s.status.Connected, s.status.Since = now, time.Now()
 	}
+}
+
+// fails reports whether the last request for a kind of object has failed.
+func (s *Source) fails(kind string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, fails := s.failing[kind]
+	return fails
 }
 
 func (s *Source) setRun(r *run) {
@@ -172,6 +163,10 @@ func ipMode(s *rota.KubernetesSource, ipvs bool) rota.IPMode {
 
 // Event writes an Event about a service of this source, under any of its names. It does nothing while Run does not run.
 func (s *Source) Event(service rota.Name, reason, text string) {
+	s.event(service, corev1.EventTypeNormal, reason, text)
+}
+
+func (s *Source) event(service rota.Name, typ, reason, text string) {
 	s.mu.Lock()
 	r := s.run
 	s.mu.Unlock()
@@ -179,7 +174,7 @@ func (s *Source) Event(service rota.Name, reason, text string) {
 		return
 	}
 	if o := r.object(&s.options.Source, service); o != nil {
-		r.events.recorder.Event(o, corev1.EventTypeNormal, reason, text)
+		r.events.recorder.Event(o, typ, reason, text)
 	}
 }
 

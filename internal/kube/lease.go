@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -17,16 +18,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
-)
 
-// Times of the Lease. When a leader dies, another replica has the Lease after 15 seconds at most: it asks every 1 to 2.2 seconds, and counts
-// LeaseDuration from the time when it saw the last renewal. So the next leader has five seconds left to write within 20 seconds.
-const (
-	LeaseDuration = 10 * time.Second // others take the Lease if it was not renewed for this long
-	RenewDeadline = 7 * time.Second  // a leader that could not renew it for this long stops leading
-	RetryPeriod   = time.Second
-
-	leaseTimeout = 3 * time.Second // of one request, so that one lost packet does not cost the Lease
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // ErrNotLeader means that this process does not hold the Lease any more.
@@ -34,10 +27,11 @@ var ErrNotLeader = errors.New("this replica does not hold the Lease any more")
 
 // ElectionOptions are the settings of an Election.
 type ElectionOptions struct {
-	Client    API    // nil: one for the account of the pod, as with Connect
-	Namespace string // of the Lease; empty: that of the pod, or of the kubeconfig
-	Name      string // of the Lease
-	Node      string // name of this process, for people
+	Client    API              // nil: one for the account of the pod, as with Connect
+	Namespace string           // of the Lease; empty: that of the pod, or of the kubeconfig
+	Name      string           // of the Lease
+	Node      string           // name of this process, for people
+	Timing    rota.LeaseTiming // the zero value: the default
 	Log       *slog.Logger
 }
 
@@ -46,6 +40,7 @@ type Election struct {
 	client          API
 	namespace, name string
 	identity        string // differs at each start of the process
+	timing          rota.LeaseTiming
 	log             *slog.Logger
 
 	mu     sync.Mutex // guards the fields below
@@ -69,9 +64,12 @@ func NewElection(o ElectionOptions) (*Election, error) {
 	}
 	return &Election{
 		client: o.Client, namespace: o.Namespace, name: o.Name, identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
-		log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
+		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil
 }
+
+// requestTimeout limits one request, so that one lost packet does not cost the Lease.
+func (e *Election) requestTimeout() time.Duration { return e.timing.RenewDeadline / 2 }
 
 // Lease returns NAMESPACE/NAME of the Lease.
 func (e *Election) Lease() string { return e.namespace + "/" + e.name }
@@ -128,7 +126,7 @@ func (e *Election) Wait(ctx context.Context) (*Leadership, error) {
 	l.Context, l.end = context.WithCancel(context.WithoutCancel(ctx))
 	l.lock = &leaseLock{election: e, renewed: l.extend}
 	for !l.lock.take(ctx) {
-		if !sleep(ctx, RetryPeriod+rand.N(RetryPeriod*6/5)) {
+		if !sleep(ctx, e.timing.RetryPeriod*4/5+rand.N(e.timing.RetryPeriod/5)) {
 			break
 		}
 	}
@@ -155,7 +153,7 @@ func (e *Election) Wait(ctx context.Context) (*Leadership, error) {
 func (l *Leadership) extend(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = asked.Add(RenewDeadline)
+	l.until = asked.Add(l.lock.election.timing.RenewDeadline)
 	if l.timer != nil {
 		l.timer.Stop()
 	}
@@ -179,7 +177,7 @@ func (l *Leadership) Confirm(ctx context.Context) error {
 	if err := l.Held(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.lock.election.requestTimeout())
 	defer cancel()
 	e := l.lock.election
 	lease, err := e.client.Leases(e.namespace).Get(ctx, e.name, metav1.GetOptions{})
@@ -202,7 +200,7 @@ func (l *Leadership) Release() {
 		l.timer.Stop()
 	}
 	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l), leaseTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l), l.lock.election.requestTimeout())
 	defer cancel()
 	for l.lock.read(ctx) == nil && l.lock.mine() { // without an answer the Lease runs out by itself
 		now, next := metav1.NowMicro(), l.lock.lease.Spec
@@ -241,9 +239,9 @@ func (l *leaseLock) take(ctx context.Context) bool {
 	valid := time.Duration(0)
 	switch {
 	case l.lease == nil: // if somebody has deleted it, the leader makes it again
-		valid = LeaseDuration
+		valid = l.election.timing.Duration
 	case l.holder() != "" && !l.mine():
-		valid = LeaseDuration
+		valid = l.election.timing.Duration
 		if d := l.lease.Spec.LeaseDurationSeconds; d != nil {
 			valid = time.Duration(*d) * time.Second
 		}
@@ -256,13 +254,15 @@ func (l *leaseLock) take(ctx context.Context) bool {
 
 // renew renews the Lease until ctx ends, another process has it, or it could not be renewed for RenewDeadline.
 func (l *leaseLock) renew(ctx context.Context) {
-	for last := time.Now(); sleep(ctx, RetryPeriod); {
+	tick := time.NewTicker(l.election.timing.RetryPeriod)
+	defer tick.Stop()
+	for last := time.Now(); sleepUntil(ctx, tick.C); {
 		if l.write(ctx, l.next()) == nil {
 			last = time.Now()
 			continue
 		}
 		// Somebody may have changed a label, or deleted the Lease.
-		if l.read(ctx) == nil && l.lease != nil && !l.mine() || time.Since(last) >= RenewDeadline {
+		if l.read(ctx) == nil && l.lease != nil && !l.mine() || time.Since(last) >= l.election.timing.RenewDeadline {
 			return
 		}
 	}
@@ -272,7 +272,7 @@ func (l *leaseLock) renew(ctx context.Context) {
 func (l *leaseLock) next() coordinationv1.LeaseSpec {
 	now := metav1.NowMicro()
 	out := coordinationv1.LeaseSpec{
-		HolderIdentity: &l.election.identity, LeaseDurationSeconds: new(int32(LeaseDuration / time.Second)), AcquireTime: &now, RenewTime: &now, LeaseTransitions: new(int32),
+		HolderIdentity: &l.election.identity, LeaseDurationSeconds: new(int32(math.Ceil(l.election.timing.Duration.Seconds()))), AcquireTime: &now, RenewTime: &now, LeaseTransitions: new(int32),
 	}
 	if l.lease == nil {
 		return out
@@ -290,7 +290,7 @@ func (l *leaseLock) next() coordinationv1.LeaseSpec {
 
 // read reads the Lease. That there is none is not an error.
 func (l *leaseLock) read(ctx context.Context) error {
-	within, cancel := context.WithTimeout(ctx, leaseTimeout)
+	within, cancel := context.WithTimeout(ctx, l.election.requestTimeout())
 	defer cancel()
 	is, err := l.election.client.Leases(l.election.namespace).Get(within, l.election.name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -313,7 +313,7 @@ func (l *leaseLock) read(ctx context.Context) error {
 
 // write creates or replaces the Lease. It fails if the Lease has changed since it was read or written last.
 func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) error {
-	within, cancel := context.WithTimeout(ctx, leaseTimeout)
+	within, cancel := context.WithTimeout(ctx, l.election.requestTimeout())
 	defer cancel()
 	asked, leases := time.Now(), l.election.client.Leases(l.election.namespace)
 	var is *coordinationv1.Lease

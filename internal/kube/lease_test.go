@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes/fake"
 	ktesting "k8s.io/client-go/testing"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // replicas are processes with the same Lease. Each has its own client, so that it can be cut off.
@@ -82,7 +84,7 @@ func mustWait(t *testing.T, e *Election) *Leadership {
 	return l
 }
 
-// When the leader is cut off from the API server, it stops before another one leads, and the next leads within 15 seconds.
+// When the leader is cut off from the API server, it stops before another one leads, and the next leads within 17 seconds.
 func TestLeaderCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t)
@@ -101,12 +103,12 @@ func TestLeaderCutOff(t *testing.T) {
 			stopped <- time.Since(cut)
 		}()
 		second := mustWait(t, b)
-		if took := time.Since(cut); took > 15*time.Second {
+		if took := time.Since(cut); took > 17*time.Second {
 			t.Errorf("the next leader came after %v", took)
 		}
 		select {
 		case after := <-stopped:
-			if after > RenewDeadline || first.Held() == nil {
+			if after > rota.DefaultLeaseTiming().RenewDeadline || first.Held() == nil {
 				t.Errorf("the first leader stopped after %v; held: %v", after, first.Held())
 			}
 		default:
@@ -206,16 +208,16 @@ func TestRenewalDoesNotTakeTheLease(t *testing.T) {
 // Held must not need a timer: after a long stop of the process, other goroutines may run before the one that ends the leadership.
 func TestHeldWithoutTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Leadership{}
+		l := &Leadership{lock: &leaseLock{election: &Election{timing: rota.DefaultLeaseTiming()}}}
 		l.Context, l.end = context.WithCancel(t.Context())
 		l.extend(time.Now())
 		if err := l.Held(); err != nil {
 			t.Fatal(err)
 		}
 		l.timer.Stop()
-		time.Sleep(RenewDeadline)
+		time.Sleep(rota.DefaultLeaseTiming().RenewDeadline)
 		if l.Held() == nil || l.Err() == nil {
-			t.Errorf("held after %v without a renewal", RenewDeadline)
+			t.Errorf("held after %v without a renewal", rota.DefaultLeaseTiming().RenewDeadline)
 		}
 	})
 }
@@ -276,5 +278,28 @@ func TestStateObject(t *testing.T) {
 		}
 		first.Release()
 		second.Release()
+	})
+}
+
+// With its defaults client-go goes on leading if each answer takes 5 seconds, or none comes for 10.
+func TestSlowAPIServerKeepsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newReplicas(t)
+		c := r.client()
+		var delay atomic.Int64
+		c.PrependReactor("*", "*", func(ktesting.Action) (bool, runtime.Object, error) {
+			time.Sleep(time.Duration(delay.Load()))
+			return false, nil, nil
+		})
+		l := mustWait(t, r.election("pod-a", c))
+		defer l.Release()
+		c.cutOff(true)
+		time.Sleep(10 * time.Second)
+		c.cutOff(false)
+		time.Sleep(time.Minute)
+		delay.Store(int64(5 * time.Second))
+		if time.Sleep(time.Minute); l.Held() != nil {
+			t.Error("the Lease is lost")
+		}
 	})
 }

@@ -1,30 +1,22 @@
 package kube
 
 import (
+	"cmp"
 	"fmt"
 	"math"
-	"net/netip"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // maxHostnames limits how many names one object may ask for.
 const maxHostnames = 100
-
-// either returns the value of rota's annotation, or else that of external-dns, with the key that has it.
-func either(o *metav1.ObjectMeta, own, external string) (key, value string) {
-	if v, ok := o.Annotations[own]; ok {
-		return own, strings.TrimSpace(v)
-	}
-	return external, strings.TrimSpace(o.Annotations[external])
-}
 
 // templateNames returns the names that the configuration gives a Service of type LoadBalancer.
 func (t *translation) templateNames(o object) []rota.Name {
@@ -40,19 +32,57 @@ func (t *translation) templateNames(o object) []rota.Name {
 	return out
 }
 
-// hostnames returns the names that an object asks for and may have. If one is refused, the old names of the object stay, because it may replace
-// one of them.
-func (t *translation) hostnames(o object, meta *metav1.ObjectMeta, more ...string) []rota.Name {
-	key, value := either(meta, AnnotationHostname, externalHostname)
-	asked := append(words(value), more...)
+// mayAsk reports whether an object that asks for names passes the filters, and tells it what has no effect.
+func (t *translation) mayAsk(o object) bool {
+	if why := t.filteredOut(o); why != "" {
+		t.inform(o, "NotSelected", "discover %q gives it no names, because %s", t.source.Name, why)
+		return false
+	}
+	t.noticeIgnored(o)
+	return true
+}
+
+// hostnames returns the names that an object asks for and may have: those of its annotation, and the hosts of its spec. If one of the annotation is
+// refused, the old names of the object stay, because it may replace one of them.
+func (t *translation) hostnames(o object, hosts ...string) []rota.Name {
+	key, value := t.annotation(o, AnnotationHostname)
+	hosts = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(hosts))), func(h string) bool { return h == "" })
+	if value == "" && len(hosts) == 0 || !t.mayAsk(o) {
+		return nil
+	}
+	from := ""
+	switch o.(type) {
+	case *networkingv1.Ingress:
+		_, from = t.external(o, "ingress-hostname-source")
+	case *gatewayRoute:
+		_, from = t.external(o, "gateway-hostname-source")
+	}
+	switch strings.ToLower(from) {
+	case "":
+	case "annotation-only":
+		hosts = nil
+	case "defined-hosts-only":
+		value = ""
+	default:
+		t.notice(o, "BadHostname", "the hostname source %q is refused: want annotation-only or defined-hosts-only. Names that were published before stay.", short(from))
+		return t.allowedBefore(o)
+	}
+	asked := words(value)
+	for _, h := range hosts {
+		if _, err := t.hostname(h, o.GetNamespace()); err != nil { // many have names that others publish
+			t.inform(o, "HostNotAllowed", "%v", err)
+		} else {
+			asked = append(asked, h)
+		}
+	}
 	var out []rota.Name
 	refused := false
 	if len(value) > maxAnnotation || len(asked) > maxHostnames {
-		t.notice(o, "BadHostname", "annotation %s is refused: want at most %d names in %d bytes", key, maxHostnames, maxAnnotation)
+		t.notice(o, "BadHostname", "its names are refused: want at most %d, and at most %d bytes in annotation %s", maxHostnames, maxAnnotation, cmp.Or(key, AnnotationHostname))
 		refused, asked = true, nil
 	}
 	for _, s := range asked {
-		n, err := t.hostname(s, meta.Namespace)
+		n, err := t.hostname(s, o.GetNamespace())
 		if err != nil {
 			refused = true
 			t.notice(o, "BadHostname", "%v. Names that were published before stay.", err)
@@ -61,17 +91,18 @@ func (t *translation) hostnames(o object, meta *metav1.ObjectMeta, more ...strin
 		out = append(out, n)
 	}
 	if refused {
-		for _, n := range t.oldNames[keyOf(o)] {
-			if t.allowed(n, meta.Namespace) {
-				out = append(out, n)
-			}
-		}
+		out = append(out, t.allowedBefore(o)...)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-func (t *translation) hostname(s, namespace string) (rota.Name, error) {
+// allowedBefore returns the old names of an object that it may still have.
+func (t *translation) allowedBefore(o object) []rota.Name {
+	return slices.DeleteFunc(slices.Clone(t.oldNames[keyOf(o)]), func(n rota.Name) bool { return !t.allowed(n, o.GetNamespace()) })
+}
+
+func parseHostname(s string) (rota.Name, error) {
 	n, err := rota.ParseName(s)
 	if err != nil {
 		return "", fmt.Errorf("host name %q is refused: %w", short(s), err)
@@ -79,6 +110,15 @@ func (t *translation) hostname(s, namespace string) (rota.Name, error) {
 	host := strings.TrimPrefix(string(n), "*.")
 	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" || n.Labels() < 2 {
 		return "", fmt.Errorf("host name %q is refused: want letters, digits and hyphens between dots", short(s))
+	}
+	return n, nil
+}
+
+// hostname reads a name that a namespace asks for.
+func (t *translation) hostname(s, namespace string) (rota.Name, error) {
+	n, err := parseHostname(s)
+	if err != nil {
+		return "", err
 	}
 	if !t.allowed(n, namespace) {
 		return "", fmt.Errorf("host name %s is refused: namespace %s may not have it; `hostnames:` of the source says who may have which names", short(n.Short()), namespace)
@@ -88,18 +128,25 @@ func (t *translation) hostname(s, namespace string) (rota.Name, error) {
 
 // allowed reports whether the configuration lets a namespace have a name.
 func (t *translation) allowed(n rota.Name, namespace string) bool {
-	return slices.ContainsFunc(t.source.Hostnames, func(g rota.NameGrant) bool {
-		who := len(g.Namespaces) == 0 || slices.ContainsFunc(g.Namespaces, func(p string) bool {
-			ok, err := path.Match(p, namespace)
-			return err == nil && ok
-		})
-		return who && slices.ContainsFunc(g.Domains, n.In)
+	return slices.ContainsFunc(t.source.Hostnames, func(g rota.NameGrant) bool { return grants(g, n, namespace) })
+}
+
+// isShared reports whether the configuration lets a namespace share a name.
+func (t *translation) isShared(n rota.Name, namespace string) bool {
+	return slices.ContainsFunc(t.source.Hostnames, func(g rota.NameGrant) bool { return g.Shared && grants(g, n, namespace) })
+}
+
+func grants(g rota.NameGrant, n rota.Name, namespace string) bool {
+	who := len(g.Namespaces) == 0 || slices.ContainsFunc(g.Namespaces, func(p string) bool {
+		ok, err := path.Match(p, namespace)
+		return err == nil && ok
 	})
+	return who && slices.ContainsFunc(g.Domains, n.In)
 }
 
 // ttl returns the TTL that an object asks for, in seconds.
-func (t *translation) ttl(o object, meta *metav1.ObjectMeta, names []rota.Name) uint32 {
-	key, value := either(meta, AnnotationTTL, externalTTL)
+func (t *translation) ttl(o object, names []rota.Name) uint32 {
+	key, value := t.annotation(o, AnnotationTTL)
 	if value == "" {
 		return t.source.Service.TTL
 	}
@@ -119,36 +166,4 @@ func (t *translation) ttl(o object, meta *metav1.ObjectMeta, names []rota.Name) 
 		}
 	}
 	return t.source.Service.TTL
-}
-
-// targets returns the addresses that an object names instead of those of the nodes. ok is false if it names none.
-func (t *translation) targets(o object, meta *metav1.ObjectMeta, names []rota.Name) (out []serving, ok bool) {
-	key, value := either(meta, AnnotationTarget, externalTarget)
-	if value == "" {
-		return nil, false
-	}
-	var err error
-	for _, s := range words(value) {
-		var a netip.Addr
-		if a, err = parseAddress(s); err != nil {
-			break
-		}
-		out = append(out, serving{address: a, labels: t.source.Endpoint.Labels})
-	}
-	if err == nil && len(out) > 0 && len(value) <= maxAnnotation {
-		return sorted(out), true
-	}
-	if err == nil {
-		err = fmt.Errorf("want addresses, at most %d bytes", maxAnnotation)
-	}
-	t.notice(o, "BadTarget", "annotation %s is refused: %v. The addresses stay as they were.", key, err)
-	for _, n := range names {
-		if old := t.before[n]; old != nil && old.SameAs == "" && len(old.Endpoints) > 0 {
-			for _, e := range old.Endpoints {
-				out = append(out, serving{address: e.Address, labels: t.source.Endpoint.Labels})
-			}
-			return out, true
-		}
-	}
-	return nil, false
 }

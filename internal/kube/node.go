@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -24,13 +25,16 @@ const (
 
 // node is a machine of the cluster.
 type node struct {
-	name      string
-	labels    map[string]string // of its endpoints
-	addresses families          // that are published
-	inside    families          // that other machines of the cluster use
-	own       []netip.Addr      // that Kubernetes knows
-	all       []netip.Addr      // these and those of annotations
-	ready     bool
+	name       string
+	labels     map[string]string // of its endpoints
+	addresses  families          // that are published
+	inside     families          // that other machines of the cluster use
+	own        []netip.Addr      // that Kubernetes knows
+	all        []netip.Addr      // these and those of annotations
+	external   families          // its ExternalIPs
+	nodeLabels labels.Set
+	ready      bool
+	drained    bool
 
 	// barred says which decision of a person keeps the node out, leaving which of Kubernetes. A node that leaves stays if no other is there.
 	barred, leaving string
@@ -92,13 +96,14 @@ func short(s string) string {
 // readNodes finds the addresses of all nodes, and which nodes may be published.
 func (t *translation) readNodes() {
 	for _, o := range t.cluster.nodes {
-		n := &node{name: o.Name, labels: map[string]string{}}
+		n := &node{name: o.Name, nodeLabels: o.Labels, drained: t.isDrained(o), labels: map[string]string{}}
 		maps.Copy(n.labels, t.source.Endpoint.Labels)
 		n.labels[nodeLabel] = o.Name
 		for _, c := range o.Status.Conditions {
 			n.ready = n.ready || c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 		}
 		n.barred, n.leaving = t.keptOut(o)
+		t.anyNodeReady = t.anyNodeReady || n.ready && (t.source.ControlPlane || !inControlPlane(o))
 		for _, x := range o.Status.Addresses {
 			a, err := parseAddress(x.Address)
 			if err != nil {
@@ -107,6 +112,8 @@ func (t *translation) readNodes() {
 			n.all = append(n.all, a)
 			if x.Type == corev1.NodeInternalIP {
 				n.inside.add(a)
+			} else if x.Type == corev1.NodeExternalIP {
+				n.external.add(a)
 			}
 			if t.owner[a] == "" {
 				t.owner[a] = o.Name
@@ -199,23 +206,53 @@ func (t *translation) oldNodes() (map[string]families, map[string]map[string]str
 	return addresses, labels
 }
 
+func inControlPlane(o *corev1.Node) bool {
+	return labels.Set(o.Labels).Has(controlPlaneLabel) || labels.Set(o.Labels).Has(oldControlPlaneLabel)
+}
+
+func (t *translation) isDrained(o *corev1.Node) bool {
+	value, annotated := o.Annotations[AnnotationDrain]
+	return annotated && !strings.EqualFold(strings.TrimSpace(value), "false") || o.Spec.Unschedulable && t.source.DrainCordoned
+}
+
+// nodeOf returns the node whose address an endpoint has, or nil.
+func (t *translation) nodeOf(e *rota.Endpoint) *node {
+	if e.Labels[podLabel] != "" {
+		return nil
+	}
+	return t.nodes[e.Labels[nodeLabel]]
+}
+
+// markNodes gives the endpoints of a Service the conditions of their nodes.
+func (t *translation) markNodes(s *corev1.Service, endpoints []rota.Endpoint) {
+	for i := range endpoints {
+		e := &endpoints[i]
+		if n := t.nodes[e.Labels[nodeLabel]]; n != nil {
+			e.Conditions.Draining = e.Conditions.Draining || n.drained
+			if e.Conditions.Lost = !n.ready; e.Conditions.Lost {
+				e.Checks = t.checksOfLost(s, e)
+			}
+		}
+	}
+}
+
 // keptOut says why a node must not be published.
 func (t *translation) keptOut(o *corev1.Node) (barred, leaving string) {
-	_, controlPlane := o.Labels[controlPlaneLabel]
-	_, old := o.Labels[oldControlPlaneLabel]
 	exclude, excluded := o.Labels[corev1.LabelNodeExcludeBalancers]
 	if stays, err := strconv.ParseBool(exclude); err == nil && !stays {
 		excluded = false
 	}
 	// kubeadm and Talos give all nodes of the control plane this label, without a value. With one, a person has set it.
-	if (controlPlane || old) && exclude == "" {
+	if inControlPlane(o) && exclude == "" {
 		excluded = false
 	}
 	switch {
 	case excluded:
 		barred = "has the label " + corev1.LabelNodeExcludeBalancers
-	case (controlPlane || old) && !t.source.ControlPlane:
+	case inControlPlane(o) && !t.source.ControlPlane:
 		barred = "belongs to the control plane, which `control_plane: true` allows"
+	case !t.selectors.nodes.Matches(labels.Set(o.Labels)):
+		barred = "does not match the selector of `nodes:`"
 	}
 	switch {
 	case o.DeletionTimestamp != nil:
@@ -241,11 +278,11 @@ func sorted(all []serving) []serving {
 
 // at returns the addresses of nodes, sorted, and each once. Vantages in the cluster ask the addresses that are used there. So do others for an address
 // that only an annotation names: it may lead through a router that does not pass it on to them.
-func (t *translation) at(nodes []*node, of []corev1.IPFamily) []serving {
+func (t *translation) at(nodes []*node, of []corev1.IPFamily, address func(*node, corev1.IPFamily) netip.Addr) []serving {
 	out := make([]serving, 0, len(nodes)*len(of))
 	for _, n := range nodes {
 		for _, family := range of {
-			a := n.addresses.of(family)
+			a := address(n, family)
 			if !a.IsValid() {
 				continue
 			}

@@ -3,8 +3,10 @@ package kube
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -68,6 +70,17 @@ func surelyOurs(s *corev1.Service) bool {
 	return s.Annotations[AnnotationStatusBy] != "" || s.Spec.LoadBalancerClass != nil || len(s.Status.LoadBalancer.Ingress) == 0
 }
 
+// overwritten reports whether somebody else has written addresses into the status of a Service, and nobody but rota has set AnnotationStatusBy. Then
+// that annotation is about former addresses. The API server notes who has changed each field last.
+func overwritten(s *corev1.Service) bool {
+	byOther := func(field string) bool {
+		return slices.ContainsFunc(s.ManagedFields, func(m metav1.ManagedFieldsEntry) bool {
+			return m.Manager != fieldManager && m.FieldsV1 != nil && strings.Contains(m.FieldsV1.GetRawString(), `"f:`+field+`":`)
+		})
+	}
+	return byOther(`loadBalancer":{"f:ingress`) && !byOther(AnnotationStatusBy)
+}
+
 func onlyKnown(s *corev1.Service, known func(netip.Addr) bool) bool {
 	return !slices.ContainsFunc(s.Status.LoadBalancer.Ingress, func(x corev1.LoadBalancerIngress) bool {
 		a, err := netip.ParseAddr(x.IP)
@@ -85,7 +98,8 @@ func (s *Source) mayReplace(o *corev1.Service) bool {
 		return true
 	}
 	known := map[netip.Addr]bool{}
-	for _, n := range objects[*corev1.Node](r.nodes) {
+	for _, o := range r.nodes.List() {
+		n := o.(*corev1.Node)
 		var all []string
 		for _, x := range n.Status.Addresses {
 			all = append(all, x.Address)

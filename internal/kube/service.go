@@ -1,73 +1,147 @@
 package kube
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
-// service adds the services for a Service.
+// namedService is a Service with the endpoints of its DNS names.
+type namedService struct {
+	service     *corev1.Service
+	endpoints   []rota.Endpoint
+	index       int  // of its own service in translation.out
+	needsStatus bool // an address works only while rota has it in the status
+}
+
+// service adds the service of a Service, and claims its names.
 func (t *translation) service(s *corev1.Service) {
 	managed := s.Spec.Type == corev1.ServiceTypeLoadBalancer && t.managed(s)
-	names := t.hostnames(s, &s.ObjectMeta)
+	names := t.hostnames(s)
 	if takes(t.source, s) {
 		names = append(names, t.templateNames(s)...)
 	}
 	if !managed && len(names) == 0 {
 		return
 	}
+	if managed && s.Spec.LoadBalancerIP != "" {
+		t.notice(s, "LoadBalancerIPIgnored", "spec.loadBalancerIP has no effect: the Service gets the addresses of nodes. Choose those with the annotation %s.", AnnotationNodes)
+	}
+	to, elsewhere := targets{}, false
+	if len(names) > 0 {
+		to, elsewhere = t.annotatedTargets(s)
+	}
+	if !elsewhere && !managed {
+		to = t.targetsOfOthers(s)
+		elsewhere = len(to.hosts) > 0
+	}
+	var c claim
+	if managed || !elsewhere {
+		own := t.addService(s, managed, hostOf(names))
+		if own == nil {
+			return
+		}
+		c = t.claimOfService(own)
+	}
+	if elsewhere {
+		c = t.claimOfTargets(to, t.checksOf(s, hostOf(names), nil, false))
+	}
+	c.service.TTL, c.backends = t.ttl(s, names), []backend{{service: keyOf(s)}}
+	for _, n := range names {
+		t.claim(s, n, c)
+	}
+}
+
+// targetsOfOthers returns where another controller serves a Service of type LoadBalancer. As in external-dns, spec.externalIPs come before the status.
+func (t *translation) targetsOfOthers(s *corev1.Service) targets {
+	if s.Spec.Type != corev1.ServiceTypeLoadBalancer {
+		return targets{}
+	}
+	if len(s.Spec.ExternalIPs) > 0 && t.namedForExternalDNS(s) {
+		return t.statusTargets(slices.Clone(s.Spec.ExternalIPs))
+	}
+	var status []string
+	for _, x := range s.Status.LoadBalancer.Ingress {
+		status = append(status, cmp.Or(x.IP, x.Hostname))
+	}
+	return t.statusTargets(status)
+}
+
+// namedForExternalDNS reports whether a Service has its names from an annotation of external-dns.
+func (t *translation) namedForExternalDNS(s *corev1.Service) bool {
+	key, value := t.annotation(s, AnnotationHostname)
+	return key != AnnotationHostname && value != ""
+}
+
+// claimOfService returns a claim for a name with the addresses of a Service.
+func (t *translation) claimOfService(s *namedService) claim {
+	c := claim{service: t.source.Service}
+	c.service.SameAs, c.service.Endpoints = t.out[s.index].Name, s.endpoints
+	return c
+}
+
+// addService adds the service that stands for a Service, such as web.default.kubernetes. host is the name that checks ask for. It returns nil if the
+// Service can have no addresses.
+func (t *translation) addService(s *corev1.Service, managed bool, host string) *namedService {
 	v := t.source.Service
 	v.Name, v.Zone, v.Publish, v.Labels = serviceName(t.source, s.Namespace, s.Name), zone(t.source), nil, t.labels(keyOf(s))
 	if managed {
 		v.Publish = t.source.StatusPublish
 	}
-	old := t.before[v.Name]
-	nameChecks := t.checksOf(s, hostOf(names), t.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
+	old := cmp.Or(t.before[v.Name], &rota.Service{})
+	nameChecks := t.checksOf(s, host, t.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
 	checks := nameChecks
 	if managed && !t.proxy && !t.cluster.inside {
 		if checks = t.withoutStatus(s, nameChecks); !t.choseChecks(s) {
 			nameChecks = checks
 		}
 	}
-	if old != nil && len(old.Endpoints) > 0 {
+	if len(old.Endpoints) > 0 {
 		checks = reuse(old.Endpoints[0].Checks, checks)
 	}
+	told := len(t.notices)
 	at, ok := t.servingOf(s, managed, len(checks) > 0)
 	if !ok {
-		return
+		return nil
 	}
-	v.Endpoints = t.endpoints(at, checks)
-	if len(at) == 0 {
+	own := &namedService{service: s, index: len(t.out), needsStatus: managed && !t.proxy && len(v.Publish) > 0}
+	if v.Endpoints = t.endpoints(at, checks); len(at) == 0 {
 		v.Endpoints = t.keep(s, old, checks)
+	} else if own.needsStatus && old.RemovalDelay > 0 {
+		v.Endpoints = t.withFormer(s, v.Endpoints, old, checks)
 	}
 	if managed && !t.proxy {
 		v.Endpoints = t.guard(s, v.Endpoints)
 	}
-	if old != nil {
-		v.Endpoints = reuse(old.Endpoints, v.Endpoints)
+	if len(v.Endpoints) == 0 && len(t.notices) == told {
+		t.notice(s, "NoAddress", "the Service has no address, because %s", t.whyNoAddress(s, managed))
 	}
-	t.out = append(t.out, v)
+	t.markNodes(s, v.Endpoints)
 
-	name := v
+	own.endpoints = slices.Clone(v.Endpoints)
 	if !reflect.DeepEqual(checks, nameChecks) {
-		name.Endpoints = slices.Clone(v.Endpoints)
-		for i := range name.Endpoints {
-			if !name.Endpoints[i].Monitor.IsValid() { // kube-proxy opens the port at the address itself, not where it is checked
-				name.Endpoints[i].Checks = nameChecks
+		for i := range own.endpoints {
+			if e := &own.endpoints[i]; !e.Monitor.IsValid() { // kube-proxy opens the port at the address itself, not where it is checked
+				e.Checks = nameChecks
 			}
 		}
 	}
-	t.served = append(t.served, namedService{v.Name, name.Endpoints, s})
-	name.TTL, name.SameAs = t.ttl(s, &s.ObjectMeta, names), v.Name
-	if len(names) > 0 {
-		if at, ok := t.targets(s, &s.ObjectMeta, names); ok {
-			name.Endpoints, name.SameAs = t.endpoints(at, t.checksOf(s, hostOf(names), nil, false)), ""
+	if own.needsStatus {
+		t.markPending(s, own.endpoints)
+	}
+	v.Endpoints = reuse(old.Endpoints, v.Endpoints)
+	own.endpoints = reuse(v.Endpoints, own.endpoints)
+	t.out, t.served[v.Name] = append(t.out, v), own
+	for _, p := range s.Spec.Ports {
+		if isTCP(p) && s.Spec.Type == corev1.ServiceTypeLoadBalancer {
+			t.byTCPPort[uint16(p.Port)] = append(t.byTCPPort[uint16(p.Port)], own)
 		}
 	}
-	for _, n := range names {
-		t.addName(s, n, name)
-	}
+	return own
 }
 
 // reuse returns old if both are equal. Later comparisons of the same slice cost nothing.

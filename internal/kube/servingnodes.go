@@ -2,11 +2,14 @@ package kube
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -15,26 +18,82 @@ import (
 func (t *translation) servingOf(s *corev1.Service, managed, checked bool) ([]serving, bool) {
 	switch {
 	case managed, s.Spec.Type == corev1.ServiceTypeNodePort:
-		return t.at(t.nodesOf(s, checked), s.Spec.IPFamilies), true
-	case s.Spec.Type == corev1.ServiceTypeLoadBalancer: // of another controller
-		var out []serving
-		for _, x := range s.Status.LoadBalancer.Ingress {
-			if a, err := parseAddress(x.IP); err == nil {
-				out = append(out, serving{address: a, labels: t.source.Endpoint.Labels})
-			}
-		}
-		return sorted(out), true
+		return t.at(t.nodesOf(s, checked), s.Spec.IPFamilies, t.addressFor(s)), true
+	case s.Spec.Type == corev1.ServiceTypeLoadBalancer:
+		return t.targetsOfOthers(s).addresses, true
 	case s.Spec.ClusterIP == corev1.ClusterIPNone:
+		if key, _ := t.external(s, "endpoints-type"); key != "" && t.namedForExternalDNS(s) {
+			t.notice(s, "NotPublished", "the Service gets no DNS name: annotation %s asks for the addresses of nodes, and rota would publish those of the pods", key)
+			return nil, false
+		}
 		return t.pods(s, checked), true
 	}
 	t.notice(s, "NotPublished", "a Service of type %s gets no DNS name: want LoadBalancer, NodePort, or ClusterIP with `clusterIP: None`", s.Spec.Type)
 	return nil, false
 }
 
+// addressFor returns which address of a node a Service gets. For the type NodePort, external-dns has the annotation access; without it, that program
+// publishes no private IPv4 address if a node has a public one.
+func (t *translation) addressFor(s *corev1.Service) func(*node, corev1.IPFamily) netip.Addr {
+	access, onlyPublic := "", false
+	if s.Spec.Type == corev1.ServiceTypeNodePort {
+		_, access = t.external(s, "access")
+		for _, n := range t.nodes {
+			onlyPublic = onlyPublic || n.external.v4.IsValid() && n.external.v4 == n.addresses.v4
+		}
+		onlyPublic = onlyPublic && t.namedForExternalDNS(s)
+	}
+	return func(n *node, family corev1.IPFamily) netip.Addr {
+		switch a := n.addresses.of(family); {
+		case access == "private":
+			return n.inside.of(family)
+		case access == "public" && family == corev1.IPv6Protocol:
+			return cmp.Or(n.external.v6, n.inside.v6)
+		case access == "public", onlyPublic && a.Is4() && a == n.inside.v4:
+			return n.external.v4
+		default:
+			return a
+		}
+	}
+}
+
+// whyNoAddress says why a Service has no address, as the end of a sentence.
+func (t *translation) whyNoAddress(s *corev1.Service, managed bool) string {
+	switch {
+	case !managed && s.Spec.Type == corev1.ServiceTypeLoadBalancer:
+		return "its controller has written none into its status"
+	case s.Spec.ClusterIP == corev1.ClusterIPNone:
+		return "no pod is ready"
+	case len(t.nodesOf(s, false)) > 0:
+		return fmt.Sprintf("its nodes have no usable address for %v", s.Spec.IPFamilies)
+	}
+	return "no node has a ready pod. With `nodes: all-ready` and externalTrafficPolicy Cluster it needs none."
+}
+
+// poolOf returns which nodes a Service allows. If its selector is refused, these are the nodes that it had.
+func (t *translation) poolOf(s *corev1.Service) (allows func(*node) bool, err error) {
+	text := s.Annotations[AnnotationNodes]
+	selector, err := labels.Parse(text)
+	if len(text) > maxAnnotation {
+		err = fmt.Errorf("it is longer than %d bytes", maxAnnotation)
+	}
+	if err == nil {
+		return func(n *node) bool { return selector.Matches(n.nodeLabels) }, nil
+	}
+	old := t.before[serviceName(t.source, s.Namespace, s.Name)]
+	return func(n *node) bool {
+		return old != nil && slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return t.nodeOf(&e) == n })
+	}, err
+}
+
+func isTerminating(e *discoveryv1.Endpoint) bool {
+	return e.Conditions.Terminating != nil && *e.Conditions.Terminating
+}
+
 // usable reports whether an endpoint can get traffic. When a node is silent, Kubernetes declares its pods unready, though they may still serve.
 // Then the checks decide, if there are any.
 func (t *translation) usable(e *discoveryv1.Endpoint, checked bool) bool {
-	if c := e.Conditions; c.Terminating != nil && *c.Terminating {
+	if c := e.Conditions; isTerminating(e) {
 		return false
 	} else if c.Ready == nil || *c.Ready {
 		return true
@@ -63,7 +122,7 @@ func (t *translation) nodesOf(s *corev1.Service, checked bool) []*node {
 			}
 		}
 	}
-	if t.source.AllReadyNodes && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal && len(found) > 0 {
+	if t.source.AllReadyNodes && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
 		if old := t.before[serviceName(t.source, s.Namespace, s.Name)]; old != nil && checked {
 			for _, e := range old.Endpoints { // a node that is silent stays until the checks say more
 				if n := t.nodes[e.Labels[nodeLabel]]; n != nil {
@@ -78,9 +137,13 @@ func (t *translation) nodesOf(s *corev1.Service, checked bool) []*node {
 		}
 	}
 	slices.SortFunc(found, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
-	in := slices.DeleteFunc(slices.Clone(found), func(n *node) bool { return n.barred != "" || n.leaving != "" })
+	inPool, err := t.poolOf(s)
+	if err != nil {
+		t.notice(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, rota.CleanReason("%v", err))
+	}
+	in := slices.DeleteFunc(slices.Clone(found), func(n *node) bool { return n.barred != "" || n.leaving != "" || !inPool(n) })
 	if len(in) == 0 && len(found) > 0 {
-		t.notice(s, "NodesKeptOut", "all nodes with a ready pod are kept out: %s %s", found[0].name, cmp.Or(found[0].barred, found[0].leaving))
+		t.notice(s, "NodesKeptOut", "all nodes with a ready pod are kept out: %s %s", found[0].name, cmp.Or(found[0].barred, found[0].leaving, "does not match annotation "+AnnotationNodes))
 	}
 	return in
 }
@@ -92,12 +155,13 @@ func (t *translation) keep(s *corev1.Service, old *rota.Service, checks []rota.U
 		t.notice(s, "NoSelector", "the Service has no selector and no EndpointSlice, so no pod belongs to it")
 	}
 	out := []rota.Endpoint{}
-	if old == nil {
-		return out
-	}
+	inPool, _ := t.poolOf(s)
+	allOut := !slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return !e.Conditions.Draining && !e.Conditions.Unready })
 	for _, e := range old.Endpoints {
-		if n := t.nodes[e.Labels[nodeLabel]]; n == nil || n.barred == "" || e.Labels[podLabel] != "" {
-			e.Checks = checks
+		if n := t.nodeOf(&e); n == nil || n.barred == "" && inPool(n) {
+			if e.Checks = checks; allOut {
+				e.Conditions = rota.Conditions{}
+			}
 			out = append(out, e)
 		}
 	}

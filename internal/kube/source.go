@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"regexp"
-	"slices"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
@@ -34,7 +30,13 @@ const (
 
 // run is what a Source has while Run runs.
 type run struct {
-	services, slices, nodes, ingresses, gateways, routes []cache.SharedIndexInformer // one for each namespace that is watched
+	informers []informer
+	nodes     cache.Store
+	services  []cache.Store // one for each namespace that is watched
+
+	statusTimes statusTimes
+	recheck     <-chan time.Time // when to translate again without a change; nil: never
+	taken       map[rota.Name]rota.NameOwner
 
 	changed chan struct{} // gets a value after a change
 	ipvs    bool
@@ -57,7 +59,7 @@ func (r *run) object(source *rota.KubernetesSource, n rota.Name) runtime.Object 
 		return nil
 	}
 	for _, i := range r.services {
-		if o, found, err := i.GetStore().GetByKey(namespace + "/" + name); err == nil && found {
+		if o, found, err := i.GetByKey(namespace + "/" + name); err == nil && found {
 			return o.(*corev1.Service)
 		}
 	}
@@ -89,18 +91,17 @@ func (s *Source) Run(ctx context.Context, log *slog.Logger) error {
 	s.setRun(r)
 	defer s.setRun(nil)
 	defer r.events.stop()
-	var synced []cache.InformerSynced
-	for _, all := range [][]cache.SharedIndexInformer{r.services, r.slices, r.nodes, r.ingresses, r.gateways, r.routes} {
-		for _, i := range all {
-			informers.Go(func() { i.RunWithContext(ctx) })
-		}
+	for _, i := range r.informers {
+		informers.Go(func() { i.RunWithContext(ctx) })
+		informers.Go(func() { // an empty list calls no handler
+			select {
+			case <-i.HasSyncedChecker().Done():
+				r.wake()
+			case <-ctx.Done():
+			}
+		})
 	}
-	for _, all := range [][]cache.SharedIndexInformer{r.services, r.slices, r.nodes} {
-		for _, i := range all {
-			synced = append(synced, i.HasSynced)
-		}
-	}
-	if !cache.WaitForCacheSync(ctx.Done(), synced...) || !s.readProxyMode(ctx, r) {
+	if !cache.WaitForCacheSync(ctx.Done(), func() bool { return s.hasReadEnough(r) }) || !s.readProxyMode(ctx, r) {
 		return ctx.Err()
 	}
 	s.setSynced()
@@ -143,6 +144,10 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 				return ctx.Err()
 			}
 		case <-again:
+		case <-r.recheck:
+			if r.recheck = nil; again != nil && !sleepUntil(ctx, again) {
+				return ctx.Err()
+			}
 		case <-resync:
 			s.readProxyMode(ctx, r)
 			before = s.options.Before()
@@ -166,17 +171,13 @@ func sleepUntil(ctx context.Context, t <-chan time.Time) bool {
 
 // apply translates the objects of the cluster and applies the differences to before. It returns the services as they are now.
 func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]rota.Service, error) {
-	c := &cluster{
-		services: objects[*corev1.Service](r.services), slices: objects[*discoveryv1.EndpointSlice](r.slices), nodes: objects[*corev1.Node](r.nodes),
-		inside: s.inside, ipvs: r.ipvs,
-	}
-	if c.noIngresses = !allSynced(r.ingresses); !c.noIngresses {
-		c.ingresses = objects[*networkingv1.Ingress](r.ingresses)
-	}
-	if c.noGateways = !allSynced(r.gateways) || !allSynced(r.routes); !c.noGateways {
-		c.gateways, c.routes = objects[*gateway](r.gateways), objects[*httpRoute](r.routes)
-	}
+	c := r.objects()
+	c.inside, c.ipvs, c.taken, c.state = s.inside, r.ipvs, r.taken, s.options.State()
+	c.recent = r.statusTimes.update(c.services, time.Now())
 	now, notices := translate(&s.options.Source, s.options.ParseCheck, c, before)
+	if r.recheck == nil && (len(c.recent) > 0 || c.waits) {
+		r.recheck = time.After(proxySyncTime)
+	}
 	warnings := 0
 	for _, n := range notices {
 		if !n.normal {
@@ -190,72 +191,14 @@ func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]ro
 		if err := s.options.Apply(ctx, d); err != nil {
 			return nil, err
 		}
+		if warnings > 0 {
+			r.wake() // a port may be free now that another Service waits for
+		}
+	}
+	if r.taken = s.options.State().TakenNames(s.options.Source.Name); !maps.Equal(r.taken, c.taken) {
+		r.wake()
 	}
 	return now, nil
-}
-
-// allSynced reports whether informers have read everything.
-func allSynced(informers []cache.SharedIndexInformer) bool {
-	return !slices.ContainsFunc(informers, func(i cache.SharedIndexInformer) bool { return !i.HasSynced() })
-}
-
-// objects returns what informers know.
-func objects[T any](informers []cache.SharedIndexInformer) []T {
-	var out []T
-	for _, i := range informers {
-		for _, o := range i.GetStore().List() {
-			out = append(out, o.(T))
-		}
-	}
-	return out
-}
-
-// newRun makes the informers. They need the right to list and watch Services, EndpointSlices and Nodes, and for names of Ingresses and Gateways also these.
-func (s *Source) newRun(ctx context.Context) *run {
-	r := &run{changed: make(chan struct{}, 1), events: newEvents(ctx, s.client, s.report)}
-	trim := newTrimmer(s.options.Source.AddressAnnotations)
-	add := func(to *[]cache.SharedIndexInformer, w *watcher, example runtime.Object) {
-		w.resync, w.report = s.options.Source.Resync, s.report
-		i := cache.NewSharedIndexInformer(w.listerWatcher(), example, 0, nil)
-		w.known = func() int { return len(i.GetStore().ListKeys()) }
-		must(i.SetTransform(trim.trim))
-		must(i.SetWatchErrorHandlerWithContext(func(context.Context, *cache.Reflector, error) {})) // the watcher has reported it
-		_, err := i.AddEventHandler(cache.ResourceEventHandlerFuncs{
-			AddFunc: func(any) { r.wake() }, DeleteFunc: func(any) { r.wake() },
-			UpdateFunc: func(old, now any) {
-				if !equal(old, now) {
-					r.wake()
-				}
-			},
-		})
-		must(err)
-		*to = append(*to, i)
-	}
-	nodes := s.client.Nodes()
-	add(&r.nodes, &watcher{kind: "Nodes", list: lister(nodes.List), watch: nodes.Watch}, &corev1.Node{})
-	for _, n := range s.namespaces() {
-		of := "" // so that an answer for one namespace does not end the failure of another
-		if n != metav1.NamespaceAll {
-			of = " of namespace " + n
-		}
-		services, endpoints, ingresses := s.client.Services(n), s.client.EndpointSlices(n), s.client.Ingresses(n)
-		add(&r.services, &watcher{kind: "Services" + of, list: lister(services.List), watch: services.Watch}, &corev1.Service{})
-		add(&r.slices, &watcher{kind: "EndpointSlices" + of, list: lister(endpoints.List), watch: endpoints.Watch}, &discoveryv1.EndpointSlice{})
-		if len(s.options.Source.Hostnames) > 0 {
-			add(&r.ingresses, &watcher{kind: ingressKind + of, list: lister(ingresses.List), watch: ingresses.Watch}, &networkingv1.Ingress{})
-			if s.dynamic != nil {
-				add(&r.gateways, s.watcherOf(gatewayKind+of, gatewayResource, n), &unstructured.Unstructured{})
-				add(&r.routes, s.watcherOf(routeKind+of, routeResource, n), &unstructured.Unstructured{})
-			}
-		}
-	}
-	return r
-}
-
-// watcherOf returns a watcher for a kind of object that the cluster may not have. Anybody may ask whether it does, also without the right to read them.
-func (s *Source) watcherOf(kind string, r schema.GroupVersionResource, namespace string) *watcher {
-	client := s.dynamic.Resource(r).Namespace(namespace)
-	return &watcher{kind: kind, list: lister(client.List), watch: client.Watch, exists: func(ctx context.Context) (bool, error) { return s.client.Has(ctx, r) }}
 }
 
 // namespaces returns the namespaces whose Services count.
@@ -271,10 +214,6 @@ func must(err error) {
 	if err != nil {
 		panic(err)
 	}
-}
-
-func lister[T runtime.Object](list func(context.Context, metav1.ListOptions) (T, error)) func(context.Context, metav1.ListOptions) (runtime.Object, error) {
-	return func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return list(ctx, o) }
 }
 
 func (r *run) wake() {
@@ -341,19 +280,21 @@ func (s *Source) report(kind string, err error) {
 
 // CheckAccess returns an error if this process cannot list the objects without which Run finds nothing.
 func (s *Source) CheckAccess(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	one := metav1.ListOptions{Limit: 1}
 	if _, err := s.client.Nodes().List(ctx, one); err != nil {
 		return requestError(err, false, "`list` for `nodes`")
 	}
+	var failed error
 	for _, n := range s.namespaces() {
 		if _, err := s.client.Services(n).List(ctx, one); err != nil {
-			return requestError(err, false, rightToList)
-		}
-		if _, err := s.client.EndpointSlices(n).List(ctx, one); err != nil {
-			return requestError(err, false, "`list` for `endpointslices`")
+			failed = requestError(err, false, rightToList)
+		} else if _, err := s.client.EndpointSlices(n).List(ctx, one); err != nil {
+			failed = requestError(err, false, "`list` for `endpointslices`")
+		} else {
+			return nil // one namespace is enough
 		}
 	}
-	return nil
+	return failed
 }

@@ -364,3 +364,23 @@ func TestIPVS(t *testing.T) {
 		}
 	})
 }
+
+// A namespace that cannot be read at the start keeps its services, and the others are followed.
+func TestStartWithoutOneNamespace(t *testing.T) {
+	const kept rota.Name = "web.shop.kubernetes."
+	h := &hub{namespaces: []string{"default", "shop"}, services: []rota.Service{{Name: kept}}}
+	follow(t, h, func(c *fake.Clientset) {
+		c.PrependReactor("list", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
+			return a.GetNamespace() == "shop", nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("no rights"))
+		})
+	}, func(_ *fake.Clientset, s *Source) {
+		time.Sleep(time.Second)
+		h.want(t, "at the start", "10.0.0.1 10.0.0.2", 1)
+		if got, _ := h.addresses(kept); got == "no service" || s.CheckAccess(context.Background()) != nil || !strings.Contains(s.Status().Error, "namespace shop") {
+			t.Errorf("%s: %q; status %+v", kept, got, s.Status())
+		}
+		if all, err := NewStatuses(s, "").Read(context.Background(), []rota.Name{web, kept}); err != nil || len(all) != 2 {
+			t.Errorf("statuses: %+v, %v", all, err)
+		}
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -21,9 +20,6 @@ const annotationLeader = "rota-dns.org/leader"
 
 // MaxStateObject limits the data of a StateObject, in bytes. The API server takes 1 MiB.
 const MaxStateObject = 1<<20 - 16<<10
-
-// objectTimeout limits a request for the whole object.
-const objectTimeout = 5 * time.Second
 
 // StateObject is the ConfigMap LEASE-state beside the Lease. It has what the next leader needs. Only the newest leader can write it: each write
 // is refused unless the object is still as this process wrote or read it last.
@@ -45,7 +41,7 @@ func (o *StateObject) Name() string { return o.election.namespace + "/" + o.name
 // until then is in it, and later writes of that one fail.
 func (o *StateObject) Claim(l *Leadership) (map[string][]byte, error) {
 	for {
-		ctx, cancel := context.WithTimeout(l, 2*objectTimeout)
+		ctx, cancel := context.WithTimeout(l, 2*o.election.requestTimeout())
 		data, err := o.claim(ctx, l)
 		cancel()
 		if !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
@@ -82,7 +78,7 @@ func (o *StateObject) claim(ctx context.Context, l *Leadership) (map[string][]by
 // Write replaces the data. It returns ErrNotLeader if another process has claimed the object. It must not be called by several goroutines at
 // the same time.
 func (o *StateObject) Write(ctx context.Context, data map[string][]byte) error {
-	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.election.requestTimeout())
 	defer cancel()
 	maps := o.election.client.ConfigMaps(o.election.namespace)
 	for {

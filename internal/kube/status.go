@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net/http"
 	"net/netip"
 	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -46,6 +48,8 @@ type Statuses struct {
 	source    *Source
 	namespace string // of the Lease
 
+	keepsIPMode atomic.Bool // the API server has shown that it stores ipMode
+
 	mu     sync.Mutex
 	newest map[rota.Name]*corev1.Service // from answers, until the informer has them; nil: the informer may have an old one
 	lease  *coordinationv1.Lease         // as it was read last; nil: there is none
@@ -67,20 +71,29 @@ func (s *Statuses) Zone() rota.Name { return zone(&s.source.options.Source) }
 // there, or whose last write was refused or got no answer.
 func (s *Statuses) Read(ctx context.Context, services []rota.Name) ([]rota.KubernetesStatus, error) {
 	found := make(map[rota.Name]*corev1.Service, len(services))
-	var missing []rota.Name
+	missing := map[string][]rota.Name{} // by the namespace that is watched
 	for _, n := range services {
 		if o := s.known(n); o != nil {
 			found[n] = o
-		} else if _, _, ok := objectName(&s.source.options.Source, n); ok {
-			missing = append(missing, n)
+		} else if namespace, _, ok := objectName(&s.source.options.Source, n); ok {
+			if len(s.source.options.Source.Namespaces) == 0 {
+				namespace = metav1.NamespaceAll
+			}
+			missing[namespace] = append(missing[namespace], n)
 		}
 	}
-	if len(missing) > 0 {
-		if err := s.ask(ctx, missing, found); err != nil {
+	out := make([]rota.KubernetesStatus, 0, len(services))
+	for namespace, names := range missing {
+		err := s.ask(ctx, namespace, names, found)
+		if e, ok := errors.AsType[*RequestError](err); ok && e.Status == http.StatusForbidden && namespace != metav1.NamespaceAll {
+			for _, n := range names {
+				delete(found, n)
+				out = append(out, rota.KubernetesStatus{Service: n, Foreign: e.Text, Advice: e.Advice})
+			}
+		} else if err != nil {
 			return nil, err
 		}
 	}
-	out := make([]rota.KubernetesStatus, 0, len(found))
 	for _, n := range services {
 		if o := found[n]; o != nil {
 			out = append(out, s.statusOf(n, o))
@@ -123,8 +136,8 @@ func newer(a, b *corev1.Service) bool {
 	return err == nil && order > 0
 }
 
-// ask adds the newest versions of Services to found.
-func (s *Statuses) ask(ctx context.Context, services []rota.Name, found map[rota.Name]*corev1.Service) error {
+// ask adds the newest versions of Services of a watched namespace to found.
+func (s *Statuses) ask(ctx context.Context, watched string, services []rota.Name, found map[rota.Name]*corev1.Service) error {
 	asked := make(map[rota.Name]bool, len(services))
 	for _, n := range services {
 		asked[n] = true
@@ -135,10 +148,8 @@ func (s *Statuses) ask(ctx context.Context, services []rota.Name, found map[rota
 		}
 	}
 	if len(services) > askOneByOne {
-		for _, namespace := range s.source.namespaces() {
-			if err := s.list(ctx, namespace, fields.Everything(), asked, found); err != nil {
-				return err
-			}
+		if err := s.list(ctx, watched, fields.Everything(), asked, found); err != nil {
+			return err
 		}
 	}
 	s.mu.Lock()
@@ -171,7 +182,7 @@ func (s *Statuses) list(ctx context.Context, namespace string, which fields.Sele
 }
 
 func trimService(o *corev1.Service) *corev1.Service {
-	trimmed, _ := newTrimmer(nil).trim(o) // fails for no Service
+	trimmed, _ := newTrimmer(&rota.KubernetesSource{}).trim(o) // fails for no Service
 	return trimmed.(*corev1.Service)
 }
 
@@ -253,14 +264,42 @@ func (s *Statuses) Write(ctx context.Context, old, next rota.KubernetesStatus) e
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	o, err := s.source.client.Services(namespace).Patch(ctx, name, types.MergePatchType, text, metav1.PatchOptions{FieldManager: fieldManager}, "status")
+	patch := func(dryRun ...string) (*corev1.Service, error) {
+		o, err := s.source.client.Services(namespace).Patch(ctx, name, types.MergePatchType, text, metav1.PatchOptions{FieldManager: fieldManager, DryRun: dryRun}, "status")
+		return o, requestError(err, true, rightToPatch)
+	}
+	var o *corev1.Service
+	if err = s.checkIPMode(patch); err == nil {
+		o, err = patch()
+	}
+	if e, ok := errors.AsType[*RequestError](err); ok && (e.Denied || !e.Transient) {
+		s.source.event(old.Service, corev1.EventTypeWarning, "StatusNotWritten", e.Error())
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil {
-		s.newest[old.Service] = nil
-		return requestError(err, true, rightToPatch)
+	if s.newest[old.Service] = nil; err == nil {
+		s.newest[old.Service] = trimService(o)
 	}
-	s.newest[old.Service] = trimService(o)
+	return err
+}
+
+// checkIPMode returns an error if the API server would drop the ipMode Proxy of a patch, as those before Kubernetes 1.30 do. With IPVS, all nodes would
+// then take the addresses for their own, so a dry run has to find it out.
+func (s *Statuses) checkIPMode(patch func(dryRun ...string) (*corev1.Service, error)) error {
+	if s.source.IPMode() != rota.IPModeProxy || s.keepsIPMode.Load() {
+		return nil
+	}
+	o, err := patch(metav1.DryRunAll)
+	if err != nil || len(o.Status.LoadBalancer.Ingress) == 0 {
+		return err
+	}
+	if o.Status.LoadBalancer.Ingress[0].IPMode == nil {
+		return &RequestError{
+			Text:   "the API server drops `ipMode: Proxy`, and without it kube-proxy in IPVS mode cuts the nodes off from each other",
+			Advice: "upgrade Kubernetes to 1.30 or newer; if kube-proxy does not use IPVS, set `ip_mode: VIP`",
+		}
+	}
+	s.keepsIPMode.Store(true)
 	return nil
 }
 

@@ -44,12 +44,13 @@ type responses struct {
 	answer any
 	failed error
 
-	asked string // method and path
-	body  string
+	asked  string // method and path
+	body   string
+	dryRun bool
 }
 
 func (a *responses) RoundTrip(r *http.Request) (*http.Response, error) {
-	a.asked = r.Method + " " + r.URL.Path
+	a.asked, a.dryRun = r.Method+" "+r.URL.Path, r.URL.Query().Has("dryRun")
 	if r.Body != nil {
 		text, err := io.ReadAll(r.Body)
 		if err != nil {
@@ -238,6 +239,11 @@ func TestStatusesWithAPIServer(t *testing.T) {
 
 	patch("web", "status", `{"status": {"loadBalancer": {"ingress": [{"hostname": "x.example.org"}, {"ip": "192.0.2.1"}]}}}`)
 	testhelp.Until(t, "an edit by hand", func() bool { now = read(webName); return now.Irregular && len(now.Addresses) == 1 })
+	if now.Foreign == "" {
+		t.Error("rota would replace what another controller wrote after it")
+	}
+	k.Kubectl("", "annotate", "service", "web", "--overwrite", AnnotationStatusBy+"=again")
+	testhelp.Until(t, "a person has given the status back", func() bool { now = read(webName); return now.Foreign == "" })
 	if err := write(now, "third", "192.0.2.1"); err != nil || read(webName).Irregular {
 		t.Errorf("after a host name: %v, %+v", err, read(webName))
 	}
@@ -324,4 +330,18 @@ func fenceWithAPIServer(t *testing.T, k *peers.KubernetesAPI, config string) {
 		t.Errorf("an API server that hangs: %v", err)
 	}
 	k.Signal(syscall.SIGCONT)
+}
+
+// An API server before 1.30 drops ipMode. Only a dry run may find that out.
+func TestDroppedIPMode(t *testing.T) {
+	for _, mode := range []*corev1.LoadBalancerIPMode{nil, new(corev1.LoadBalancerIPModeProxy)} {
+		var answer corev1.Service
+		answer.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "192.0.2.1", IPMode: mode}}
+		a := &responses{code: 200, answer: answer}
+		err := a.statuses(t, rota.KubernetesSource{IPMode: rota.IPModeProxy}).Write(t.Context(),
+			rota.KubernetesStatus{Service: webName}, rota.KubernetesStatus{Addresses: []string{"192.0.2.1"}})
+		if kept := mode != nil; a.dryRun == kept || (err == nil) != kept {
+			t.Errorf("ipMode is kept: %v; the last request was a dry run: %v; %v", kept, a.dryRun, err)
+		}
+	}
 }

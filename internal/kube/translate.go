@@ -23,12 +23,40 @@ type cluster struct {
 	nodes     []*corev1.Node
 	ingresses []*networkingv1.Ingress
 	gateways  []*gateway
-	routes    []*httpRoute
+	routes    []*gatewayRoute
+	records   []*dnsEndpoint
 
-	noIngresses bool // they could not be read, so their names stay
-	noGateways  bool // the same for Gateways and HTTPRoutes
-	inside      bool // the vantages are in the cluster
-	ipvs        bool // kube-proxy runs in IPVS mode
+	unread map[part]bool                // their services stay as they were
+	recent map[statusAddress]bool       // kube-proxy may not know them yet
+	taken  map[rota.Name]rota.NameOwner // by others than this cluster
+	inside bool                         // the vantages are in the cluster
+	ipvs   bool                         // kube-proxy runs in IPVS mode
+
+	state *rota.State // of rota
+	waits bool        // set by translate: the result changes when the state does
+}
+
+func (c *cluster) add(trimmed any) {
+	switch o := trimmed.(type) {
+	case *corev1.Service:
+		c.services = append(c.services, o)
+	case *discoveryv1.EndpointSlice:
+		c.slices = append(c.slices, o)
+	case *corev1.Node:
+		c.nodes = append(c.nodes, o)
+	case *networkingv1.Ingress:
+		c.ingresses = append(c.ingresses, o)
+	case *gateway:
+		c.gateways = append(c.gateways, o)
+	case *gatewayRoute:
+		c.routes = append(c.routes, o)
+	case *dnsEndpoint:
+		c.records = append(c.records, o)
+	}
+}
+
+func (c *cluster) isUnread(kind, namespace string) bool {
+	return c.unread[part{kind, namespace}] || c.unread[part{kind, metav1.NamespaceAll}]
 }
 
 // object is an object of the API server.
@@ -56,13 +84,18 @@ type translation struct {
 	nodes     map[string]*node
 	owner     map[netip.Addr]string                      // the node that has an address
 	slices    map[objectKey][]*discoveryv1.EndpointSlice // by Service
-	ports     map[port][]claim
-	served    []namedService
-	names     map[rota.Name]owner // of DNS names
+	services  map[objectKey]*corev1.Service
+	ports     map[portAt]objectKey // the Service that has it
+	served    map[rota.Name]*namedService
+	byTCPPort map[uint16][]*namedService // of type LoadBalancer
+	claims    map[rota.Name][]claim
+	selectors selectors
 	checks    rota.CheckSet
 	round     int      // counts calls of nodesOf
 	proxy     bool     // clients use nodePorts, not the ports of Services
 	elsewhere []string // the publishers of names without rota's own name server
+
+	anyNodeReady bool // apart from a control plane that is not published
 
 	out     []rota.Service
 	notices []notice
@@ -75,22 +108,12 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		source: source, parseCheck: parseCheck, cluster: c,
 		before: make(map[rota.Name]*rota.Service, len(before)), oldNames: map[objectKey][]rota.Name{},
 		nodes: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}, slices: make(map[objectKey][]*discoveryv1.EndpointSlice, len(c.slices)),
-		ports: map[port][]claim{}, names: map[rota.Name]owner{},
-		proxy:     ipMode(source, c.ipvs) == rota.IPModeProxy,
+		services: make(map[objectKey]*corev1.Service, len(c.services)), ports: map[portAt]objectKey{},
+		served: map[rota.Name]*namedService{}, byTCPPort: map[uint16][]*namedService{}, claims: map[rota.Name][]claim{},
+		selectors: selectorsOf(source), proxy: ipMode(source, c.ipvs) == rota.IPModeProxy,
 		elsewhere: slices.DeleteFunc(slices.Clone(source.Service.Publish), func(p string) bool { return p == rota.Embedded }),
 	}
-	for i := range before {
-		v := &before[i]
-		t.before[v.Name] = v
-		if !v.Name.In(zone(source)) {
-			for _, kind := range []string{serviceLabel, ingressLabel, gatewayLabel, routeLabel} {
-				if name := v.Labels[kind]; name != "" {
-					k := objectKey{kind, v.Labels[namespaceLabel], name}
-					t.oldNames[k] = append(t.oldNames[k], v.Name)
-				}
-			}
-		}
-	}
+	t.readBefore(rota.Spec{Services: before}.Configured().Services)
 	slices.SortFunc(c.slices, byName) // so that equal objects always give equal services
 	for _, s := range c.slices {
 		k := objectKey{serviceLabel, s.Namespace, s.Labels[discoveryv1.LabelServiceName]}
@@ -98,40 +121,54 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	}
 	slices.SortFunc(c.nodes, byName)
 	t.readNodes()
-	slices.SortFunc(c.services, func(a, b *corev1.Service) int { // who has an address keeps it from others that want its port, or its name
-		if x, y := t.hasAddresses(a), t.hasAddresses(b); x != y {
-			return map[bool]int{true: -1, false: 1}[x]
-		}
-		return older(a, b)
-	})
-	for _, s := range c.services {
-		if s.DeletionTimestamp == nil {
-			t.service(s)
-		}
+	services := oldestFirst(c.services)
+	t.reservePorts(services)
+	for _, s := range services {
+		t.services[keyOf(s)] = s
+		t.service(s)
 	}
-	if c.noIngresses {
-		t.keepNames(ingressLabel, func() object { return &networkingv1.Ingress{} })
+	for _, i := range oldestFirst(c.ingresses) {
+		t.ingress(i)
 	}
-	slices.SortFunc(c.ingresses, older)
-	for _, i := range c.ingresses {
-		if i.DeletionTimestamp == nil {
-			t.ingress(i)
-		}
+	t.gateways()
+	for _, d := range oldestFirst(c.records) {
+		t.dnsEndpoint(d)
 	}
-	if c.noGateways {
-		t.keepNames(gatewayLabel, func() object { return &gateway{} })
-		t.keepNames(routeLabel, func() object { return &httpRoute{} })
-	} else {
-		t.gateways()
-	}
+	t.assignNames()
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 	return t.out, t.notices
 }
 
-// hasAddresses reports whether a Service had endpoints before.
-func (t *translation) hasAddresses(s *corev1.Service) bool {
-	v := t.before[serviceName(t.source, s.Namespace, s.Name)]
-	return v != nil && len(v.Endpoints) > 0
+// readBefore notes the services as they were, and keeps those whose objects cannot be read.
+func (t *translation) readBefore(before []rota.Service) {
+	for i := range before {
+		v := &before[i]
+		t.before[v.Name] = v
+		if namespace, _, ok := objectName(t.source, v.Name); ok {
+			if t.cluster.isUnread(serviceLabel, namespace) {
+				t.out = append(t.out, *v)
+			}
+			continue
+		}
+		for _, kind := range kinds {
+			if name := v.Labels[kind.label]; name != "" {
+				k := objectKey{kind.label, v.Labels[namespaceLabel], name}
+				t.oldNames[k] = append(t.oldNames[k], v.Name)
+			}
+		}
+	}
+	for k := range t.oldNames {
+		if t.cluster.isUnread(k.kind, k.namespace) {
+			t.keepNames(k)
+		}
+	}
+}
+
+// oldestFirst returns the objects that are not being deleted.
+func oldestFirst[T metav1.Object](all []T) []T {
+	all = slices.DeleteFunc(slices.Clone(all), func(o T) bool { return o.GetDeletionTimestamp() != nil })
+	slices.SortFunc(all, older)
+	return all
 }
 
 // older sorts objects by age, then by name.
@@ -144,36 +181,6 @@ func byName[T metav1.Object](a, b T) int {
 	return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
 }
 
-// Labels of services: the object they stand for.
-const (
-	namespaceLabel = "namespace"
-	serviceLabel   = "service"
-	ingressLabel   = "ingress"
-	gatewayLabel   = "gateway"
-	routeLabel     = "httproute"
-)
-
-// objectKey names an object that may have DNS names.
-type objectKey struct {
-	kind            string // one of the labels above
-	namespace, name string
-}
-
-func keyOf(o object) objectKey {
-	kind := serviceLabel
-	switch o.(type) {
-	case *networkingv1.Ingress:
-		kind = ingressLabel
-	case *gateway:
-		kind = gatewayLabel
-	case *httpRoute:
-		kind = routeLabel
-	}
-	return objectKey{kind, o.GetNamespace(), o.GetName()}
-}
-
-func (k objectKey) String() string { return k.kind + " " + k.namespace + "/" + k.name }
-
 // labels returns the labels of a service for an object.
 func (t *translation) labels(k objectKey) map[string]string {
 	out := map[string]string{}
@@ -182,6 +189,14 @@ func (t *translation) labels(k objectKey) map[string]string {
 	return out
 }
 
+// notice adds a warning, unless the object is nil.
 func (t *translation) notice(o object, reason, format string, args ...any) {
-	t.notices = append(t.notices, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
+	if o != nil {
+		t.notices = append(t.notices, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
+	}
+}
+
+// inform adds a notice of something that may be intended.
+func (t *translation) inform(o object, reason, format string, args ...any) {
+	t.notices = append(t.notices, notice{o, reason, fmt.Sprintf(format, args...), true})
 }

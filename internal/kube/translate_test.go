@@ -20,6 +20,12 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
+const (
+	externalHostname = "external-dns.alpha.kubernetes.io/hostname"
+	externalTTL      = "external-dns.alpha.kubernetes.io/ttl"
+	externalTarget   = "external-dns.alpha.kubernetes.io/target"
+)
+
 // testSource is what internal/config makes of a short configuration.
 func testSource() rota.KubernetesSource {
 	return rota.KubernetesSource{
@@ -129,24 +135,11 @@ func newWorld(objects ...any) *world {
 
 // set replaces all objects.
 func (w *world) set(objects ...any) {
-	t := newTrimmer(w.source.AddressAnnotations)
-	w.cluster = cluster{inside: w.cluster.inside, ipvs: w.cluster.ipvs}
+	t := newTrimmer(&w.source)
+	w.cluster = cluster{state: &rota.State{}, inside: w.cluster.inside, ipvs: w.cluster.ipvs}
 	for _, o := range objects {
 		trimmed, _ := t.trim(o)
-		switch o := trimmed.(type) {
-		case *corev1.Service:
-			w.cluster.services = append(w.cluster.services, o)
-		case *discoveryv1.EndpointSlice:
-			w.cluster.slices = append(w.cluster.slices, o)
-		case *corev1.Node:
-			w.cluster.nodes = append(w.cluster.nodes, o)
-		case *networkingv1.Ingress:
-			w.cluster.ingresses = append(w.cluster.ingresses, o)
-		case *gateway:
-			w.cluster.gateways = append(w.cluster.gateways, o)
-		case *httpRoute:
-			w.cluster.routes = append(w.cluster.routes, o)
-		}
+		w.cluster.add(trimmed)
 	}
 }
 
@@ -215,7 +208,7 @@ func TestNodesOfAService(t *testing.T) {
 		{"a silent node", nil, []any{service("web", 8000), n1, machine("n2", "10.0.0.2", silent), pods("web", "n1", "n2 unready")}, []string{"web.default.kubernetes: 10.0.0.1 10.0.0.2" + tcp}},
 		{"a silent node without a check", nil, []any{service("web", 8000, noCheck), n1, machine("n2", "10.0.0.2", silent), pods("web", "n1", "n2 unready")}, []string{"web.default.kubernetes: 10.0.0.1 by k8s"}},
 		{"a node that does not exist", nil, []any{service("web", 8000), n1, pods("web", "n1", "n9")}, []string{"web.default.kubernetes: 10.0.0.1" + tcp}},
-		{"no pod", nil, []any{service("web", 8000), n1}, []string{"web.default.kubernetes: by k8s"}},
+		{"no pod", nil, []any{service("web", 8000), n1}, []string{"web.default.kubernetes: by k8s", "NoAddress"}},
 		{"no selector", nil, []any{service("web", 8000, func(s *corev1.Service) { s.Spec.Selector = nil }), n1}, []string{"web.default.kubernetes: by k8s", "NoSelector"}},
 		{"policy Cluster", nil, []any{service("web", 8000, cluster1), n1, n2, pods("web", "n1")}, []string{"web.default.kubernetes: 10.0.0.1" + tcp}},
 		{
@@ -392,7 +385,7 @@ func TestGuards(t *testing.T) {
 	}
 	// The older one has no pods at first. When it gets some, the other one keeps what it has.
 	w = newWorld(service("web", 8000), service("app", 8000), n1, pods("web", "n1"))
-	w.want(t, "only one with pods", "app.default.kubernetes: by k8s", "web.default.kubernetes: 10.0.0.1"+tcp)
+	w.want(t, "only one with pods", "app.default.kubernetes: by k8s", "web.default.kubernetes: 10.0.0.1"+tcp, "NoAddress")
 	w.set(service("web", 8000), service("app", 8000), n1, pods("web", "n1"), pods("app", "n1"))
 	w.want(t, "the other one gets pods", "app.default.kubernetes: by k8s", "web.default.kubernetes: 10.0.0.1"+tcp, "PortTaken")
 	w = newWorld(two...)
@@ -494,7 +487,7 @@ func TestNames(t *testing.T) {
 	w.set(service("web", 8000, hostname("shop.test"), annotated(externalTarget, "192.0.2.7,192.0.2.7")), n1, pods("web", "n1"))
 	target := []string{"shop.test: 192.0.2.7 tcp://{}:8000 by bind", web}
 	w.want(t, "target", target...)
-	w.set(service("web", 8000, hostname("shop.test"), annotated(externalTarget, "lb.cloud.test")), n1, pods("web", "n1"))
+	w.set(service("web", 8000, hostname("shop.test"), annotated(externalTarget, "192.0.2.300")), n1, pods("web", "n1"))
 	w.want(t, "bad target", append(target, "BadTarget")...)
 	w.before = nil
 	for _, bad := range []string{"com", "x", "a b", "ü.shop.test", "a/b.shop.test", "web.default.kubernetes", "a.*.shop.test.."} {
@@ -547,9 +540,9 @@ func TestIngresses(t *testing.T) {
 	w.set(append(controller, ingress("", "www.lb.test"))...)
 	w.want(t, "its status is lost", all...)
 	w.set(controller...)
-	w.cluster.noIngresses = true
+	w.cluster.unread = map[part]bool{{kind: ingressLabel}: true}
 	w.want(t, "Ingresses cannot be read", all...)
-	w.cluster.noIngresses = false
+	w.cluster.unread = nil
 	w.want(t, "it is gone", base...)
 	w.set(append(controller, ingress("192.0.2.1", "www.lb.test"))...)
 	w.want(t, "a controller behind MetalLB", append(slices.Clone(base), "www.lb.test: 192.0.2.1 tcp://{}:80 by dns")...)

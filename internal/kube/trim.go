@@ -3,6 +3,7 @@ package kube
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"unique"
 
 	corev1 "k8s.io/api/core/v1"
@@ -10,6 +11,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // maxAnnotation limits how long the value of an annotation may be, in bytes. Kubernetes allows 256 KiB for all of an object.
@@ -17,7 +21,7 @@ const maxAnnotation = 4 << 10
 
 // trimmer returns copies of objects with only the fields that translate needs, so that the memory for a large cluster stays small.
 type trimmer struct {
-	annotations map[string]bool // that are kept
+	annotations, prefixes, labels []string // that are kept
 }
 
 // Signs of other controllers that write the status of Services.
@@ -31,28 +35,27 @@ const (
 // autoscalerTaint is on nodes that the cluster autoscaler is about to delete.
 const autoscalerTaint = "ToBeDeletedByClusterAutoscaler"
 
-func newTrimmer(addressAnnotations []string) *trimmer {
-	t := &trimmer{annotations: map[string]bool{metalLBSign: true, oldMetalLBSign: true}}
-	for _, a := range []string{
-		AnnotationStatusBy, AnnotationHostname, AnnotationTTL, AnnotationTarget, AnnotationCheck, externalHostname, externalTTL, externalTarget,
-	} {
-		t.annotations[a] = true
+func newTrimmer(s *rota.KubernetesSource) *trimmer {
+	by := selectorsOf(s)
+	return &trimmer{
+		annotations: slices.Concat([]string{metalLBSign, oldMetalLBSign, ingressClassAnnotation}, s.AddressAnnotations, keysOf(by.annotations)),
+		prefixes:    append(externalPrefixes(s), ownPrefix), labels: keysOf(by.labels),
 	}
-	for _, a := range addressAnnotations {
-		t.annotations[a] = true
-	}
-	return t
 }
 
 // trim is a cache.TransformFunc.
 func (t *trimmer) trim(obj any) (any, error) {
 	switch o := obj.(type) {
 	case *corev1.Service:
-		s := &corev1.Service{ObjectMeta: t.meta(&o.ObjectMeta)}
+		s := &corev1.Service{ObjectMeta: t.meta(&o.ObjectMeta, t.labels...)}
+		if overwritten(o) {
+			delete(s.Annotations, AnnotationStatusBy)
+		}
 		s.Finalizers = slices.DeleteFunc(slices.Clone(o.Finalizers), func(f string) bool { return f != cloudFinalizer && f != oldK3sSign })
 		s.Spec = corev1.ServiceSpec{
 			Type: o.Spec.Type, LoadBalancerClass: o.Spec.LoadBalancerClass, ClusterIP: o.Spec.ClusterIP, IPFamilies: o.Spec.IPFamilies,
 			ExternalTrafficPolicy: o.Spec.ExternalTrafficPolicy, HealthCheckNodePort: o.Spec.HealthCheckNodePort, Selector: o.Spec.Selector,
+			LoadBalancerIP: o.Spec.LoadBalancerIP, ExternalIPs: o.Spec.ExternalIPs,
 		}
 		for _, p := range o.Spec.Ports {
 			s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Protocol: p.Protocol, Port: p.Port, NodePort: p.NodePort})
@@ -64,20 +67,50 @@ func (t *trimmer) trim(obj any) (any, error) {
 	case *corev1.Node:
 		return t.node(o), nil
 	case *networkingv1.Ingress:
-		i := &networkingv1.Ingress{ObjectMeta: t.meta(&o.ObjectMeta)}
-		for _, r := range o.Spec.Rules {
-			if r.Host != "" {
-				i.Spec.Rules = append(i.Spec.Rules, networkingv1.IngressRule{Host: r.Host})
-			}
-		}
+		i := &networkingv1.Ingress{ObjectMeta: t.meta(&o.ObjectMeta, t.labels...), Spec: o.Spec}
 		for _, x := range o.Status.LoadBalancer.Ingress {
 			i.Status.LoadBalancer.Ingress = append(i.Status.LoadBalancer.Ingress, networkingv1.IngressLoadBalancerIngress{IP: x.IP, Hostname: x.Hostname})
 		}
 		return i, nil
 	case *unstructured.Unstructured:
-		return t.gatewayObject(o), nil
+		return t.custom(o), nil
 	}
 	return obj, nil // a tombstone, whose object is trimmed already
+}
+
+// custom trims an object of a CRD. The API server has checked the types of its fields by the schema there. An object that has others all the same gets
+// no names.
+func (t *trimmer) custom(o *unstructured.Unstructured) any {
+	read := func(to any, meta *metav1.ObjectMeta) bool {
+		err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, to)
+		*meta = t.meta(meta, t.labels...)
+		return err == nil
+	}
+	switch strings.ToLower(o.GetKind()) {
+	case gatewayLabel:
+		g := &gateway{}
+		if !read(g, &g.ObjectMeta) {
+			g.Spec.Listeners = nil
+		}
+		return g
+	case dnsEndpointLabel:
+		d := &dnsEndpoint{}
+		if !read(d, &d.ObjectMeta) {
+			d.Spec.Endpoints = nil
+		}
+		return d
+	}
+	r := &gatewayRoute{}
+	if !read(r, &r.ObjectMeta) {
+		r.Spec.ParentRefs = nil
+	}
+	for i := range r.Spec.ParentRefs {
+		r.Spec.ParentRefs[i].setDefaults(r.Namespace)
+	}
+	for i := range r.Status.Parents {
+		r.Status.Parents[i].ParentRef.setDefaults(r.Namespace)
+	}
+	return r
 }
 
 func (t *trimmer) meta(o *metav1.ObjectMeta, labels ...string) metav1.ObjectMeta {
@@ -86,7 +119,7 @@ func (t *trimmer) meta(o *metav1.ObjectMeta, labels ...string) metav1.ObjectMeta
 		CreationTimestamp: o.CreationTimestamp, DeletionTimestamp: o.DeletionTimestamp,
 	}
 	for k, v := range o.Annotations {
-		if t.annotations[k] {
+		if slices.Contains(t.annotations, k) || slices.ContainsFunc(t.prefixes, func(p string) bool { return strings.HasPrefix(k, p) }) {
 			if m.Annotations == nil {
 				m.Annotations = map[string]string{}
 			}
@@ -149,7 +182,8 @@ const (
 )
 
 func (t *trimmer) node(o *corev1.Node) *corev1.Node {
-	n := &corev1.Node{ObjectMeta: t.meta(&o.ObjectMeta, corev1.LabelNodeExcludeBalancers, controlPlaneLabel, oldControlPlaneLabel)}
+	n := &corev1.Node{ObjectMeta: t.meta(&o.ObjectMeta)}
+	n.Labels, n.Spec.Unschedulable = o.Labels, o.Spec.Unschedulable // a Service may select by any label
 	for _, x := range o.Spec.Taints {
 		if x.Key == autoscalerTaint {
 			n.Spec.Taints = []corev1.Taint{{Key: x.Key}}
@@ -166,31 +200,9 @@ func (t *trimmer) node(o *corev1.Node) *corev1.Node {
 
 // equal reports whether two versions of a trimmed object say the same to translate.
 func equal(a, b any) bool {
-	switch a := a.(type) {
-	case *corev1.Service:
-		b := *b.(*corev1.Service)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	case *discoveryv1.EndpointSlice:
-		b := *b.(*discoveryv1.EndpointSlice)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	case *corev1.Node:
-		b := *b.(*corev1.Node)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	case *networkingv1.Ingress:
-		b := *b.(*networkingv1.Ingress)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	case *gateway:
-		b := *b.(*gateway)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	case *httpRoute:
-		b := *b.(*httpRoute)
-		b.ResourceVersion = a.ResourceVersion
-		return reflect.DeepEqual(a, &b)
-	}
-	return false
+	copied := reflect.New(reflect.TypeOf(b).Elem())
+	copied.Elem().Set(reflect.ValueOf(b).Elem())
+	other := copied.Interface().(metav1.Object)
+	other.SetResourceVersion(a.(metav1.Object).GetResourceVersion())
+	return reflect.DeepEqual(a, other)
 }

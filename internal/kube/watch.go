@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -38,6 +39,8 @@ type watcher struct {
 	resync time.Duration                       // how often everything is listed again; 0: only after errors
 	known  func() int                          // how many objects the informer has
 	report func(w string, _ error)             // is told about each request
+
+	seemsMissing atomic.Bool // by the first answer, which look does not believe yet
 
 	missing    bool      // the cluster does not have this kind of object, as last seen
 	listed     time.Time // when everything was listed
@@ -79,6 +82,7 @@ func (w *watcher) look(ctx context.Context) error {
 		return nil
 	}
 	found, err := w.exists(ctx)
+	w.seemsMissing.Store(err == nil && !found)
 	if err == nil && !found && sleep(ctx, discoveryTime) {
 		found, err = w.exists(ctx)
 	}

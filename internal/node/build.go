@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -13,7 +14,7 @@ import (
 
 // WithKinds returns the options for reading a configuration with all kinds of checks and all types of publishers.
 func WithKinds(o config.Options) config.Options {
-	o.Checks, o.Publishers = probe.Kinds(), publish.Kinds()
+	o.Checks, o.Publishers, o.Selector = probe.Kinds(), publish.Kinds(), kube.CheckSelector
 	return o
 }
 
@@ -54,7 +55,7 @@ func buildAfter(st *rota.State, cfg *config.Config, backendOf func(config.Publis
 		}
 	}
 	if b.kubernetes, err = newKubernetesSources(cfg); err != nil {
-		errs = append(errs, err)
+		b.kubernetes, errs = &kubernetesSources{}, append(errs, err) // so that publishers do not say that none is configured
 	}
 	services := b.kubernetes.statuses(cfg.Cluster.Lease.Namespace)
 	for _, p := range cfg.Publishers {

@@ -34,6 +34,7 @@ func newKubernetesSources(cfg *config.Config) (*kubernetesSources, error) {
 			Source:     from,
 			Before:     func() []rota.Service { return k.before(&from) },
 			Apply:      k.apply,
+			State:      func() *rota.State { return k.node.Load().raft.State() },
 			ParseCheck: func(text string) (*rota.Check, error) { return parseAnnotatedCheck(text, from.Timing) },
 		})
 		if err != nil {
@@ -168,16 +169,23 @@ func (k *kubernetesSources) unread(st *rota.State) string {
 	return ""
 }
 
-// trouble says which clusters the leader cannot read.
-func (k *kubernetesSources) trouble() []string {
+// trouble says which clusters the leader cannot read, and which names they do not get.
+func (k *kubernetesSources) trouble(state *rota.State) []string {
 	if k == nil {
 		return nil
 	}
-	var out []string
+	var out, taken []string
 	for _, s := range k.sources {
 		if st := s.Status(); !st.Connected && st.Error != "" {
-			out = append(out, fmt.Sprintf("the Kubernetes cluster %q cannot be read, so its services stay as they were: %s", st.Source, st.Error))
+			out = append(out, fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error))
 		}
+		source := s.Status().Source
+		for name, owner := range state.TakenNames(source) {
+			taken = append(taken, fmt.Sprintf("%s of cluster %s belongs to %s", name.Short(), source, owner))
+		}
+	}
+	if slices.Sort(taken); len(taken) > 0 {
+		out = append(out, "Kubernetes objects do not get their names: "+listed(taken)+"; rename them, or use shared: true and namespaces of the same name")
 	}
 	return out
 }

@@ -74,7 +74,8 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 	r.current.Store(&activeConfig{cfg: cfg, since: time.Now()})
 	var err error
 	if r.election, err = kube.NewElection(kube.ElectionOptions{
-		Namespace: cfg.Cluster.Lease.Namespace, Name: cfg.Cluster.Lease.Name, Node: cfg.Node.Name, Log: log.With("component", "lease"),
+		Namespace: cfg.Cluster.Lease.Namespace, Name: cfg.Cluster.Lease.Name, Timing: cfg.Cluster.Lease.LeaseTiming,
+		Node: cfg.Node.Name, Log: log.With("component", "lease"),
 	}); err != nil {
 		return nil, err
 	}

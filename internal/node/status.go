@@ -52,7 +52,7 @@ func (n *Node) trouble(s cluster.Status) []string {
 		}
 	}
 	if now := n.current.Load(); n.Leads() {
-		out = append(out, now.kubernetes.trouble()...)
+		out = append(out, now.kubernetes.trouble(n.raft.State())...)
 	} else if err := n.environment.access.missing(n.raft.State(), now.cfg); err != nil {
 		out = append(out, err.Error())
 	}

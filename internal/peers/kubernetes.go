@@ -165,6 +165,9 @@ func (k *KubernetesAPI) Admin() string { return k.path("admin.kubeconfig") }
 // CA returns the path of the certificate of the cluster's CA.
 func (k *KubernetesAPI) CA() string { return k.path("ca.crt") }
 
+// AccountKey returns the path of the key that signs the tokens of service accounts.
+func (k *KubernetesAPI) AccountKey() string { return k.path("server.key") }
+
 // KubernetesRule says what a user may do, like a rule of a ClusterRole.
 type KubernetesRule struct {
 	Groups    []string `json:"apiGroups"` // "" is the group of Services and Nodes

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +127,7 @@ func (k *kubernetesServices) Read(ctx context.Context, zone rota.Name, keys []ro
 func unwritable(zone, name rota.Name, s rota.KubernetesStatus) *Reason {
 	r := &Reason{Code: CodeNotManaged, Zone: zone, Name: name, Text: "the Service does not exist any more, so there is nothing to write"}
 	if s.Foreign != "" {
-		r.Text, r.Advice = s.Foreign, "give the Service a loadBalancerClass, so that only one controller manages it"
+		r.Text, r.Advice = s.Foreign, cmp.Or(s.Advice, "give the Service a loadBalancerClass, so that only one controller manages it")
 	}
 	return r
 }

@@ -334,3 +334,18 @@ func TestManifests(t *testing.T) {
 		sameFile(t, filepath.Join(dir, filepath.Base(v)), made)
 	}
 }
+
+// The output of `rota migrate external-dns` has its block below config.
+func TestRightsForBlocksOfTheConfiguration(t *testing.T) {
+	var in []string
+	for _, o := range objects(t, template(t, "kubernetes: {enabled: false}\nconfig: {discover: [{type: kubernetes, namespaces: shop, hostnames: {domains: example.org}}]}")) {
+		for _, r := range o.Rules {
+			if slices.Contains(r.Resources, "ingresses") {
+				in = append(in, o.Metadata.Namespace)
+			}
+		}
+	}
+	if !slices.Equal(in, []string{"shop"}) {
+		t.Errorf("rights on Ingresses are in the namespaces %q", in)
+	}
+}

@@ -53,6 +53,7 @@ func (w *worker) syncPods() error {
 		p := w.running[string(spec.UID)]
 		w.mu.Unlock()
 		switch {
+		case sleepsBeforeStop(&spec):
 		case spec.DeletionTimestamp != nil:
 			w.stop(string(spec.UID), syscall.SIGTERM)
 			errs = append(errs, w.api.Do(http.MethodDelete, podPath(&spec)+"?gracePeriodSeconds=0", nil, nil))
@@ -63,6 +64,15 @@ func (w *worker) syncPods() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// sleepsBeforeStop reports whether a pod was deleted, and its preStop hook still sleeps.
+func sleepsBeforeStop(p *corev1.Pod) bool {
+	hooks := p.Spec.Containers[0].Lifecycle
+	if p.DeletionTimestamp == nil || hooks == nil || hooks.PreStop == nil || hooks.PreStop.Sleep == nil {
+		return false
+	}
+	return time.Since(p.DeletionTimestamp.Time) < time.Duration(hooks.PreStop.Sleep.Seconds-*p.DeletionGracePeriodSeconds)*time.Second
 }
 
 // start gives a pod its network and starts its container.
@@ -319,6 +329,10 @@ func (w *worker) volume(p *pod, v corev1.Volume, dir string) (string, error) {
 		for name, text := range m.Data {
 			err = errors.Join(err, writeFiles(dir, fs.FileMode(*v.ConfigMap.DefaultMode), map[string][]byte{name: []byte(text)}))
 		}
+	case v.Secret != nil:
+		var s corev1.Secret
+		writable, err = false, w.api.Do(http.MethodGet, in+"/secrets/"+v.Secret.SecretName, nil, &s)
+		err = errors.Join(err, writeFiles(dir, fs.FileMode(*v.Secret.DefaultMode), s.Data))
 	case v.Projected != nil && !slices.ContainsFunc(v.Projected.Sources, func(s corev1.VolumeProjection) bool { return s.Secret == nil }):
 		writable = false
 		for _, source := range v.Projected.Sources {

@@ -25,6 +25,7 @@ type manual struct {
 	*kubernetes
 
 	page  string
+	home  string // where commands run
 	env   []string
 	image *containerImage // of rota
 	node  *worker         // NODE of the page. Names are asked there, as after their delegation
@@ -42,7 +43,7 @@ func newManual(t *testing.T) *manual {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.page, m.node = string(page), m.workers[0]
+	m.page, m.home, m.node = string(page), home, m.workers[0]
 	m.env = []string{"HOME=" + home, "KUBECONFIG=" + m.api.Admin(), "PATH=" + home + ":" + os.Getenv("PATH")}
 	for name, to := range map[string]string{"deploy": deploy, "kubectl": peers.KubernetesProgram(t, "kubectl"), "helm": peers.Helm(t)} {
 		if err := os.Symlink(to, filepath.Join(home, name)); err != nil {

@@ -57,13 +57,20 @@ func startKubernetes(t testing.TB, nodes int) *kubernetes {
 	for _, name := range []string{"kube-controller-manager", "kube-proxy", "kubectl", "coredns"} {
 		peers.KubernetesProgram(t, name) // the test is skipped before anything starts
 	}
-	k := &kubernetes{testNetwork: newTestNetwork(t), disks: t.TempDir()}
-	k.control = k.machine("control")
+	return newTestNetwork(t).startKubernetes("", nodes)
+}
+
+// startKubernetes starts a further cluster. The names of its machines begin with a prefix.
+func (w *testNetwork) startKubernetes(prefix string, nodes int) *kubernetes {
+	t := w.t
+	t.Helper()
+	k := &kubernetes{testNetwork: w, disks: t.TempDir()}
+	k.control = k.machine(prefix + "control")
 	k.api = peers.StartKubernetesAPI(t, k.control.at())
 	// It would end when the API server is away for 10 s, if it took part in an election. It never notices a dead node, so only rota can.
 	k.daemon(k.control, "kube-controller-manager", "--kubeconfig="+k.api.Admin(), "--leader-elect=false", "--node-monitor-grace-period=1h",
-		"--root-ca-file="+k.api.CA(),
-		"--controllers=endpointslice,nodelifecycle,deployment,replicaset,daemonset,statefulset,disruption,garbagecollector,root-ca-cert-publisher")
+		"--root-ca-file="+k.api.CA(), "--service-account-private-key-file="+k.api.AccountKey(),
+		"--controllers=endpointslice,nodelifecycle,deployment,replicaset,daemonset,statefulset,disruption,garbagecollector,root-ca-cert-publisher,serviceaccount-token")
 	corefile := filepath.Join(t.TempDir(), "Corefile")
 	if err := os.WriteFile(corefile, fmt.Appendf(nil, ".:53 {\nkubernetes cluster.local {\nkubeconfig %s\n}\n}\n", k.api.Admin()), 0o600); err != nil {
 		t.Fatal(err)
@@ -71,7 +78,7 @@ func startKubernetes(t testing.TB, nodes int) *kubernetes {
 	k.daemon(k.control, "coredns", "-conf", corefile)
 
 	for i := range nodes {
-		k.worker(fmt.Sprintf("n%d", i+1), i+1)
+		k.worker(fmt.Sprintf("%sn%d", prefix, i+1), len(w.places))
 	}
 	scheduler := k.api.Client(k.control.at(), requestLimit)
 

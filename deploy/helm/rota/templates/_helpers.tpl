@@ -108,15 +108,32 @@ zones:
 {{- pick $c "node" "cluster" "log" "metrics" | toJson | cat ($c.api.listen | default "") (($c.dns | default dict).listen | toJson) | sha256sum | trunc 16 }}
 {{- end }}
 
+{{/* The `discover` blocks that use the account of the pods, as JSON, each with the name of its cluster. */}}
+{{- define "rota.ownBlocks" -}}
+{{- $own := list -}}
+{{- $count := 0 -}}
+{{- range (include "rota.config" . | fromYaml).discover -}}
+{{- if eq (toString .type) "kubernetes" -}}
+{{- $count = add1 $count -}}
+{{- $_ := set . "cluster" (.cluster | default (ternary "kubernetes" (printf "kubernetes-%d" $count) (eq $count 1))) -}}
+{{- if not .kubeconfig }}{{ $own = append $own . }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $own }}
+{{- end }}
+
 {{/* Rights on Services and what belongs to them. */}}
 {{- define "rota.serviceRules" -}}
 - {apiGroups: [""], resources: [services], verbs: [list, watch]}
 - {apiGroups: [""], resources: [services/status], verbs: [patch]}
 - {apiGroups: [""], resources: [events], verbs: [create, patch]}
 - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
-{{- if .Values.kubernetes.hostnames }}
+{{- $names := false }}
+{{- range include "rota.ownBlocks" . | fromJsonArray }}{{ $names = or $names .hostnames }}{{ end }}
+{{- if $names }}
 - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list, watch]}
-- {apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes], verbs: [list, watch]}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes, grpcroutes, tlsroutes], verbs: [list, watch]}
+- {apiGroups: [externaldns.k8s.io], resources: [dnsendpoints], verbs: [list, watch]}
 {{- end }}
 {{- end }}
 

@@ -15,7 +15,8 @@ metadata:
 {{- end }}
 {{- if .Values.rbac.create }}
 {{- $leases := list }}
-{{- if .Values.kubernetes.enabled }}{{ $leases = append $leases (printf "rota-status-%s" (.Values.kubernetes.cluster | default "kubernetes")) }}{{ end }}
+{{- $blocks := include "rota.ownBlocks" . | fromJsonArray }}
+{{- range $blocks }}{{ $leases = append $leases (printf "rota-status-%s" .cluster) }}{{ end }}
 {{- if eq .Values.mode "kubernetes" }}{{ $leases = append $leases $name }}{{ end }}
 {{- if $leases }}
 ---
@@ -35,8 +36,10 @@ rules: # the right to create cannot be limited to names
   {{- end }}
 {{ include "rota.binding" (list . $name "Role" $ns) }}
 {{- end }}
-{{- if .Values.kubernetes.enabled }}
-{{- $namespaces := include "rota.namespaces" . | fromJsonArray }}
+{{- if $blocks }}
+{{- $namespaces := list }}
+{{- range $blocks }}{{ $namespaces = concat $namespaces (kindIs "slice" .namespaces | ternary .namespaces (list .namespaces)) | uniq }}{{ end }}
+{{- range $blocks }}{{ if not .namespaces }}{{ $namespaces = list }}{{ end }}{{ end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

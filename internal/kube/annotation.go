@@ -1,0 +1,124 @@
+package kube
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+const ownPrefix = "rota-dns.org/"
+
+// Annotations of rota.
+const (
+	// AnnotationStatusBy marks a Service whose status rota writes. It is set by the patch that writes the status, so that rota knows after a
+	// restart, and without its own data, that the addresses there are its own. Only its presence counts for that. The value says who wrote them,
+	// and differs after each write: see Statuses.
+	AnnotationStatusBy = ownPrefix + "status-by"
+
+	AnnotationHostname = ownPrefix + "hostname" // names, separated by commas
+	AnnotationTTL      = ownPrefix + "ttl"      // seconds, or a duration such as 1m
+	AnnotationTarget   = ownPrefix + "target"   // addresses or host names instead of the addresses of the nodes
+	AnnotationCheck    = ownPrefix + "check"    // a URL with {} for the address, or none
+	AnnotationNodes    = ownPrefix + "nodes"    // of a Service: a label selector of the nodes that may be published
+	AnnotationDrain    = ownPrefix + "drain"    // of a Node: any value but false
+)
+
+// ingressClassAnnotation came before spec.ingressClassName, and is still in use.
+const ingressClassAnnotation = "kubernetes.io/ingress.class"
+
+// externalAnnotations are those of external-dns that rota obeys, without their prefix.
+var externalAnnotations = []string{"hostname", "ttl", "target", "controller", "access", "ingress-hostname-source", "gateway-hostname-source"}
+
+// externalPrefixes returns the prefixes of the annotations of external-dns, the preferred one first. Its default changed with v0.22.0.
+func externalPrefixes(s *rota.KubernetesSource) []string {
+	if s.AnnotationPrefix != "" {
+		return []string{s.AnnotationPrefix}
+	}
+	return []string{"external-dns.kubernetes.io/", "external-dns.alpha.kubernetes.io/"}
+}
+
+// annotation returns the value of an annotation of rota, or else that of external-dns with the same name, and the key that has it.
+func (t *translation) annotation(o object, own string) (key, value string) {
+	if v, ok := o.GetAnnotations()[own]; ok {
+		return own, strings.TrimSpace(v)
+	}
+	return t.external(o, strings.TrimPrefix(own, ownPrefix))
+}
+
+// external returns the value of an annotation of external-dns, and the key that has it. Without one, the key is empty.
+func (t *translation) external(o object, name string) (key, value string) {
+	for _, prefix := range externalPrefixes(t.source) {
+		if v, ok := o.GetAnnotations()[prefix+name]; ok {
+			return prefix + name, strings.TrimSpace(v)
+		}
+	}
+	return "", ""
+}
+
+// noticeIgnored tells of each annotation of external-dns that rota does not obey.
+func (t *translation) noticeIgnored(o object) {
+	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
+		for _, prefix := range externalPrefixes(t.source) {
+			if name, ok := strings.CutPrefix(key, prefix); ok && prefix != ownPrefix && !slices.Contains(externalAnnotations, name) {
+				t.notice(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
+			}
+		}
+	}
+}
+
+// CheckSelector returns an error if a text is no label selector.
+func CheckSelector(text string) error {
+	_, err := labels.Parse(text)
+	return err
+}
+
+// selectors are those of a configuration.
+type selectors struct{ labels, annotations, nodes labels.Selector }
+
+// selectorsOf returns the selectors of a configuration. One that CheckSelector refuses selects nothing.
+func selectorsOf(s *rota.KubernetesSource) selectors {
+	parse := func(text string) labels.Selector {
+		if x, err := labels.Parse(text); err == nil {
+			return x
+		}
+		return labels.Nothing()
+	}
+	return selectors{parse(s.Selector), parse(s.AnnotationSelector), parse(s.NodeSelector)}
+}
+
+// keysOf returns the keys that a selector looks at.
+func keysOf(s labels.Selector) (keys []string) {
+	all, _ := s.Requirements()
+	for _, r := range all {
+		keys = append(keys, r.Key())
+	}
+	return keys
+}
+
+// filteredOut says why an object must not ask for names, or returns "".
+func (t *translation) filteredOut(o object) string {
+	key, controller := t.external(o, "controller")
+	switch {
+	case !kindOf(keyOf(o).kind).mayAsk(t.source):
+		return "its kind is not in `sources:`"
+	case !t.selectors.labels.Matches(labels.Set(o.GetLabels())):
+		return "its labels do not match `selector:`"
+	case !t.selectors.annotations.Matches(labels.Set(o.GetAnnotations())):
+		return "its annotations do not match `annotation_selector:`"
+	case key != "" && controller != "dns-controller" && o.GetAnnotations()[AnnotationHostname] == "":
+		return fmt.Sprintf("annotation %s gives it to another controller", key)
+	}
+	if i, ok := o.(*networkingv1.Ingress); ok && len(t.source.IngressClasses) > 0 {
+		if class := cmp.Or(i.Spec.IngressClassName, new(i.Annotations[ingressClassAnnotation])); !slices.Contains(t.source.IngressClasses, *class) {
+			return "its class is not in `ingress_classes:`"
+		}
+	}
+	return ""
+}

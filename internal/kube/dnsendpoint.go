@@ -1,0 +1,56 @@
+package kube
+
+import (
+	"math"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// dnsEndpoint has the fields that rota needs of a DNSEndpoint, the CRD of external-dns. DeepCopyObject copies only its metadata, which is enough for Events.
+type dnsEndpoint struct {
+	metav1.PartialObjectMetadata `json:",inline"`
+
+	Spec struct {
+		Endpoints []struct {
+			DNSName    string   `json:"dnsName"`
+			RecordType string   `json:"recordType"`
+			RecordTTL  int64    `json:"recordTTL"`
+			Targets    []string `json:"targets"`
+		} `json:"endpoints"`
+	} `json:"spec"`
+}
+
+// dnsEndpoint adds the names of a DNSEndpoint. It names no port, so there is no default check.
+func (t *translation) dnsEndpoint(d *dnsEndpoint) {
+	if len(d.Spec.Endpoints) == 0 || !t.mayAsk(d) {
+		return
+	}
+	if len(d.Spec.Endpoints) > maxHostnames {
+		t.notice(d, "BadHostname", "its records are refused: want at most %d. Names that were published before stay.", maxHostnames)
+		t.keepNames(keyOf(d))
+		return
+	}
+	for _, e := range d.Spec.Endpoints {
+		if !slices.Contains([]string{"A", "AAAA", "CNAME"}, e.RecordType) {
+			t.notice(d, "NotPublished", "%s %s is not published: rota takes the types A, AAAA and CNAME", short(e.DNSName), short(e.RecordType))
+			continue
+		}
+		n, err := t.hostname(e.DNSName, d.Namespace)
+		if err != nil {
+			t.notice(d, "BadHostname", "%v", err)
+			continue
+		}
+		to, err := t.parseTargets(e.Targets)
+		if err != nil {
+			t.notice(d, "BadTarget", "the targets of %s are refused: %v. The addresses stay as they were.", n.Short(), err)
+		}
+		c := t.claimOfTargets(to, t.directChecks(d, []rota.Name{n}, 0))
+		if e.RecordTTL > 0 && e.RecordTTL <= math.MaxInt32 {
+			c.service.TTL = uint32(e.RecordTTL)
+		}
+		t.claim(d, n, c)
+	}
+}

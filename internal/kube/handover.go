@@ -1,0 +1,143 @@
+package kube
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// kube-proxy accepts connections only at the addresses in the status of a Service. So an address is added to the status first and then to the DNS
+// names. It is removed from the names first, and from the status when no client has it in a cache any more.
+
+const (
+	proxySyncTime = 2 * time.Second // until kube-proxy has rules for a new address; by default it writes them at most once a second
+	publishTime   = 5 * time.Second // until all name servers have a change
+)
+
+// statusAddress is an address in the status of a Service.
+type statusAddress struct {
+	service objectKey
+	address netip.Addr
+}
+
+func statusAddresses(s *corev1.Service) (out []netip.Addr) {
+	for _, x := range s.Status.LoadBalancer.Ingress {
+		if a, err := netip.ParseAddr(x.IP); err == nil {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// statusTimes has the time since which each address is in a status. It is nil before the first update.
+type statusTimes map[statusAddress]time.Time
+
+// update returns the addresses that kube-proxy may not know yet. At the first call there are none.
+func (times *statusTimes) update(services []*corev1.Service, now time.Time) (recent map[statusAddress]bool) {
+	next, recent := make(statusTimes, len(*times)), map[statusAddress]bool{}
+	for _, s := range services {
+		for _, a := range statusAddresses(s) {
+			k := statusAddress{keyOf(s), a}
+			since, known := (*times)[k]
+			if !known && *times != nil {
+				since = now
+			}
+			if next[k] = since; now.Sub(since) < proxySyncTime {
+				recent[k] = true
+			}
+		}
+	}
+	*times = next
+	return recent
+}
+
+// accepting returns the addresses at which kube-proxy accepts connections for a Service.
+func (t *translation) accepting(s *corev1.Service) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for _, a := range statusAddresses(s) {
+		out[a] = !t.cluster.recent[statusAddress{keyOf(s), a}]
+	}
+	return out
+}
+
+// withFormer adds former endpoints of a Service. One whose node can pass connections on stays while it is in the status, and drains when it is replaced.
+// With the policy Local, one whose pods are not ready stays as unready: that is a failure, which the limit on removals must not take for an edit.
+func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *rota.Service, checks []rota.Use) []rota.Endpoint {
+	inStatus, out := statusAddresses(s), slices.Clone(now)
+	local := s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
+	for _, e := range old.Endpoints {
+		n := t.nodeOf(&e)
+		if _, stays := slices.BinarySearchFunc(now, e, byAddress); stays || n == nil || !n.ready || !slices.Contains(n.all, e.Address) {
+			continue
+		}
+		successors := slices.DeleteFunc(slices.Clone(now), func(x rota.Endpoint) bool { return x.Address.Is4() != e.Address.Is4() })
+		hasPod, serves := t.podsOn(s, n)
+		switch e.Checks = checks; {
+		case len(successors) == 0:
+			continue
+		case local && hasPod && !serves && n.barred == "":
+			e.Conditions = rota.Conditions{Unready: true}
+		case slices.Contains(inStatus, e.Address) && (serves || !local):
+			e.Conditions = rota.Conditions{Draining: e.Conditions.Draining || t.isReplaced(s, e.Address, successors)}
+			t.cluster.waits = t.cluster.waits || !e.Conditions.Draining
+			if byPort := t.clientCheck(s, &e); local && t.cluster.inside && !t.choseChecks(s) && byPort != nil {
+				e.Checks = byPort // the healthCheckNodePort fails while the last pod terminates and still serves
+			}
+		default:
+			continue
+		}
+		out = append(out, e)
+	}
+	slices.SortFunc(out, byAddress)
+	return out
+}
+
+// isReplaced reports whether a successor accepts connections, and is up in the answer of each name that has the former address.
+func (t *translation) isReplaced(s *corev1.Service, former netip.Addr, successors []rota.Endpoint) bool {
+	accepting := t.accepting(s)
+	successors = slices.DeleteFunc(successors, func(e rota.Endpoint) bool { return !accepting[e.Address] || t.nodeOf(&e).drained })
+	for _, n := range t.cluster.state.NamesOf(serviceName(t.source, s.Namespace, s.Name)) {
+		answer := t.cluster.state.Selection(n)
+		serves := func(a netip.Addr) bool {
+			m := answer.Candidate(a)
+			return m != nil && m.Serves() && m.Health == rota.Up
+		}
+		if answer != nil && serves(former) && !slices.ContainsFunc(successors, func(e rota.Endpoint) bool { return serves(e.Address) }) {
+			return false
+		}
+	}
+	return len(successors) > 0
+}
+
+// podsOn reports whether a node has a pod of a Service, and whether kube-proxy passes connections to one, which may be terminating.
+func (t *translation) podsOn(s *corev1.Service, n *node) (hasPod, serves bool) {
+	for _, x := range t.slices[keyOf(s)] {
+		for i := range x.Endpoints {
+			if pod := &x.Endpoints[i]; pod.NodeName != nil && *pod.NodeName == n.name {
+				hasPod, serves = true, serves || t.usable(pod, false) || isTerminating(pod)
+			}
+		}
+	}
+	return hasPod, serves
+}
+
+// markPending marks the endpoints of names at which kube-proxy accepts no connections yet.
+func (t *translation) markPending(s *corev1.Service, endpoints []rota.Endpoint) {
+	accepting := t.accepting(s)
+	for i := range endpoints {
+		endpoints[i].Conditions.Pending = !accepting[endpoints[i].Address]
+	}
+}
+
+// delayRemovals lets the status of a Service keep addresses for the TTL of a name that has them. The status also needs all addresses among which the
+// name chooses.
+func (t *translation) delayRemovals(service rota.Name, ttl uint32) {
+	if s := t.served[service]; s != nil && s.needsStatus {
+		v := &t.out[s.index]
+		v.RemovalDelay, v.Policy = max(v.RemovalDelay, time.Duration(ttl)*time.Second+publishTime), rota.Policy{}
+	}
+}
