@@ -22,7 +22,7 @@ var migrateExamples = map[string]string{
 	"dynlbd":       "  rota migrate dynlbd /etc/dynlbd.conf >rota.yaml\n",
 	"hiveary":      "  rota migrate hiveary dynamic-update.py >rota.yaml\n",
 	"dnslb":        "  kubectl get deployments,daemonsets,configmaps -n dnslb -o yaml | rota migrate dnslb - >rota.yaml\n",
-	"external-dns": "  kubectl get deployment -n external-dns external-dns -o yaml | rota migrate external-dns - >rota.yaml\n  rota migrate external-dns --source service --provider aws --domain-filter example.org >rota.yaml\n",
+	"external-dns": "  kubectl get deployment -n external-dns external-dns -o yaml | rota migrate external-dns - >rota.yaml\n  helm get values --all -n external-dns external-dns | rota migrate external-dns - >rota.yaml\n  rota migrate external-dns --source service --provider aws --domain-filter example.org >rota.yaml\n",
 	"gdnsd":        "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate gdnsd config zones/example.org >rota.yaml\n",
 	"nectgmbh":     "  rota migrate nectgmbh /etc/systemd/system/dnslb.service >rota.yaml\n  rota migrate nectgmbh -election singleton -provider autodns -agent foo -lb www.example.org=http://192.0.2.41:80 >rota.yaml\n",
 	"rrdnsd":       "  rota migrate rrdnsd /etc/rrdnsd.json >rota.yaml\n",

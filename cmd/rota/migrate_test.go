@@ -204,7 +204,7 @@ services: {www.example.org: {endpoints: ["tcp://192.0.2.1:443"], publish: autodn
   --zone-id-filter=/hostedzone/Z1 --domain-filter=example.org,.example.net --txt-owner-id=k8s --policy=sync --no-aws-evaluate-target-health`, `
 publish: {route53: {type: route53, role: "arn:aws:iam::123456789012:role/dns", private: true, zone_id: Z1}}
 discover:
-  - {type: kubernetes, hostnames: [{domains: [example.org, example.net]}], load_balancer_class: rota-dns.org/lb, publish: route53}
+  - {type: kubernetes, hostnames: [{domains: [example.org, example.net]}], load_balancer_class: rota-dns.org/lb, sources: [service, ingress], publish: route53}
 `},
 		{"Cloudflare, with variables", "external-dns", `apiVersion: apps/v1
 kind: Deployment
@@ -213,7 +213,21 @@ spec: {template: {spec: {containers: [{image: "bitnami/external-dns:0.18.0", arg
 `, `
 publish: {cloudflare: {type: cloudflare, token: {env: CF_API_TOKEN}, proxied: on}}
 discover:
-  - {type: kubernetes, hostnames: [{domains: [example.org]}], load_balancer_class: rota-dns.org/lb, publish: cloudflare}
+  - {type: kubernetes, hostnames: [{domains: [example.org]}], load_balancer_class: rota-dns.org/lb, publish: cloudflare,
+     sources: [service, ingress], annotation_prefix: external-dns.alpha.kubernetes.io/}
+`},
+		{"Helm values", "external-dns", `USER-SUPPLIED VALUES:
+image: {tag: v0.22.0}
+domainFilters: [example.org]
+labelFilter: dns in (a, b),!test
+annotationFilter: example.org/public=yes
+extraArgs: {ingress-class: [public, edge], source: crd}
+`, `
+publish: {route53: {type: route53, read_every: 1m}}
+discover:
+  - {type: kubernetes, hostnames: [{domains: [example.org]}], load_balancer_class: rota-dns.org/lb, publish: route53,
+     sources: [service, ingress, crd], ingress_classes: [public, edge], selector: "dns in (a, b),!test",
+     annotation_selector: example.org/public=yes, annotation_prefix: external-dns.kubernetes.io/}
 `},
 		{"PowerDNS", "external-dns", `external-dns --provider=pdns --pdns-server=http://pdns.dns:8081 --pdns-api-key=secret --txt-prefix=edns. --domain-filter=example.org`, `
 ownership: {registry: txt, owner: default, prefix: edns.}

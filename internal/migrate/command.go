@@ -19,6 +19,8 @@ type command struct {
 	args    []word          // after the program's name
 	env     map[string]word // variables that the file sets
 	missing []string        // files with variables that could not be read
+	image   string          // of its container; empty: unknown
+	envFrom bool            // it has further variables from a ConfigMap or Secret
 	inside  bool            // in a pod of Kubernetes
 }
 
@@ -32,7 +34,7 @@ func (c *command) variable(name string) (word, bool) {
 func (s *source) command(program ...string) (*command, error) {
 	is := func(text string) bool {
 		base, _, _ := strings.Cut(path.Base(text), ":") // the tag of an image
-		return slices.Contains(program, base)
+		return slices.Contains(program, strings.TrimSuffix(base, "@sha256"))
 	}
 	if s.name == "" {
 		var words []word
@@ -91,7 +93,7 @@ func (s *source) call(calls [][]word, env map[string]word, is func(string) bool)
 			assign(env, w)
 		}
 		args := slices.DeleteFunc(slices.Clone(words[i+1:]), func(w word) bool { return w.text == "$@" || w.text == "$*" })
-		return &command{args: args, env: env}
+		return &command{args: args, env: env, image: words[i].text} // docker run IMAGE
 	}
 	if len(calls) > 0 && len(calls[0]) > 0 && strings.HasPrefix(calls[0][0].text, "-") {
 		return &command{args: slices.Concat(calls...), env: env}
@@ -230,6 +232,7 @@ func (s *source) container(docs []*tree, is func(string) bool) (*command, error)
 			}
 			if found != nil {
 				found.inside = doc.get("apiVersion") != nil
+				found.image, found.envFrom = t.str("image"), !t.get("envFrom").empty()
 			}
 		})
 	}

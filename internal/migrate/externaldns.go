@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // externalFlags is the command line of external-dns while it is converted.
@@ -20,22 +21,25 @@ type externalFlags struct {
 }
 
 var (
-	placeholder  = regexp.MustCompile(`^\$(?:\((\w+)\)|\{(\w+)\}|(\w+))$`)
-	prefixForm   = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]*\.)*([a-z0-9_][a-z0-9_-]*[.-])$`)
-	ownerForm    = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
-	templateForm = regexp.MustCompile(`\{\{-?\s*\.(Name|Namespace)\s*-?\}\}`)
-	secretForm   = regexp.MustCompile(`secret|password|passwd|token|key|credential`)
+	placeholder = regexp.MustCompile(`^\$(?:\((\w+)\)|\{(\w+)\}|(\w+))$`)
+	prefixForm  = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]*\.)*([a-z0-9_][a-z0-9_-]*[.-])$`)
+	ownerForm   = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+	secretForm  = regexp.MustCompile(`secret|password|passwd|token|key|credential`)
 )
 
 func externalDNS(s *source) (*document, error) {
-	c, err := s.command("external-dns")
+	d := &document{head: []string{"From external-dns. For rota's Helm chart (docs/kubernetes.md), put this file under `config` and set `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer."}}
+	c, err := s.externalChart(d)
+	if c == nil && err == nil {
+		c, err = s.command("external-dns")
+	}
 	if err != nil {
 		return nil, err
 	}
 	if c == nil {
-		return nil, s.errorf(0, "there is no call of external-dns, such as a Deployment with its args")
+		return nil, s.errorf(0, "there is no call of external-dns, such as a Deployment with its args, and there are no values of its Helm chart")
 	}
-	e := &externalFlags{source: s, doc: &document{}, settings: map[string][]word{}, command: c, used: map[string]bool{}}
+	e := &externalFlags{source: s, doc: d, settings: map[string][]word{}, command: c, used: map[string]bool{}}
 	if err := e.flags(c.args); err != nil {
 		return nil, err
 	}
@@ -62,6 +66,9 @@ func (e *externalFlags) flags(args []word) error {
 			return e.errorf(a.line, "external-dns has flags that begin with --, and no other arguments; this is %q", a.text)
 		}
 		name, value, hasValue := strings.Cut(name, "=")
+		if end := strings.IndexFunc(name, unicode.IsSpace); end >= 0 { // what follows may be a secret
+			return e.errorf(a.line, "--%s is followed by a blank inside one argument; write = before its value", name[:end])
+		}
 		v := word{text: value, line: a.line, from: a.from}
 		switch {
 		case hasValue:
@@ -106,7 +113,10 @@ func (e *externalFlags) one(name string) word {
 	return word{}
 }
 
-func (e *externalFlags) on(name string) bool { return e.one(name).text == "true" }
+func (e *externalFlags) on(name string) bool {
+	on, _ := strconv.ParseBool(e.one(name).text) // variables often have 1
+	return on
+}
 
 // duration returns the value of a flag, or 0 if it is not given.
 func (e *externalFlags) duration(name string) (time.Duration, error) {
@@ -123,7 +133,7 @@ func (e *externalFlags) duration(name string) (time.Duration, error) {
 
 func (e *externalFlags) convert() error {
 	d := e.doc
-	d.head = append(d.head, "From external-dns. rota runs in the cluster: the Helm chart in docs/kubernetes.md takes this file as `config`.")
+	e.resolveFilters()
 	if level := e.one("log-level").text; level != "" && level != "info" {
 		d.fields.add("log", object{{"level", scalar(cmp.Or(map[string]string{"debug": "debug", "trace": "debug", "warning": "warn"}[level], "error")), ""}}, "--log-level="+level)
 	}
@@ -151,6 +161,7 @@ func (e *externalFlags) convert() error {
 		return err
 	}
 	d.fields.add("discover", list{block}, "")
+	e.lostFilters()
 	e.differences()
 	return nil
 }
@@ -182,11 +193,14 @@ func (e *externalFlags) secretOf(v word, variable, file, what string) object {
 	}
 	if v.text != "" && v.from == "" {
 		e.doc.head = append(e.doc.head, "First write "+what+" beside this file:", e.secretCommand("external-dns", file))
+		e.doc.differ("With the Helm chart, put %s into a Secret, add its NAME to `secrets`, and write /secrets/NAME/%[1]s as `file`.", file)
 		return e.doc.secret(file, v.text)
 	}
 	e.doc.differ("%s must be in the environment of rota, as it was for external-dns: see `env` in the values of the Helm chart.", variable)
 	return object{{"env", quote(variable), ""}}
 }
+
+const noSidecar = "rota's Helm chart has no value for a second container: add it with a patch."
 
 // publisher returns how the DNS is updated, with a name.
 func (e *externalFlags) publisher() (string, object, error) {
@@ -218,6 +232,8 @@ func (e *externalFlags) publisher() (string, object, error) {
 		p.add("token", e.secretOf(word{}, "CF_API_TOKEN", "", ""), "")
 		if e.on("cloudflare-proxied") {
 			p.add("proxied", scalar("on"), "")
+		} else {
+			d.change("rota ignores the annotation cloudflare-proxied. If objects have it, add `proxied: on` to the publisher, or their new names show the addresses that Cloudflare should hide.")
 		}
 		if _, ok := e.command.env["CF_API_KEY"]; ok {
 			d.head = append(d.head, "CHANGE CF_API_KEY and CF_API_EMAIL: rota needs a token instead, in CF_API_TOKEN, with Zone: Read and DNS: Edit.")
@@ -238,12 +254,15 @@ func (e *externalFlags) publisher() (string, object, error) {
 	case "webhook":
 		p := out("external-dns-webhook")
 		e.url(&p, cmp.Or(e.one("webhook-provider-url").text, "http://localhost:8888"))
+		if e.one("webhook-provider-url").text == "" {
+			d.change("run the container of the webhook in the pod of rota, or change `url`. %s", noSidecar)
+		}
 		return "webhook", p, nil
 	case "rfc2136":
 		p, err := e.rfc2136(out("rfc2136"))
 		return "ns", p, err
 	}
-	d.head = append(d.head, "CHANGE: rota has no backend for "+provider.text+", but external-dns can write for it: run it beside rota, in the same pod, with its present flags and --webhook-server.")
+	d.head = append(d.head, "CHANGE: rota has no backend for "+provider.text+", but external-dns can write for it: run it beside rota, in the same pod, with its present flags and --webhook-server. "+noSidecar)
 	d.differ("With --webhook-server external-dns only writes what rota decides, and listens at 127.0.0.1:8888.")
 	p := out("external-dns-webhook")
 	p.add("url", quote("http://127.0.0.1:8888"), "")
@@ -322,37 +341,31 @@ func (e *externalFlags) block(publisher string) (object, error) {
 	if v := e.one("kubeconfig").text; v != "" {
 		out.add("kubeconfig", quote(v), "")
 	}
-	if v := e.one("namespace").text; v != "" {
-		out.add("namespaces", list{quote(v)}, "--namespace")
+	if v := e.all("namespace"); len(v) > 0 {
+		out.add("namespaces", quoteAll(v), "--namespace")
 	}
 	domains := e.all("domain-filter")
 	for i, domain := range domains {
-		domains[i] = strings.TrimPrefix(domain, ".")
+		if domains[i] = strings.TrimPrefix(domain, "."); domains[i] != domain {
+			d.change("--domain-filter=%s allowed only the names below %s. rota also publishes that name itself, if an object asks for it.", domain, domains[i])
+		}
 	}
 	comment := "--domain-filter"
 	if len(domains) == 0 {
 		domains, comment = e.all("rfc2136-zone"), "--rfc2136-zone"
 	}
-	if len(domains) == 0 || slices.ContainsFunc(domains, func(name string) bool { return strings.Contains(name, "$") }) {
+	if len(domains) == 0 || slices.Contains(domains, unknownValue) {
 		d.head = append(d.head, "CHANGE example.org to the domains whose names may be published: rota needs them, and the input does not have them.")
 		domains, comment = []string{"example.org"}, ""
 	}
 	out.add("hostnames", list{object{{"domains", quoteAll(domains), ""}}}, comment)
-	if v := e.one("fqdn-template").text; v != "" {
-		name := templateForm.ReplaceAllStringFunc(v, func(m string) string {
-			if strings.Contains(m, "Namespace") {
-				return "{namespace}"
-			}
-			return "{service}"
-		})
-		if strings.ContainsAny(name, ",$") || strings.Contains(name, "{{") || !strings.Contains(name, "{service}") {
-			e.used["fqdn-template"] = false
-		} else {
-			out.add("name", quote(name), "--fqdn-template")
-			d.differ("A Service that has no address yet gets the names and addresses of the nodes that serve it. external-dns waited for the load balancer.")
-		}
+	if err := e.filters(&out); err != nil {
+		return nil, err
 	}
-	if out[len(out)-1].key != "name" {
+	e.annotationPrefix(&out)
+	if name := e.nameTemplate(domains); name != "" {
+		out.add("name", quote(name), "--fqdn-template")
+	} else {
 		out.add("load_balancer_class", scalar("rota-dns.org/lb"), "others are left to their controllers, and the addresses in their status are published")
 	}
 	ttl, err := e.duration("rfc2136-min-ttl")
@@ -366,64 +379,31 @@ func (e *externalFlags) block(publisher string) (object, error) {
 	return out, nil
 }
 
-// sources that rota has, too. It always reads all of them.
-var externalSources = []string{"service", "ingress", "gateway-httproute"}
-
-// externalFilters limit what external-dns publishes, and have no equal.
-var externalFilters = []string{
-	"annotation-filter", "label-filter", "ingress-class", "exclude-domains", "regex-domain-filter", "regex-domain-exclusion", "service-type-filter",
-	"gateway-name", "gateway-namespace", "gateway-label-filter", "target-net-filter", "exclude-target-net", "managed-record-types", "exclude-record-types",
+// shownFlag returns a flag for a comment, without its value if that may be a secret or a URL with one.
+func shownFlag(name string, v word) string {
+	if secretForm.MatchString(strings.ToLower(name)) || v.from != "" || strings.Contains(v.text, "://") {
+		return "--" + name
+	}
+	return "--" + name + "=" + v.text
 }
 
 func (e *externalFlags) differences() {
 	d := e.doc
-	var other []string
-	sources := e.all("source")
-	for _, s := range sources {
-		if !slices.Contains(externalSources, s) {
-			other = append(other, s)
-		}
-	}
-	if len(other) > 0 {
-		d.head = append(d.head, "CHANGE: rota does not read the sources "+strings.Join(other, ", ")+". Their names get no records here: write them under `services`, or leave external-dns running for them.")
-	}
-	var more []string
-	for _, s := range externalSources {
-		if !slices.Contains(sources, s) {
-			more = append(more, s)
-		}
-	}
-	if len(more) > 0 {
-		d.differ("rota also publishes the names of these sources, if `hostnames` allows them: %s.", strings.Join(more, ", "))
-	}
 	switch policy := cmp.Or(e.one("policy").text, "sync"); policy {
 	case "sync":
 	default:
 		d.differ("--policy=%s never removed records. rota removes those of Services that are gone, and of addresses that are down. Their number is limited: see `max_change` in docs/config.md.", policy)
 	}
 	d.differ("external-dns published addresses of load balancers without checks. rota checks each one and removes it while it is down, but never the last one. The annotation rota-dns.org/check of a Service sets another check, or `none`.")
-	d.differ("rota publishes addresses. A load balancer that has only a host name, as at AWS, gets no record: give its addresses in the annotation rota-dns.org/target, or leave external-dns running for it.")
-	d.differ("The annotations external-dns.alpha.kubernetes.io/hostname, ttl and target still work; others of external-dns do not.")
-	var filters []string
-	for _, name := range externalFilters {
-		if len(e.settings[name]) > 0 {
-			filters = append(filters, "--"+name+"="+e.one(name).text)
-		}
-	}
-	if len(filters) > 0 {
-		d.head = append(d.head, "CHANGE: rota has no equal for these flags, so it may publish more names than external-dns: "+strings.Join(filters, " ")+". Limit `namespaces` and `domains` below instead.")
-	}
+	d.differ("rota writes no CNAME. If a target or a load balancer is a host name, as at AWS, rota looks it up and publishes its addresses.")
+	d.differ("These annotations of external-dns still work: hostname, ttl, target, controller, access, ingress-hostname-source and gateway-hostname-source. Each other one has no effect, and gives an Event.")
 	var rest []string
 	for name, all := range e.settings {
 		if e.used[name] {
 			continue
 		}
 		for _, v := range all {
-			if secretForm.MatchString(name) || v.from != "" {
-				rest = append(rest, "--"+name)
-			} else {
-				rest = append(rest, "--"+name+"="+v.text)
-			}
+			rest = append(rest, shownFlag(name, v))
 		}
 	}
 	if slices.Sort(rest); len(rest) > 0 {

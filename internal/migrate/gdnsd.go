@@ -717,7 +717,7 @@ func (g *gdnsdFile) metafo(t, config *tree, part string) (*gdnsdAnswer, string, 
 		if plugin != "multifo" {
 			return nil, "rota has no equal for datacenters of the plugin " + plugin + ": " + text, nil
 		}
-		dc = &tree{dc.line, dc.kind, dc.null, dc.text, dc.items, slices.DeleteFunc(slices.Clone(dc.pairs), func(p pair) bool { return p.key == "plugin" })}
+		dc = &tree{dc.line, dc.kind, dc.null, dc.quoted, dc.text, dc.items, slices.DeleteFunc(slices.Clone(dc.pairs), func(p pair) bool { return p.key == "plugin" })}
 		if why, err := g.group(a, plugin, dc, from, i+1); why != "" || err != nil {
 			return nil, why + ": " + text, err
 		}

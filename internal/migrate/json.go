@@ -69,6 +69,7 @@ func (s *source) json() (*tree, error) {
 			out.null = true
 		default:
 			out.text = fmt.Sprint(t)
+			_, out.quoted = t.(string)
 		}
 		return out, nil
 	}

@@ -317,7 +317,9 @@ func FuzzNectgmbh(f *testing.F) {
 
 func FuzzExternalDNS(f *testing.F) {
 	fuzz(f, "external-dns", "external-dns --provider=pdns --pdns-server http://a:1 --pdns-api-key=b --no-events --txt-prefix=c. --fqdn-template='{{.Name}}.d'",
-		"EXTERNAL_DNS_PROVIDER=aws external-dns --zone-id-filter=a,b", "external-dns --provider=google --google-project=a --domain-filter=$A")
+		"EXTERNAL_DNS_PROVIDER=aws external-dns --zone-id-filter=a,b", "external-dns --provider=google --google-project=a --domain-filter=$A",
+		string(read(f, "external-dns-values.old")), "USER-SUPPLIED VALUES:\nnull\n",
+		"external-dns: {provider: {name: aws}, namespaced: yes, extraArgs: {label-filter: $(A), source: [crd], events: false}, env: [{name: A, value: b}]}")
 }
 
 func FuzzGdnsd(f *testing.F) {

@@ -19,12 +19,13 @@ const (
 
 // tree is a value of a YAML or JSON file: a map, a list, or a scalar.
 type tree struct {
-	line  int
-	kind  yaml.Kind // MappingNode, SequenceNode or ScalarNode
-	null  bool
-	text  string // of a scalar
-	items []*tree
-	pairs []pair
+	line   int
+	kind   yaml.Kind // MappingNode, SequenceNode or ScalarNode
+	null   bool
+	quoted bool   // of a scalar
+	text   string // of a scalar
+	items  []*tree
+	pairs  []pair
 }
 
 type pair struct {
@@ -67,6 +68,11 @@ func (t *tree) str(path ...string) string {
 		return v.text
 	}
 	return ""
+}
+
+// empty reports whether a value is missing or has nothing in it.
+func (t *tree) empty() bool {
+	return t == nil || t.text == "" && len(t.items)+len(t.pairs) == 0
 }
 
 // each calls f for a map and all maps in it.
@@ -202,6 +208,7 @@ func (s *source) grow(n *yaml.Node, depth int, left *int) (*tree, error) {
 		}
 	default:
 		t.kind, t.text = yaml.ScalarNode, n.Value
+		t.quoted = n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
 		t.null = n.ShortTag() == "!!null"
 		if t.null {
 			t.text = ""

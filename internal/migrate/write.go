@@ -50,6 +50,11 @@ func (o *object) add(key string, v value, comment string) {
 	*o = append(*o, field{key, v, comment})
 }
 
+// change asks the user to do something before rota runs.
+func (d *document) change(format string, args ...any) {
+	d.head = append(d.head, "CHANGE: "+fmt.Sprintf(format, args...))
+}
+
 func (d *document) differ(format string, args ...any) {
 	d.differences = append(d.differences, fmt.Sprintf(format, args...))
 }
