@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage soak outages fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes two-clusters soak outages fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
@@ -54,6 +54,12 @@ bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000 
 
 bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it is more than allowed (3 minutes)
 	go test ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
+
+bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
+	go test ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x -timeout=30m
+
+two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test` has the first failover)
+	go test ./test/e2e -run=TestTwoClusters -all-failures -timeout=40m -v
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test` has a shorter one)
 	go test ./internal/probe -run=TestSoak -soak=10s -timeout=8h -v
