@@ -268,6 +268,8 @@ func TestDryRun(t *testing.T) {
 	zone := b.Dump(zoneName + ".")
 	n := newNode(t, strings.NewReplacer(b.Addr(), road.Addr(), "key: ddns}", "key: ddns, dry_run: true, proof: off}").Replace(published(b, port, "")))
 	n.start()
+	// Before the first verdicts, plan names the addresses, too.
+	eventually(t, "it reads the zone", func() bool { return queries.Load() > 0 })
 	eventually(t, "it says what it would write", func() bool {
 		out, _ := n.try("plan")
 		return strings.Contains(out, three[0]) && strings.Contains(out, three[2])
@@ -288,7 +290,7 @@ func TestDryRun(t *testing.T) {
 			t.Errorf("rota %v says nothing", args)
 		}
 	}
-	if n := updates.Load(); n != 0 || queries.Load() == 0 {
+	if n := updates.Load(); n != 0 {
 		t.Errorf("%d updates were sent in a dry run, and %d messages in all", n, queries.Load())
 	}
 	if now := b.Dump(zoneName + "."); !slices.Equal(now, zone) {
