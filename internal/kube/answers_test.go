@@ -205,6 +205,16 @@ func TestDrainedNode(t *testing.T) {
 	}
 }
 
+func TestStatusWaitsForTheLastAnswer(t *testing.T) {
+	x := newInstallation(t, rota.NewestFormat)
+	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, service("web", 8000, cluster1, named))
+	x.pass(5)
+	c.objects[0], c.objects[1] = pods("web", "n2"), machine("n1", "10.0.0.1", noted(AnnotationDrain, ""))
+	x.after(3, "kube-proxy may not know the new node yet", shop, "1")
+	x.after(35, "the TTL and the time to publish have passed", web, "1 2")
+	x.after(5, "after that", web, "2")
+}
+
 func TestPodMovesToNodeThatFailsItsCheck(t *testing.T) {
 	x := newInstallation(t, rota.NewestFormat)
 	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, service("web", 8000, cluster1, named))

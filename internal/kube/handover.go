@@ -133,6 +133,19 @@ func (t *translation) markPending(s *corev1.Service, endpoints []rota.Endpoint) 
 	}
 }
 
+// drainAfterNames lets an address drain in the status only when it has left all names. A name keeps it while no other one can serve, and the TTL counts
+// from the last answer.
+func (t *translation) drainAfterNames(status *rota.Service) {
+	for i := range status.Endpoints {
+		e := &status.Endpoints[i]
+		if e.Conditions.Draining && slices.ContainsFunc(t.cluster.state.NamesOf(status.Name)[1:], func(n rota.Name) bool {
+			return slices.Contains(t.cluster.state.Records(n).Addresses(), e.Address)
+		}) {
+			e.Conditions.Draining, t.cluster.waits = false, true
+		}
+	}
+}
+
 // delayRemovals lets the status of a Service keep addresses for the TTL of a name that has them. The status also needs all addresses among which the
 // name chooses.
 func (t *translation) delayRemovals(service rota.Name, ttl uint32) {

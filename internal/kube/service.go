@@ -132,6 +132,7 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 	}
 	if own.needsStatus {
 		t.markPending(s, own.endpoints)
+		t.drainAfterNames(&v)
 	}
 	v.Endpoints = reuse(old.Endpoints, v.Endpoints)
 	own.endpoints = reuse(v.Endpoints, own.endpoints)
