@@ -110,6 +110,9 @@ func (l *pastCheck) update(before *State) {
 		heirs[x.ID] = l.replacements[x.ID] && l.s.Verdict(x.ID).Status != Up
 	}
 	for _, v := range l.s.Services() {
+		for _, a := range l.s.Selection(v.Name).Replaced() { // it still serves, so it is not new if an edit adds it again
+			proven[EndpointID{v.Name, a}] = true
+		}
 		for _, e := range v.Endpoints {
 			id := EndpointID{v.Name, e.Address}
 			up := !slices.ContainsFunc(deciding(&e), func(x TargetID) bool { return l.s.verdictInForce(x).Status != Up })
@@ -290,6 +293,7 @@ func (l *pastCheck) check(v *Service) {
 	plain.Endpoints = slices.Clone(v.Endpoints)
 	one := asking("/one")
 	fresh := &pastCheck{t: l.t, s: &State{}, now: l.now, withoutResult: map[TargetID]bool{}}
+	fresh.apply(Event{Kind: EventLead, Lead: &Lead{Format: l.s.Format()}})
 	var verdicts []Verdict
 	for i := range plain.Endpoints {
 		e := &plain.Endpoints[i]
@@ -304,6 +308,8 @@ func (l *pastCheck) check(v *Service) {
 		got, want := l.s.Selection(v.Name).Family(typ), fresh.s.Selection(v.Name).Family(typ)
 		switch {
 		case want.Mode == ModeAbsent:
+		case len(l.s.Selection(v.Name).Replaced()) > 0 && want.count().Up == 0:
+			// Addresses that an edit has replaced serve until a new one is up. They also keep the fallback from the other family.
 		case want.Mode == ModeWarmup:
 			if len(got.Serving()) == 0 || got.Mode.Panic() {
 				l.t.Fatalf("%v %v answers %v (%v) although nothing is known", v.Name, typ, got.Serving(), got.Mode)
