@@ -215,7 +215,7 @@ func TestVantage(t *testing.T) {
 func TestBadCluster(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{"{election: rafft}", `"rafft"`},
-		{"{election: kubernetes, lease: {duration: 10s}}", "lease has duration 10s, renew_deadline 13s and retry_period 1s"},
+		{"{election: kubernetes, lease: {duration: 10s}}", "lease has duration 10s, renew_deadline 12s and retry_period 1s"},
 		{"{election: kubernetes, listen: ':1'}", "listen needs election: raft; replicas under a Lease do not talk to each other"},
 		{"{election: kubernetes, lease: {name: Rota}}", "lower-case"},
 		{"{election: kubernetes, lease: {namespace: a_b}}", "lower-case"},

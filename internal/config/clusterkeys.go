@@ -62,11 +62,11 @@ var leaseKeys = []field{
 		bind:  to(func(l *Lease) any { return &l.Name }),
 	},
 	{
-		key: "duration", doc: "Another replica takes the Lease if it was not renewed for this long. Default: 15s.", shape: duration(2*time.Second, time.Hour),
+		key: "duration", doc: "Another replica takes the Lease if it was not renewed for this long. Default: 13s.", shape: duration(2*time.Second, time.Hour),
 		bind: to(func(l *Lease) any { return &l.Duration }),
 	},
 	{
-		key: "renew_deadline", doc: "The leader stops if it could not renew the Lease for this long. One request may take half of it. Default: 13s.",
+		key: "renew_deadline", doc: "The leader stops if it could not renew the Lease for this long. One request may take half of it. Default: 12s.",
 		shape: duration(time.Second, time.Hour), bind: to(func(l *Lease) any { return &l.RenewDeadline }),
 	},
 	{

@@ -84,7 +84,7 @@ func mustWait(t *testing.T, e *Election) *Leadership {
 	return l
 }
 
-// When the leader is cut off from the API server, it stops before another one leads, and the next leads within 17 seconds.
+// When the leader is cut off from the API server, it stops before another one leads, and the next leads within 15 seconds.
 func TestLeaderCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t)
@@ -103,7 +103,7 @@ func TestLeaderCutOff(t *testing.T) {
 			stopped <- time.Since(cut)
 		}()
 		second := mustWait(t, b)
-		if took := time.Since(cut); took > 17*time.Second {
+		if took := time.Since(cut); took > 15*time.Second {
 			t.Errorf("the next leader came after %v", took)
 		}
 		select {

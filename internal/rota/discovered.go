@@ -77,9 +77,10 @@ type LeaseTiming struct {
 	RetryPeriod   time.Duration // between the starts of two requests
 }
 
-// DefaultLeaseTiming works with an API server that takes 5 seconds for each answer, or is away for 10, as client-go's defaults do.
+// DefaultLeaseTiming works with an API server that takes 5 seconds for each answer, or is away for 10, as client-go's defaults do. When a leader
+// dies, another replica has the Lease within 15 seconds, and five more for its first write.
 func DefaultLeaseTiming() LeaseTiming {
-	return LeaseTiming{Duration: 15 * time.Second, RenewDeadline: 13 * time.Second, RetryPeriod: time.Second}
+	return LeaseTiming{Duration: 13 * time.Second, RenewDeadline: 12 * time.Second, RetryPeriod: time.Second}
 }
 
 // NameOfService stands for the DNS name of a Service in Host and ServerName of the checks of a KubernetesSource. Nobody writes it.
