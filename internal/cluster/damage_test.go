@@ -403,7 +403,7 @@ func TestDiskFull(t *testing.T) {
 					return // the event that was not acknowledged may be in the log
 				}
 				n = mustOpen(t, dir)
-				wantEqual(t, want, n.State())
+				wantReopened(t, want, n)
 				mustClose(t, n)
 			})
 		})
@@ -575,7 +575,7 @@ func TestSnapshots(t *testing.T) {
 			t.Fatal(err)
 		}
 		n = mustOpen(t, dir)
-		wantEqual(t, want, n.State())
+		wantReopened(t, want, n)
 		mustClose(t, n)
 		if _, err := os.Stat(cut); err == nil {
 			t.Error("a snapshot that was cut short is still there")

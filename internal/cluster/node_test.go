@@ -98,6 +98,25 @@ func wantEqual(t testing.TB, want, got *rota.State) {
 	}
 }
 
+// wantReopened checks that a node which was just opened has the state from before. A single node elects itself while Open returns, so the states are
+// compared after that election.
+func wantReopened(t testing.TB, before *rota.State, n *Node) {
+	t.Helper()
+	if got := n.State().Index(); got < before.Index() {
+		t.Fatalf("opened at index %d, want at least %d", got, before.Index())
+	}
+	waitForLeader(t, n)
+	records := n.Records(before.Index(), 0)
+	if len(records) != 1 || records[0].Event.Kind != rota.EventLead {
+		t.Fatalf("events since the node was closed: %+v, want only its election", records)
+	}
+	want, err := before.Apply(records[0].Event)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, want, n.State())
+}
+
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(childEnv); dir != "" {
 		child(dir)
