@@ -41,9 +41,8 @@ type checked struct {
 func (a *app) checkCommand() *cobra.Command {
 	var last bool
 	c := &cobra.Command{
-		Use: "check URL|SERVICE[/ADDRESS] [CHECK]", Short: "Probe an endpoint once, and show each step", Args: cobra.RangeArgs(1, 2),
-		Long: `Probe once from this machine. The output shows each phase with its duration, the request, and the head of the answer. If the answer is wrong,
-the output also shows the beginning of its body.
+		Use: "check URL|SERVICE[/ADDRESS] [CHECK]", Short: "Probe endpoints once, and show the results", Args: cobra.RangeArgs(1, 2),
+		Long: `Probe a URL, or the endpoints of a configured service, once from this machine. The exit code is 1 if a result is not up.
 
 URL has the form of a check:
 ` + strings.Join(config.CheckSchemes(probe.Kinds()), ", ") + `.
@@ -54,13 +53,12 @@ SERVICE is probed as the configuration file of this machine says. CHECK selects 
 as the current user, or runs programs as node.program_user. Checks of type agent are left out, because such endpoints report by themselves.
 
 --last does not probe. It shows the last probes of SERVICE by the running rota: some successful ones, and the last failed ones, which rota
-keeps longer. With thousands of targets it may have only the result of the last probe.
-
-The exit code is 1 if a result is not up.`,
+keeps longer. With thousands of targets it may have only the result of the last probe.`,
 		Example: "  rota check https://192.0.2.10/health\n  rota check tcp://192.0.2.10:443\n  rota check icmp://[2001:db8::10]\n  rota check dns://192.0.2.53/www.example.org\n" +
 			"  rota check www.example.org/192.0.2.10 web\n  rota check www.example.org/192.0.2.10 --last",
 	}
 	c.Flags().BoolVar(&last, "last", false, "do not probe: show the last probes of the running rota")
+	verbose := a.verboseFlag(c, "phases, certificates, the request and the response")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		name := ""
 		if len(args) > 1 {
@@ -70,7 +68,7 @@ The exit code is 1 if a result is not up.`,
 			return exitcode.Usagef("%q: --last needs SERVICE[/ADDRESS] or ADDRESS, not a URL", args[0])
 		}
 		if last {
-			return a.lastProbes(cmd.Context(), args[0], name, f)
+			return a.lastProbes(cmd.Context(), args[0], name, f, verbose())
 		}
 		if a.once == nil {
 			return errors.New("this build cannot probe")
@@ -82,7 +80,7 @@ The exit code is 1 if a result is not up.`,
 		if targets, err = checksNamed(targets, args[0], name, func(t rota.Target) string { return t.Check.Name }); err != nil {
 			return err
 		}
-		return a.checkNow(cmd.Context(), cfg, targets, f)
+		return a.checkNow(cmd.Context(), cfg, targets, f, verbose())
 	})
 	return c
 }
@@ -108,8 +106,11 @@ func checksNamed[T any](all []T, of, name string, nameOf func(T) string) ([]T, e
 }
 
 // checkNow probes targets one after another and shows each as it ends.
-func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.Target, f format) error {
-	up, asked := true, false
+func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.Target, f format, verbose bool) error {
+	up, asked, width := true, false, 0
+	for _, t := range targets {
+		width = max(width, utf8.RuneCountInString(checkTitle(t.Address, t.Check.Name)))
+	}
 	var all []checked
 	for _, t := range targets {
 		c := checked{Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Probes: []api.Probe{}}
@@ -122,14 +123,22 @@ func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.T
 		}
 		if f == formatTable {
 			var b strings.Builder
-			c.write(&b, "", func(p api.Probe) { writeProbe(&b, "  ", p); b.WriteString(observationLine(p.Observation) + "\n") })
+			if verbose {
+				c.write(&b, "", func(p api.Probe) { writeProbe(&b, "  ", p); b.WriteString(observationLine(p.Observation) + "\n") })
+			} else {
+				fmt.Fprintf(&b, "%-*s  %s\n", width, checkTitle(c.Address, c.Check), c.result())
+			}
 			if _, err := fmt.Fprint(a.out, printable(b.String())); err != nil {
 				return err
 			}
 		}
 		all = append(all, c)
 	}
-	if err := a.show(f, all, func(*strings.Builder) {}); err != nil { // the text was shown probe by probe
+	if err := a.show(f, all, func(b *strings.Builder) { // the results were shown probe by probe
+		if !up && !verbose {
+			b.WriteString("Add -v for the details of each probe.\n")
+		}
+	}); err != nil {
 		return err
 	}
 	if !up || !asked {
@@ -139,7 +148,7 @@ func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.T
 }
 
 // lastProbes shows what the running rota remembers.
-func (a *app) lastProbes(ctx context.Context, match, name string, f format) error {
+func (a *app) lastProbes(ctx context.Context, match, name string, f format, verbose bool) error {
 	cl, err := a.client()
 	if err != nil {
 		return err
@@ -161,7 +170,9 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format) erro
 		}
 		c.write(&out, "  ", func(p api.Probe) {
 			out.WriteString(p.At.UTC().Format("  2006-01-02T15:04:05Z ") + observationLine(p.Observation) + "\n")
-			writeProbe(&out, "    ", p)
+			if verbose {
+				writeProbe(&out, "    ", p)
+			}
 		})
 		all = append(all, c)
 	}
@@ -181,6 +192,14 @@ func missingProbeNote(v api.CheckView, match string) string {
 	last := v.Probes.Streak.Last
 	return fmt.Sprintf("last probe: %s %s; with so many targets, rota does not keep the details of each probe; `rota check %s` probes it now",
 		last.At.UTC().Format(time.RFC3339), resultText(last), rota.ShellWord(match))
+}
+
+// result returns the result of the newest probe, or why there is none.
+func (c checked) result() string {
+	if len(c.Probes) == 0 {
+		return c.Note
+	}
+	return observationLine(c.Probes[len(c.Probes)-1].Observation)
 }
 
 // write writes the title and the note, and calls show for each probe.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -27,12 +26,12 @@ func (a *app) explainCommand() *cobra.Command {
 			}
 			return cobra.RangeArgs(1, 2)(c, args)
 		},
-		Long: "Show why a name has its present addresses: the votes of the vantages, the quorum, the overrides, the steps of the\n" +
-			"selection, the answer, and the records in the DNS of each publisher. ADDRESS, or NAME/ADDRESS, shows only that endpoint.",
-		Example: "  rota explain www.example.org\n  rota explain www.example.org 192.0.2.11\n  rota explain www.example.org --type AAAA",
+		Long:    "Show the answer for a name, why each endpoint is in it or not, and what each publisher has.\nADDRESS, or NAME/ADDRESS, selects one endpoint.",
+		Example: "  rota explain www.example.org\n  rota explain www.example.org 192.0.2.11 -v\n  rota explain www.example.org --type AAAA",
 	}
 	c.Flags().StringVar(&typ, "type", "", "A or AAAA (default: the type of ADDRESS; without ADDRESS both)")
-	c.Flags().StringVar(&asker, "client", "", "explain the answer to a client with this address or prefix")
+	c.Flags().StringVar(&asker, "client", "", "address or prefix of a client; no effect, as answers do not depend on it")
+	verbose := a.verboseFlag(c, "votes, probes and the steps of the selection")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		args = withoutKind(args)
 		if name, address, ok := strings.Cut(args[0], "/"); ok && len(args) == 1 {
@@ -67,6 +66,11 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		describe := briefExplanationText
+		if verbose() {
+			describe = explanationText
+		}
+		var text strings.Builder
 		shown := false
 		var last *api.Explained
 		for _, t := range types {
@@ -90,32 +94,24 @@ func (a *app) explainCommand() *cobra.Command {
 				return fmt.Errorf("%s has no endpoint %s; `rota get endpoints %s` lists them", args[0], only, args[0])
 			}
 			if shown {
-				if _, err := fmt.Fprintln(a.out); err != nil {
-					return err
-				}
-			}
-			if !shown {
+				text.WriteByte('\n')
+			} else {
 				first := readHeadline(cmd.Context(), cl, x.Service.Short(), "rota explain")
-				if err := a.print(first.write); err != nil {
-					return err
-				}
+				first.write(&text)
 			}
 			shown = true
-			if _, err := io.WriteString(a.out, printable(explanationText(x, only, a.now()))); err != nil {
-				return err
-			}
+			text.WriteString(describe(x, only, a.now()))
 		}
 		if last == nil {
 			return nil
 		}
-		p, err := cl.Proof(cmd.Context())
-		if err != nil {
-			return nil // the explanation is complete without it
+		if p, err := cl.Proof(cmd.Context()); err == nil { // the explanation is complete without it
+			writeServiceProof(&text, p, last.Service.Short(), a.now())
 		}
-		var b strings.Builder
-		writeServiceProof(&b, p, last.Service.Short(), a.now())
-		_, err = io.WriteString(a.out, printable(b.String()))
-		return err
+		if verbose() {
+			return a.printf("%s", &text)
+		}
+		return a.printf("%sAdd -v for votes and probes.\n", withoutBraces(text.String()))
 	})
 	return c
 }
@@ -124,7 +120,7 @@ func (a *app) explainCommand() *cobra.Command {
 func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	line("%s %s answers %s (ttl %d)", x.Service.Short(), x.Type, cmp.Or(humanize.Few(x.Answer, " "), "nothing"), x.TTL)
+	line("%s", answerLine(x))
 	line("  because %s", x.Summary)
 	if x.Index > 0 {
 		why, c := changeReasons(x.Transition, only), x.Transition
@@ -215,9 +211,24 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 		}
 	}
 	line("")
+	writePublished(&b, x, false, now)
+	return b.String()
+}
+
+func answerLine(x api.Explained) string {
+	return fmt.Sprintf("%s %s answers %s (ttl %d)", x.Service.Short(), x.Type, cmp.Or(humanize.Few(x.Answer, " "), "nothing"), x.TTL)
+}
+
+// writePublished writes what the DNS of each publisher has. brief leaves out records that are as wanted.
+func writePublished(b *strings.Builder, x api.Explained, brief bool, now time.Time) {
+	line := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	for _, p := range x.Published {
 		if x.Remembered != "" && p.Publisher != rota.Embedded {
 			line("%s: only the leader reads and writes this DNS", p.Publisher)
+			continue
+		}
+		if brief && p.State == "in-step" && p.Error == "" {
+			line("publisher %s: in sync", p.Publisher)
 			continue
 		}
 		text := fmt.Sprintf("%s has %s: %s", p.Publisher, cmp.Or(humanize.Few(p.Records, " "), "nothing"), humanize.Emphasized(p.State))
@@ -232,7 +243,6 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 	if len(x.Published) == 0 {
 		line("no publisher is configured, so this answer is in no DNS")
 	}
-	return b.String()
 }
 
 func writeVotes(line func(string, ...any), c api.CheckView, now time.Time) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
@@ -39,8 +40,9 @@ type app struct {
 	addr    string // --addr
 	dataDir string // --data-dir
 
-	in   io.Reader // for answers of the user; nil: not a terminal
-	once onceFunc  // runs one probe; nil: not supported
+	terminal bool      // out is a terminal
+	in       io.Reader // for answers of the user; nil: not a terminal
+	once     onceFunc  // runs one probe; nil: not supported
 }
 
 // clientOptions returns the options for a client of the rota that the command line names.
@@ -65,6 +67,7 @@ func main() {
 	if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
 		a.in = os.Stdin
 	}
+	a.terminal = term.IsTerminal(int(os.Stdout.Fd()))
 	os.Exit(a.main(ctx, os.Args[1:]))
 }
 
@@ -113,9 +116,8 @@ func (a *app) root() *cobra.Command {
 	})
 	f := root.PersistentFlags()
 	f.StringVarP(&a.config, "config", "c", "", "configuration file (default /etc/rota/rota.yaml, else rota.yaml)")
-	f.StringVar(&a.addr, "addr", "", "API of a running rota: unix:///PATH, http://HOST:PORT or https://HOST:PORT (env ROTA_ADDR).\n"+
-		"Set the API token in ROTA_TOKEN, or the name of a file with the token in ROTA_TOKEN_FILE.\n"+
-		"If this machine does not trust the API's certificate, set ROTA_CA to a file with its CA")
+	f.StringVar(&a.addr, "addr", "", "API of a running rota: unix:///PATH or http[s]://HOST:PORT (env ROTA_ADDR);\n"+
+		"its token is in ROTA_TOKEN or ROTA_TOKEN_FILE, a private CA's file in ROTA_CA")
 	f.StringVar(&a.dataDir, "data-dir", "", "find the running rota by its data directory (default: as configured)")
 	for _, g := range a.commands() {
 		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
@@ -129,6 +131,7 @@ func (a *app) root() *cobra.Command {
 	a.addHabits(root)
 	a.addCompletion(root)
 	addManCommand(root)
+	shortenHelp(root)
 	acceptLetters(root)
 	explainArguments(root)
 	return root
@@ -181,27 +184,25 @@ type commandGroup struct {
 	commands []*cobra.Command
 }
 
-// commands lists the commands in groups, those for an outage first.
+// commands lists the commands in groups, those that are rarely used last.
 func (a *app) commands() []commandGroup {
 	return []commandGroup{
+		{"Start:", []*cobra.Command{a.demoCommand(), a.initCommand(), a.doctorCommand(), a.runCommand(), a.migrateCommand()}},
 		{"What is wrong, and why:", []*cobra.Command{
-			a.statusCommand(), a.topCommand(), a.explainCommand(), a.checkCommand(), a.getCommand(), a.eventsCommand(), a.digCommand(), a.propagationCommand(),
+			a.statusCommand(), a.explainCommand(), a.checkCommand(), a.topCommand(), a.getCommand(), a.eventsCommand(), a.propagationCommand(), a.loginCommand(),
 		}},
 		{"Take endpoints out of the DNS, and bring them back:", []*cobra.Command{
 			a.drainCommand(), a.overrideCommand("maint", "Take endpoints out of the DNS for maintenance", rota.ActionMaintenance),
-			a.forceCommand(), a.readyCommand(), a.failbackCommand(), a.maintenanceCommand(), a.freezeCommand(), a.thawCommand(),
+			a.forceCommand(), a.readyCommand(), a.failbackCommand(), a.freezeCommand(), a.thawCommand(),
 		}},
+		{"Configuration:", []*cobra.Command{a.validateCommand(), a.reloadCommand(), a.configCommand(), a.notifyCommand()}},
 		{"Records in the DNS:", []*cobra.Command{
-			a.planCommand(), a.applyCommand(), a.recordsCommand(false), a.recordsCommand(true),
-			a.importCommand(), a.releaseCommand(), a.refreshCommand(), a.removeCommand(), a.providerCommand(),
+			a.planCommand(), a.applyCommand(), a.recordsCommand(false), a.importCommand(), a.releaseCommand(), a.removeCommand(),
 		}},
-		{"Configuration:", []*cobra.Command{
-			a.initCommand(), a.doctorCommand(), a.validateCommand(), a.reloadCommand(), a.configCommand(), a.fmtCommand(), a.schemaCommand(),
-			a.migrateCommand(), a.notifyCommand(),
+		{"Several machines:", []*cobra.Command{a.clusterCommand(), a.agentCommand(), a.registerCommand()}},
+		{"Rarely used:", []*cobra.Command{
+			a.maintenanceCommand(), a.recordsCommand(true), a.refreshCommand(), a.providerCommand(), a.digCommand(), a.fmtCommand(), a.schemaCommand(),
+			a.openapiCommand(), a.reportCommand(), a.deregisterCommand(), a.versionCommand(),
 		}},
-		{"Run:", []*cobra.Command{
-			a.runCommand(), a.agentCommand(), a.clusterCommand(), a.demoCommand(), a.reportCommand(), a.registerCommand(), a.deregisterCommand(),
-		}},
-		{"Other:", []*cobra.Command{a.loginCommand(), a.versionCommand(), a.openapiCommand()}},
 	}
 }

@@ -221,7 +221,7 @@ func TestScripts(t *testing.T) {
 				ts.Check(err)
 				var out, errs bytes.Buffer
 				a := &app{
-					out: &out, err: &errs, getenv: ts.Getenv, version: "v1.2.3", now: func() time.Time { return t0.Add(time.Minute) },
+					out: &out, err: &errs, terminal: ts.Getenv("TERMINAL") != "", getenv: ts.Getenv, version: "v1.2.3", now: func() time.Time { return t0.Add(time.Minute) },
 					once: func(_ context.Context, _ *config.Config, t rota.Target) api.Probe {
 						return api.Probe{
 							Observation: rota.Observation{Status: rota.Up, Took: 12 * time.Millisecond},

@@ -241,6 +241,12 @@ func withFormat(c *cobra.Command, run func(cmd *cobra.Command, args []string, f 
 	}
 }
 
+// verboseFlag adds -v to a command. The result reports whether details are wanted. Scripts read them, so only a terminal gets none by default.
+func (a *app) verboseFlag(c *cobra.Command, details string) func() bool {
+	verbose := c.Flags().BoolP("verbose", "v", false, "show "+details+" (default if the output is not a terminal)")
+	return func() bool { return *verbose || !a.terminal && !c.Flags().Changed("verbose") }
+}
+
 // show writes value as JSON or YAML, or in other formats what text writes.
 func (a *app) show(f format, value any, text func(b *strings.Builder)) error {
 	switch f {
@@ -257,6 +263,11 @@ func (a *app) show(f format, value any, text func(b *strings.Builder)) error {
 
 // print writes text, with unsafe characters escaped.
 func (a *app) print(text func(b *strings.Builder)) error { return a.show(formatTable, nil, text) }
+
+// printf is print for a formatted text.
+func (a *app) printf(format string, args ...any) error {
+	return a.print(func(b *strings.Builder) { fmt.Fprintf(b, format, args...) })
+}
 
 // ask sends a request to the API, and decodes the answer into out.
 func (a *app) ask(ctx context.Context, method, path string, q url.Values, in, out any) error {

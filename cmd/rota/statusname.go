@@ -174,11 +174,7 @@ func writeEndpoints(b *strings.Builder, endpoints []api.EndpointView, withServic
 		if r.services > 1 {
 			service = humanize.Count(r.services, "service")
 		}
-		answered := "yes"
-		if !r.InAnswer {
-			answered = "no"
-		}
-		t.add(r.Endpoint.String(), endpointStatusText(&r.EndpointView), age(r.Since, now), latencyText(&r.EndpointView), answered, service)
+		t.add(r.Endpoint.String(), endpointStatusText(&r.EndpointView), age(r.Since, now), latencyText(&r.EndpointView), answeredText(r.InAnswer), service)
 		if r.Verdict != rota.Up || r.Override != nil || !r.InAnswer {
 			t.note(r.Why)
 		}

@@ -52,7 +52,7 @@ func (a *app) topCommand() *cobra.Command {
 			return err
 		}
 		out, ok := a.out.(*os.File)
-		if !ok || a.in == nil || !term.IsTerminal(int(out.Fd())) {
+		if !ok || a.in == nil || !a.terminal {
 			_, err := io.WriteString(a.out, strings.Join(s.lines(0, 0, a.now()), "\n")+"\n")
 			return err
 		}

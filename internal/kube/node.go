@@ -19,8 +19,8 @@ import (
 
 // Labels of endpoints.
 const (
-	nodeLabel = "node" // name of the node
-	podLabel  = "pod"  // name of the pod, if the address is that of a pod
+	nodeLabel = rota.NodeLabel
+	podLabel  = "pod" // name of the pod, if the address is that of a pod
 )
 
 // node is a machine of the cluster.

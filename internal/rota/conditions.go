@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// NodeLabel is the label with the Kubernetes node of an endpoint.
+const NodeLabel = "node"
+
 // Conditions are what Kubernetes says about an endpoint. They count beside its checks.
 type Conditions struct {
 	Unready  bool `json:"unready,omitempty"`  // the application has no ready pod that it could use: it is down, whatever its checks say

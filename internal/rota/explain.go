@@ -33,11 +33,15 @@ type EndpointExplanation struct {
 	Address  netip.Addr         `json:"address"`
 	Name     Name               `json:"name,omitempty"` // host name that has the address
 	File     string             `json:"file,omitempty"` // file with targets that names the endpoint
+	Node     string             `json:"node,omitempty"` // of Kubernetes
+	Site     string             `json:"site,omitempty"`
+	Priority uint16             `json:"priority,omitempty"`
 	InAnswer bool               `json:"in_answer"`
 	Health   Status             `json:"health"`
 	Step     Step               `json:"step"`
 	Cause    Cause              `json:"cause,omitempty"`
 	Why      string             `json:"why"`
+	Brief    string             `json:"brief,omitempty"` // Why, with checks and votes only where they matter
 	Weight   uint32             `json:"weight"`          // as configured
 	Share    uint8              `json:"share,omitempty"` // percent of it that counts now, 1 to 99; absent: all of it
 	Override *Override          `json:"override,omitempty"`
@@ -128,8 +132,9 @@ func (s *State) explainCandidate(v *indexedService, m Candidate) EndpointExplana
 		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: s.fullReason(v, m), Weight: m.Weight, Share: m.Share,
 		Override: s.Override(EndpointID{v.Name, m.Address}),
 	}
+	x.Brief = s.briefReason(v, m, x.Why)
 	if e := v.endpoints.find(m.Address); e != nil {
-		x.Name, x.File = e.Name, e.Labels[FileLabel]
+		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[FileLabel], e.Labels[NodeLabel], e.Site, e.Priority
 		for _, u := range e.Checks {
 			t := e.Target(u)
 			x.Checks = append(x.Checks, CheckExplanation{
@@ -194,12 +199,14 @@ func (s *State) ignoredHealth(n Name, e *Endpoint, m Candidate, format string) s
 }
 
 // asks says what is asked of which address, for people.
-func asks(t Target) string {
-	a := t.Address.String()
-	if t.Address.Is6() {
-		a = "[" + a + "]"
+func asks(t Target) string { return strings.Replace(t.Check.Describe(), "{}", urlHost(t.Address), 1) }
+
+// urlHost writes an address as the host of a URL.
+func urlHost(a netip.Addr) string {
+	if a.Is6() {
+		return "[" + a.String() + "]"
 	}
-	return strings.Replace(t.Check.Describe(), "{}", a, 1)
+	return a.String()
 }
 
 func (v *Service) endpoint(a netip.Addr) *Endpoint {
@@ -361,18 +368,42 @@ func (s *State) evidence(v *indexedService, m Candidate, word string) string {
 	if reason := v.overruled(m); reason != "" {
 		return m.Health.String() + ": " + reason
 	}
+	full, _ := s.describeVotes(v, m)
+	return word + full
+}
+
+// describeVotes returns the text that follows the health of an endpoint. The brief form names the check only if there are several, and the votes
+// only if they differ.
+func (s *State) describeVotes(v *indexedService, m Candidate) (full, brief string) {
 	for check, verdict := range s.requiredVerdicts(v, m.Address) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
 		}
 		q := s.compiled().spec.Quorum
-		text := fmt.Sprintf("%s by %d of %d (%s", word, q.Agreeing(verdict.Votes, verdict.Status), q.VotesOf(voters(verdict.Votes)), check.Name)
+		agree, all := q.Agreeing(verdict.Votes, verdict.Status), q.VotesOf(voters(verdict.Votes))
 		if reasons := agreeing(verdict); reasons != "" {
-			text += ": " + reasons
+			brief = ": " + reasons
 		}
-		return text + ")"
+		full = fmt.Sprintf(" by %d of %d (%s%s)", agree, all, check.Name, brief)
+		if m.Health != Up && len(v.endpoints.find(m.Address).Checks) > 1 {
+			brief = ": check " + check.Name + brief
+		}
+		if agree < all {
+			brief += fmt.Sprintf(" (%d of %d votes)", agree, all)
+		}
+		break
 	}
-	return word
+	return full, brief
+}
+
+// briefReason shortens the result of fullReason. Checks without a name get the address into their URL.
+func (s *State) briefReason(v *indexedService, m Candidate, reason string) string {
+	full, brief := s.describeVotes(v, m)
+	reason = strings.Replace(reason, full, brief, 1)
+	if e := v.endpoints.find(m.Address); e != nil {
+		reason = strings.ReplaceAll(reason, "://{}", "://"+urlHost(e.probed()))
+	}
+	return reason
 }
 
 // overruled returns the condition that has decided the health of an endpoint, or "".
