@@ -110,7 +110,7 @@ func (h *headline) write(b *strings.Builder) {
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
-		what, next = overrideText(o), "rota ready "+rota.ShellWord(o.Endpoint.String())
+		what, next = overrideText(o), "rota ready "+rota.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
 	default:
 		return
 	}
@@ -289,6 +289,9 @@ func overrideText(o *rota.Override) string {
 
 func overrideWord(o *rota.Override) string {
 	a := o.Endpoint.Address.String()
+	if o.Match != "" && o.Match != a {
+		a += " of " + o.Match
+	}
 	switch o.Action {
 	case rota.ActionForceUp:
 		return a + " is in the answer, whatever its checks say,"

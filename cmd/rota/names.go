@@ -27,7 +27,7 @@ func acceptLetters(c *cobra.Command) {
 	}
 }
 
-// encodedName encodes the labels of a name that have other letters than ASCII. An address may follow after a slash.
+// encodedName encodes the labels of a name that have other letters than ASCII. An address or a host name may follow after a slash.
 func encodedName(s string) string {
 	name, address, endpoint := strings.Cut(s, "/")
 	if strings.Contains(name, ":") { // a URL, site:NAME or label:KEY=VALUE
@@ -42,7 +42,7 @@ func encodedName(s string) string {
 		}
 	}
 	if name = strings.Join(labels, "."); endpoint {
-		name += "/" + address
+		name += "/" + encodedName(address)
 	}
 	return name
 }

@@ -72,11 +72,17 @@ func (a *app) changeOverrides(ctx context.Context, f format, method string, q ur
 	if err := a.ask(ctx, method, "/api/v1/overrides", q, in, &reply); err != nil {
 		return err
 	}
+	after := map[rota.EndpointID]api.EndpointView{}
+	if len(reply.Lifted) > 0 && f == formatTable {
+		for _, e := range a.matching(ctx, q.Get("match")) {
+			after[endpointID(e)] = e
+		}
+	}
 	return a.show(f, reply, func(b *strings.Builder) {
 		if dryRun {
 			b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 		}
-		writeOverrides(b, reply)
+		writeOverrides(b, reply, after)
 	})
 }
 
@@ -106,17 +112,32 @@ func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T
 	}
 }
 
-func writeOverrides(b *strings.Builder, reply api.OverrideReply) {
+// drainingText continues a sentence about an endpoint without overrides, if something drains it that `rota ready` cannot end.
+func drainingText(e api.EndpointView) string {
+	if e.Cause != rota.CauseAnnounced {
+		return ""
+	}
+	return ", but is still " + e.Why
+}
+
+// writeOverrides writes the result of a change. after has the endpoints whose overrides were ended.
+func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]api.EndpointView) {
 	eachEndpoint(reply.Set, func(o rota.Override) rota.EndpointID { return o.Endpoint },
 		func(o rota.Override) string { return humanize.Emphasized(string(o.Action)) + " until " + expiryText(o) },
 		func(who, text string) { fmt.Fprintf(b, "%s is %s\n", who, text) })
-	for _, o := range reply.Replaced {
-		fmt.Fprintf(b, "%s: this replaces %s by %s until %s: %s\n", o.Endpoint, humanize.Emphasized(string(o.Action)), o.Author, expiryText(o), o.Reason)
+	describe := func(list []rota.Override, format string) {
+		eachEndpoint(list, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
+			return fmt.Sprintf("%s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, expiryText(o), o.Reason)
+		}, func(who, text string) { fmt.Fprintf(b, format, who, text) })
 	}
+	describe(reply.Replaced, "%s: this replaces %s\n")
+	describe(reply.Ended, "%s: this ends %s\n")
 	free := slices.DeleteFunc(slices.Clone(reply.Lifted), func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(reply.Standing, func(o rota.Override) bool { return o.Endpoint == id })
 	})
-	eachEndpoint(free, func(id rota.EndpointID) rota.EndpointID { return id }, func(rota.EndpointID) string { return "has no override any more: its checks decide again" },
+	eachEndpoint(free, func(id rota.EndpointID) rota.EndpointID { return id }, func(id rota.EndpointID) string {
+		return "has no override any more" + cmp.Or(drainingText(after[id]), ": its checks decide again")
+	},
 		func(who, text string) { fmt.Fprintf(b, "%s %s\n", who, text) })
 	eachEndpoint(reply.Standing, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
 		return fmt.Sprintf("%s until %s, also by %s: %s", humanize.Emphasized(string(o.Action)), expiryText(o), o.Author, o.Reason)

@@ -57,10 +57,11 @@ func (a *app) readyCommand() *cobra.Command {
 		endOverrides := func() error { return a.changeOverrides(cmd.Context(), f, http.MethodDelete, q, nil, dryRun) }
 		if !wait {
 			err := endOverrides()
-			if client.NotFound(err) && a.areEndpoints(cmd.Context(), args[0]) {
-				return a.show(f, api.OverrideReply{}, func(b *strings.Builder) {
-					fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", args[0])
-				})
+			if !client.NotFound(err) {
+				return err
+			}
+			if endpoints := a.matching(cmd.Context(), args[0]); len(endpoints) > 0 {
+				return a.show(f, api.OverrideReply{}, func(b *strings.Builder) { writeNothingToEnd(b, args[0], endpoints) })
 			}
 			return err
 		}
@@ -82,11 +83,28 @@ func (a *app) readyCommand() *cobra.Command {
 	return c
 }
 
-// areEndpoints reports whether a match fits endpoints of the running rota.
-func (a *app) areEndpoints(ctx context.Context, match string) bool {
+// matching returns the endpoints of the running rota that a match names, or none if it cannot tell.
+func (a *app) matching(ctx context.Context, match string) []api.EndpointView {
 	var l api.List[api.EndpointView]
-	err := a.ask(ctx, http.MethodGet, "/api/v1/endpoints", url.Values{"match": {match}}, nil, &l)
-	return err == nil && len(l.Items) > 0
+	if a.ask(ctx, http.MethodGet, "/api/v1/endpoints", url.Values{"match": {match}}, nil, &l) != nil {
+		return nil
+	}
+	return l.Items
+}
+
+func endpointID(e api.EndpointView) rota.EndpointID {
+	return rota.EndpointID{Service: rota.Name(e.Service + "."), Address: e.Endpoint}
+}
+
+// writeNothingToEnd says what decides about endpoints that have no override.
+func writeNothingToEnd(b *strings.Builder, match string, endpoints []api.EndpointView) {
+	draining := slices.DeleteFunc(slices.Clone(endpoints), func(e api.EndpointView) bool { return drainingText(e) == "" })
+	if len(draining) == 0 {
+		fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", match)
+		return
+	}
+	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
+	b.WriteString("This command cannot end such a drain: end it where it was set.\n")
 }
 
 // awaitReady waits until endpoints serve, and reports each step.

@@ -22,9 +22,11 @@ func TestReadyOfSeveralPeople(t *testing.T) {
 	n := runNodeOf(t, `node: {name: a, data_dir: %q}
 api: {listen: ""}
 dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}}
-services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2, 192.0.2.3]}}
+services: {www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {address: 192.0.2.2, site: ams}, 192.0.2.3]}}
 `, dir)
-	testhelp.Until(t, "the service is decided", func() bool { return n.State().Selection("www.example.test.") != nil })
+	testhelp.Until(t, "the service is decided", func() bool {
+		return n.State().Selection("www.example.test.") != nil && n.State().Format() == rota.NewestFormat
+	})
 	a := &app{out: os.Stdout, err: os.Stderr, getenv: func(string) string { return "" }, now: time.Now, dataDir: dir}
 	cl, err := a.client()
 	if err != nil {
@@ -49,6 +51,13 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2, 192.0.2.3]}}
 		{"ready 192.0.2.2 --wait --timeout 1m", 0, "www.example.test/192.0.2.2: READY"},
 		{"ready 192.0.2.1 --wait --timeout 1m", exitcode.Held, "by ann"},
 		{"ready 192.0.2.1 --everyone --wait", 0, "www.example.test/192.0.2.1: READY"},
+		{"maint 192.0.2.1 --reason disk", 0, "is MAINT until"},
+		{"drain 192.0.2.1 --reason deploy", 0, "is MAINT until"},
+		{"ready 192.0.2.1", 0, "answers 192.0.2.2 192.0.2.3"},
+		{"ready 192.0.2.1", 0, "this ends MAINT by"},
+		{"drain site:ams --reason move", 0, "answers 192.0.2.3"},
+		{"status", 0, " ready site:ams`"},
+		{"drain 192.0.2.1 --reason deploy", 0, "this replaces DRAIN by"},
 		{"ready 192.0.2.9 --wait", exitcode.Failed, "192.0.2.9"},
 	} {
 		var out testhelp.Buffer
@@ -98,5 +107,13 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: tried}
 		if done != c.done || !strings.Contains(step, c.want) {
 			t.Errorf("with the plan %+v: %q %v, want %q %v", c.plan, step, done, c.want, c.done)
 		}
+	}
+}
+
+func TestReadyOfNodeThatKubernetesDrains(t *testing.T) {
+	var b strings.Builder
+	writeNothingToEnd(&b, "worker1", []api.EndpointView{{Cause: rota.CauseAnnounced, Why: "draining: its node is drained by an annotation"}})
+	if text := b.String(); !strings.Contains(text, "but is still draining: its node") || strings.Contains(text, "checks decide") {
+		t.Error(text)
 	}
 }

@@ -28,7 +28,7 @@ type eventsInput struct {
 	After       uint64 `query:"after" doc:"Only what happened after the event with this index."`
 	Limit       int    `query:"limit" minimum:"1" maximum:"10000" default:"200" doc:"At most this many, the newest."`
 	Since       string `query:"since" maxLength:"40" doc:"Only what happened since a time such as 2026-12-01T01:00:00Z, or in the last time such as 30m, 2h or 3d."`
-	Match       string `query:"match" maxLength:"300" doc:"Only what concerns these endpoints: SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE. Of an event about several, only their part."`
+	Match       string `query:"match" maxLength:"300" doc:"Only what concerns these endpoints: SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. Of an event about several, only their part."`
 	Names       string `query:"names" enum:"yes,no" default:"yes" doc:"no: a stream has no event lines. Browsers hear only the kinds of events that they list, unless the events have none."`
 	LastEventID string `header:"Last-Event-ID" maxLength:"20" doc:"Go on after this event."`
 	Accept      string `header:"Accept" doc:"text/event-stream follows; anything else lists."`

@@ -15,7 +15,7 @@ import (
 
 // FailbackRequest lets services with manual failback return to their best priority.
 type FailbackRequest struct {
-	Services []string `json:"services" minItems:"1" maxItems:"1000" nullable:"false" doc:"Each is SERVICE, in which * stands for any text, or ADDRESS, site:NAME or label:KEY=VALUE for the services with such an endpoint."`
+	Services []string `json:"services" minItems:"1" maxItems:"1000" nullable:"false" doc:"Each is SERVICE, in which * stands for any text, or ADDRESS, HOST, site:NAME or label:KEY=VALUE for the services with such an endpoint."`
 	Reason   string   `json:"reason,omitempty" maxLength:"200"`
 	Author   string   `json:"author,omitempty" maxLength:"64"`
 	DryRun   bool     `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`

@@ -70,9 +70,13 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 	if author == rota.PlannedAuthor {
 		return nil, problem(http.StatusUnprocessableEntity, "author %q: planned maintenance has this name; choose another", author)
 	}
+	match := ""
+	if v.Format() >= 7 && len(ids) > 1 && !strings.HasPrefix(req.Match, rota.DeadPrefix) { // which would name others later
+		match = req.Match
+	}
 	overrides := make([]rota.Override, len(ids))
 	for i, id := range ids {
-		overrides[i] = rota.Override{Endpoint: id, Action: action, Author: author, Reason: reason, Set: now, Expires: now.Add(life)}
+		overrides[i] = rota.Override{Endpoint: id, Action: action, Author: author, Reason: reason, Set: now, Expires: now.Add(life), Match: match}
 	}
 	e := rota.Event{At: now, Kind: rota.EventOverride, Actor: c.actor, Reason: reason, Overrides: overrides}
 	guarded := action != rota.ActionForceUp && !req.Force
@@ -83,7 +87,8 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 		return nil, huma.NewError(http.StatusConflict, held) // not shortened, whatever its length
 	}
 	reply := func(after *view, event uint64) *OverrideReply {
-		out := &OverrideReply{Event: event, Set: overrides, Replaced: v.replaced(e), Standing: after.standing(ids, author), Answers: after.servicesOf(ids)}
+		standing := slices.DeleteFunc(after.standing(ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
+		out := &OverrideReply{Event: event, Set: overrides, Replaced: v.replaced(e), Standing: standing, Answers: after.servicesOf(ids)}
 		if action != rota.ActionForceUp {
 			out.StillAnswered = after.serving(ids)
 		}
@@ -131,7 +136,7 @@ func (v *view) replaced(e rota.Event) []rota.Override {
 	var out []rota.Override
 	for _, o := range e.Overrides {
 		for _, x := range v.OverridesOf(o.Endpoint) {
-			if (e.Author == "" || x.Author == e.Author) && x.Action != o.Action && v.IsActive(&x, v.now) {
+			if v.Replaces(&o, &x, e.Author) && (x.Action != o.Action || x.Reason != o.Reason) && v.IsActive(&x, v.now) {
 				out = append(out, x)
 			}
 		}
@@ -219,7 +224,7 @@ func (v *view) serving(ids []rota.EndpointID) []rota.EndpointID {
 
 // LiftRequest ends overrides.
 type LiftRequest struct {
-	Match    string `query:"match" required:"true" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE."`
+	Match    string `query:"match" required:"true" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE."`
 	Reason   string `query:"reason" maxLength:"200"`
 	Author   string `query:"author" maxLength:"64"`
 	Everyone bool   `query:"everyone" doc:"Also what others said."`
@@ -274,7 +279,13 @@ func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	if err != nil {
 		return nil, s.appendProblem(err)
 	}
-	return &OverrideReply{Event: e.Index, Lifted: ids, Standing: after.standing(ids, ""), Answers: after.servicesOf(ids)}, nil
+	out := &OverrideReply{Event: e.Index, Lifted: ids, Standing: after.standing(ids, ""), Answers: after.servicesOf(ids)}
+	for _, id := range ids {
+		for _, o := range v.Lifts(id, whose) {
+			out.Ended = append(out.Ended, *o)
+		}
+	}
+	return out, nil
 }
 
 // overriddenNamed returns the endpoints with an override that SERVICE or SERVICE/ADDRESS names, also those that are no longer in the configuration: their

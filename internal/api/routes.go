@@ -102,7 +102,7 @@ type (
 
 	// FilterInput selects endpoints.
 	FilterInput struct {
-		Match string   `query:"match" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE."`
+		Match string   `query:"match" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE."`
 		Label []string `query:"label,explode" maxItems:"20" doc:"KEY=VALUE; all must hold."`
 	}
 

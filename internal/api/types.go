@@ -340,7 +340,7 @@ type PublisherAnswer struct {
 
 // OverrideRequest sets an override.
 type OverrideRequest struct {
-	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
+	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
 	Action string `json:"action" enum:"drain,maintenance,force-up,force-down"`
 	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; default 24h, at most 366d."`
 	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`
@@ -357,7 +357,8 @@ type OverrideReply struct {
 	Answers []ServiceView     `json:"services" nullable:"false" doc:"The services it touches, afterwards."`
 
 	Replaced []rota.Override `json:"replaced,omitempty" doc:"What the same author said before of these endpoints, if it was something else, and is over now."`
-	Standing []rota.Override `json:"standing,omitempty" doc:"What others say of these endpoints, which still holds: the strictest counts."`
+	Ended    []rota.Override `json:"ended,omitempty" doc:"The overrides that were lifted."`
+	Standing []rota.Override `json:"standing,omitempty" doc:"Other overrides of these endpoints, which still hold: the strictest counts."`
 
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
 }

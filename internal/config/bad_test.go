@@ -149,7 +149,7 @@ func TestBadInput(t *testing.T) {
 		{"quorum 0", "vantage: {quorum: 0}", "want any, majority"},
 		{"maintenance without an end", "maintenance: [{match: 192.0.2.1, from: 2026-12-01T01:00:00Z, for: 400d}]", "1:15: maintenance: lasts 9600h0m0s: want more than 0 and at most 366 days"},
 		{"maintenance that repeats before its end", "maintenance: [{match: 192.0.2.1, from: 2026-12-01T01:00:00Z, for: 24h, every: day}]", "so it would never end"},
-		{"maintenance without a zone", "maintenance: [{match: 192.0.2.1, from: 2026-12-01 01:00, for: 1h}]", `"2026-12-01 01:00" is no time: want one with its zone, such as 2026-12-01T01:00:00Z`},
+		{"maintenance without a zone", "maintenance: [{match: 192.0.2.1, from: 2026-12-01 01:00, for: 1h}]", `"2026-12-01 01:00" has no time zone: add a key such as time_zone: Europe/Berlin`},
 		{"maintenance of a wrong label", "maintenance: [{match: label:a, from: 2026-12-01T01:00:00Z, for: 1h}]", "want label:KEY=VALUE"},
 		{
 			"maintenance twice", "maintenance:\n- {match: 192.0.2.1, from: 2026-12-01T01:00:00Z, for: 2h}\n- {match: 192.0.2.1, from: 2026-12-08T02:00:00Z, for: 2h}\n" +

@@ -31,12 +31,17 @@ var maintenanceKeys = []field{
 		}),
 	},
 	{
-		key: "from", doc: "When it begins.", shape: scalar{want: "a time such as 2026-12-01T01:00:00Z", json: "string", parse: parsed(parseTime)}, must: true,
+		key: "from", doc: "When it begins. With time_zone it needs no offset.", shape: scalar{want: "a time such as 2026-12-01T01:00:00Z", json: "string", parse: parsed(parseTime)}, must: true,
 		bind: by(func(_ *scope, n *node, w *rota.Window) { w.From, _ = parseTime(n.text) }, func(w *rota.Window) any { return w.From.Format(time.RFC3339) }),
+	},
+	{
+		key: "time_zone", doc: "The time zone of from and every, such as Europe/Berlin, with its daylight saving time. Default: UTC.",
+		shape: scalar{want: "a time zone such as Europe/Berlin", json: "string", parse: parsed(parseTimeZone)},
+		bind:  to(func(w *rota.Window) any { return &w.TimeZone }),
 	},
 	{key: "for", doc: "How long it lasts, at most 366 days.", shape: span, must: true, bind: to(func(w *rota.Window) any { return &w.For })},
 	{
-		key: "every", doc: "day or week: it begins again each day or week, at the same time in UTC. Default: once.", shape: word("day", "week"),
+		key: "every", doc: "day or week: it begins again each day or week, at the same time in time_zone. Default: once.", shape: word("day", "week"),
 		bind: by(func(_ *scope, n *node, w *rota.Window) { w.Every = repeats[n.text] }, func(w *rota.Window) any {
 			for _, word := range []string{"day", "week"} {
 				if repeats[word] == w.Every {
@@ -74,16 +79,36 @@ func patterns(n *node) []string {
 	return out
 }
 
-// parseTime reads a time with its zone. Seconds may be left out.
+// parseTime reads a time. Seconds may be left out. Without an offset it is read as UTC, which useTimeZone corrects.
 func parseTime(s string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		t, err = time.Parse("2006-01-02T15:04Z07:00", s)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if t, err := time.Parse(layout, strings.Replace(s, " ", "T", 1)); err == nil {
+			return t.UTC(), nil
+		}
 	}
-	if err != nil {
-		return t, fmt.Errorf("%q is no time: want one with its zone, such as 2026-12-01T01:00:00Z or 2026-12-01T02:00+01:00", s)
+	return time.Time{}, fmt.Errorf("%q is no time: want one such as 2026-12-01T01:00:00Z, or with time_zone 2026-12-01 02:00", s)
+}
+
+// useTimeZone makes a window follow its time zone. from is its beginning as written, which parseTime has accepted.
+func useTimeZone(w *rota.Window, from string) error {
+	local := !strings.ContainsAny(from[len(time.DateOnly):], "Z+-")
+	if w.TimeZone == "" {
+		if local {
+			return fmt.Errorf("%q has no time zone: add a key such as time_zone: Europe/Berlin, or append Z for UTC", from)
+		}
+		return nil
 	}
-	return t.UTC(), nil
+	zone, err := parseTimeZone(w.TimeZone)
+	if err != nil {
+		return err
+	}
+	if wall := w.From; local {
+		if w.From = fromWallClock(wall, zone); !wallClock(w.From, zone).Equal(wall) {
+			return fmt.Errorf("clocks in %s skip %q: choose another time or day", w.TimeZone, from)
+		}
+	}
+	w.Shifts = shifts(w, zone)
+	return nil
 }
 
 // maintenance reads the planned absences. Services were read before.
@@ -92,6 +117,12 @@ func (b *builder) maintenance() {
 	for _, n := range elements(b.root.get("maintenance")) {
 		w := rota.Window{Action: rota.ActionDrain}
 		b.readMap(maintenanceKeys, n, &w)
+		if from := n.get("from"); from != nil {
+			if err := useTimeZone(&w, from.text); err != nil {
+				b.fail(from.at, "", "maintenance: %v", err)
+				continue
+			}
+		}
 		if err := w.Check(); err != nil {
 			b.fail(n.at, "", "maintenance: %v", err)
 			continue
@@ -122,15 +153,18 @@ func overlap(a, b *rota.Window) bool {
 // reach warns of a window that takes out nothing, or all of a service.
 func (b *builder) reach(at place, w *rota.Window) {
 	some := len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) > 0 // their endpoints are not known here
+	matches := w.Matcher()
 	for v := range b.c.packed.Scan(nil) {
 		n := 0
-		for j := range v.Endpoints {
-			if w.Matches(v, &v.Endpoints[j]) {
-				n++
+		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
+			for j := range endpoints {
+				if matches(v, &endpoints[j]) {
+					n++
+				}
 			}
 		}
 		some = some || n > 0
-		if n > 0 && n == len(v.Endpoints) {
+		if n > 0 && n == len(v.Endpoints)+len(v.ByName) {
 			b.warn(at, "", "maintenance of %s would take out every endpoint of service %q, so they stay in use there", w.Pattern(), v.Name.Short())
 		}
 	}

@@ -41,7 +41,7 @@ func (n *Node) runMaintenance(ctx context.Context) error {
 				if ctx.Err() != nil {
 					return nil
 				}
-				n.log.Warn("planned maintenance could not be ordered", "again_in", maintenanceAgainAfter, "err", err)
+				n.log.Warn("planned maintenance could not be applied", "again_in", maintenanceAgainAfter, "err", err)
 				wait, wake = maintenanceAgainAfter, nil
 			}
 		}

@@ -145,9 +145,7 @@ func (t *transaction) apply(e Event) error {
 	case EventOverride:
 		return t.override(e)
 	case EventLift:
-		for _, id := range e.Lift {
-			t.lift(id, e.Author, e.Planned)
-		}
+		t.lift(e)
 	case EventTick:
 		t.applyTick()
 	case EventLead:

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -533,131 +532,6 @@ func shortNames(names []Name) string {
 		out = append(out, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(out, ", ")
-}
-
-// Match returns the endpoints that a pattern names, sorted: a service (www.example.org), one endpoint of it (www.example.org/192.0.2.10), an
-// address in any service (192.0.2.10), site:NAME, or label:KEY=VALUE of an endpoint or its service. Service names may contain the wildcards of
-// path.Match; * also matches dots. Services that a source has found may be named without the source: web.default for web.default.kubernetes. It is
-// an error if no endpoint matches.
-func (s *State) Match(pattern string) ([]EndpointID, error) {
-	for _, p := range s.fullPatterns(pattern) {
-		if out, err := s.match(p); err != nil || len(out) > 0 {
-			slices.SortFunc(out, compareEndpoints)
-			return out, err
-		}
-	}
-	return nil, fmt.Errorf("%q names no endpoint; `rota get endpoints` lists them", pattern)
-}
-
-// MatchServices returns the services with an endpoint that a pattern of Match names. A service that has no endpoints is named by its name or label.
-func (s *State) MatchServices(pattern string) []Name {
-	var out []Name
-	for _, p := range s.fullPatterns(pattern) {
-		accept, err := matcher(p)
-		if err != nil || len(out) > 0 {
-			break
-		}
-		for v := range s.servicesFor(p) {
-			named := len(v.Endpoints) == 0 && accept(v, &Endpoint{})
-			for j := range v.Endpoints {
-				named = named || accept(v, &v.Endpoints[j])
-			}
-			if named {
-				out = append(out, v.Name)
-			}
-		}
-	}
-	return out
-}
-
-// fullPatterns returns a pattern, and what it stands for if it matches nothing: the same with the name of each source.
-func (s *State) fullPatterns(pattern string) []string {
-	out := []string{pattern}
-	service, address, one := strings.Cut(pattern, "/")
-	if strings.Contains(service, ":") {
-		return out
-	}
-	for _, source := range s.Sources() {
-		full := strings.TrimSuffix(service, ".") + "." + source
-		if one {
-			full += "/" + address
-		}
-		out = append(out, full)
-	}
-	return out
-}
-
-func (s *State) match(pattern string) ([]EndpointID, error) {
-	accept, err := matcher(pattern)
-	if err != nil {
-		return nil, err
-	}
-	var out []EndpointID
-	for v := range s.servicesFor(pattern) {
-		for j := range v.Endpoints {
-			if accept(v, &v.Endpoints[j]) {
-				out = append(out, EndpointID{v.Name, v.Endpoints[j].Address})
-			}
-		}
-	}
-	return out, nil
-}
-
-// CheckPattern returns an error if Match could never use a pattern.
-func CheckPattern(pattern string) error {
-	_, err := matcher(pattern)
-	return err
-}
-
-// servicesFor yields the services that a pattern can name: for the name of a service only this one, otherwise all.
-func (s *State) servicesFor(pattern string) iter.Seq[*Service] {
-	service, _, _ := strings.Cut(pattern, "/")
-	if _, err := netip.ParseAddr(pattern); err == nil || strings.ContainsAny(service, `:*?[\`) {
-		return s.AllServices()
-	}
-	return func(yield func(*Service) bool) {
-		if v := s.Service(Name(strings.ToLower(strings.TrimSuffix(service, ".")) + ".")); v != nil {
-			yield(v)
-		}
-	}
-}
-
-func matcher(pattern string) (func(*Service, *Endpoint) bool, error) {
-	if site, ok := strings.CutPrefix(pattern, "site:"); ok {
-		return func(_ *Service, e *Endpoint) bool { return e.Site == site }, nil
-	}
-	if label, ok := strings.CutPrefix(pattern, "label:"); ok {
-		k, want, ok := strings.Cut(label, "=")
-		if !ok {
-			return nil, fmt.Errorf("pattern %q: want label:KEY=VALUE", pattern)
-		}
-		return func(v *Service, e *Endpoint) bool {
-			if got, ok := e.Labels[k]; ok {
-				return got == want
-			}
-			got, ok := v.Labels[k]
-			return ok && got == want
-		}, nil
-	}
-	if a, err := netip.ParseAddr(pattern); err == nil {
-		return func(_ *Service, e *Endpoint) bool { return e.Address == a }, nil
-	}
-	service, address, one := strings.Cut(pattern, "/")
-	var a netip.Addr
-	if one {
-		var err error
-		if a, err = netip.ParseAddr(address); err != nil {
-			return nil, fmt.Errorf("pattern %q: %q is not an address", pattern, address)
-		}
-	}
-	glob := strings.ToLower(strings.TrimSuffix(service, "."))
-	if _, err := path.Match(glob, ""); err != nil || glob == "" {
-		return nil, fmt.Errorf("pattern %q: want SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE", pattern)
-	}
-	return func(v *Service, e *Endpoint) bool {
-		ok, _ := path.Match(glob, v.Name.Short())
-		return ok && (!one || e.Address == a)
-	}, nil
 }
 
 // AllTakenOut lists the services that would have a family with all endpoints taken out by hand, if the overrides were set at now instead of

@@ -14,8 +14,15 @@ func needsFormat7(v Service) bool {
 
 func (p Policy) needsFormat7() bool { return p.Failback != FailbackAutomatic || p.ExpectUp != 0 }
 
+func windowNeedsFormat7(w Window) bool {
+	return w.TimeZone != "" || len(w.Shifts) > 0 || hasServiceAndHost(w)
+}
+
+// hasServiceAndHost reports whether a window has a pattern that older nodes refuse.
+func hasServiceAndHost(w Window) bool { return slices.ContainsFunc(w.Match, isServiceAndHost) }
+
 func (s *Spec) needsFormat7() bool {
-	return slices.ContainsFunc(s.Services, needsFormat7) ||
+	return slices.ContainsFunc(s.Services, needsFormat7) || slices.ContainsFunc(s.Maintenance, windowNeedsFormat7) ||
 		slices.ContainsFunc(s.Registers, func(r RegisterTemplate) bool { return needsFormat7(r.Service) })
 }
 
@@ -41,6 +48,14 @@ func (t *transaction) forgetFormat7() error {
 		sel.V6.forgetFormat7()
 		t.selections = t.selections.with(n, t.selectionPacker.pack(sel, packed.addresses))
 	}
+	for id := range t.overrides.all() {
+		var plain []*Override
+		for _, o := range t.OverridesOf(id) {
+			o.Match = ""
+			plain = append(plain, &o)
+		}
+		t.setOverrides(id, plain)
+	}
 	t.decideAll()
 	t.inputs = nil
 
@@ -61,6 +76,10 @@ func (c configuration) withoutFormat7() (configuration, error) {
 	c.spec.Registers = slices.Clone(c.spec.Registers)
 	for i := range c.spec.Registers {
 		c.spec.Registers[i].Service.forgetFormat7()
+	}
+	c.spec.Maintenance = slices.DeleteFunc(slices.Clone(c.spec.Maintenance), hasServiceAndHost)
+	for i := range c.spec.Maintenance {
+		c.spec.Maintenance[i].TimeZone, c.spec.Maintenance[i].Shifts = "", nil
 	}
 	return c.edit(func(v *Service) bool { return needsFormat7(*v) }, (*Service).forgetFormat7)
 }

@@ -37,7 +37,7 @@ var fieldFormats = map[string]map[int]string{
 	"MaxChange":         {1: "share per_ns min_records"},
 	"Node":              {1: "id name site gone unmet"},
 	"NodeKey":           {2: "node hash"},
-	"Override":          {1: "endpoint action author reason set expires"},
+	"Override":          {1: "endpoint action author reason set expires", 7: "match"},
 	"Policy":            {1: "answers pick slow_start_ns", 4: "families", 7: "failback expect_up"},
 	"Published":         {1: "publisher zone epoch changes took_ns"},
 	"Quorum":            {1: "need of max_age_ns"},
@@ -52,6 +52,7 @@ var fieldFormats = map[string]map[int]string{
 	"Safety":            {1: "min_published fail_open_below on_all_down fallback min_hold_ns max_change max_sites", 7: "fail_open_below_set max_change_set"},
 	"Selection":         {1: "service at index v4 v6 hidden next alias pinned"},
 	"Service":           {1: "name ttl endpoints publish zone safety policy labels disabled", 3: "same_as", 4: "by_name", 7: "namespace shared removal_delay_ns"},
+	"Shift":             {7: "run seconds"},
 	"Snapshot":          {1: "index at lead serial spec verdicts overrides selections nodes removed seen recoveries frozen pinned instructed trials registrations leftovers revived", 2: "weaker_overrides keys joins authority", 3: "discovered", 4: "resolved ended_maintenance unmanaged told zone_serials other_zones_serial", 5: "spec_index", 7: "source_inputs lacks_marks"},
 	"SourceInput":       {7: "source file path hash index"},
 	"Spec":              {1: "services vantages quorum registers static", 4: "maintenance"},
@@ -64,7 +65,7 @@ var fieldFormats = map[string]map[int]string{
 	"Vantage":           {1: "name site agent said"},
 	"Verdict":           {1: "target status since need votes weight awaited", 7: "unreachable"},
 	"Vote":              {1: "vantage site status class reason since weight"},
-	"Window":            {4: "match from for_ns every_ns action reason"},
+	"Window":            {4: "match from for_ns every_ns action reason", 7: "time_zone shifts"},
 	"ZoneSerial":        {4: "zone serial"},
 }
 

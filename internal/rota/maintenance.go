@@ -16,6 +16,16 @@ type Window struct {
 	Every  time.Duration `json:"every_ns,omitempty"` // it begins again after this time; 0: once
 	Action Action        `json:"action"`             // ActionDrain or ActionMaintenance
 	Reason string        `json:"reason,omitempty"`
+
+	// Only Shifts decide: all nodes must compute the same times, whichever time zone database they have.
+	TimeZone string  `json:"time_zone,omitempty"`
+	Shifts   []Shift `json:"shifts,omitempty"` // sorted
+}
+
+// Shift moves the runs of a repeated window, up to the next shift, because local time has changed its offset.
+type Shift struct {
+	Run     int `json:"run"` // the first one that it moves; run 0 begins at Window.From
+	Seconds int `json:"seconds"`
 }
 
 // PlannedAuthor is the author of the overrides that planned maintenance sets. People cannot have this name.
@@ -25,13 +35,26 @@ const PlannedAuthor = "planned-maintenance"
 func (w *Window) At(now time.Time) (from, until time.Time, ok bool) {
 	from = w.From
 	if w.Every > 0 && now.After(from) {
-		from = from.Add(now.Sub(from) / w.Every * w.Every)
-		if !now.Before(from.Add(w.For)) {
-			from = from.Add(w.Every)
+		run := max(0, int(now.Sub(from)/w.Every)-1) // with a shift, the run before may not be over
+		for last := run + 3; run < last && !now.Before(w.begin(run).Add(w.For)); {
+			run++
 		}
+		from = w.begin(run)
 	}
 	until = from.Add(w.For)
 	return from, until, now.Before(until)
+}
+
+// begin returns when a run begins.
+func (w *Window) begin(run int) time.Time {
+	seconds := 0
+	for _, s := range w.Shifts {
+		if s.Run > run {
+			break
+		}
+		seconds = s.Seconds
+	}
+	return w.From.Add(time.Duration(run) * w.Every).Add(time.Duration(seconds) * time.Second)
 }
 
 // runs reports whether the window runs, and since and until when.
@@ -52,28 +75,34 @@ func (w *Window) Check() error {
 	case w.Action != ActionDrain && w.Action != ActionMaintenance:
 		return fmt.Errorf("unknown action %q: want drain or maintenance", w.Action)
 	}
-	_, err := w.matcher()
-	return err
-}
-
-// Matches reports whether the window takes out an endpoint of a service.
-func (w *Window) Matches(v *Service, e *Endpoint) bool {
-	accept, err := w.matcher()
-	return err == nil && accept(v, e)
-}
-
-func (w *Window) matcher() (func(*Service, *Endpoint) bool, error) {
-	var all []func(*Service, *Endpoint) bool
 	for _, pattern := range w.Match {
-		accept, err := matcher(pattern)
-		if err != nil {
-			return nil, err
+		if err := CheckPattern(pattern); err != nil {
+			return err
 		}
-		all = append(all, accept)
+	}
+	return nil
+}
+
+// Matcher returns a function that reports whether the window names an endpoint, as far as the configuration of its service shows it.
+func (w *Window) Matcher() func(*Service, *Endpoint) bool {
+	type accepts = func(*Service, *Endpoint) bool
+	var empty State
+	all := make([][]accepts, len(w.Match))
+	for i, pattern := range w.Match {
+		for _, p := range empty.meanings(pattern) {
+			if accept, err := empty.matcher(p); err == nil {
+				all[i] = append(all[i], accept)
+			}
+		}
 	}
 	return func(v *Service, e *Endpoint) bool {
-		return !slices.ContainsFunc(all, func(accept func(*Service, *Endpoint) bool) bool { return !accept(v, e) })
-	}, nil
+		for _, meanings := range all {
+			if !slices.ContainsFunc(meanings, func(accept accepts) bool { return accept(v, e) }) {
+				return false
+			}
+		}
+		return true
+	}
 }
 
 // Pattern writes what the window matches.

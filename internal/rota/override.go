@@ -49,7 +49,7 @@ const (
 )
 
 // Override is what a person decided for one endpoint. It stays until it expires or is lifted, also through restarts and changes of the leader.
-// A new override replaces only that of the same person.
+// A new override replaces only those of the same person; see State.Replaces.
 type Override struct {
 	Endpoint EndpointID `json:"endpoint"`
 	Action   Action     `json:"action"`
@@ -57,6 +57,7 @@ type Override struct {
 	Reason   string     `json:"reason"`
 	Set      time.Time  `json:"set"`
 	Expires  time.Time  `json:"expires"`
+	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
 }
 
 // ActiveAt reports whether there is an override and it has not expired.
@@ -138,26 +139,57 @@ func (t *transaction) override(e Event) error {
 	return nil
 }
 
-// overridesWith returns the overrides of an endpoint after o is set. o replaces that of the author, or all if author is empty.
+// stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
+func (s *State) stacksOverrides(author string) bool {
+	return s.Format() >= 7 && author != "" && author != PlannedAuthor
+}
+
+// Replaces reports whether an override that author (as in Event.Author) sets ends an older one. Taking an endpoint out ends nothing stricter: a
+// deploy script often runs as the user who began a maintenance.
+func (s *State) Replaces(o, older *Override, author string) bool {
+	if s.stacksOverrides(author) && o.out() && o.Action.strictness() < older.Action.strictness() {
+		return false
+	}
+	return author == "" || older.Author == author
+}
+
+// Lifts returns the overrides of an endpoint that a lift by author (as in Event.Author) ends. Of several of one author it is the weakest, which
+// is also the newest.
+func (s *State) Lifts(id EndpointID, author string) []*Override {
+	own := slices.DeleteFunc(s.overridesOf(id), func(o *Override) bool { return author != "" && o.Author != author })
+	if s.stacksOverrides(author) && len(own) > 1 {
+		return own[len(own)-1:]
+	}
+	return own
+}
+
+// overridesWith returns the overrides of an endpoint after author (as in Event.Author) has set o.
 func (s *State) overridesWith(o Override, author string) []*Override {
 	all := []*Override{&o}
 	for _, x := range s.overridesOf(o.Endpoint) {
-		if author != "" && x.Author != author && s.IsActive(x, s.at) {
+		if !s.Replaces(&o, x, author) && s.IsActive(x, s.at) {
 			all = append(all, x)
 		}
 	}
 	return all
 }
 
-// lift ends the author's override of an endpoint, or all if author is empty. planned means that the configuration ended it, not a person.
-func (t *transaction) lift(id EndpointID, author string, planned bool) {
-	for _, n := range t.NamesOf(id.Service) {
-		id.Service = n
-		if !planned && (author == "" || author == PlannedAuthor) {
-			t.rememberEnded(id)
+// lift ends overrides, under all names of their services.
+func (t *transaction) lift(e Event) {
+	done := map[EndpointID]bool{} // the event may have several of the names, and a second lift would end a second override
+	for _, id := range e.Lift {
+		for _, n := range t.NamesOf(id.Service) {
+			if id.Service = n; done[id] {
+				continue
+			}
+			done[id] = true
+			if !e.Planned && (e.Author == "" || e.Author == PlannedAuthor) {
+				t.rememberEnded(id)
+			}
+			ended := t.Lifts(id, e.Author)
+			t.setOverrides(id, slices.DeleteFunc(t.overridesOf(id), func(o *Override) bool { return slices.Contains(ended, o) }))
+			t.mustDecide(n)
 		}
-		t.setOverrides(id, slices.DeleteFunc(t.overridesOf(id), func(o *Override) bool { return author == "" || o.Author == author }))
-		t.mustDecide(n)
 	}
 }
 

@@ -223,3 +223,32 @@ func TestDeploy(t *testing.T) {
 		}
 	})
 }
+
+func TestOverridesOfOneAuthor(t *testing.T) {
+	for _, c := range []struct {
+		format         int
+		commands, want string
+	}{
+		{7, "maintenance ready", ""},
+		{7, "maintenance drain", "root maintenance, root drain"},
+		{7, "maintenance drain drain ready", "root maintenance"},
+		{7, "maintenance drain ready ready", ""},
+		{7, "force-down maintenance ready", "root force-down"},
+		{7, "drain maintenance ready", ""},
+		{7, "maintenance drain force-up", "root force-up"},
+		{6, "maintenance drain", "root drain"},
+	} {
+		h := newRollout(t, 2)
+		err := h.apply(Event{Kind: EventLead, Lead: &Lead{Node: "a", Term: 1, Format: c.format}})
+		for command := range strings.FieldsSeq(c.commands) {
+			if id := (EndpointID{h.name, h.addr[0]}); command == "ready" { // twice, as for a service with two names
+				err = errors.Join(err, h.apply(Event{Kind: EventLift, Author: "root", Lift: []EndpointID{id, id}}))
+			} else {
+				err = errors.Join(err, h.override("root", Action(command), 0, time.Hour))
+			}
+		}
+		if got := h.overridesOn(0); err != nil || got != c.want {
+			t.Errorf("format %d, %s: %q, %v; want %q", c.format, c.commands, got, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,175 @@
+package rota
+
+import (
+	"fmt"
+	"iter"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Match returns the endpoints that a pattern names, sorted: a service (www.example.org), one endpoint of it (www.example.org/192.0.2.10), an
+// address in any service (192.0.2.10), site:NAME, or label:KEY=VALUE of an endpoint or its service. Service names may contain the wildcards of
+// path.Match; * also matches dots. Services that a source has found may be named without the source: web.default for web.default.kubernetes. A host
+// name can stand for an address. It is an error if no endpoint matches.
+func (s *State) Match(pattern string) ([]EndpointID, error) {
+	for _, p := range s.meanings(pattern) {
+		if out, err := s.match(p); err != nil || len(out) > 0 {
+			slices.SortFunc(out, compareEndpoints)
+			return out, err
+		}
+	}
+	return nil, fmt.Errorf("%q names no endpoint; `rota get endpoints` lists them", pattern)
+}
+
+// MatchServices returns the services with an endpoint that a pattern of Match names. A service that has no endpoints is named by its name or label.
+func (s *State) MatchServices(pattern string) []Name {
+	var out []Name
+	for _, p := range s.meanings(pattern) {
+		accept, err := s.matcher(p)
+		if err != nil || len(out) > 0 {
+			break
+		}
+		for v := range s.servicesFor(p) {
+			named := len(v.Endpoints) == 0 && accept(v, &Endpoint{})
+			for j := range v.Endpoints {
+				named = named || accept(v, &v.Endpoints[j])
+			}
+			if named {
+				out = append(out, v.Name)
+			}
+		}
+	}
+	return out
+}
+
+// meanings returns the patterns to try, in order. A name means a host only if no service has it; */HOST always means the host.
+func (s *State) meanings(pattern string) []string {
+	out := s.fullPatterns(pattern)
+	if host, ok := parseHost(pattern); ok && s.ServiceNamed(host) == nil {
+		out = append(out, "*/"+pattern)
+	}
+	return out
+}
+
+// fullPatterns returns a pattern, and what it stands for if it matches nothing: the same with the name of each source.
+func (s *State) fullPatterns(pattern string) []string {
+	out := []string{pattern}
+	service, address, one := strings.Cut(pattern, "/")
+	if strings.Contains(service, ":") {
+		return out
+	}
+	for _, source := range s.Sources() {
+		full := strings.TrimSuffix(service, ".") + "." + source
+		if one {
+			full += "/" + address
+		}
+		out = append(out, full)
+	}
+	return out
+}
+
+func (s *State) match(pattern string) ([]EndpointID, error) {
+	accept, err := s.matcher(pattern)
+	if err != nil {
+		return nil, err
+	}
+	var out []EndpointID
+	for v := range s.servicesFor(pattern) {
+		for j := range v.Endpoints {
+			if accept(v, &v.Endpoints[j]) {
+				out = append(out, EndpointID{v.Name, v.Endpoints[j].Address})
+			}
+		}
+	}
+	return out, nil
+}
+
+// CheckPattern returns an error if Match could never use a pattern.
+func CheckPattern(pattern string) error {
+	_, err := new(State).matcher(pattern)
+	return err
+}
+
+// servicesFor yields the services that a pattern can name: for the name of a service only this one, otherwise all.
+func (s *State) servicesFor(pattern string) iter.Seq[*Service] {
+	service, _, _ := strings.Cut(pattern, "/")
+	if _, err := netip.ParseAddr(pattern); err == nil || strings.ContainsAny(service, `:*?[\`) {
+		return s.AllServices()
+	}
+	return func(yield func(*Service) bool) {
+		if v := s.Service(Name(strings.ToLower(strings.TrimSuffix(service, ".")) + ".")); v != nil {
+			yield(v)
+		}
+	}
+}
+
+func (s *State) matcher(pattern string) (func(*Service, *Endpoint) bool, error) {
+	if site, ok := strings.CutPrefix(pattern, "site:"); ok {
+		return func(_ *Service, e *Endpoint) bool { return e.Site == site }, nil
+	}
+	if label, ok := strings.CutPrefix(pattern, "label:"); ok {
+		k, want, ok := strings.Cut(label, "=")
+		if !ok {
+			return nil, fmt.Errorf("pattern %q: want label:KEY=VALUE", pattern)
+		}
+		return func(v *Service, e *Endpoint) bool {
+			if got, ok := e.Labels[k]; ok {
+				return got == want
+			}
+			got, ok := v.Labels[k]
+			return ok && got == want
+		}, nil
+	}
+	if a, err := netip.ParseAddr(pattern); err == nil {
+		return func(_ *Service, e *Endpoint) bool { return e.Address == a }, nil
+	}
+	service, endpoint, one := strings.Cut(pattern, "/")
+	accept := func(*Endpoint) bool { return true }
+	if one {
+		var ok bool
+		if accept, ok = s.endpointMatcher(endpoint); !ok {
+			return nil, fmt.Errorf("pattern %q: %q is not an address or a host name", pattern, endpoint)
+		}
+	}
+	glob := strings.ToLower(strings.TrimSuffix(service, "."))
+	if _, err := path.Match(glob, ""); err != nil || glob == "" {
+		return nil, fmt.Errorf("pattern %q: want SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE", pattern)
+	}
+	return func(v *Service, e *Endpoint) bool {
+		ok, _ := path.Match(glob, v.Name.Short())
+		return ok && accept(e)
+	}, nil
+}
+
+// endpointMatcher is matcher for the part of a pattern after the slash. A host is the name by which an endpoint is configured, a registered
+// host, or a node of Kubernetes.
+func (s *State) endpointMatcher(text string) (func(*Endpoint) bool, bool) {
+	if a, err := netip.ParseAddr(text); err == nil {
+		return func(e *Endpoint) bool { return e.Address == a }, true
+	}
+	host, ok := parseHost(text)
+	addresses := slices.Clone(s.AddressesOf(host)) // other services may have them without the name, or under another one
+	for _, h := range s.hosts {
+		if h.record == host || h.Host == host.Short() {
+			addresses = append(addresses, h.Addresses...)
+		}
+	}
+	return func(e *Endpoint) bool {
+		return e.Name == host || e.Labels[NodeLabel] == host.Short() || slices.Contains(addresses, e.Address)
+	}, ok
+}
+
+// parseHost reads a host name. An address, also a mistyped one, is none.
+func parseHost(text string) (Name, bool) {
+	n, err := ParseName(text)
+	return n, err == nil && !strings.ContainsAny(text, `:/*?[\`) && strings.Trim(text, "0123456789.") != ""
+}
+
+// isServiceAndHost reports whether a pattern is SERVICE/HOST.
+func isServiceAndHost(pattern string) bool {
+	service, endpoint, _ := strings.Cut(pattern, "/")
+	_, host := parseHost(endpoint)
+	return host && !strings.HasPrefix(service, "site:") && !strings.HasPrefix(service, "label:")
+}
