@@ -23,14 +23,16 @@ func (a *app) agentCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "agent",
 		Short: "Run an agent: check endpoints for the nodes, and report to them",
-		Long: `Gets the list of checks from a node, runs them on this machine, and reports the results. An agent has no vote in raft, answers no
+		Long: `Run the checks of a cluster on this machine, and report the results. The first start needs --join.
+
+An agent has no raft vote, answers no
 queries and writes to no DNS. If its node does not answer, the agent uses the next node.
 
 The first start needs a join token. ` + "`rota cluster token --agent NAME`" + ` on a node prints one. Give it to the agent in a file
 (--join @FILE) or in the environment (ROTA_JOIN_TOKEN): all users of a machine can read the arguments of a process. The agent then gets its
 own certificate, stores it in the data directory and renews it. It needs no further token.
 
-With --register the agent also registers this host in the DNS, as ` + "`rota register`" + ` does, and keeps the registration up to date.
+With --register the agent also registers this host in the DNS, as ` + "`rota register`" + ` does, and renews the registration.
 
 Checks can send passwords, tokens and client certificates to endpoints. The agent reads these only from files in --secrets, and from
 variables and systemd credentials with names that begin with ROTA_SECRET_. If a check needs another secret, its result is unknown.
@@ -54,21 +56,21 @@ With --healthd the agent works for an existing healthd of NectGmbH instead, as a
 	f.StringVar(&o.DataDir, "data-dir", "", "directory for the certificate and the nodes' addresses (default $STATE_DIRECTORY, else rota-agent-data)")
 	f.StringVar(&o.Name, "name", "", "name of this vantage (default: the name in its certificate; at the first start the host's name)")
 	f.StringVar(&o.Site, "site", "", "site of this agent, for quorums by sites (default: as configured on the nodes)")
-	f.StringVar(&o.Join, "join", "", "join token, or @FILE to read it from a file, which is safer (env ROTA_JOIN_TOKEN, also with @FILE)")
-	f.StringArrayVar(&o.Upstreams, "upstream", nil, "cluster port of a node, HOST:PORT; can be repeated (default: all nodes of the cluster)")
+	f.StringVar(&o.Join, "join", "", "join token, or safer @FILE (env ROTA_JOIN_TOKEN)")
+	f.StringArrayVar(&o.Upstreams, "upstream", nil, "cluster port of a node, HOST:PORT; repeatable (default: all nodes of the cluster)")
 	f.StringVar(&o.Files.Cert, "cert", "", "file with the agent's certificate, if rota does not issue it")
 	f.StringVar(&o.Files.Key, "key", "", "file with the private key of --cert")
 	f.StringVar(&o.Files.CA, "ca", "", "file with the CA that signs the certificates of the nodes, or of healthd")
 	f.StringVar(&o.Cluster, "cluster", "", "id of the cluster, for certificates without a rota:// name")
-	f.StringArrayVar(&o.Healthds, "healthd", nil, "URL of a healthd to work for; can be repeated")
+	f.StringArrayVar(&o.Healthds, "healthd", nil, "URL of a healthd to work for; repeatable")
 	f.StringVar(&o.Secrets, "secrets", "", "directory with the secret files that checks need (auth, client_cert, ca), under the same paths as on the nodes")
 	f.StringVar((*string)(&o.ExecDir), "exec-dir", "", "directory of the programs that exec checks may run, with the arguments that the nodes send (default: none)")
 	f.StringVar(&o.ExecUser, "exec-user", "", "run these programs as this user, a name or a number (default: the user of the agent)")
 	f.BoolVar(&o.Register, "register", false, "register this host under the agent's name, and keep it registered (the nodes need discover: type: register)")
-	f.StringArrayVar(&o.Host.Addresses, "address", nil, "with --register: an address of the host; can be repeated (default: the addresses from which it reaches the nodes)")
+	f.StringArrayVar(&o.Host.Addresses, "address", nil, "with --register: an address of the host; repeatable (default: the addresses from which it reaches the nodes)")
 	f.StringVar(&o.Host.Interface, "interface", "", "with --register: use the addresses of this interface")
 	f.StringVar(&o.Host.Discover, "discover", "", "with --register: name of the block with type: register, if there are several")
-	f.StringVar(&keeps, "sandbox", "auto", "auto: give up rights that the agent does not need, as node.sandbox does; off: keep them")
+	f.StringVar(&keeps, "sandbox", "auto", "auto: drop unneeded privileges, as node.sandbox does; off: keep them")
 	f.StringVar(&o.LogLevel, "log-level", "info", "debug, info, warn or error")
 	f.StringVar(&o.LogFormat, "log-format", "auto", "auto, terminal, json or journald")
 	f.StringVar(&o.LogFile, "log-file", "", "log to this file; SIGHUP reopens it")

@@ -59,17 +59,17 @@ func (a *app) reportPlans(plans []api.Plan) error {
 		case len(p.Held) > 0:
 			held = append(held, fmt.Sprintf("%s: %s held back: %s", where, humanize.Count(len(p.Held), "change"), p.Held[0].Why))
 		default:
-			fine = append(fine, where+": in step")
+			fine = append(fine, where+": in sync")
 		}
 	}
 	for _, line := range fine {
-		if _, err := fmt.Fprintln(a.out, printable(line)); err != nil {
+		if err := a.printf("%s\n", line); err != nil {
 			return err
 		}
 	}
 	switch {
 	case len(open) > 0:
-		return exitcode.With(exitcode.Failed, errors.New("not in step: "+strings.Join(append(open, held...), "\n")))
+		return exitcode.With(exitcode.Failed, errors.New("not in sync: "+strings.Join(append(open, held...), "\n")))
 	case len(held) > 0:
 		return exitcode.With(exitcode.Held, errors.New(strings.Join(held, "\n")))
 	}
@@ -85,9 +85,9 @@ func (a *app) applyCommand() *cobra.Command {
 	var life string
 	c := &cobra.Command{
 		Use: "apply [PUBLISHER[/ZONE]]", Short: "Update the DNS now, and with --force also what a safety limit holds back", Args: cobra.MaximumNArgs(1),
-		Long: "Show the changes that publishers would write, tell the publishers to write them now, and wait until the DNS has them.\n" +
-			"If a safety limit holds changes back, they are not written, and the exit code is 4. --force allows them for the time of --for,\n" +
-			"but only for the names that the command shows as held back.",
+		Long: "Write the pending changes now, and wait until the DNS has them.\n\n" +
+			"Changes that a safety limit holds back are not written, and the exit code is 4. --force allows them for the time of\n" +
+			"--for, but only for the names that the command shows.",
 		Example: "  rota apply\n  rota apply bind/example.org --force --reason 'site ams is being moved'",
 	}
 	c.Flags().BoolVar(&force, "force", false, "also write the changes that a safety limit holds back; needs --reason")

@@ -19,9 +19,9 @@ func (a *app) bootstrapCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Create a cluster with this node, and print a join token for the next node",
-		Long: `Makes this node the first member of a new cluster. The command creates the cluster's id, a certificate authority and this node's
-certificate in the data directory. The state of the node is kept. If the node is already a member of a cluster, nothing changes.
-The command prints a join token for one more node; use it there with ` + "`rota cluster join`" + `.`,
+		Long: "Make this node the first member of a new cluster, and print a join token for the next one.\n\n" +
+			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. On a\n" +
+			"member of a cluster nothing changes.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := a.clusterConfig(c)
@@ -43,32 +43,32 @@ The command prints a join token for one more node; use it there with ` + "`rota 
 				return err
 			}
 			if !begun {
-				fmt.Fprintf(a.err, "Node %s is already a member of cluster %s; nothing was changed.\n"+
+				a.advise("Node %s is already a member of cluster %s; nothing was changed.\n"+
 					"Start it with `rota run`. `rota cluster token` prints a join token for the next node.\n", id.Name, id.Cluster)
 				return nil
 			}
 			if begun && member {
-				fmt.Fprintf(a.err, "The missing certificates of node %s, the only node of cluster %s, were created again. If the node runs, it uses them within %v.\n"+
+				a.advise("The missing certificates of node %s, the only node of cluster %s, were created again. If the node runs, it uses them within %v.\n"+
 					"If the CA is new, all agents must join again.\n", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
-			fmt.Fprintf(a.err, "Cluster %s was created with node %s.\n", id.Cluster, id.Name)
+			a.advise("Cluster %s was created with node %s.\n", id.Cluster, id.Name)
 			if cfg.Cluster.CertFile != "" {
-				fmt.Fprintf(a.err, "Start this node with `rota run`. Other nodes need certificates from the same CA, and the key `cluster.join` in their configuration.\n")
+				a.advise("Start this node with `rota run`. Other nodes need certificates from the same CA, and the key `cluster.join` in their configuration.\n")
 				return nil
 			}
 			t, address, err := node.FirstToken(c.Context(), cfg, id)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.err, "1. Start this node: `rota run` (other nodes connect to it at %s).\n"+
+			a.advise("1. Start this node: `rota run` (other nodes connect to it at %s).\n"+
 				"2. On the next node: `rota cluster join TOKEN`, then `rota run`. The token is valid for one node until %s; `rota cluster token` prints more.\n",
 				address, t.Expires.UTC().Format("2006-01-02 15:04:05Z"))
 			fmt.Fprintln(a.out, t.Reveal())
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one whose data is missing here")
+	c.Flags().BoolVar(&anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one")
 	return c
 }
 

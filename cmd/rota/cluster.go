@@ -25,7 +25,7 @@ const clusterPath = "/api/v1/cluster"
 func (a *app) clusterCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "cluster", Short: "Show and change the members of the cluster", Args: cobra.NoArgs,
-		Long: "Show and change the members of the cluster. You can use these commands on any node; it forwards them to the node that must act.",
+		Long: "Show and change the members of the cluster. These commands work on any node.",
 		RunE: func(*cobra.Command, []string) error {
 			return exitcode.Usagef("a command is missing: `rota cluster --help` lists them")
 		},
@@ -34,13 +34,13 @@ func (a *app) clusterCommand() *cobra.Command {
 		a.clusterStatusCommand(), a.verifyCommand(),
 		a.bootstrapCommand(), a.tokenCommand(), a.tokensCommand(), a.joinCommand(), a.addCommand(),
 		a.memberCommand(api.OpPromote, "promote NODE", "Give a node a vote",
-			"Give a node a vote in raft. The node must answer and have all events."),
+			"Make a node a voter. The node must answer and have all events."),
 		a.memberCommand(api.OpDemote, "demote NODE", "Remove a node's vote",
-			"Remove a node's vote in raft. The node still gets all events, probes and answers queries.\n"+
-				"The command is refused if afterwards less than a majority of the voters would answer."),
+			"Make a node a non-voter. The node still gets all events, probes and answers queries.\n"+
+				"The command is refused if the cluster would lose its quorum."),
 		a.memberCommand(api.OpRemove, "remove NODE", "Remove a node from the cluster permanently",
 			"Remove a node from the cluster. The node can join again only as a new node, with an empty data directory.\n"+
-				"The command is refused if afterwards less than a majority of the voters would answer."),
+				"The command is refused if the cluster would lose its quorum."),
 		a.memberCommand(api.OpTransfer, "transfer [NODE]", "Make another node the leader",
 			"Make NODE the leader, or without NODE any other node that is able to lead."),
 		a.memberCommand(api.OpLeave, "leave", "Remove this node from the cluster permanently",
@@ -54,8 +54,9 @@ func (a *app) clusterCommand() *cobra.Command {
 func (a *app) clusterStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes of the cluster and the leader", Args: cobra.NoArgs,
-		Long: "Show the nodes of the cluster and the leader, as the node that answers knows them. Only the leader knows the time of the last\n" +
-			"contact with each node (CONTACT) and how many events the node still lacks (TRAILING). The exit code is 5 if there is no leader.",
+		Long: "Show the nodes and the leader. Only the leader knows each node's last contact (CONTACT) and missing events\n" +
+			"(TRAILING).\n\n" +
+			"The exit code is 5 if there is no leader.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		cl, err := a.client()
@@ -174,11 +175,12 @@ func (a *app) addCommand() *cobra.Command {
 	var req api.MemberRequest
 	c := &cobra.Command{
 		Use: "add NAME|ID ADDRESS", Short: "Add a node that waits to join", Args: cobra.ExactArgs(2),
-		Long: "Add a node that waits to join, or change the address of a member. ADDRESS is HOST:PORT, and all other nodes must reach it.\n" +
-			"Name and site come from the node's own configuration. The node gets its vote when it answers and has all events.",
+		Long: "Add a node that waits to join, or change a member's address (HOST:PORT).\n\n" +
+			"All other nodes must reach the address. Name and site come from the node's configuration. It becomes a voter when\n" +
+			"it has caught up.",
 		Example: "  rota cluster add fra1 fra1.example.org:3648\n  rota cluster add fra1 192.0.2.7:3648 --nonvoter",
 	}
-	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it without a vote; it still gets all events, probes and answers queries")
+	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it as a non-voter; it still gets all events, probes and answers queries")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Node, req.Address, req.Author = args[0], args[1], client.Author()
 		return a.changeMembers(cmd.Context(), f, http.MethodPost, "/members", nil, req)
@@ -213,8 +215,8 @@ func (a *app) memberCommand(op api.ClusterOp, use, short, long string) *cobra.Co
 func (a *app) verifyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Check every node of the cluster", Args: cobra.NoArgs,
-		Long: "Check every node of the cluster: does it answer, does it have all events and the same state as the others, is its clock right,\n" +
-			"and how long is its certificate valid? The exit code is 1 if there is a problem.",
+		Long: "Check that every node answers, is in sync, and has a correct clock and a valid certificate. The exit code is 1 if\n" +
+			"not.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		var v api.ClusterVerification

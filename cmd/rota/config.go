@@ -30,8 +30,7 @@ func (a *app) configCommand() *cobra.Command {
 	var effective, running bool
 	show := &cobra.Command{
 		Use: "show [FILE]", Short: "Show the configuration, as written or with all defaults", Args: cobra.MaximumNArgs(1),
-		Long: "Show the configuration file. --effective expands short forms, adds all defaults and hides secrets.\n" +
-			"--running shows the configuration that the running rota uses.",
+		Long: "Show the configuration file, or what rota makes of it.",
 	}
 	show.Flags().BoolVar(&effective, "effective", false, "expand short forms, add defaults, hide secrets")
 	show.Flags().BoolVar(&running, "running", false, "show the configuration of the running rota")

@@ -16,9 +16,10 @@ func (a *app) demoCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Show how rota removes a failed web server from the DNS, and adds it again",
-		Long: `Starts three small web servers on 127.0.0.2, 127.0.0.3 and 127.0.0.4, and a rota that checks them and answers queries for
-` + demo.Name + ` with its own name server. Then the demo stops one web server, starts it again, and prints the answers of the DNS.
-It needs no configuration, no privileges and no network, and leaves no files.`,
+		Long: "Show a failover with three local web servers. It needs no configuration, privileges or network, and leaves no\n" +
+			"files.\n\n" +
+			"The servers listen on 127.0.0.2 to 127.0.0.4, and rota's name server answers for www.demo.test. The demo stops one\n" +
+			"server, starts it again, and prints the answers.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out, o.In = a.out, c.InOrStdin()
@@ -34,6 +35,6 @@ It needs no configuration, no privileges and no network, and leaves no files.`,
 		},
 	}
 	c.Flags().DurationVar(&o.Length, "for", 0, "stop after this time, at least 12s (default: run until Ctrl-C)")
-	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:5354", "address of the demo's name server; if it is in use, the demo uses a free port")
+	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:5354", "address of the name server; a free port if it is in use")
 	return c
 }

@@ -27,7 +27,7 @@ func (a *app) drainCommand() *cobra.Command {
 	var timeout time.Duration
 	c.Flags().BoolVar(&wait, "wait", false, "wait until no name server answers with them any more, and caches have expired")
 	c.Flags().DurationVar(&timeout, "timeout", 0, "with --wait: stop waiting after this time (default: never)")
-	c.Long += "\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
+	c.Long += "\n\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
 		"caches has expired. Then it prints DRAINED. Resolvers that ignore TTLs can still answer with the address."
 	set := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {

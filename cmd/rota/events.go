@@ -25,7 +25,7 @@ func (a *app) eventsCommand() *cobra.Command {
 	var since string
 	c := &cobra.Command{
 		Use: "events [MATCH]", Short: "Show the last events, and with -f also new ones", Args: cobra.MaximumNArgs(1),
-		Long:    "Show the last events, and with -f also new ones. With MATCH, show only what concerns these services or endpoints.\n" + matchHelp,
+		Long:    "Show the last events, of all services or of MATCH." + matchHelp,
 		Example: "  rota events\n  rota events --since 1h www.example.org\n  rota events -f 192.0.2.11",
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "also show new events, until Ctrl-C")

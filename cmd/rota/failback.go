@@ -15,10 +15,9 @@ func (a *app) failbackCommand() *cobra.Command {
 	var req api.FailbackRequest
 	c := &cobra.Command{
 		Use: "failback SERVICE...", Short: "Let services with manual failback return to their best priority", Args: cobra.MinimumNArgs(1),
-		Long: "With `policy: {failback: manual}` a service that has failed over stays at the worse priority. This command lets it return: at once if a better\n" +
-			"priority is up, otherwise as soon as one is. After the next failover it waits again.\n" +
-			"* stands for any text in a service's name. ADDRESS, site:NAME and label:KEY=VALUE name the services with such an endpoint.\n" +
-			"The exit code is also 0 if nothing was waiting.",
+		Long: "Let services with `failback: manual` return to a better priority as soon as one is up.\n\n" +
+			"After the next failover they wait again. The exit code is also 0 if nothing was waiting. Each SERVICE can be a\n" +
+			"MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
 	}
 	c.Flags().StringVar(&req.Reason, "reason", "", "why")

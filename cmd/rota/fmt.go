@@ -16,11 +16,9 @@ func (a *app) fmtCommand() *cobra.Command {
 	var diff, write bool
 	c := &cobra.Command{
 		Use: "fmt [FILE]", Short: "Format a configuration file", Args: cobra.MaximumNArgs(1),
-		Long: "Print a configuration with standard spacing: two spaces for each level, one after a colon or comma, none inside brackets.\n" +
-			"Comments, quotes, line breaks and the order of keys do not change. --write changes the file itself. --diff shows the\n" +
-			"differences; the exit code is 1 if there are any.",
+		Long: "Print a configuration with standard spacing. Comments, quotes, line breaks and the order of keys stay.",
 	}
-	c.Flags().BoolVar(&diff, "diff", false, "show the lines that would change")
+	c.Flags().BoolVar(&diff, "diff", false, "show the lines that would change, and exit with 1 if there are any")
 	c.Flags().BoolVarP(&write, "write", "w", false, "write the file")
 	c.MarkFlagsMutuallyExclusive("diff", "write")
 	c.RunE = func(_ *cobra.Command, args []string) error {

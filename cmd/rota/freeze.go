@@ -24,12 +24,10 @@ func (a *app) freezeCommand() *cobra.Command {
 	var here, dryRun bool
 	c := &cobra.Command{
 		Use: "freeze --reason TEXT", Short: "Stop all automatic changes, even without a leader or network", Args: cobra.NoArgs,
-		Long: "Stop all automatic changes until `rota thaw`. While rota is frozen, results of checks and the passing of time change no answer. Overrides\n" +
-			"(drain, force and so on) and changes of the configuration still do.\n" +
-			"The command works in two steps. First it freezes this node, without help of other nodes: it writes the file " + node.FreezeFile + " into the data\n" +
-			"directory. Within a second the node stops writing to the DNS, and the answers of its name server no longer change. Then the command\n" +
-			"freezes the whole cluster. If this succeeds, the file is removed again. The exit code is 0 if this node is frozen in either way.\n" +
-			"With --addr=https://… the node at that address writes the file.",
+		Long: "Stop all automatic changes until `rota thaw`, even without a leader. Overrides and reloads still change answers.\n\n" +
+			"First the command freezes this node, or that of --addr, by the file frozen in its data directory: within a second\n" +
+			"the node stops writing to the DNS and changing its answers. Then it freezes the cluster, and removes the file if\n" +
+			"that succeeds. The exit code is 0 if this node is frozen in either way.",
 	}
 	c.Flags().StringVar(&reason, "reason", "", "why; required")
 	c.Flags().BoolVar(&here, "here", false, "freeze only this node, not the cluster")
@@ -43,8 +41,7 @@ func (a *app) freezeCommand() *cobra.Command {
 			return a.dryFreeze(file, here)
 		}
 		show := func(format string, args ...any) error {
-			_, err := fmt.Fprintln(a.out, printable(fmt.Sprintf(format, args...)))
-			return err
+			return a.printf(format+"\n", args...)
 		}
 		before := ferr == nil && node.ReadFreeze(filepath.Dir(file)) != nil
 		if ferr == nil {
@@ -135,7 +132,7 @@ func (a *app) thawCommand() *cobra.Command {
 	var here, dryRun bool
 	c := &cobra.Command{
 		Use: "thaw", Short: "End the freeze of this node and of the cluster", Args: cobra.NoArgs,
-		Long: "End the freeze of this node and of the cluster. Then rota selects all answers again, from the current results of the checks.",
+		Long: "End the freeze of this node and of the cluster.\n\nThen rota selects all answers again, from the current results of the checks.",
 	}
 	c.Flags().StringVar(&reason, "reason", "", "why")
 	c.Flags().BoolVar(&here, "here", false, "thaw only this node, not the cluster")

@@ -152,6 +152,23 @@ func resources() []resource {
 	}
 }
 
+// resourceHelp says what each resource lists.
+var resourceHelp = map[string]string{
+	"services":         "services with their status and answer",
+	"endpoints":        "endpoints with their verdicts and votes",
+	"checks":           "checks with their last probe",
+	"vantages":         "the nodes and agents that probe",
+	"publishers":       "publishers with their errors",
+	"zones":            "zones with their state",
+	"events":           "the event log",
+	"changes":          "changes of answers and records",
+	"instructions":     "commands to publishers that are in effect",
+	"overrides":        "overrides with author and expiry",
+	"maintenance":      "planned maintenance",
+	"registrations":    "registered hosts",
+	"removed-services": "removed services that still have records",
+}
+
 // heldChanges is what `rota get changes --held` shows.
 func heldChanges() resource {
 	return listOf("changes", "/api/v1/records", 6,
@@ -337,13 +354,13 @@ func (a *app) getResource(r resource) *cobra.Command {
 	var selector []string
 	var limit int
 	c := &cobra.Command{
-		Use: r.name, Aliases: []string{strings.TrimSuffix(r.name, "s")}, Short: "Show " + strings.ReplaceAll(r.name, "-", " "), Args: cobra.NoArgs,
+		Use: r.name, Aliases: []string{strings.TrimSuffix(r.name, "s")}, Short: "Show " + resourceHelp[r.name], Args: cobra.NoArgs,
 		Example: "  rota get " + r.name + "\n  rota get " + r.name + " -o json",
 	}
 	if r.match {
 		c.Use += " [MATCH]"
 		c.Args = cobra.MaximumNArgs(1)
-		c.Long = "Show " + r.name + ". MATCH is SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE."
+		c.Long = c.Short + "." + matchHelp
 		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only with the label KEY=VALUE; may be repeated")
 	}
 	if r.limit {

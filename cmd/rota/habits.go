@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 // aliases are words that people know from similar tools, for commands that do the same.
@@ -69,39 +67,6 @@ func (a *app) addHabits(root *cobra.Command) {
 		}
 		return help(c, args)
 	}
-}
-
-// advice finds commands in texts that ask the running rota that the user named. Commands for other nodes are followed by "there" or "on".
-var advice = regexp.MustCompile("(`|next: |to end it: )rota ((?:status|explain|check|events|get|drain|maint|force|ready|failback|freeze|thaw|plan|apply|import|records|drift|refresh|propagation|maintenance|top)\\b[^`\n]*)(`(?: there| on )?)?")
-
-// placeholder finds commands that are not complete, such as those with MATCH, or that ask no rota.
-var placeholder = regexp.MustCompile(`\b[A-Z]{4,}\b|--help`)
-
-// pasteable adds the flag that names the rota to the commands in a text, so that they work when they are copied.
-func (a *app) pasteable(text string) string {
-	var flag string
-	switch { // in the order in which the client uses them
-	case a.addr != "":
-		flag = "--addr " + rota.ShellWord(a.addr)
-	case a.dataDir != "":
-		flag = "--data-dir " + rota.ShellWord(a.dataDir)
-	case a.config != "":
-		flag = "--config " + rota.ShellWord(a.config)
-	default:
-		return text
-	}
-	return advice.ReplaceAllStringFunc(text, func(s string) string {
-		if strings.HasSuffix(s, "there") || strings.HasSuffix(s, " on ") || placeholder.MatchString(s) {
-			return s
-		}
-		if strings.Contains(s, "rota check ") && !strings.Contains(s, "--last") { // it asks no rota, and reads the configuration
-			if a.config == "" || strings.Contains(s, "://") {
-				return s
-			}
-			return strings.Replace(s, "rota ", "rota --config "+rota.ShellWord(a.config)+" ", 1)
-		}
-		return strings.Replace(s, "rota ", "rota "+flag+" ", 1)
-	})
 }
 
 // runInstead runs another command with its default flags.

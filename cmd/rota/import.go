@@ -20,9 +20,9 @@ func (a *app) importCommand() *cobra.Command {
 	var from string
 	c := &cobra.Command{
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
-		Long: "Show the owner of a zone, its records and what rota would change, and then take the zone over. Use this command in three cases:\n" +
-			"another installation owns the zone (name this owner with --from); you gave the zone up with `rota release`; or the zone has a registry,\n" +
-			"and rota should take over records without an owner.",
+		Long: "Take over a zone from another installation or after `rota release`, or records that have no owner in a TXT\n" +
+			"registry.\n\n" +
+			"The command first shows the owner, the records and what would change.",
 	}
 	c.Flags().StringVar(&from, "from", "", "the present owner of the zone, as its fence record names it")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")

@@ -14,10 +14,9 @@ func (a *app) joinCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Let this node join a cluster",
-		Long: `Gets a certificate for this node, and the addresses of the other nodes. The token comes from ` + "`rota cluster token`" + ` on a node of the
-cluster. Then start the node with ` + "`rota run`" + `: it joins the cluster, and gets a vote when it has all events.
-It is safer to pass the token in the environment as ` + node.JoinTokenEnv + `, or in a file as @FILE: all users of this machine can read the
-arguments of a running command.`,
+		Long: "Get this node's certificate with a token of `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
+			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read arguments.\n\n" +
+			"The node becomes a voter when it has caught up.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, err := a.clusterConfig(c)
@@ -34,7 +33,7 @@ arguments of a running command.`,
 				return err
 			}
 			if joined && member {
-				fmt.Fprintf(a.err, "The missing certificates of node %s of cluster %s were created again. If the node runs, it uses them within %v.\n", id.Name, id.Cluster, node.ReloadEvery)
+				a.advise("The missing certificates of node %s of cluster %s were created again. If the node runs, it uses them within %v.\n", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
 			if !joined {
@@ -42,15 +41,15 @@ arguments of a running command.`,
 					return fmt.Errorf("node %s is a member of cluster %s, but the token is for cluster %s: nothing was changed. To move the node to that cluster: stop it, move "+
 						"its data directory %s away, and join again. The new cluster does not get the state in that directory", id.Name, id.Cluster, token.Cluster, cfg.Node.DataDir)
 				}
-				fmt.Fprintf(a.err, "Node %s is already a member of cluster %s; the token was not used. Start the node with `rota run`. If it was removed\n"+
+				a.advise("Node %s is already a member of cluster %s; the token was not used. Start the node with `rota run`. If it was removed\n"+
 					"from the cluster, move its data directory %s away, and join again.\n", id.Name, id.Cluster, cfg.Node.DataDir)
 				return nil
 			}
-			fmt.Fprintf(a.err, "Node %s can now join cluster %s. Start it with `rota run`; then `rota cluster status` lists it.\n", id.Name, id.Cluster)
+			a.advise("Node %s can now join cluster %s. Start it with `rota run`; then `rota cluster status` lists it.\n", id.Name, id.Cluster)
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join without a vote; \"rota cluster promote\" can give one later")
+	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join as a non-voter, until \"rota cluster promote\"")
 	return c
 }
 

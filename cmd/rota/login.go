@@ -15,10 +15,10 @@ import (
 func (a *app) loginCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "login", Short: "Print an address that signs your browser in to rota's web page", Args: cobra.NoArgs,
-		Long: "Print an address that signs your browser in to rota's web page, with your rights on this node, for 12 hours. It needs no token in the\n" +
-			"configuration. Whoever opens the address first is signed in, so keep it secret. If it begins with http://127.0.0.1 and your browser is on\n" +
-			"another machine, forward the port first, such as: ssh -L 8080:127.0.0.1:8080 HOST. Behind a proxy, replace what comes before\n" +
-			"/login by the address of the pages there.",
+		Long: "Print a one-time URL that signs your browser in to the web page, with your rights, for 12 hours.\n\n" +
+			"It needs no token in the configuration. Keep it secret. If it begins with http://127.0.0.1 and your browser is on\n" +
+			"another machine, forward the port first: `ssh -L 8080:127.0.0.1:8080 HOST`. Behind a proxy, replace what comes\n" +
+			"before /login by the proxy's URL.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r api.LoginReply
 			if err := a.ask(cmd.Context(), http.MethodPost, "/api/v1/logins", nil, api.LoginRequest{Author: client.Author()}, &r); err != nil {

@@ -48,7 +48,7 @@ type app struct {
 // clientOptions returns the options for a client of the rota that the command line names.
 func (a *app) clientOptions() client.Options {
 	return client.Options{Config: a.config, Addr: a.addr, DataDir: a.dataDir, Getenv: a.getenv, Now: a.now, Warn: func(text string) {
-		_, _ = fmt.Fprintln(a.err, printable("rota: "+text))
+		_, _ = fmt.Fprintln(a.err, printable("rota: "+a.pasteable(text)))
 	}}
 }
 

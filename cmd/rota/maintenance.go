@@ -14,7 +14,7 @@ func (a *app) maintenanceCommand() *cobra.Command {
 	all := resources()
 	c := a.getResource(all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
 	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show planned maintenance: what runs, and what comes next"
-	c.Long = c.Short + ". It is planned in the configuration, under maintenance.\nWhile it runs, `rota ready MATCH` brings endpoints back early."
+	c.Long = c.Short + ". It is planned in the configuration, under maintenance.\n\nWhile it runs, `rota ready MATCH` brings endpoints back early."
 	c.Example = "  rota maintenance\n  rota maintenance -o json"
 	c.Args = cobra.ArbitraryArgs
 	show := c.RunE

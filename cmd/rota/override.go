@@ -18,9 +18,16 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-const matchHelp = "MATCH is SERVICE, SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE; * stands for any text in a service's name."
+// matchHelp is the last paragraph in the help of commands that take MATCH.
+const matchHelp = "\n\nMATCH is SERVICE, ADDRESS, HOST, SERVICE/ADDRESS, SERVICE/HOST, site:NAME or label:KEY=VALUE. * stands for any text\n" +
+	"in a service's name. HOST is the host name of an endpoint, a registered host or a Kubernetes node."
 
-const authorHelp = "author of the override, such as deploy (default: the current user); each author has separate overrides"
+// takeOutHelp is for the commands that take endpoints out.
+const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that clients still get, in services that have another endpoint.\n\n" +
+	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
+	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
+
+const authorHelp = "whose override, such as deploy (default: the current user)"
 
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return rota.CleanReason("%s", reason) }
@@ -31,15 +38,17 @@ func (a *app) overrideCommand(verb, short string, action rota.Action) *cobra.Com
 	var by string
 	c := &cobra.Command{
 		Use: verb + " MATCH --reason TEXT", Short: short, Args: cobra.ExactArgs(1), SuggestFor: []string{string(action)},
-		Long: short + ". The override ends when it expires, or with `rota ready`. It survives restarts.\n" + matchHelp +
-			"\ndead:MATCH names only the endpoints that fail their checks, in services whose clients get such an address and that have another one." +
-			"\nThe command is refused with exit code 4 if a service would have no IPv4 or no IPv6 address left. With --force the override is set\n" +
-			"anyway; then rota keeps the last answer until another endpoint can serve, unless on_all_down is none.",
+		Long: short + ".\n\nThe override survives restarts. It ends when it expires, or with `rota ready`." + matchHelp,
+	}
+	force := "no effect: force up is never refused"
+	if action != rota.ActionForceUp {
+		c.Long += takeOutHelp
+		force = "even if a service then has no working address left"
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default 24h)")
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required")
-	c.Flags().BoolVar(&req.Force, "force", false, "set the override even if a service then has no address left, or none that is up")
+	c.Flags().BoolVar(&req.Force, "force", false, force)
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what the override would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if strings.TrimSpace(req.Reason) == "" && !req.DryRun {

@@ -19,8 +19,8 @@ func (a *app) planCommand() *cobra.Command {
 	var detailed bool
 	c := &cobra.Command{
 		Use: "plan [PUBLISHER[/ZONE]]", Short: "Show what publishers would write now", Args: cobra.MaximumNArgs(1),
-		Long: "Read the DNS of every publisher, and show what rota would write to it now. Below the table are the reasons why rota does not write\n" +
-			"to a zone. The exit code is 4 if a safety limit holds changes back, and with --detailed-exitcode 3 if there are other changes.",
+		Long: "Read the DNS of every publisher, and show what rota would write now, or why it does not write.\n\n" +
+			"The exit code is 4 if a safety limit holds changes back.",
 	}
 	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are changes")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {

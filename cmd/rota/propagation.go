@@ -93,9 +93,9 @@ func (a *app) propagationCommand() *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use: "propagation NAME", Short: "Query all name servers for a name, and show until when caches may have old records", Args: cobra.ExactArgs(1),
-		Long: "Query all authoritative name servers of a service's zone, over UDP and TCP, and the resolvers that `proof` configures. The command shows\n" +
-			"which servers have the wanted records, which servers have problems, when each server first had a change, and until when caches may\n" +
-			"have removed records. See docs/propagation.md.",
+		Long: "Query all authoritative servers of a name, and the resolvers under `proof`. Show which are in sync, and until when\n" +
+			"caches may have old records.\n\n" +
+			"The servers are queried over UDP and TCP. See docs/propagation.md.",
 		Example: "  rota propagation www.example.org\n  rota propagation www.example.org --watch",
 	}
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until Ctrl-C")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -26,11 +25,13 @@ func (a *app) readyCommand() *cobra.Command {
 	var everyone, wait, dryRun bool
 	var timeout time.Duration
 	c := &cobra.Command{
-		Use: "ready MATCH", Short: "End overrides, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
-		Long: "End your own overrides (drain, maint and force). Then the checks decide again, unless another author has set an override, too.\n" + matchHelp,
+		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
+		Long: "End your override (drain, maint or force), or else a planned maintenance. If you drained an endpoint during your\n" +
+			"own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
+			"Overrides of other authors stay. Give scripts their own --author: then they never end yours." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
-	c.Flags().BoolVar(&everyone, "everyone", false, "also end the overrides of other authors")
+	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until new checks find the endpoints up, and the DNS of every publisher has them")
 	c.Flags().DurationVar(&timeout, "timeout", 0, "with --wait: stop waiting after this time (default: never)")
 	c.Flags().StringVar(&reason, "reason", "", "why")
@@ -136,7 +137,7 @@ func (a *app) awaitReady(ctx context.Context, match string, timeout time.Duratio
 			}
 			step, done := readyStep(e, known[who], plans.of)
 			if step != last[who] {
-				_, _ = io.WriteString(a.out, printable(who+": "+step)+"\n")
+				_ = a.printf("%s: %s\n", who, step)
 				last[who] = step
 			}
 			if all = all && done; !done {

@@ -21,13 +21,14 @@ func (a *app) recordsCommand(drift bool) *cobra.Command {
 	var detailed bool
 	c := &cobra.Command{
 		Use: "records [ZONE]", Short: "Show the records that rota manages, as they are in the DNS", Args: cobra.MaximumNArgs(1),
-		Long: "Read the records that rota manages from the DNS, and show their state. in-step: as wanted; pending: rota will write it soon;\n" +
+		Long: "Read the records that rota manages from the DNS, and show their state. in-step: in sync; pending: rota will write it soon;\n" +
 			"HELD: a safety limit holds the change back; DRIFT: somebody changed the record after rota wrote it.",
 	}
 	path := "/api/v1/records"
 	if drift {
 		path = "/api/v1/drift"
-		c.Use, c.Short = "drift [ZONE]", "Show the records that are not as wanted"
+		c.Use, c.Short = "drift [ZONE]", "Show the records that are out of sync"
+		c.Long = "Show the managed records that are out of sync, with the wanted data and the reason. `rota records` shows all."
 		c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are such records")
 	}
 	c.Flags().StringVar(&publisher, "publisher", "", "show only the records of this publisher")

@@ -14,12 +14,10 @@ func (a *app) recoverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "Make this node the only member of its cluster, if the majority is lost permanently",
-		Long: `Use this command only if so many nodes are lost that no majority can ever run again. Stop this node first. The command removes all other
-nodes from the cluster and keeps the state of this node. Then start this node, and let new nodes join.
-
-Never start a lost node with its old data again: the lost nodes could still be a majority, and then there would be two clusters. They can
-join again with empty data directories. The command is refused if one of them still answers at the address
-that this node knows.`,
+		Long: "Make this stopped node the only member, after a majority was permanently lost. Never start a lost node with its old\n" +
+			"data again: there could be two clusters.\n\n" +
+			"The node keeps its state. Start it, and let other nodes join with empty data directories. The command is refused if\n" +
+			"a lost node still answers at its known address.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := a.clusterConfig(c)
@@ -42,7 +40,7 @@ that this node knows.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.err, "Node %s is now the only member of its cluster. It has all events up to number %d, from %s. Start it with `rota run`.\n",
+			a.advise("Node %s is now the only member of its cluster. It has all events up to number %d, from %s. Start it with `rota run`.\n",
 				id.Name, b.Index, b.At.Format(time.RFC3339))
 			return nil
 		},

@@ -2,10 +2,13 @@ package main
 
 import (
 	"bytes"
+	_ "embed"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,71 +35,159 @@ func TestCommandReference(t *testing.T) {
 	}
 }
 
+//go:embed testdata/commands-intro.tmpl
+var referenceIntro string // with a %s for each list of shared flags
+
+// sharedFlags are described once, by how they are written.
+var sharedFlags = map[string]string{
+	"-o, --output TEXT": "table (default) or json; most commands also have yaml, some wide and name",
+	"--dry-run":         "show what would change, and change nothing",
+	"--reason TEXT":     "why, for the event log",
+	"--yes":             "do not ask for confirmation",
+	"--publisher TEXT":  "only this publisher",
+	"--wait DURATION":   "how long to wait until the DNS has the change (default 1m)",
+}
+
+// reference is the page while it is written.
+type reference struct {
+	bytes.Buffer
+	described map[string]string // the command under which the line of a flag stands
+}
+
 func commandReference() []byte {
 	a := &app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }}
 	root := a.root()
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "# Commands\n\nThe text of `rota COMMAND --help` for all commands. These flags work with each of them:\n\n%s", flagTable(root.PersistentFlags()))
+	var global, shared strings.Builder
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { global.WriteString(flagLine(f)) })
+	for _, name := range slices.Sorted(maps.Keys(sharedFlags)) {
+		fmt.Fprintf(&shared, "- `%s`: %s\n", name, sharedFlags[name])
+	}
+	r := &reference{described: map[string]string{}}
+	fmt.Fprintf(r, referenceIntro, &global, &shared)
 	for _, g := range root.Groups() {
-		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(g.Title, ":"))
+		fmt.Fprintf(r, "\n## %s\n", strings.TrimSuffix(g.Title, ":"))
 		for _, c := range root.Commands() {
 			if c.GroupID == g.ID {
-				describeCommand(&b, c)
+				r.command(c)
 			}
 		}
 	}
-	return b.Bytes()
+	return r.Bytes()
 }
 
-// describeCommand writes a command and those below it.
-func describeCommand(b *bytes.Buffer, c *cobra.Command) {
+// command writes a command with the first paragraph of its help, and the commands below it.
+func (r *reference) command(c *cobra.Command) {
 	if !c.IsAvailableCommand() {
 		return
 	}
-	fmt.Fprintf(b, "\n### %s\n\n", c.CommandPath())
-	text := c.Long
+	text, _, _ := strings.Cut(c.Long, "\n\n")
 	if text == "" {
 		text = c.Short + "."
 	}
-	fmt.Fprintf(b, "%s\n", markdownText(text))
-	if c.Runnable() {
-		fmt.Fprintf(b, "\n```text\n%s\n```\n", c.UseLine())
+	fmt.Fprintf(r, "\n### %s\n\n", c.CommandPath())
+	if line := usageLine(c); line != c.CommandPath() && !c.HasSubCommands() {
+		fmt.Fprintf(r, "`%s`\n\n", line)
 	}
-	if c.HasExample() {
-		fmt.Fprintf(b, "\n```sh\n%s\n```\n", unindent(c.Example))
+	fmt.Fprintf(r, "%s\n", markdownText(text))
+	if c.Name() == "get" || c.Name() == "migrate" {
+		r.table(c)
+		return
 	}
-	if table := flagTable(c.LocalNonPersistentFlags()); table != "" {
-		fmt.Fprintf(b, "\n%s", table)
-	}
+	r.flags(c.CommandPath(), flagsOf(c))
 	for _, sub := range c.Commands() {
-		describeCommand(b, sub)
+		r.command(sub)
 	}
 }
 
-func flagTable(flags *pflag.FlagSet) string {
-	var b strings.Builder
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" {
-			return
+// table writes the commands below c as rows, each with the flags that not all of them have.
+func (r *reference) table(c *cobra.Command) {
+	subs := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return sub.Hidden })
+	var all []*pflag.Flag
+	fmt.Fprintf(r, "\n| `%s` | for |\n|---|---|\n", c.CommandPath())
+	for _, sub := range subs {
+		use := []string{strings.ReplaceAll(sub.Use, "|", `\|`)}
+		for _, f := range flagsOf(sub) {
+			all = append(all, f)
+			if slices.ContainsFunc(subs, func(other *cobra.Command) bool { return other.Flags().Lookup(f.Name) == nil }) {
+				use = append(use, "[--"+f.Name+"]")
+			}
 		}
-		kind, usage := pflag.UnquoteUsage(f)
-		name := "--" + f.Name
-		if kind != "" {
-			name += " " + valueWord(kind)
-		}
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
-		}
-		def := ""
-		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "0" && f.DefValue != "0s" && f.DefValue != "[]" {
-			def = " (default " + f.DefValue + ")"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s |\n", name, strings.ReplaceAll(strings.ReplaceAll(markdownText(usage+def), "|", `\|`), "\n", " "))
-	})
-	if b.Len() == 0 {
-		return ""
+		fmt.Fprintf(r, "| `%s` | %s |\n", strings.Join(use, " "), markdownText(strings.TrimPrefix(sub.Short, "Show ")))
 	}
-	return "| flag | means |\n|---|---|\n" + b.String()
+	r.WriteByte('\n')
+	for _, f := range all {
+		if line := flagLine(f); r.described[line] == "" {
+			r.described[line] = c.CommandPath()
+			r.WriteString(line)
+		}
+	}
+}
+
+// flags lists the flags of a command that are not shared. Those that an earlier command has too refer to it.
+func (r *reference) flags(path string, flags []*pflag.Flag) {
+	var b strings.Builder
+	same := map[string][]string{}
+	for _, f := range flags {
+		switch line := flagLine(f); {
+		case isShared(f):
+		case r.described[line] != "":
+			same[r.described[line]] = append(same[r.described[line]], "`--"+f.Name+"`")
+		default:
+			r.described[line] = path
+			b.WriteString(line)
+		}
+	}
+	for _, other := range slices.Sorted(maps.Keys(same)) {
+		fmt.Fprintf(&b, "- %s: as for `%s`\n", strings.Join(same[other], ", "), other)
+	}
+	if b.Len() > 0 {
+		r.WriteString("\n" + b.String())
+	}
+}
+
+// usageLine returns a command with its arguments and shared flags.
+func usageLine(c *cobra.Command) string {
+	words := []string{c.Parent().CommandPath(), c.Use}
+	for _, f := range flagsOf(c) {
+		if isShared(f) && !strings.Contains(c.Use, "--"+f.Name) {
+			words = append(words, "[--"+f.Name+"]")
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// isShared reports whether sharedFlags describes a flag. A --dry-run that does more than show something needs its own line.
+func isShared(f *pflag.Flag) bool {
+	return sharedFlags[flagName(f)] != "" && (f.Name != "dry-run" || strings.HasPrefix(f.Usage, "show "))
+}
+
+func flagsOf(c *cobra.Command) []*pflag.Flag {
+	var out []*pflag.Flag
+	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && f.Name != "help" {
+			out = append(out, f)
+		}
+	})
+	return out
+}
+
+func flagName(f *pflag.Flag) string {
+	name := "--" + f.Name
+	if kind, _ := pflag.UnquoteUsage(f); kind != "" {
+		name += " " + valueWord(kind)
+	}
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	return name
+}
+
+func flagLine(f *pflag.Flag) string {
+	_, usage := pflag.UnquoteUsage(f)
+	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+		usage += " (default " + f.DefValue + ")"
+	}
+	return fmt.Sprintf("- `%s`: %s\n", flagName(f), strings.ReplaceAll(markdownText(usage), "\n", " "))
 }
 
 // valueWord returns the word for the value of a flag: that from its usage, or one for its type.
@@ -104,7 +195,7 @@ func valueWord(kind string) string {
 	switch kind {
 	case "string", "stringArray", "strings":
 		return "TEXT"
-	case "int", "uint":
+	case "int", "uint", "uint8":
 		return "NUMBER"
 	}
 	return strings.ToUpper(kind)
@@ -119,13 +210,4 @@ func markdownText(s string) string {
 		parts[i] = markdownSigns.ReplaceAllString(parts[i], `\$0`)
 	}
 	return strings.Join(parts, "`")
-}
-
-// unindent removes the two spaces that examples have in the help.
-func unindent(s string) string {
-	lines := strings.Split(strings.Trim(s, "\n"), "\n")
-	for i, l := range lines {
-		lines[i] = strings.TrimPrefix(l, "  ")
-	}
-	return strings.Join(lines, "\n")
 }

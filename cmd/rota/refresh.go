@@ -15,8 +15,8 @@ func (a *app) refreshCommand() *cobra.Command {
 	var q instructionFlags
 	c := &cobra.Command{
 		Use: "refresh NAME", Short: "Write the wanted records of a name now", Args: cobra.ExactArgs(1),
-		Long: "Tell publishers to read a name now, and to correct its records in two steps: first they add the missing records and read them back, then\n" +
-			"they delete the wrong ones. If the records are already as wanted, nothing is written.",
+		Long: "Correct the records of a name now.\n\n" +
+			"Publishers add the missing records, read them back, and then delete the wrong ones.",
 	}
 	c.Flags().StringVar(&q.reason, "reason", "", "why")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher (default: all)")

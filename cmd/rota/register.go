@@ -20,7 +20,9 @@ import (
 	"github.com/rota-dns/rota/internal/register"
 )
 
-const registerLong = `Adds this host to the DNS. The names come from the host's name: in cyberdyne-web-sfo-prod, the pattern {id}-{service}-{env} finds the service
+const registerLong = `Add this host to the DNS: to its own name, the name of its service, and PTR records.
+
+The names come from the host's name: in cyberdyne-web-sfo-prod, the pattern {id}-{service}-{env} finds the service
 web. The command adds the addresses of the host to two names, cyberdyne-web-sfo-prod.ZONE and web.ZONE, and adds a PTR record for each address.
 
 By default the command uses a running rota, whose configuration must have a block with ` + "`type: register`" + `. It can also write directly to an
@@ -36,7 +38,7 @@ func (a *app) registerCommand() *cobra.Command {
 
 func (a *app) deregisterCommand() *cobra.Command {
 	return a.hostCommand("deregister", "Remove this host, or another one, from the DNS",
-		"Removes what `rota register` added: the host's own record, its addresses in the record of the service, and their PTR records.\n"+
+		"Remove what `rota register` added: the host's own record, its addresses in the record of the service, and their PTR records.\n"+
 			"--name removes another host, with the addresses in its record.", false,
 		"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org\n"+
 			"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org --name cyberdyne-web-sfo-prod")
@@ -48,17 +50,17 @@ func (a *app) hostCommand(use, short, long string, in bool, example string) *cob
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.StringVar(&o.Name, "name", "", "name of the host (default: this machine's name); only the part before the first dot is used")
-	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host; other addresses of the host are removed; can be repeated\n(default: the addresses from which it reaches the server)")
-	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface; other addresses of the host are removed")
+	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host; replaces its others; repeatable\n(default: the addresses from which it reaches the server)")
+	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface; replaces its others")
 	f.StringVar(&o.Discover, "discover", "", "name of the block with type: register, if there are several")
 	f.BoolVar(&o.Direct, "direct", false, "write to the name server of the block's publisher, without a running rota")
-	f.StringArrayVar(&o.Servers, "server", nil, "write to this authoritative name server, HOST or HOST:PORT; can be repeated for servers with the same zones")
+	f.StringArrayVar(&o.Servers, "server", nil, "write to this authoritative name server, HOST or HOST:PORT; repeatable for servers with the same zones")
 	f.StringVar(&o.Key, "key", "", "with --server: TSIG key, file:PATH or env:NAME, as BIND, Knot or NSD write it")
 	f.StringVar(&o.Zone, "zone", "", "with --server: the forward zone")
 	f.StringVar(&o.Pattern, "host-name", "{id}-{service}-{env}", "with --server: pattern of the host's name")
 	f.StringVar(&o.ServiceName, "service-name", "", "with --server: template of the service's name, or off (default {service}.ZONE)")
 	f.StringVar(&o.HostRecord, "host-record", "", "with --server: template of the host's own name, or off (default {host}.ZONE)")
-	f.StringArrayVar(&o.PTR, "ptr", []string{"auto"}, "with --server: reverse zone, also of RFC 2317; can be repeated; auto: the reverse zones that the\nserver has; off: none")
+	f.StringArrayVar(&o.PTR, "ptr", []string{"auto"}, "with --server: reverse zone, also of RFC 2317; repeatable; auto: the reverse zones that the\nserver has; off: none")
 	f.DurationVar(&o.TTL, "ttl", 2*time.Hour, "with --server: TTL of new records; the record of an existing service keeps its TTL")
 	f.DurationVar(&o.Patience, "patience", register.DefaultPatience, "with --server or --direct: how long to retry if others write at the same time, or no server answers")
 	f.BoolVar(&o.Beside, "beside", false, "with --server or --direct: also write to a zone in which a rota cluster manages other names")

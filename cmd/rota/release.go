@@ -14,7 +14,7 @@ func (a *app) releaseCommand() *cobra.Command {
 	var to string
 	c := &cobra.Command{
 		Use: "release ZONE --reason TEXT", Short: "Stop writing to a zone; its records stay", Args: cobra.ExactArgs(1),
-		Long: "Stop writing to a zone, until `rota import`. The records in the zone stay as they are. With --to, only this owner can take the\n" +
+		Long: "Stop writing to a zone, until `rota import`. The records in the zone stay as they are.\n\nWith --to, only this owner can take the\n" +
 			"zone over, with `rota import --from`.",
 	}
 	c.Flags().StringVar(&to, "to", "", "the next owner of the zone")
@@ -36,8 +36,7 @@ func (a *app) releaseCommand() *cobra.Command {
 		if done == nil || err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(a.out, "released, event %d; `rota import %s` takes it back\n", done.Event, p.Zone.Short())
-		return err
+		return a.printf("released, event %d; `rota import %s` takes it back\n", done.Event, p.Zone.Short())
 	}
 	return c
 }

@@ -41,7 +41,7 @@ func (a *app) reloadCommand() *cobra.Command {
 				_, err = io.WriteString(a.err, printable(removedSince(before.Items, after.Items)))
 			}
 			if err == nil {
-				_, err = io.WriteString(a.err, printable(replacedWarning(cmd.Context(), cl)))
+				_, err = io.WriteString(a.err, printable(a.pasteable(replacedWarning(cmd.Context(), cl))))
 			}
 			return err
 		},

@@ -24,9 +24,9 @@ func (a *app) removeCommand() *cobra.Command {
 	var keep bool
 	c := &cobra.Command{
 		Use: "remove NAME... --reason TEXT", Short: "Remove the records of services that are not in the configuration any more", Args: cobra.MinimumNArgs(1),
-		Long: "If you remove a service from the configuration, its records stay in the DNS of its publishers. This command shows them, removes them, and\n" +
-			"waits until the DNS has the change. Records that somebody else added to the name stay. `rota get removed-services` lists such services.\n" +
-			"With --keep the records stay, and `rota status` does not mention them any more.",
+		Long: "Delete the records that a service left in the DNS when it was removed from the configuration.\n\n" +
+			"The command shows them first, and waits until the DNS has the change. Records that others added to the name stay.\n" +
+			"`rota get removed-services` lists such services.",
 		Example: "  rota remove old.example.org --reason 'moved to another provider'\n  rota remove old.example.org --keep",
 	}
 	c.Flags().BoolVar(&keep, "keep", false, "leave the records in the DNS, and forget them")

@@ -53,7 +53,7 @@ services: {%s.skynet.test: {endpoints: [192.0.2.10, 192.0.2.11], publish: bind}}
 	if code, _, errs := h.rota("reload"); code != exitcode.OK || !strings.Contains(errs, "not in the configuration any more: old.skynet.test") {
 		t.Errorf("rota reload: exit code %d: %s", code, errs)
 	}
-	if out := h.does("status"); !strings.Contains(out, "its records stay in bind: A 192.0.2.10") || !strings.Contains(out, "next: rota remove old.skynet.test --reason TEXT") {
+	if out := h.does("status"); !strings.Contains(out, "its records stay in bind: A 192.0.2.10") || !strings.Contains(out, " remove old.skynet.test --reason TEXT") {
 		t.Errorf("the status is\n%s", out)
 	}
 	refused("--reason is missing", "old.skynet.test")

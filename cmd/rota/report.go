@@ -17,7 +17,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-const reportLong = `Report the status of an endpoint whose service has a check of type agent. rota does not probe such endpoints: they report their own status, or a
+const reportLong = `Report the status of an endpoint whose service has a check of type agent.
+
+rota does not probe such endpoints: they report their own status, or a
 monitoring system does. A report takes effect at once, and is valid for the check's max_age. Then the status is unknown, and the verdict stays.
 
 On the endpoint's host, use an API token of role agent (ROTA_TOKEN_FILE). The name of the token must be the endpoint's ` + "`agent:`" + ` in the

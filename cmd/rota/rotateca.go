@@ -24,8 +24,10 @@ func (a *app) rotateCACommand() *cobra.Command {
 	detach := false
 	c := &cobra.Command{
 		Use: "rotate-ca", Short: "Replace the CA that signs the cluster's certificates", Args: cobra.NoArgs,
-		Long: `Replace the CA that signs the cluster's certificates, without an interruption. First all nodes and agents trust the new CA, then they get
-certificates from it, and then they stop trusting the old CA. If an attacker had access to a node, first run ` + "`rota cluster remove NODE`" + `.
+		Long: `Replace the CA that signs the cluster's certificates, without an interruption.
+
+First all nodes and agents trust the new CA, then they get
+certificates from it, and then they stop trusting the old CA. If a node was compromised, first run ` + "`rota cluster remove NODE`" + `.
 
 The change continues if this command ends or another node becomes the leader. To see its state, run the command again. The change waits for
 nodes and agents that do not answer; the command names them. Join tokens from before the change become invalid.`,

@@ -20,10 +20,11 @@ func (a *app) runCommand() *cobra.Command {
 	begin, anew, token, first := false, false, "", ""
 	c := &cobra.Command{
 		Use:   "run",
-		Short: "Run a node",
-		Long: `Runs a node until SIGTERM or SIGINT. After a start, the node's name server immediately answers from the last state in the data directory.
-The node reads its configuration again after SIGHUP, and when the file changes. If the file has errors, the old configuration stays in use.
-When the node stops, the records in the DNS stay as they are.`,
+		Short: "Run rota: check the endpoints, and keep the DNS in sync",
+		Long: "Run a node until SIGTERM or SIGINT. It reloads its configuration on SIGHUP and when the file changes.\n\n" +
+			"If the file has errors, the old configuration stays in use. After a start, the name server answers at once from the\n" +
+			"last state. When the node stops, the records in the DNS stay. --bootstrap and --join do nothing on a member of a\n" +
+			"cluster, so they can stay for later starts.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := refuseDataDirFlag(c); err != nil {
@@ -39,10 +40,10 @@ When the node stops, the records in the DNS stay as they are.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", if this node is not a member of one;\nyou can always use this flag, also at later starts")
+	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", unless this node is a member")
 	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`: for nodes that all start with the same arguments")
-	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes know an earlier one whose data is missing here")
-	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", if this node is not a member of one;\nyou can always use this flag, also at later starts")
+	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes know an earlier one")
+	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", unless this node is a member")
 	return c
 }
 

@@ -33,7 +33,7 @@ func (a *app) snapshotCommand() *cobra.Command {
 func (a *app) saveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "save FILE|-", Short: "Save the state of the cluster to a file", Args: cobra.ExactArgs(1),
-		Long: "Save the state of the cluster to a file, or with - to the standard output. It contains the overrides, the verdicts, the\n" +
+		Long: "Save the state of the cluster to a file, or with - to the standard output.\n\nIt contains the overrides, the verdicts, the\n" +
 			"names of the nodes, and the parts of the configuration that decisions depend on.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := a.client()
@@ -65,7 +65,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	var foreign, yes bool
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the configuration and the overrides from a snapshot", Args: cobra.ExactArgs(1),
-		Long: "Replace the configuration and the overrides of the cluster by those of a snapshot, in one event. Expired overrides are not\n" +
+		Long: "Replace the configuration and the overrides of the cluster by those of a snapshot, in one event.\n\nExpired overrides are not\n" +
 			"restored. The present verdicts stay, and serials continue to grow. On a terminal the command asks for a confirmation.",
 	}
 	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster")

@@ -33,33 +33,32 @@ type overview struct {
 	Freeze     api.FreezeView                `json:"freeze"`
 
 	Maintenance *api.List[api.MaintenanceView] `json:"maintenance,omitempty"` // nil: a node of an earlier version
+
+	terminal bool // a person reads the text
 }
 
 func (a *app) statusCommand() *cobra.Command {
 	var detailed bool
 	var nagios pluginFlag
 	c := &cobra.Command{
-		Use: "status [NAME]", Short: "Show what is wrong, and the status of all services or of one",
+		Use: "status [MATCH]", Short: "Show what is wrong, and the status of all services or of one",
 		Args: func(c *cobra.Command, args []string) error {
 			if nagios.name == "" {
 				return cobra.MaximumNArgs(1)(c, args)
 			}
 			return cobra.NoArgs(c, args)
 		},
-		Long: "Show what is wrong, the worst first, and then the status of the node and of all services. If something is wrong, the first two lines say what\n" +
-			"clients get, what is wrong and what to type next. With NAME, show only the services and endpoints that it names. NAME is SERVICE,\n" +
-			"SERVICE/ADDRESS, ADDRESS, site:NAME or label:KEY=VALUE; * stands for any text in a service's name.\n\n" +
-			"The exit code is 0 if the status could be read, whatever it says. With --detailed-exitcode it is 3 if a service is not up, if its clients get other\n" +
-			"addresses than rota wants because a publisher fails or is stopped, or if another installation owns a zone of this one. With --nagios the command is\n" +
-			"a plugin for Nagios and Icinga: it prints one line about the service NAME, or about all services, and the exit code is 0 OK, 1 WARNING, 2 CRITICAL\n" +
-			"or 3 UNKNOWN.\n\n" +
-			"If the node does not know its services yet, the command waits up to three seconds, and then says why. With NAME or --detailed-exitcode the exit\n" +
-			"code is then 1, and with --nagios it is 3.",
+		Long: "Show what is wrong, the worst first, and the status of the node and its services.\n\n" +
+			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up, if a\n" +
+			"failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios it is 0\n" +
+			"OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +
+			"If the node does not know its services yet, the command waits up to three seconds, and then says why. With MATCH or\n" +
+			"--detailed-exitcode the exit code is then 1, and with --nagios it is 3." + matchHelp,
 		Example: "  rota status\n  rota status www.example.org\n  rota status 192.0.2.11\n  rota status --nagios www.example.org",
 	}
-	c.Flags().Var(&nagios, "nagios", "one line and the exit code of a Nagios plugin, for the service NAME or for all")
+	c.Flags().Var(&nagios, "nagios", "one line and the exit code of a Nagios plugin, for one service or for all")
 	c.Flags().Lookup("nagios").NoOptDefVal = "true"
-	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up, or clients get something else than rota wants")
+	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up, or clients get other addresses than rota wants")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if nagios.on {
 			return a.pluginStatus(cmd.Context(), strings.Join(append(args, nagios.name), ""))
@@ -80,6 +79,7 @@ func (a *app) statusCommand() *cobra.Command {
 		if err != nil {
 			return duringOutage(err)
 		}
+		o.terminal = a.terminal
 		if err := a.show(f, o, func(b *strings.Builder) { o.write(b, a.now()) }); err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func readOverview(ctx context.Context, c *client.Client) (*overview, error) {
 // maxFailing is the number of reasons of one kind that `rota status` shows for a service. Each endpoint can have its own: they may contain numbers.
 const maxFailing = 3
 
-// maxListed is the number of services that `rota status` lists. In a larger installation it leaves out those that a problem names, and the best.
+// maxListed is the number of services that `rota status` lists.
 const maxListed = 20
 
 func (o *overview) write(b *strings.Builder, now time.Time) {
@@ -145,15 +145,19 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
 		writeWarnings(b, c)
 	}
+	votes, inSync := "voices heard", "in-step" // scripts look for these words
+	if o.terminal {
+		votes, inSync = "votes received", "in sync"
+	}
 	switch vs := o.Vantages; {
 	case vs.Voting < 0 && vs.Ask == "":
 		fmt.Fprintf(b, "vantages: NO LEADER receives their reports, so verdicts do not change\n")
 	case vs.Voting < 0:
 		fmt.Fprintf(b, "vantages: the leader %s receives their reports; a verdict needs %d of %d votes\n", vs.Ask, vs.Need, vs.Voices)
 	case vs.Voting < vs.Need:
-		fmt.Fprintf(b, "vantages: %d of %d voices heard, %d needed: NO QUORUM, so verdicts do not change\n", vs.Voting, vs.Voices, vs.Need)
+		fmt.Fprintf(b, "vantages: %d of %d %s, %d needed: NO QUORUM, so verdicts do not change\n", vs.Voting, vs.Voices, votes, vs.Need)
 	default:
-		fmt.Fprintf(b, "vantages: %d of %d voices heard, %d needed\n", vs.Voting, vs.Voices, vs.Need)
+		fmt.Fprintf(b, "vantages: %d of %d %s, %d needed\n", vs.Voting, vs.Voices, votes, vs.Need)
 	}
 	if c := o.Cluster; c != nil && !c.Leading && len(o.Publishers.Items) > 0 {
 		if len(c.YieldsTo) > 0 {
@@ -169,6 +173,9 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 			if z.State == "standby" {
 				continue
 			}
+			if z.State == "in-step" {
+				z.State = inSync
+			}
 			fmt.Fprintf(b, "publisher %s: %s", p.Publisher, strings.TrimPrefix(z.Zone.Short()+" "+humanize.Emphasized(z.State), " "))
 			if z.Error != "" {
 				fmt.Fprintf(b, " (%s)", z.Error)
@@ -183,7 +190,8 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 		}
 	}
 	writeProof(b, o.Proof, now)
-	if n := len(o.Overrides.Items); n > 0 {
+	sameEndpoint := func(x, y rota.Override) bool { return x.Endpoint == y.Endpoint }
+	if n := len(slices.CompactFunc(slices.Clone(o.Overrides.Items), sameEndpoint)); n > 0 {
 		fmt.Fprintf(b, "%s with an override: see `rota get overrides`\n", humanize.Count(n, "endpoint"))
 	}
 	if o.Maintenance != nil {
@@ -197,30 +205,40 @@ func (o *overview) write(b *strings.Builder, now time.Time) {
 		}
 	}
 	b.WriteByte('\n')
-	items := slices.Clone(o.Services.Items)
-	slices.SortStableFunc(items, func(x, y api.ServiceView) int {
-		return cmp.Or(cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)), cmp.Compare(len(y.Trials), len(x.Trials)))
-	})
-	hidden := 0
-	if len(items) > maxListed {
-		items = slices.DeleteFunc(items, func(s api.ServiceView) bool {
-			wanted := s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 // by who set the overrides
-			return wanted || o.inGroup(s.Service)
-		})
-		items = items[:min(len(items), maxListed)]
-		hidden = len(o.Services.Items) - len(items)
-	}
+	items := o.listed()
 	if len(items) > 0 {
 		o.writeServices(b, items, now)
 	}
-	if hidden > 0 {
+	if hidden := len(o.Services.Items) - len(items); hidden > 0 {
 		fmt.Fprintf(b, "%s not listed here: `rota get services` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"))
 	}
 }
 
-// inGroup reports whether a problem of several services already says what is wrong with a service.
-func (o *overview) inGroup(service string) bool {
-	return o.Problems != nil && slices.ContainsFunc(o.Problems.Items, func(p api.Problem) bool { return slices.Contains(p.Services, service) })
+// listed returns the services for the table, the worst first. Of equally bad ones, those come first that no problem of several services explains.
+func (o *overview) listed() []api.ServiceView {
+	explained := map[string]int{}
+	if o.Problems != nil {
+		for _, p := range o.Problems.Items {
+			for _, name := range p.Services {
+				explained[name] = 1
+			}
+		}
+	}
+	rank := func(s api.ServiceView) int {
+		switch {
+		case s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 && !getOther(&s): // as somebody wants it
+			return 1
+		case isBad(s), failsOnTrial(s):
+			return 0
+		}
+		return 2
+	}
+	items := slices.Clone(o.Services.Items)
+	slices.SortStableFunc(items, func(x, y api.ServiceView) int {
+		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)),
+			cmp.Compare(len(y.Trials), len(x.Trials)), cmp.Compare(explained[x.Service], explained[y.Service]))
+	})
+	return items[:min(len(items), maxListed)]
 }
 
 // totalsText counts services and endpoints by their status.
@@ -235,7 +253,7 @@ func totalsText(services []api.ServiceView) string {
 	}
 	text := fmt.Sprintf("%s: %d up", humanize.Count(len(services), "service"), count["up"])
 	for _, x := range []struct{ status, word string }{
-		{"degraded", "partly up"}, {"panic", "in panic"}, {"down", "down"}, {"empty", "without an address"}, {"warmup", "starting"}, {"disabled", "disabled"},
+		{"degraded", "degraded"}, {"panic", "in panic"}, {"down", "down"}, {"empty", "empty"}, {"warmup", "in warmup"}, {"disabled", "disabled"},
 	} {
 		if n := count[x.status]; n > 0 {
 			text += fmt.Sprintf(", %d %s", n, x.word)

@@ -20,8 +20,7 @@ func (a *app) tokenCommand() *cobra.Command {
 	req := api.TokenRequest{Role: "node"}
 	c := &cobra.Command{
 		Use: "token", Short: "Create a token with which a node or an agent can join", Args: cobra.NoArgs,
-		Long: "Create a token with which a node can join the cluster, or with --agent an agent. The token is printed only once, on the standard\n" +
-			"output. Anyone who has the token can join, so write it to a pipe, or to a file that nobody else can read.",
+		Long:    "Print a token with which a node or an agent can join. It is shown only once; keep it secret.",
 		Example: "  rota cluster token\n  rota cluster token --agent berlin --for 30m\n  rota cluster token revoke 4kq2v7",
 	}
 	c.Flags().StringVar(&req.Name, "agent", "", "create a token for the agent with this name, not for a node")

@@ -38,8 +38,8 @@ type screen struct {
 func (a *app) topCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "top [MATCH]", Short: "Show problems, services and endpoints live in the terminal", Args: cobra.MaximumNArgs(1),
-		Long: "Show totals, problems, services and endpoints, the worst first, until you press q or Ctrl-C. Key a hides what is up, and key n sorts by name.\n" +
-			"Without a terminal the command prints them once. With MATCH, it shows only these services and endpoints.\n" + matchHelp,
+		Long: "Show problems, services and endpoints live. Keys: a hides what is up, n sorts by name, q quits.\n\n" +
+			"Without a terminal the command prints them once." + matchHelp,
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		cl, err := a.client()

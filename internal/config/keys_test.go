@@ -47,7 +47,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{RateLimit{}, "rateLimitKeys", rateLimitKeys, nil},
 		{Ownership{}, "ownershipKeys", ownershipKeys, nil},
 		{Receiver{}, "receiverKeys", slices.Concat(receiverKeys, webhookKeys, emailKeys, notifyCommandKeys), []string{"Type", "CommandUser"}},
-		{rota.Window{}, "maintenanceKeys", maintenanceKeys, []string{"Every"}},
+		{rota.Window{}, "maintenanceKeys", maintenanceKeys, []string{"Every", "Shifts"}},
 	} {
 		typ := reflect.TypeOf(c.of)
 		for i := range typ.NumField() {

@@ -225,7 +225,7 @@ discover:
   - {type: file, path: [/etc/rota/targets/*.json, more.yaml], service: "{job}.lb.example.org", checks: [{type: tcp}, {type: https, port: 443}, ping], ttl: 10}
   - {type: file, name: plain, path: t.json, service: www.example.net, publish: mock, interval: 7s}
 maintenance:
-  - {match: "site:ams", from: 2026-12-01T02:00+01:00, for: 2h, every: week, reason: "rack move"}
+  - {match: "site:ams", from: 2026-12-01T02:00+01:00, time_zone: Europe/Berlin, for: 2h, every: week, reason: "rack move"}
   - {match: {site: ams, a: b}, from: 2026-12-01T01:00:00Z, for: 3h, state: maintenance}
 services:
   WWW.lb.example.org:
