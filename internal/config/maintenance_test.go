@@ -56,7 +56,7 @@ func TestMaintenanceInTimeZone(t *testing.T) {
 		{"no such zone", "from: 2027-03-01 02:30, time_zone: Berlin", "", "is no time zone"},
 		{"zone of the machine", "from: 2027-03-01 02:30, time_zone: Local", "", "is no time zone"},
 		{"no time", "from: soon, time_zone: UTC", "", "is no time"},
-		{"empty time", "from: null, time_zone: UTC", "", "0001-01-01"},
+		{"empty time", "from: null, time_zone: UTC", "", "from has no value"},
 		{"no beginning", "time_zone: UTC", "", "from"},
 	} {
 		text := with("endpoints: [192.0.2.1, 192.0.2.2]") + "maintenance: [{match: 192.0.2.1, for: 30m, " + c.window + "}]\n"
