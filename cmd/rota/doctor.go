@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"slices"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,21 +18,20 @@ func (a *app) doctorCommand() *cobra.Command {
 	var resolver string
 	c := &cobra.Command{
 		Use: "doctor", Short: "Find what would keep the configuration from working on this machine", Args: cobra.NoArgs,
-		Long: `Look for problems around a configuration: ports that other programs have, the permission to ping, clocks, zones and their name servers, the right to
-update them, limits, and permissions of files. Each problem is one line with its cure. The command needs no running rota, and judges what the current
-user may do; the systemd unit may listen on port 53 and ping.
+		Long: `Check ports, permissions, limits, clocks, zones, and the right to update them, and say how to solve each problem.
+It needs no running rota, and tests what the current user may do; the systemd unit may also listen on port 53 and ping.
 
-Nothing is written to the DNS, unless you use --write. The exit code is 3 if there is a problem.`,
+Nothing is written to the DNS without --write. The exit code is 3 if there is a problem.`,
 	}
 	c.Flags().BoolVar(&write, "write", false, "also add a TXT record below _rota.ZONE in each zone, and remove it at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		cfg, err := a.load(config.Options{})
-		if err != nil {
-			return err
-		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), node.ProviderTimeout)
 		defer cancel()
+		cfg, err := a.load(config.Options{})
+		if err != nil {
+			return a.withKeySteps(ctx, err)
+		}
 		r, err := node.NewResolverClient(ctx, resolver)
 		if err != nil {
 			return err
@@ -41,10 +40,10 @@ Nothing is written to the DNS, unless you use --write. The exit code is 3 if the
 		if err != nil {
 			return err
 		}
-		faulty := slices.ContainsFunc(findings, func(f firststeps.Finding) bool { return f.Fault })
+		faulty := firststeps.Faulty(findings)
 		err = a.show(f, append([]firststeps.Finding{}, findings...), func(b *strings.Builder) {
 			for _, f := range findings {
-				b.WriteString(f.String() + "\n")
+				b.WriteString(f.String() + "\n" + f.Steps)
 			}
 			if !faulty {
 				b.WriteString("no problems found\n")
@@ -56,4 +55,19 @@ Nothing is written to the DNS, unless you use --write. The exit code is 3 if the
 		return err
 	})
 	return c
+}
+
+// withKeySteps adds to the error of a configuration how to make the TSIG keys that it lacks.
+func (a *app) withKeySteps(ctx context.Context, invalid error) error {
+	if isPipe(a.configPath()) { // it cannot be read again
+		return invalid
+	}
+	cfg, err := a.load(config.Options{NoSecrets: true})
+	if err != nil {
+		return invalid
+	}
+	if steps := node.MissingKeySteps(ctx, cfg); steps != "" {
+		return fmt.Errorf("%w\n%s", invalid, strings.TrimSuffix(steps, "\n"))
+	}
+	return invalid
 }

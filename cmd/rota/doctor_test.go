@@ -20,7 +20,7 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
-		{Name: "example.org.", Text: "www A 127.0.0.2\nlb NS ns.example.net.\n"},
+		{Name: "example.org.", Text: "www 3600 A 127.0.0.2\nlb NS ns.example.net.\n"},
 		{Name: "only.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.only.test.", "_rota.only.test."}},
 		{Name: "short.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.short.test."}},
 		{Name: "closed.test.", Text: "www A 127.0.0.2\n", Closed: true},
@@ -47,12 +47,17 @@ func TestDoctor(t *testing.T) {
 		{published("www.example.org", "example.org", key), "--write", 0, "no problems found"},
 		{published("www.only.test", "only.test", key), "--write", 0, "the key may change what rota needs, but not doctor-"},
 		{published("www.short.test", "short.test", key), "", exitcode.Found, "the key may not change _rota.short.test TXT: REFUSED"},
+		{published("www.short.test", "short.test", key), "", exitcode.Found, "grant rota name _rota.short.test. TXT;"},
+		{published("www.example.org", "example.org", key+".none"), "", exitcode.Failed, "/etc/bind/rota.key " + key + ".none"},
+		{published("www.example.org", "example.org", key), "", 0, "www.example.org: rota will change the TTL from 1h to 30s"},
+		{published("www.example.org", "example.org", key+"&dry_run=true"), "", 0, "this is a dry run"},
 		{published("www.closed.test", "closed.test", key), "", exitcode.Found, "REFUSED"},
 		{published("www.none.test", "none.test", key), "", exitcode.Found, "PROBLEM: publisher "},
 		{published("www.example.org", "example.org", open), "", exitcode.Found, "chmod 600 " + open},
 		{"api: {listen: \"" + taken.Addr().String() + "\"}\n", "", exitcode.Found, fmt.Sprintf("(process %d) has this port", os.Getpid())},
 		{fmt.Sprintf(own, "lb.example.org"), "", 0, "no problems found"},
 		{fmt.Sprintf(own, "other.example.org"), "", exitcode.Found, "add `other.example.org. NS ns.example.net.` to the zone above"},
+		{"api: {listen: \"\"}\n", "", 0, "it publishes no name"},
 		{"nodes: 1\n", "", exitcode.Failed, "unknown key"},
 	} {
 		path := filepath.Join(t.TempDir(), "rota.yaml")

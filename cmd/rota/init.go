@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,30 +22,63 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// initOptions are the flags of `rota init`.
+const initOutput = "rota.yaml"
+
+// initOptions are the flags of `rota init`, and what it has found out about them.
 type initOptions struct {
 	output, key, check, server, resolver string
-	force, delegate, systemd             bool
+	force, delegate, systemd, dryRun     bool
+
+	names       []string
+	asked       bool // for the key
+	proposeUnit bool // a package was installed, so its service is probably meant: it runs already, and a second rota would conflict with it
+}
+
+// commandLine returns the command to run next: this one, for the systemd unit if that is proposed.
+func (o *initOptions) commandLine() string {
+	next := *o
+	if o.proposeUnit {
+		next.systemd, next.force, next.output = true, true, firststeps.UnitConfig
+	}
+	if next.output == initOutput {
+		next.output = ""
+	}
+	words := append([]string{"rota", "init"}, o.names...)
+	for _, f := range [][2]string{{"--check", o.check}, {"--server", o.server}, {"--resolver", o.resolver}, {"--key", o.key}, {"--output", next.output}} {
+		if f[1] != "" {
+			words = append(words, f[:]...)
+		}
+	}
+	for _, f := range []struct {
+		name string
+		set  bool
+	}{{"--force", next.force}, {"--systemd", next.systemd}, {"--delegate", o.delegate}, {"--dry-run", o.dryRun}} {
+		if f.set {
+			words = append(words, f.name)
+		}
+	}
+	for i, w := range words {
+		words[i] = rota.ShellWord(w)
+	}
+	return strings.Join(words, " ")
 }
 
 func (a *app) initCommand() *cobra.Command {
 	var o initOptions
 	c := &cobra.Command{
 		Use: "init NAME...", Short: "Write a configuration file for names that the DNS already has", Args: cobra.MinimumNArgs(1),
-		Long: `Look up the addresses of each name, find out how to check them, and whether the name server accepts updates. Then write a configuration
-file with a few lines. The command changes nothing in the DNS.
+		Long: `Look up the addresses of each name, find a check that they pass, and write a configuration file. Nothing is changed in the DNS.
 
-The checks that are tried are https, http, and a plain connection to port 443 or 80. --check chooses another one: a URL with {} for the address.
-
-If the name server does not accept updates, use --delegate: then rota's own name server answers for the names, and comments in the file say how
-to delegate them.`,
-		Example: "  rota init www.example.org --key /etc/rota/tsig.key\n  rota init www.example.org --check https://{}/health --output -\n  rota init www.example.org --delegate",
+If the name server refuses updates, the command shows how to make a key and allow them in BIND, Knot or PowerDNS.
+With --delegate, rota's own name server answers for the names instead.`,
+		Example: "  rota init www.example.org\n  rota init www.example.org --key /etc/rota/tsig.key --dry-run\n  rota init www.example.org --delegate --check https://{}/health",
 	}
 	f := c.Flags()
 	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, as BIND, Knot or NSD write it")
-	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health or tcp://{}:5432")
-	f.StringVarP(&o.output, "output", "o", "rota.yaml", "`FILE` to write; - is the standard output")
+	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health or tcp://{}:5432 (default: try https, http, ports 443 and 80)")
+	f.StringVarP(&o.output, "output", "o", initOutput, "`FILE` to write; - is the standard output")
 	f.BoolVar(&o.force, "force", false, "replace an existing file")
+	f.BoolVar(&o.dryRun, "dry-run", false, "write a configuration with which rota only shows what it would change in the DNS")
 	f.BoolVar(&o.delegate, "delegate", false, "let rota's own name server answer for the names")
 	f.StringVar(&o.server, "server", "", "primary name server, HOST or HOST:PORT (default: as the zone says)")
 	f.StringVar(&o.resolver, "resolver", "", "resolver for the names, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
@@ -56,23 +87,28 @@ to delegate them.`,
 		if o.delegate && o.key+o.server != "" {
 			return exitcode.Usagef("--delegate needs no --key and no --server: rota then updates no other name server")
 		}
+		if o.delegate && o.dryRun {
+			return exitcode.Usagef("--delegate needs no --dry-run: clients see no change until you delegate the names")
+		}
+		o.names, o.key = args, strings.TrimPrefix(o.key, "file:")
+		o.proposeUnit = !o.systemd && !f.Changed("output") && node.UnitUnconfigured()
 		if _, err := os.Lstat(o.output); o.output != "-" && !o.force && !errors.Is(err, fs.ErrNotExist) {
 			return exitcode.Usagef("%s exists already: use --force to replace it, or --output for another file", o.output)
 		}
-		return a.initConfig(cmd.Context(), args, &o)
+		return a.initConfig(cmd.Context(), &o)
 	}
 	return c
 }
 
 // initConfig writes the configuration for some names.
-func (a *app) initConfig(ctx context.Context, args []string, o *initOptions) error {
+func (a *app) initConfig(ctx context.Context, o *initOptions) error {
 	say := func(format string, args ...any) { _, _ = fmt.Fprintln(a.err, printable(fmt.Sprintf(format, args...))) }
 	r, err := node.NewResolverClient(ctx, o.resolver)
 	if err != nil {
 		return err
 	}
-	var services []firststeps.Service
-	for _, arg := range args {
+	var services, refused []firststeps.Service
+	for _, arg := range o.names {
 		name, err := rota.ParseName(arg)
 		if err != nil {
 			return exitcode.Usagef("%w", err)
@@ -81,11 +117,11 @@ func (a *app) initConfig(ctx context.Context, args []string, o *initOptions) err
 		if err != nil {
 			return err
 		}
-		say("%s has %s, with a TTL of %s", name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8), humanize.Span(time.Duration(found.TTL)*time.Second))
+		say("%s has %s", name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8))
 		if len(found.Addresses) == 1 {
 			say("  With one address there is nothing to choose from: add others under endpoints")
 		}
-		s := firststeps.Service{Name: name, Addresses: found.Addresses, Zone: found.Zone}
+		s := firststeps.Service{Name: name, Addresses: found.Addresses, Zone: found.Zone, TTL: config.DefaultTTL, DryRun: o.dryRun}
 		if s.Check, err = a.chooseCheck(ctx, s, o.check, say); err != nil {
 			return err
 		}
@@ -96,11 +132,25 @@ func (a *app) initConfig(ctx context.Context, args []string, o *initOptions) err
 		case found.Alias != "":
 			return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %s`, or replace the alias by addresses first", name.Short(), found.Alias.Short(), found.Alias.Short())
 		default:
-			if err := a.chooseServer(ctx, &s, found.Servers, o, say); err != nil {
+			switch right, err := a.chooseServer(ctx, &s, found.Servers, o, say); {
+			case err != nil:
 				return err
+			case right == node.UpdatesAllowed:
+				if ttl, ok := node.TTLAt(ctx, s.Server, name); ok {
+					found.TTL = ttl
+				}
+			case right != node.UpdatesUnsupported:
+				refused = append(refused, s)
+				continue
 			}
 		}
+		if change := firststeps.TTLChange(found.TTL, s.TTL); change != "" {
+			say("  %s", change)
+		}
 		services = append(services, s)
+	}
+	if len(refused) > 0 {
+		return o.explainRefusal(ctx, refused, say)
 	}
 	return a.writeFirstConfig(services, o, say)
 }
@@ -126,103 +176,10 @@ func (a *app) chooseCheck(ctx context.Context, s firststeps.Service, given strin
 	return "", fmt.Errorf("no address of %s passes one of these checks: choose another one with --check, such as https://{}/health or tcp://{}:5432", s.Name.Short())
 }
 
-// chooseServer finds a name server that accepts updates of the service's name, and asks for the key if it needs one.
-func (a *app) chooseServer(ctx context.Context, s *firststeps.Service, servers []string, o *initOptions, say func(string, ...any)) error {
-	zone := s.Zone.Short()
-	if o.server != "" {
-		servers = []string{o.server}
-	}
-	servers = servers[:min(len(servers), 3)] // each one may take some seconds
-	var refused error
-	for _, server := range servers {
-		right, err := a.tryServer(ctx, s, server, o, say)
-		switch {
-		case err != nil && right == node.UpdatesAllowed: // the key cannot be read
-			return err
-		case right == node.UpdatesAllowed, o.delegate:
-			return nil
-		case right != node.UpdatesUnsupported:
-			refused = cmp.Or(refused, err)
-		}
-		say("  %s does not accept updates of %s: %v", server, zone, err)
-	}
-	if refused != nil && o.key != "" {
-		return fmt.Errorf("the name server refuses updates with the key in %s: correct the key or the server's update policy. With --delegate rota's own name server "+
-			"answers for %s instead", o.key, s.Name.Short())
-	}
-	if refused != nil {
-		return exitcode.Usagef("the name server of %s wants a key for updates: use --key FILE. If you cannot get one, use --delegate: then rota's own name server "+
-			"answers for %s", zone, s.Name.Short())
-	}
-	if s.Name == s.Zone {
-		return fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use a name below it, such as www.%s", zone, zone)
-	}
-	return nil
-}
-
-// tryServer asks one name server, first without a key if none was given. On success it completes the service.
-func (a *app) tryServer(ctx context.Context, s *firststeps.Service, server string, o *initOptions, say func(string, ...any)) (node.UpdateRight, error) {
-	if o.key == "" {
-		right, err := node.CheckUpdateRight(ctx, server, nil, s.Zone, s.Name)
-		if right == node.UpdatesAllowed {
-			say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, s.Zone.Short())
-			s.Server = server
-			return right, nil
-		}
-		if right != node.UpdatesNeedKey || a.in == nil {
-			return right, err
-		}
-		answer, ok := a.askLine(fmt.Sprintf("%s accepts no updates of %s without a key.\nFile with the key (empty: let rota's own name server answer for the name): ", server, s.Zone.Short()))
-		if o.key, o.delegate = answer, ok && answer == ""; answer == "" {
-			return right, err
-		}
-	}
-	key, err := config.ReadKey("file:"+strings.TrimPrefix(o.key, "file:"), config.Options{})
-	if err != nil {
-		return node.UpdatesAllowed, err
-	}
-	right, err := node.CheckUpdateRight(ctx, server, &key, s.Zone, s.Name)
-	if right == node.UpdatesAllowed {
-		say("  %s accepts updates of %s with the key %s", server, s.Zone.Short(), key.Name.Short())
-		s.Server, s.Key = server, o.keyReference()
-	}
-	return right, err
-}
-
-// askLine asks the user a question and returns the answer without spaces around it. It returns false if nobody answers: /dev/null looks like a terminal.
-func (a *app) askLine(question string) (string, bool) {
-	_, _ = fmt.Fprint(a.err, printable(question))
-	line, err := bufio.NewReader(io.LimitReader(a.in, 4096)).ReadString('\n')
-	if err != nil {
-		_, _ = fmt.Fprintln(a.err)
-	}
-	return strings.TrimSpace(line), err == nil
-}
-
-// keyReference returns how the configuration names the key: relative paths in it start at its own directory.
-func (o *initOptions) keyReference() string {
-	path := strings.TrimPrefix(o.key, "file:")
-	if o.systemd {
-		return "credential:" + filepath.Base(path)
-	}
-	absolute, err := filepath.Abs(path)
-	if err != nil {
-		return "file:" + path
-	}
-	if o.output != "-" {
-		if dir, err := filepath.Abs(filepath.Dir(o.output)); err == nil {
-			if near, err := filepath.Rel(dir, absolute); err == nil && filepath.IsLocal(near) {
-				return "file:" + near
-			}
-		}
-	}
-	return "file:" + absolute
-}
-
 // writeFirstConfig checks and writes the configuration, and says what to do next.
 func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, say func(string, ...any)) error {
 	text := firststeps.Configuration(services)
-	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), "rota.yaml"), []byte(text), node.WithKinds(config.Options{NoSecrets: true})); err != nil {
+	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(text), node.WithKinds(config.Options{NoSecrets: true})); err != nil {
 		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, text)
 	}
 	switch _, err := os.Stat(o.output); {
@@ -249,28 +206,35 @@ func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, sa
 			say("rota's own name server answers for %s: comments in the file say how to delegate the name.", s.Name.Short())
 		}
 	}
-	if o.systemd {
-		if o.output != "-" {
+	if o.output != "-" {
+		if o.systemd {
 			if err := os.Chmod(o.output, 0o644); err != nil { // for the unit's user, whatever the umask is; the file has no secret
 				return err
 			}
 		}
-		_, err := io.WriteString(a.err, printable(firststeps.SystemdSteps(services, o.output, strings.TrimPrefix(o.key, "file:"))))
-		return err
+		say("%s is written. Nothing was changed in the DNS.", rota.ShellWord(o.output))
 	}
-	path := rota.ShellWord(o.output)
-	if o.output == "-" {
-		path = "FILE"
-	} else {
-		say("%s is written. Nothing was changed in the DNS.", path)
+	_, err := io.WriteString(a.err, printable("\n"+o.nextSteps(services)))
+	return err
+}
+
+// nextSteps says how to start rota with the file that was written, as lines for a shell.
+func (o *initOptions) nextSteps(services []firststeps.Service) string {
+	path, whole := "FILE", "FILE"
+	if o.output != "-" {
+		path, whole = rota.ShellWord(o.output), absolutePath(o.output)
 	}
-	say("Next:")
-	for _, next := range [][2]string{
-		{"rota doctor --config " + path, "find what would keep it from working on this machine"},
-		{"rota run --config " + path, "check the addresses, and keep the DNS up to date"},
-		{"rota plan", "while it runs: show what it changes in the DNS"},
-	} {
-		say("  %-*s  %s", len("rota doctor --config "+path), next[0], next[1])
+	switch {
+	case o.proposeUnit:
+		return "# The systemd service does not read this file. To configure the service, run as root:\n" + o.commandLine() + "\n"
+	case o.systemd:
+		return firststeps.SystemdSteps(services, whole, absolutePath(o.key)) + firststeps.DryRunSteps(services, firststeps.UnitConfig)
 	}
-	return nil
+	return fmt.Sprintf("# Next:\nrota doctor --config %s\nrota run --config %[1]s\n", path) + firststeps.DryRunSteps(services, path)
+}
+
+// absolutePath returns a path that is valid in every directory, if there is one.
+func absolutePath(path string) string {
+	whole, _ := filepath.Abs(path)
+	return cmp.Or(whole, path)
 }

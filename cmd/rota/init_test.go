@@ -22,7 +22,7 @@ import (
 func TestInitChoices(t *testing.T) {
 	t.Parallel()
 	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
-		{Name: "example.org.", Text: "www A 127.0.0.2\nwww A 127.0.0.3\nplain A 127.0.0.4\ndead A 127.0.0.5\nalias CNAME www\n@ A 127.0.0.2\n"},
+		{Name: "example.org.", Text: "www A 127.0.0.2\nwww A 127.0.0.3\nplain 3600 A 127.0.0.4\ndead A 127.0.0.5\nalias CNAME www\n@ A 127.0.0.2\n"},
 		{Name: "closed.test.", Text: "www A 127.0.0.2\n@ A 127.0.0.2\n", Closed: true},
 	}})
 	key := peers.KeyFile(t)
@@ -45,17 +45,22 @@ func TestInitChoices(t *testing.T) {
 		code         int
 		says, writes string
 	}{
-		{"www.example.org " + signed, "-", 0, "https://{}/ fails at 127.0.0.3: connect: refused", "check: https://{}/\n    publish: rfc2136://" + b.Addr() + "/example.org?key=file:"},
+		{"www.example.org " + signed, "-", 0, "https://{}/ fails at 127.0.0.3: connect: refused", "check: https://{}/\n    ttl: 30\n    publish: rfc2136://" + b.Addr() + "/example.org?key=file:"},
 		{"plain.example.org " + signed, "-", 0, "http://{}/ fails at 127.0.0.4: status 503", "check: tcp://{}:443"},
 		{"www.example.org --check https://{}/old " + signed, "-", 0, "is only a redirect at 127.0.0.2, to https://www.example.org/new", "check: https://{}/old"},
 		{"www.example.org --check htps://{}/ " + signed, "-", exitcode.Usage, "--check htps://{}/", ""},
 		{"dead.example.org " + signed, "-", exitcode.Failed, "choose another one with --check", ""},
 		{"none.example.org " + signed, "-", exitcode.Failed, "has no address in the DNS", ""},
 		{"alias.example.org " + signed, "-", exitcode.Failed, "rota init www.example.org", ""},
-		{"www.example.org --server=" + b.Addr(), "-", exitcode.Usage, "use --key FILE", ""},
-		{"www.example.org --server=" + b.Addr(), "", exitcode.Usage, "use --key FILE", ""},
+		{"www.example.org --server=" + b.Addr(), "-", exitcode.Usage, "--key tsig.key --output ", ""},
+		{"www.example.org --server=" + b.Addr(), "", exitcode.Usage, "--key FILE", ""},
 		{"www.example.org --server=" + b.Addr(), key + "\n", 0, "accepts updates of example.org with the key rota", "publish: rfc2136://"},
-		{"www.example.org --server=" + b.Addr(), "\n", 0, "say how to delegate", "www.example.org: {ns: [rota1.example.org]}"},
+		{"www.example.org --server=" + b.Addr(), "\n", exitcode.Usage, "tsig-keygen", ""},
+		{"www.example.org plain.example.org --key=none.key --server=" + b.Addr(), "-", exitcode.Failed, "CNAME;\n  grant rota name plain.example.org. A", ""},
+		{"www.closed.test " + signed, "-", exitcode.Failed, "grant rota name _rota.closed.test. TXT;", ""},
+		{"www.example.org --dry-run " + signed, "-", 0, "change dry_run=true to dry_run=false", "&dry_run=true\n"},
+		{"www.example.org --dry-run --delegate", "-", exitcode.Usage, "needs no --dry-run", ""},
+		{"plain.example.org " + signed, "-", 0, "the TTL from 1h to 30s", "ttl: 30\n"},
 		{"www.closed.test " + signed, "-", exitcode.Failed, "correct the key or the server's update policy", ""},
 		{"www.example.org www.closed.test --delegate", "-", 0, "", "www.closed.test: {ns: [rota1.closed.test]}"},
 		{"closed.test --delegate", "-", exitcode.Failed, "cannot be delegated alone", ""},

@@ -100,7 +100,7 @@ func (l *loader) build(root *node) *Config {
 	for i, z := range zones {
 		names[i] = z.Name
 	}
-	base := rota.Service{TTL: defaultTTL, Safety: b.safety(root.child("safety"), rota.DefaultSafety())}
+	base := rota.Service{TTL: DefaultTTL, Safety: b.safety(root.child("safety"), rota.DefaultSafety())}
 	b.readMap(defaultsKeys, root.get("defaults"), &base)
 	b.discover(names, base)
 	b.services(names, base)

@@ -88,6 +88,10 @@ func (b *builder) publisherURL(n *node) *publisher {
 				if weak, err = parseBool(value); err != nil {
 					refuse("", "allow_weak: %v", err)
 				}
+			case "dry_run":
+				if p.DryRun, err = parseBool(value); err != nil {
+					refuse("write dry_run=true", "dry_run: %v", err)
+				}
 			case "max_records":
 				v, err := parseInteger(value, 1, 4000)
 				if err != nil {
@@ -96,7 +100,7 @@ func (b *builder) publisherURL(n *node) *publisher {
 				p.MaxRecords = int(v)
 			default:
 				if !slices.Contains(k.URLKeys, name) {
-					refuse(didYouMean(name, slices.Concat([]string{"key", "algorithm", "name", "allow_weak", "max_records"}, k.URLKeys)), "unknown parameter %q", short(name))
+					refuse(didYouMean(name, slices.Concat([]string{"key", "algorithm", "name", "allow_weak", "dry_run", "max_records"}, k.URLKeys)), "unknown parameter %q", short(name))
 					continue
 				}
 				if words := keys.words(name); !slices.Contains(words, value) {

@@ -21,7 +21,7 @@ const (
 	defaultExpire   = 1209600
 	defaultMinimum  = 5
 	defaultZoneTTL  = 3600
-	defaultTTL      = 30
+	DefaultTTL      = 30        // of a service, in seconds
 	maxZoneEntry    = 128 << 10 // bytes of one record's text
 	maxZoneProblems = 20        // of one zone's text
 )

@@ -3,6 +3,7 @@ package firststeps
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,8 @@ type Service struct {
 	Zone      rota.Name // that has the name now
 	Server    string    // accepts updates of Zone, HOST or HOST:PORT; empty: rota's own name server answers for the name
 	Key       string    // signs the updates: file:PATH or credential:NAME; empty: none
+	TTL       uint32    // in seconds; 0: not written
+	DryRun    bool      // nothing is written to Server
 }
 
 // Configuration returns the text of a configuration file for these services.
@@ -43,15 +46,37 @@ func Configuration(services []Service) string {
 			addresses[i] = scalar(a)
 		}
 		fmt.Fprintf(&b, "  %s:\n    endpoints: [%s]\n    check: %s\n", scalar(s.Name.Short()), strings.Join(addresses, ", "), scalar(s.Check))
+		if s.TTL != 0 {
+			fmt.Fprintf(&b, "    ttl: %d\n", s.TTL)
+		}
 		if s.Server != "" {
-			url := fmt.Sprintf("rfc2136://%s/%s", s.Server, s.Zone.Short())
-			if s.Key != "" {
-				url += "?key=" + strings.NewReplacer("%", "%25", "&", "%26", " ", "%20").Replace(s.Key)
-			}
-			fmt.Fprintf(&b, "    publish: %s\n", scalar(url))
+			fmt.Fprintf(&b, "    publish: %s\n", scalar(s.publishURL()))
 		}
 	}
 	return b.String()
+}
+
+// dryRun is the parameter of a publisher's URL that keeps it from writing.
+const dryRun = "dry_run=true"
+
+func (s Service) publishURL() string {
+	var query []string
+	if s.Key != "" {
+		query = append(query, "key="+strings.NewReplacer("%", "%25", "&", "%26", " ", "%20").Replace(s.Key))
+	}
+	if s.DryRun {
+		query = append(query, dryRun)
+	}
+	return strings.TrimSuffix(fmt.Sprintf("rfc2136://%s/%s?%s", s.Server, s.Zone.Short(), strings.Join(query, "&")), "?")
+}
+
+// DryRunSteps says how to end the dry run in a configuration file. It returns "" if there is none.
+func DryRunSteps(services []Service, config string) string {
+	if !slices.ContainsFunc(services, func(s Service) bool { return s.DryRun && s.Server != "" }) {
+		return ""
+	}
+	return fmt.Sprintf("# This is a dry run: rota writes nothing to the DNS. `rota plan` shows what it would write.\n"+
+		"# To end it, change %s to dry_run=false in %s, and run `rota reload`.\n", dryRun, config)
 }
 
 // nameServer returns the name under which rota's name server is found from the zone above.

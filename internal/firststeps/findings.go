@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,15 +20,21 @@ type Finding struct {
 	About string `json:"about"`
 	Text  string `json:"text"`
 	Cure  string `json:"cure,omitempty"`
+	Steps string `json:"steps,omitempty"` // instructions of several lines
 }
 
-// String returns the finding in one line.
+// String returns the finding in one line, without its Steps.
 func (f Finding) String() string {
 	s := map[bool]string{true: "PROBLEM: ", false: "note: "}[f.Fault] + f.About + ": " + f.Text
 	if f.Cure != "" {
 		s += "; " + f.Cure
 	}
 	return strings.Join(strings.Fields(s), " ")
+}
+
+// Faulty reports whether a finding keeps the configuration from working.
+func Faulty(findings []Finding) bool {
+	return slices.ContainsFunc(findings, func(f Finding) bool { return f.Fault })
 }
 
 // Process is a running program.
@@ -109,6 +117,36 @@ func DataDir(path string, err error) []Finding {
 		Fault: true, About: "data directory " + path, Text: "this user cannot write to it: " + rota.CleanReason("%v", err),
 		Cure: "start rota as the user that owns it, or set node.data_dir to another directory",
 	}}
+}
+
+// TTLChange says that rota will change the TTL of a name, both in seconds. It returns "" if they are the same.
+func TTLChange(from, to uint32) string {
+	if from == to {
+		return ""
+	}
+	span := func(ttl uint32) string { return humanize.Span(time.Duration(ttl) * time.Second) }
+	text := fmt.Sprintf("rota will change the TTL from %s to %s", span(from), span(to))
+	if to < from {
+		text += ": faster failover, more queries"
+	}
+	return text + fmt.Sprintf(". To keep it, set ttl: %d", from)
+}
+
+// TTLs notes the records of a zone whose TTL is not the wanted one. Names with the same change share a finding.
+func TTLs(have []rota.RRset, wanted map[rota.Name]uint32) []Finding {
+	names := map[string][]string{}
+	for _, s := range have {
+		if to, ok := wanted[s.Name]; ok && len(s.Data) > 0 && s.TTL != to {
+			change := TTLChange(s.TTL, to)
+			names[change] = append(names[change], s.Name.Short())
+		}
+	}
+	var out []Finding
+	for _, change := range slices.Sorted(maps.Keys(names)) {
+		slices.Sort(names[change])
+		out = append(out, Finding{About: humanize.Names(slices.Compact(names[change]), 3), Text: change})
+	}
+	return out
 }
 
 // Delegation judges whether resolvers find the name servers of a zone. own: rota itself answers for the zone, under these names.

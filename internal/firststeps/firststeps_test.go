@@ -2,6 +2,7 @@ package firststeps
 
 import (
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -83,14 +84,44 @@ func TestSystemdSteps(t *testing.T) {
 		config, file string
 		want, not    string
 	}{
-		{"credential:tsig.key", "/etc/rota/rota.yaml", "/etc/rota/tsig.key", "needs no drop-in", "install "},
+		{"credential:tsig.key", "/etc/rota/rota.yaml", "/etc/rota/tsig.key", "rota doctor\n", "install "},
 		{"credential:tsig.key", "rota.yaml", "/root/tsig.key", "install -m 0600 /root/tsig.key /etc/rota/tsig.key", "LoadCredential"},
-		{"credential:ddns.key", "rota.yaml", "ddns.key", "LoadCredential=ddns.key:/etc/rota/ddns.key", "needs no drop-in"},
+		{"credential:ddns.key", "rota.yaml", "ddns.key", "LoadCredential=ddns.key:/etc/rota/ddns.key", "tsig.key"},
 		{"", "rota.yaml", "", "install -D -m 0644 rota.yaml /etc/rota/rota.yaml", "LoadCredential"},
 	} {
 		got := SystemdSteps([]Service{{Name: rota.Name("www.example.org."), Key: c.key}}, c.config, c.file)
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
 			t.Errorf("%v: want %q and not %q in\n%s", c, c.want, c.not, got)
+		}
+	}
+}
+
+// `rota init` proposes to replace the configuration of the package, but none that somebody has added to.
+func TestUnconfigured(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/linux/rota.yaml")
+	if err != nil || !Unconfigured(string(text)) || Unconfigured(string(text)+"node: {name: a}\n") {
+		t.Errorf("judged wrongly: %v\n%s", err, text)
+	}
+}
+
+func TestServerSteps(t *testing.T) {
+	setups := ServerSetups([]Service{
+		{Name: "a.test.", Zone: "test.", Server: "ns1"}, {Name: "c.example.", Zone: "example.", Server: "ns2"}, {Name: "b.test.", Zone: "test.", Server: "ns1"},
+	}, NewKey("/my key"), func(zone rota.Name) rota.Name { return "_rota." + zone })
+	for _, c := range []struct {
+		server             int
+		version, want, not string
+	}{
+		{0, "9.18.47-1~deb12u1-Debian", "/etc/bind/rota.key '/my key'", "Knot"},
+		{0, "Knot DNS 3.2.6", `["a.test.", "b.test.", "_rota.test."]`, "BIND"},
+		{0, "PowerDNS Authoritative Server 4.7.3", "add-meta test TSIG-ALLOW-DNSUPDATE rota", "BIND"},
+		{0, "none", "If ns1 runs Knot DNS", "c.example"},
+		{1, "", "grant rota name c.example. A", "Make a key"},
+	} {
+		s := setups[c.server]
+		s.Version = c.version
+		if got := s.Steps(); !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
+			t.Errorf("%q: want %q and not %q in\n%s", c.version, c.want, c.not, got)
 		}
 	}
 }

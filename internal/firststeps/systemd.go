@@ -9,6 +9,22 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+// The files that the unit rota.service reads.
+const (
+	UnitConfig = "/etc/rota/rota.yaml"
+	UnitKey    = "/etc/rota/tsig.key"
+)
+
+// Unconfigured reports whether a configuration says no more than the one that the packages install.
+func Unconfigured(text string) bool {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' && line != "services: {}" {
+			return false
+		}
+	}
+	return true
+}
+
 // UnitWrites judges whether the unit rota.service lets rota write these files. dropIns is the text of its drop-ins.
 func UnitWrites(paths []string, dropIns string) []Finding {
 	writable := []string{"/var/lib/rota", "/var/log/rota", "/run/rota", "/dev"}
@@ -43,22 +59,16 @@ func SystemdSteps(services []Service, config, key string) string {
 	for _, s := range services {
 		used = used || strings.HasPrefix(s.Key, "credential:")
 	}
-	const unitKey = "/etc/rota/tsig.key" // that the unit already loads
-	if name := filepath.Base(key); used && name != filepath.Base(unitKey) {
+	if name := filepath.Base(key); used && name != filepath.Base(UnitKey) {
 		fmt.Fprintf(&b, "# The unit needs this drop-in for the key: /etc/systemd/system/rota.service.d/key.conf\n[Service]\nLoadCredential=%s:/etc/rota/%s\n\n", name, name)
-	} else {
-		b.WriteString("# The unit needs no drop-in for this configuration.\n")
 	}
 	b.WriteString("# Next, as root:\n")
-	if config == "-" {
-		config = "FILE"
-	}
-	if config != "/etc/rota/rota.yaml" {
+	if config != UnitConfig {
 		fmt.Fprintf(&b, "install -D -m 0644 %s /etc/rota/rota.yaml\n", rota.ShellWord(config))
 	}
 	if to := "/etc/rota/" + filepath.Base(key); used && key != to {
 		fmt.Fprintf(&b, "install -m 0600 %s %s\n", rota.ShellWord(key), rota.ShellWord(to))
 	}
-	b.WriteString("rota validate --no-secrets --config /etc/rota/rota.yaml\nsystemctl daemon-reload\nsystemctl enable rota\nsystemctl restart rota\n")
+	b.WriteString("rota doctor\nsystemctl daemon-reload\nsystemctl enable rota\nsystemctl restart rota\nrota status\n")
 	return b.String()
 }

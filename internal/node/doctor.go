@@ -31,6 +31,9 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 	}
 	out := append(portFindings(cfg), names...)
 	out = append(out, firststeps.DataDir(cfg.Node.DataDir, checkWritable(cfg.Node.DataDir))...)
+	if len(cfg.Publishers) == 0 && cfg.DNS == nil {
+		out = append(out, firststeps.Finding{About: "configuration", Text: "it publishes no name", Cure: "`rota init NAME` writes one that does"})
+	}
 	out = append(out, unitFindings(cfg)...)
 	out = append(out, secretFindings(cfg)...)
 	targets := state.Targets()
@@ -40,7 +43,14 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 		out = append(out, firststeps.Finding{About: "io_uring", Text: "not available (" + rota.CleanReason("%v", err) + "), so checks need more processor time"})
 	}
 	for _, p := range cfg.Publishers {
-		out = append(out, publisherFindings(ctx, cfg, p, resolver, write)...)
+		found := publisherFindings(ctx, cfg, p, resolver, write)
+		if firststeps.Faulty(found) {
+			found = append(found, setupFindings(ctx, cfg, p)...)
+		}
+		out = append(out, found...)
+		if p.DryRun {
+			out = append(out, firststeps.Finding{About: "publisher " + p.Name, Text: "this is a dry run, so rota writes nothing", Cure: "set dry_run to false to end it"})
+		}
 	}
 	if cfg.DNS != nil {
 		for _, z := range cfg.DNS.Zones {
@@ -145,11 +155,21 @@ func checkWritable(dir string) error {
 	}
 }
 
-// unitFindings looks at the drop-ins of the systemd unit, if it is installed.
-func unitFindings(cfg *config.Config) []firststeps.Finding {
+func unitInstalled() bool {
 	units, _ := filepath.Glob("/*/systemd/system/rota.service")
 	more, _ := filepath.Glob("/usr/*/systemd/system/rota.service")
-	if len(units)+len(more) == 0 {
+	return len(units)+len(more) > 0
+}
+
+// UnitUnconfigured reports whether the systemd unit is installed, and still has the empty configuration of the package.
+func UnitUnconfigured() bool {
+	text, err := os.ReadFile(firststeps.UnitConfig)
+	return err == nil && firststeps.Unconfigured(string(text)) && unitInstalled()
+}
+
+// unitFindings looks at the drop-ins of the systemd unit, if it is installed.
+func unitFindings(cfg *config.Config) []firststeps.Finding {
+	if !unitInstalled() {
 		return nil
 	}
 	var written []string
@@ -233,6 +253,10 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 		return []firststeps.Finding{fault(err)}
 	}
 	var out []firststeps.Finding
+	ttls := map[rota.Name]uint32{}
+	for _, v := range cfg.Unpack().Spec.Services {
+		ttls[v.Name] = max(v.TTL, p.MinTTL)
+	}
 	for _, z := range zones {
 		if len(z.Names) == 0 {
 			continue // the account also has other zones
@@ -241,6 +265,7 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 			out = append(out, fault(errors.New(z.Error)))
 			continue
 		}
+		out = append(out, firststeps.TTLs(z.Sets, ttls)...)
 		servers, err := resolver.nameServers(ctx, z.Zone)
 		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
 		if u, ok := provider.Backend.(updater); ok {
@@ -251,6 +276,9 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 	}
 	return out
 }
+
+// maxTriedNames limits the names for which the right to update is tried: each takes a request.
+const maxTriedNames = 50
 
 // rightFindings compares the clocks, and finds out whether the zone's server accepts updates.
 func rightFindings(ctx context.Context, u updater, z *ProviderZone, write bool) []firststeps.Finding {
@@ -267,8 +295,7 @@ func rightFindings(ctx context.Context, u updater, z *ProviderZone, write bool) 
 		out = firststeps.Clock(z.Zone.Short(), ahead)
 	}
 	keys := []rota.Key{publish.FenceKey(z.Zone)}
-	const most = 50 // names that are tried: one request each
-	for _, n := range z.Names[:min(len(z.Names), most)] {
+	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
 		keys = append(keys, rota.Key{Name: n, Type: rota.TypeA})
 	}
 	for _, k := range keys {

@@ -116,6 +116,19 @@ func (r *ResolverClient) Find(ctx context.Context, name rota.Name) (*NameInDNS, 
 	return out, r.findZone(ctx, name, out)
 }
 
+// TTLAt returns the TTL of a name's addresses at its name server; a resolver only knows the time that is left in its cache. It returns false without an answer.
+func TTLAt(ctx context.Context, server string, name rota.Name) (uint32, bool) {
+	r, err := NewResolverClient(ctx, server)
+	if err != nil {
+		return 0, false
+	}
+	found, err := r.Find(ctx, name)
+	if err != nil {
+		return 0, false
+	}
+	return found.TTL, true
+}
+
 func (n *NameInDNS) add(ip []byte, ttl uint32) {
 	if a, ok := netip.AddrFromSlice(ip); ok && !slices.Contains(n.Addresses, a.Unmap()) {
 		n.Addresses, n.TTL = append(n.Addresses, a.Unmap()), max(n.TTL, ttl)
@@ -163,6 +176,7 @@ const (
 	UpdatesAllowed     UpdateRight = iota
 	UpdatesNeedKey                 // an update without a key was refused
 	UpdatesRefused                 // the key is wrong, or may not change these records
+	UpdatesBadTime                 // the clocks are too far apart for signatures
 	UpdatesUnsupported             // the server does not know updates, or does not answer
 )
 
@@ -184,7 +198,9 @@ func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone,
 		}
 		err = fmt.Errorf("%s %v: %w", k.Name.Short(), k.Type, err)
 		switch publish.ReasonOf(err).Code {
-		case publish.CodeRefused, publish.CodeNotAuth, publish.CodeBadKey, publish.CodeBadSig, publish.CodeBadTime, publish.CodeForged:
+		case publish.CodeBadTime:
+			return UpdatesBadTime, err
+		case publish.CodeRefused, publish.CodeNotAuth, publish.CodeBadKey, publish.CodeBadSig, publish.CodeForged:
 			if key == nil {
 				return UpdatesNeedKey, err
 			}

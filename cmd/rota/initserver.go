@@ -1,0 +1,129 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/exitcode"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node"
+)
+
+// chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.
+// If no server knows updates, the service gets none.
+func (a *app) chooseServer(ctx context.Context, s *firststeps.Service, servers []string, o *initOptions, say func(string, ...any)) (node.UpdateRight, error) {
+	zone, result := s.Zone.Short(), node.UpdatesUnsupported
+	if o.server != "" {
+		servers = []string{o.server}
+	}
+	key, err := o.readKey()
+	if err != nil {
+		return result, err
+	}
+	if key == nil && o.key != "" {
+		s.Server = servers[0]
+		return node.UpdatesNeedKey, nil
+	}
+	for _, server := range servers[:min(len(servers), 3)] { // each one may take some seconds
+		right, err := node.CheckUpdateRight(ctx, server, key, s.Zone, s.Name)
+		switch {
+		case right == node.UpdatesAllowed && key == nil:
+			say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, zone)
+			s.Server = server
+			return right, nil
+		case right == node.UpdatesAllowed:
+			say("  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
+			s.Server, s.Key = server, o.keyReference()
+			return right, nil
+		case right == node.UpdatesBadTime:
+			return right, err
+		case right == node.UpdatesNeedKey:
+			say("  %s accepts no updates of %s without a key", server, zone)
+		default:
+			say("  %s does not accept updates of %s: %v", server, zone, err)
+		}
+		if result == node.UpdatesUnsupported && right != result {
+			s.Server, result = server, right
+		}
+	}
+	switch {
+	case result == node.UpdatesNeedKey && a.askForKey(o):
+		s.Server = ""
+		return a.chooseServer(ctx, s, servers, o, say)
+	case result == node.UpdatesUnsupported && s.Name == s.Zone:
+		return result, fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use a name below it, such as www.%s", zone, zone)
+	}
+	return result, nil
+}
+
+// askForKey asks once for the file with the key, and reports whether the user has named one.
+func (a *app) askForKey(o *initOptions) bool {
+	if a.in == nil || o.asked {
+		return false
+	}
+	_, _ = fmt.Fprint(a.err, "File with the key (Enter: show how to make one): ")
+	line, err := bufio.NewReader(io.LimitReader(a.in, 4096)).ReadString('\n')
+	if err != nil { // nobody answers: /dev/null looks like a terminal
+		_, _ = fmt.Fprintln(a.err)
+	}
+	o.key, o.asked = strings.TrimPrefix(strings.TrimSpace(line), "file:"), true
+	return o.key != ""
+}
+
+// readKey returns the key, or nil if there is no file with one.
+func (o *initOptions) readKey() (*config.Key, error) {
+	if o.key == "" {
+		return nil, nil
+	}
+	key, err := config.ReadKey("file:"+o.key, config.Options{})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return &key, err
+}
+
+// keyReference returns how the configuration names the key: relative paths in it start at its own directory.
+func (o *initOptions) keyReference() string {
+	if o.systemd {
+		return "credential:" + filepath.Base(o.key)
+	}
+	path := absolutePath(o.key)
+	if near, err := filepath.Rel(absolutePath(filepath.Dir(o.output)), path); o.output != "-" && err == nil && filepath.IsLocal(near) {
+		path = near
+	}
+	return "file:" + path
+}
+
+// explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
+func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service, say func(string, ...any)) error {
+	const otherwise = "If you cannot change the name server, use --delegate: then rota's own one answers"
+	named := o.key != ""
+	if !named {
+		if o.key = filepath.Base(firststeps.UnitKey); o.systemd || o.proposeUnit {
+			o.key = firststeps.UnitKey
+		}
+	}
+	existing, err := o.readKey()
+	if err != nil {
+		return exitcode.Usagef("updates need a key: use --key FILE. The usual file cannot be used: %w", err)
+	}
+	key := firststeps.NewKey(absolutePath(o.key))
+	if existing != nil {
+		key = node.DescribeKey(*existing)
+	}
+	say("%s\n# Then run on this machine:\n%s\n", node.ServerSteps(ctx, refused, key), o.commandLine())
+	switch {
+	case !named:
+		return exitcode.Usagef("no file was written: updates need a key (--key FILE). %s", otherwise)
+	case key.New:
+		return fmt.Errorf("no file was written: the key %s does not exist yet", o.key)
+	}
+	return fmt.Errorf("no file was written: correct the key or the server's update policy. %s", otherwise)
+}

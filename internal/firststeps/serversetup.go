@@ -1,0 +1,164 @@
+package firststeps
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Key is a TSIG key without its secret.
+type Key struct {
+	Name, Algorithm string // without a last dot
+	File            string // where rota reads it; only needed if it is New
+	New             bool   // it has to be made first
+}
+
+// NewKey returns the key that is proposed to somebody who has none.
+func NewKey(file string) Key {
+	return Key{Name: "rota", Algorithm: "hmac-sha256", File: file, New: true}
+}
+
+// Grant is what rota changes in a zone: the addresses of some names, and the fence record.
+type Grant struct {
+	Zone, Fence rota.Name
+	Names       []rota.Name
+}
+
+// ServerSetup is what a name server has to allow.
+type ServerSetup struct {
+	Server  string
+	Version string // its answer to version.bind; empty: none
+	Key     Key
+	Grants  []Grant
+}
+
+// ServerSetups groups services by their server and zone. fence returns the name of a zone's fence record. A new key is made only on the first server.
+func ServerSetups(services []Service, key Key, fence func(zone rota.Name) rota.Name) []ServerSetup {
+	var out []ServerSetup
+	for _, v := range services {
+		i := slices.IndexFunc(out, func(s ServerSetup) bool { return s.Server == v.Server })
+		if i < 0 {
+			i, out = len(out), append(out, ServerSetup{Server: v.Server, Key: key})
+			key.New = false
+		}
+		s := &out[i]
+		j := slices.IndexFunc(s.Grants, func(g Grant) bool { return g.Zone == v.Zone })
+		if j < 0 {
+			j, s.Grants = len(s.Grants), append(s.Grants, Grant{Zone: v.Zone, Fence: fence(v.Zone)})
+		}
+		s.Grants[j].Names = append(s.Grants[j].Names, v.Name)
+	}
+	return out
+}
+
+// software is a name server for which there are instructions.
+type software struct {
+	name    string
+	version string // how its answer to version.bind begins
+	keyFile string // where its steps put a new key
+	steps   func(s ServerSetup, keyFile string) []step
+}
+
+var knownSoftware = []software{
+	{"BIND", "9.", "/etc/bind/rota.key", ServerSetup.bind},
+	{"Knot DNS", "Knot DNS", "/etc/knot/rota.key", ServerSetup.knot},
+	{"PowerDNS", "PowerDNS Authoritative", "/etc/powerdns/rota.key", ServerSetup.powerDNS},
+}
+
+// step is a sentence, followed by the lines to paste. These are printed without a margin, because Knot would refuse it.
+type step []string
+
+// Steps returns instructions for the server's software, or for all that are known if the server hides it. No command replaces a key that exists.
+func (s ServerSetup) Steps() string {
+	var b strings.Builder
+	candidates, heading := knownSoftware, "If %s runs %s, do this there as root (the paths are Debian's):\n"
+	if i := slices.IndexFunc(knownSoftware, func(w software) bool { return strings.HasPrefix(s.Version, w.version) }); i >= 0 {
+		candidates, heading = knownSoftware[i:i+1], "%s runs %s. Do this there as root (the paths are Debian's):\n"
+	}
+	for _, w := range candidates {
+		fmt.Fprintf(&b, "\n"+heading, s.Server, w.name)
+		steps := w.steps(s, w.keyFile)
+		if s.Key.New && s.Key.File != w.keyFile {
+			steps = append(steps, step{"Copy the key to rota's machine. If that is the same one:", "install -D -m 0600 " + w.keyFile + " " + rota.ShellWord(s.Key.File)})
+		}
+		for i, lines := range steps {
+			fmt.Fprintf(&b, "\n# %d. %s\n", i+1, strings.Join(lines, "\n"))
+		}
+	}
+	return b.String()
+}
+
+// ifKeyUnknown begins the step for a key that rota has already. Its file may be in the format of another server, so it cannot simply be included.
+const ifKeyUnknown = "If the server does not have rota's key yet, add it, with its secret for SECRET"
+
+// makeKey writes the output of a command into a new file that only root and the server's group can read.
+func makeKey(command, file, group string) step {
+	return step{"Make a key:", fmt.Sprintf("(umask 027; set -C; %s >%s)", command, file), "chgrp " + group + " " + file}
+}
+
+func (s ServerSetup) bind(keyFile string) []step {
+	k := s.Key
+	steps := []step{{ifKeyUnknown + ", to named.conf.local:", fmt.Sprintf(`key %q { algorithm %s; secret "SECRET"; };`, k.Name, k.Algorithm)}}
+	if k.New {
+		steps = []step{
+			makeKey("tsig-keygen -a "+k.Algorithm+" "+rota.ShellWord(k.Name), keyFile, "bind"),
+			{"Add to /etc/bind/named.conf.local:", fmt.Sprintf("include %q;", keyFile)},
+		}
+	}
+	for _, g := range s.Grants {
+		policy := step{fmt.Sprintf("Add inside zone %q. If it has update-policy, add only the grants; if allow-update, only `key %s;`:", g.Zone.Short(), k.Name), "update-policy {"}
+		for _, name := range g.Names {
+			policy = append(policy, fmt.Sprintf("  grant %s name %s A AAAA CNAME;", k.Name, name))
+		}
+		steps = append(steps, append(policy, fmt.Sprintf("  grant %s name %s TXT;", k.Name, g.Fence), "};"))
+	}
+	return append(steps, step{"The zone file must be where BIND can write: in /var/lib/bind, not /etc/bind. Then:", "named-checkconf && rndc reload"})
+}
+
+func (s ServerSetup) knot(keyFile string) []step {
+	k := s.Key
+	steps := []step{{ifKeyUnknown + ", at the top of knot.conf:", "key:", "  - id: " + k.Name, "    algorithm: " + k.Algorithm, "    secret: SECRET"}}
+	acl := step{"Add to /etc/knot/knot.conf, above templates and zones (if it has this acl, add the names to it):"}
+	if k.New {
+		steps = []step{makeKey("keymgr -t "+rota.ShellWord(k.Name)+" "+k.Algorithm, keyFile, "knot")}
+		acl = append(acl, "include: "+keyFile)
+	}
+	var owners []string
+	for _, g := range s.Grants {
+		for _, name := range append(slices.Clip(g.Names), g.Fence) {
+			owners = append(owners, strconv.Quote(name.String()))
+		}
+	}
+	steps = append(steps, append(acl, "acl:", "  - id: rota", "    key: "+k.Name, "    action: update", "    update-type: [A, AAAA, CNAME, TXT]",
+		"    update-owner: name", "    update-owner-match: equal", "    update-owner-name: ["+strings.Join(owners, ", ")+"]"))
+	for _, g := range s.Grants {
+		steps = append(steps, step{"Add to the zone " + g.Zone.Short() + " (also list each acl that it or its template has):", "    acl: [rota]"})
+	}
+	return append(steps, step{"Reload:", "knotc reload"})
+}
+
+func (s ServerSetup) powerDNS(keyFile string) []step {
+	name := rota.ShellWord(s.Key.Name)
+	key := step{ifKeyUnknown + ":", "pdnsutil import-tsig-key " + name + " " + s.Key.Algorithm + " SECRET"}
+	if s.Key.New {
+		line := rota.ShellWord("^" + s.Key.Name + "[.] ")
+		key = step{
+			"Make a key:", "pdnsutil list-tsig-keys | grep -q " + line + " || pdnsutil generate-tsig-key " + name + " " + s.Key.Algorithm,
+			"(umask 077; pdnsutil list-tsig-keys | grep " + line + " >" + keyFile + ")",
+		}
+	}
+	allow := step{"Allow signed updates from any address. The key can change the whole zone:"}
+	for _, g := range s.Grants {
+		zone := rota.ShellWord(g.Zone.Short())
+		allow = append(allow, "pdnsutil add-meta "+zone+" TSIG-ALLOW-DNSUPDATE "+name+" &&", // without it, the next line would allow unsigned updates
+			"  pdnsutil add-meta "+zone+" ALLOW-DNSUPDATE-FROM 0.0.0.0/0 ::/0", "pdnsutil set-meta "+zone+" NOTIFY-DNSUPDATE 1")
+	}
+	return []step{
+		key, allow,
+		{"If updates are still off, add to /etc/powerdns/pdns.conf (the empty list keeps other zones closed):", "dnsupdate=yes", "allow-dnsupdate-from="},
+		{"Restart:", "systemctl restart pdns"},
+	}
+}
