@@ -13,10 +13,10 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Receiver is told what is wrong.
+// Receiver is notified of problems.
 type Receiver struct {
 	Name   string // default: the type
-	Type   string // ReceiverWebhook, ReceiverEmail or ReceiverCommand
+	Type   string // ReceiverWebhook, ReceiverSlack, ReceiverEmail or ReceiverCommand
 	On     []string
 	Match  []string // patterns as of `rota drain`; nil: all
 	Wait   time.Duration
@@ -43,6 +43,7 @@ type Receiver struct {
 // The types of receivers.
 const (
 	ReceiverWebhook = "webhook"
+	ReceiverSlack   = "slack" // a webhook with the format slack
 	ReceiverEmail   = "email"
 	ReceiverCommand = "command"
 )
@@ -68,19 +69,22 @@ var notifyOn = []struct {
 	{"node_trouble", []string{"node"}, true},
 }
 
-// Kinds returns the kinds of problems that the receiver is told, as in the API.
+// Kinds returns the kinds of problems that the receiver is notified of, as in the API.
 func (r *Receiver) Kinds() []string {
 	var out []string
 	for _, o := range notifyOn {
-		if slices.Contains(r.On, o.word) {
+		if slices.Contains(r.On, o.word) || slices.Contains(r.On, onAll) {
 			out = append(out, o.kinds...)
 		}
 	}
 	return out
 }
 
+// onAll is the word of notify.on for all others.
+const onAll = "all"
+
 func onWords() []string {
-	var out []string
+	out := []string{onAll}
 	for _, o := range notifyOn {
 		out = append(out, o.word)
 	}
@@ -102,7 +106,7 @@ var receiverKeys = []field{
 		bind: to(func(r *Receiver) any { return &r.Name }),
 	},
 	{
-		key: "on", doc: "What to tell. Default: all but service_degraded.", shape: list{of: word(onWords()...), single: true, least: 1},
+		key: "on", doc: "Kinds of problems to notify of, or all. Default: all except service_degraded.", shape: list{of: word(onWords()...), single: true, least: 1},
 		bind: toTexts(func(r *Receiver) *[]string { return &r.On }),
 	},
 	{
@@ -136,6 +140,9 @@ var webhookKeys = []field{
 	{key: "token", doc: "Sent as Authorization: Bearer.", shape: secret(), bind: toSecret(func(r *Receiver) *Secret { return &r.Token })},
 	{key: "secret", doc: "Signs each message, in the header Rota-Signature.", shape: secret(), bind: toSecret(func(r *Receiver) *Secret { return &r.Secret })},
 }
+
+// slackKeys has only url: the URL of an incoming webhook includes its token.
+var slackKeys = webhookKeys[:1:1]
 
 var emailKeys = []field{
 	{
@@ -190,7 +197,12 @@ func toTexts[T any](of func(*T) *[]string) binding {
 
 // receiverTypes are the types of receivers with their own keys.
 func receiverTypes() []variant {
-	return []variant{{word: ReceiverWebhook, fields: webhookKeys}, {word: ReceiverEmail, fields: emailKeys}, {word: ReceiverCommand, fields: notifyCommandKeys}}
+	return []variant{
+		{word: ReceiverWebhook, fields: webhookKeys},
+		{word: ReceiverSlack, fields: slackKeys},
+		{word: ReceiverEmail, fields: emailKeys},
+		{word: ReceiverCommand, fields: notifyCommandKeys},
+	}
 }
 
 // webhookTarget judges a URL without repeating it, since it may have a token.
@@ -248,6 +260,9 @@ func (b *builder) receivers() {
 			if problem, hint := headerTokenProblem(r.Token); problem != "" {
 				b.fail(n.get("token").at, hint, "notify: %s", problem)
 			}
+		case ReceiverSlack:
+			r.Format = "slack"
+			b.readMap(slackKeys, n, &r)
 		case ReceiverEmail:
 			b.readMap(emailKeys, n, &r)
 			if strings.ContainsFunc(r.Password.Reveal(), unicode.IsControl) {

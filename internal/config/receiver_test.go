@@ -67,3 +67,13 @@ func TestBadReceivers(t *testing.T) {
 		}
 	}
 }
+
+func TestSlackOnAll(t *testing.T) {
+	c := parse(t, "services: {}\nnotify: [{type: slack, on: all, url: 'https://hooks.example.org/T0/token'}]")
+	if r := c.Receivers[0]; r.Name != "slack" || r.Format != "slack" || !slices.Contains(r.Kinds(), "degraded") || !slices.Contains(r.Kinds(), "node") {
+		t.Errorf("got %+v", r)
+	}
+	if text := string(c.Effective()); strings.Contains(text, "token") || !strings.Contains(text, "type: slack") {
+		t.Errorf("the effective configuration is\n%s", text)
+	}
+}

@@ -49,7 +49,7 @@ func receiversOf(cfg *config.Config, senderOf func(*config.Receiver) notify.Send
 
 func senderOf(c *config.Receiver) notify.Sender {
 	switch c.Type {
-	case config.ReceiverWebhook:
+	case config.ReceiverWebhook, config.ReceiverSlack:
 		return notify.NewWebhook(c.URL, c.Format, c.Token, c.Secret)
 	case config.ReceiverEmail:
 		return &notify.Email{Server: c.Server, TLS: c.TLS, User: c.User, Password: c.Password, From: c.From, To: c.To}
