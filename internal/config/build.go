@@ -500,7 +500,7 @@ func (b *builder) content(at place, what, form, name string, limit int) (content
 	case "credential":
 		var ok bool
 		if c.path, ok = b.credentialFile(name); !ok && !b.o.NoSecrets {
-			b.fail(at, "LoadCredential= in the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
+			b.fail(at, "create "+filepath.Join(unitFolder, name)+", add LoadCredential= to the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
 			return c, false
 		}
 	}

@@ -102,7 +102,7 @@ var (
 	text     = scalar{want: "a text", json: "string", parse: lines(4096)}
 	long     = scalar{want: "a text", json: "string"}
 	required = scalar{want: "a text", json: "string", parse: filledLine}
-	pathname = scalar{want: "a path", json: "string", parse: filledLine}
+	pathname = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded}
 	boolean  = scalar{want: "true or false", json: "boolean", words: []string{"true", "false"}}
 	percent  = scalar{want: "a percentage such as 50%", json: "string", pattern: percentForm.String(), parse: parsed(parsePercent)}
 	ttl      = scalar{
@@ -112,7 +112,7 @@ var (
 	span     = duration(0, maxDuration)
 	regexpr  = scalar{want: "a regular expression", json: "string", parse: parseRegexp}
 	domain   = scalar{want: "a domain name", json: "string", parse: parsed(parseName)}
-	host     = scalar{want: "a host name", json: "string", parse: parsed(parseHost)}
+	host     = scalar{want: "a host name", json: "string", parse: parsed(parseHost), doubt: relativeName}
 	hostOrIP = scalar{want: "a host name or address", json: "string", parse: func(s string) error {
 		_, err := parseServer(s, "1")
 		return err
@@ -181,7 +181,7 @@ func secretObject() object {
 func secret() shape {
 	return either{
 		secretObject(),
-		scalar{want: "{file: PATH}, {env: NAME} or {credential: NAME}", json: "string", secret: true, parse: func(s string) error {
+		scalar{want: "{file: PATH}, {env: NAME} or {credential: NAME}", json: "string", secret: true, doubt: literalSecret, parse: func(s string) error {
 			if s == "" {
 				return errors.New("is empty: want {file: PATH}, {env: NAME} or {credential: NAME}")
 			}

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -170,10 +171,15 @@ func bindSelector(of func(*rota.KubernetesSource) *string) binding {
 			return
 		}
 		if err := s.b.o.Selector(n.text); err != nil {
-			s.b.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), rota.CleanReason("%v", err))
+			s.b.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), selectorFault(err))
 		}
 	}, func(k *rota.KubernetesSource) any { return *of(k) })
 }
+
+// selectorNoise is what errors of Kubernetes' parser have besides the cause: a prefix, the path of a field, examples and a regular expression.
+var selectorNoise = regexp.MustCompile(`unable to parse requirement: |<nil>: | \(e\.g\. .*?regex used for validation is '[^']*'\)`)
+
+func selectorFault(err error) string { return selectorNoise.ReplaceAllString(err.Error(), "") }
 
 func parseAnnotationPrefix(s string) error {
 	if domain, ok := strings.CutSuffix(s, "/"); !ok || parseKubernetesName(253)(domain) != nil {

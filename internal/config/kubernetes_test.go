@@ -21,3 +21,10 @@ func TestBadKubernetesBlock(t *testing.T) {
 		}
 	}
 }
+
+func TestSelectorFault(t *testing.T) {
+	cause := `Invalid value: "app:": ` + strings.Repeat("long ", 50) + "rule"
+	if got := selectorFault(errors.New("unable to parse requirement: <nil>: " + cause + " (e.g. 'a', regex used for validation is '(a)?')")); got != cause {
+		t.Error(got)
+	}
+}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -393,106 +392,6 @@ func onlyComments(text string) bool {
 	return true
 }
 
-// yamlError notes what the parser found.
-func (l *loader) yamlError(src *source, err error) {
-	var all *yaml.LoadErrors
-	if errors.As(err, &all) && len(all.Errors) > 0 {
-		for _, e := range all.Errors {
-			l.yamlProblem(src, e)
-		}
-		return
-	}
-	var one *yaml.LoadError
-	if errors.As(err, &one) {
-		l.yamlProblem(src, one)
-		return
-	}
-	l.problem(Problem{File: src.name, Message: err.Error()})
-}
-
-func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
-	at := place{src, e.Mark.Line, max(e.Mark.Column, 1), 1}
-	message := e.Message
-	if message == "" {
-		message = e.Error()
-	}
-	message = strings.TrimPrefix(message, "yaml: ")
-	hint := ""
-	line := src.line(at.line)
-	indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
-	switch {
-	case at.line == 0:
-		at.src = nil
-		if strings.Contains(message, "found multiple") {
-			message, hint = "holds several documents, and a configuration is one", "remove the line --- between them"
-		}
-	case strings.Contains(indent, "\t"):
-		message, hint = "a tab indents this line", "YAML wants spaces"
-		at.column, at.width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
-	case bareURL(line, at.column):
-		message, hint, at.width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
-	case urlWithoutScheme(line, at.column) != "":
-		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", urlWithoutScheme(line, at.column))
-		at.column, at.width = at.column-2, 2
-	case strings.HasSuffix(message, "did not find expected key") && strings.HasSuffix(e.ContextMsg, "block mapping") && at.column == utf8.RuneCountInString(indent)+1:
-		message, hint = "this line is not indented like the lines above it", "all keys of one map begin in the same column"
-	case strings.HasSuffix(message, "could not find expected ':'") && joinedKey(src.line(e.ContextMark.Line)) != "":
-		at.line = e.ContextMark.Line
-		key := joinedKey(src.line(at.line))
-		at.column, at.width = strings.Index(src.line(at.line), key)+1, len(key)
-		message = "a blank is missing after " + key // without the value, which may be a secret
-	case e.ContextMark.Line > 0 && e.ContextMark.Line != at.line:
-		message += fmt.Sprintf(", %s that starts at line %d", strings.TrimPrefix(e.ContextMsg, "while "), e.ContextMark.Line)
-	case e.ContextMsg != "":
-		message += ", " + e.ContextMsg
-	}
-	if hint == "" && at.line > 0 {
-		begin := max(1, at.line-1) // a text without quotes may have begun above
-		if c := e.ContextMark.Line; c > 0 && c < begin {
-			begin = max(c, begin-10)
-		}
-		hint = src.falseBlank(begin, at.line)
-	}
-	p := at.problem(message, hint)
-	p.File = src.name
-	l.problem(p)
-}
-
-// joinedKey returns the key, with its colon, of a line such as publish:bind, which YAML takes for one word. It is empty for other lines.
-func joinedKey(line string) string {
-	key, value, ok := strings.Cut(strings.TrimSpace(line), ":")
-	if !ok || key == "" || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz_") != "" || value == "" || value[0] <= ' ' || value[0] >= utf8.RuneSelf || strings.HasPrefix(value, "//") {
-		return ""
-	}
-	return key + ":"
-}
-
-// bareURL reports whether the {} of a URL without quotes stands at a column.
-func bareURL(line string, column int) bool {
-	r := []rune(line)
-	return column <= len(r) && strings.HasSuffix(string(r[:column-1]), "://") && strings.HasPrefix(string(r[column-1:]), "{}")
-}
-
-// urlWithoutScheme returns the URL that is probably meant when a text such as {}:443 or {}/health, whose {} ends before a column, stands for a check. It is
-// empty when there is none.
-func urlWithoutScheme(line string, column int) string {
-	r := []rune(line)
-	if column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
-		return ""
-	}
-	rest, _, _ := strings.Cut(string(r[column-1:]), " ")
-	port, path, err := portAndPath("https", "{}"+rest)
-	switch {
-	case err != nil:
-		return ""
-	case port != 0 && strings.Trim(path, "/") == "":
-		return "tcp://{}" + rest
-	case webPath(&rota.Check{}, path) != nil:
-		return ""
-	}
-	return "https://{}" + rest
-}
-
 // yamlNode turns a parsed value into a node; aliases become copies, merge keys are merged.
 func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node {
 	n := &node{at: place{src, max(y.Line, 1), max(y.Column, 1), 1}}
@@ -520,7 +419,8 @@ func (l *loader) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node
 				k = k.Alias
 			}
 			if k.Kind != yaml.ScalarNode {
-				l.fail(at, "", "a key is a word, not %s", map[bool]string{true: "a map", false: "a list"}[k.Kind == yaml.MappingNode])
+				l.keyIsNoWord(at, k)
+				n.bad = true
 				continue
 			}
 			if (len(aliases) > 0 || k != y.Content[i]) && !l.insert(at, len(k.Value)) {
@@ -633,7 +533,7 @@ func (l *loader) substitute(n *node) {
 			name = s[i+2 : i+end]
 		}
 		if !variable.MatchString(name) {
-			l.fail(n.at, "$${ stands for ${", "malformed variable: want ${NAME}")
+			l.fail(n.at, "write $${ for a literal ${", "malformed variable: want ${NAME}, without a default")
 			n.bad = true
 			return
 		}

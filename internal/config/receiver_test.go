@@ -46,11 +46,11 @@ notify:
 
 func TestBadReceivers(t *testing.T) {
 	for in, want := range map[string]string{
-		`{type: pager}`:                                                                             `want webhook, email or command`,
+		`{type: pager}`:                                                                             `want webhook, slack, email or command`,
 		`{type: webhook}`:                                                                           `notify (webhook) has no url`,
 		`{type: webhook, url: "ftp://x/secret"}`:                                                    `want an absolute URL such as https://host/path`,
 		`{type: webhook, url: {file: t}}`:                                                           `what file:/etc/rota/t holds is no URL`,
-		`{type: webhook, url: "https://a/", on: service_up}`:                                        `"service_up": want service_down, `,
+		`{type: webhook, url: "https://a/", on: service_up}`:                                        `"service_up": want all, service_down, `,
 		`{type: webhook, url: "https://a/", match: "label:x"}`:                                      `want label:KEY=VALUE`,
 		`{type: webhook, url: "https://a/", repeat: 1s}`:                                            `want 10m to 30d`,
 		`{type: webhook, url: "https://a/"}, {type: webhook, url: "https://b/"}`:                    `two receivers are called "webhook": the first is at`,

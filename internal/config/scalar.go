@@ -74,7 +74,7 @@ func parseDuration(s string) (time.Duration, error) {
 	total, ok := sumDuration(s)
 	if !ok {
 		if _, err := strconv.ParseFloat(s, 64); err == nil && !strings.HasPrefix(s, "-") {
-			return 0, fmt.Errorf("%q has no unit: write %ss, or ms, m, h, d", s, s)
+			return 0, fmt.Errorf("%q has no unit: write %[1]ss for seconds, or %[1]sms for milliseconds", s)
 		}
 		return 0, fmt.Errorf("%q is no duration: want a number and a unit, such as 500ms, 5s, 1m, 2h, 1d", s)
 	}
@@ -131,6 +131,11 @@ func parseTTL(s string) (uint32, error) {
 		return uint32(v), err
 	}
 	d, err := parseDuration(s)
+	if err != nil {
+		if seconds, err := zoneTTL(s); err == nil {
+			return 0, fmt.Errorf("%q is no TTL here, only in a zone file: write %s", s, formatDuration(time.Duration(seconds)*time.Second))
+		}
+	}
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("%q is no TTL: want seconds such as 30, or a duration such as 30s", s)
@@ -224,6 +229,9 @@ func parseName(s string) (rota.Name, error) {
 
 // parseHost reads a domain name that hosts may have: letters, digits, hyphens and underscores, and * as a whole first label.
 func parseHost(s string) (rota.Name, error) {
+	if err := notAHostName(s); err != nil {
+		return "", err
+	}
 	n, err := parseName(s)
 	if err != nil {
 		return "", err
@@ -284,7 +292,7 @@ func parseAddress(s string) (a netip.Addr, doubt string, err error) {
 
 // addressList writes addresses that stand in one text as a list of YAML. It returns "" when the text holds anything else.
 func addressList(s string) string {
-	words := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	words := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) })
 	for i, w := range words {
 		if _, err := netip.ParseAddr(w); err != nil {
 			return ""
@@ -309,6 +317,12 @@ func addressError(s string) error {
 	}
 	if list := addressList(s); strings.Contains(list, ",") {
 		return fmt.Errorf("%q is more than one address: write %s", s, list)
+	}
+	if first, _, more := strings.Cut(s, " "); more && addressList(first) != "" {
+		return fmt.Errorf("%q has text after the address: write options as {address: %s, priority: 2}, and comments after #", s, first)
+	}
+	if err := notAHostName(s); err != nil {
+		return err
 	}
 	if ap, err := netip.ParseAddrPort(s); err == nil {
 		return fmt.Errorf("%s has a port: write the address %s here and the port in the check", s, ap.Addr())
@@ -375,6 +389,9 @@ func parseEndpointHost(s string) (rota.Name, error) {
 
 // parseListen reads host:port to listen on; no host is every address, port 0 any free port.
 func parseListen(s string) (string, error) {
+	if hint := listenHint(s); hint != "" {
+		return "", fmt.Errorf("%q is nothing to listen on: %s", s, hint)
+	}
 	host, port, err := splitHostPort(s)
 	if err != nil || port == "" {
 		return "", fmt.Errorf("%q is nothing to listen on: want ADDRESS:PORT, [IPv6]:PORT or :PORT", s)

@@ -39,6 +39,9 @@ func (b *builder) services(names []rota.Name, base rota.Service) {
 			return
 		}
 		b.places[name] = e.at
+		if warning, hint := relativeName(e.key); warning != "" && !b.zones[name] {
+			b.warn(e.at, hint, "service %s", warning)
+		}
 		v := b.service(name, e, base, names, true)
 		if err := edit.Set(&v); err != nil {
 			b.fail(e.at, "", "%v", err)
@@ -140,6 +143,9 @@ func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []ro
 				continue
 			}
 			names[ep.Name] = en.at
+			if warning, hint := almostAddress(ep.Name.Short()); warning != "" {
+				b.warn(en.at, hint, "%s: %s", what, warning)
+			}
 			b.hosts = append(b.hosts, endpointHost{service: name, host: ep.Name, at: en.at})
 			v.ByName = append(v.ByName, ep)
 		} else if ok {
@@ -219,7 +225,11 @@ func (b *builder) publish(v *rota.Service, e entry, zones []rota.Name, named boo
 		case inside:
 			v.Publish, v.Zone = []string{rota.Embedded}, zone
 		case len(zones) > 0:
-			b.fail(e.at, "write publish: NAME, or add the zone to dns.zones", "service %q is in no zone under dns.zones (%s), and publish names nobody",
+			hint := "write publish: NAME, or add the zone to dns.zones"
+			if v.Name.Parent() == "." {
+				hint = "write the full name, such as " + v.Name.String() + zones[0].Short()
+			}
+			b.fail(e.at, hint, "service %q is in no zone under dns.zones (%s), and publish names nobody",
 				v.Name.Short(), zoneList(zones))
 		default:
 			b.fail(e.at, "write publish: NAME, or add dns: with its zone", "service %q is published by nobody", v.Name.Short())

@@ -105,6 +105,7 @@ type scalar struct {
 	want       string // in messages: want …
 	parse      func(string) error
 	parseCheck func(*checkFormat, string) error // instead of parse, for URLs of checks
+	doubt      doubt                            // nil: none
 	json       string                           // JSON type: string, integer, number or boolean
 	pattern    string                           // for strings in the schema
 	words      []string
@@ -179,17 +180,11 @@ func (x *examiner) wrongKind(s shape, n *node, what string) {
 	if n.bad {
 		return
 	}
-	hint := ""
-	if _, isList := s.(list); isList {
-		if addresses := addressList(n.text); addresses != "" {
-			hint = "write " + addresses
-		}
-	}
 	if n.kind == isNull {
 		x.refuse(n, "remove the key or give it one; lines that belong to it must be indented more than it", "%s has no value", what)
 		return
 	}
-	x.refuse(n, hint, "%s is %s: want %s", what, n.kind, wants(s))
+	x.refuse(n, kindHint(s, n), "%s is %s: want %s", what, n.kind, wants(s))
 }
 
 func (e either) check(x *examiner, n *node, what string) {
@@ -299,6 +294,11 @@ func (s scalar) check(x *examiner, n *node, what string) {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
 	}
+	if s.doubt != nil && !n.bad {
+		if warning, hint := s.doubt(n.text); warning != "" {
+			x.l.warn(n.at, hint, "%s: %s", what, warning)
+		}
+	}
 }
 
 // short bounds what of a value is repeated in a message.
@@ -364,22 +364,6 @@ func (s object) check(x *examiner, n *node, what string) {
 	checkFields(x, n, s.fields, what)
 }
 
-// otherWords are what other programs call keys that rota has, in lower case and without hyphens and underscores.
-var otherWords = map[string][]string{
-	"healthcheck": {"check", "checks"}, "healthchecks": {"checks"}, "health": {"check", "checks"}, "probe": {"check", "checks"}, "monitor": {"check"},
-	"backends": {"endpoints"}, "servers": {"endpoints"}, "targets": {"endpoints"}, "hosts": {"endpoints"}, "addresses": {"endpoints"}, "ips": {"endpoints"},
-}
-
-// otherWord returns the one of keys that other programs call by the word key, or "".
-func otherWord(key string, keys []string) string {
-	for _, w := range otherWords[strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(key))] {
-		if slices.Contains(keys, w) {
-			return w
-		}
-	}
-	return ""
-}
-
 func checkFields(x *examiner, n *node, fields []field, what string) {
 	var keys []string // that an unknown one may have been meant as
 	for _, e := range n.keys {
@@ -391,11 +375,7 @@ func checkFields(x *examiner, n *node, fields []field, what string) {
 			if keys == nil {
 				keys = missingKeys(n, fields)
 			}
-			hint := didYouMean(e.key, keys)
-			if w := otherWord(e.key, keys); hint == "" && w != "" {
-				hint = "write " + w
-			}
-			x.l.fail(e.at, hint, "unknown key %q in %s", short(e.key), what)
+			x.l.fail(e.at, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.key), what)
 			if j := slices.IndexFunc(fields, func(f field) bool { return f.key == closest(e.key, keys) }); j >= 0 && isSecret(fields[j].shape) {
 				x.hush(e.value)
 			}

@@ -99,7 +99,7 @@ var zoneKeys = []field{
 	},
 	{
 		key: "records", doc: "Static records in zone file form, or {file: PATH}.",
-		shape: either{long, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
+		shape: either{scalar{want: "a text in zone file form", json: "string", parse: notAFileName}, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
 		bind: by(func(s *scope, n *node, z *zone) { s.b.staticRecords(z, n) }, func(z *zone) any {
 			text := z.apexText() + z.RecordText()
 			if text == "" {
@@ -127,7 +127,7 @@ var soaKeys = []field{
 	{key: "mname", doc: "Primary name server. Default: the first of ns.", shape: host, bind: to(func(z *Zone) any { return &z.MName })},
 	{
 		key: "rname", doc: "Mailbox of who is responsible, as a name. Default: hostmaster under the zone.",
-		shape: scalar{want: "a mailbox", json: "string", parse: parsed(parseMailbox)},
+		shape: scalar{want: "a mailbox", json: "string", parse: parsed(parseMailbox), doubt: relativeName},
 		bind:  by(func(_ *scope, n *node, z *Zone) { z.RName, _ = parseMailbox(n.text) }, func(z *Zone) any { return z.RName }),
 	},
 	{key: "refresh", doc: "Default: 2h.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Refresh })},

@@ -1,0 +1,112 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// People write values as zone files, shells and other programs take them. A value that is valid here too, but with another meaning, gets a warning. For
+// one that is not valid, the error says what to write.
+
+// doubt judges a valid value. It returns a warning and its hint, or empty texts.
+type doubt func(text string) (warning, hint string)
+
+// relativeName doubts a name of one label without a last dot, to which a zone file would add the zone.
+func relativeName(s string) (warning, hint string) {
+	if strings.ContainsAny(s, ".@") || s == "localhost" {
+		return "", ""
+	}
+	return fmt.Sprintf("%q is taken as a top-level domain: rota adds no zone to it", s), fmt.Sprintf("write the full name, such as %s.example.org, or %q if that is meant", s, s+".")
+}
+
+var (
+	shellVariable   = regexp.MustCompile(`^\$(\(\w+\)|[A-Z_][A-Z0-9_]*)(/|$)`)
+	secretReference = regexp.MustCompile(`^(file|env|credential):`)
+	fileName        = regexp.MustCompile(`^[\w./-]*[./][\w-]+$`)
+	mistypedAddress = regexp.MustCompile(`^(\d+\.){3}[\dxX][^.]*$`)
+)
+
+// unexpanded doubts a text whose beginning a shell would replace. It does not repeat the text, which may be a secret.
+func unexpanded(s string) (warning, hint string) {
+	switch {
+	case strings.HasPrefix(s, "~/"):
+		return "~ is not replaced by the home directory", "write the full path"
+	case shellVariable.MatchString(s):
+		return "a variable without braces is not replaced", `write "${NAME}"`
+	}
+	return "", ""
+}
+
+// literalSecret doubts a secret that looks like a reference to one.
+func literalSecret(s string) (warning, hint string) {
+	if m := secretReference.FindStringSubmatch(s); m != nil {
+		return "this text is taken as the secret itself", "write {" + m[1] + ": …} with braces and a space"
+	}
+	return unexpanded(s)
+}
+
+// almostAddress doubts the host name of an endpoint that is probably a range of addresses, or an address with a typing error.
+func almostAddress(s string) (warning, hint string) {
+	if !mistypedAddress.MatchString(s) {
+		return "", ""
+	}
+	return fmt.Sprintf("%q is no address, so it is looked up as a host name", s), "write each address in full"
+}
+
+// notAHostName explains what people write instead of a host name. It returns nil for any other text.
+func notAHostName(s string) error {
+	switch {
+	case s == "@":
+		return fmt.Errorf("%q means the zone only in a zone file: write the zone's name", s)
+	case strings.Contains(s, "://"):
+		return fmt.Errorf("%q is a URL: write only the host name", short(mask(s)))
+	case strings.HasPrefix(s, "$"):
+		return fmt.Errorf(`%q is not replaced: a variable is written "${NAME}", and only in values, not in keys`, short(s))
+	}
+	return nil
+}
+
+// notAFileName refuses the name of a zone file where its text belongs.
+func notAFileName(s string) error {
+	if fileName.MatchString(s) {
+		return fmt.Errorf("%q is no record: for a zone file, write {file: %[1]s}", short(s))
+	}
+	return nil
+}
+
+// listenHint says what to write for an address to listen on as other servers write it: 53, *:53, 192.0.2.1@53. It returns "" for any other text.
+func listenHint(s string) string {
+	host, port := "", strings.TrimPrefix(s, "*:")
+	if h, p, ok := strings.Cut(s, "@"); ok {
+		host, port = h, p
+	}
+	if !isInteger(port) {
+		return ""
+	}
+	return fmt.Sprintf("write %q", joinHostPort(host, port))
+}
+
+// kindHint says how to write a value that has the wrong kind for a shape, or returns "".
+func kindHint(s shape, n *node) string {
+	switch s.(type) {
+	case list:
+		if addresses := addressList(n.text); addresses != "" {
+			return "write " + addresses
+		}
+		if n.kind == isMap || strings.HasPrefix(n.text, "-") {
+			return "begin each entry with a hyphen and a space"
+		}
+	case dict:
+		if n.kind == isList {
+			return "write each entry as NAME: …, without a hyphen before it"
+		}
+	case inlineCheck:
+		return "a list of checks belongs directly under checks"
+	default:
+		if accepts(s, isScalar) && n.kind == isMap && len(n.keys) == 0 {
+			return `{} needs quotes: "{}"`
+		}
+	}
+	return ""
+}

@@ -1,0 +1,68 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestHabitsThatAreErrors(t *testing.T) {
+	for in, want := range map[string]string{
+		with("endpoints: [${WEB}]"):      `4:17: this value needs quotes, because { has a meaning in YAML (write it like "${NAME}")`,
+		"dns:\n  listen: [::1]:53":       `2:11: this value needs quotes, because [`,
+		"dns:\n  listen: [[::1]:53]":     `2:12: this value needs quotes, because [`,
+		"services:\n  *.example.org: {}": `2:3: this value needs quotes, because *`,
+		"services:\n  @: {}":             `2:3: this value needs quotes, because @`,
+		"services: *typo":                "unknown anchor",
+		with("endpoints: [2001:db8::]"):  `needs quotes: "2001:db8::"`,
+		with("endpoints: [{{ web }}]"):   "template",
+		with("endpoints: []\nttl = 30"):  "5:5: this line has no key",
+
+		"services: {'@': {}}":                      "write the zone's name",
+		"services: {'https://a.test': {}}":         "is a URL",
+		with("endpoints: [$WEB]"):                  `a variable is written "${NAME}"`,
+		with("endpoints: ['${WEB:-a}']"):           "without a default",
+		with("endpoints: [192.0.2.1; 192.0.2.2;]"): "write [192.0.2.1, 192.0.2.2]",
+		with("endpoints: [192.0.2.1 backup]"):      "{address: 192.0.2.1, ",
+		with("ttl: 1H"):                            "write 1h",
+		with("timeout: 2000"):                      "2000ms",
+		"api: {listen: '*:80'}":                    `write ":80"`,
+		"api: {listen: '::1@80'}":                  `write "[::1]:80"`,
+		"services: [{name: a}]":                    "without a hyphen",
+		"dns: {zones: {a.test: {records: db.a}}}":  "write {file: db.a}",
+		"notify: {type: slack}":                    "with a hyphen",
+
+		"ttl: 30":                                "(it belongs under defaults or discover)",
+		"a.test: {endpoints: [192.0.2.1]}":       "directly under services",
+		with("on_all_down: all"):                 "(it belongs under safety)",
+		with("dry_run: true"):                    "(it belongs under publish.NAME)",
+		with("notify: []"):                       "(it belongs at the top level)",
+		with("check: {type: tcp, method: GET}"):  "of type http/https",
+		with("check: {type: tcp, inter: 2s}"):    "(write interval)",
+		with("endpoints: [{address:192.0.2.1}]"): "a space after address",
+		with("policy: {nonsense: 1}"):            "(want pick, answers, slow_start, families, failback or expect_up)",
+	} {
+		if got := said(problems(t, in)); !strings.Contains(got, want) {
+			t.Errorf("%s: got\n%swant %s", in, got, want)
+		}
+	}
+}
+
+func TestHabitsThatAreValid(t *testing.T) {
+	const checked = "check: tcp://{}:80\nendpoints: "
+	for in, want := range map[string]string{
+		"dns: {zones: {a.test: {ns: [ns1]}}}": `"ns1" is taken as a top-level domain`,
+		"dns: {zones: {lan: {ns: [ns1., localhost]}}}\nservices: {lan: {endpoints: [web1], check: 'tcp://{}:80'}}": "",
+		"dns: {zones: {a.test: {ns: [b.test], soa: {rname: root}}}}":                                               `"root" is taken`,
+		"services: {www: {endpoints: [192.0.2.1], publish: 'rfc2136://192.0.2.53'}}":                               `"www" is taken`,
+		with(checked + "[192.0.2.1]\nsafety: {on_all_down: fallback, fallback: {cname: sorry}}"):                   `"sorry" is taken`,
+		with(checked + "[192.0.2.1-5]"):                                          "looked up as a host name",
+		with(checked + "[192.0.2.1, 192.0.2.1.example.net]"):                     "",
+		"node: {data_dir: ~/rota}":                                               "~ is not replaced",
+		"node: {data_dir: $HOME/rota}":                                           "without braces",
+		"notify: [{type: webhook, url: 'https://a.test', token: 'file:/token'}]": "taken as the secret itself",
+	} {
+		if got := said(parse(t, in).Warnings); want == "" && got != "" || !strings.Contains(got, want) {
+			t.Errorf("%s: got\n%swant %s", in, got, want)
+		}
+	}
+}

@@ -1,0 +1,170 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// yamlError notes what the parser found.
+func (l *loader) yamlError(src *source, err error) {
+	var all *yaml.LoadErrors
+	if errors.As(err, &all) && len(all.Errors) > 0 {
+		for _, e := range all.Errors {
+			l.yamlProblem(src, e)
+		}
+		return
+	}
+	var one *yaml.LoadError
+	if errors.As(err, &one) {
+		l.yamlProblem(src, one)
+		return
+	}
+	l.problem(Problem{File: src.name, Message: err.Error()})
+}
+
+func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
+	at := place{src, e.Mark.Line, max(e.Mark.Column, 1), 1}
+	message := e.Message
+	if message == "" {
+		message = e.Error()
+	}
+	message = strings.TrimPrefix(message, "yaml: ")
+	hint := ""
+	line := src.line(at.line)
+	indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
+	value, unquoted, quoteHint := needsQuotes(at)
+	switch {
+	case at.line == 0:
+		at.src = nil
+		if strings.Contains(message, "found multiple") {
+			message, hint = "holds several documents, and a configuration is one", "remove the line --- between them"
+		}
+	case strings.Contains(indent, "\t"):
+		message, hint = "a tab indents this line", "YAML wants spaces"
+		at.column, at.width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
+	case bareURL(line, at.column):
+		message, hint, at.width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
+	case urlWithoutScheme(line, at.column) != "":
+		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", urlWithoutScheme(line, at.column))
+		at.column, at.width = at.column-2, 2
+	case strings.HasSuffix(message, "did not find expected key") && strings.HasSuffix(e.ContextMsg, "block mapping") && at.column == utf8.RuneCountInString(indent)+1:
+		message, hint = "this line is not indented like the lines above it", "all keys of one map begin in the same column"
+	case strings.HasSuffix(message, "could not find expected ':'") && joinedKey(src.line(e.ContextMark.Line)) != "":
+		at.line = e.ContextMark.Line
+		key := joinedKey(src.line(at.line))
+		at.column, at.width = strings.Index(src.line(at.line), key)+1, len(key)
+		message = "a blank is missing after " + key // without the value, which may be a secret
+	case strings.HasSuffix(message, "could not find expected ':'") && e.ContextMark.Line > 0:
+		at.line, at.column = e.ContextMark.Line, max(e.ContextMark.Column, 1)
+		message, hint = "this line has no key", cmp.Or(src.falseBlank(at.line, at.line), "write KEY: VALUE; a comment begins with #")
+	case unquoted != "":
+		at, message, hint = value, unquoted, quoteHint
+	case e.ContextMark.Line > 0 && e.ContextMark.Line != at.line:
+		message += fmt.Sprintf(", %s that starts at line %d", strings.TrimPrefix(e.ContextMsg, "while "), e.ContextMark.Line)
+	case e.ContextMsg != "":
+		message += ", " + e.ContextMsg
+	}
+	if hint == "" && at.line > 0 {
+		begin := max(1, at.line-1) // a text without quotes may have begun above
+		if c := e.ContextMark.Line; c > 0 && c < begin {
+			begin = max(c, begin-10)
+		}
+		hint = src.falseBlank(begin, at.line)
+	}
+	p := at.problem(message, hint)
+	p.File = src.name
+	l.problem(p)
+}
+
+// joinedKey returns the key, with its colon, of a line such as publish:bind, which YAML takes for one word. It is empty for other lines.
+func joinedKey(line string) string {
+	key, value, ok := strings.Cut(strings.TrimSpace(line), ":")
+	if !ok || key == "" || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz_") != "" || value == "" || value[0] <= ' ' || value[0] >= utf8.RuneSelf || strings.HasPrefix(value, "//") {
+		return ""
+	}
+	return key + ":"
+}
+
+// bareURL reports whether the {} of a URL without quotes stands at a column.
+func bareURL(line string, column int) bool {
+	r := []rune(line)
+	return column <= len(r) && strings.HasSuffix(string(r[:column-1]), "://") && strings.HasPrefix(string(r[column-1:]), "{}")
+}
+
+// urlWithoutScheme returns the URL that is probably meant when a text such as {}:443 or {}/health, whose {} ends before a column, stands for a check. It is
+// empty when there is none.
+func urlWithoutScheme(line string, column int) string {
+	r := []rune(line)
+	if column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
+		return ""
+	}
+	rest, _, _ := strings.Cut(string(r[column-1:]), " ")
+	port, path, err := portAndPath("https", "{}"+rest)
+	switch {
+	case err != nil:
+		return ""
+	case port != 0 && strings.Trim(path, "/") == "":
+		return "tcp://{}" + rest
+	case webPath(&rota.Check{}, path) != nil:
+		return ""
+	}
+	return "https://{}" + rest
+}
+
+// keyIsNoWord notes a list or map that YAML has taken for a key.
+func (l *loader) keyIsNoWord(at place, key *yaml.Node) {
+	switch value, message, hint := needsQuotes(at); {
+	case key.Kind == yaml.MappingNode:
+		l.fail(at, "if this is a template, fill it in first", "a key is a word, not a map")
+	case message != "":
+		l.fail(value, hint, "%s", message)
+	default:
+		l.fail(at, "", "a key is a word, not a list")
+	}
+}
+
+// bareValue finds what a person takes for one value: text without spaces, with variables, placeholders and IPv6 addresses in it.
+var bareValue = regexp.MustCompile(`(?:\$\{[^}\s]*\}|\{\w*\}|\[[[:xdigit:].]*:[[:xdigit:]:.]*\]|\[\]|[^\s,\[\]{}"'])+`)
+
+// unquotable finds the character in a value that YAML does not take as text, and has an example of such a value.
+var unquotable = []struct {
+	character *regexp.Regexp
+	example   string
+}{
+	{regexp.MustCompile(`\$(\{)`), "${NAME}"},
+	{regexp.MustCompile(`(\{)`), "{}"},
+	{regexp.MustCompile(`(\[)`), "[::1]:53"},
+	{regexp.MustCompile(`^(\*)(?:\W|$)`), "*.example.org"}, // *word is an alias
+	{regexp.MustCompile("^([@%`])"), "@"},
+}
+
+// needsQuotes explains a syntax error inside a value that lacks quotes, and returns the place of the value. The message is empty for other errors. It does not
+// repeat the value, which may be a secret.
+func needsQuotes(at place) (value place, message, hint string) {
+	line := at.src.line(at.line)
+	if len(line) > maxLine {
+		return at, "", ""
+	}
+	for _, span := range bareValue.FindAllStringIndex(line, -1) {
+		before, text := line[:span[0]], strings.TrimSuffix(line[span[0]:span[1]], ":")
+		value = place{at.src, at.line, utf8.RuneCountInString(before) + 1, utf8.RuneCountInString(text)}
+		quoted := strings.Count(before, `"`)%2 == 1 || strings.Count(before, "'")%2 == 1
+		if quoted || at.column < value.column || at.column >= value.column+value.width {
+			continue
+		}
+		for _, u := range unquotable {
+			if m := u.character.FindStringSubmatch(text); m != nil {
+				return value, "this value needs quotes, because " + m[1] + " has a meaning in YAML", fmt.Sprintf("write it like %q", u.example)
+			}
+		}
+	}
+	return at, "", ""
+}
