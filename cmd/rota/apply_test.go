@@ -149,7 +149,7 @@ func TestNoWriteInADryRun(t *testing.T) {
 		here := func(line string) bool {
 			return strings.HasPrefix(line, c.Name()+" ") && strings.Contains(line, "--dry-run")
 		}
-		elsewhere := slices.Contains([]string{"register", "deregister"}, c.Name()) // TestRegisterDirect: they speak to the DNS themselves
+		elsewhere := slices.Contains([]string{"register", "deregister", "init"}, c.Name()) // TestRegisterDirect, TestInitChoices: they speak to the DNS themselves
 		if c.Flags().Lookup("dry-run") != nil && !elsewhere && !slices.ContainsFunc(slices.Collect(maps.Keys(lines)), here) {
 			t.Errorf("rota %s --dry-run is not tried here", c.Name())
 		}

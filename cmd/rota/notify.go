@@ -17,13 +17,12 @@ import (
 
 func (a *app) notifyCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "notify", Short: "Test who is told what is wrong", Args: cobra.NoArgs,
+		Use: "notify", Short: "Test notifications", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return exitcode.Usagef("a command is missing: want test") },
 	}
 	test := &cobra.Command{
 		Use: "test [RECEIVER]", Short: "Send a test message to the receivers of notifications", Args: cobra.MaximumNArgs(1),
-		Long: "Make the running rota send a test message to each receiver under notify in its configuration, or only to the one that is named, and show\n" +
-			"what came of it. In a cluster the node that is asked sends it. Later the leader does, so test every node.",
+		Long: "The running rota sends a test message to each receiver under notify, or to the named one. In a cluster, test every node: each may become the leader.",
 	}
 	test.RunE = withFormat(test, func(cmd *cobra.Command, args []string, f format) error {
 		var out api.List[api.ReceiverTest]
@@ -45,7 +44,7 @@ func (a *app) notifyCommand() *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(out.Items, func(r api.ReceiverTest) bool { return r.Error != "" }) {
-			return errors.New("not every receiver was told")
+			return errors.New("not every receiver was notified")
 		}
 		return nil
 	})

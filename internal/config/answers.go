@@ -80,7 +80,7 @@ func (b *builder) unweighted(v *rota.Service, weights map[tier][]uint32, others 
 	}
 	if together && slices.Contains(v.Publish, rota.Embedded) && v.Policy.Pick != rota.PickRotate {
 		b.warn(at, "write policy: {answers: 1}",
-			"service %q: its endpoints have different weights and stand together in each answer: weights decide only which comes first, and resolvers and clients change the order",
+			"service %q: its endpoints have different weights and are together in each answer: weights decide only which comes first, and resolvers and clients change the order",
 			v.Name.Short())
 	}
 }

@@ -20,7 +20,7 @@ func TestWarnsOfAnswers(t *testing.T) {
 		unequal   = "{address: 192.0.2.1, weight: 9}, {address: 192.0.2.2}"
 		crowded   = "A endpoints, and publisher \"b\" gets 100 of them"
 		unwritten = "which publisher \"b\" cannot write"
-		together  = "stand together in each answer"
+		together  = "are together in each answer"
 	)
 	for _, x := range []struct {
 		name, publish, endpoints, policy string

@@ -24,10 +24,10 @@ func TestBadInput(t *testing.T) {
 		// YAML
 		{"duplicate key", "node: {name: a, name: b}", `1:17: key "name" appears twice in one map: first at line 1`},
 		{"duplicate service", "services: {a.example.org: {endpoints: [192.0.2.1], publish: b}, A.Example.ORG.: {endpoints: [192.0.2.1], publish: b}}\npublish: {b: {type: rfc2136, servers: 192.0.2.53}}", `1:65: service "a.example.org" appears twice`},
-		{"tab", "node:\n\tname: x\n", "2:1: a tab indents this line (YAML wants spaces)"},
+		{"tab", "node:\n\tname: x\n", "2:1: a tab indents this line (YAML needs spaces)"},
 		{"indented too much", with("endpoints: [192.0.2.1]\n ttl: 30"), "5:6: this line is not indented like the lines above it (all keys of one map begin in the same column)"},
 		{"indented too little", with("endpoints: [192.0.2.1]") + "   ttl: 30\n", "5:4: this line is not indented like the lines above it"},
-		{"no blank after a colon", with("endpoints: [192.0.2.1]\npublish:bind\nttl: 30"), "5:5: a blank is missing after publish:"},
+		{"no blank after a colon", with("endpoints: [192.0.2.1]\npublish:bind\nttl: 30"), "5:5: a space is missing after publish:"},
 		{"text after a quote", with("endpoints: [192.0.2.1]\ncheck: \"tcp://{}:443\" x"), "did not find expected key"},
 		{"not indented", "services:\n  a.example.org:\n  endpoints: [192.0.2.1]\n", "lines that belong to it must be indented more than it"},
 		{"bare URL", "services: {a.example.org: {check: tcp://{}:80}}", `1:41: {} is taken for a map (within braces or brackets a URL with {} stands in quotes: "https://{}/health")`},
@@ -96,7 +96,7 @@ func TestBadInput(t *testing.T) {
 		{"with port", with("endpoints: [\"[::1]:80\"]"), "has a port"},
 		{"its own name", with("endpoints: [www.example.org]"), "endpoint www.example.org is a service itself"},
 		{"name of another service", with("endpoints: [192.0.2.1]") + "  a.example.org: {endpoints: [WWW.example.org.]}", "endpoint www.example.org is a service itself"},
-		{"name twice", with("endpoints: [a.example.net, https://A.example.net.:8443/x]"), "endpoint a.example.net stands twice in the list: first at line 4"},
+		{"name twice", with("endpoints: [a.example.net, https://A.example.net.:8443/x]"), "endpoint a.example.net appears twice in the list: first at line 4"},
 		{"wildcard", with("endpoints: ['*.example.net']"), "an endpoint is one host"},
 		{"SRV name", with("endpoints: [_http._tcp.example.net]"), "SRV records, which rota does not look up"},
 		{"localhost", with("endpoints: [localhost]"), "localhost is the machine that looks it up"},
@@ -106,7 +106,7 @@ func TestBadInput(t *testing.T) {
 		{"lookup without service", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: a.example.net}]", "has no service"},
 		{"lookup for a known service", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: a.example.net, service: www.example.org}]", `service "www.example.org" appears twice: first at line 3`},
 		{"lookup of the service", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: a.example.org, service: a.example.org}]", "is a service itself"},
-		{"twins", with("endpoints: [\"2001:db8::1\", \"2001:DB8:0::0:1\"]"), "endpoint 2001:db8::1 stands twice in the list: first at line 4"},
+		{"twins", with("endpoints: [\"2001:db8::1\", \"2001:DB8:0::0:1\"]"), "endpoint 2001:db8::1 appears twice in the list: first at line 4"},
 		// names
 		{"empty name", "services: {\"\": {endpoints: [192.0.2.1]}}", "empty domain name"},
 		{"root", "services: {.: {endpoints: [192.0.2.1]}}", "the root is no name"},
@@ -122,7 +122,7 @@ func TestBadInput(t *testing.T) {
 		{"empty A-label", "services: {xn--.example.org: {endpoints: [192.0.2.1]}}", "empty label"},
 		{"RTL mark", "services: {\"a\\u200f.example.org\": {endpoints: [192.0.2.1]}}", "no valid"},
 		{"outside", "dns: {zones: {example.org: {ns: [a.b]}}}\nservices: {www.evilexample.org: {endpoints: [192.0.2.1]}}", "in no zone under dns.zones (example.org)"},
-		{"nobody", "services: {www.example.org: {endpoints: [192.0.2.1]}}", "is published by nobody"},
+		{"nobody", "services: {www.example.org: {endpoints: [192.0.2.1]}}", "has no publisher"},
 		// keys and references
 		{"unknown key", with("endpoints: [192.0.2.1]\ntll: 30s"), `5:5: unknown key "tll" in service "www.example.org" (did you mean "ttl"?)`},
 		{"unknown check", with("endpoints: [192.0.2.1]\ncheck: wbe") + "checks: {web: {type: http}}", `unknown check "wbe" (did you mean "web"?)`},
@@ -136,7 +136,7 @@ func TestBadInput(t *testing.T) {
 		{"use with wrong key", with("endpoints: [192.0.2.1]\ncheck: {use: a, path: /}") + "checks: {a: {type: tcp, port: 1}}", "a check of type tcp has no path"},
 		{"fixed place", with("endpoints: [192.0.2.1]\ncheck: https://www.example.org/"), "would check the same address for every endpoint: write https://{}"},
 		{"scheme", with("endpoints: [192.0.2.1]\ncheck: htp://{}/"), `did you mean "http"?`},
-		{"no port", with("endpoints: [192.0.2.1]\ncheck: tcp://{}"), "wants a port"},
+		{"no port", with("endpoints: [192.0.2.1]\ncheck: tcp://{}"), "needs a port"},
 		{"userinfo", with("endpoints: [192.0.2.1]\ncheck: http://u:p@{}/"), "no user and password"},
 		{"authorization", "checks: {a: {type: http, header: {Authorization: hush}}}", "write auth:"},
 		{"regexp", "checks: {a: {type: http, body: '('}}", "malformed regular expression"},
@@ -155,7 +155,7 @@ func TestBadInput(t *testing.T) {
 			"maintenance twice", "maintenance:\n- {match: 192.0.2.1, from: 2026-12-01T01:00:00Z, for: 2h}\n- {match: 192.0.2.1, from: 2026-12-08T02:00:00Z, for: 2h}\n" +
 				"- {match: 192.0.2.1, from: 2026-11-24T01:30:00Z, for: 1h, every: week}\n", "4:3: maintenance of 192.0.2.1 overlaps the one at line 2",
 		},
-		{"fallback missing", "safety: {on_all_down: fallback}", "wants fallback: {cname: NAME}"},
+		{"fallback missing", "safety: {on_all_down: fallback}", "needs fallback: {cname: NAME}"},
 		{"fallback to itself", with("endpoints: [192.0.2.1]\nsafety: {on_all_down: fallback, fallback: {cname: WWW.example.org.}}"), `3:3: service "www.example.org" falls back to itself: www.example.org → www.example.org`},
 		{"fallback of all", "safety: {on_all_down: fallback, fallback: {cname: www.example.org}}\n" + with("endpoints: [192.0.2.1]"), "www.example.org → www.example.org"},
 		{"fallback loop", with("endpoints: [192.0.2.1]\nsafety: {on_all_down: fallback, fallback: {cname: b.example.org}}") +
@@ -304,7 +304,7 @@ func TestInclude(t *testing.T) {
 	}{
 		"scalar twice":     {tree{"/etc/rota/conf.d/1.yaml": "services: {a.example.org: {publish: c}}"}, "services.a.example.org.publish is set twice: first at /etc/rota/rota.yaml:2:61"},
 		"kinds differ":     {tree{"/etc/rota/conf.d/1.yaml": "services: [a]"}, "services is a list here and a map at /etc/rota/rota.yaml:2:11"},
-		"twice, elsewhere": {tree{"/etc/rota/conf.d/1.yaml": "services: {a.example.org: {endpoints: [192.0.2.1]}}"}, "endpoint 192.0.2.1 stands twice in the list: first at /etc/rota/rota.yaml:2:40"},
+		"twice, elsewhere": {tree{"/etc/rota/conf.d/1.yaml": "services: {a.example.org: {endpoints: [192.0.2.1]}}"}, "endpoint 192.0.2.1 appears twice in the list: first at /etc/rota/rota.yaml:2:40"},
 		"loop":             {tree{"/etc/rota/conf.d/1.yaml": "include: ../conf.d/1.yaml"}, "includes itself"},
 		"twice":            {tree{"/etc/rota/conf.d/1.yaml": "include: 2.yaml", "/etc/rota/conf.d/2.yaml": "node: {name: a}"}, "is included twice"},
 		"missing":          {tree{"/etc/rota/conf.d/1.yaml": "include: nope.yaml"}, "no such file"},

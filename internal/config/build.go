@@ -429,7 +429,7 @@ func (b *builder) secret(n *node) (Secret, bool) {
 		return rota.NewSecret(value, "env:"+n.whole), ok
 	}
 	if n.kind == isScalar {
-		b.warn(n.at, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret stands in the configuration itself")
+		b.warn(n.at, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret is written in the configuration itself")
 		return rota.NewSecret(n.text, ""), true
 	}
 	form, v := b.form(n)
@@ -448,7 +448,7 @@ func (b *builder) form(n *node) (string, *node) {
 		}
 	}
 	if len(given) != 1 {
-		b.fail(n.at, "", "a secret wants one of {file: PATH}, {env: NAME} and {credential: NAME}")
+		b.fail(n.at, "", "a secret needs one of {file: PATH}, {env: NAME} and {credential: NAME}")
 		return "", nil
 	}
 	return given[0], n.get(given[0])
@@ -552,7 +552,7 @@ func (b *builder) safety(n *node, base rota.Safety) rota.Safety {
 	}
 	switch {
 	case s.OnAllDown == rota.OnAllDownFallback && s.Fallback == "" && !n.has("fallback"):
-		b.fail(cmp.Or(n.get("on_all_down"), n).at, "", "on_all_down: fallback wants fallback: {cname: NAME}")
+		b.fail(cmp.Or(n.get("on_all_down"), n).at, "", "on_all_down: fallback needs fallback: {cname: NAME}")
 	case s.OnAllDown != rota.OnAllDownFallback && cname != nil:
 		b.warn(cname.at, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown)
 		s.Fallback = ""

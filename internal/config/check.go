@@ -88,12 +88,12 @@ func (b *builder) auth(n *node) rota.Auth {
 	basic, bearer := n.has("user") || n.has("password"), n.has("bearer")
 	switch {
 	case basic == bearer:
-		b.fail(n.at, "", "auth wants {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}")
+		b.fail(n.at, "", "auth needs {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}")
 		return rota.Auth{}
 	case bearer:
 		return rota.Auth{Secret: b.authSecret(n.get("bearer"))}
 	case !n.has("user") || !n.has("password"):
-		b.fail(n.at, "", "auth wants both user and password")
+		b.fail(n.at, "", "auth needs both user and password")
 		return rota.Auth{}
 	}
 	return rota.Auth{User: textOr(n.get("user"), ""), Secret: b.authSecret(n.get("password"))}
@@ -239,7 +239,7 @@ func (s *scope) judge(at *node, c rota.Check, from []*node) {
 				among = from[:says]
 			}
 			if n := first(among, key); n != nil && n.text != "false" {
-				b.fail(n.at, "leave out one of them", "check %q: %s wants the body of an answer, and body: ignore closes the connection before it", c.Name, key)
+				b.fail(n.at, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.Name, key)
 			}
 		}
 	}
@@ -265,12 +265,12 @@ func (s *scope) judge(at *node, c rota.Check, from []*node) {
 		b.fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
 	}
 	if c.Auth.Secret != "" && slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Authorization") }) {
-		b.fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization say both who asks", c.Name)
+		b.fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.Name)
 	}
 	switch {
 	case c.Auth.Secret == "":
 	case c.Kind == rota.KindGRPC && !secure:
-		b.fail(where("auth"), "write tls: true", "check %q: a gRPC server is told who asks over TLS only", c.Name)
+		b.fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.Name)
 	case !secure:
 		b.warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.Name, credential(c.Auth))
 	case c.Verify == rota.VerifyNone:
@@ -297,7 +297,7 @@ func (b *builder) pair(c rota.Check, from []*node) {
 	}
 	if cert == nil || key == nil {
 		if !anyBad(from, "client_cert") && !anyBad(from, "client_key") {
-			b.fail(cmp.Or(cert, key).at, "", "check %q wants both client_cert and client_key", c.Name)
+			b.fail(cmp.Or(cert, key).at, "", "check %q needs both client_cert and client_key", c.Name)
 		}
 		return
 	}

@@ -21,7 +21,7 @@ var timingKeys = []field{
 		shape: duration(time.Millisecond, time.Hour), bind: to(func(t *rota.Timing) any { return &t.Timeout }),
 	},
 	{
-		key: "fast_interval", doc: "Between probes while a change of mind is pending. Default: 1s, or the interval when that is less.",
+		key: "fast_interval", doc: "Between probes while the state is changing. Default: 1s, or the interval when that is less.",
 		shape: interval, bind: to(func(t *rota.Timing) any { return &t.FastInterval }),
 	},
 	{
@@ -67,7 +67,7 @@ var checkKeys = slices.Concat([]field{
 		only: web, bind: to(func(c *rota.Check) any { return &c.Method }),
 	},
 	{
-		key: "data", doc: "Body of the request, with POST, PUT or PATCH. Its type is said under header.", shape: placed(sent(rota.MaxData)), only: web,
+		key: "data", doc: "Body of the request, with POST, PUT or PATCH. Set its type under header.", shape: placed(sent(rota.MaxData)), only: web,
 		bind: bindSent("data", func(c *rota.Check) (*string, *rota.SecretSource) { return &c.Data, &c.DataFrom }),
 	},
 	{
@@ -170,7 +170,7 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return max(c.MaxBody, 0) }),
 	},
 	{
-		key: "rules", doc: "What the machine's numbers have to keep: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
+		key: "rules", doc: "Limits for the machine's metrics: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
 		shape: rules(), only: exporters,
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Rules = s.b.rules(n) }, func(c *rota.Check) any {
 			m := mapOf()
@@ -186,7 +186,7 @@ var checkKeys = slices.Concat([]field{
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Command = s.b.command(n) }, func(c *rota.Check) any { return c.Command }),
 	},
 	{
-		key: "on_error", doc: "What an exporter, a command or an agent counts as that cannot say how the endpoint is. Default: unknown.",
+		key: "on_error", doc: "State of the endpoint when its exporter, command or agent fails. Default: unknown.",
 		shape: word("unknown", "down"), only: []rota.Kind{rota.KindNodeExporter, rota.KindExec, rota.KindAgentCheck},
 		bind: by(func(_ *scope, n *node, c *rota.Check) {
 			if n.text == rota.Down.String() {
@@ -199,7 +199,7 @@ var checkKeys = slices.Concat([]field{
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.NoPing = !boolOr(n, true) }, func(c *rota.Check) any { return !c.NoPing }),
 	},
 	{
-		key: "service", doc: "Asked of (grpc.health.v1). Default: the server as a whole.", only: []rota.Kind{rota.KindGRPC},
+		key: "service", doc: "Service name (grpc.health.v1). Default: the server as a whole.", only: []rota.Kind{rota.KindGRPC},
 		shape: scalar{want: "the name of a service", json: "string", parse: parseGRPCService}, bind: to(func(c *rota.Check) any { return &c.Service }),
 	},
 	{
@@ -207,7 +207,7 @@ var checkKeys = slices.Concat([]field{
 		bind: to(func(c *rota.Check) any { return &c.TLS }),
 	},
 	{
-		key: "auth", doc: "Who asks. The configuration says where the password or token is, and never what it is.",
+		key: "auth", doc: "Credentials. The password or token must be a reference to a secret.",
 		only: slices.Concat(web, exporters, []rota.Kind{rota.KindGRPC}),
 		shape: object{name: "auth", fields: []field{
 			{key: "user", doc: "Of Basic, with password.", shape: scalar{want: "a user name", json: "string", parse: parseUser}},
@@ -216,14 +216,14 @@ var checkKeys = slices.Concat([]field{
 		}},
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Auth = s.b.auth(n) }, func(c *rota.Check) any { return authNode(c.Auth) }),
 	},
-	{key: "http2", doc: "true: HTTP/2 and nothing less.", shape: boolean, only: web, bind: to(func(c *rota.Check) any { return &c.HTTP2 })},
+	{key: "http2", doc: "true: HTTP/2 is required.", shape: boolean, only: web, bind: to(func(c *rota.Check) any { return &c.HTTP2 })},
 	{
-		key: "drain_header", doc: "Header field of an answer by which an endpoint says that it is about to leave; \"-\": none. Default: Rota-Drain.", only: web,
+		key: "drain_header", doc: "Header field of an answer by which an endpoint announces that it is draining; \"-\": none. Default: Rota-Drain.", only: web,
 		shape: scalar{want: "the name of a header field", json: "string", parse: headerName}, bind: to(func(c *rota.Check) any { return &c.DrainHeader }),
 	},
 	{key: "reuse", doc: "true: one connection serves many probes.", shape: boolean, only: web, bind: to(func(c *rota.Check) any { return &c.Reuse })},
 	{
-		key: "watch", doc: "true: a connection is held between probes, and its end is looked into at once.", shape: boolean,
+		key: "watch", doc: "true: a connection is held between probes, and a probe runs at once when it closes.", shape: boolean,
 		only: slices.Concat(web, []rota.Kind{rota.KindTCP}), bind: to(func(c *rota.Check) any { return &c.Watch }),
 	},
 }, tlsKeys, []field{
@@ -232,11 +232,11 @@ var checkKeys = slices.Concat([]field{
 		only: []rota.Kind{rota.KindICMP, rota.KindTCP}, bind: to(func(c *rota.Check) any { return &c.Count }),
 	},
 	{
-		key: "loss", doc: "A share of lost requests of this much or more is down. Default: only all lost is.", shape: percent, only: []rota.Kind{rota.KindICMP},
+		key: "loss", doc: "Packet loss at which the target is down. Default: 100%.", shape: percent, only: []rota.Kind{rota.KindICMP},
 		bind: to(func(c *rota.Check) any { return &c.Loss }),
 	},
 	{
-		key: "max_age", doc: "What was said longer ago is unknown. Default: 45s.", shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
+		key: "max_age", doc: "An older report counts as unknown. Default: 45s.", shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
 		bind: to(func(c *rota.Check) any { return &c.MaxAge }),
 	},
 })
@@ -248,7 +248,7 @@ var tlsKeys = []field{
 		bind: to(func(c *rota.Check) any { return &c.ServerName }),
 	},
 	{
-		key: "verify", doc: "How the certificate is judged: strict (default), ca (whatever its name) or none.", shape: word("strict", "ca", "none"), when: canUseTLS,
+		key: "verify", doc: "How the certificate is verified: strict (default), ca (whatever its name) or none.", shape: word("strict", "ca", "none"), when: canUseTLS,
 		bind: to(func(c *rota.Check) any { return &c.Verify }),
 	},
 	{key: "cert_days", doc: "Fewer days left than this is down.", shape: integer(0, 3650), when: canUseTLS, bind: to(func(c *rota.Check) any { return &c.CertDays })},

@@ -92,7 +92,7 @@ func webPath(c *rota.Check, path string) error {
 func queryPath(c *rota.Check, path string) error {
 	name := strings.TrimPrefix(path, "/")
 	if name == "" {
-		return fmt.Errorf("a check of type %s wants a name to ask for: %[1]s://{}/NAME", c.Kind)
+		return fmt.Errorf("a check of type %s needs a name to ask for: %[1]s://{}/NAME", c.Kind)
 	}
 	n, err := parseName(name)
 	if strings.ContainsAny(name, "/?#") {
@@ -138,7 +138,7 @@ func (f *checkFormat) parseURL(t string) (rota.Check, error) {
 	case kind.NoPort && port != 0:
 		return c, fmt.Errorf("a check of type %s has no port", scheme)
 	case !kind.NoPort && kind.Port == 0 && port == 0:
-		return c, fmt.Errorf("a check of type %s wants a port: %s://{}:PORT%s", scheme, scheme, after.example)
+		return c, fmt.Errorf("a check of type %s needs a port: %s://{}:PORT%s", scheme, scheme, after.example)
 	case !hasPath:
 		return c, nil
 	}

@@ -60,7 +60,7 @@ func (b *builder) cluster() {
 		case f.key != "lease" && c.Election == Kubernetes:
 			b.fail(v.at, "remove it, or write election: raft", "cluster: %s needs election: raft; replicas under a Lease do not talk to each other", f.key)
 		case f.key != "lease" && c.Election == Singleton:
-			b.fail(v.at, "write election: raft, or remove it", "cluster: %s needs election: raft; a node alone has nobody to talk to", f.key)
+			b.fail(v.at, "write election: raft, or remove it", "cluster: %s needs election: raft; a single node has no peers", f.key)
 		}
 	}
 	switch c.Election {
@@ -79,7 +79,7 @@ func (b *builder) cluster() {
 	tls := n.get("tls")
 	if len(c.Nodes) > 0 && (!n.has("tls") || tls != nil && !says(tls)) {
 		b.fail(n.get("nodes").at, "write tls: {cert: FILE, key: FILE, ca: FILE}, or remove it",
-			"cluster: nodes says who stands in certificates of cluster.tls, and there is no cluster.tls; rota's own certificates say it themselves")
+			"cluster: nodes lists the names in certificates of cluster.tls, and there is no cluster.tls; rota's own certificates say it themselves")
 	}
 	switch {
 	case c.CertFile != "":
@@ -226,10 +226,10 @@ func (b *builder) healthagent(n, agents *node) {
 	h := &Healthagent{}
 	b.readMap(healthagentKeys, n, h)
 	if tls := n.get("tls"); tls != nil && !says(tls) {
-		b.fail(tls.at, "", "%s: tls wants cert, key and client_ca", inHealthagent)
+		b.fail(tls.at, "", "%s: tls needs cert, key and client_ca", inHealthagent)
 	}
 	if accept := agents.get("accept"); !agents.has("accept") || accept != nil && !says(accept) {
-		b.fail(n.at, "write accept: [NAME] with the names in the agents' certificates", "%s would let nobody in: accept names no agent", inHealthagent)
+		b.fail(n.at, "write accept: [NAME] with the names in the agents' certificates", "%s would accept no connection: accept names no agent", inHealthagent)
 	}
 	b.c.Healthagent = h
 }
@@ -306,7 +306,7 @@ func (b *builder) certificate(n *node, fields []field, use certificateUse) bool 
 		return false
 	}
 	if slices.ContainsFunc(keys, func(k string) bool { return !n.has(k) }) {
-		b.fail(n.at, "", "%s: tls wants %s and %s", use.what, strings.Join(keys[:len(keys)-1], ", "), keys[len(keys)-1])
+		b.fail(n.at, "", "%s: tls needs %s and %s", use.what, strings.Join(keys[:len(keys)-1], ", "), keys[len(keys)-1])
 		return false
 	}
 	if !b.o.NoSecrets {

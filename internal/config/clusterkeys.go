@@ -33,7 +33,7 @@ var clusterKeys = []field{
 		bind: by(func(s *scope, n *node, c *Cluster) { c.Nodes = s.b.nodes(n) }, func(c *Cluster) any { return c.Nodes }),
 	},
 	{
-		key: "id", doc: "Tells clusters of one CA apart, with tls. Default: rota.", shape: clusterID,
+		key: "id", doc: "Distinguishes clusters of one CA, with tls. Default: rota.", shape: clusterID,
 		bind: by(func(_ *scope, n *node, c *Cluster) { c.ID = n.text }, func(c *Cluster) any {
 			if c.ID == defaultClusterID {
 				return nil
@@ -88,7 +88,7 @@ var vantageKeys = []field{
 	},
 	{key: "of", doc: "nodes (default) or sites: one vote a site.", shape: word("nodes", "sites"), bind: to(func(q *rota.Quorum) any { return &q.Of })},
 	{
-		key: "nodes", doc: "Whether nodes have a voice. Default: true. false: agents only; nodes do not probe then.", shape: boolean, zero: true,
+		key: "nodes", doc: "Whether nodes vote on targets. Default: true. false: agents only; nodes do not probe then.", shape: boolean, zero: true,
 		bind: byHand(func(c *Config) any { return unlessTrue(c.NodesVote) }),
 	},
 	{key: "max_age", doc: "An older report is no vote. Default: 45s.", shape: duration(time.Second, day), bind: to(func(q *rota.Quorum) any { return &q.MaxAge })},
@@ -97,7 +97,7 @@ var vantageKeys = []field{
 		bind: writeOnly(uplinkKeys, func(c *Config) any { return c.Uplink }),
 	},
 	{
-		key: "agents", doc: "Vantages that are no nodes.", shape: object{fields: agentsKeys},
+		key: "agents", doc: "Vantages that are not nodes.", shape: object{fields: agentsKeys},
 		bind: writeOnly(agentsKeys, func(c *Config) any { return c }),
 	},
 }
@@ -131,7 +131,7 @@ var agentsKeys = []field{
 
 var agentKeys = []field{
 	{key: "name", doc: "As in its certificate.", shape: vantageName, must: true, bind: to(func(a *Agent) any { return &a.Name })},
-	{key: "site", doc: "Where it stands. Default: where it says, else its name.", shape: site, bind: to(func(a *Agent) any { return &a.Site })},
+	{key: "site", doc: "Its site. Default: the one that it reports, else its name.", shape: site, bind: to(func(a *Agent) any { return &a.Site })},
 }
 
 var healthagentKeys = []field{

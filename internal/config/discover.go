@@ -17,7 +17,7 @@ const maxDiscover = 100
 // registerKeys are the keys of a template for hosts that register themselves, beside those of its service.
 var registerKeys = []field{
 	{
-		key: "name", doc: "By which hosts name it where there are several. Default: register, register-2, …", shape: scalar{want: "a name", json: "string", parse: checkName},
+		key: "name", doc: "Name by which hosts choose this template. Default: register, register-2, …", shape: scalar{want: "a name", json: "string", parse: checkName},
 		bind: byHand(func(t *rota.RegisterTemplate) any { return t.Name }),
 	},
 	{
@@ -30,7 +30,7 @@ var registerKeys = []field{
 		bind: to(func(t *rota.RegisterTemplate) any { return &t.ServiceName }),
 	},
 	{
-		key: "also", doc: "What a host has of its own.", shape: object{fields: hostRecordKeys},
+		key: "also", doc: "The host's own record.", shape: object{fields: hostRecordKeys},
 		bind: byHand(func(t *rota.RegisterTemplate) any {
 			if t.HostRecord == "" {
 				return nil
@@ -98,7 +98,7 @@ var hostRecordKeys = []field{
 		bind: byHand(func(t *rota.RegisterTemplate) any { return t.HostPublish }),
 	},
 	{
-		key: "ptr", doc: "Zones in which its addresses point back, or auto: wherever its publishers find one.",
+		key: "ptr", doc: "Reverse zones for its PTR records, or auto: wherever its publishers find one.",
 		shape: list{of: either{reverseZone, object{name: "reverse", fields: reverseKeys}}, single: true, least: 1, most: 1000},
 		bind:  byHand(func(t *rota.RegisterTemplate) any { return mapsOf(reverseKeys, t.Reverse) }),
 	},
@@ -303,7 +303,7 @@ func (b *builder) register(n *node, name string, zones []rota.Name, base rota.Se
 		default:
 			e.Publish = slices.DeleteFunc(slices.Clone(t.HostPublish), func(name string) bool { return name == rota.Embedded || !r.reaches(name, e.Zone) })
 			if len(e.Publish) == 0 && len(t.HostPublish) > 0 {
-				b.fail(at, "write {zone: ZONE, publish: NAME}, or add the zone to dns.zones", "%s: nobody publishes pointers in %s", what, cmp.Or(e.Zone.Short(), "zones of others"))
+				b.fail(at, "write {zone: ZONE, publish: NAME}, or add the zone to dns.zones", "%s: no publisher has the PTR records in %s", what, cmp.Or(e.Zone.Short(), "zones of others"))
 			}
 		}
 		t.Reverse = append(t.Reverse, e)
@@ -387,9 +387,9 @@ func (r *registerReader) publish(from, at *node, key string, suffix rota.Name, l
 		case inside:
 			return []string{rota.Embedded}, own
 		case len(r.zones) > 0:
-			r.b.fail(at.at, "write publish: NAME, or add the zone to dns.zones", "%s: names of %s are in no zone under dns.zones (%s), and publish names nobody", r.what, key, zoneList(r.zones))
+			r.b.fail(at.at, "write publish: NAME, or add the zone to dns.zones", "%s: names of %s are in no zone under dns.zones (%s), and no publisher is set", r.what, key, zoneList(r.zones))
 		default:
-			r.b.fail(at.at, "write publish: NAME, or add dns: with its zone", "%s is published by nobody", r.what)
+			r.b.fail(at.at, "write publish: NAME, or add dns: with its zone", "%s has no publisher", r.what)
 		}
 		return nil, zone
 	}

@@ -198,7 +198,7 @@ func elsewhere() shape {
 	return either{
 		secretObject(),
 		scalar{want: "{file: PATH}, {env: NAME} or {credential: NAME}", json: "string", secret: true, parse: func(string) error {
-			return errors.New("a check says where a secret is, and never what it is: want {file: PATH}, {env: NAME} or {credential: NAME}")
+			return errors.New("a check takes only a reference to a secret: want {file: PATH}, {env: NAME} or {credential: NAME}")
 		}},
 	}
 }
@@ -273,7 +273,7 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 		{key: "api", doc: "The HTTP API, the page and the metrics.", shape: object{fields: apiKeys}, bind: writeOnly(apiKeys, func(c *Config) any { return &c.API })},
 		{key: "cluster", doc: "How nodes agree.", shape: object{fields: clusterKeys}, bind: writeOnly(clusterKeys, func(c *Config) any { return &c.Cluster })},
 		{
-			key: "vantage", doc: "Whose word counts, and how much of it is needed.", shape: object{fields: vantageKeys},
+			key: "vantage", doc: "Which vantages vote, and the quorum.", shape: object{fields: vantageKeys},
 			bind: byHand(func(c *Config) any { return mapOf().write(vantageKeys, &c.Spec.Quorum).write(vantageKeys, c) }),
 		},
 		{
@@ -285,7 +285,7 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 			bind: byHand(func(c *Config) any { keys, _ := c.publishNodes(); return keys }),
 		},
 		{
-			key: "publish", doc: "Where records are kept true.",
+			key: "publish", doc: "Publishers: the name servers and providers that rota updates.",
 			shape: dict{what: "publisher", key: publisherName, of: publisherShape(publishers)},
 			bind:  byHand(func(c *Config) any { _, publishers := c.publishNodes(); return publishers }),
 		},
@@ -294,7 +294,7 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 			bind: writeOnly(ownershipKeys, func(c *Config) any { return &c.Ownership }),
 		},
 		{
-			key: "safety", doc: "Bounds of what health may do; services may have their own.",
+			key: "safety", doc: "Limits on what health checks may remove; services may have their own.",
 			shape: object{name: "safety", fields: safetyKeys},
 		},
 		{
@@ -312,7 +312,7 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 				return idle
 			}),
 		},
-		{key: "defaults", doc: "What services and checks have that say nothing.", shape: object{fields: defaultsKeys}},
+		{key: "defaults", doc: "Defaults of services and checks.", shape: object{fields: defaultsKeys}},
 		{
 			key: "services", doc: "Domain names and the endpoints that can answer for them.",
 			shape: servicesShape(), zero: true,
@@ -342,11 +342,11 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 			}),
 		},
 		{
-			key: "maintenance", doc: "Planned absences of endpoints.", shape: list{of: object{name: "maintenance", fields: maintenanceKeys}},
+			key: "maintenance", doc: "Maintenance windows.", shape: list{of: object{name: "maintenance", fields: maintenanceKeys}},
 			bind: byHand(func(c *Config) any { return mapsOf(maintenanceKeys, c.Spec.Maintenance) }),
 		},
 		{
-			key: "notify", doc: "Who is told what is wrong.",
+			key: "notify", doc: "Receivers of notifications.",
 			shape: list{of: variants{name: "notify", tag: "type", kind: "receiver", of: receiverTypes(), common: receiverKeys}, most: MaxReceivers},
 			bind: byHand(func(c *Config) any {
 				var all []*mapping

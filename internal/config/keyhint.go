@@ -95,7 +95,7 @@ func (h home) String() string {
 	case len(h.types) == 0:
 		return "under " + path
 	default:
-		return "under " + path + " of type " + strings.Join(h.types, "/")
+		return "under " + strings.TrimSuffix(path, ".NAME") + " of type " + strings.Join(h.types, "/")
 	}
 }
 

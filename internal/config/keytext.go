@@ -320,7 +320,7 @@ func (l *keyLexer) block(name string) (keyText, error) {
 		case clause.is("secret"):
 			to = &k.secret
 		default:
-			return k, errors.New("in which something else stands than algorithm and secret")
+			return k, errors.New("with something other than algorithm and secret")
 		}
 		l.inSecret = to == &k.secret
 		value := l.next()

@@ -49,7 +49,7 @@ var keyTexts = []struct {
 	{"a semicolon is missing before }", "key d { algorithm hmac-sha512; secret \"YQ==\" };", "", false, "the semicolon after secret is missing"},
 	{"two secrets", "key d { algorithm hmac-sha512; secret \"YQ==\"; secret \"Yg==\"; };", "", false, "secret appears twice"},
 	{"no value", "key d { algorithm; secret \"YQ==\"; };", "", false, "algorithm has no value"},
-	{"another word", "key d { algorithm hmac-sha512; secrte \"YQ==\"; };", "", false, "something else stands than algorithm and secret"},
+	{"another word", "key d { algorithm hmac-sha512; secrte \"YQ==\"; };", "", false, "something other than algorithm and secret"},
 	{"cut off", "key d { algorithm hmac-sha512; secret \"YQ==\";", "", false, "closing brace } is missing"},
 	{"an open comment", "key d { algorithm hmac-sha512; /* secret \"YQ==\"; };", "", false, "comment /* without its end */"},
 	{"a key of DNSSEC", "example.org. IN DNSKEY 257 3 13 YQ==", "", false, "signs a zone (DNSSEC)"},

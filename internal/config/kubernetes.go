@@ -313,7 +313,7 @@ func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.
 	b.publishersOf(n, what, &k)
 	b.checkSharedSettings(n, what, &k)
 	if len(k.Service.Publish) == 0 && len(k.Names)+len(k.Hostnames) > 0 || slices.Equal(k.Service.Publish, []string{rota.Embedded}) && len(k.Names) > 0 && !own {
-		b.warn(n.at, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names are published by nobody", what)
+		b.warn(n.at, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names have no publisher", what)
 	}
 	return k
 }

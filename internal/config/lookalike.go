@@ -61,7 +61,7 @@ func (s *source) falseBlank(from, to int) string {
 		for _, r := range line {
 			column++
 			if name := rota.FalseBlank(r); name != "" {
-				return fmt.Sprintf("line %d, column %d holds a %s, U+%04X: write an ordinary blank or nothing there", n, column, name, r)
+				return fmt.Sprintf("line %d, column %d holds a %s, U+%04X: write an ordinary space or nothing there", n, column, name, r)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (l *loader) warnOfLookalikes(at place, text string, quoted bool) {
 	switch i := strings.IndexFunc(text, func(r rune) bool { return rota.FalseBlank(r) != "" }); {
 	case i >= 0:
 		r, _ := utf8.DecodeRuneInString(text[i:])
-		l.warn(at, "write an ordinary blank or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(r), r)
+		l.warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(r), r)
 	case !quoted && inQuotes(text):
 		r, _ := utf8.DecodeRuneInString(text)
 		l.warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", r)

@@ -10,7 +10,7 @@ import (
 // nodeKeys are the keys of this process. Like the other tables of this file, a new key is a row here and a field of the struct that it is bound to.
 var nodeKeys = []field{
 	{key: "name", doc: "Default: the host name.", shape: required, bind: to(func(n *Node) any { return &n.Name })},
-	{key: "site", doc: "Where this vantage stands. Default: the name.", shape: required, bind: to(func(n *Node) any { return &n.Site })},
+	{key: "site", doc: "Site of this node. Default: the name.", shape: required, bind: to(func(n *Node) any { return &n.Site })},
 	{
 		key: "data_dir", doc: "Default: $STATE_DIRECTORY, else rota-data.", shape: pathname,
 		bind: toPath(func(n *Node) *string { return &n.DataDir }),
@@ -117,7 +117,7 @@ var apiTLSKeys = certificateKeys(func(a *API) *string { return &a.CertFile }, fu
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "Who may look without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name; none. Default: local on a loopback address, none elsewhere.",
+		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name; none. Default: local on a loopback address, none elsewhere.",
 		shape: word("none", "local", "read"),
 		bind: by(func(_ *scope, n *node, a *API) {
 			a.AnonymousRead, a.AnonymousLocal = n.text == "read", n.text == "local"

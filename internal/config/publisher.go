@@ -82,7 +82,7 @@ func DefaultProof() Proof { return Proof{Within: 2 * time.Minute, Every: 5 * tim
 func (b *builder) proof(n *node, p *publisher) {
 	switch {
 	case p.kind.Unseen && n.kind == isMap:
-		b.fail(n.at, "remove it", "publisher %q: no name server answers what a publisher of type %s keeps: there is nothing to prove", p.Name, p.Type)
+		b.fail(n.at, "remove it", "publisher %q: no name server answers what a publisher of type %s keeps: there can be no propagation check", p.Name, p.Type)
 	case n.kind == isMap:
 		b.readMap(proofKeys, n, p)
 	default: // off
@@ -98,7 +98,7 @@ func (b *builder) proofServers(n *node, p *publisher, what string) []string {
 	}
 	for _, s := range at {
 		if what == "server" && s.text == "auto" {
-			b.fail(s.at, "", "publisher %q: proof: auto stands alone or not at all", p.Name)
+			b.fail(s.at, "", "publisher %q: proof: auto cannot be combined with other values", p.Name)
 		}
 	}
 	return b.addresses(at, fmt.Sprintf("publisher %q: proof: %s", p.Name, what))
@@ -178,7 +178,7 @@ func (r *publisherReader) proxy() Secret {
 // zones reads the names of the zones that a publisher keeps.
 func (r *publisherReader) zones() {
 	if r.n.has("zone") && r.n.has("zones") {
-		r.fail(r.n.get("zone").placeOr(r.e.at), "", "both zone and zones say which")
+		r.fail(r.n.get("zone").placeOr(r.e.at), "", "zone and zones are both set: remove one")
 	}
 	given := append(elements(r.n.get("zones")), elements(r.n.get("zone"))...)
 	for _, z := range given {
@@ -186,7 +186,7 @@ func (r *publisherReader) zones() {
 		switch {
 		case err != nil: // refused before
 		case z.text == "auto" && len(given) > 1:
-			r.fail(z.at, "", "zones: auto stands alone or not at all")
+			r.fail(z.at, "", "zones: auto cannot be combined with other values")
 		case z.text == "auto":
 		case slices.Contains(r.p.Zones, name):
 			r.fail(z.at, "", "zone %s appears twice", name.Short())
@@ -201,7 +201,7 @@ func (r *publisherReader) zones() {
 func (r *publisherReader) keys() []Key {
 	single, several := r.n.get("key"), r.n.get("keys")
 	if r.n.has("key") && r.n.has("keys") {
-		r.fail(single.placeOr(several.placeOr(r.e.at)), "", "both key and keys say what signs")
+		r.fail(single.placeOr(several.placeOr(r.e.at)), "", "key and keys are both set: remove one")
 	}
 	if !r.n.has("key") && !r.n.has("keys") {
 		r.b.warn(r.e.at, "add key: NAME and the key under keys", "publisher %q sends its updates unsigned", r.p.Name)
@@ -233,14 +233,14 @@ func (r *publisherReader) url(def string, encrypted bool) string {
 	insecure := r.bool("insecure")
 	switch {
 	case u.Scheme == "https" && insecure:
-		r.b.warn(r.n.get("insecure").at, "remove insecure", "publisher %q: insecure says nothing of an https URL", r.p.Name)
+		r.b.warn(r.n.get("insecure").at, "remove insecure", "publisher %q: insecure has no effect with an https URL", r.p.Name)
 	case u.Scheme == "https" || onLoopback(u.Hostname()):
 	case insecure:
-		r.b.warn(n.at, "use https", "publisher %q: what it says, secrets included, crosses the network in the clear", r.p.Name)
+		r.b.warn(n.at, "use https", "publisher %q: its requests, secrets included, cross the network in the clear", r.p.Name)
 	case encrypted:
-		r.fail(n.at, "use https", "what it says crosses the network in the clear, and what it is told could be anybody's")
+		r.fail(n.at, "use https", "its requests cross the network in the clear, and the answers could be forged")
 	default:
-		r.fail(n.at, "use https, or write insecure: true", "what it says, secrets included, would cross the network in the clear")
+		r.fail(n.at, "use https, or write insecure: true", "its requests, secrets included, would cross the network in the clear")
 	}
 	if u.RawQuery != "" || strings.HasSuffix(n.text, "?") {
 		r.fail(n.at, "", "url has a query: want scheme, host and path")

@@ -114,7 +114,7 @@ func (k *publisherKeys) api(url *string, proxy *Secret, byDefault string, encryp
 }
 
 func (k *publisherKeys) insecure(url *string) {
-	k.add(field{key: "insecure", doc: "Plain HTTP to another machine is meant. Default: false.", shape: boolean}, func(*node) {}, func(m *mapping) {
+	k.add(field{key: "insecure", doc: "Allow plain HTTP to another machine. Default: false.", shape: boolean}, func(*node) {}, func(m *mapping) {
 		if u, err := neturl.Parse(*url); err == nil && u.Scheme == "http" && !onLoopback(u.Hostname()) {
 			m.set("insecure", true)
 		}

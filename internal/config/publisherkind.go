@@ -42,7 +42,7 @@ var commonPublisherKeys = []field{
 		bind: to(func(p *publisher) any { return &p.MinGap }),
 	},
 	{
-		key: "read_every", doc: "How often a zone that is as it should be is looked at. Default: 1m; 5s for Kubernetes Services; 5m for providers' APIs; 15m for deSEC.", shape: duration(time.Second, day),
+		key: "read_every", doc: "How often a zone that is in sync is read. Default: 1m; 5s for Kubernetes Services; 5m for providers' APIs; 15m for deSEC.", shape: duration(time.Second, day),
 		bind: to(func(p *publisher) any { return &p.ReadEvery }),
 	},
 	{
@@ -50,7 +50,7 @@ var commonPublisherKeys = []field{
 		shape: integer(1, 4000), bind: to(func(p *publisher) any { return &p.MaxRecords }),
 	},
 	{
-		key: "proof", doc: "How it is proven from outside that what was written is answered; off: not at all.",
+		key: "proof", doc: "Propagation check: whether all name servers answer what was written; off: none.",
 		shape: either{word("off"), object{name: "proof", fields: proofKeys}},
 		bind: by(func(s *scope, n *node, p *publisher) { s.b.proof(n, p) }, func(p *publisher) any {
 			if p.Proof.Off {
@@ -79,12 +79,12 @@ var proofKeys = []field{
 		}),
 	},
 	{
-		key: "resolvers", doc: "Asked where the name servers are. Default: the machine's.", shape: list{of: server, single: true, most: maxServers},
+		key: "resolvers", doc: "Resolvers that look up the name servers. Default: the machine's.", shape: list{of: server, single: true, most: maxServers},
 		bind: by(func(s *scope, n *node, p *publisher) { p.Proof.Resolvers = s.b.proofServers(n, p, "resolver") }, func(p *publisher) any { return p.Proof.Resolvers }),
 	},
-	{key: "within", doc: "After this it is an alarm. Default: 2m.", shape: duration(time.Second, day), bind: to(func(p *publisher) any { return &p.Proof.Within })},
+	{key: "within", doc: "A change that has not propagated after this time is a problem. Default: 2m.", shape: duration(time.Second, day), bind: to(func(p *publisher) any { return &p.Proof.Within })},
 	{
-		key: "every", doc: "How often a zone in which nothing changes is looked at. Default: 5m.", shape: duration(10*time.Second, day),
+		key: "every", doc: "How often a zone in which nothing changes is checked. Default: 5m.", shape: duration(10*time.Second, day),
 		bind: to(func(p *publisher) any { return &p.Proof.Every }),
 	},
 }

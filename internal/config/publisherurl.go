@@ -173,6 +173,6 @@ func (b *builder) urlKey(at place, key string, want keyText, weak bool) (*Key, b
 		known = append(known, e.key)
 	}
 	hint := didYouMean(key, known)
-	b.fail(at, hint, "publish URL: key= wants file:PATH, env:NAME, credential:NAME or the name of a key under keys")
+	b.fail(at, hint, "publish URL: key= needs file:PATH, env:NAME, credential:NAME or the name of a key under keys")
 	return nil, false
 }

@@ -16,7 +16,7 @@ func ReadPlace(p rota.SecretSource, o Options) ([]byte, error) {
 	form, name, _ := strings.Cut(string(p), ":")
 	switch {
 	case !slices.Contains([]string{"file", "env", "credential"}, form) || name == "":
-		return nil, fmt.Errorf("%q is no place: want file:PATH, env:NAME or credential:NAME", p)
+		return nil, fmt.Errorf("%q is no reference to a secret: want file:PATH, env:NAME or credential:NAME", p)
 	case form == "file" && !filepath.IsAbs(name):
 		return nil, fmt.Errorf("%s is no absolute path", p)
 	case form == "credential" && name != filepath.Base(name):

@@ -33,9 +33,9 @@ func TestReadPlace(t *testing.T) {
 		}
 	}
 	for p, want := range map[rota.SecretSource]string{
-		"":                                 `"" is no place: want file:PATH, env:NAME or credential:NAME`,
-		"file:":                            `"file:" is no place: want file:PATH, env:NAME or credential:NAME`,
-		"https://x/":                       `"https://x/" is no place: want file:PATH, env:NAME or credential:NAME`,
+		"":                                 `"" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
+		"file:":                            `"file:" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
+		"https://x/":                       `"https://x/" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
 		"file:secret":                      "file:secret is no absolute path",
 		"file:/none/such":                  "file /none/such: no such file",
 		"file:" + rota.SecretSource(dir):   "file " + dir + ": is a directory; name a file, which may hold include: [DIRECTORY/*.yaml]",

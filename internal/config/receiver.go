@@ -118,7 +118,7 @@ var receiverKeys = []field{
 		bind: to(func(r *Receiver) any { return &r.Wait }),
 	},
 	{
-		key: "repeat", doc: "When to tell again what is still wrong. Default: 4h; 0s: never.", shape: orZero(duration(10*time.Minute, 30*day)), zero: true,
+		key: "repeat", doc: "Time after which a notification is repeated while the problem lasts. Default: 4h; 0s: never.", shape: orZero(duration(10*time.Minute, 30*day)), zero: true,
 		bind: to(func(r *Receiver) any { return &r.Repeat }),
 	},
 }

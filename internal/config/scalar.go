@@ -265,7 +265,7 @@ func parseAddress(s string) (a netip.Addr, doubt string, err error) {
 	b4 := a.As16()
 	switch {
 	case a.Is4In6():
-		return a, "", fmt.Errorf("%s is an IPv4 address in IPv6 clothes: write %s", s, a.Unmap())
+		return a, "", fmt.Errorf("%s is an IPv4 address mapped to IPv6: write %s", s, a.Unmap())
 	case strings.HasPrefix(a.Zone(), "25"):
 		return a, "", fmt.Errorf("%s: the %% before a zone is not encoded here: write %%%s", s, a.Zone()[2:])
 	case a.Zone() != "" && !a.IsLinkLocalUnicast():
@@ -339,7 +339,7 @@ func addressError(s string) error {
 	digits := strings.Trim(s, "0123456789.") == "" && s != ""
 	switch {
 	case strings.HasPrefix(s, "[") && strings.HasSuffix(s, "]"):
-		return fmt.Errorf("%s: an address stands here without brackets", s)
+		return fmt.Errorf("%s: write the address without brackets", s)
 	case digits && len(parts) == 4:
 		for _, p := range parts {
 			if len(p) > 1 && p[0] == '0' {
@@ -511,7 +511,7 @@ func splitHostPort(s string) (host, port string, err error) {
 	}
 	host, port, _ = strings.Cut(s, ":")
 	if strings.Contains(port, ":") {
-		return "", "", errors.New("an IPv6 address wants brackets before a port")
+		return "", "", errors.New("an IPv6 address needs brackets before a port")
 	}
 	return host, port, nil
 }

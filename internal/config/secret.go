@@ -15,7 +15,7 @@ const hidden = rota.Hidden
 type Secret = rota.Secret
 
 // errHidden refuses text in which a secret was hidden: it would be taken for the secret.
-var errHidden = errors.New("has " + hidden + ", which is written where a secret was hidden: write {file: PATH}, {env: NAME} or {credential: NAME} in its place")
+var errHidden = errors.New("has " + hidden + ", which is written where a secret was hidden: write {file: PATH}, {env: NAME} or {credential: NAME} instead")
 
 // headerTokenProblem says why a token cannot be sent in a header of HTTP, and what to do. It is empty for one that can.
 func headerTokenProblem(token Secret) (problem, hint string) {

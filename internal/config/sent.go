@@ -77,13 +77,13 @@ func (s *scope) plain(at *node, c rota.Check, from []*node) {
 			s.b.fail(n.at, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
 			return
 		case n.secret != "":
-			why = "holds the variable " + n.secret + ", so that its value stands in the state of every node and in backups"
+			why = "holds the variable " + n.secret + ", so that its value is stored in the state of every node and in backups"
 		case secret:
-			why = "looks like a secret, and stands in the state of every node and in backups"
+			why = "looks like a secret, and is stored in the state of every node and in backups"
 		default:
 			return
 		}
-		s.b.warn(n.at, "write {file: PATH}, {env: NAME} or {credential: NAME} in its place", "check %q: %s %s", rota.Hide(c.Name), name, why)
+		s.b.warn(n.at, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
 	}
 	looks := c
 	looks.Data, looks.Send = "", ""

@@ -139,7 +139,7 @@ func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []ro
 	for _, en := range endpoints {
 		if ep, ok := s.endpoint(en); ok && ep.Name != "" {
 			if at, twice := names[ep.Name]; twice {
-				b.fail(en.at, "", "service %q: endpoint %s stands twice in the list: first at %s", name.Short(), ep.Name.Short(), at.as(en.at))
+				b.fail(en.at, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Name.Short(), at.as(en.at))
 				continue
 			}
 			names[ep.Name] = en.at
@@ -150,7 +150,7 @@ func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []ro
 			v.ByName = append(v.ByName, ep)
 		} else if ok {
 			if at, twice := seen[ep.Address]; twice {
-				b.fail(en.at, "", "service %q: endpoint %s stands twice in the list: first at %s", name.Short(), ep.Address, at.as(en.at))
+				b.fail(en.at, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Address, at.as(en.at))
 				continue
 			}
 			seen[ep.Address] = en.at
@@ -167,7 +167,7 @@ func (b *builder) service(name rota.Name, e entry, base rota.Service, zones []ro
 	}
 	b.policyFits(&v, n, what)
 	if v.Safety.MinPublished > len(v.Endpoints) && v.Policy.ExpectUp == 0 && len(v.Endpoints) > 0 && len(v.ByName) == 0 {
-		b.warn(n.get("safety").get("min_published").placeOr(e.at), "", "service %q: min_published %d is above its %d endpoints: health is never believed",
+		b.warn(n.get("safety").get("min_published").placeOr(e.at), "", "service %q: min_published %d is above its %d endpoints: it is always in panic",
 			name.Short(), v.Safety.MinPublished, len(v.Endpoints))
 	}
 	b.publish(&v, e, zones, named)
@@ -229,10 +229,10 @@ func (b *builder) publish(v *rota.Service, e entry, zones []rota.Name, named boo
 			if v.Name.Parent() == "." {
 				hint = "write the full name, such as " + v.Name.String() + zones[0].Short()
 			}
-			b.fail(e.at, hint, "service %q is in no zone under dns.zones (%s), and publish names nobody",
+			b.fail(e.at, hint, "service %q is in no zone under dns.zones (%s), and no publisher is set",
 				v.Name.Short(), zoneList(zones))
 		default:
-			b.fail(e.at, "write publish: NAME, or add dns: with its zone", "service %q is published by nobody", v.Name.Short())
+			b.fail(e.at, "write publish: NAME, or add dns: with its zone", "service %q has no publisher", v.Name.Short())
 		}
 		return
 	}
@@ -378,7 +378,7 @@ func (s *scope) endpoint(n *node) (ep rota.Endpoint, ok bool) {
 	said := slices.ContainsFunc(ep.Checks, func(u rota.Use) bool { return u.Check.Kind == rota.KindAgent })
 	switch {
 	case said && ep.Agent == "":
-		s.b.warn(n.at, "write agent: NAME, the name of a token of role agent", "%s: only operators can say how endpoint %s is: it has a check of type agent and names no agent", s.what, ep.Address)
+		s.b.warn(n.at, "write agent: NAME, the name of a token of role agent", "%s: only operators can report the state of endpoint %s: it has a check of type agent and names no agent", s.what, ep.Address)
 	case !said && ep.Agent != "" && !s.refused:
 		s.b.warn(n.get("agent").at, "add {type: agent} to its checks", "%s: agent has no effect: endpoint %s has no check of type agent", s.what, ep.Address)
 	}
@@ -475,7 +475,7 @@ func (s *scope) hostOfURL(n *node) *node {
 		hostport = rest[:i]
 	}
 	if hostport == "{}" || strings.HasPrefix(hostport, "{}:") {
-		s.b.fail(n.at, "{} belongs to check:, where it stands for each endpoint's address", "%s: an endpoint wants an address", s.what)
+		s.b.fail(n.at, "{} belongs to check:, where it stands for each endpoint's address", "%s: an endpoint needs an address", s.what)
 		return nil
 	}
 	// In a URL the % before a zone is written %25 (RFC 6874); many write it as it is.

@@ -14,7 +14,7 @@ import (
 var endpointKeys = []field{
 	{
 		key: "address", doc: "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published.", shape: addressOrHost, must: true,
-		lack: "an endpoint without an address: write address: 192.0.2.10, also where an agent says how it is",
+		lack: "an endpoint without an address: write address: 192.0.2.10, also with a check of type agent",
 		bind: by(func(s *scope, n *node, e *rota.Endpoint) { s.addressOrHost(n, e) }, func(e *rota.Endpoint) any {
 			if e.Address.IsValid() {
 				return e.Address.String()
@@ -24,16 +24,16 @@ var endpointKeys = []field{
 	},
 	{key: "monitor", doc: "Probed instead of the address.", shape: address, bind: bindAddress(func(e *rota.Endpoint) *netip.Addr { return &e.Monitor })},
 	{
-		key: "weight", doc: "Share of the answers in its tier. Default: 1.", shape: integer(0, 65535), zero: true,
+		key: "weight", doc: "Share of the answers within its priority. Default: 1.", shape: integer(0, 65535), zero: true,
 		bind: to(func(e *rota.Endpoint) any { return &e.Weight }),
 	},
 	{key: "priority", doc: "Lower is preferred. Default: 1.", shape: integer(0, 65535), zero: true, bind: to(func(e *rota.Endpoint) any { return &e.Priority })},
-	{key: "site", doc: "Where it stands.", shape: required, bind: to(func(e *rota.Endpoint) any { return &e.Site })},
-	{key: "place", doc: "Where in the world it stands.", shape: required, later: always},
-	{key: "capacity", doc: "What it can bear.", shape: integer(0, math.MaxInt32), later: always},
+	{key: "site", doc: "Its site, such as a data centre.", shape: required, bind: to(func(e *rota.Endpoint) any { return &e.Site })},
+	{key: "place", doc: "Its geographic location.", shape: required, later: always},
+	{key: "capacity", doc: "Its capacity.", shape: integer(0, math.MaxInt32), later: always},
 	{key: "labels", doc: "For matching.", shape: labels, bind: to(func(e *rota.Endpoint) any { return &e.Labels })},
 	{
-		key: "agent", doc: "Name of the token by which the endpoint says of itself how it is, with a check of type agent.", shape: required,
+		key: "agent", doc: "Name of the token by which the endpoint reports its own state, with a check of type agent.", shape: required,
 		bind: to(func(e *rota.Endpoint) any { return &e.Agent }),
 	},
 	{key: "check", doc: "One check, instead of the service's.", shape: inlineCheck{}},
@@ -82,7 +82,7 @@ var configuredKeys = []field{
 		key: "shared", doc: "true: Kubernetes clusters that share this name add their endpoints.", shape: boolean,
 		bind: to(func(v *rota.Service) any { return &v.Shared }),
 	},
-	{key: "records", doc: "Further records kept in step.", later: filled, shape: object{fields: []field{
+	{key: "records", doc: "Further records kept in sync.", later: filled, shape: object{fields: []field{
 		{key: "https", shape: object{fields: []field{{key: "alpn", shape: texts}, {key: "priority", shape: integer(0, 65535)}}}},
 		{key: "srv", shape: list{of: required, single: true}},
 		{key: "ptr", shape: either{boolean, domain}},
@@ -105,7 +105,7 @@ var serviceKeys = []field{
 		bind: inside(policyKeys, func(v *rota.Service) any { return &v.Policy }),
 	},
 	{
-		key: "safety", doc: "Bounds of what health may do.", shape: object{name: "safety", fields: safetyKeys},
+		key: "safety", doc: "Limits on what health checks may remove.", shape: object{name: "safety", fields: safetyKeys},
 		bind: byHand(func(v *rota.Service) any { return mapOf().write(safetyKeys, &v.Safety) }),
 	},
 	{
@@ -128,7 +128,7 @@ var policyKeys = []field{
 		shape: integer(1, 1000), bind: to(func(p *rota.Policy) any { return &p.Answers }),
 	},
 	{
-		key: "slow_start", doc: "An endpoint that comes back after it was down reaches its weight over so long a time, in ten steps. Default: 0s, at once.",
+		key: "slow_start", doc: "An endpoint that comes back after it was down reaches its weight over this time, in ten steps. Default: 0s, at once.",
 		shape: orZero(duration(rota.MinSlowStart, rota.MaxSlowStart)), bind: to(func(p *rota.Policy) any { return &p.SlowStart }),
 	},
 	{
@@ -145,7 +145,7 @@ var policyKeys = []field{
 		}, func(p *rota.Policy) any { return string(p.Failback) }),
 	},
 	{
-		key: "expect_up", doc: "So many endpoints of each address family pass the checks when all is well, such as the 1 primary of a database. Default: all.",
+		key: "expect_up", doc: "Number of endpoints of each address family that pass the checks when all is well, such as the 1 primary of a database. Default: all.",
 		shape: integer(1, rota.MaxEndpoints), bind: to(func(p *rota.Policy) any { return &p.ExpectUp }),
 	},
 	{
@@ -158,11 +158,11 @@ var policyKeys = []field{
 
 var safetyKeys = []field{
 	{
-		key: "min_published", doc: "Fewer endpoints up than this: health is not believed. Default: 1.",
+		key: "min_published", doc: "Panic (fail open) if fewer endpoints are up. Default: 1.",
 		shape: integer(1, 10000), bind: to(func(s *rota.Safety) any { return &s.MinPublished }),
 	},
 	{
-		key: "fail_open_below", doc: "A smaller share up than this, per address family: health is not believed. Default: 50%, not counting a lost site.",
+		key: "fail_open_below", doc: "Panic (fail open) if a smaller share of an address family is up. Default: 50%, not counting a lost site.",
 		shape: percent, zero: true,
 		bind: by(func(_ *scope, n *node, s *rota.Safety) {
 			s.FailOpenBelow = percentOr(n, s.FailOpenBelow)
@@ -175,7 +175,7 @@ var safetyKeys = []field{
 		}),
 	},
 	{
-		key: "on_all_down", doc: "What is answered then: keep (default), all, fallback or none.",
+		key: "on_all_down", doc: "The answer during panic: keep (default), all, fallback or none.",
 		shape: word("keep", "all", "fallback", "none"), bind: to(func(s *rota.Safety) any { return &s.OnAllDown }),
 	},
 	{
@@ -183,7 +183,7 @@ var safetyKeys = []field{
 		bind: inside(fallbackKeys, func(s *rota.Safety) any { return s }),
 	},
 	{
-		key: "max_change", doc: "What may leave a zone at once; the rest is held until a person says otherwise. Without this key, one host or site may always leave.",
+		key: "max_change", doc: "Limit on removals from a zone; further ones are held. Without this key, one host or site may always leave.",
 		shape: object{fields: maxChangeKeys},
 		bind: by(func(sc *scope, n *node, s *rota.Safety) {
 			sc.read(maxChangeKeys, []*node{n}, &s.MaxChange)
@@ -197,11 +197,11 @@ var safetyKeys = []field{
 		}),
 	},
 	{
-		key: "max_sites", doc: "Health may take the endpoints of at most so many sites out at once. Default: 0, no limit.", shape: integer(0, 10000), zero: true,
+		key: "max_sites", doc: "Maximum number of sites whose endpoints health checks may remove at once. Default: 0, no limit.", shape: integer(0, 10000), zero: true,
 		bind: to(func(s *rota.Safety) any { return &s.MaxSites }),
 	},
 	{
-		key: "min_hold", doc: "An address that left stays away at least this long. Default: 30s.", shape: span, zero: true,
+		key: "min_hold", doc: "Minimum time before a removed address returns. Default: 30s.", shape: span, zero: true,
 		bind: to(func(s *rota.Safety) any { return &s.MinHold }),
 	},
 }

@@ -58,7 +58,7 @@ func (b *builder) keys() {
 		var ok bool
 		switch {
 		case n.has("file") == n.has("secret"):
-			b.fail(e.at, "", "key %q wants either secret or file", e.key)
+			b.fail(e.at, "", "key %q needs either secret or file", e.key)
 		case file != nil:
 			s, ok = b.secretFrom(file.at, "file", file.text)
 		default:

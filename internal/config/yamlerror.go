@@ -48,7 +48,7 @@ func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
 			message, hint = "holds several documents, and a configuration is one", "remove the line --- between them"
 		}
 	case strings.Contains(indent, "\t"):
-		message, hint = "a tab indents this line", "YAML wants spaces"
+		message, hint = "a tab indents this line", "YAML needs spaces"
 		at.column, at.width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
 	case bareURL(line, at.column):
 		message, hint, at.width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
@@ -61,7 +61,7 @@ func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
 		at.line = e.ContextMark.Line
 		key := joinedKey(src.line(at.line))
 		at.column, at.width = strings.Index(src.line(at.line), key)+1, len(key)
-		message = "a blank is missing after " + key // without the value, which may be a secret
+		message = "a space is missing after " + key // without the value, which may be a secret
 	case strings.HasSuffix(message, "could not find expected ':'") && e.ContextMark.Line > 0:
 		at.line, at.column = e.ContextMark.Line, max(e.ContextMark.Column, 1)
 		message, hint = "this line has no key", cmp.Or(src.falseBlank(at.line, at.line), "write KEY: VALUE; a comment begins with #")

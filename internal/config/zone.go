@@ -221,7 +221,7 @@ func (b *builder) apex(z *zone, n *node) {
 		case *dns.SOA:
 			switch {
 			case n.has("soa"):
-				b.fail(r.at, "", "zone %s: SOA stands in the records and under soa", z.Name.Short())
+				b.fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
 			case haveSOA:
 				b.fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
 			default:
@@ -237,7 +237,7 @@ func (b *builder) apex(z *zone, n *node) {
 			return true
 		case *dns.NS:
 			if haveNS {
-				b.fail(r.at, "", "zone %s: NS of the zone itself stands in the records and under ns", z.Name.Short())
+				b.fail(r.at, "", "zone %s: NS of the zone itself is both in the records and under ns", z.Name.Short())
 				return true
 			}
 			if ns, err := parseName(rr.Ns); err == nil && !slices.Contains(z.NS, ns) {

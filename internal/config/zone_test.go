@@ -99,7 +99,7 @@ func TestBadStaticRecords(t *testing.T) {
 		"a 2147483648 A 192.0.2.1":            "out of range",
 		"$TTL never\n":                        "no TTL",
 		"a SOA a b 1 2 3 4 5":                 "SOA of another name",
-		"@ NS other":                          "stands in the records and under ns",
+		"@ NS other":                          "is both in the records and under ns",
 		"al CNAME x\ncut NS ns.b.\n NS al":    "8:10: zone example.org: name server al.example.org of cut.example.org is an alias",
 		"*.x NS ns.example.net.":              "6:9: zone example.org: *.x.example.org: NS at a wildcard has no meaning",
 		"x TYPE250 \\# 1 00":                  "6:9: zone example.org: TSIG is no type of a record in a zone",
@@ -228,7 +228,7 @@ func TestWarnings(t *testing.T) {
 		"endpoints: [192.0.2.1]\nttl: 7d":                         "with a TTL of 7d clients keep a dead address",
 		"endpoints: [192.0.2.1]":                                  "has no check",
 		"endpoints: [192.0.2.1]\ncheck: tcp://{}:1\ninterval: 1d": "an interval of 1d",
-		"endpoints: [192.0.2.1]\nsafety: {min_published: 2}":      "health is never believed",
+		"endpoints: [192.0.2.1]\nsafety: {min_published: 2}":      "it is always in panic",
 		"endpoints: [192.0.2.1]\npublish: rfc2136://a":            "unsigned",
 		"endpoints: [127.0.0.2, \"::1\", \"tcp://127.0.0.3:80\"]": "127.0.0.2 and 2 more are loopback addresses",
 	} {

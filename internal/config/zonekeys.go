@@ -24,7 +24,7 @@ var dnsKeys = []field{
 	},
 	{key: "ecs", shape: boolean, later: unless("false")},
 	{
-		key: "rrl", doc: "Limits equal answers by UDP, because queries can be forged in the name of a victim.", shape: object{fields: rateLimitKeys},
+		key: "rrl", doc: "Response rate limiting over UDP, because queries can be forged in the name of a victim.", shape: object{fields: rateLimitKeys},
 		bind: inside(rateLimitKeys, func(d *DNS) any { return &d.RateLimit }),
 	},
 	{
@@ -62,7 +62,7 @@ var rateLimitKeys = []field{
 		bind: to(func(l *RateLimit) any { return &l.PerSecond }),
 	},
 	{
-		key: "slip", doc: "Each so many answers above the limit is truncated instead of not sent, so that a real client asks by TCP. 0: none. Default: 2.", shape: integer(0, 100), zero: true,
+		key: "slip", doc: "Every Nth answer above the limit is truncated instead of dropped, so that a real client asks by TCP. 0: none. Default: 2.", shape: integer(0, 100), zero: true,
 		bind: to(func(l *RateLimit) any { return &l.Slip }),
 	},
 }
@@ -89,7 +89,7 @@ var zoneKeys = []field{
 		}),
 	},
 	{
-		key: "ttl", doc: "Of the records that ns and soa make, and of static records that say nothing. Default: 1h.", shape: ttl, zero: true,
+		key: "ttl", doc: "Of the records that ns and soa make, and of static records without a TTL. Default: 1h.", shape: ttl, zero: true,
 		bind: to(func(z *zone) any { return &z.TTL }),
 	},
 	{
@@ -99,7 +99,7 @@ var zoneKeys = []field{
 	},
 	{
 		key: "records", doc: "Static records in zone file form, or {file: PATH}.",
-		shape: either{scalar{want: "a text in zone file form", json: "string", parse: notAFileName}, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
+		shape: either{scalar{want: long.want, json: "string", parse: notAFileName}, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
 		bind: by(func(s *scope, n *node, z *zone) { s.b.staticRecords(z, n) }, func(z *zone) any {
 			text := z.apexText() + z.RecordText()
 			if text == "" {

@@ -182,7 +182,7 @@ func (r *zoneReader) include(path string, origin []string, at place) {
 func (r *zoneReader) record(text string, at place) {
 	if text[0] == ' ' || text[0] == '\t' {
 		if r.owner == "" {
-			r.fail(at, "begin it with a name, or with @ for the zone", "a record that begins with a blank belongs to the one before, and there is none")
+			r.fail(at, "begin it with a name, or with @ for the zone", "a record that begins with a space belongs to the one before, and there is none")
 			return
 		}
 		text = r.owner + text

@@ -80,7 +80,7 @@ var phrases = map[string][2]string{
 	"dead":       {"has a dead address in its answer", "had a dead address in its answer"},
 	"failing":    {"cannot be written", "could not be written"},
 	"differs":    {"is answered wrongly", "was answered wrongly"},
-	"degraded":   {"is partly up", "was partly up"},
+	"degraded":   {"is degraded", "was degraded"},
 	"held":       {"has a change that waits", "had a change that waited"},
 	"failback":   {"must wait for a failback", "had to wait for a failback"},
 	"unexpected": {"has too many endpoints up", "had too many endpoints up"},

@@ -217,7 +217,7 @@ func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time)
 	var m Memory
 	if text := topic.Memory(receiver); text != "" {
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
-			n.log.Warn("what a receiver was told cannot be read, so it may be told again", "receiver", receiver, "err", err)
+			n.log.Warn("the record of sent notifications cannot be read, so they may be sent again", "receiver", receiver, "err", err)
 			m = Memory{}
 		}
 	}
@@ -297,7 +297,7 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 			switch {
 			case err == nil:
 				if warning != "" {
-					n.log.Warn("a receiver of notifications was told, but not completely", "receiver", to.Name, "err", warning)
+					n.log.Warn("a receiver was notified, but not completely", "receiver", to.Name, "err", warning)
 				}
 				n.log.Info("told", "receiver", to.Name, "message", m.Title)
 				t.owed = nil
@@ -310,7 +310,7 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 			default:
 				r.wait = time.Now().Add(pause)
 			}
-			n.log.Warn("a receiver of notifications could not be told", "receiver", to.Name, "again_in", pause.Round(time.Second), "err", err)
+			n.log.Warn("a receiver could not be notified", "receiver", to.Name, "again_in", pause.Round(time.Second), "err", err)
 		}
 	}
 }
@@ -328,7 +328,7 @@ func (n *Notifier) store(v *View, topic *Topic, r *receiver, t *talk, then task)
 					t.memory.noEnds = v.Now.Add(settling)
 				}
 				t.storeWait = time.Now().Add(minRetry)
-				n.log.Debug("what a receiver was told could not be stored", "receiver", name, "err", err)
+				n.log.Debug("the record of sent notifications could not be stored", "receiver", name, "err", err)
 			}
 		}
 		after := func() {}
@@ -370,7 +370,7 @@ func (n *Notifier) Trouble() []string {
 	var out []string
 	for _, r := range n.Status() {
 		if r.Failures > 1 {
-			out = append(out, fmt.Sprintf("%s has not been told since %s: %s", troubleBegins(r.Name), r.Since.UTC().Format("15:04 UTC"), r.Error))
+			out = append(out, fmt.Sprintf("%s has not been notified since %s: %s", troubleBegins(r.Name), r.Since.UTC().Format("15:04 UTC"), r.Error))
 		}
 	}
 	return out

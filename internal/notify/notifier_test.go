@@ -159,7 +159,7 @@ func TestFailingReceiver(t *testing.T) {
 			w.set(func() {
 				w.fail = &retryLater{errors.New("HTTP 429"), 10 * time.Minute}
 				trouble := n.Trouble()
-				if len(trouble) != 1 || !strings.Contains(trouble[0], `receiver "ops" of notifications has not been told since`) {
+				if len(trouble) != 1 || !strings.Contains(trouble[0], `receiver "ops" of notifications has not been notified since`) {
 					t.Errorf("trouble: %q", trouble)
 				}
 				w.problems = []string{"down b", "node ams: R" + trouble[0][1:]}
