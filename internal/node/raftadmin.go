@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -37,6 +39,7 @@ func (a raftadminNode) Status() raftadmin.Status {
 	s := a.n.raft.Status()
 	out := raftadmin.Status{
 		State: raftadmin.State(s.Raft), Term: s.Term, Applied: s.Applied, Last: s.Last, Commit: s.Commit, Stats: a.n.raft.Stats(),
+		Address: a.n.net.address,
 	}
 	if s.LastContact > 0 {
 		out.LastContact = time.Now().Add(-s.LastContact)
@@ -62,8 +65,31 @@ func (a raftadminNode) Change(ctx context.Context, c raftadmin.Change) (uint64, 
 	default:
 		return 0, fmt.Errorf("%s: %w", c.Op, errors.ErrUnsupported)
 	}
+	if do.Op == api.OpAdd {
+		var err error
+		if do.Address, err = a.clusterAddress(ctx, c.Address); err != nil {
+			return 0, err
+		}
+	}
 	done, err := a.n.command(ctx, do)
 	return done.Members, err
+}
+
+// clusterAddress returns the cluster port of the node at an address, which may also be its cluster.raftadmin. TLS is tried first, because a
+// cluster port warns of callers without it. An address that may be either and does not answer must not become that of a member.
+func (a raftadminNode) clusterAddress(ctx context.Context, address string) (string, error) {
+	known := slices.ContainsFunc(a.n.raft.Members(), func(m cluster.Member) bool { return m.Address == address })
+	if known || !raftadmin.MayListenAt(address) {
+		return address, nil
+	}
+	err := a.n.net.call(ctx, address, http.MethodGet, nodePath, nil, new(description))
+	if err == nil {
+		return address, nil
+	}
+	if at, ok := raftadmin.ClusterAddress(ctx, address); ok {
+		return at, nil
+	}
+	return "", fmt.Errorf("no node answers at %s, so nothing was changed: %w", address, err)
 }
 
 func (a raftadminNode) Barrier(ctx context.Context) (uint64, error) { return a.n.raft.Barrier(ctx) }

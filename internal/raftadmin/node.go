@@ -27,6 +27,7 @@ const (
 // Status is the present state of raft on a node.
 type Status struct {
 	State       State
+	Address     string // HOST:PORT for the other nodes
 	Term        uint64
 	Applied     uint64            // index of the last applied entry of the log
 	Last        uint64            // index of the last entry of the log

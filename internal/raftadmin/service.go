@@ -224,6 +224,9 @@ func (s *service) Stats(context.Context, *pb.StatsRequest) (*pb.StatsResponse, e
 		"state": states[st.State].word, "term": number(st.Term),
 		"last_log_index": number(st.Last), "commit_index": number(st.Commit), "applied_index": number(st.Applied),
 	}
+	if st.Address != "" {
+		out[addressKey] = st.Address
+	}
 	maps.Copy(out, st.Stats)
 	return &pb.StatsResponse{Stats: out}, nil
 }
