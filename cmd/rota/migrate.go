@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +14,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/migrate"
+	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // migrateExamples has an example for each program, for the help.
@@ -30,23 +34,22 @@ var migrateExamples = map[string]string{
 
 func (a *app) migrateCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "migrate PROGRAM FILE|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
-		Long: "Read what another program was given, and print the rota.yaml that does the same job. The comments in it say where each setting comes from,\n" +
-			"and at the end what behaves otherwise. This changes nothing: docs/migrate.md shows how to go over.",
+		Use: "migrate PROGRAM FILE…|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
+		Long: "Convert the files or flags of another program, and print a validated rota.yaml. What cannot be converted is listed on standard error, and\n" +
+			"the exit code is then 3. The end of the new file lists the differences between the programs. See docs/migrate.md.",
+		Example: "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate dnslb dnslb.yaml coredns.yaml >rota.yaml",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return exitcode.Usagef("the name of a program is missing; see `%s --help`", c.CommandPath())
 		},
 	}
 	for _, p := range migrate.Programs() {
-		c.Example += migrateExamples[p.Name]
 		c.AddCommand(a.migrateProgramCommand(p))
 	}
-	c.Example = strings.TrimSuffix(c.Example, "\n")
 	return c
 }
 
 func (a *app) migrateProgramCommand(p migrate.Program) *cobra.Command {
-	use := p.Name + " FILE|FLAGS…"
+	use := p.Name + " FILE…|FLAGS…"
 	if p.More != "" {
 		use = p.Name + " FILE [" + p.More + "]"
 	}
@@ -70,18 +73,51 @@ func (a *app) migrateProgramCommand(p migrate.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		text := result.Config
-		if secret != "" {
-			i := slices.IndexFunc(result.Secrets, func(s migrate.Secret) bool { return s.File == secret })
-			if i < 0 {
-				return exitcode.Usagef("--secret %s: the new configuration reads no secret from this file", secret)
-			}
-			text = []byte(result.Secrets[i].Text)
+		if secret == "" {
+			return a.printMigrated(result)
 		}
-		_, err = a.out.Write(text)
+		i := slices.IndexFunc(result.Secrets, func(s migrate.Secret) bool { return s.File == secret })
+		if i < 0 {
+			return exitcode.Usagef("--secret %s: the new configuration reads no secret from this file", secret)
+		}
+		_, err = io.WriteString(a.out, result.Secrets[i].Text)
 		return err
 	}
 	return c
+}
+
+// printMigrated prints the new configuration and its notes. An invalid one is printed too, because its errors name lines in it.
+func (a *app) printMigrated(r *migrate.Result) error {
+	if _, err := a.out.Write(r.Config); err != nil {
+		return err
+	}
+	for _, note := range r.Notes {
+		_, _ = fmt.Fprintln(a.err, printable(note))
+	}
+	if err := validateMigrated(r.Config); err != nil {
+		_, _ = fmt.Fprintln(a.err, printable(err.Error()))
+		return errors.New("the new configuration is not valid: correct these errors in it, or in the input")
+	}
+	if r.Lossy {
+		return exitcode.With(exitcode.Found, errors.New("the new configuration is valid, but incomplete: see the lines with LOST"))
+	}
+	return nil
+}
+
+// validateMigrated reads a configuration for another machine: its secrets, variables and host name are not known here.
+func validateMigrated(text []byte) error {
+	cfg, err := config.Parse("output", text, node.WithKinds(config.Options{
+		NoSecrets: true, HostName: "unknown",
+		Env: func(name string) (string, bool) { return "unknown", bytes.Contains(text, []byte("${"+name+"}")) },
+	}))
+	if err != nil {
+		return err
+	}
+	spec, services, err := cfg.Split()
+	if err != nil {
+		return err
+	}
+	return new(rota.State).Validate(spec, services)
 }
 
 // migrateFlags removes rota's own flags from the arguments. Those of all commands have no use here.
@@ -119,11 +155,10 @@ func migrateInput(p migrate.Program, args []string) (migrate.Input, error) {
 		}
 		return in, exitcode.Usagef("give %s%s; see `rota migrate %s --help`", p.Input, usual, p.Name)
 	}
-	flags := strings.HasPrefix(args[0], "-") && args[0] != "-"
 	switch {
-	case p.More != "" && flags:
+	case p.More != "" && isMigratedFlag(args[0]):
 		return in, exitcode.Usagef("give %s, not flags", p.Input)
-	case p.More == "" && (flags || len(args) > 1):
+	case p.More == "" && isMigratedCall(args):
 		return in, nil
 	}
 	name := args[0]
@@ -142,6 +177,20 @@ func migrateInput(p migrate.Program, args []string) (migrate.Input, error) {
 		err = fmt.Errorf("%w; %s reads %s by default", err, p.Title, p.File)
 	}
 	return in, err
+}
+
+func isMigratedFlag(arg string) bool { return strings.HasPrefix(arg, "-") && arg != "-" }
+
+// isMigratedCall tells a command line from a list of files. One without flags, such as `env CONF=a rrdnsd`, begins with a program or a variable.
+func isMigratedCall(args []string) bool {
+	if slices.ContainsFunc(args, isMigratedFlag) {
+		return true
+	}
+	if len(args) == 1 || isPipe(args[0]) {
+		return false
+	}
+	text, err := readMigrated(args[0])
+	return errors.Is(err, fs.ErrNotExist) || bytes.HasPrefix(text, []byte("\x7fELF"))
 }
 
 // readMigrated reads a file of another program. Errors name the cause.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/migrate"
 	"github.com/rota-dns/rota/internal/node"
 )
@@ -34,7 +35,7 @@ func migrated(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errs bytes.Buffer
 	a := &app{out: &out, err: &errs, getenv: os.Getenv}
-	if code := a.main(context.Background(), append([]string{"migrate"}, args...)); code != 0 {
+	if code := a.main(context.Background(), append([]string{"migrate"}, args...)); code != exitcode.OK && code != exitcode.Found {
 		t.Fatalf("exit code %d: %s", code, errs.String())
 	}
 	return out.String()
@@ -55,6 +56,11 @@ const fromNect = `
 api: {listen: ":8080"}
 defaults: {ttl: 60s, interval: 1s, timeout: 1s, fall: 1, rise: 1}
 safety: {fail_open_below: 0%, min_hold: 0s}
+`
+
+const fromRrdnsd = `
+metrics: {statsd: {address: "127.0.0.1:8125", compat: rrdnsd}}
+defaults: {fall: 1, rise: 1}
 `
 
 const healthagents = `
@@ -113,9 +119,7 @@ discover:
     service_name: "{service}.example.org"
     also: {host_record: "{host}.example.org", ptr: 0.10.in-addr.arpa}
     ttl: 2h
-    expire_after: 1d
     networks: [10.0.0.0/16]
-    check: "tcp://{}:22"
     publish: ns
 `},
 
@@ -134,7 +138,7 @@ spec: {template: {spec: {containers: [{image: "loadworks/dnslb:v0.1.0"}]}}}
 `, `
 dns: {zones: {lb.example.com: {ns: [ns1.dns.lb.example.com], ttl: 20s}}}
 discover:
-  - {type: kubernetes, node_address: {annotation: dnslb.loadworks.com/address}, name: "{service}.{namespace}.lb.example.com", alias: {namespace: web, name: "{service}.lb.example.com"}}
+  - {type: kubernetes, ttl: 20s, node_address: {annotation: dnslb.loadworks.com/address}, name: "{service}.{namespace}.lb.example.com", alias: {namespace: web, name: "{service}.lb.example.com"}}
 `},
 		{"a listing of nodes and Services", "dnslb", `{"apiVersion": "v1", "kind": "List", "items": [
 {"kind": "Node", "status": {"addresses": [{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": "192.0.2.1"}]}},
@@ -243,15 +247,15 @@ discover:
 
 		{"several nodes and Dynu", "rrdnsd", `{"conf_version": 1, "local_node": "192.0.2.7:3333", "nodes": ["192.0.2.7:3333", "192.0.2.8:3333"], "enable_fail_open": false, "api": {"enabled": true},
  "loglevel": "warn", "update_method": "dynu", "update_credentials": "token",
- "services": [{"fqdn": "www.example.org", "healthcheck": "https:\/\/{}\/", "ipaddrs": ["192.0.2.1"], "probe_interval_ms": 5000}]}`, `
+ "services": [{"fqdn": "www.example.org", "healthcheck": "https:\/\/{}\/", "ipaddrs": ["192.0.2.1"], "probe_interval_ms": 5000}]}`, fromRrdnsd + `
 log: {level: warn}
 cluster: {election: raft, advertise: "192.0.2.7:3333", listen: ":3333", join: ["192.0.2.8:3333"]}
 safety: {fail_open_below: 0%}
 publish: {dynu: {type: dynu, token: {file: dynu.token}}}
 services: {www.example.org: {endpoints: [192.0.2.1], check: "https://{}/", interval: 5s, publish: dynu}}
 `},
-		{"a key for Knot", "rrdnsd", `{"update_method": "knsupdate", "update_resolvers": ["192.0.2.53:53"], "update_credentials": "hmac-sha512:lb.:c2VjcmV0", "services": []}`, `
-keys: {lb: {algorithm: hmac-sha512, secret: {file: tsig.key}}}
+		{"a key for Knot", "rrdnsd", `{"update_method": "knsupdate", "update_resolvers": ["192.0.2.53:53"], "update_credentials": "hmac-sha1:lb.:c2VjcmV0", "services": []}`, fromRrdnsd + `
+keys: {lb: {algorithm: hmac-sha1, allow_weak: true, secret: {file: tsig.key}}}
 publish: {ns: {type: rfc2136, servers: "192.0.2.53:53", key: lb}}
 services: {}
 `},
@@ -293,6 +297,13 @@ func TestMigrateUsers(t *testing.T) {
 		t.Skip(err)
 	}
 	programs := map[string]string{"loadworks": "dnslb", "nect": "nectgmbh"}
+	// Where those files say more or less than the old program did: pairs of a text and its replacement.
+	edits := map[string][]string{
+		"nect-flags-raft": {`, join: ["10.0.0.1:3648", "10.0.0.2:3648", "10.0.0.3:3648"]`, ""},
+		"hiveary-leases":  {"expire_after: 1d", "", `check: "tcp://{}:22"`, ""},
+		"loadworks-nginx": {"resync:", "ttl: 5s\n    resync:"},
+		"rrdnsd-single":   {`"services":`, `"metrics": {"statsd": {"address": "127.0.0.1:8125", "compat": "rrdnsd"}}, "defaults": {"fall": 1, "rise": 1}, "services":`},
+	}
 	for _, user := range users {
 		t.Run(user.Name(), func(t *testing.T) {
 			program, _, _ := strings.Cut(user.Name(), "-")
@@ -303,9 +314,7 @@ func TestMigrateUsers(t *testing.T) {
 			if err != nil {
 				t.Skip(err)
 			}
-			if user.Name() == "nect-flags-raft" { // dnslb's flags do not name the other nodes
-				want = []byte(strings.Replace(string(want), `, join: ["10.0.0.1:3648", "10.0.0.2:3648", "10.0.0.3:3648"]`, "", 1))
-			}
+			want = []byte(strings.NewReplacer(edits[user.Name()]...).Replace(string(want)))
 			got := migrated(t, program, filepath.Join(dir, user.Name(), "old"))
 			if diff := cmp.Diff(effective(t, string(want)), effective(t, got)); diff != "" {
 				t.Errorf("want -, got +:\n%s\nin\n%s", diff, got)

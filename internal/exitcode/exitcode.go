@@ -12,7 +12,7 @@ const (
 	OK       = 0
 	Failed   = 1
 	Usage    = 2
-	Found    = 3 // --detailed-exitcode: plan found changes, status found something down
+	Found    = 3 // --detailed-exitcode: plan found changes, status found something down; migrate lost something
 	Held     = 4 // a safety limit delays the change
 	NoLeader = 5 // no leader or no quorum
 	Denied   = 6 // not allowed

@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"cmp"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -22,6 +24,19 @@ type command struct {
 	image   string          // of its container; empty: unknown
 	envFrom bool            // it has further variables from a ConfigMap or Secret
 	inside  bool            // in a pod of Kubernetes
+	others  []int           // lines of further calls with other settings
+}
+
+// and notes a further call. A listing has the same one in a Deployment and in its pods.
+func (c *command) and(other *command, line int) *command {
+	if c == nil {
+		return other
+	}
+	same := func(a, b word) bool { return a.text == b.text }
+	if !slices.EqualFunc(c.args, other.args, same) || !maps.EqualFunc(c.env, other.env, same) {
+		c.others = append(c.others, line)
+	}
+	return c
 }
 
 // variable returns what the program finds in its environment.
@@ -31,7 +46,22 @@ func (c *command) variable(name string) (word, bool) {
 }
 
 // command finds the call of a program in a command line, script, systemd unit, manifest or compose file. It returns nil if there is none.
-func (s *source) command(program ...string) (*command, error) {
+func (s *source) command(d *document, program ...string) (*command, error) {
+	c, err := s.findCommand(program...)
+	if c == nil || err != nil {
+		return nil, err
+	}
+	for _, line := range c.others {
+		file, line := s.position(line)
+		d.lose("%s:%d starts another instance of %s. Only the first is converted: convert each one separately.", cmp.Or(file, "command line"), line, program[0])
+	}
+	for _, name := range c.missing {
+		d.change("%s, with variables of the service, could not be read. If it exists, give it after the unit and convert again.", name)
+	}
+	return c, nil
+}
+
+func (s *source) findCommand(program ...string) (*command, error) {
 	is := func(text string) bool {
 		base, _, _ := strings.Cut(path.Base(text), ":") // the tag of an image
 		return slices.Contains(program, strings.TrimSuffix(base, "@sha256"))
@@ -46,7 +76,7 @@ func (s *source) command(program ...string) (*command, error) {
 		}
 		c := s.call([][]word{words}, map[string]word{}, is)
 		if c == nil {
-			return nil, s.errorf(0, "%q is neither one file nor a call of %s with its flags", strings.Join(s.args, " "), program[0])
+			return nil, s.errorf(0, "%q is neither a list of existing files nor a call of %s with its flags", strings.Join(s.args, " "), program[0])
 		}
 		return c, nil
 	}
@@ -84,16 +114,27 @@ func (s *source) script(text string, is func(string) bool) (*command, error) {
 
 // call finds the program among the commands. A text without a program's name, which begins with a flag, is its arguments.
 func (s *source) call(calls [][]word, env map[string]word, is func(string) bool) *command {
+	var withFlags, plain *command // the second may be no call at all, as in mkdir /var/lib/dnslb
 	for _, words := range calls {
 		i := slices.IndexFunc(words, func(w word) bool { return is(w.text) })
 		if i < 0 {
 			continue
 		}
+		own := map[string]word{}
 		for _, w := range words[:i] { // env NAME=VALUE, docker run -e NAME=VALUE
-			assign(env, w)
+			assign(own, w)
 		}
 		args := slices.DeleteFunc(slices.Clone(words[i+1:]), func(w word) bool { return w.text == "$@" || w.text == "$*" })
-		return &command{args: args, env: env, image: words[i].text} // docker run IMAGE
+		c := &command{args: args, env: own, image: words[i].text} // docker run IMAGE
+		if len(args) > 0 && strings.HasPrefix(args[0].text, "-") {
+			withFlags = withFlags.and(c, words[i].line)
+		}
+		plain = cmp.Or(plain, c)
+	}
+	if c := cmp.Or(withFlags, plain); c != nil {
+		maps.Copy(env, c.env)
+		c.env = env
+		return c
 	}
 	if len(calls) > 0 && len(calls[0]) > 0 && strings.HasPrefix(calls[0][0].text, "-") {
 		return &command{args: slices.Concat(calls...), env: env}
@@ -193,7 +234,8 @@ func (s *source) container(docs []*tree, is func(string) bool) (*command, error)
 	for _, doc := range docs {
 		doc.each(func(t *tree) {
 			chart := t.get("loadbalancers") != nil // the values of NectGmbH's Helm chart have an image, too
-			if found != nil || failed != nil || chart || t.get("image") == nil && t.get("args") == nil && t.get("command") == nil {
+			status := t.get("imageID") != nil      // of a container in a listing of pods
+			if failed != nil || chart || status || t.get("image") == nil && t.get("args") == nil && t.get("command") == nil {
 				return
 			}
 			env := map[string]word{}
@@ -224,16 +266,15 @@ func (s *source) container(docs []*tree, is func(string) bool) (*command, error)
 			if inner != nil {
 				words = inner
 			}
-			if found = s.call([][]word{words}, env, is); found == nil || !slices.ContainsFunc(words, func(w word) bool { return is(w.text) }) {
-				found = nil
-				if is(t.str("image")) {
-					found = &command{args: words, env: env}
-				}
+			c := &command{args: words, env: env}
+			if slices.ContainsFunc(words, func(w word) bool { return is(w.text) }) {
+				c = s.call([][]word{words}, env, is)
+			} else if !is(t.str("image")) {
+				return
 			}
-			if found != nil {
-				found.inside = doc.get("apiVersion") != nil
-				found.image, found.envFrom = t.str("image"), !t.get("envFrom").empty()
-			}
+			c.inside = doc.get("apiVersion") != nil
+			c.image, c.envFrom = t.str("image"), !t.get("envFrom").empty() || !t.get("env_file").empty()
+			found = found.and(c, t.line)
 		})
 	}
 	return found, failed

@@ -12,7 +12,7 @@ const nodeAnnotation = "dnslb.loadworks.com/address"
 
 // CoreDNS' Corefile says which names there are. It is in a ConfigMap, and variables in it are those of the DaemonSet.
 var (
-	externalZone    = regexp.MustCompile(`\bk8s_external[ \t]+(\{\$\w+\}|[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)+)`)
+	externalZone    = regexp.MustCompile(`\bk8s_external((?:[ \t]+(?:\{\$\w+\}|[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)+\.?))+)`)
 	externalTTL     = regexp.MustCompile(`\bk8s_external[ \t]+\S+(?:[ \t]*\{[^}]*?|[^\n{]*?)\bttl[ \t]+(\d+)`)
 	corednsVariable = regexp.MustCompile(`\b(DOMAIN|NAMESPACE)=([\w.-]+)`)
 )
@@ -32,11 +32,11 @@ type node struct{ address, monitor string }
 
 func loadworks(s *source) (*document, error) {
 	k := &cluster{ttl: 5}
-	c, err := s.command("dnslb")
+	d := &document{}
+	c, err := s.command(d, "dnslb")
 	if err != nil {
 		return nil, err
 	}
-	d := &document{}
 	if c != nil {
 		if err := k.flags(s, c.args); err != nil {
 			return nil, err
@@ -130,17 +130,30 @@ func (k *cluster) addNode(t *tree) {
 
 // names finds the zone and the namespace of short names.
 func (k *cluster) names(s *source, d *document) {
-	for _, m := range corednsVariable.FindAllStringSubmatch(s.text, -1) {
+	text := s.text
+	if corefile := s.take(func(f *source) bool { return externalZone.MatchString(f.text) }); corefile != nil {
+		text += "\n" + corefile.text
+	}
+	for _, m := range corednsVariable.FindAllStringSubmatch(text, -1) {
 		if m[1] == "DOMAIN" && k.domain == "" {
 			k.domain = m[2]
 		} else if m[1] == "NAMESPACE" && k.namespace == "" {
 			k.namespace = m[2]
 		}
 	}
-	if m := externalZone.FindStringSubmatch(s.text); m != nil && m[1][0] != '{' {
-		k.domain = m[1]
+	var zones []string
+	for _, m := range externalZone.FindAllStringSubmatch(text, -1) {
+		zones = append(zones, strings.Fields(m[1])...)
 	}
-	if m := externalTTL.FindStringSubmatch(s.text); m != nil {
+	if len(zones) > 0 && zones[0][0] != '{' {
+		k.domain = zones[0]
+	}
+	for _, zone := range zones {
+		if zone != zones[0] && zone != k.domain {
+			d.lose("CoreDNS also answers for %s. Only the first zone of k8s_external is converted.", zone)
+		}
+	}
+	if m := externalTTL.FindStringSubmatch(text); m != nil {
 		if n, err := strconv.Atoi(m[1]); err == nil && n > 0 && n < 1<<30 {
 			k.ttl = n
 		}
@@ -148,7 +161,7 @@ func (k *cluster) names(s *source, d *document) {
 	k.domain = strings.TrimSuffix(k.domain, ".")
 	if k.domain == "" {
 		k.domain = "example.org"
-		d.head = append(d.head, "CHANGE example.org: the input does not say which zone CoreDNS answers for (k8s_external in its Corefile, or DOMAIN).")
+		d.change("replace example.org: the input does not say which zone CoreDNS answers for (k8s_external in its Corefile, or DOMAIN).")
 	}
 	if k.namespace != "" {
 		return
@@ -173,7 +186,7 @@ func namespaceOf(t *tree) string {
 
 // watched lets rota watch the cluster, as dnslb did.
 func (k *cluster) watched(d *document) {
-	d.head = append([]string{"From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/kubernetes.md takes this file as `config`."}, d.head...)
+	d.head = []string{"From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/kubernetes.md takes this file as `config`."}
 	block := object{{"type", scalar("kubernetes"), ""}}
 	if k.config != "" && !strings.HasSuffix(k.config, "/.kube/config") { // found by itself
 		block.add("kubeconfig", quote(k.config), "")
@@ -181,23 +194,24 @@ func (k *cluster) watched(d *document) {
 	block.add("node_address", object{{"annotation", scalar(nodeAnnotation), ""}}, "")
 	block.add("name", quote("{service}.{namespace}."+k.domain), "")
 	block.add("alias", object{{"namespace", quote(k.namespace), ""}, {"name", quote("{service}." + k.domain), ""}}, "the rewrite in CoreDNS")
+	block.add("ttl", span(time.Duration(k.ttl)*time.Second), "")
 	if k.sync > 0 {
 		block.add("resync", span(time.Duration(k.sync)*time.Second), "-sync "+strconv.Itoa(k.sync))
 	}
 	d.fields.add("discover", list{block}, "")
 	d.fields.add("dns", object{{"zones", object{{k.domain, object{{"ns", list{quote("ns1.dns." + k.domain)}, ""}, {"ttl", span(time.Duration(k.ttl) * time.Second), ""}}, ""}}, ""}}, "instead of CoreDNS")
-	d.differ("ns1.dns.%s needs an address: add `records: \"ns1.dns A ADDRESS\"` to the zone, or write the names of your name servers in `ns`.", k.domain)
+	d.change("ns1.dns.%s needs an address: add `records: \"ns1.dns A ADDRESS\"` to the zone, or write the names of your name servers in `ns`.", k.domain)
 	d.differ("Only nodes with a ready pod count, and they are checked. dnslb published a node as long as a pod was Running, for minutes after the node had died.")
 	d.differ("Without the annotation, a node's ExternalIP comes first, then its InternalIP. dnslb had only the second: for that, add `fallback: InternalIP` to node_address.")
-	d.differ("Addresses of Services have a TTL of 30 seconds; CoreDNS had %d. For the same, add `ttl: %ds` to the block under `discover`.", k.ttl, k.ttl)
 	d.differ("Services with a loadBalancerClass belong to another controller, and are left alone. dnslb took all.")
 	d.differ("rota needs other permissions than dnslb; the Helm chart has them. Remove dnslb before rota starts: both write the status of the Services.")
 }
 
 // fixed writes the nodes of a listing as endpoints.
 func (k *cluster) fixed(s *source, d *document) error {
-	d.head = append([]string{"From loadworks' dnslb, without a controller: the nodes and Services are those in the listing, checked at the nodePort."}, d.head...)
-	d.fields.add("dns", object{{"zones", object{{k.domain, object{{"ns", list{scalar("ns1.dns.example.net")}, ""}}, "CHANGE ns1.dns.example.net to the name of this name server"}}, ""}}, "")
+	d.head = []string{"From loadworks' dnslb, without a controller: the nodes and Services are those in the listing, checked at the nodePort."}
+	d.fields.add("dns", object{{"zones", object{{k.domain, object{{"ns", list{scalar("ns1.dns.example.net")}, ""}}, ""}}, ""}}, "")
+	d.change("replace ns1.dns.example.net by the name of this name server.")
 	var endpoints list
 	for _, n := range k.nodes {
 		if n.monitor == "" {
@@ -230,7 +244,7 @@ func (k *cluster) fixed(s *source, d *document) error {
 		service := object{{"ttl", span(time.Duration(k.ttl) * time.Second), ""}, {"endpoints", nodes, ""}}
 		switch len(checks) {
 		case 0:
-			d.differ("%s has no nodePort for TCP in the listing, so its nodes are not checked: add `check: \"tcp://{}:PORT\"`.", name)
+			d.change("%s has no nodePort for TCP in the listing, so its nodes are not checked: add `check: \"tcp://{}:PORT\"`.", name)
 		case 1:
 			service.add("check", checks[0], "")
 		default:

@@ -1,6 +1,6 @@
-// Package migrate turns the configuration of another program into a rota.yaml that does the same job. There is one file for each program,
+// Package migrate turns the configuration of another program into a rota.yaml, and says what is lost on the way. There is one file for each program,
 // which reads its format, and write.go, which writes the YAML. The package has no network and opens no files: the caller passes a function that reads those
-// that the input names. It does not check the result: internal/config does that when rota reads it.
+// that the input names. The caller also validates the result, with internal/config.
 package migrate
 
 import (
@@ -15,21 +15,22 @@ type Program struct {
 	About string // what it is, for the help
 	Input string // what to give
 	File  string // the file that it reads by default; empty: none
-	More  string // what may follow the first file; empty: nothing, so that several arguments are a command line
+	More  string // what follows the first file, for a program without flags; empty: further files of the same input
 
+	helm    bool // it has a Helm chart whose values can be the input
 	convert func(*source) (*document, error)
 }
 
 // Programs returns the programs in the order of the help.
 func Programs() []Program {
 	return []Program{
-		{"dynlbd", "dynlbd", "checks node_exporter and updates BIND", "its configuration file", "/etc/dynlbd.conf", "", dynlbd},
-		{"hiveary", "hiveary's script", "dynamic-update.py, with which hosts register", "the script or the Salt template", "", "", hiveary},
-		{"dnslb", "loadworks/dnslb", "a controller for Services of Kubernetes", "its manifests, with those of CoreDNS, or its flags", "", "", loadworks},
-		{"nectgmbh", "NectGmbH/dnslb", "updates AutoDNS by the reports of healthagents", "its flags, or a file with them: a script, unit or manifest; or its YAML file", "", "", nectgmbh},
-		{"external-dns", "external-dns", "publishes names of Services, Ingresses and Gateways", "the manifest of its Deployment, its Helm values, its flags, or a file with them", "", "", externalDNS},
-		{"gdnsd", "gdnsd", "a name server that checks what it answers", "its configuration file, and its zone files or their folder, unless the folder zones is beside it", "/etc/gdnsd/config", "ZONES…", gdnsd},
-		{"rrdnsd", "rrdnsd", "checks web servers from several nodes", "its configuration file", "/etc/rrdnsd.json", "", rrdnsd},
+		{"dynlbd", "dynlbd", "checks node_exporter and updates BIND", "its configuration file", "/etc/dynlbd.conf", "", false, dynlbd},
+		{"hiveary", "hiveary's script", "dynamic-update.py, with which hosts register", "the script or the Salt template", "", "", false, hiveary},
+		{"dnslb", "loadworks/dnslb", "a controller for Services of Kubernetes", "its manifests, with those of CoreDNS, or its flags", "", "", false, loadworks},
+		{"nectgmbh", "NectGmbH/dnslb", "updates AutoDNS by the reports of healthagents", "its flags, or a file with them: a script, unit or manifest; or its YAML file", "", "", true, nectgmbh},
+		{"external-dns", "external-dns", "publishes names of Services, Ingresses and Gateways", "the manifest of its Deployment, its Helm values, its flags, or a file with them", "", "", true, externalDNS},
+		{"gdnsd", "gdnsd", "a name server that checks what it answers", "its configuration file, and its zone files or their folder, unless the folder zones is beside it", "/etc/gdnsd/config", "ZONES…", false, gdnsd},
+		{"rrdnsd", "rrdnsd", "checks web servers from several nodes", "its configuration file", "/etc/rrdnsd.json", "", false, rrdnsd},
 	}
 }
 
@@ -56,6 +57,8 @@ type Secret struct {
 type Result struct {
 	Config  []byte // rota.yaml
 	Secrets []Secret
+	Notes   []string // what is lost, and what to change before rota runs; also at the top of Config
+	Lossy   bool     // the input asks for something that Config does not do
 }
 
 // Convert turns the input of the program with this name into a configuration of rota.
@@ -69,8 +72,13 @@ func Convert(program string, in Input) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if in.Name != "" && len(in.Args) > 0 && all[i].More == "" {
+		if src, err = src.join(all[i]); err != nil {
+			return nil, err
+		}
+	}
 	if other := recognize(src.text); other != "" && other != program {
-		return nil, src.errorf(0, "this belongs to another program: type `rota migrate %s %s`", other, in.Name)
+		return nil, src.errorf(0, "this belongs to another program: type `rota migrate %s %s`", other, src.arguments())
 	}
 	if src.name != "" && src.empty() {
 		return nil, src.errorf(0, "the file is empty; `rota migrate %s` wants %s", program, all[i].Input)
@@ -79,8 +87,11 @@ func Convert(program string, in Input) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, f := range src.spare {
+		doc.lose("%s is not converted, because %s does not name it. If it belongs to another instance, convert it separately.", f.name, src.name)
+	}
 	doc.title = all[i].Title
-	return &Result{Config: doc.write(), Secrets: doc.secrets}, nil
+	return &Result{Config: doc.write(), Secrets: doc.secrets, Notes: doc.urgent(), Lossy: len(doc.lost) > 0}, nil
 }
 
 // Recognize returns the program that a file belongs to, if it is one of these.

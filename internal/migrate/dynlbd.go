@@ -26,7 +26,8 @@ type host struct {
 }
 
 func dynlbd(s *source) (*document, error) {
-	c, err := s.command("dynlbd.py", "dynlbd")
+	d := &document{}
+	c, err := s.command(d, "dynlbd.py", "dynlbd")
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +57,6 @@ func dynlbd(s *source) (*document, error) {
 	if len(docs) != 1 || docs[0].kind != yaml.MappingNode {
 		return nil, s.errorf(0, "dynlbd's file is one map of options and names, such as nameserver: '192.0.2.53'")
 	}
-	d := &document{}
 	options, pools, err := s.pools(d, docs[0])
 	if err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (s *source) dynlbdDocument(d *document, options map[string]*tree, pools []p
 		checks = object{{"ping", object{{"type", scalar("icmp"), ""}, {"timeout", scalar("4s"), ""}}, "-pm internal: one packet"}}
 		timeout = 4
 	} else if timeout > 20 {
-		d.differ("A ping has 20 packets, not %d: this is rota's limit.", timeout)
+		d.lose("a ping has 20 packets, not %d: this is rota's limit.", timeout)
 	}
 	sets := ruleSets(pools)
 	for _, rules := range sets {
@@ -254,7 +254,7 @@ func (s *source) dynlbdDocument(d *document, options map[string]*tree, pools []p
 		same := !slices.ContainsFunc(p.hosts, func(h host) bool { return !slices.Equal(h.rules, p.hosts[0].rules) })
 		for _, h := range p.hosts {
 			if strings.Contains(h.address, "%") {
-				d.differ("%s %s: rota checks a link-local address and never publishes it, because clients cannot use it. dynlbd published it without the interface.", p.name, h.address)
+				d.lose("%s %s: rota checks a link-local address and never publishes it, because clients cannot use it. dynlbd published it without the interface.", p.name, h.address)
 			}
 			if same {
 				endpoints = append(endpoints, quote(h.address))
@@ -276,7 +276,7 @@ func (s *source) dynlbdDocument(d *document, options map[string]*tree, pools []p
 	if slices.ContainsFunc(slices.Concat(sets...), func(rule string) bool { return strings.HasPrefix(rule, "net(") }) {
 		d.differ("Virtual machines often have interfaces of unknown speed. dynlbd took them as fine. In rota such a rule gives no result, and `rota status` says so: remove the rule then.")
 	}
-	d.differ("shm_key has no equal: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none either: systemd runs rota, and `log: {file: PATH}` writes the log to a file.")
+	d.differ("shm_key has no equivalent: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none either: systemd runs rota, and `log: {file: PATH}` writes the log to a file.")
 	d.differ("The rule mem_free(MemFree) is dynlbd's. mem_free alone is better: it counts memory of the page cache as available.")
 	return nil
 }

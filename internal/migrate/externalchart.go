@@ -44,10 +44,10 @@ func (k chartKeys) count(values *tree) (n int) {
 
 var (
 	commonChartKeys = chartKeys{
-		"sources": "source=service,ingress", "policy": "policy=upsert-only", "interval": "interval=1m", "logLevel": "log-level=",
+		"sources": "source=service,ingress", "policy": "policy=upsert-only", "interval": "interval=1m", "logLevel": "log-level=", "logFormat": "log-format=",
 		"registry": "registry=", "txtOwnerId": "txt-owner-id=", "txtPrefix": "txt-prefix=", "txtSuffix": "txt-suffix=",
 		"domainFilters": "domain-filter=", "excludeDomains": "exclude-domains=", "labelFilter": "label-filter=", "annotationFilter": "annotation-filter=",
-	}.and(`extraArgs image rbac namespaceOverride logFormat triggerLoopOnEvent global enabled nameOverride fullnameOverride commonLabels
+	}.and(`extraArgs image rbac namespaceOverride triggerLoopOnEvent global enabled nameOverride fullnameOverride commonLabels
 		serviceAccount service replicaCount revisionHistoryLimit podLabels podAnnotations automountServiceAccountToken podSecurityContext
 		securityContext priorityClassName terminationGracePeriodSeconds dnsPolicy dnsConfig hostAliases initContainers livenessProbe
 		readinessProbe extraVolumes extraVolumeMounts resources nodeSelector affinity topologySpreadConstraints tolerations`)
@@ -180,7 +180,7 @@ func (s *source) externalChart(d *document) (*command, error) {
 		}
 	}
 	if unknown := keys.unknown(v, ""); len(unknown) > 0 {
-		d.change("these keys are not carried over, because rota does not know them in this chart: %s. If one is a filter, rota may publish more: convert the Deployment instead.", strings.Join(unknown, ", "))
+		d.lose("these keys are not carried over, because rota does not know them in this chart: %s. If one is a filter, rota may publish more: convert the Deployment instead.", strings.Join(unknown, ", "))
 	}
 	if args := v.get("args"); bitnami && !args.empty() { // they replace all that the chart would write
 		c.call.args = nil

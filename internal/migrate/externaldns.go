@@ -25,13 +25,16 @@ var (
 	prefixForm  = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]*\.)*([a-z0-9_][a-z0-9_-]*[.-])$`)
 	ownerForm   = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 	secretForm  = regexp.MustCompile(`secret|password|passwd|token|key|credential`)
+
+	// tuningForm matches the flags that only say how external-dns does its work. Any other flag that is not converted is lost.
+	tuningForm = regexp.MustCompile(`batch-change|cache|retries|timeout|per-page|^kube-api-|^metrics-address$|^txt-new-format-only$|^aws-(?:evaluate-target-health|prefer-cname)$`)
 )
 
 func externalDNS(s *source) (*document, error) {
 	d := &document{head: []string{"From external-dns. For rota's Helm chart (docs/kubernetes.md), put this file under `config` and set `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer."}}
 	c, err := s.externalChart(d)
 	if c == nil && err == nil {
-		c, err = s.command("external-dns")
+		c, err = s.command(d, "external-dns")
 	}
 	if err != nil {
 		return nil, err
@@ -134,10 +137,17 @@ func (e *externalFlags) duration(name string) (time.Duration, error) {
 func (e *externalFlags) convert() error {
 	d := e.doc
 	e.resolveFilters()
+	log := object{}
 	if level := e.one("log-level").text; level != "" && level != "info" {
-		d.fields.add("log", object{{"level", scalar(cmp.Or(map[string]string{"debug": "debug", "trace": "debug", "warning": "warn"}[level], "error")), ""}}, "--log-level="+level)
+		log.add("level", scalar(cmp.Or(map[string]string{"debug": "debug", "trace": "debug", "warning": "warn"}[level], "error")), "--log-level="+level)
 	}
-	e.used["log-format"], e.used["events"], e.used["min-event-sync-interval"] = true, true, true // rota always watches
+	if e.one("log-format").text == "json" {
+		log.add("format", scalar("json"), "")
+	}
+	if len(log) > 0 {
+		d.fields.add("log", log, "")
+	}
+	e.used["events"], e.used["min-event-sync-interval"] = true, true // rota always watches
 	if err := e.ownership(); err != nil {
 		return err
 	}
@@ -175,9 +185,9 @@ func (e *externalFlags) ownership() error {
 	case registry == "noop":
 		d.differ("--registry=noop: rota takes over the records of its names, and writes the record _rota.ZONE TXT, with which it owns the zone.")
 	case registry != "txt":
-		d.differ("--registry=%s has no equal. rota takes over the records of its names, and writes the record _rota.ZONE TXT, with which it owns the zone.", registry)
+		d.lose("--registry=%s has no equivalent. rota takes over the records of its names, and writes the record _rota.ZONE TXT, with which it owns the zone.", registry)
 	case !ownerForm.MatchString(owner) || suffix != "" || !prefixForm.MatchString(prefix.text) || e.on("txt-encrypt-enabled"):
-		d.differ("The TXT records of external-dns, such as a-www.example.org with external-dns/owner=%s, stay and have no use for rota, which needs a prefix like edns- for them: remove them when rota runs. If other programs keep such records in the zone, add `ownership: {registry: txt, owner: NAME}` and see `rota import`.", owner)
+		d.change("the TXT records of external-dns, such as a-www.example.org with external-dns/owner=%s, stay and have no use for rota, which needs a prefix like edns- for them: remove them when rota runs. If other programs keep such records in the zone, add `ownership: {registry: txt, owner: NAME}` and see `rota import`.", owner)
 	default:
 		d.fields.add("ownership", object{{"registry", scalar("txt"), ""}, {"owner", quote(owner), ""}, {"prefix", quote(prefix.text), ""}}, "--txt-owner-id, --txt-prefix")
 		d.differ("rota also writes the record _rota.ZONE TXT, with which it owns the zone. Records that it does not own by their TXT record stay until `rota import`.")
@@ -185,7 +195,7 @@ func (e *externalFlags) ownership() error {
 	return nil
 }
 
-// secretOf returns the place of a secret: a variable of the environment, or a file beside the configuration.
+// secretOf returns the reference to a secret: a variable of the environment, or a file beside the configuration.
 func (e *externalFlags) secretOf(v word, variable, file, what string) object {
 	if m := placeholder.FindStringSubmatch(v.text); m != nil {
 		variable = cmp.Or(m[1], m[2], m[3])
@@ -236,7 +246,7 @@ func (e *externalFlags) publisher() (string, object, error) {
 			d.change("rota ignores the annotation cloudflare-proxied. If objects have it, add `proxied: on` to the publisher, or their new names show the addresses that Cloudflare should hide.")
 		}
 		if _, ok := e.command.env["CF_API_KEY"]; ok {
-			d.head = append(d.head, "CHANGE CF_API_KEY and CF_API_EMAIL: rota needs a token instead, in CF_API_TOKEN, with Zone: Read and DNS: Edit.")
+			d.change("replace CF_API_KEY and CF_API_EMAIL: rota needs a token instead, in CF_API_TOKEN, with Zone: Read and DNS: Edit.")
 		}
 		return "cloudflare", p, nil
 	case "digitalocean":
@@ -262,7 +272,7 @@ func (e *externalFlags) publisher() (string, object, error) {
 		p, err := e.rfc2136(out("rfc2136"))
 		return "ns", p, err
 	}
-	d.head = append(d.head, "CHANGE: rota has no backend for "+provider.text+", but external-dns can write for it: run it beside rota, in the same pod, with its present flags and --webhook-server. "+noSidecar)
+	d.change("rota has no backend for %s, but external-dns can write for it: run it beside rota, in the same pod, with its present flags and --webhook-server. %s", provider.text, noSidecar)
 	d.differ("With --webhook-server external-dns only writes what rota decides, and listens at 127.0.0.1:8888.")
 	p := out("external-dns-webhook")
 	p.add("url", quote("http://127.0.0.1:8888"), "")
@@ -274,7 +284,7 @@ func (e *externalFlags) publisher() (string, object, error) {
 	return "webhook", p, nil
 }
 
-// url adds the URL of an API. rota wants to be told that http to another machine is intended.
+// url adds the URL of an API. http to another machine needs `insecure`.
 func (e *externalFlags) url(p *object, url string) {
 	p.add("url", quote(url), "")
 	rest, plain := strings.CutPrefix(url, "http://")
@@ -309,25 +319,19 @@ func (e *externalFlags) rfc2136(p object) (object, error) {
 	e.used["rfc2136-tsig-axfr"], e.used["rfc2136-axfr"] = true, true // rota finds out
 	if e.on("rfc2136-gss-tsig") || e.on("rfc2136-use-tls") {
 		e.used["rfc2136-gss-tsig"], e.used["rfc2136-use-tls"] = false, false
-		d.head = append(d.head, "CHANGE: rota signs updates with a TSIG key, and has neither GSS-TSIG nor DNS over TLS. Give it a key under `keys`.")
+		d.lose("rota signs updates with a TSIG key, and has neither GSS-TSIG nor DNS over TLS. Give it a key under `keys`.")
 		return p, nil
 	}
 	secret, name := e.one("rfc2136-tsig-secret"), strings.TrimSuffix(e.one("rfc2136-tsig-keyname").text, ".")
+	algorithm := strings.ToLower(strings.TrimSuffix(e.one("rfc2136-tsig-secret-alg").text, "."))
 	if e.on("rfc2136-insecure") {
 		return p, nil
 	}
 	if m := placeholder.FindStringSubmatch(name); m != nil || name == "" {
-		d.head = append(d.head, "CHANGE ddns under `keys` and in `key` to the name of the TSIG key: the input does not have it.")
+		d.change("replace ddns under `keys` and in `key` by the name of the TSIG key: the input does not have it.")
 		name = "ddns"
 	}
-	key := object{}
-	algorithm := strings.ToLower(strings.TrimSuffix(e.one("rfc2136-tsig-secret-alg").text, "."))
-	if algorithm != "" && algorithm != "hmac-sha256" {
-		key.add("algorithm", quote(algorithm), "")
-		if algorithm == "hmac-md5" || algorithm == "hmac-sha1" {
-			key.add("allow_weak", scalar("true"), "")
-		}
-	}
+	key := keyWith(algorithm)
 	key.add("secret", e.secretOf(secret, "EXTERNAL_DNS_RFC2136_TSIG_SECRET", "tsig.key", "the TSIG key"), "")
 	d.fields.add("keys", object{{name, key, "--rfc2136-tsig-…"}}, "")
 	p.add("key", quote(name), "")
@@ -347,7 +351,7 @@ func (e *externalFlags) block(publisher string) (object, error) {
 	domains := e.all("domain-filter")
 	for i, domain := range domains {
 		if domains[i] = strings.TrimPrefix(domain, "."); domains[i] != domain {
-			d.change("--domain-filter=%s allowed only the names below %s. rota also publishes that name itself, if an object asks for it.", domain, domains[i])
+			d.lose("--domain-filter=%s allowed only the names below %s. rota also publishes that name itself, if an object asks for it.", domain, domains[i])
 		}
 	}
 	comment := "--domain-filter"
@@ -355,7 +359,7 @@ func (e *externalFlags) block(publisher string) (object, error) {
 		domains, comment = e.all("rfc2136-zone"), "--rfc2136-zone"
 	}
 	if len(domains) == 0 || slices.Contains(domains, unknownValue) {
-		d.head = append(d.head, "CHANGE example.org to the domains whose names may be published: rota needs them, and the input does not have them.")
+		d.change("replace example.org by the domains whose names may be published: rota needs them, and the input does not have them.")
 		domains, comment = []string{"example.org"}, ""
 	}
 	out.add("hostnames", list{object{{"domains", quoteAll(domains), ""}}}, comment)
@@ -392,21 +396,28 @@ func (e *externalFlags) differences() {
 	switch policy := cmp.Or(e.one("policy").text, "sync"); policy {
 	case "sync":
 	default:
-		d.differ("--policy=%s never removed records. rota removes those of Services that are gone, and of addresses that are down. Their number is limited: see `max_change` in docs/config.md.", policy)
+		d.lose("--policy=%s never removed records. rota removes those of Services that are gone, and of addresses that are down. Their number is limited: see `max_change` in docs/config.md.", policy)
 	}
 	d.differ("external-dns published addresses of load balancers without checks. rota checks each one and removes it while it is down, but never the last one. The annotation rota-dns.org/check of a Service sets another check, or `none`.")
 	d.differ("rota writes no CNAME. If a target or a load balancer is a host name, as at AWS, rota looks it up and publishes its addresses.")
 	d.differ("These annotations of external-dns still work: hostname, ttl, target, controller, access, ingress-hostname-source and gateway-hostname-source. Each other one has no effect, and gives an Event.")
-	var rest []string
+	var lost, needless []string
 	for name, all := range e.settings {
 		if e.used[name] {
 			continue
 		}
 		for _, v := range all {
-			rest = append(rest, shownFlag(name, v))
+			if tuningForm.MatchString(name) || narrowingForm.MatchString(name) { // lostFilters has taken the filters with an effect
+				needless = append(needless, shownFlag(name, v))
+			} else {
+				lost = append(lost, shownFlag(name, v))
+			}
 		}
 	}
-	if slices.Sort(rest); len(rest) > 0 {
-		d.differ("These flags have no equal, or rota does not need them: %s.", strings.Join(slices.Compact(rest), " "))
+	if slices.Sort(lost); len(lost) > 0 {
+		d.lose("these flags have no equivalent: %s.", strings.Join(slices.Compact(lost), " "))
+	}
+	if slices.Sort(needless); len(needless) > 0 {
+		d.differ("rota does not need these flags: %s.", strings.Join(slices.Compact(needless), " "))
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 func TestExternalDNS(t *testing.T) {
 	const (
-		flags    = " --provider=aws --domain-filter=example.org --source=service "
+		flags    = " --provider=aws --domain-filter=example.org --source=service --txt-prefix=e- "
 		call     = "docker run external-dns:v0.22.0" + flags
 		template = "--fqdn-template={{.Name}}.example.org "
 		lost     = "other addresses than external-dns: "
@@ -21,14 +21,14 @@ func TestExternalDNS(t *testing.T) {
 		{"both prefixes", call + "--enable-legacy-annotation-prefix", "sources: [service]", "annotation_prefix"},
 		{"own prefix", call + "--annotation-prefix=a.b/", "annotation_prefix: a.b/", "CHANGE"},
 		{"own and old prefix", call + "--annotation-prefix=a.b/ --enable-legacy-annotation-prefix", "Rename those annotations", ""},
-		{"another source", call + "--source=node", "CHANGE: rota does not read the sources node", "node]"},
+		{"another source", call + "--source=node", "LOST: rota does not read the sources node", "node]"},
 		{"only other sources", "sources: [node]", "f:1: rota reads none", ""},
 		{"namespaces", call + "--namespace=a,b --namespace=c", "namespaces: [a, b, c]", ""},
-		{"only subdomains", call + "--domain-filter=.example.net", "CHANGE: --domain-filter=.example.net", ""},
+		{"only subdomains", call + "--domain-filter=.example.net", "LOST: --domain-filter=.example.net", ""},
 		{"lost filters", call + "--exclude-domains=a --exclude-domains=b --crd-source-kind=X", lost + "--crd-source-kind=X --exclude-domains=a --exclude-domains=b.", ""},
 		{"several zones", call + "--zone-id-filter=a,b", lost + "--zone-id-filter=a,b", ""},
 		{"no IPv6", call + "--managed-record-types=A", lost + "--managed", ""},
-		{"filters without effect", call + "--no-ignore-ingress-tls-spec --crd-source-kind=DNSEndpoint --exclude-domains=", "sources:", "CHANGE"},
+		{"filters without effect", call + "--no-ignore-ingress-tls-spec --crd-source-kind=DNSEndpoint --exclude-domains=", "sources:", "LOST"},
 		{"template", call + template, `name: "{service}.example.org"`, ""},
 		{"template and filter", call + template + "--label-filter=a", "is left out", "{service}"},
 		{"template elsewhere", call + "--fqdn-template={{.Name}}.example.net", "is left out", "{service}"},

@@ -75,7 +75,7 @@ func (e *externalFlags) filters(out *object) error {
 		e.doc.change("the input has no --source, so rota reads all of these: %s. Add `sources` to limit them.", all)
 	}
 	if len(other) > 0 {
-		e.doc.change("rota does not read the sources %s. Their names get no records here: write them under `services`, or leave external-dns running for them.", strings.Join(other, ", "))
+		e.doc.lose("rota does not read the sources %s. Their names get no records here: write them under `services`, or leave external-dns running for them.", strings.Join(other, ", "))
 	}
 	if slices.Contains(known, "crd") {
 		e.doc.differ("Of a DNSEndpoint, rota takes only the types A, AAAA and CNAME.")
@@ -99,12 +99,12 @@ func (e *externalFlags) annotationPrefix(out *object) {
 	switch {
 	case legacy && (prefix == "" || prefix == newAnnotationPrefix):
 		if strings.Contains(e.one("annotation-filter").text, newAnnotationPrefix) {
-			e.doc.change("--annotation-filter also matched annotations that begin with %s, and `annotation_selector` does not. Give them the new prefix first.", oldAnnotationPrefix)
+			e.doc.lose("--annotation-filter also matched annotations that begin with %s, and `annotation_selector` does not. Give them the new prefix first.", oldAnnotationPrefix)
 		}
 	case prefix != "":
 		out.add("annotation_prefix", quote(prefix), "--annotation-prefix")
 		if legacy && prefix != oldAnnotationPrefix {
-			e.doc.change("rota does not read %s beside %s. Rename those annotations first: without their target or controller, rota may publish more.", oldAnnotationPrefix, prefix)
+			e.doc.lose("rota does not read %s beside %s. Rename those annotations first: without their target or controller, rota may publish more.", oldAnnotationPrefix, prefix)
 		}
 	case version != nil:
 		prefix = newAnnotationPrefix
@@ -146,7 +146,7 @@ func (e *externalFlags) nameTemplate(domains []string) string {
 		e.doc.change("`name` may publish more than --fqdn-template. Each Service of type LoadBalancer without a class gets it, also one with the annotation hostname or controller. A Service that has no address yet gets those of its nodes. Other objects do not get this name.")
 		return name
 	}
-	e.doc.change("--fqdn-template=%s is left out, because %s. Give the objects their names with the annotation rota-dns.org/hostname.", template, why)
+	e.doc.lose("--fqdn-template=%s is left out, because %s. Give the objects their names with the annotation rota-dns.org/hostname.", template, why)
 	return ""
 }
 
@@ -167,9 +167,9 @@ func (e *externalFlags) lostFilters() {
 		lost = append(lost, "--policy=create-only")
 	}
 	if len(lost) > 0 {
-		e.doc.change("rota has no equal for these flags, so it may publish more names or other addresses than external-dns: %s. Limit `namespaces`, `domains`, `sources` or `selector` below instead.", strings.Join(lost, " "))
+		e.doc.lose("rota has no equivalent for these flags, so it may publish more names or other addresses than external-dns: %s. Limit `namespaces`, `domains`, `sources` or `selector` below instead.", strings.Join(lost, " "))
 	}
-	if e.command.envFrom || len(e.command.missing) > 0 {
+	if e.command.envFrom {
 		e.doc.change("external-dns has variables from a ConfigMap, Secret or file that is not in the input. Those that begin with EXTERNAL_DNS_ are flags: add their filters below.")
 	}
 }

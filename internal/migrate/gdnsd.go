@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,12 +17,10 @@ import (
 // gdnsdFile is a configuration of gdnsd while it is converted.
 type gdnsdFile struct {
 	*source
-	doc      *document
-	plugins  *tree
-	types    map[string]*serviceType
-	notes    []string // differences that occur, each once
-	unserved []string // names that rota will not answer
-	minTTL   int      // in seconds
+	doc     *document
+	plugins *tree
+	types   map[string]*serviceType
+	minTTL  int // in seconds
 }
 
 // serviceType is how gdnsd checks an address.
@@ -104,8 +103,11 @@ func (g *gdnsdFile) convert(root *tree) error {
 	}
 	for _, z := range zones {
 		out.add(z.name, object{{"ttl", span(time.Duration(z.ttl) * time.Second), ""}, {"records", block(z.static), ""}}, "")
+		for _, name := range z.foreign {
+			g.doc.lose("the records of %s are left out, because the name is outside the zone %s. Resolvers ask its own zone for them.", name, z.name)
+		}
 		if z.limited {
-			g.note("$ADDR_LIMIT_V4 and _V6 have no equal in a zone: `policy: {answers: N}` at a service limits its addresses.")
+			g.doc.lose("$ADDR_LIMIT_V4 and _V6 have no equivalent in a zone: `policy: {answers: N}` at a service limits its addresses.")
 		}
 	}
 	dns.add("zones", out, "")
@@ -116,10 +118,6 @@ func (g *gdnsdFile) convert(root *tree) error {
 	}
 	d.fields.add("safety", object{{"on_all_down", scalar("all"), ""}, {"min_hold", scalar("0s"), ""}}, "as in gdnsd: with too few up, all answer, and an address returns as soon as it is up")
 	d.fields.add("services", services, "")
-	if len(g.unserved) > 0 {
-		d.head = append(d.head, "CHANGE: rota does not answer for "+strings.Join(g.unserved, ", ")+" yet. The end of this file says why.")
-	}
-	d.differences = append(d.differences, g.notes...)
 	if len(checks) > 0 {
 		d.differ("The numbers of failures and successes, and the time between them, are those of gdnsd: by its defaults an address leaves after 100 seconds, and returns after 200. For rota's 10 to 15 seconds, remove rise, ok, fall, fast_interval and slow_interval.")
 	}
@@ -128,10 +126,16 @@ func (g *gdnsdFile) convert(root *tree) error {
 	return nil
 }
 
-// note adds a difference once.
-func (g *gdnsdFile) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(g.notes, text) {
-		g.notes = append(g.notes, text)
+// gdnsdTuning matches the options for gdnsd's process, sockets and statistics. Any other option that is not converted is lost.
+var gdnsdTuning = regexp.MustCompile(`^(?:udp|http|zones_rfc1035)_|_(?:dir|stats|threads|timeout)$|` +
+	`^(?:tcp_(?:backlog|clients_per_\w+|control|fastopen)|username|weaker_security|priority|lock_mem|plugin_search_path|max_http_clients|zones_strict_\w+)$`)
+
+// leaveOut notes an option that is not converted.
+func (g *gdnsdFile) leaveOut(p pair) {
+	if gdnsdTuning.MatchString(p.key) {
+		g.doc.differ("rota does not need the option %s => %s.", p.key, vscfText(p.value))
+	} else {
+		g.doc.lose("the option %s => %s is not converted.", p.key, vscfText(p.value))
 	}
 }
 
@@ -139,7 +143,6 @@ func (g *gdnsdFile) note(format string, args ...any) {
 func (g *gdnsdFile) options(t *tree) (ttl int, listen value, err error) {
 	ttl, port := 86400, 53
 	var addresses []*tree
-	var rest []string
 	if t == nil {
 		return ttl, nil, nil
 	}
@@ -155,16 +158,16 @@ func (g *gdnsdFile) options(t *tree) (ttl int, listen value, err error) {
 			addresses = p.value.list()
 			for _, a := range p.value.pairs {
 				addresses = append(addresses, &tree{line: a.line, kind: yaml.ScalarNode, text: a.key})
+				for _, option := range a.value.pairs {
+					g.leaveOut(option)
+				}
 			}
 		default:
-			rest = append(rest, p.key+" => "+vscfText(p.value))
+			g.leaveOut(p)
 		}
 		if err != nil {
 			return 0, nil, err
 		}
-	}
-	if len(rest) > 0 {
-		g.note("These options have no equal, or rota does not need them: %s.", strings.Join(rest, ", "))
 	}
 	if len(addresses) == 0 || len(addresses) == 1 && addresses[0].text == "any" {
 		if port == 53 {
@@ -287,7 +290,7 @@ func (g *gdnsdFile) checks(t *tree) (object, error) {
 	return out, nil
 }
 
-// check returns what is checked, or nil if rota has no equal.
+// check returns what is checked, or nil if rota has no equivalent.
 func (g *gdnsdFile) check(p pair, number map[string]int) (object, error) {
 	t := p.value
 	known := []string{"plugin", "up_thresh", "ok_thresh", "down_thresh", "interval", "timeout"}
@@ -307,7 +310,7 @@ func (g *gdnsdFile) check(p pair, number map[string]int) (object, error) {
 			out.add("host", quote(v), "")
 		} else {
 			out.add("host", quote("{}"), "")
-			g.note("Without vhost, gdnsd sent no Host header. rota always sends one, here the address.")
+			g.doc.differ("Without vhost, gdnsd sent no Host header. rota always sends one, here the address.")
 		}
 		codes := list{scalar("200")}
 		if v := t.get("ok_codes"); v != nil {
@@ -344,15 +347,18 @@ func (g *gdnsdFile) check(p pair, number map[string]int) (object, error) {
 		if strings.EqualFold(t.str("direct"), "true") {
 			number["up_thresh"], number["ok_thresh"], number["down_thresh"] = 1, 1, 1
 		}
-		g.note("For gdnsd every exit code but 0 was a failure. For rota 1 is a warning, so the shell in `command` makes 2 of them. At most 32 commands run at once.")
+		g.doc.differ("For gdnsd every exit code but 0 was a failure. For rota 1 is a warning, so the shell in `command` makes 2 of them. At most 32 commands run at once.")
 	case "extfile":
-		g.note("The service type %s has no equal, so it is not checked: %s. Instead of the file, the monitoring can tell rota: `rota drain` and `rota ready`, or a check of type agent with `rota report`.", p.key, vscfText(t))
+		g.doc.lose("the service type %s has no equivalent, so it is not checked: %s. Instead of the file, the monitoring can tell rota: `rota drain` and `rota ready`, or a check of type agent with `rota report`.", p.key, vscfText(t))
 		return nil, nil
 	case "static", "null":
-		g.note("The service type %s always has the same state and is not checked: %s. `rota drain` takes an address out.", p.key, vscfText(t))
+		if plugin == "static" && strings.EqualFold(t.str("state"), "up") {
+			return nil, nil
+		}
+		g.doc.lose("the service type %s always has the same state and is not checked: %s. `rota drain` takes an address out.", p.key, vscfText(t))
 		return nil, nil
 	default:
-		g.note("The service type %s has no equal, so it is not checked: %s.", p.key, vscfText(t))
+		g.doc.lose("the service type %s has no equivalent, so it is not checked: %s.", p.key, vscfText(t))
 		return nil, nil
 	}
 	for _, s := range t.pairs {
@@ -379,8 +385,7 @@ func (g *gdnsdFile) services(z *gdnsdZone, out *object) error {
 			why = "it has no addresses"
 		}
 		if why != "" {
-			g.unserved = append(g.unserved, r.name)
-			g.note("%s: %s", old, why)
+			g.doc.lose("%s (%s) gets no answer: %s", r.name, old, why)
 			continue
 		}
 		if a.static != "" {
@@ -458,7 +463,7 @@ func (g *gdnsdFile) service(a *gdnsdAnswer, r dynamicRecord) object {
 		safety.add("fallback", object{{"cname", quote(a.fallback), ""}}, "")
 	case a.inOrder:
 		safety.add("on_all_down", scalar("keep"), "")
-		g.note("If all addresses of a simplefo or metafo resource are down, gdnsd answered with the first. rota keeps the last answer.")
+		g.doc.differ("If all addresses of a simplefo or metafo resource are down, gdnsd answered with the first. rota keeps the last answer.")
 	}
 	if len(safety) > 0 {
 		service.add("safety", safety, "")
@@ -466,7 +471,7 @@ func (g *gdnsdFile) service(a *gdnsdAnswer, r dynamicRecord) object {
 	return service
 }
 
-// answer returns what a resource of a plugin answers, or why rota has no equal. Both are empty if there is no such resource.
+// answer returns what a resource of a plugin answers, or why rota has no equivalent. Both are empty if there is no such resource.
 func (g *gdnsdFile) answer(plugin, resource string) (*gdnsdAnswer, string, error) {
 	name, part, _ := strings.Cut(resource, "/") // metafo!resource/datacenter
 	config := g.plugins.get(plugin)
@@ -504,7 +509,7 @@ func (g *gdnsdFile) answer(plugin, resource string) (*gdnsdAnswer, string, error
 		if part != "" { // one datacenter, wherever the client is
 			return g.metafo(t, g.plugins.get(plugin), part)
 		}
-		return nil, "rota does not know where clients are, so the maps of geoip have no equal. A service with a `priority` for each datacenter gives all clients the first that is up: " + text, nil
+		return nil, "the maps of geoip are not converted. A service with a `priority` for each datacenter gives all clients the first that is up: " + text, nil
 	case "metafo":
 		return g.metafo(t, g.plugins.get(plugin), part)
 	}
@@ -549,7 +554,7 @@ func (g *gdnsdFile) inherit(in inherited, t *tree) (inherited, error) {
 	return in, nil
 }
 
-// group adds the addresses of a resource, or says why rota has no equal.
+// group adds the addresses of a resource, or says why rota has no equivalent.
 func (g *gdnsdFile) group(a *gdnsdAnswer, plugin string, t *tree, in inherited, priority int) (string, error) {
 	in, err := g.inherit(in, t)
 	if err != nil {
@@ -570,16 +575,16 @@ func (g *gdnsdFile) group(a *gdnsdAnswer, plugin string, t *tree, in inherited, 
 			return "", err
 		}
 		if a.below != "" && a.below != in.below {
-			g.note("Where up_thresh differs within a resource, rota has one share for all: the first.")
+			g.doc.lose("where up_thresh differs within a resource, rota has one share for all: the first.")
 		} else {
 			a.below = in.below
 		}
 		if in.ignore {
 			in.types = []string{"up"}
-			g.note("Addresses with ignore_health have no check, because they are always in the answer.")
+			g.doc.differ("Addresses with ignore_health have no check, because they are always in the answer.")
 		}
 		if slices.Contains(in.types, "down") {
-			g.note("Addresses with the service type down are not checked. `rota drain` takes an address out.")
+			g.doc.lose("addresses with the service type down are in the answer. `rota drain` takes an address out.")
 		}
 		if why, err := g.addresses(a, plugin, f, in, priority); why != "" || err != nil {
 			return why, err
@@ -618,7 +623,7 @@ func (g *gdnsdFile) addresses(a *gdnsdAnswer, plugin string, f *tree, in inherit
 			}
 			h.address, h.weight = e.value.items[0].text, weight
 			if a.one = !in.multi; in.multi {
-				g.note("With multi, gdnsd left addresses of less weight out of some answers. In rota all are in each answer, and the weight only decides how often one is first.")
+				g.doc.lose("with multi, gdnsd left addresses of less weight out of some answers. In rota all are in each answer, and the weight only decides how often one is first.")
 			}
 		}
 		address, err := netip.ParseAddr(h.address)
@@ -631,13 +636,13 @@ func (g *gdnsdFile) addresses(a *gdnsdAnswer, plugin string, f *tree, in inherit
 		h.address = address.String()
 		if again := slices.IndexFunc(a.hosts, func(o gdnsdHost) bool { return o.address == h.address }); again >= 0 {
 			a.hosts[again].weight += h.weight
-			g.note("%s is in a resource more than once; here it is one endpoint.", h.address)
+			g.doc.differ("%s is in a resource more than once; here it is one endpoint.", h.address)
 			continue
 		}
 		a.hosts = append(a.hosts, h)
 	}
 	if slices.ContainsFunc(a.hosts, func(h gdnsdHost) bool { return h.weight != a.hosts[0].weight }) {
-		g.note("up_thresh of a weighted resource was a share of all weight: with a heavy address down, gdnsd answered with all again, also with that one. For rota it is a share of the addresses.")
+		g.doc.differ("up_thresh of a weighted resource was a share of all weight: with a heavy address down, gdnsd answered with all again, also with that one. For rota it is a share of the addresses.")
 	}
 	g.scale(a)
 	return "", nil
@@ -656,7 +661,7 @@ func (g *gdnsdFile) scale(a *gdnsdAnswer) {
 	for i, h := range a.hosts {
 		a.hosts[i].weight = max(1, h.weight*most/heaviest)
 	}
-	g.note("Weights above %d are scaled down, with all others of their resource.", most)
+	g.doc.differ("Weights above %d are scaled down, with all others of their resource.", most)
 }
 
 // metafo writes the datacenters of a resource as priorities, or only the one that part names.
@@ -706,7 +711,7 @@ func (g *gdnsdFile) metafo(t, config *tree, part string) (*gdnsdAnswer, string, 
 			other = cmp.Or(other, plugin)
 			plugin, dc = other, g.plugins.get(other, resource)
 			if dc == nil {
-				return nil, "metafo in metafo has no equal: " + text, nil
+				return nil, "metafo in metafo has no equivalent: " + text, nil
 			}
 			if from, err = g.inherit(inherited{types: []string{"up"}, below: "50%"}, g.plugins.get(other)); err != nil {
 				return nil, "", err
@@ -715,7 +720,7 @@ func (g *gdnsdFile) metafo(t, config *tree, part string) (*gdnsdAnswer, string, 
 			plugin = p
 		}
 		if plugin != "multifo" {
-			return nil, "rota has no equal for datacenters of the plugin " + plugin + ": " + text, nil
+			return nil, "rota has no equivalent for datacenters of the plugin " + plugin + ": " + text, nil
 		}
 		dc = &tree{dc.line, dc.kind, dc.null, dc.quoted, dc.text, dc.items, slices.DeleteFunc(slices.Clone(dc.pairs), func(p pair) bool { return p.key == "plugin" })}
 		if why, err := g.group(a, plugin, dc, from, i+1); why != "" || err != nil {

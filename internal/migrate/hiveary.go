@@ -23,6 +23,7 @@ var (
 	hostDomain       = regexp.MustCompile(`^(?:%s|%\(\w+\)s|\{\w*\}|\{\{.*\}\})\.(.+)$`)
 	saltInterface    = regexp.MustCompile(`(?:\[\s*["'](\w+)["']\s*\]\s*\[\s*["']inet["']|ip_interfaces:(\w+))`)
 	saltForm         = regexp.MustCompile(`(?i)\bsalt\b|\bgrains\b|\{\{`)
+	otherRecord      = regexp.MustCompile(`\.(?:add|replace)\(.*(?:['"]|rdatatype\.)(?i:AAAA|CAA|CNAME|HINFO|MX|NS|SRV|SSHFP|TLSA|TXT)['"]?\s*,`)
 	scriptStatement  = regexp.MustCompile(`^(?:import |from |sock\.|\w*update\.(?:delete|add|present|absent|replace)\(|dns\.query\.|if |else:|try:|except|pass$|print)`)
 )
 
@@ -119,6 +120,9 @@ func (s *source) hivearyScript(d *document) (*script, error) {
 			case strings.HasSuffix(zone, ".arpa"):
 				c.addReverse(zone)
 			default:
+				if c.zone != "" && c.zone != zone {
+					d.lose("the script also updates the zone %s. The names of services are only in the last one.", c.zone)
+				}
 				c.zone = zone
 			}
 			if a := pythonAlgorithm.FindStringSubmatch(st.text); a != nil {
@@ -130,8 +134,8 @@ func (s *source) hivearyScript(d *document) (*script, error) {
 		}
 		m := pythonAssignment.FindStringSubmatch(st.text)
 		if m == nil {
-			if !scriptStatement.MatchString(strings.TrimSpace(st.text)) {
-				d.differ("Line %d has no equal: %s", st.line, strings.TrimSpace(st.text))
+			if !scriptStatement.MatchString(strings.TrimSpace(st.text)) || otherRecord.MatchString(st.text) {
+				d.lose("line %d has no equivalent: %s", st.line, strings.TrimSpace(st.text))
 			}
 			continue
 		}
@@ -243,10 +247,7 @@ func (c *script) document(s *source, d *document) error {
 		}
 	}
 	if c.key != "" {
-		key := object{}
-		if c.algorithm != "" {
-			key.add("algorithm", quote(c.algorithm), "")
-		}
+		key := keyWith(c.algorithm)
 		key.add("secret", d.secret("tsig.key", c.key), "")
 		d.head = append(d.head, "First write the TSIG key beside this file:", s.secretCommand("hiveary", "tsig.key"))
 		d.fields.add("keys", object{{c.keyName, key, ""}}, "")
@@ -273,7 +274,6 @@ func (c *script) document(s *source, d *document) error {
 	block.add("also", also, "")
 	block.add("ttl", span(time.Duration(c.ttl)*time.Second), "")
 	if c.salt != "" {
-		block.add("expire_after", scalar("1d"), "hosts that are gone need no cleaning up")
 		var networks []string
 		for _, zone := range c.reverse {
 			if n := network(zone); n != "" {
@@ -281,9 +281,8 @@ func (c *script) document(s *source, d *document) error {
 			}
 		}
 		if len(networks) > 0 {
-			block.add("networks", quoteAll(networks), "addresses of the reverse zone")
+			block.add("networks", quoteAll(networks), "hosts outside the reverse zone are refused")
 		}
-		block.add("check", quote("tcp://{}:22"), "a host whose port 22 does not answer leaves its service")
 	}
 	block.add("publish", scalar("ns"), "")
 	d.fields.add("discover", list{block}, "")
@@ -297,10 +296,9 @@ func (c *script) document(s *source, d *document) error {
 		d.differ("A host with a new address also replaces the old one in its service. `rota deregister` removes a host.")
 		d.differ("The script changed only A records. rota also writes AAAA records, if the host reaches the name server by IPv6. `--address` sets the addresses, and then removes those of a family without one.")
 	} else {
-		d.differ("A host that has not registered for a day is removed. So the highstate has to run at least once a day.")
-		d.differ("Each host needs a token: see `api.tokens` with the role `agent` in docs/register.md. The hosts must reach rota, so set `api: {listen: \":8080\", tls: auto}`.")
-		d.differ("A host that does not answer at port 22 leaves its service; its own name stays. Change or remove `check` if the hosts have no SSH.")
-		d.differ("It also works without a running rota, as before: `rota register --direct --config rota.yaml` on each host. Then nothing expires, and nothing is checked.")
+		d.differ("As before, hosts are not checked and never expire. `check` and `expire_after` under `discover` add that.")
+		d.change("each host needs a token: see `api.tokens` with the role `agent` in docs/register.md. The hosts must reach rota, so set `api: {listen: \":8080\", tls: auto}`.")
+		d.differ("It also works without a running rota, as before: `rota register --direct --config rota.yaml` on each host.")
 	}
 	d.differ("Host names with _ are refused, and names that do not fit the pattern are an error.")
 	return nil

@@ -227,7 +227,7 @@ func TestCommand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := s.command("dnslb")
+		got, err := s.findCommand("dnslb")
 		if err != nil || got == nil {
 			t.Errorf("%v %v in %s", got, err, c.text)
 			continue

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +76,7 @@ func (n nectSettings) on(name string) bool {
 
 func nectgmbh(s *source) (*document, error) {
 	d := &document{}
-	c, err := s.command("dnslb")
+	c, err := s.command(d, "dnslb")
 	if err != nil {
 		return nil, err
 	}
@@ -110,8 +109,8 @@ func nectgmbh(s *source) (*document, error) {
 				return nil, err
 			}
 		}
-		for _, name := range c.missing {
-			d.differ("%s, with variables of the service, could not be read. Check that nothing is missing here, or run this command as a user who may read it.", name)
+		if c.envFrom {
+			d.change("dnslb has variables from a ConfigMap, Secret or file that is not in the input. Each can be a flag: check that none is missing below.")
 		}
 	}
 	n := &nect{s, settings, d, inside}
@@ -245,21 +244,7 @@ func (n *nect) convert() error {
 	if err != nil {
 		return err
 	}
-	node := object{}
-	if id, ok := set.last("instance-id"); ok && id.from == "" {
-		node.add("name", quote(id.text), "")
-	} else if id, ok := set.last("k8s-id"); ok && id.from == "" {
-		node.add("name", quote(id.text), "")
-	}
-	if set.text("raft-dir") != "" && election == "raft" {
-		node.add("data_dir", scalar("/var/lib/rota"), "") // the unit and the image let rota write nowhere else
-	}
-	if len(node) > 0 {
-		d.fields.add("node", node, "-instance-id; the files in -raft-dir are of no use to rota")
-		if len(node) == 1 {
-			d.fields[len(d.fields)-1].comment = ""
-		}
-	}
+	n.node(election)
 	port, err := n.number("port", 8080)
 	if err != nil {
 		return err
@@ -290,94 +275,25 @@ func (n *nect) convert() error {
 	if err := n.services(publisher, classic); err != nil {
 		return err
 	}
+	for _, name := range []string{"mock-file", "mock-file-state", "raft-dir"} { // a path is valid with a $ in it
+		if v, _ := set.last(name); v.from != "" {
+			d.change("-%s has %s, whose value is not in the input. Replace it where it appears below.", name, v.from)
+		}
+	}
 	if set.on("dump-http") {
-		d.differ("-dump-http has no equal. `rota check SERVICE` shows each step of a check.")
+		d.differ("-dump-http has no equivalent. `rota check SERVICE` shows each step of a check.")
 	}
 	if _, ok := set.last("k8s-kubeconfig"); ok {
-		d.differ("-k8s-kubeconfig has no equal: with `election: kubernetes` rota runs in a pod and uses its account.")
+		d.lose("-k8s-kubeconfig has no equivalent: with `election: kubernetes` rota runs in a pod and uses its account.")
 	}
 	if set["bully-address"] != nil || set["bully-peer"] != nil || set["bully-proto"] != nil {
 		d.differ("-bully-address, -bully-proto and -bully-peer did nothing.")
 	}
-	d.differ("A silent agent counted as down. In rota it has no opinion, so the last verdict stays until a majority agrees on another one.")
+	d.differ("A silent agent counted as down. In rota it does not vote, so the last verdict stays until a majority agrees on another one.")
 	d.differ("rota removes at most 30 %% of its records in a zone within ten minutes, if there are ten or more. dnslb had no limit: for the same, add `max_change: {records: 100%%}` to `safety`.")
 	d.differ("rota changes single records. dnslb wrote the whole zone, and could undo changes by others.")
 	d.differ("The metrics at /metrics have other names, and need a token, unless you add `dashboard: {anonymous: read}` to `api`: see docs/api.md. /healthz says only that the process answers, and /readyz whether it has a state.")
 	return nil
-}
-
-// election returns the way to elect: raft, kubernetes or singleton.
-func (n *nect) election() (string, error) {
-	v, ok := n.settings.last("election")
-	_, lock := n.settings.last("k8s-lock-namespace")
-	switch {
-	case ok && (v.text == "raft" || v.text == "singleton"):
-		return v.text, nil
-	case ok && v.text == "k8s":
-		return "kubernetes", nil
-	case ok:
-		return "", n.errorf(v.line, "-election is %q; dnslb has singleton, k8s and raft", v.text)
-	case n.settings["k8s"] != nil && !n.settings.on("k8s"): // versions before -election had -k8s, by default true
-		return "singleton", nil
-	case lock || n.inside || n.settings["k8s"] != nil:
-		return "kubernetes", nil
-	}
-	return "", n.errorf(0, "-election is missing; dnslb has singleton, k8s and raft")
-}
-
-func (n *nect) cluster(election string) error {
-	d, set := n.doc, n.settings
-	switch election {
-	case "raft":
-		address, ok := set.last("raft-address")
-		if !ok {
-			return n.errorf(0, "-raft-address is missing; dnslb does not start without")
-		}
-		cluster := object{{"election", scalar("raft"), ""}, {"advertise", quote(address.text), ""}}
-		if _, port, found := strings.Cut(address.text, ":"); found && port != "3648" {
-			cluster.add("listen", quote(":"+port), "")
-		}
-		others := "You can also write their addresses: `join: [ADDRESS:3648, …]` under `cluster`."
-		if members := n.members(); len(members) > 1 {
-			cluster.add("join", quoteAll(members), "")
-			others = ""
-		} else {
-			d.differ("The flags of dnslb name only this node, so the others are missing here.")
-		}
-		d.fields.add("cluster", cluster, "-raft-address")
-		d.differ("Each node needs its own node.name and cluster.advertise. For each further node, `rota cluster token` on a running one prints a token, and `rota cluster join TOKEN` makes it a member. %s", others)
-		if set.on("raft-bootstrap") {
-			d.differ("Instead of -raft-bootstrap: `rota run --bootstrap` on this node. You can always use this flag, also at later starts. For the systemd unit, docs/cluster.md has the drop-in.")
-		}
-	case "kubernetes":
-		lease := object{}
-		if v, ok := set.last("k8s-lock-namespace"); ok && v.from == "" {
-			lease.add("namespace", quote(v.text), "")
-		}
-		name := set.text("k8s-lock-name")
-		if name == "" {
-			name = "dnslb"
-		}
-		lease.add("name", quote(name), "")
-		d.fields.add("cluster", object{{"election", scalar("kubernetes"), ""}, {"lease", lease, ""}}, "-k8s-lock-namespace, -k8s-lock-name")
-		d.differ("The lease is that of dnslb, so rota waits until dnslb has ended. To run both for a comparison, write another name. rota needs more permissions than dnslb: see docs/cluster.md, replicas in Kubernetes.")
-	}
-	return nil
-}
-
-// memberForm finds the addresses of nodes in scripts that start several, or that add them by raftadmin.
-var memberForm = regexp.MustCompile(`-raft-address[ =]+["']?([\w.-]+:\d+)|\badd_(?:non)?voter[ ]+\S+[ ]+["']?([\w.-]+:\d+)`)
-
-func (n *nect) members() []string {
-	var out []string
-	seen := map[string]bool{}
-	for _, m := range memberForm.FindAllStringSubmatch(n.text, -1) {
-		if address := m[1] + m[2]; !seen[address] {
-			seen[address] = true
-			out = append(out, address)
-		}
-	}
-	return out
 }
 
 // agents accepts the agents. It reports whether only healthagents can report, because the nodes have no port for rota's own agents.
@@ -395,13 +311,13 @@ func (n *nect) agents(election string) bool {
 	}
 	agents := object{{"accept", quoteAll(names), ""}}
 	if election == "raft" {
-		d.differ("Each agent is a `rota agent`, which joins with a token: see docs/agents.md. To keep the healthagents, add `healthagent: {listen: \":443\", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}` to `agents`, let their -upstream name rota, and write the http checks with `host: \"{}\"`, because healthagents support no other.")
+		d.change("each agent is a `rota agent`, which joins with a token: see docs/agents.md. To keep the healthagents, add `healthagent: {listen: \":443\", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}` to `agents`, let their -upstream name rota, and write the http checks with `host: \"{}\"`, because healthagents support no other.")
 	} else {
 		agents.add("healthagent", object{{"listen", quote(":443"), ""}, {"tls", object{{"cert", scalar("healthd.crt"), ""}, {"key", scalar("healthd.key"), ""}, {"client_ca", scalar("ca.crt"), ""}}, ""}}, "-port, -crt, -key and -ca of healthd")
-		d.differ("The healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy healthd's certificate, key and CA beside this file.")
+		d.change("the healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy healthd's certificate, key and CA beside this file.")
 	}
 	d.fields.add("vantage", object{
-		{"nodes", scalar("false"), "only agents have a voice"}, {"quorum", scalar("majority"), ""}, {"max_age", scalar("45s"), ""}, {"agents", agents, ""},
+		{"nodes", scalar("false"), "only agents vote"}, {"quorum", scalar("majority"), ""}, {"max_age", scalar("45s"), ""}, {"agents", agents, ""},
 	}, "")
 	return election != "raft"
 }
@@ -540,7 +456,7 @@ func (n *nect) endpoints(name, text string, line int, classic bool) (list, error
 			targets = append(targets, &target{address: at.Addr().String(), url: url})
 		} else {
 			targets[i].url = ""
-			n.doc.differ("%s has %s several times. In rota an address is up if all its checks succeed; for dnslb one was enough.", name, at.Addr())
+			n.doc.lose("%s has %s several times. In rota an address is up if all its checks succeed; for dnslb one was enough.", name, at.Addr())
 		}
 		if check != nil {
 			targets[i].checks = append(targets[i].checks, check)

@@ -11,7 +11,8 @@ import (
 )
 
 func rrdnsd(s *source) (*document, error) {
-	c, err := s.command("rrdnsd")
+	d := &document{}
+	c, err := s.command(d, "rrdnsd")
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ func rrdnsd(s *source) (*document, error) {
 	if len(docs) != 1 || docs[0].kind != yaml.MappingNode {
 		return nil, s.errorf(0, "rrdnsd's file is one JSON object, such as {\"services\": […]}")
 	}
-	r := &rrdnsdFile{source: s, root: docs[0], doc: &document{}, node: node}
+	r := &rrdnsdFile{source: s, root: docs[0], doc: d, node: node}
 	return r.doc, r.convert()
 }
 
@@ -109,7 +110,7 @@ func (r *rrdnsdFile) convert() error {
 	if level := r.root.get("loglevel"); level != nil && level.text != "" && level.text != "info" {
 		name := map[string]string{"trace": "debug", "debug": "debug", "warn": "warn", "warning": "warn", "error": "error"}[strings.ToLower(level.text)]
 		if name == "" {
-			d.differ("loglevel: %s has no equal; rota logs from level info on.", level.text)
+			d.lose("loglevel: %s has no equivalent; rota logs from level info on.", level.text)
 		} else {
 			d.fields.add("log", object{{"level", scalar(name), ""}}, "loglevel: "+level.text)
 		}
@@ -121,13 +122,16 @@ func (r *rrdnsdFile) convert() error {
 	if err != nil {
 		return err
 	}
+	d.fields.add("metrics", object{{"statsd", object{{"address", quote("127.0.0.1:8125"), ""}, {"compat", scalar("rrdnsd"), ""}}, "rrdnsd's eight metrics; its file names no server"}}, "")
+	defaults := object{{"fall", scalar("1"), "one probe decides, as in rrdnsd"}, {"rise", scalar("1"), ""}}
 	if t := r.root.get("probe_interval_ms"); t != nil {
 		every, err := r.interval(t)
 		if err != nil {
 			return err
 		}
-		d.fields.add("defaults", object{{"interval", every, ""}}, "probe_interval_ms: "+t.text)
+		defaults.add("interval", every, "probe_interval_ms: "+t.text)
 	}
+	d.fields.add("defaults", defaults, "")
 	if t := r.root.get("enable_fail_open"); t != nil {
 		switch t.text {
 		case "true": // rota's default, which makes no exception for a lost site if it is written
@@ -142,10 +146,12 @@ func (r *rrdnsdFile) convert() error {
 	if err := r.services(publisher); err != nil {
 		return err
 	}
-	d.differ("rrdnsd removed an address after one failed probe, rota after three, and it adds it again after two good ones. For the same as before, add `fall: 1` and `rise: 1` to `defaults`.")
 	d.differ("An answer with a status from 200 to 399 is up. The check sends the service's name as Host.")
 	d.differ("rota also writes the record _rota.ZONE TXT, with which it owns the zone.")
-	d.differ("rota's web page is at /, not at /dash. /health, and the metrics at /metrics, are on 127.0.0.1:8080 unless you set `api: {listen: …}`. There is no StatsD.")
+	d.differ("/dash and /health are on 127.0.0.1:8080, not at local_node, unless you set `api: {listen: …}`.")
+	if r.root.str("api", "enabled") == "true" {
+		d.change("programs that call the API of rrdnsd must use that of rota, which has other requests: see docs/api.md.")
+	}
 	return nil
 }
 
@@ -155,7 +161,7 @@ func (r *rrdnsdFile) interval(t *tree) (scalar, error) {
 		return "", r.errorf(t.line, "probe_interval_ms is %s; want a whole number of milliseconds", t)
 	}
 	if ms < 1000 {
-		r.doc.differ("probe_interval_ms: %d becomes 1s, the shortest interval of rota.", ms)
+		r.doc.lose("probe_interval_ms: %d becomes 1s, the shortest interval of rota.", ms)
 		ms = 1000
 	}
 	return span(time.Duration(ms) * time.Millisecond), nil
@@ -180,7 +186,7 @@ func (r *rrdnsdFile) cluster() error {
 	cluster.add("join", quoteAll(nodes), "")
 	r.doc.fields.add("cluster", cluster, "local_node, nodes")
 	r.doc.differ("On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member. For the systemd unit, docs/cluster.md has the drop-ins.")
-	r.doc.differ("The nodes always use TLS with certificates of their own, so nodes_protocol has no equal, and no reverse proxy may be between them. One of them leads, and only it updates the DNS.")
+	r.doc.differ("The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy may be between them. One of them leads, and only it updates the DNS.")
 	return nil
 }
 
@@ -213,14 +219,14 @@ func (r *rrdnsdFile) publisher() (string, error) {
 		parts := strings.Split(secret, ":")
 		key := object{}
 		if len(parts) == 3 { // as for nsupdate -y
-			key.add("algorithm", quote(strings.ToLower(parts[0])), "")
+			key = keyWith(strings.ToLower(parts[0]))
 			parts = parts[1:]
 		}
 		name := "rrdnsd"
 		if len(parts) == 2 {
 			name = strings.TrimSuffix(parts[0], ".")
 		} else {
-			d.differ("update_credentials has no name of a key. Replace `rrdnsd` under `keys` and in `key` by the name that the name server knows.")
+			d.change("update_credentials has no name of a key. Replace `rrdnsd` under `keys` and in `key` by the name that the name server knows.")
 		}
 		key.add("secret", d.secret("tsig.key", parts[len(parts)-1]), "")
 		d.fields.add("keys", object{{name, key, "update_credentials; without algorithm: hmac-sha256"}}, "")
@@ -228,7 +234,7 @@ func (r *rrdnsdFile) publisher() (string, error) {
 	}
 	d.fields.add("publish", object{{"ns", ns, "update_method: " + method.text + "; the program is not needed"}}, "")
 	if len(servers) > 1 {
-		d.differ("rrdnsd updated each of update_resolvers. rota updates the first that answers, as for several primaries of one zone. If each has a zone of its own, write a publisher for each.")
+		d.lose("rrdnsd updated each of update_resolvers. rota updates the first that answers, as for several primaries of one zone. If each has a zone of its own, write a publisher for each.")
 	}
 	return "ns", nil
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"encoding/binary"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"unicode/utf16"
@@ -35,6 +36,12 @@ type source struct {
 	args     []string
 	readFile func(string) ([]byte, error)
 	files    func(string) ([]string, error)
+
+	// Of several files; set by join.
+	inputs  []string  // all their names
+	parts   []part    // those in text
+	layered bool      // later parts override earlier ones
+	spare   []*source // those that nothing has read yet
 }
 
 func newSource(in Input) (*source, error) {
@@ -76,7 +83,8 @@ func decode(b []byte) string {
 }
 
 func (s *source) errorf(line int, format string, args ...any) error {
-	return &Error{s.name, line, fmt.Sprintf(format, args...)}
+	name, line := s.position(line)
+	return &Error{name, line, fmt.Sprintf(format, args...)}
 }
 
 // empty reports whether the text has only comments.
@@ -90,8 +98,11 @@ func (s *source) empty() bool {
 	return true
 }
 
-// file reads a file that the input names.
+// file reads a file that the input names. A spare file with the same base name is taken for a copy of it.
 func (s *source) file(path string) (*source, error) {
+	if f := s.take(func(f *source) bool { return filepath.Base(f.name) == filepath.Base(path) }); f != nil {
+		return f, nil
+	}
 	if s.readFile == nil {
 		return nil, fmt.Errorf("%s: cannot be read here", path)
 	}

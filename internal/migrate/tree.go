@@ -131,7 +131,11 @@ func (s *source) documents() ([]*tree, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !t.null {
+		switch {
+		case t.null:
+		case s.layered && len(out) > 0:
+			out[0] = overlay(out[0], t)
+		default:
 			out = append(out, t)
 		}
 	}

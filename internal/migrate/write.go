@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,11 +15,11 @@ const width = 120
 
 // document is the new configuration with its comments.
 type document struct {
-	title       string   // of the old program, as in "than with TITLE"
-	head        []string // what to do with the file
-	fields      object
-	differences []string // what behaves otherwise than before
-	secrets     []Secret
+	notes
+	title   string   // of the old program
+	head    []string // what to do with the file
+	fields  object
+	secrets []Secret
 }
 
 // value is a scalar, a list or an object.
@@ -50,30 +51,46 @@ func (o *object) add(key string, v value, comment string) {
 	*o = append(*o, field{key, v, comment})
 }
 
-// change asks the user to do something before rota runs.
-func (d *document) change(format string, args ...any) {
-	d.head = append(d.head, "CHANGE: "+fmt.Sprintf(format, args...))
+// arguments returns the input as it is typed in a shell.
+func (s *source) arguments() string {
+	names := slices.Clone(s.inputs)
+	if names == nil {
+		names = []string{s.name}
+	}
+	for i, name := range names {
+		switch {
+		case name == "":
+			names[i] = "FLAGS…"
+		case name == "-":
+			names[i] = "FILE"
+		case !plainForm.MatchString(name):
+			names[i] = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(names, " ")
 }
 
-func (d *document) differ(format string, args ...any) {
-	d.differences = append(d.differences, fmt.Sprintf(format, args...))
-}
+// secretCommandStart marks the comments that are never wrapped, so that they can be pasted.
+const secretCommandStart = "(umask 077; "
 
 // secretCommand returns the shell command that writes a secret into the file that the configuration names.
 func (s *source) secretCommand(program, file string) string {
-	input := s.name
-	switch {
-	case input == "":
-		input = "FLAGS…"
-	case input == "-":
-		input = "FILE"
-	case !plainForm.MatchString(input):
-		input = "'" + strings.ReplaceAll(input, "'", `'\''`) + "'"
-	}
-	return fmt.Sprintf("(umask 077; rota migrate %s --secret %s %s >%s)", program, file, input, file)
+	return fmt.Sprintf("%srota migrate %s --secret %s %s >%s)", secretCommandStart, program, file, s.arguments(), file)
 }
 
-// secret returns the place of a secret that rota reads from a file beside the configuration.
+// keyWith begins a TSIG key. A weak algorithm stays, because the name server knows the key by it.
+func keyWith(algorithm string) object {
+	key := object{}
+	if algorithm != "" {
+		key.add("algorithm", quote(algorithm), "")
+	}
+	if algorithm == "hmac-md5" || algorithm == "hmac-sha1" {
+		key.add("allow_weak", scalar("true"), "")
+	}
+	return key
+}
+
+// secret returns the reference to a secret that rota reads from a file beside the configuration.
 func (d *document) secret(file, text string) object {
 	d.secrets = append(d.secrets, Secret{file, text + "\n"})
 	return object{{"file", quote(file), ""}}
@@ -119,14 +136,14 @@ func span(d time.Duration) scalar {
 
 func (d *document) write() []byte {
 	w := &writer{}
-	for _, text := range d.head {
+	for _, text := range slices.Concat(d.head, d.urgent()) {
 		w.comment("", "# ", text)
 	}
 	for _, f := range d.fields {
 		w.field("", "", f)
 	}
 	if len(d.differences) > 0 {
-		w.b.WriteString("\n# What behaves otherwise than with " + d.title + ":\n")
+		w.b.WriteString("\n# Differences from " + d.title + ":\n")
 		for _, text := range d.differences {
 			w.comment("", "# - ", text)
 		}
@@ -153,7 +170,7 @@ func (w *writer) comment(indent, lead, text string) {
 	rest := indent + "#" + strings.Repeat(" ", len(lead)-1)
 	fresh := true
 	for _, word := range strings.Fields(strings.Map(printable, text)) {
-		if !fresh && len(line)+1+len(word) > width {
+		if !fresh && len(line)+1+len(word) > width && !strings.HasPrefix(text, secretCommandStart) {
 			w.b.WriteString(line + "\n")
 			line, fresh = rest, true
 		}

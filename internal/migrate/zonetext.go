@@ -14,7 +14,8 @@ type gdnsdZone struct {
 	ttl     int    // by default at the SOA record; -1: there is none
 	static  []string
 	dynamic []dynamicRecord
-	limited bool // has $ADDR_LIMIT_V4 or _V6
+	foreign []string // names outside the zone, whose records are left out
+	limited bool     // has $ADDR_LIMIT_V4 or _V6
 }
 
 // dynamicRecord is a DYNA or DYNC record.
@@ -218,6 +219,10 @@ func (r *zoneReader) record(s *source, e zoneEntry, origin string, ttl int) erro
 	}
 	if len(words) < 2 {
 		return s.errorf(line, "this is no record: want NAME TTL TYPE DATA")
+	}
+	if !strings.HasSuffix("."+strings.ToLower(r.owner), "."+r.zone.name+".") {
+		r.zone.foreign = append(r.zone.foreign, strings.TrimSuffix(r.owner, "."))
+		return nil
 	}
 	kind := strings.ToUpper(words[0].text)
 	if kind == "DYNA" || kind == "DYNC" {

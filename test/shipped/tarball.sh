@@ -24,7 +24,7 @@ start() {
 migrate() {
 	begin "rota migrate $1"
 	cp -r /mnt/testdata/{"$1".old,gdnsd.d,zones} .
-	rota migrate "$1" "$1.old" >rota.yaml
+	rota migrate "$1" "$1.old" >rota.yaml || [ $? = 3 ] # some samples have settings that are lost
 	sed -n 's/^# \((umask .*\)/\1/p' rota.yaml | bash -e
 }
 

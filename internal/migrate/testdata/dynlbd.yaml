@@ -20,13 +20,13 @@ services:
     publish: bind
   static.example.org: {endpoints: [192.0.2.12, "2001:db8::12"], checks: [ping], publish: bind}
 
-# What behaves otherwise than with dynlbd:
+# Differences from dynlbd:
 # - rota also writes the record _rota.ZONE TXT, with which it owns the zone. An update-policy in BIND must allow it for
 #   the key.
 # - If two addresses failed at once, dynlbd could remove both, and the name was empty. If no address is up, rota keeps
 #   the last good answer.
 # - Virtual machines often have interfaces of unknown speed. dynlbd took them as fine. In rota such a rule gives no
 #   result, and `rota status` says so: remove the rule then.
-# - shm_key has no equal: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none
+# - shm_key has no equivalent: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none
 #   either: systemd runs rota, and `log: {file: PATH}` writes the log to a file.
 # - The rule mem_free(MemFree) is dynlbd's. mem_free alone is better: it counts memory of the page cache as available.

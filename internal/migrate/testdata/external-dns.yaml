@@ -1,5 +1,7 @@
 # From external-dns. For rota's Helm chart (docs/kubernetes.md), put this file under `config` and set
 # `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer.
+# LOST: --policy=upsert-only never removed records. rota removes those of Services that are gone, and of addresses that
+# are down. Their number is limited: see `max_change` in docs/config.md.
 # CHANGE: `name` may publish more than --fqdn-template. Each Service of type LoadBalancer without a class gets it, also
 # one with the annotation hostname or controller. A Service that has no address yet gets those of its nodes. Other
 # objects do not get this name.
@@ -24,14 +26,12 @@ discover:
     ttl: 5m  # --rfc2136-min-ttl
     publish: ns  # only names: the status of Services stays as it is
 
-# What behaves otherwise than with external-dns:
+# Differences from external-dns:
 # - rota also writes the record _rota.ZONE TXT, with which it owns the zone. Records that it does not own by their TXT
 #   record stay until `rota import`.
 # - TSIG_SECRET must be in the environment of rota, as it was for external-dns: see `env` in the values of the Helm
 #   chart.
 # - Of a DNSEndpoint, rota takes only the types A, AAAA and CNAME.
-# - --policy=upsert-only never removed records. rota removes those of Services that are gone, and of addresses that are
-#   down. Their number is limited: see `max_change` in docs/config.md.
 # - external-dns published addresses of load balancers without checks. rota checks each one and removes it while it is
 #   down, but never the last one. The annotation rota-dns.org/check of a Service sets another check, or `none`.
 # - rota writes no CNAME. If a target or a load balancer is a host name, as at AWS, rota looks it up and publishes its

@@ -1,5 +1,13 @@
 # From gdnsd. rota answers the queries itself.
-# CHANGE: rota does not answer for alias.example.org, near.example.org yet. The end of this file says why.
+# LOST: the service type other has no equivalent, so it is not checked: { plugin => extfile, file => /var/lib/states,
+# def_down => true }. Instead of the file, the monitoring can tell rota: `rota drain` and `rota ready`, or a check of
+# type agent with `rota report`.
+# LOST: alias.example.org (weighted!names) gets no answer: rota answers with addresses, not with one of several CNAMEs:
+# { a => [a.example.net., 3], b => [b.example.net., 1] }
+# LOST: where up_thresh differs within a resource, rota has one share for all: the first.
+# LOST: near.example.org (geoip!near) gets no answer: the maps of geoip are not converted. A service with a `priority`
+# for each datacenter gives all clients the first that is up: { map => world, dcmap => { ams => 192.0.2.1, fra =>
+# 192.0.2.2 } }
 dns:
   listen: ["192.0.2.53:53", "[2001:db8::53]:5353"]
   zones:
@@ -85,25 +93,16 @@ services:
   fra.example.org: {endpoints: [192.0.2.2], ttl: 1m}  # DYNA geoip!near/fra
   file.example.org: {endpoints: [192.0.2.5], ttl: 1m}  # DYNA multifo!imported
 
-# What behaves otherwise than with gdnsd:
-# - These options have no equal, or rota does not need them: udp_threads => 4.
+# Differences from gdnsd:
+# - rota does not need the option udp_threads => 4.
 # - For gdnsd every exit code but 0 was a failure. For rota 1 is a warning, so the shell in `command` makes 2 of them.
 #   At most 32 commands run at once.
-# - The service type other has no equal, so it is not checked: { plugin => extfile, file => /var/lib/states, def_down =>
-#   true }. Instead of the file, the monitoring can tell rota: `rota drain` and `rota ready`, or a check of type agent
-#   with `rota report`.
 # - If all addresses of a simplefo or metafo resource are down, gdnsd answered with the first. rota keeps the last
 #   answer.
 # - up_thresh of a weighted resource was a share of all weight: with a heavy address down, gdnsd answered with all
 #   again, also with that one. For rota it is a share of the addresses.
-# - weighted!names: rota answers with addresses, not with one of several CNAMEs: { a => [a.example.net., 3], b =>
-#   [b.example.net., 1] }
-# - Where up_thresh differs within a resource, rota has one share for all: the first.
 # - 192.0.2.1 is in a resource more than once; here it is one endpoint.
 # - 192.0.2.2 is in a resource more than once; here it is one endpoint.
-# - geoip!near: rota does not know where clients are, so the maps of geoip have no equal. A service with a `priority`
-#   for each datacenter gives all clients the first that is up: { map => world, dcmap => { ams => 192.0.2.1, fra =>
-#   192.0.2.2 } }
 # - The numbers of failures and successes, and the time between them, are those of gdnsd: by its defaults an address
 #   leaves after 100 seconds, and returns after 200. For rota's 10 to 15 seconds, remove rise, ok, fall, fast_interval
 #   and slow_interval.

@@ -1,5 +1,6 @@
 # From hiveary's script. On every host, instead of the script:
 # rota register --direct --config rota.yaml
+# LOST: line 19 has no equivalent: logger.info('registered %s', fqdn)
 publish:  # server_addr
   ns: {type: rfc2136, servers: ns.lab.example.org, transport: tcp}
 discover:
@@ -10,8 +11,7 @@ discover:
     ttl: 1h
     publish: ns
 
-# What behaves otherwise than with hiveary's script:
-# - Line 19 has no equal: logger.info('registered %s', fqdn)
+# Differences from hiveary's script:
 # - The updates are not signed, as before: the name server accepts them by address (allow-update). Better is a key,
 #   under `keys` and in `key`.
 # - This does the same without a file: rota register --server ns.lab.example.org --zone lab.example.org --ptr

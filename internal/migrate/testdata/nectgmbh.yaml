@@ -1,9 +1,11 @@
 # From NectGmbH's dnslb. Neither etcd nor healthd is needed any more.
 # First write the password beside this file:
 # (umask 077; rota migrate nectgmbh --secret autodns.password nectgmbh.old >autodns.password)
+# CHANGE: the healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy
+# healthd's certificate, key and CA beside this file.
 api: {listen: ":8080"}  # -port
 vantage:
-  nodes: false  # only agents have a voice
+  nodes: false  # only agents vote
   quorum: majority
   max_age: 45s
   agents:
@@ -20,15 +22,13 @@ services:  # -lb
       - "tcp://192.0.2.11:443"
     publish: autodns
 
-# What behaves otherwise than with NectGmbH/dnslb:
-# - The healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy
-#   healthd's certificate, key and CA beside this file.
+# Differences from NectGmbH/dnslb:
 # - AUTODNS_USERNAME must be in the environment of rota, as it was for dnslb: in a systemd unit by Environment or
 #   EnvironmentFile.
 # - rota writes a change at once. min_gap is the time until the next write to the same zone; dnslb compared the DNS
 #   every 60 seconds.
-# - -dump-http has no equal. `rota check SERVICE` shows each step of a check.
-# - A silent agent counted as down. In rota it has no opinion, so the last verdict stays until a majority agrees on
+# - -dump-http has no equivalent. `rota check SERVICE` shows each step of a check.
+# - A silent agent counted as down. In rota it does not vote, so the last verdict stays until a majority agrees on
 #   another one.
 # - rota removes at most 30 % of its records in a zone within ten minutes, if there are ten or more. dnslb had no limit:
 #   for the same, add `max_change: {records: 100%}` to `safety`.

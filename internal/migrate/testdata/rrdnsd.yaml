@@ -11,7 +11,12 @@ keys:
   lb-key: {secret: {file: tsig.key}}  # update_credentials; without algorithm: hmac-sha256
 publish:
   ns: {type: rfc2136, servers: ["192.0.2.53:53"], key: lb-key}  # update_method: knsupdate; the program is not needed
-defaults: {interval: 2s}  # probe_interval_ms: 2000
+metrics:
+  statsd: {address: "127.0.0.1:8125", compat: rrdnsd}  # rrdnsd's eight metrics; its file names no server
+defaults:
+  fall: 1  # one probe decides, as in rrdnsd
+  rise: 1
+  interval: 2s  # probe_interval_ms: 2000
 services:
   www.example.org:
     endpoints: [192.0.2.10, 192.0.2.11]
@@ -20,17 +25,14 @@ services:
     zone: example.org
     publish: ns
 
-# What behaves otherwise than with rrdnsd:
+# Differences from rrdnsd:
 # - On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other
 #   one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member.
 #   For the systemd unit, docs/cluster.md has the drop-ins.
-# - The nodes always use TLS with certificates of their own, so nodes_protocol has no equal, and no reverse proxy may be
-#   between them. One of them leads, and only it updates the DNS.
+# - The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy
+#   may be between them. One of them leads, and only it updates the DNS.
 # - If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the
 #   same, add `safety: {fail_open_below: 0%}`.
-# - rrdnsd removed an address after one failed probe, rota after three, and it adds it again after two good ones. For
-#   the same as before, add `fall: 1` and `rise: 1` to `defaults`.
 # - An answer with a status from 200 to 399 is up. The check sends the service's name as Host.
 # - rota also writes the record _rota.ZONE TXT, with which it owns the zone.
-# - rota's web page is at /, not at /dash. /health, and the metrics at /metrics, are on 127.0.0.1:8080 unless you set
-#   `api: {listen: …}`. There is no StatsD.
+# - /dash and /health are on 127.0.0.1:8080, not at local_node, unless you set `api: {listen: …}`.
