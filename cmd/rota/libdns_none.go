@@ -2,5 +2,5 @@
 
 package main
 
-// libDNSProviders are the libdns providers that are compiled in. docs/libdns.md says how to have some.
+// libDNSProviders are the libdns providers that are compiled in. docs/guides/libdns.md says how to have some.
 func libDNSProviders() map[string]libDNSMaker { return nil }

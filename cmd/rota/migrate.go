@@ -36,7 +36,7 @@ func (a *app) migrateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "migrate PROGRAM FILE…|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
 		Long: "Convert the files or flags of another program, and print a validated rota.yaml. What cannot be converted is listed on standard error, and\n" +
-			"the exit code is then 3. The end of the new file lists the differences between the programs. See docs/migrate.md.",
+			"the exit code is then 3. The end of the new file lists the differences between the programs. See docs/guides/migrate.md.",
 		Example: "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate dnslb dnslb.yaml coredns.yaml >rota.yaml",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return exitcode.Usagef("the name of a program is missing; see `%s --help`", c.CommandPath())

@@ -95,7 +95,7 @@ func (a *app) propagationCommand() *cobra.Command {
 		Use: "propagation NAME", Short: "Query all name servers for a name, and show until when caches may have old records", Args: cobra.ExactArgs(1),
 		Long: "Query all authoritative servers of a name, and the resolvers under `proof`. Show which are in sync, and until when\n" +
 			"caches may have old records.\n\n" +
-			"The servers are queried over UDP and TCP. See docs/propagation.md.",
+			"The servers are queried over UDP and TCP. See docs/guides/outages.md.",
 		Example: "  rota propagation www.example.org\n  rota propagation www.example.org --watch",
 	}
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "repeat until Ctrl-C")

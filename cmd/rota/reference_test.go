@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// docs/commands.md is made from the commands, so it cannot differ from --help.
+// docs/reference/commands.md is made from the commands, so it cannot differ from --help.
 func TestCommandReference(t *testing.T) {
-	const path = "../../docs/commands.md"
+	const path = "../../docs/reference/commands.md"
 	want := commandReference()
 	if os.Getenv("UPDATE") != "" {
 		if err := os.WriteFile(path, want, 0o644); err != nil {
@@ -31,7 +31,7 @@ func TestCommandReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(string(have), string(want)); d != "" {
-		t.Errorf("docs/commands.md differs from the help of the commands; run UPDATE=1 go test ./cmd/rota -run TestCommandReference\n%s", d)
+		t.Errorf("docs/reference/commands.md differs from the help of the commands; run UPDATE=1 go test ./cmd/rota -run TestCommandReference\n%s", d)
 	}
 }
 

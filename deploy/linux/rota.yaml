@@ -1,5 +1,5 @@
 # The configuration of rota. `rota validate` shows every mistake with its line; `systemctl restart rota` applies it.
-# All keys: `config.md` in /usr/share/doc/rota
+# All keys: /usr/share/doc/rota/docs/reference/config.md
 #
 # With rota's own name server, for a zone that is delegated to this machine:
 #

@@ -151,13 +151,13 @@ func TestKindsOfChecks(t *testing.T) {
 }
 
 func TestEveryKindIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/checks.md")
+	page, err := os.ReadFile("../../docs/guides/checks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range probe.Kinds() {
 		if !regexp.MustCompile(`(?m)^## (.* )?` + string(kind.Kind) + `( |$)`).Match(page) {
-			t.Errorf("docs/checks.md has no section about checks of type %s", kind.Kind)
+			t.Errorf("docs/guides/checks.md has no section about checks of type %s", kind.Kind)
 		}
 	}
 }

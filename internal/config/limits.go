@@ -6,7 +6,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Limits of what is read. "Limits" in docs/config.md lists them.
+// Limits of what is read. "Limits" in docs/reference/config.md lists them.
 const (
 	maxConfig  = 16 << 20 // bytes of configuration, all included files together
 	maxSecret  = 64 << 10 // bytes of one secret file

@@ -120,7 +120,7 @@ func TestEffectiveReadsBack(t *testing.T) {
 
 // Every configuration of the documents and of the files beside the program.
 func TestEffectiveOfExamples(t *testing.T) {
-	files, err := filepath.Glob("../../docs/*.md")
+	files, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ func plaintext(b []byte) func(*testing.T, string) bool {
 	}
 }
 
-// L13 in docs/promises.md.
+// "The port refuses everyone else" in contributing/promises.md.
 func refusedCallers(w *testCluster) []refusedCaller {
 	other := must(NewCA("othercluster"))(w.t)
 	twin := must(NewCA(w.ca.cluster))(w.t) // all its names are right

@@ -186,7 +186,7 @@ func namespaceOf(t *tree) string {
 
 // watched lets rota watch the cluster, as dnslb did.
 func (k *cluster) watched(d *document) {
-	d.head = []string{"From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/kubernetes.md takes this file as `config`."}
+	d.head = []string{"From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/guides/kubernetes.md takes this file as `config`."}
 	block := object{{"type", scalar("kubernetes"), ""}}
 	if k.config != "" && !strings.HasSuffix(k.config, "/.kube/config") { // found by itself
 		block.add("kubeconfig", quote(k.config), "")
@@ -260,7 +260,7 @@ func (k *cluster) fixed(s *source, d *document) error {
 		services.add(name+"."+k.domain, scalar("*"+anchor), "the short name")
 	}
 	d.fields.add("services", services, "")
-	d.differ("New nodes and Services are not found. For that, run rota in the cluster with `discover: [{type: kubernetes}]`: see docs/kubernetes.md.")
+	d.differ("New nodes and Services are not found. For that, run rota in the cluster with `discover: [{type: kubernetes}]`: see docs/guides/kubernetes.md.")
 	d.differ("rota does not see the pods. A node without a pod leaves only if the Service has externalTrafficPolicy: Local, which closes its port there.")
 	d.differ("kubectl shows no addresses for the Services: rota without `discover` does not write their status.")
 	return nil

@@ -31,7 +31,7 @@ var (
 )
 
 func externalDNS(s *source) (*document, error) {
-	d := &document{head: []string{"From external-dns. For rota's Helm chart (docs/kubernetes.md), put this file under `config` and set `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer."}}
+	d := &document{head: []string{"From external-dns. For rota's Helm chart (docs/guides/kubernetes.md), put this file under `config` and set `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer."}}
 	c, err := s.externalChart(d)
 	if c == nil && err == nil {
 		c, err = s.command(d, "external-dns")
@@ -396,7 +396,7 @@ func (e *externalFlags) differences() {
 	switch policy := cmp.Or(e.one("policy").text, "sync"); policy {
 	case "sync":
 	default:
-		d.lose("--policy=%s never removed records. rota removes those of Services that are gone, and of addresses that are down. Their number is limited: see `max_change` in docs/config.md.", policy)
+		d.lose("--policy=%s never removed records. rota removes those of Services that are gone, and of addresses that are down. Their number is limited: see `max_change` in docs/reference/config.md.", policy)
 	}
 	d.differ("external-dns published addresses of load balancers without checks. rota checks each one and removes it while it is down, but never the last one. The annotation rota-dns.org/check of a Service sets another check, or `none`.")
 	d.differ("rota writes no CNAME. If a target or a load balancer is a host name, as at AWS, rota looks it up and publishes its addresses.")

@@ -297,7 +297,7 @@ func (c *script) document(s *source, d *document) error {
 		d.differ("The script changed only A records. rota also writes AAAA records, if the host reaches the name server by IPv6. `--address` sets the addresses, and then removes those of a family without one.")
 	} else {
 		d.differ("As before, hosts are not checked and never expire. `check` and `expire_after` under `discover` add that.")
-		d.change("each host needs a token: see `api.tokens` with the role `agent` in docs/register.md. The hosts must reach rota, so set `api: {listen: \":8080\", tls: auto}`.")
+		d.change("each host needs a token: see `api.tokens` with the role `agent` in docs/guides/register.md. The hosts must reach rota, so set `api: {listen: \":8080\", tls: auto}`.")
 		d.differ("It also works without a running rota, as before: `rota register --direct --config rota.yaml` on each host.")
 	}
 	d.differ("Host names with _ are refused, and names that do not fit the pattern are an error.")

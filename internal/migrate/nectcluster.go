@@ -84,7 +84,7 @@ func (n *nect) cluster(election string) error {
 			return n.errorf(0, "-raft-address is missing; dnslb does not start without")
 		}
 		if set.on("raft-bootstrap") {
-			d.change("instead of -raft-bootstrap, start this node with `rota run --bootstrap`. The flag can stay at later starts. For the systemd unit, docs/cluster.md has the drop-in.")
+			d.change("instead of -raft-bootstrap, start this node with `rota run --bootstrap`. The flag can stay at later starts. For the systemd unit, docs/guides/cluster.md has the drop-in.")
 		}
 		if at, local := n.localAddress(); local {
 			n.localCluster(at)
@@ -115,7 +115,7 @@ func (n *nect) cluster(election string) error {
 		}
 		lease.add("name", quote(name), "")
 		d.fields.add("cluster", object{{"election", scalar("kubernetes"), ""}, {"lease", lease, ""}}, "-k8s-lock-namespace, -k8s-lock-name")
-		d.differ("The lease is that of dnslb, so rota waits until dnslb has ended. To run both for a comparison, write another name. rota needs more permissions than dnslb: see docs/cluster.md, replicas in Kubernetes.")
+		d.differ("The lease is that of dnslb, so rota waits until dnslb has ended. To run both for a comparison, write another name. rota needs more permissions than dnslb: see docs/guides/cluster.md, replicas in Kubernetes.")
 	}
 	return nil
 }

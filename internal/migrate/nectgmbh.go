@@ -292,7 +292,7 @@ func (n *nect) convert() error {
 	d.differ("A silent agent counted as down. In rota it does not vote, so the last verdict stays until a majority agrees on another one.")
 	d.differ("rota removes at most 30 %% of its records in a zone within ten minutes, if there are ten or more. dnslb had no limit: for the same, add `max_change: {records: 100%%}` to `safety`.")
 	d.differ("rota changes single records. dnslb wrote the whole zone, and could undo changes by others.")
-	d.differ("The metrics at /metrics have other names, and need a token, unless you add `dashboard: {anonymous: read}` to `api`: see docs/api.md. /healthz says only that the process answers, and /readyz whether it has a state.")
+	d.differ("The metrics at /metrics have other names, and need a token, unless you add `dashboard: {anonymous: read}` to `api`: see docs/reference/metrics.md. /healthz says only that the process answers, and /readyz whether it has a state.")
 	return nil
 }
 
@@ -311,7 +311,7 @@ func (n *nect) agents(election string) bool {
 	}
 	agents := object{{"accept", quoteAll(names), ""}}
 	if election == "raft" {
-		d.change("each agent is a `rota agent`, which joins with a token: see docs/agents.md. To keep the healthagents, add `healthagent: {listen: \":443\", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}` to `agents`, let their -upstream name rota, and write the http checks with `host: \"{}\"`, because healthagents support no other.")
+		d.change("each agent is a `rota agent`, which joins with a token: see docs/guides/agents.md. To keep the healthagents, add `healthagent: {listen: \":443\", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}` to `agents`, let their -upstream name rota, and write the http checks with `host: \"{}\"`, because healthagents support no other.")
 	} else {
 		agents.add("healthagent", object{{"listen", quote(":443"), ""}, {"tls", object{{"cert", scalar("healthd.crt"), ""}, {"key", scalar("healthd.key"), ""}, {"client_ca", scalar("ca.crt"), ""}}, ""}}, "-port, -crt, -key and -ca of healthd")
 		d.change("the healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy healthd's certificate, key and CA beside this file.")

@@ -150,7 +150,7 @@ func (r *rrdnsdFile) convert() error {
 	d.differ("rota also writes the record _rota.ZONE TXT, with which it owns the zone.")
 	d.differ("/dash and /health are on 127.0.0.1:8080, not at local_node, unless you set `api: {listen: …}`.")
 	if r.root.str("api", "enabled") == "true" {
-		d.change("programs that call the API of rrdnsd must use that of rota, which has other requests: see docs/api.md.")
+		d.change("programs that call the API of rrdnsd must use that of rota, which has other requests: see docs/reference/api.md.")
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func (r *rrdnsdFile) cluster() error {
 	}
 	cluster.add("join", quoteAll(nodes), "")
 	r.doc.fields.add("cluster", cluster, "local_node, nodes")
-	r.doc.differ("On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member. For the systemd unit, docs/cluster.md has the drop-ins.")
+	r.doc.differ("On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member. For the systemd unit, docs/guides/cluster.md has the drop-ins.")
 	r.doc.differ("The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy may be between them. One of them leads, and only it updates the DNS.")
 	return nil
 }
@@ -204,7 +204,7 @@ func (r *rrdnsdFile) publisher() (string, error) {
 		return "dynu", nil
 	case "nsupdate", "knsupdate":
 	default:
-		return "", r.errorf(method.line, "update_method is %s; rrdnsd has nsupdate, knsupdate and dynu. For a script of your own see docs/scripts.md", method)
+		return "", r.errorf(method.line, "update_method is %s; rrdnsd has nsupdate, knsupdate and dynu. For a script of your own see docs/reference/protocols.md", method)
 	}
 	servers, err := r.texts("update_resolvers")
 	if err != nil {

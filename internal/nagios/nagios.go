@@ -1,5 +1,5 @@
 // Package nagios describes the status of services in the format of a plugin for Nagios and Icinga: one line and an
-// exit code. The rules are in a table in docs/scripts.md.
+// exit code. The rules are in a table in docs/guides/monitoring.md.
 package nagios
 
 import (

@@ -38,7 +38,7 @@ func detail(endpoints, status string) *api.ServiceDetail {
 	return s
 }
 
-// The table in docs/scripts.md.
+// The table in docs/guides/monitoring.md.
 func TestNagiosCodes(t *testing.T) {
 	healthy := func() *Situation {
 		return &Situation{

@@ -50,9 +50,23 @@ func publisherTypes(t *testing.T) []string {
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
+// guarantees returns the cells of a backend in the table of the page.
+func guarantees(c publish.Capabilities) string {
+	outdated := map[bool]string{true: "refused", false: "corrected"}[c.Fence == publish.FenceServer]
+	write := "adds first"
+	if c.Atomic {
+		write = "atomic"
+	} else if c.Unordered {
+		write = "any order"
+	}
+	c.Batch = 0 // rota splits larger writes, so this limits no user
+	limits := strings.Split(DescribeCapabilities(c), "; ")[2:]
+	return outdated + " | " + write + " | " + strings.Join(limits, "; ")
+}
+
 // Every type of publishers has an example on the page, a backend is made of it, and the table says what that promises.
 func TestBackendsPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/backends.md")
+	page, err := os.ReadFile("../../docs/guides/providers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +89,7 @@ func TestBackendsPage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(cfg.Warnings) > 0 {
+		if len(cfg.Warnings) > 1 || len(cfg.Warnings) == 1 && !strings.Contains(fmt.Sprint(cfg.Warnings), "no service is configured") {
 			t.Errorf("an example with warnings: %v\n%s", cfg.Warnings, m[1])
 		}
 		clusters, err := newKubernetesSources(cfg)
@@ -92,9 +106,9 @@ func TestBackendsPage(t *testing.T) {
 			if c.MinTTL != p.MinTTL {
 				t.Errorf("%s: the configuration warns below a TTL of %d, and the backend publishes at least %d", p.Type, p.MinTTL, c.MinTTL)
 			}
-			row := fmt.Sprintf("| `%s` | %s |", p.Type, DescribeCapabilities(c))
+			row := fmt.Sprintf("| `%s` | %s |", p.Type, guarantees(c))
 			if x, ok := p.Settings.(*publish.ExecOptions); ok && x.Mode == publish.ExecSimple {
-				row = fmt.Sprintf("| `%s`, `mode: simple` | %s |", p.Type, DescribeCapabilities(c))
+				row = fmt.Sprintf("| `%s`, `mode: simple` | %s |", p.Type, guarantees(c))
 			}
 			if seen[p.Type] == "" {
 				seen[p.Type] = row

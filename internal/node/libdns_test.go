@@ -65,8 +65,8 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: "tcp://{}:80", publi
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/backends.md")
-	if row := "| `libdns` | " + DescribeCapabilities(b.Capabilities()) + " |"; err != nil || !strings.Contains(string(page), row) {
+	page, err := os.ReadFile("../../docs/guides/providers.md")
+	if row := "| `libdns` | " + guarantees(b.Capabilities()) + " |"; err != nil || !strings.Contains(string(page), row) {
 		t.Errorf("the page of backends lacks %s: %v", row, err)
 	}
 	_, err = b.Read(t.Context(), "example.org.", []rota.Key{{Name: "www.example.org.", Type: rota.TypeA}})

@@ -71,7 +71,7 @@ func metricsOf(t *testing.T, r *prometheus.Registry) map[string]string {
 	return out
 }
 
-// docs/api.md lists exactly the existing metrics and their labels, and alerts use only existing metrics.
+// docs/reference/metrics.md lists exactly the existing metrics and their labels, and alerts use only existing metrics.
 func TestMetricsAreOnThePage(t *testing.T) {
 	n := newServingNode(t, 2)
 	awaitLeadership(t, n)
@@ -87,7 +87,7 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	for name, labels := range metricsOf(t, more) {
 		there[name] = labels
 	}
-	page, err := os.ReadFile("../../docs/api.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,14 +95,14 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?m)^\\| `(rota_\\w+)` \\| (.*?) *\\| .+ \\|$").FindAllStringSubmatch(string(page), -1) {
 		written[m[1]] = m[2]
 		if labels, ok := there[m[1]]; !ok {
-			t.Errorf("docs/api.md has %s, which /metrics has not", m[1])
+			t.Errorf("docs/reference/metrics.md has %s, which /metrics has not", m[1])
 		} else if labels != m[2] {
-			t.Errorf("docs/api.md gives %s the labels %q, /metrics %q", m[1], m[2], labels)
+			t.Errorf("docs/reference/metrics.md gives %s the labels %q, /metrics %q", m[1], m[2], labels)
 		}
 	}
 	for name := range there {
 		if _, ok := written[name]; strings.HasPrefix(name, "rota_") && !ok {
-			t.Errorf("docs/api.md says nothing of %s", name)
+			t.Errorf("docs/reference/metrics.md says nothing of %s", name)
 		}
 	}
 	for _, a := range alerts(t) {
@@ -159,13 +159,13 @@ func TestAlertsAreComplete(t *testing.T) {
 		}
 		names = append(names, a.Alert)
 	}
-	page, err := os.ReadFile("../../docs/api.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
 		if !strings.Contains(string(page), fmt.Sprintf("`%s`", name)) {
-			t.Errorf("docs/api.md says nothing of the alert %s", name)
+			t.Errorf("docs/reference/metrics.md says nothing of the alert %s", name)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func failedCommand(c Command, out Output, err error, changes bool) *Reason {
 	if said := lastLine(out.Stderr); said != "" {
 		r.Text += " and said: " + rota.CleanReason("%s", said)
 	}
-	r.Advice = "run it by hand as the same user; docs/scripts.md describes how rota calls it"
+	r.Advice = "run it by hand as the same user; docs/reference/protocols.md describes how rota calls it"
 	return r
 }
 

@@ -21,7 +21,7 @@ var execKind = rota.PublisherKind{
 
 // Values of ExecOptions.Mode.
 const (
-	ExecJSON   = "json"   // requests and replies in JSON (docs/scripts.md)
+	ExecJSON   = "json"   // requests and replies in JSON (docs/reference/protocols.md)
 	ExecSimple = "simple" // one call adds or deletes one record
 )
 

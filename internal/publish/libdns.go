@@ -70,7 +70,7 @@ func (o *LibDNSOptions) backend(c Common) (Backend, error) {
 		if len(c.LibDNS) > 0 {
 			has = strings.Join(slices.Sorted(maps.Keys(c.LibDNS)), ", ")
 		}
-		return nil, fmt.Errorf("the libdns provider %s is not compiled in (compiled in: %s); see docs/libdns.md", o.Name, has)
+		return nil, fmt.Errorf("the libdns provider %s is not compiled in (compiled in: %s); see docs/guides/libdns.md", o.Name, has)
 	}
 	resolveForLibDNS()
 	settings := []byte(o.Settings.Reveal())

@@ -98,7 +98,7 @@ func (b *testedLibDNS) test(ctx context.Context, zone rota.Name) error {
 	if fault, ok := errors.AsType[moduleFault](err); ok {
 		r = Reason{
 			Code: CodeUnsupported, Text: fmt.Sprintf("the libdns module %s has failed rota's test, so nothing is written with it: %s", b.module.o.Name, fault),
-			Advice: "use another version of the module or another type of publisher, see docs/libdns.md",
+			Advice: "use another version of the module or another type of publisher, see docs/guides/libdns.md",
 		}
 		b.refusal, b.until = &r, time.Now().Add(trialAgain)
 	} else {

@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Scripts and webhooks use the same protocol (docs/scripts.md): one request and one reply, both JSON objects. Both sides ignore unknown fields, so
+// Scripts and webhooks use the same protocol (docs/reference/protocols.md): one request and one reply, both JSON objects. Both sides ignore unknown fields, so
 // later versions can add some.
 
 type scriptRequest struct {
@@ -238,7 +238,7 @@ func (s scriptRRset) key() (rota.Key, error) {
 
 func malformedReply(format string, args ...any) *Reason {
 	return &Reason{
-		Code: CodeMalformed, Transient: true, Text: rota.CleanReason(format, args...), Advice: "see docs/scripts.md for what a reply looks like",
+		Code: CodeMalformed, Transient: true, Text: rota.CleanReason(format, args...), Advice: "see docs/reference/protocols.md for what a reply looks like",
 	}
 }
 

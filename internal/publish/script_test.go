@@ -39,10 +39,10 @@ func says(stdout string, code int) (Output, error) {
 	return Output{Started: true, Code: code, Stdout: []byte(stdout), Stderr: []byte("first line\nlast line\n")}, nil
 }
 
-// documented returns the JSON of docs/scripts.md that has a field.
+// documented returns the JSON of docs/reference/protocols.md that has a field.
 func documented(t *testing.T, field string) (out []map[string]any) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/scripts.md")
+	page, err := os.ReadFile("../../docs/reference/protocols.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func documented(t *testing.T, field string) (out []map[string]any) {
 		}
 		var m map[string]any
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
-			t.Errorf("docs/scripts.md: %v in %s", err, text)
+			t.Errorf("docs/reference/protocols.md: %v in %s", err, text)
 		}
 		if m[field] != nil {
 			out = append(out, m)
@@ -62,7 +62,7 @@ func documented(t *testing.T, field string) (out []map[string]any) {
 	return out
 }
 
-// The exact requests to a script. docs/scripts.md has the same ones.
+// The exact requests to a script. docs/reference/protocols.md has the same ones.
 func TestExecProtocol(t *testing.T) {
 	var seen []Command
 	b, err := NewExec(ExecOptions{Name: "script", Command: []string{"/bin/script", "arg"}, Timeout: 5 * time.Second, Run: func(_ context.Context, c Command) (Output, error) {
@@ -123,11 +123,11 @@ func TestExecProtocol(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i >= len(shown) {
-			t.Fatal("docs/scripts.md does not show every request")
+			t.Fatal("docs/reference/protocols.md does not show every request")
 		}
 		m["id"] = shown[i]["id"]
 		if diff := cmp.Diff(m, shown[i]); diff != "" {
-			t.Errorf("docs/scripts.md:\n%s", diff)
+			t.Errorf("docs/reference/protocols.md:\n%s", diff)
 		}
 	}
 	if len(ids) != 5 || ids[2] != ids[4] || ids[1] == ids[3] || ids[2] == "" {

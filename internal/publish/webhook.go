@@ -67,7 +67,7 @@ const (
 // webhookSkew is the maximum difference between the clocks of both sides.
 const webhookSkew = 5 * time.Minute
 
-// NewWebhook returns a Backend that sends signed JSON to a URL (docs/scripts.md). It checks the options and opens no
+// NewWebhook returns a Backend that sends signed JSON to a URL (docs/reference/protocols.md). It checks the options and opens no
 // connection.
 func NewWebhook(o WebhookOptions) (Backend, error) {
 	u, err := url.Parse(o.URL)

@@ -44,14 +44,14 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// A new step or cause needs a name and a function here, and must be added to docs/design.md.
+// A new step or cause needs a name and a function here, and must be added to contributing/design.md.
 func TestSteps(t *testing.T) {
-	design, err := os.ReadFile("../../docs/design.md")
+	design, err := os.ReadFile("../../contributing/design.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if list := strings.Join(stepNames[StepEligible:], " → "); !strings.Contains(string(design), "`"+list+"`") {
-		t.Errorf("docs/design.md does not list the steps as they are: %s", list)
+		t.Errorf("contributing/design.md does not list the steps as they are: %s", list)
 	}
 	for i, row := range steps {
 		back := new(Step)

@@ -51,7 +51,7 @@ func newRandomOutage(seed uint64, format int) *randomOutage {
 	return o
 }
 
-// nobodyCouldKnow has the cases that docs/decisions.md names, and the freeze. It looks only at the truth.
+// nobodyCouldKnow has the cases that docs/start/decisions.md names, and the freeze. It looks only at the truth.
 func (o *randomOutage) nobodyCouldKnow() bool {
 	voting, nodes := 0, 0
 	for _, v := range o.vantages {

@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// The promises of docs/cluster.md.
+// The promises of contributing/promises.md.
 const (
 	// decisionTime is how long a dead address may be in answers while a majority could decide, and how long a node may
 	// be outdated, or without a majority, before it reports that.

@@ -20,6 +20,7 @@ var ranByGo = map[string]string{
 	"drain --timeout":     "cmd.TestDrainWaits",
 	"events -f":           "cmd.TestDrainWaits",
 	"init --systemd":      "cmd.TestInitChoices",
+	"migrate dnslb": "cmd.TestMigrateSeveralFiles",
 	"report":              "cmd.TestReportCommand",
 	"init --force":        "e2e.TestInit",
 	"propagation":         "cmd.TestDrainWaits",
@@ -29,7 +30,7 @@ var ranByGo = map[string]string{
 }
 
 // everywhere has the flags that all commands share.
-var everywhere = []string{"--addr", "--config", "--data-dir"}
+var everywhere = []string{"--addr", "--config", "-c", "--data-dir"}
 
 // Every rota command in a block that is only parsed is run elsewhere, with each of its flags: by a session of the documents, by a script of cmd/rota, or
 // by the Go test that ranByGo names.
@@ -48,7 +49,7 @@ func TestCommandsAreRun(t *testing.T) {
 			}
 		}
 	}
-	for _, p := range pages(t) {
+	for _, p := range files(t, labs, startPages) {
 		for _, b := range blocks(t, p) {
 			if b.lang != "console" {
 				continue
@@ -83,7 +84,7 @@ func TestCommandsAreRun(t *testing.T) {
 		}
 	}
 	for _, p := range pages(t) {
-		if p == "docs/commands.md" {
+		if p == "docs/reference/commands.md" {
 			continue // the help: its commands and flags exist by themselves
 		}
 		for _, b := range blocks(t, p) {

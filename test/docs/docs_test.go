@@ -1,17 +1,15 @@
 // Package docs_test checks that the documentation is true. Links must lead to something, and each fenced block is checked by its kind:
 //
 //	sh        parsed by bash; every rota command, make target and script in it must exist, with its flags
-//	console   run: all console blocks of a page are one session in an empty folder and a network of its own. A line that
-//	          begins with "$ " is a command, the lines below it are its whole output. … stands for any text, or alone on a
-//	          line for any lines. A command that changes nothing is repeated until its output is right, for a minute.
-//	yaml      a whole configuration, checked by `rota validate`. With a file name (```yaml rota.yaml) it is also written into
-//	          the folder of the session, like every other block with a file name
+//	console   run: all console blocks of a page are one session. A line that begins with "$ " is a command, the lines below it
+//	          are its whole output. … stands for any text, or alone on a line for any lines. A command that changes nothing is
+//	          repeated until its output is right, for a minute. Only docs/start and the labs in sessions/ have such blocks.
+//	yaml      a whole configuration, checked by `rota validate`. With a file name (```yaml rota.yaml) it is also written in
+//	          the session, like every other block with a file name
 //	text      pictures and excerpts; not checked
 package docs_test
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -20,7 +18,7 @@ import (
 	"encoding/pem"
 	"flag"
 	"fmt"
-	"io"
+	"io/fs"
 	"maps"
 	"math/big"
 	"os"
@@ -49,17 +47,23 @@ type block struct {
 
 func (b block) at() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
+// pages returns all documents.
 func pages(t *testing.T) []string {
 	t.Helper()
-	out := []string{"README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"}
-	more, err := filepath.Glob(root + "/docs/*.md")
-	if err != nil || len(more) == 0 {
-		t.Fatalf("no pages in docs/: %v", err)
+	return files(t, "*.md", "docs/*/*.md", "contributing/*.md")
+}
+
+// files returns the paths that match the patterns, from the root.
+func files(t *testing.T, patterns ...string) (all []string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		found, err := fs.Glob(os.DirFS(root), pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("nothing matches %s: %v", pattern, err)
+		}
+		all = append(all, found...)
 	}
-	for _, p := range more {
-		out = append(out, "docs/"+filepath.Base(p))
-	}
-	return out
+	return all
 }
 
 func read(t *testing.T, page string) string {
@@ -283,223 +287,36 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-func TestSessions(t *testing.T) {
-	t.Parallel()
-	ran := 0
-	for _, page := range pages(t) {
-		all := blocks(t, page)
-		if !slices.ContainsFunc(all, func(b block) bool { return b.lang == "console" }) {
-			continue
+// The manual stays short enough to read.
+func TestLength(t *testing.T) {
+	for pattern, most := range map[string]int{"docs/start/*.md": 4_000, "docs/*/*.md": 40_000} {
+		words := 0
+		for _, page := range files(t, "README.md", pattern) {
+			words += len(strings.Fields(read(t, page)))
 		}
-		ran++
-		t.Run(page, func(t *testing.T) {
-			t.Parallel()
-			s := begin(t)
-			for _, b := range all {
-				switch {
-				case b.file != "":
-					write(t, filepath.Join(s.dir, b.file), b.text)
-				case b.lang == "console":
-					for _, st := range steps(b) {
-						s.do(t, st)
-					}
-				}
-			}
-		})
-	}
-	if ran == 0 {
-		t.Error("no page has a session")
+		if words > most {
+			t.Errorf("README.md and %s have %d words, want at most %d", pattern, words, most)
+		}
 	}
 }
 
-// The explanation in the README has the same form as one in the quickstart, which is run.
-func TestReadmeExplains(t *testing.T) {
-	const command = "rota explain www.example.org"
-	var real *regexp.Regexp
-	for _, b := range blocks(t, "docs/quickstart.md") {
-		if b.lang == "console" {
-			for _, st := range steps(b) {
-				if st.command == command {
-					real = st.pattern()
-				}
+func TestReadmeListsEveryPage(t *testing.T) {
+	for _, page := range files(t, "docs/*/*.md") {
+		if !strings.Contains(read(t, "README.md"), "]("+page+")") {
+			t.Errorf("README.md has no link to %s", page)
+		}
+	}
+}
+
+// Pages that messages, comments and shipped files name exist.
+func TestPagesNamedInSource(t *testing.T) {
+	named := regexp.MustCompile(`\b(?:docs|contributing)/[a-z/-]+\.md\b`)
+	for _, file := range files(t, "cmd/rota/*.go", "internal/*/*.go", "internal/*/*.md", "config/*.*", "deploy/*/*.yaml", "deploy/helm/rota/*.yaml", "docs/examples/*") {
+		for _, page := range named.FindAllString(read(t, file), -1) {
+			if _, err := os.Stat(filepath.Join(root, page)); err != nil {
+				t.Errorf("%s names %s, which does not exist", file, page)
 			}
 		}
-	}
-	if real == nil {
-		t.Fatalf("the quickstart never runs %q", command)
-	}
-	all := blocks(t, "README.md")
-	i := slices.IndexFunc(all, func(b block) bool { return b.lang == "sh" && strings.Contains(b.text, command) })
-	if i < 0 || i+1 == len(all) || all[i+1].lang != "text" {
-		t.Fatalf("the README does not show what %q says", command)
-	}
-	if !real.MatchString(all[i+1].text) {
-		t.Errorf("%s: the README shows\n%s\nwhich is not what the quickstart shows", all[i+1].at(), all[i+1].text)
-	}
-}
-
-// step is a command of a session with its expected output.
-type step struct {
-	at      string
-	command string
-	shown   []string // nil: not checked
-}
-
-func steps(b block) []step {
-	var out []step
-	for i, line := range strings.Split(strings.TrimSuffix(b.text, "\n"), "\n") {
-		if c, ok := strings.CutPrefix(line, "$ "); ok {
-			out = append(out, step{at: fmt.Sprintf("%s:%d", b.page, b.line+1+i), command: c})
-		} else if len(out) > 0 {
-			last := &out[len(out)-1]
-			if strings.HasSuffix(last.command, "\\") && len(last.shown) == 0 {
-				last.command += "\n" + line
-			} else {
-				last.shown = append(last.shown, line)
-			}
-		}
-	}
-	return out
-}
-
-// looks reports whether a command changes nothing, so it may be repeated.
-func (s step) looks() bool {
-	first := commands(s.command)[0]
-	if len(first) > 2 && first[0] == "rota" && first[1] == "cluster" {
-		return slices.Contains([]string{"status", "verify", "tokens"}, first[2])
-	}
-	if first[0] == "rota" && len(first) > 1 {
-		return slices.Contains([]string{"status", "get", "explain", "plan", "events", "dig", "check", "validate", "version"}, first[1])
-	}
-	return slices.Contains([]string{"dig", "curl", "cat", "ls"}, first[0])
-}
-
-// pattern matches the whole output; nil matches everything.
-func (s step) pattern() *regexp.Regexp {
-	if s.shown == nil {
-		return nil
-	}
-	var b strings.Builder
-	for _, line := range s.shown {
-		if strings.TrimSpace(line) == "…" {
-			b.WriteString(`(?:[^\n]*\n)*?`)
-			continue
-		}
-		var words []string
-		for _, w := range strings.Fields(line) {
-			words = append(words, strings.ReplaceAll(regexp.QuoteMeta(w), "…", `[^\n]*?`))
-		}
-		b.WriteString(`[ \t]*` + strings.Join(words, `[ \t]+`) + `[ \t]*\n`)
-	}
-	return regexp.MustCompile(`\A` + b.String() + `\z`)
-}
-
-// session is a shell with its own network and process table: every port is free, and no process survives it.
-type session struct {
-	dir   string
-	in    io.Writer
-	done  *bufio.Reader
-	shell *exec.Cmd
-}
-
-func begin(t *testing.T) *session {
-	t.Helper()
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &session{dir: t.TempDir()}
-	s.shell = exec.Command("unshare", "--net", "--pid", "--fork", "--kill-child", "bash", "--noprofile", "--norc")
-	if os.Getuid() != 0 {
-		s.shell.Args = slices.Insert(s.shell.Args, 1, "--map-root-user")
-	}
-	s.shell.Dir = s.dir
-	s.shell.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin", "LC_ALL=C.UTF-8",
-		"NO_COLOR=1", "HOME="+s.dir)
-	in, err := s.shell.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := s.shell.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var stderr bytes.Buffer
-	s.shell.Stderr = &stderr
-	s.in, s.done = in, bufio.NewReader(out)
-	if err := s.shell.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		// The shell ends after its input and after all its background processes, so nothing writes to the folder any more.
-		in.Close()
-		late := time.AfterFunc(10*time.Second, func() { s.shell.Process.Kill() })
-		s.shell.Wait()
-		late.Stop()
-		if t.Failed() {
-			t.Logf("the shell said: %s", stderr.String())
-		}
-	})
-	if out, status := s.run(t, "ip link set lo up"); status != "0" {
-		t.Fatalf("no network of its own: %s", out)
-	}
-	return s
-}
-
-// run runs a command in the shell and returns its output and status. Its background processes continue to write to the same file.
-func (s *session) run(t *testing.T, command string) (output, status string) {
-	t.Helper()
-	log := filepath.Join(s.dir, ".output")
-	script := filepath.Join(s.dir, ".command")
-	write(t, script, command+"\n")
-	if err := os.RemoveAll(log); err != nil {
-		t.Fatal(err)
-	}
-	fmt.Fprintf(s.in, "source ./.command >.output 2>&1 </dev/null; echo $?\n")
-	type answer struct {
-		line string
-		err  error
-	}
-	got := make(chan answer, 1)
-	go func() {
-		line, err := s.done.ReadString('\n')
-		got <- answer{line, err}
-	}()
-	select {
-	case a := <-got:
-		if a.err != nil {
-			t.Fatalf("the shell is gone after %q: %v", command, a.err)
-		}
-		text, err := os.ReadFile(log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text), strings.TrimSpace(a.line)
-	case <-time.After(5 * time.Minute):
-		s.shell.Process.Kill()
-		<-got
-		text, _ := os.ReadFile(log)
-		t.Fatalf("%q does not end; so far:\n%s", command, text)
-		return "", ""
-	}
-}
-
-func (s *session) do(t *testing.T, st step) {
-	t.Helper()
-	patience := time.Now()
-	if st.looks() {
-		patience = patience.Add(time.Minute)
-	}
-	want := st.pattern()
-	for {
-		out, status := s.run(t, st.command)
-		if status == "0" && (want == nil || want.MatchString(out)) {
-			return
-		}
-		if time.Now().After(patience) {
-			t.Fatalf("%s: $ %s\nexit status %s, shown:\n%s\nthe page has:\n%s\n", st.at, st.command, status, out, strings.Join(st.shown, "\n"))
-		}
-		time.Sleep(200 * time.Millisecond) // other processes have no virtual time
 	}
 }
 
@@ -510,12 +327,12 @@ var (
 	scenario = regexp.MustCompile(`(?m)^-- (\w+) --$`)
 )
 
-// Every test in docs/promises.md exists.
+// Every test in contributing/promises.md exists.
 func TestPromisesHaveTests(t *testing.T) {
 	found := allTests(t)
-	names := promised.FindAllStringSubmatch(read(t, "docs/promises.md"), -1)
+	names := promised.FindAllStringSubmatch(read(t, "contributing/promises.md"), -1)
 	if len(names) < 20 {
-		t.Errorf("docs/promises.md names only %d tests", len(names))
+		t.Errorf("contributing/promises.md names only %d tests", len(names))
 	}
 	for _, m := range names {
 		name := strings.TrimPrefix(m[1]+"."+m[2], ".")
@@ -523,20 +340,20 @@ func TestPromisesHaveTests(t *testing.T) {
 			name += "/" + m[3]
 		}
 		if !found[name] {
-			t.Errorf("docs/promises.md names %s, which is nowhere", name)
+			t.Errorf("contributing/promises.md names %s, which is nowhere", name)
 		}
 	}
 	scenarios := read(t, "internal/publish/conform_test.go")
-	for _, m := range bracket.FindAllStringSubmatch(read(t, "docs/promises.md"), -1) {
+	for _, m := range bracket.FindAllStringSubmatch(read(t, "contributing/promises.md"), -1) {
 		for begin := range strings.SplitSeq(m[1], ", ") {
 			if !regexp.MustCompile(`\t\{"` + regexp.QuoteMeta(begin) + `[ "]`).MatchString(scenarios) {
-				t.Errorf("docs/promises.md: no scenario of publish.TestConformance begins with %q", begin)
+				t.Errorf("contributing/promises.md: no scenario of publish.TestConformance begins with %q", begin)
 			}
 		}
 	}
 }
 
-// allTests returns the names of all tests as in docs/promises.md: "package.Test" and "package.Test/scenario".
+// allTests returns the names of all tests as in contributing/promises.md: "package.Test" and "package.Test/scenario".
 func allTests(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
@@ -596,10 +413,10 @@ func TestEveryKeyIsInTheReference(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &schema); err != nil {
 		t.Fatal(err)
 	}
-	page := read(t, "docs/config.md")
+	page := read(t, "docs/reference/config.md")
 	for key := range keys(schema) {
 		if key != "$schema" && !regexp.MustCompile("[`.{ ]"+regexp.QuoteMeta(key)+"[`.:]").MatchString(page) {
-			t.Errorf("docs/config.md says nothing of %s", key)
+			t.Errorf("docs/reference/config.md says nothing of %s", key)
 		}
 	}
 }

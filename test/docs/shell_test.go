@@ -74,7 +74,11 @@ func help(t *testing.T, verbs []string) string {
 	t.Helper()
 	of := strings.Join(verbs, " ")
 	if _, known := helps[of]; !known {
-		out, err := rota(t, append(slices.Clone(verbs), "--help")...)
+		args := append(slices.Clone(verbs), "--help")
+		if len(verbs) == 0 {
+			args = []string{"help", "all"}
+		}
+		out, err := rota(t, args...)
 		if err != nil {
 			t.Fatalf("rota %s --help: %v\n%s", of, err, out)
 		}

@@ -22,12 +22,12 @@ var failureCases = map[string]failureCase{
 		words:  map[string]string{"NODE": "a", "HOST:PORT": "127.0.1.1:3648"}, on: []string{"b"},
 		after: `await leads a && await leads b`,
 	},
-	"a node is dead for good, and its replacement is in": {
+	"a node is permanently dead, and its replacement has joined": {
 		before: `three; end c -9; sleep 4; conf d 127.0.0.4; token a && rota cluster join @token --config d.yaml && run d && await leads d && ! votes d a`,
 		words:  map[string]string{"NODE": "c"}, on: []string{"b"},
 		after: `await votes d a`,
 	},
-	"a majority is lost for good": {
+	"a majority is permanently lost": {
 		before: `three; end a -9; end b -9; end c`,
 		on:     []string{"c"},
 		after:  `run c; await leads c`,
@@ -44,7 +44,7 @@ var failureCases = map[string]failureCase{
 		words:  map[string]string{"NODE": "c", "DIR": "c"}, on: []string{"a", "a", "", "c"},
 		after: `run c; await votes c a`,
 	},
-	"files in `DATA_DIR/link` are lost, or the certificate there has ended": {
+	"files in `DIR/link` are lost, or the certificate has expired": {
 		whole:  true,
 		before: `end c; rm -r c/link; run c; await says c '^TROUBLE.*node.crt.*rota cluster join TOKEN'`,
 		on:     []string{"a", "c"},
@@ -68,29 +68,29 @@ var failureCases = map[string]failureCase{
 		words:  map[string]string{"NODE": "c"}, on: []string{"a", "a", "c"},
 		after: `run c; await votes c a`,
 	},
-	"several nodes began a cluster at once, with certificates of one CA and one `cluster.id`": {
+	"several nodes bootstrapped with one CA and one `cluster.id`": {
 		before: `certificates a b; at=; for n in a b; do at=$((at + 1))
 			conf $n 127.0.0.$at "join: [\"127.0.0.1:3648\", \"127.0.0.2:3648\"], nodes: [a, b], tls: {cert: $n.crt, key: $n.key, ca: ca.crt}"
 			rota cluster bootstrap --config $n.yaml; done; run a; run b; await says b '^TROUBLE.*mv ' && end b`,
 		words: map[string]string{"DIR": "b"}, on: []string{""},
 		after: `run b; await votes b a`,
 	},
-	"nodes that `rota cluster recover` went on without run again": {
+	"lost nodes run again after a recovery": {
 		before: givenUp + `end a`,
 		words:  map[string]string{"DIR": "a"}, on: []string{"c", "", "a"},
 		after: `run a; await votes a c`,
 	},
-	"of two clusters the one that has the DNS was ended for good": {
+	"there were two clusters, and you deleted the one that wrote": {
 		before: givenUp + `end c; rm -r c; end a; run a; await says a '^TROUBLE: there are two clusters'; end a`,
 		on:     []string{"a"},
 		after:  `run a; await leads a && ! says a ^TROUBLE`,
 	},
-	"a node's machine was broken into": {
+	"a node's machine is compromised": {
 		before: `three; cp -r c/link stolen; end c`,
 		words:  map[string]string{"NODE": "c"}, on: []string{"a", "a"},
 		after: `votes b a && for n in a b; do ! openssl verify -CAfile $n/link/ca.crt stolen/node.crt || return; done`,
 	},
-	"the authority was changed while a node was away": {
+	"the CA was replaced while a node was away": {
 		before: `three; end c; cp -r c/link old; run c; await votes c a && await rota cluster rotate-ca --config a.yaml && end c; rm -r c/link; mv old c/link; run c; await says c '^TROUBLE.*rota cluster token'`,
 		on:     []string{"a", "c"},
 		after:  `await leads c`,
@@ -149,9 +149,9 @@ type row struct {
 // Every command in the table "What to type" solves the problem in its row.
 func TestWhatToType(t *testing.T) {
 	t.Parallel()
-	_, table, ok := strings.Cut(read(t, "docs/cluster.md"), "\n| what happened |")
+	_, table, ok := strings.Cut(read(t, "docs/repair/recovery.md"), "\n| what happened |")
 	if !ok {
-		t.Fatal("docs/cluster.md has no table of what happened")
+		t.Fatal("docs/repair/recovery.md has no table of what happened")
 	}
 	table, _, _ = strings.Cut(table, "\n\n")
 	var whole, others []row

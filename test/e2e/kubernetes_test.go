@@ -17,10 +17,10 @@ import (
 	"github.com/rota-dns/rota/internal/peers"
 )
 
-// These tests install the chart and the manifests as they are shipped, by the commands of docs/kubernetes.md. A cluster takes long to start, so each
+// These tests install the chart and the manifests as they are shipped, by the commands of docs/guides/kubernetes.md. A cluster takes long to start, so each
 // has several installations, one after another.
 
-// manual is somebody who follows docs/kubernetes.md, at a machine outside of the cluster.
+// manual is somebody who follows docs/guides/kubernetes.md, at a machine outside of the cluster.
 type manual struct {
 	*kubernetes
 
@@ -34,7 +34,7 @@ type manual struct {
 func newManual(t *testing.T) *manual {
 	t.Helper()
 	m := &manual{kubernetes: startKubernetes(t, 2), image: rotaImage(t)}
-	page, err := os.ReadFile(repository + "/docs/kubernetes.md")
+	page, err := os.ReadFile(repository + "/docs/guides/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,16 +22,16 @@ import (
 
 const proxyToken = "0123456789abcdef0123456789abcdef"
 
-// snippet returns the block of docs/pages.md in a language.
+// snippet returns the block of docs/guides/web-page.md in a language.
 func snippet(t *testing.T, language string) string {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/pages.md")
+	b, err := os.ReadFile("../../docs/guides/web-page.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(b)
 	if m == nil {
-		t.Fatalf("docs/pages.md has no block of %s", language)
+		t.Fatalf("docs/guides/web-page.md has no block of %s", language)
 	}
 	return string(m[1])
 }

@@ -23,7 +23,7 @@ import (
 
 var allFailures = flag.Bool("all-failures", false, "TestTwoClusters also tries the failures that take minutes, or need a machine that is not busy")
 
-// twoClusters is somebody who follows docs/two-clusters.md.
+// twoClusters is somebody who follows docs/guides/two-clusters.md.
 type twoClusters struct {
 	*manual // of fra
 
@@ -34,7 +34,7 @@ type twoClusters struct {
 
 const shopName = "shop.example.org"
 
-// TestTwoClusters runs the commands of docs/two-clusters.md. It does not run beside other tests, because two clusters keep two processors busy.
+// TestTwoClusters runs the commands of docs/guides/two-clusters.md. It does not run beside other tests, because two clusters keep two processors busy.
 func TestTwoClusters(t *testing.T) {
 	c := startTwoClusters(t)
 	for _, command := range c.commands("Set up") {
@@ -63,7 +63,7 @@ func TestTwoClusters(t *testing.T) {
 func startTwoClusters(t *testing.T) *twoClusters {
 	m := newManual(t)
 	c := &twoClusters{manual: m, fra: m.kubernetes, ams: m.startKubernetes("ams", 2)}
-	page, err := os.ReadFile(repository + "/docs/two-clusters.md")
+	page, err := os.ReadFile(repository + "/docs/guides/two-clusters.md")
 	if err != nil {
 		t.Fatal(err)
 	}

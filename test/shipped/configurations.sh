@@ -55,7 +55,7 @@ eventually 192.0.2.12 addresses static.example.org 192.0.2.53 # after a ping, wh
 
 migrate rrdnsd
 name_server lb-key hmac-sha256
-grep -B 2 '^ExecStart=.* --bootstrap ' /usr/share/doc/rota/docs/cluster.md | drop_in
+grep -B 2 '^ExecStart=.* --bootstrap ' /usr/share/doc/rota/docs/guides/cluster.md | drop_in
 start
 publishes www.example.org
 

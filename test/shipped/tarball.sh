@@ -1,8 +1,8 @@
 # Installs the tarball, for the parts that run configurations under its unit.
-step 'the commands of the quickstart install the tarball'
+step 'the commands of the manual install the tarball'
 mkdir /tmp/unpacked
 tar -xzf rota.tar.gz -C /tmp/unpacked --strip-components=1
-(cd /tmp/unpacked && grep -E '^(install|cp) .* /usr/' share/doc/rota/docs/quickstart.md | bash -e)
+(cd /tmp/unpacked && grep -E '^(install|cp) .* /usr/' share/doc/rota/docs/start/install.md | bash -e)
 systemctl daemon-reload
 examples=/tmp/unpacked/share/rota/examples
 web_servers

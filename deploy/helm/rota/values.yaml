@@ -13,7 +13,7 @@ image:
 imagePullSecrets: []
 
 # Services of type LoadBalancer get the addresses of the nodes that serve them. Other keys are those of a `discover` block of type kubernetes in
-# rota's configuration (docs/config.md), such as load_balancer_class, nodes or ip_mode.
+# rota's configuration (docs/reference/config.md), such as load_balancer_class, nodes or ip_mode.
 kubernetes:
   enabled: true
   namespaces: [] # empty: all. With names, rota gets no rights on Services elsewhere
@@ -30,7 +30,7 @@ dns:
     type: LoadBalancer
     annotations: {}
 
-# More of rota's configuration (docs/config.md). It is merged into what this chart writes; the ConfigMap shows the result.
+# More of rota's configuration (docs/reference/config.md). It is merged into what this chart writes; the ConfigMap shows the result.
 config: {}
 
 # Names of Secrets that the configuration uses, as in {file: /secrets/NAME/KEY}

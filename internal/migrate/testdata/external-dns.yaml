@@ -1,7 +1,7 @@
-# From external-dns. For rota's Helm chart (docs/kubernetes.md), put this file under `config` and set
+# From external-dns. For rota's Helm chart (docs/guides/kubernetes.md), put this file under `config` and set
 # `kubernetes.enabled: false`. Otherwise rota also gives addresses to Services of type LoadBalancer.
 # LOST: --policy=upsert-only never removed records. rota removes those of Services that are gone, and of addresses that
-# are down. Their number is limited: see `max_change` in docs/config.md.
+# are down. Their number is limited: see `max_change` in docs/reference/config.md.
 # CHANGE: `name` may publish more than --fqdn-template. Each Service of type LoadBalancer without a class gets it, also
 # one with the annotation hostname or controller. A Service that has no address yet gets those of its nodes. Other
 # objects do not get this name.

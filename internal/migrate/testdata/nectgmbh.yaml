@@ -34,4 +34,4 @@ services:  # -lb
 #   for the same, add `max_change: {records: 100%}` to `safety`.
 # - rota changes single records. dnslb wrote the whole zone, and could undo changes by others.
 # - The metrics at /metrics have other names, and need a token, unless you add `dashboard: {anonymous: read}` to `api`:
-#   see docs/api.md. /healthz says only that the process answers, and /readyz whether it has a state.
+#   see docs/reference/metrics.md. /healthz says only that the process answers, and /readyz whether it has a state.

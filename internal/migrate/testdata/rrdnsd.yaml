@@ -28,7 +28,7 @@ services:
 # Differences from rrdnsd:
 # - On each node, cluster.advertise is its own address. Start the first node with `rota run --bootstrap`. For each other
 #   one, `rota cluster token` on a running node prints a token, and `rota cluster join TOKEN` there makes it a member.
-#   For the systemd unit, docs/cluster.md has the drop-ins.
+#   For the systemd unit, docs/guides/cluster.md has the drop-ins.
 # - The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy
 #   may be between them. One of them leads, and only it updates the DNS.
 # - If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the

@@ -1,0 +1,245 @@
+package docs_test
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The pages whose console blocks are run.
+const (
+	labs       = "test/docs/sessions/*.md"
+	startPages = "docs/start/*-name-server.md"
+)
+
+// Each lab runs in an empty folder and a network of its own.
+func TestSessions(t *testing.T) {
+	t.Parallel()
+	for _, page := range files(t, labs) {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			t.Parallel()
+			begin(t).follow(t, page)
+		})
+	}
+}
+
+// The first steps work as they are written: on Debian, with systemd, the shipped unit, Debian's BIND and default settings.
+func TestStart(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("booting systemd needs root")
+	}
+	path, err := program()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range files(t, startPages) {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			shipped := exec.Command("cp", "-t", dir, path, "config/rota.service", "deploy/linux/rota.yaml", "test/docs/start.sh")
+			shipped.Dir = root
+			if out, err := shipped.CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+			s := startShell(t, exec.Command(root+"/test/boot", dir, "bash", "--noprofile", "--norc"))
+			s.must(t, "the machine", ". ./start.sh")
+			s.follow(t, page)
+		})
+	}
+}
+
+func TestEveryConsoleBlockIsRun(t *testing.T) {
+	each(t, "console", func(t *testing.T, b block) {
+		if !slices.Contains(files(t, startPages), b.page) {
+			t.Errorf("no test runs this block: write it as sh, and run its commands in %s", labs)
+		}
+	})
+}
+
+// follow writes the files of a page and runs its commands, in their order.
+func (s *session) follow(t *testing.T, page string) {
+	t.Helper()
+	for _, b := range blocks(t, page) {
+		switch {
+		case b.file != "":
+			s.must(t, b.at(), fmt.Sprintf("save %s <<'END OF FILE'\n%sEND OF FILE", b.file, b.text))
+		case b.lang == "console":
+			for _, st := range steps(b) {
+				s.do(t, st)
+			}
+		}
+	}
+}
+
+// step is a command of a session with its expected output.
+type step struct {
+	at      string
+	command string
+	shown   []string // nil: not checked
+}
+
+func steps(b block) []step {
+	var out []step
+	for i, line := range strings.Split(strings.TrimSuffix(b.text, "\n"), "\n") {
+		if c, ok := strings.CutPrefix(line, "$ "); ok {
+			out = append(out, step{at: fmt.Sprintf("%s:%d", b.page, b.line+1+i), command: c})
+		} else if len(out) > 0 {
+			last := &out[len(out)-1]
+			if strings.HasSuffix(last.command, "\\") && len(last.shown) == 0 {
+				last.command += "\n" + line
+			} else {
+				last.shown = append(last.shown, line)
+			}
+		}
+	}
+	return out
+}
+
+// looks reports whether a command changes nothing, so it may be repeated.
+func (s step) looks() bool {
+	first := commands(s.command)[0]
+	if len(first) > 2 && first[0] == "rota" && first[1] == "cluster" {
+		return slices.Contains([]string{"status", "verify", "tokens"}, first[2])
+	}
+	if first[0] == "rota" && len(first) > 1 {
+		return slices.Contains([]string{"status", "get", "explain", "plan", "events", "dig", "check", "validate", "version"}, first[1])
+	}
+	return slices.Contains([]string{"dig", "curl", "cat", "ls"}, first[0])
+}
+
+// pattern matches the whole output; nil matches everything.
+func (s step) pattern() *regexp.Regexp {
+	if s.shown == nil {
+		return nil
+	}
+	var b strings.Builder
+	for _, line := range s.shown {
+		if strings.TrimSpace(line) == "…" {
+			b.WriteString(`(?:[^\n]*\n)*?`)
+			continue
+		}
+		var words []string
+		for _, w := range strings.Fields(line) {
+			words = append(words, strings.ReplaceAll(regexp.QuoteMeta(w), "…", `[^\n]*?`))
+		}
+		b.WriteString(`[ \t]*` + strings.Join(words, `[ \t]+`) + `[ \t]*\n`)
+	}
+	return regexp.MustCompile(`\A` + b.String() + `\z`)
+}
+
+// session is a shell with its own network and process table: every port is free, and no process survives it.
+type session struct {
+	in    io.Writer
+	done  *bufio.Reader
+	shell *exec.Cmd
+}
+
+func begin(t *testing.T) *session {
+	t.Helper()
+	path, err := program()
+	if err != nil {
+		t.Fatal(err)
+	}
+	shell := exec.Command("unshare", "--net", "--pid", "--fork", "--kill-child", "bash", "--noprofile", "--norc")
+	if os.Getuid() != 0 {
+		shell.Args = slices.Insert(shell.Args, 1, "--map-root-user")
+	}
+	shell.Dir = t.TempDir()
+	shell.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin", "LC_ALL=C.UTF-8",
+		"NO_COLOR=1", "HOME="+shell.Dir)
+	s := startShell(t, shell)
+	s.must(t, "a network of its own", `ip link set lo up && save() { install -D -m 0600 /dev/stdin "$1"; }`)
+	return s
+}
+
+// startShell starts a bash that may write in its HOME. The caller defines the function save FILE in it, for blocks with a file name.
+func startShell(t *testing.T, shell *exec.Cmd) *session {
+	t.Helper()
+	s := &session{shell: shell}
+	in, err := s.shell.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := s.shell.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	s.shell.Stderr, s.shell.WaitDelay = &stderr, time.Second
+	s.in, s.done = in, bufio.NewReader(out)
+	if err := s.shell.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		// The shell ends after its input and after all its background processes, so nothing writes to the folder any more.
+		in.Close()
+		late := time.AfterFunc(10*time.Second, func() { s.shell.Process.Kill() })
+		s.shell.Wait()
+		late.Stop()
+		if t.Failed() {
+			t.Logf("the shell said: %s", stderr.String())
+		}
+	})
+	return s
+}
+
+// run runs a command in the shell and returns its output and status. Its background processes continue to write to the same file.
+func (s *session) run(t *testing.T, command string) (output, status string) {
+	t.Helper()
+	fmt.Fprintf(s.in, "base64 -d <<<%s >~/.command; rm -f ~/.output; source ~/.command >~/.output 2>&1 </dev/null; echo $? $(base64 -w 0 ~/.output)\n",
+		base64.StdEncoding.EncodeToString([]byte(command+"\n")))
+	type answer struct {
+		line string
+		err  error
+	}
+	got := make(chan answer, 1)
+	go func() {
+		line, err := s.done.ReadString('\n')
+		got <- answer{line, err}
+	}()
+	select {
+	case a := <-got:
+		if a.err != nil {
+			t.Fatalf("the shell is gone after %q: %v", command, a.err)
+		}
+		status, encoded, _ := strings.Cut(strings.TrimSpace(a.line), " ")
+		text, err := base64.StdEncoding.DecodeString(encoded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text), status
+	case <-time.After(5 * time.Minute):
+		t.Fatalf("%q does not end", command)
+		return "", ""
+	}
+}
+
+func (s *session) do(t *testing.T, st step) {
+	t.Helper()
+	patience := time.Now()
+	if st.looks() {
+		patience = patience.Add(time.Minute)
+	}
+	want := st.pattern()
+	for {
+		out, status := s.run(t, st.command)
+		if status == "0" && (want == nil || want.MatchString(out)) {
+			return
+		}
+		if time.Now().After(patience) {
+			t.Fatalf("%s: $ %s\nexit status %s, shown:\n%s\nthe page has:\n%s\n", st.at, st.command, status, out, strings.Join(st.shown, "\n"))
+		}
+		time.Sleep(200 * time.Millisecond) // other processes have no virtual time
+	}
+}
