@@ -75,13 +75,13 @@ func TestFirstTwoLines(t *testing.T) {
 		}
 	}
 	all, two := "www.example.org: clients get 192.0.2.10, 192.0.2.11 and 192.0.2.12", "www.example.org: clients get 192.0.2.10 and 192.0.2.12"
-	dead := "www.example.org: clients get 192.0.2.11, which fails its checks, because rota cannot write to cf: "
+	dead := "www.example.org: clients get 192.0.2.10 and 192.0.2.12 (up), but also 192.0.2.11, which fails its checks, because rota cannot write to cf: "
 	for name, x := range map[string]struct {
 		outage              func(*api.Options, *fold)
 		clients, wrong, run string
 	}{
 		"one of three endpoints is down": {
-			func(o *api.Options, _ *fold) { zone(o, written) }, two, "partly up: ams and nyc find 192.0.2.11 down (connect timeout", "rota explain www.example.org",
+			func(o *api.Options, _ *fold) { zone(o, written) }, two, "degraded: ams and nyc find 192.0.2.11 down (connect timeout", "rota explain www.example.org",
 		},
 		"all endpoints are down": {
 			func(o *api.Options, f *fold) {

@@ -20,12 +20,12 @@ func TestWriteProblems(t *testing.T) {
 		},
 		{Kind: "degraded", Subject: "www.example.org", By: "tom", Text: "One."},
 	}, t0)
-	want := `panic      api.example.org, for 7m
-           ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of
-           4 endpoints, too many to believe, so rota keeps answering all 4.
-           next: rota explain api.example.org
-partly up  www.example.org, by tom
-           One.
+	want := `panic     api.example.org, for 7m
+          ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of 4
+          endpoints, too many to believe, so rota keeps answering all 4.
+          next: rota explain api.example.org
+degraded  www.example.org, by tom
+          One.
 
 `
 	if b.String() != want {

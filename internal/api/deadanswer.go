@@ -82,6 +82,7 @@ func (v *view) doubted() map[rota.Name]bool {
 // deadAnswer is the endpoints that clients of a service get although they fail their checks.
 type deadAnswer struct {
 	failures []*failure
+	healthy  []netip.Addr // that clients get, too
 	since    time.Time
 	keeper        // of the first one
 	inDNS    bool // that is a publisher
@@ -94,6 +95,8 @@ type keeper struct {
 	next   string // a command; empty: it depends on the service, see command
 	ends   bool   // the command ends it
 	limit  bool   // it is a safety limit, which holds no removal by an override
+
+	publisher string // that fails, or has the limit
 }
 
 type keeperOfOutlet struct {
@@ -105,6 +108,7 @@ type keeperOfOutlet struct {
 func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
+	var others []*rota.Endpoint
 	outlets, panicked := v.outlets(svc), sel.Panic()
 	inDNS := make([]*keeperOfOutlet, len(outlets)) // the same for all endpoints
 	for i := range svc.Endpoints {
@@ -119,6 +123,7 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		}
 		f := v.failure(e)
 		if f == nil {
+			others = append(others, e)
 			continue
 		}
 		var k keeper
@@ -143,7 +148,15 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		}
 		d.failures, d.since = append(d.failures, f), laterOf(d.since, f.since)
 	}
-	if d != nil && d.next == "" {
+	if d == nil {
+		return nil
+	}
+	for _, e := range others { // by the verdict, because a freeze keeps old health in the selection
+		if verdict, _, ok := v.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up {
+			d.healthy = append(d.healthy, e.Address)
+		}
+	}
+	if d.next == "" {
 		v.chooseRemedy(d, svc, sel, wanted, outlets)
 	}
 	return d
@@ -216,7 +229,7 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up"
 	case p != nil:
-		k.why = "too few endpoints are up to believe the checks"
+		k.why = "too few endpoints are up (panic mode)"
 	default:
 		return keeper{why: "other endpoints have no verdict yet"}, true
 	}
@@ -236,14 +249,14 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	held := slices.IndexFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name })
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: v.cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers"}, false
+		return keeper{why: v.cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released":
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
 		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
 	case held >= 0 && z.Held[held].Releasable():
 		why, _, _ := strings.Cut(z.Held[held].Why, "; ")
-		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true}, false
+		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
 	case held >= 0:
 		return keeper{why: o.publisher + " waits: " + z.Held[held].Why, next: "rota plan"}, true
 	}
@@ -327,13 +340,25 @@ func (d *deadAnswer) addresses() []string {
 	return out
 }
 
-// text names addresses with the reason why clients get them.
-func (d *deadAnswer) text(addresses []string) string {
-	which := "fails its"
-	if len(addresses) > 1 {
-		which = "fail their"
+// text says what clients get, and why.
+func (d *deadAnswer) text() string { return d.given() + ", because " + d.why }
+
+// given names the addresses that clients get, the healthy ones too. It is empty if d is nil.
+func (d *deadAnswer) given() string {
+	switch {
+	case d == nil:
+		return ""
+	case len(d.healthy) == 0:
+		return failingText(d.addresses())
 	}
-	return fmt.Sprintf("%s, which %s checks, because %s", humanize.Names(addresses, maxNamed), which, d.why)
+	return humanize.Names(stringsOf(d.healthy), maxNamed) + " (up), but also " + failingText(d.addresses())
+}
+
+func failingText(addresses []string) string {
+	if len(addresses) == 1 {
+		return addresses[0] + ", which fails its checks"
+	}
+	return humanize.Names(addresses, maxNamed) + ", which fail their checks"
 }
 
 // command returns what to type about one service.

@@ -76,12 +76,12 @@ func TestDeadAnswers(t *testing.T) {
 		}, "bind does not have the change yet", "rota get publishers", false},
 		"panic": {
 			func(x *troubled) { x.failAll(time.Minute, "192.0.2.22", "192.0.2.21", "192.0.2.20") },
-			"too few endpoints are up to believe the checks", drain, true,
+			"too few endpoints are up (panic mode)", drain, true,
 		},
 		"panic, and the DNS cannot be written": {func(x *troubled) {
 			x.inBind(PublishedZone{State: "failing", Error: "denied"})
 			x.failAll(time.Minute, "192.0.2.22", "192.0.2.21", "192.0.2.20")
-		}, "too few endpoints are up to believe the checks", "rota get publishers", false},
+		}, "too few endpoints are up (panic mode)", "rota get publishers", false},
 		"all are down": {
 			func(x *troubled) { x.failAll(time.Minute, "192.0.2.23", "192.0.2.22", "192.0.2.21", "192.0.2.20") },
 			"no endpoint is up", "rota explain api.example.org", false,
@@ -144,6 +144,9 @@ func TestDeadAnswers(t *testing.T) {
 			x := newest(t)
 			c.do(x)
 			found := x.problems()
+			if impact := x.summary().Impacts[apiName]; c.why != "" && !impact.Harms() {
+				t.Errorf("the impact is %d", impact)
+			}
 			if c.why == "" {
 				if slices.ContainsFunc(found, func(p Problem) bool { return p.ClientsFail() }) {
 					t.Errorf("%+v", found)
@@ -202,7 +205,7 @@ func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	said := server(t, x.o).LeaderTrouble()
 	x.o.Publishers = nil
 	x.cluster(func(c *ClusterStatus) { c.Leader, c.Leading, c.Others = "fra", false, []string{"fra: " + said[0]} })
-	want := "dead the leader fra: api.example.org: Clients get 192.0.2.20, which fails its checks, because rota cannot write to bind: denied; on fra, next: `rota get publishers`."
+	want := "dead the leader fra: api.example.org: Clients get 192.0.2.21, 192.0.2.22 and 192.0.2.23 (up), but also 192.0.2.20, which fails its checks, because rota cannot write to bind: denied; on fra, next: `rota get publishers`."
 	if got := x.list(); !strings.HasPrefix(got, want) {
 		t.Error(got)
 	}

@@ -153,7 +153,7 @@ func EventText(r rota.Record) string {
 		}
 	case rota.EventTold:
 		if e.Told != nil {
-			out = append(out, "told "+e.Told.Receiver+": "+e.Reason)
+			out = append(out, "notified "+e.Told.Receiver+": "+e.Reason)
 		}
 	case rota.EventLead:
 		if e.Lead != nil {

@@ -79,7 +79,7 @@ func TestFailback(t *testing.T) {
 	x.recover(5*time.Minute, "192.0.2.20")
 	x.recover(6*time.Minute, "192.0.2.21")
 	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
-	x.says("up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a person. Until then priority 2 serves: clients get 192.0.2.22. "+
+	x.says("up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a manual failback. Until then priority 2 serves: clients get 192.0.2.22. "+
 		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
 
 	if w := post(server(t, x.o), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -62,8 +63,6 @@ var problemKinds = []string{
 // Word returns the kind in a word or two for people.
 func (p *Problem) Word() string {
 	switch p.Kind {
-	case problemDegraded:
-		return "partly up"
 	case problemUnexpected:
 		return "too many up"
 	case problemSilent:
@@ -108,6 +107,8 @@ type foundProblem struct {
 	Problem
 	about    []string       // each thing that it is about, where the subject names only some; nil: the subject
 	write    func(*Problem) // nil: the text is complete
+	group    *troubleGroup  // nil: it is not about the endpoints of services
+	brief    string         // the text without what clients get, for an incident that says that already; may be empty
 	lostSite bool
 	inDNS    bool // another DNS keeps a dead address that rota does not want there
 }
@@ -118,7 +119,7 @@ func (f *foundProblem) complete() Problem {
 		f.write(&f.Problem)
 	}
 	f.write = nil
-	f.Subject, f.Text, f.By = rota.CleanText(f.Subject), rota.CleanText(f.Text), rota.CleanText(f.By)
+	f.Subject, f.Text, f.By = rota.CleanText(f.Subject), rota.CleanText(humanize.CheckText(f.Text)), rota.CleanText(f.By)
 	return f.Problem
 }
 

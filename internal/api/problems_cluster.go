@@ -115,7 +115,7 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 		p.Kind, p.Text = problemOutdated, "This node is no longer a member of the cluster. "+old+" Use another node."
 	case len(c.YieldsTo) > 0:
 		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.Text = "Another cluster with the same id has the DNS. This one writes to none and takes no orders. Use " + humanize.Names(c.YieldsTo, maxNamed) + "."
+		p.Text = "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use " + humanize.Names(c.YieldsTo, maxNamed) + "."
 		if i := slices.IndexFunc(c.Trouble, func(t string) bool { return strings.HasPrefix(t, TroubleTwoClusters) }); i >= 0 {
 			p.Text = sentence(strings.TrimSuffix(c.Trouble[i], "."))
 		}

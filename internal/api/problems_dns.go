@@ -79,21 +79,15 @@ func (v *view) failingProblem(publisher string, zones []*PublishedZone) foundPro
 	for _, n := range names {
 		about = append(about, publisher+" "+n)
 	}
-	return foundProblem{Problem: p, about: about, write: func(p *Problem) {
-		why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
-		if only := zones[0].Names; len(zones) == 1 && len(only) > 0 {
-			var short []string
-			for _, n := range only {
-				short = append(short, n.Short())
-			}
-			if len(short) == 1 {
-				why = strings.TrimPrefix(why, short[0]+": ")
-			}
-			p.Text = fmt.Sprintf("It cannot write %s: %s. %s Other names of the zone are written.", humanize.Names(short, maxNamed), why, v.staleRecords(zones))
-			return
+	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
+	brief, rest := "It cannot write: "+why+".", ""
+	if only := shortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
+		if len(only) == 1 {
+			why = strings.TrimPrefix(why, only[0]+": ")
 		}
-		p.Text = "It cannot write: " + why + ". " + v.staleRecords(zones)
-	}}
+		brief, rest = fmt.Sprintf("It cannot write %s: %s.", humanize.Names(only, maxNamed), why), " Other names of the zone are written."
+	}
+	return foundProblem{Problem: p, about: about, brief: brief + rest, write: func(p *Problem) { p.Text = brief + " " + v.staleRecords(zones) + rest }}
 }
 
 // staleRecords says which endpoints that are down are still in the DNS of a publisher.
@@ -110,9 +104,11 @@ func (v *view) staleRecords(zones []*PublishedZone) string {
 				if err != nil {
 					continue
 				}
-				if m := sel.Candidate(a); m != nil && !m.Serves() && m.Health == rota.Down && !slices.Contains(down, data) {
-					down = append(down, data)
-					if n := s.Name.Short(); !slices.Contains(of, n) {
+				if m := sel.Candidate(a); m != nil && !m.Serves() && m.Health == rota.Down {
+					if !slices.Contains(down, data) {
+						down = append(down, data)
+					}
+					if n := s.Name.Short(); len(of) == 0 || of[len(of)-1] != n { // records are sorted by name
 						of = append(of, n)
 					}
 				}

@@ -63,6 +63,18 @@ func (g *troubleGroup) deadAddresses() []string {
 	return all[:min(len(all), rota.MaxAnswer)]
 }
 
+// deadText is deadAnswer.given for all services.
+func (g *troubleGroup) deadText() string {
+	if len(g.services) == 1 {
+		return g.services[0].dead.given()
+	}
+	text := failingText(g.distinct((*serviceTrouble).deadAddresses))
+	if slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead == nil || len(t.dead.healthy) == 0 }) {
+		return text
+	}
+	return "healthy addresses, but also " + text
+}
+
 // distinct returns each text of the services once.
 func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
 	var out []string
@@ -123,7 +135,7 @@ func (v *view) groupProblem(in *situation, g *troubleGroup) foundProblem {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return foundProblem{Problem: p, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
+	return foundProblem{Problem: p, group: g, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
@@ -137,7 +149,7 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 		}
 		p.Text = "They wait for their first verdicts. " + first.Name.Short() + ": " + p.Text
 	case p.Kind == problemDead:
-		p.Text = "Their clients get " + first.dead.text(g.distinct((*serviceTrouble).deadAddresses)) + ". " + sightsText(v.deadSights(first.dead)) + first.dead.advice
+		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(v.deadSights(first.dead)) + first.dead.advice
 	case g.lostSite:
 		p.Text = fmt.Sprintf("No connection to %s: %s down, and clients get the other endpoints. %s", p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), sightsText(v.sights(first.Name, first.failing)))
@@ -152,7 +164,7 @@ func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
 		p.Text = sightsText(v.sights(first.Name, first.failing)) + v.groupOutcome(g) + v.expiredText(in, first)
 	}
 	if p.Kind == problemDown || p.Kind == problemPanic {
-		first.explainPanic(p, "Their clients", g.distinct((*serviceTrouble).deadAddresses))
+		first.explainPanic(p, "Their clients get "+g.deadText())
 	}
 	p.Text = strings.TrimSpace(p.Text) + " Services: " + humanize.Names(p.Services, maxNamed) + "."
 }
@@ -179,7 +191,7 @@ func (v *view) groupOutcome(g *troubleGroup) string {
 	case g.kind == problemDown:
 		return "No endpoint of these services is up. " + g.answers(v.State)
 	case g.kind == problemPanic:
-		return "That is too many of their endpoints to believe. " + g.answers(v.State)
+		return "Too few of their endpoints are up, so rota ignores the checks. " + g.answers(v.State)
 	}
 	var old []string
 	for i := range g.services {
@@ -206,6 +218,9 @@ func (g *troubleGroup) answers(st *rota.State) string {
 		if records := st.Records(g.services[i].Name); records.Alias() == "" && len(records.Addresses()) == 0 {
 			empty++
 		}
+	}
+	if !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !t.sel.Fallback() }) {
+		return "Clients get the fallback."
 	}
 	switch empty {
 	case 0:

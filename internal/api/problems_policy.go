@@ -69,7 +69,7 @@ func (v *view) failbackProblem(waiting []rota.Name, since time.Time) foundProble
 		words[i] = rota.ShellWord(names[i])
 	}
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
-	p.Text = "A better priority is up again, and waits for a person. "
+	p.Text = "A better priority is up again, and waits for a manual failback. "
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
 		p.Text += fmt.Sprintf("Until then priority %d serves: %s.", v.Selection(waiting[0]).FailedOverTo(), v.clientsGetText(waiting[0]))

@@ -63,22 +63,26 @@ func (v *view) serviceProblems(in *situation) []foundProblem {
 	}
 	out := make([]foundProblem, 0, len(groups))
 	for _, g := range groups {
-		if len(g.services) > 1 || g.lostSite {
-			out = append(out, v.groupProblem(in, g))
-			continue
-		}
-		t := &g.services[0]
-		name := t.Name.Short()
-		p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)}
-		if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
-			p.Subject += " over " + t.sel.LostFamily()
-		}
-		if t.dead != nil {
-			p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
-		}
-		out = append(out, foundProblem{Problem: p, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { v.writeService(in, p, t) }})
+		out = append(out, v.troubleProblem(in, g))
 	}
 	return out
+}
+
+// troubleProblem returns the problem of one service or of several.
+func (v *view) troubleProblem(in *situation, g *troubleGroup) foundProblem {
+	if len(g.services) > 1 || g.lostSite {
+		return v.groupProblem(in, g)
+	}
+	t := &g.services[0]
+	name := t.Name.Short()
+	p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)}
+	if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
+		p.Subject += " over " + t.sel.LostFamily()
+	}
+	if t.dead != nil {
+		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
+	}
+	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { v.writeService(in, p, t) }}
 }
 
 // serviceTrouble counts the endpoints of a service. It must be cheap for a service without trouble.
@@ -209,19 +213,19 @@ func (v *view) writeService(in *situation, p *Problem, t *serviceTrouble) {
 		v.writeReplaced(p, t)
 		return
 	case p.Kind == problemDead:
-		p.Text = "Clients get " + t.dead.text(t.dead.addresses()) + ". " + sightsText(v.deadSights(t.dead)) + t.dead.advice
+		p.Text = "Clients get " + t.dead.text() + ". " + sightsText(v.deadSights(t.dead)) + t.dead.advice
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
 		v.writeTakenOut(p, t)
 	default:
 		seen := v.sights(t.Name, t.failing)
 		p.Text = sightsText(seen) + v.outcome(t, &seen[0])
 		if len(t.taken) > 0 {
-			p.Text += fmt.Sprintf(" %s taken out by hand.", areMore(len(t.taken)))
+			p.Text += fmt.Sprintf(" %s out by an override.", areMore(len(t.taken)))
 		}
 		p.Text += v.expiredText(in, t)
 	}
 	if p.Kind != problemDead {
-		t.explainPanic(p, "Clients", t.deadAddresses())
+		t.explainPanic(p, "Clients get "+t.dead.given())
 	}
 	p.Text = strings.TrimSpace(p.Text)
 }
@@ -235,11 +239,11 @@ func (t *serviceTrouble) deadAddresses() []string {
 }
 
 // explainPanic begins the text of a problem with the dead addresses that clients get, and ends it with what helps.
-func (t *serviceTrouble) explainPanic(p *Problem, clients string, dead []string) {
+func (t *serviceTrouble) explainPanic(p *Problem, clientsGet string) {
 	key := t.PanicKey(t.sel)
 	switch {
 	case t.dead != nil:
-		p.Text = strings.TrimSpace(clients + " get " + t.dead.text(dead) + ". " + p.Text + " " + t.dead.advice)
+		p.Text = strings.TrimSpace(clientsGet + ", because " + t.dead.why + ". " + p.Text + " " + t.dead.advice)
 	case key != "":
 		p.Text += " `" + rota.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
 	}
@@ -330,8 +334,8 @@ func sentence(text string) string {
 // outcome says what follows for the answer.
 func (v *view) outcome(t *serviceTrouble, s *sight) string {
 	decides := ""
-	if s.voices > 1 {
-		decides = fmt.Sprintf("%d of %d decide, so ", s.need, s.voices)
+	if len(s.against) > 0 {
+		decides = "a quorum votes down, so "
 	}
 	they := "it"
 	if len(t.failing) > 1 {
@@ -346,7 +350,7 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 	case p != nil && p.Up == 0:
 		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), t.answer(records))
 	case p != nil:
-		return fmt.Sprintf("That is %d of %d %s, too many to believe, so %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), t.answer(records))
+		return fmt.Sprintf("With %d of %d %s down, rota ignores the checks, and %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), t.answer(records))
 	case t.sel.LostFamily() != "":
 		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(records), maxNamed) + "."
 	case t.dead != nil:
@@ -377,7 +381,7 @@ func (t *serviceTrouble) answer(records rota.Records) string {
 	case len(now) == 0:
 		return "clients get no address"
 	case f != nil && len(now) == len(t.Endpoints) && len(now) > 1:
-		return fmt.Sprintf("rota keeps answering all %d", len(now))
+		return fmt.Sprintf("clients get all %d", len(now))
 	case f != nil && f.Mode == rota.ModeKeep:
 		return "the last good answer stays: " + humanize.Names(now, maxNamed)
 	}

@@ -13,12 +13,12 @@ import (
 
 // sight is what the vantages see of endpoints that are down: the same of each.
 type sight struct {
-	endpoints    []*rota.Endpoint
-	class        rota.Class
-	reason       string   // that most votes have
-	by, against  []string // vantages for which they are down, and up
-	since        time.Time
-	need, voices int // votes that a verdict needs, and that there are
+	endpoints   []*rota.Endpoint
+	class       rota.Class
+	reason      string   // that most votes have
+	by, against []string // vantages for which they are down, and up
+	since       time.Time
+	voices      int // votes that there are
 }
 
 // sights groups the failing endpoints of a service by what is seen of them, the largest group first, and of equal ones the newest.
@@ -60,9 +60,8 @@ func groupSights(all []sight) []sight {
 
 // sight returns what the vantages see of an endpoint that is down: now, or if that has changed already, at the time of the verdict.
 func (v *view) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
-	q, voices := v.QuorumFor(worst.Target)
+	_, voices := v.QuorumFor(worst.Target)
 	s := sight{endpoints: []*rota.Endpoint{e}, voices: voices, since: worst.Since}
-	s.need, _ = q.Needed(voices)
 	isDown := func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }
 	if !slices.ContainsFunc(votes, isDown) {
 		votes = worst.Votes
@@ -82,7 +81,7 @@ func (v *view) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) si
 	return s
 }
 
-// sentence says who sees what, such as "fra1 and nyc1 cannot connect to 192.0.2.10 (refused), ams1 can".
+// sentence says who sees what, such as "fra1 and nyc1 cannot connect to 192.0.2.10 (refused), but ams1 still reaches it".
 func (s *sight) sentence() string {
 	names := make([]string, len(s.endpoints))
 	for i, e := range s.endpoints {
@@ -97,10 +96,10 @@ func (s *sight) sentence() string {
 		who, many = "rota", false
 	}
 	phase, detail, _ := strings.Cut(s.reason, ": ")
-	text, contrast := "", "up"
+	text, noConnection := "", phase == "connect" && detail != ""
 	switch {
-	case phase == "connect" && detail != "":
-		text, contrast = fmt.Sprintf("%s cannot connect to %s (%s)", who, them, detail), "can"
+	case noConnection:
+		text = fmt.Sprintf("%s cannot connect to %s (%s)", who, them, detail)
 	case s.class == rota.ClassStatus && strings.HasPrefix(s.reason, "status "):
 		status, _, _ := strings.Cut(s.reason, ",")
 		text = fmt.Sprintf("%s %s %s from %s", who, verb("get", many), status, them)
@@ -111,12 +110,15 @@ func (s *sight) sentence() string {
 		return text
 	}
 	others := humanize.Names(s.against, maxNamed)
-	if contrast == "can" {
-		return text + ", " + others + " can"
-	}
 	it := "it"
 	if len(names) > 1 {
 		it = "them"
+	}
+	switch {
+	case noConnection && len(s.against) > 1:
+		return text + ", but " + others + " still reach " + it
+	case noConnection:
+		return text + ", but " + others + " still reaches " + it
 	}
 	return fmt.Sprintf("%s, %s %s %s up", text, others, verb("find", len(s.against) > 1), it)
 }

@@ -194,7 +194,7 @@ func TestProblems(t *testing.T) {
 		"all is well": {func(*troubled) {}, ""},
 		"one endpoint": {
 			func(x *troubled) { x.fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc") },
-			`degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), ams can. 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+			`degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. A quorum votes down, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"panic": {
@@ -203,7 +203,7 @@ func TestProblems(t *testing.T) {
 					x.fail(time.Duration(i+1)*time.Minute, a, "status 503, want 200", "ams", "fra", "nyc")
 				}
 			},
-			`panic api.example.org, for 7m0s: Clients get 192.0.2.23, which fails its checks, because too few endpoints are up to believe the checks. ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 `,
 		},
 		"down": {
@@ -220,8 +220,8 @@ func TestProblems(t *testing.T) {
 				x.fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
 			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
-panic api.example.org, for 8m0s: Clients get 192.0.2.23, which fails its checks, because too few endpoints are up to believe the checks. ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). That is 3 of 4 endpoints, too many to believe, so the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
-degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"several reasons": {
@@ -229,7 +229,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.fail(time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 				x.fail(2*time.Minute, "198.51.100.11", "certificate expired 2026-11-20", "ams", "fra", "nyc")
 			},
-			`degraded www.example.org, for 8m0s: ams, fra and nyc find 198.51.100.11 down (certificate expired 2026-11-20). fra and nyc cannot connect to 198.51.100.10 (refused), ams can. 2 of 3 decide, so they left the answer. Clients get 198.51.100.12, 198.51.100.13 and 198.51.100.14. [rota explain www.example.org]
+			`degraded www.example.org, for 8m0s: ams, fra and nyc find 198.51.100.11 down (certificate expired 2026-11-20). fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. They left the answer. Clients get 198.51.100.12, 198.51.100.13 and 198.51.100.14. [rota explain www.example.org]
 `,
 		},
 		"drained": {
@@ -266,7 +266,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				})
 			},
 			`failing bind example.org, for 1m0s: It cannot write old.example.org: a CNAME is in the way. The records there stay as they are. Other names of the zone are written. [rota get publishers]
-degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"a person edited the configuration, and the removals are held": {
@@ -306,7 +306,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					}}}}, Disagreements: []rota.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
 				}
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), ams can. rota tries again by itself. Until it can write, remove the record there by hand. [rota get publishers]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota tries again by itself. Until it can write, remove the record there by hand. [rota get publishers]
 failing cf example.org and example.net, for 5m0s: It cannot write: access denied; renew the credentials. Clients of www.example.org may still get 198.51.100.10, which is down. [rota get publishers]
 `,
 		},
@@ -383,7 +383,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.must(x.T, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
 				x.fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), ams can. ` + "`rota thaw`" + ` ends the freeze. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
 frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count. Reason: “move?[2J?fake”. [rota thaw]
 `,
 		},
@@ -431,8 +431,8 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 				x.must(x.T, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventSpec, Spec: spec})
 				x.fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
-			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), ams can. Clients get what on_all_down says, by default the last good answers. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
-degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), ams can. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
+			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. Clients get what on_all_down says, by default the last good answers. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
+degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
 `,
 		},
 		"the last endpoints of several services are drained at once": {
@@ -474,7 +474,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.fail(time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 			},
 			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
-degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"a wildcard is quoted in commands": {
@@ -491,7 +491,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.override(-59*time.Minute, "mira", "kernel", rota.ActionMaintenance, "www.example.org", "198.51.100.10")
 				x.fail(2*time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 			},
-			`degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+			`degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"the override has expired": {
@@ -499,7 +499,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.fail(time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 				x.override(-55*time.Minute, "mira", "kernel", rota.ActionMaintenance, "www.example.org", "198.51.100.10")
 			},
-			`degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). 2 of 3 decide, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. The maintenance of 198.51.100.10 by mira has expired. [rota explain www.example.org]
+			`degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. The maintenance of 198.51.100.10 by mira has expired. [rota explain www.example.org]
 `,
 		},
 	} {

@@ -65,7 +65,7 @@ func (v *view) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 	}
 	if d := v.deadAnswer(svc, sel); d != nil {
 		out.Dead = d.addresses()
-		note("clients get " + d.text(out.Dead) + "; " + NextText(d.command(out.Service), d.ends))
+		note("clients get " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
 	note(svc.PanicKey(sel))
 	if replaced := sel.Replaced(); len(replaced) > 0 {

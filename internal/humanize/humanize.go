@@ -81,3 +81,9 @@ func Names(names []string, most int) string {
 	}
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
+
+var checkWords = strings.NewReplacer("://{}", "://ENDPOINT", "not done within ", "timeout after ")
+
+// CheckText rewrites the names of checks and the reasons of probes in a text for somebody who has not read the configuration. Both are stored and
+// compared between nodes, so they keep their form at the source.
+func CheckText(s string) string { return checkWords.Replace(s) }

@@ -1,0 +1,119 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+func (x *troubled) summary() *Summary {
+	x.Helper()
+	s, err := server(x.T, x.o).Summary("")
+	if err != nil {
+		x.Fatal(err)
+	}
+	return s
+}
+
+func TestImpact(t *testing.T) {
+	a, ab := []string{"a"}, []string{"a", "b"}
+	for name, c := range map[string]struct {
+		s     ServiceView
+		stale bool
+		want  Impact
+	}{
+		"handled":                {s: ServiceView{Status: "degraded", Down: 1, Clients: a}, want: ImpactNone},
+		"not written yet":        {s: ServiceView{Status: "degraded", Down: 1, Clients: ab, Blocked: "pending"}, want: ImpactUpdating},
+		"a dead one is held":     {s: ServiceView{Status: "degraded", Clients: ab, Dead: a, Blocked: "held"}, want: ImpactDead},
+		"a healthy one is held":  {s: ServiceView{Status: "up", Clients: ab, Blocked: "held"}, want: ImpactNotInSync},
+		"standby not written":    {s: ServiceView{Status: "degraded", Clients: a, Dead: a, Blocked: "failing"}, want: ImpactDown},
+		"the DNS cannot be read": {s: ServiceView{Status: "degraded", Down: 1, Answer: a, Blocked: "failing"}, want: ImpactMaybeDead},
+		"a stuck secondary":      {s: ServiceView{Status: "degraded", Down: 1, Clients: a, Servers: 2, Agreeing: 1}, stale: true, want: ImpactMaybeDead},
+		"fallback":               {s: ServiceView{Status: "down", Clients: a, ModeA: rota.ModeFallback}, want: ImpactFallback},
+		"all drained":            {s: ServiceView{Status: "panic", Clients: a}, want: ImpactPanic},
+		"all drained, no answer": {s: ServiceView{Status: "panic"}, want: ImpactDown},
+		"no IPv6":                {s: ServiceView{Status: "degraded", Clients: a, Lost: "IPv6"}, want: ImpactFamilyDown},
+		"starting":               {s: ServiceView{Status: "warmup"}, want: ImpactUnknown},
+		"on trial":               {s: ServiceView{Status: "up", Clients: a, Trials: a}, want: ImpactUnknown},
+	} {
+		if got := impactOf(&c.s, ImpactNone, c.stale); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestRememberedVerdictIsNoKnowledge(t *testing.T) {
+	x := newest(t)
+	before := x.summary().Impacts[apiName]
+	x.silence(time.Minute, "ams", "fra", "nyc")
+	if after := x.summary().Impacts[apiName]; before != ImpactNone || after != ImpactUnknown {
+		t.Errorf("with votes %d, without %d", before, after)
+	}
+}
+
+func TestIncidents(t *testing.T) {
+	for name, c := range map[string]struct {
+		do   func(x *troubled)
+		want []string
+	}{
+		"one host with two effects": {func(x *troubled) {
+			spec := x.spec()
+			spec.Services = append(spec.Services, service("a.example.org", "192.0.2.20", "192.0.2.21"), service("b.example.org", "192.0.2.20"))
+			x.must(x.T, rota.Event{At: t0, Kind: rota.EventSpec, Spec: spec})
+			x.failAll(time.Minute, "192.0.2.20")
+		}, []string{"down 1, degraded 2"}},
+		"two hosts at once": {func(x *troubled) { x.failAll(time.Minute, "192.0.2.20", "198.51.100.10") }, []string{"degraded 2"}},
+		"two hosts at different times": {func(x *troubled) {
+			x.failAll(time.Minute, "192.0.2.20")
+			x.failAll(5*time.Minute, "198.51.100.10")
+		}, []string{"degraded 1", "degraded 1"}},
+		"a publisher keeps a dead address": {func(x *troubled) {
+			x.remembers()
+			x.failAll(2*time.Minute, "192.0.2.20")
+			x.publisher("bind", PublishedZone{Zone: "example.org.", State: "failing", Error: "denied", Records: []rota.RRset{addresses(apiName, "192.0.2.20", "192.0.2.21")}})
+		}, []string{"dead 1, failing 1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTroubled(t)
+			c.do(x)
+			var got []string
+			for _, incident := range x.summary().Incidents {
+				var effects []string
+				text := incident.Cause
+				for _, e := range incident.Effects {
+					effects, text = append(effects, fmt.Sprint(e.Kind, " ", max(len(e.Services), 1))), text+" "+e.Text
+				}
+				if strings.Count(text, "refused") != 1 || strings.Count(text, "denied") > 1 {
+					t.Errorf("the cause is not there once: %s", text)
+				}
+				got = append(got, strings.Join(effects, ", "))
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// The same change of several services is one row, but an address that left twice is not.
+func TestLatestChanges(t *testing.T) {
+	var records []rota.Record
+	for _, c := range [][3]string{{"a.", "x y", "y"}, {"a.", "y", "x y"}, {"b.", "x z", "z"}, {"a.", "x y", "y"}} {
+		records = append(records, rota.Record{
+			Event:       rota.Event{At: t0},
+			Transitions: []rota.Transition{{Service: rota.Name(c[0]), Before: strings.Fields(c[1]), After: strings.Fields(c[2])}},
+		})
+	}
+	want := []LatestChange{{t0, "x removed", []string{"a", "b"}}, {t0, "x added", []string{"a"}}, {t0, "x removed", []string{"a"}}}
+	for most := 1; most <= len(want); most++ {
+		if diff := cmp.Diff(want[:most], latestChanges(&rota.State{}, records, "", most)); diff != "" {
+			t.Error(diff)
+		}
+	}
+}
