@@ -26,7 +26,7 @@ var lengths = []string{"30m", "2h", "24h", "7d"}
 // command returns the same order for a shell.
 func (o order) command(service string) string {
 	verb := map[string]string{
-		string(rota.ActionDrain): "drain", string(rota.ActionMaintenance): "maintenance", string(rota.ActionForceDown): "force down", string(rota.ActionForceUp): "force up",
+		string(rota.ActionDrain): "drain", string(rota.ActionMaintenance): "maint", string(rota.ActionForceDown): "force down", string(rota.ActionForceUp): "force up",
 	}[o.Action]
 	reason := rota.ShellWord(o.Reason)
 	if o.Reason == "…" {

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -103,7 +104,10 @@ func frozenText(x *api.FreezeView) string {
 
 // heading is the worst problem with anything else than the endpoints of a service.
 func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
-	h := heading{Look: lookUp, Title: "The DNS is up to date"}
+	h := heading{Look: lookUp, Title: "The DNS is in sync"}
+	if slices.ContainsFunc(p.Zones, func(z zoneRow) bool { return z.Look.Class != lookUp.Class }) && !p.Standby {
+		h = heading{Look: lookUnknown, Title: "Not all zones are in sync"}
+	}
 	if p.Standby {
 		h.Title, h.Text = "This node knows of no problem", "Only the leader knows whether its writes to the DNS succeed."
 		if v.Ask != "" {
@@ -111,10 +115,13 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 		}
 	}
 	for _, x := range found {
-		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback"}, x.Kind) {
-			h = problemHeading([]api.Problem{x})
+		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback", "removed"}, x.Kind) {
+			h = problemHeading(&x)
 			break
 		}
+	}
+	if slices.ContainsFunc(found, func(x api.Problem) bool { return x.Kind == "dead" }) { // what keeps it there is on this page
+		h.Look, h.Tone, h.Title = lookDown, toneAlarm, deadAddressTitle
 	}
 	fine := 0
 	for _, z := range p.Zones {
@@ -126,7 +133,20 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 		h.Sums = append(h.Sums, sum{"vantages heard", of(v.Voting, v.Voices)})
 	}
 	if len(p.Zones) > 0 && !p.Standby {
-		h.Sums = append(h.Sums, sum{"zones up to date", of(fine, len(p.Zones))})
+		h.Sums = append(h.Sums, sum{"zones in sync", of(fine, len(p.Zones))})
+	}
+	return h
+}
+
+// problemHeading names a problem. It leaves the details to the sections of the page, if one has them.
+func problemHeading(x *api.Problem) heading {
+	h, ok := systemHeadings[x.Kind]
+	if !ok {
+		note := cmp.Or(sideNotes[x.Kind], x.Word())
+		h = warning(strings.ToUpper(note[:1]) + note[1:])
+	}
+	if x.Kind != "failing" && (x.Kind != "held" || x.Publisher == "") {
+		h.Text = x.Subject + ": " + x.Text
 	}
 	return h
 }
@@ -137,7 +157,7 @@ func (p *cluster) addZones(list []api.PublisherStatus) {
 			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Error}
 			switch z.State {
 			case "in-step":
-				row.Look = lookUp.as("up to date")
+				row.Look = lookUp.as("in sync")
 			case "pending", "unread":
 				row.Look = lookUnknown.as("waiting")
 			case "standby":
@@ -166,7 +186,7 @@ func (p *cluster) addZones(list []api.PublisherStatus) {
 func (p *cluster) addOwnZones(list []api.ZoneView) {
 	for _, z := range list {
 		if z.Publisher == rota.Embedded {
-			p.Zones = append(p.Zones, zoneRow{Look: lookUp.as("up to date"), Zone: z.Zone, Publisher: "this node", Text: "rota answers itself, at " + humanize.Names(z.Servers, 3) + "."})
+			p.Zones = append(p.Zones, zoneRow{Look: lookUp.as("in sync"), Zone: z.Zone, Publisher: "this node", Text: "rota answers itself, at " + humanize.Names(z.Servers, 3) + "."})
 		}
 	}
 }
@@ -190,7 +210,7 @@ func decideText(v *api.VantageList) string {
 	if v.Voices == 1 {
 		return "One vantage checks, so it decides alone."
 	}
-	return fmt.Sprintf("%d of %d votes decide.", v.Need, v.Voices)
+	return fmt.Sprintf("A verdict needs %s.", humanize.Count(v.Need, "vote"))
 }
 
 func (p *cluster) addVantages(list *api.VantageList) {
@@ -215,13 +235,13 @@ func (p *cluster) addVantages(list *api.VantageList) {
 func (p *cluster) addNodes(c *api.ClusterStatus) {
 	voters := 0
 	for _, m := range c.Members {
-		row := nodeRow{Look: lookUp.as("heard"), Name: m.Label(), Role: "follows", Address: m.Address}
+		row := nodeRow{Look: lookUp.as("heard"), Name: m.Label(), Role: "non-voter", Address: m.Address}
 		if m.Voter {
 			voters++
-			row.Role = "votes"
+			row.Role = "voter"
 		}
 		if m.Leader {
-			row.Role = "leads"
+			row.Role = "leader"
 		}
 		switch {
 		case m.Self:

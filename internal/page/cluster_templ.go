@@ -5,8 +5,10 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import "github.com/a-h/templ"
-import templruntime "github.com/a-h/templ/runtime"
+import (
+	"github.com/a-h/templ"
+	templruntime "github.com/a-h/templ/runtime"
+)
 
 func clusterPage(f *frame, p *cluster) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
@@ -58,7 +60,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if len(p.Zones) > 0 {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<section aria-labelledby=\"dns\" id=\"zones\" data-part><h2 id=\"dns\">Where rota writes</h2><table class=\"names\"><caption>The DNS servers and providers, and whether they have what is wanted.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Zone</th><th scope=\"col\">Note</th></tr></thead> <tbody>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<section aria-labelledby=\"dns\" id=\"zones\" data-part><h2 id=\"dns\">Where rota writes</h2><table class=\"names\"><caption>The DNS servers and providers, and whether they are in sync.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Zone</th><th scope=\"col\">Note</th></tr></thead> <tbody>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -101,7 +103,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
-					templ_7745c5c3_Err = sentence(z.Text).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = sentence(z.Text+" ").Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -453,7 +455,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 47, "<p>With a freeze the DNS stays as it is until somebody ends it. Orders of people, such as a drain, still count.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 47, "<p>With a freeze the DNS stays as it is until somebody ends it. Overrides, such as a drain, still count.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

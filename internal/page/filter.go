@@ -41,7 +41,7 @@ func parseFilter(text string) (filter, error) {
 		case ok && key == "health":
 			states, known := healthWords[strings.ToLower(value)]
 			if !known {
-				return f, fmt.Errorf("health:%s is unknown: use up, partly, down, panic, starting, disabled or bad", value)
+				return f, fmt.Errorf("health:%s is unknown: use up, degraded, down, panic, starting, disabled or bad", value)
 			}
 			f.states = append(f.states, states...)
 		case ok && key == "site":

@@ -58,8 +58,9 @@ func (f *frame) onlyReads() bool { return api.AccessOperator.Allows(f.Caller.Ses
 // heading is the headline of a page.
 type heading struct {
 	Look        look
-	Bad         bool // it is shown as an alarm
+	Tone        tone
 	Title, Text string
+	Named       bool // the title names a service
 	Sums        []sum
 }
 
@@ -69,19 +70,6 @@ type sum struct{ What, Value string }
 // notice is the result of an action.
 type notice struct {
 	Bad  bool
-	Text string
-}
-
-type problemRow struct {
-	Look                    look
-	Subject, Text, Next, By string
-	Remedy                  string // see remedy
-	Link, LinkText          string
-	Since                   time.Time
-}
-
-type changeRow struct {
-	At   time.Time
 	Text string
 }
 

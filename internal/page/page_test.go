@@ -1,6 +1,7 @@
 package page
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ func TestParts(t *testing.T) {
 		"2001:db8:a::10 left":                             {{"2001:db8:a::10", true}, {" left", false}},
 		"at 12:30:11, see `rota plan` for 3.5 s":          {{"at 12:30:11, see ", false}, {"rota plan", true}, {" for 3.5 s", false}},
 		"www.example.org/192.0.2.10 and *.example.org.":   {{"www.example.org/192.0.2.10", true}, {" and ", false}, {"*.example.org", true}, {".", false}},
+		"-192.0.2.1 (http://{}/: not done within 1s)":     {{"-192.0.2.1", true}, {" (", false}, {"http://ENDPOINT/", true}, {": timeout after 1s)", false}},
 		"<script>alert(1)</script>":                       {{"<script>alert(1)</script>", false}},
 		"":                                                nil,
 	} {
@@ -55,17 +57,51 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// If clients get a dead address, the headline says so, why, and the command that ends it; also that of a service that counts as up.
-func TestHeadlineOfDeadAddress(t *testing.T) {
-	found := []api.Problem{{
-		Kind: "dead", Subject: "a.example.org", Service: "a.example.org", Dead: []string{"192.0.2.1"}, Next: "rota thaw", Ends: true,
-		Text: "Clients get 192.0.2.1, which fails its checks, because tom froze this node. rota cannot connect.",
-	}}
-	d := serviceData{detail: new(api.ServiceDetail)}
-	d.detail.Service = api.ServiceView{Service: "a.example.org", Status: "up", Dead: found[0].Dead}
-	for _, h := range []heading{problemHeading(found), d.heading(&service{Problems: problemRows(found, "")})} {
-		if !h.Bad || strings.Contains(h.Title, " is up") || !strings.Contains(h.Title+h.Text, "because tom froze") || !strings.HasSuffix(h.Text, "To end it: `rota thaw`.") {
-			t.Errorf("%+v", h)
+func TestHeadline(t *testing.T) {
+	const fine = api.ImpactNone
+	for _, c := range []struct {
+		a, b           api.Impact
+		kinds, blocked string
+		tone           tone
+		want           string
+	}{
+		{fine, fine, "removed", "", toneCalm, "All names work"},
+		{fine, api.ImpactUnchecked, "", "", toneCalm, "All checked names work"},
+		{fine, fine, "", "standby", toneCalm, "No outage is known / Only the leader knows whether the DNS is in sync."},
+		{fine, fine, "degraded silent", "", toneWarn, "All names work; 1 host is out"},
+		{fine, fine, "failing", "", toneWarn, "DNS updates fail"},
+		{fine, fine, "frozen", "", toneWarn, "Failover is frozen"},
+		{api.ImpactFallback, fine, "down", "", toneWarn, "a uses its fallback"},
+		{fine, fine, "undecided degraded", "", toneUnsure, "State unknown: failover has stopped"},
+		{fine, api.ImpactUnknown, "", "", toneUnsure, "b is not known to work"},
+		{api.ImpactDead, api.ImpactDown, "down panic", "", toneAlarm, "b is down / a fails for some clients."},
+		{api.ImpactDead, api.ImpactDead, "dead failing", "", toneAlarm, "2 names fail for some clients / DNS updates fail."},
+		{fine, fine, "dead", "standby", toneAlarm, "Some clients get a dead address"},
+	} {
+		s := &api.Summary{Services: []api.ServiceView{{Service: "a", Blocked: c.blocked}, {Service: "b"}}, Impacts: map[string]api.Impact{"a": c.a, "b": c.b}, HostsDown: 1}
+		for kind := range strings.FieldsSeq(c.kinds) {
+			s.Problems = append(s.Problems, api.Problem{Kind: kind})
 		}
+		if h := summaryHeading(s); h.Tone != c.tone || strings.TrimSuffix(h.Title+" / "+h.Text, " / ") != c.want {
+			t.Errorf("%+v, want %q %q", h, c.tone, c.want)
+		}
+	}
+}
+
+// A new kind of problem must not leave the headline calm.
+func TestHeadlineKnowsAllKinds(t *testing.T) {
+	field, _ := reflect.TypeFor[api.Problem]().FieldByName("Kind")
+	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
+		h := summaryHeading(&api.Summary{Problems: []api.Problem{{Kind: kind}}})
+		if h.Tone == toneCalm && kind != "removed" && kind != "down" && kind != "panic" { // a notice, and two that show by their impact
+			t.Errorf("%s: %+v", kind, h)
+		}
+	}
+}
+
+// `rota maintenance` only lists windows.
+func TestCommandOfMaintenance(t *testing.T) {
+	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www"); got != "rota maint www/192.0.2.1 --for 2h --reason disk" {
+		t.Error(got)
 	}
 }

@@ -20,14 +20,14 @@ type service struct {
 	Heading   heading
 	Notice    *notice
 	Chain     []link
-	Problems  []problemRow
+	Problems  problemList
 	Decide    string // how many votes a verdict needs
 	Endpoints []endpointRow
 	Servers   []serverRow
 	Days      days
 	Overrides []overrideRow
 	Failback  string // what the button for a failback does; empty: there is none
-	Changes   []changeRow
+	Changes   []api.LatestChange
 	Command   string // an example of what the form does, for a shell
 
 	Asked   order    // what the form has
@@ -74,11 +74,11 @@ type overrideRow struct {
 type serviceData struct {
 	now      time.Time
 	detail   *api.ServiceDetail
-	problems []api.Problem
+	summary  *api.Summary
 	checks   []api.CheckView
 	vantages *api.VantageList
 	proof    *api.Proof
-	changes  []api.ChangeView
+	changes  []api.LatestChange
 	days     []api.Day
 
 	checksOf map[netip.Addr][]*api.CheckView
@@ -110,7 +110,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 		return
 	}
 	p.fill(d)
-	f.Title, f.Icon = p.Name+" "+serviceLook(d.detail.Service.Status).Word, p.Heading.Look.Icon
+	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	s.renderStatus(w, r, f, servicePage(f, p), status)
 }
 
@@ -122,11 +122,9 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 		return nil, err
 	}
 	name = d.detail.Service.Service
-	found, err := s.api.Problems(ctx, nil)
-	if err != nil {
+	if d.summary, err = s.api.Summary(name); err != nil {
 		return nil, err
 	}
-	d.problems = found.Items
 	checks, err := s.api.Checks(ctx, &api.FilterInput{Match: name})
 	if err == nil { // a service without endpoints has none
 		d.checks = checks.Items
@@ -140,11 +138,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	if d.proof, err = s.api.Proof(ctx, nil); err != nil {
 		d.proof = &api.Proof{} // this node does not watch name servers
 	}
-	changes, err := s.api.Changes(ctx, &api.LimitInput{Limit: 10000})
-	if err != nil {
-		return nil, err
-	}
-	d.changes = changes.Items
+	d.changes = s.api.LatestChanges(name, 10)
 	if n, err := rota.ParseName(name); err == nil && s.history != nil {
 		for _, x := range s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60) {
 			d.strips[stripKey{x.Endpoint, x.Vantage}] = x
@@ -157,12 +151,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 func (p *service) fill(d *serviceData) {
 	x := &d.detail.Service
 	p.Name = x.Service
-	p.Problems = problemRows(d.problems, p.Name)
-	for i := range p.Problems {
-		if x := &p.Problems[i]; x.Link == servicePath(p.Name) { // it leads here
-			x.Link = ""
-		}
-	}
+	p.Problems = newProblemList(d.summary)
 	p.Decide = decideText(d.vantages)
 	for i := range d.detail.Members {
 		p.Endpoints = append(p.Endpoints, d.endpointRow(&d.detail.Members[i]))
@@ -170,9 +159,9 @@ func (p *service) fill(d *serviceData) {
 	slices.SortStableFunc(p.Endpoints, func(a, b endpointRow) int { return cmp.Compare(healthRank(a.Look), healthRank(b.Look)) })
 	p.Servers = d.servers()
 	p.Chain = d.chain(p)
-	p.Heading = d.heading(p)
+	p.Heading = d.heading()
 	p.Days = newDays(d.days)
-	p.Changes = changeRows(d.changes, p.Name, 10)
+	p.Changes = d.changes
 	for i := range d.detail.Members {
 		if o := d.detail.Members[i].Override; o != nil {
 			p.Overrides = append(p.Overrides, overrideRow{actionLook(o.Action), o.Endpoint.Address.String(), o.Reason, o.Author, o.Set, o.Expires})
@@ -192,45 +181,24 @@ func (p *service) fill(d *serviceData) {
 	p.Asked.For = cmp.Or(p.Asked.For, "2h")
 }
 
-// listsProblems reports whether there is more to show than the heading, which has the text of the worst problem.
-func (p *service) listsProblems() bool {
-	return len(p.Problems) > 1 || len(p.Problems) == 1 && p.Problems[0].Link != ""
-}
-
 // healthRank orders endpoints, worst first.
 func healthRank(l look) int {
 	return slices.Index([]string{lookDown.Class, lookDraining.Class, lookUnknown.Class, lookUp.Class}, l.Class)
 }
 
-func (d *serviceData) heading(p *service) heading {
-	x := &d.detail.Service
-	h := heading{Look: serviceLook(x.Status), Bad: x.Status != "up" && x.Status != "disabled" && x.Status != "warmup"}
-	h.Title = x.Service + " is " + h.Look.Word
-	if len(p.Problems) > 0 {
-		h.Look, h.Text = p.Problems[0].Look, p.Problems[0].Text+p.Problems[0].Remedy
-		h.Bad = true
+func (d *serviceData) heading() heading {
+	x, h := &d.detail.Service, summaryHeading(d.summary)
+	h.Sums = totals(d.summary)[1:]
+	if !h.Named {
+		h.Sums = slices.Insert(h.Sums, 0, sum{"service", x.Service})
 	}
-	switch {
-	case len(x.Dead) > 0 && (x.Status == "up" || x.Status == "disabled" || x.Status == "warmup"):
-		h.Title = x.Service + " has a dead address in its answer"
-	case x.Status == "empty":
-		h.Title = x.Service + " has no address"
-	case x.Status == "disabled":
-		h.Title, h.Text = x.Service+" is disabled", "Neither checks nor time change its answer."
-	case x.Status == "warmup":
-		h.Title, h.Text = x.Service+" gets its first verdicts", "Until then the DNS stays as it is."
-	case x.Held > 0 && len(p.Problems) == 0:
-		h.Title, h.Text, h.Bad = x.Service+": "+humanize.Count(x.Held, "endpoint")+" with an override", clientsGet(x.Answer), false
-	case x.AwaitsFailback && x.Status == "up":
-		h.Title = x.Service + " waits for a failback"
-	case len(x.Unexpected) > 0:
-		h.Title = x.Service + " has too many endpoints up"
-	case x.ExpectedDown > 0 && len(p.Problems) == 0:
-		h.Text = fmt.Sprintf("%d of %d endpoints up, as expected. %s", x.Up, x.Endpoints, clientsGet(x.Answer))
-	case x.Up < x.Endpoints:
-		h.Title = fmt.Sprintf("%s: %d of %d endpoints up", x.Service, x.Up, x.Endpoints)
-	case len(p.Problems) == 0:
-		h.Text = fmt.Sprintf("All of its endpoints (%d) are up. %s", x.Endpoints, clientsGet(x.Answer))
+	if len(d.summary.Incidents) == 0 && h.Text == "" { // else they say it
+		h.Text = clientsGet(x.Answer)
+		if doubts := slices.Concat(x.Unprobed, x.Unsaid, x.Undecided); x.Obstacle != "" {
+			h.Text = x.Obstacle + "."
+		} else if len(doubts) > 0 {
+			h.Text += " " + doubts[0] + "."
+		}
 	}
 	return h
 }
@@ -245,7 +213,7 @@ const changeTakes = 5 * time.Second
 // chain follows what is true from the checks to the name servers, and marks where it stops.
 func (d *serviceData) chain(p *service) []link {
 	x := &d.detail.Service
-	votes, failing := 0, 0
+	votes, failing, unknown := 0, 0, 0
 	var reasons []string
 	seen := map[string]bool{}
 	for _, e := range p.Endpoints {
@@ -254,6 +222,9 @@ func (d *serviceData) chain(p *service) []link {
 		}
 		for _, v := range e.Votes {
 			votes++
+			if v.Look == lookUnknown {
+				unknown++
+			}
 			if v.Look.Class == lookDown.Class {
 				failing++
 				if !seen[v.Text] {
@@ -269,6 +240,8 @@ func (d *serviceData) chain(p *service) []link {
 		checks.Look, checks.Text = lookUnknown.as("none"), "No check asks these endpoints."
 	case failing > 0:
 		checks.Look, checks.Text = lookDown.as(fmt.Sprintf("%d of %d fail", failing, votes)), humanize.Names(reasons, 3)+"."
+	case unknown > 0:
+		checks.Look, checks.Text = lookUnknown.as(of(unknown, votes)+" unknown"), d.asked()
 	case x.ExpectedDown > 0:
 		checks.Look, checks.Text = lookUp.as("as expected"), d.asked()
 	default:
@@ -285,24 +258,31 @@ func (d *serviceData) chain(p *service) []link {
 		verdict.Cut = true
 	case x.Lost != "":
 		answer.Look, answer.Text = lookDown.as("no "+x.Lost), "No "+x.Lost+" endpoint is up. "+clientsGet(x.Answer)
+	case x.ModeA == rota.ModeFallback || x.ModeAAAA == rota.ModeFallback:
+		answer.Look = lookPart.as("fallback")
+	case len(x.Answer) == 0:
+		answer.Look, answer.Text = lookDown.as("no address"), ""
 	case x.ModeA.Panic() || x.ModeAAAA.Panic():
-		answer.Look, answer.Text = lookPanic.as("panic"), "Too few endpoints are up, so the last good answer stays: "+humanize.Few(x.Answer, ", ")+"."
+		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored. It has "+humanize.Few(x.Answer, ", ")+"."
 		verdict.Cut = true
 	case slices.ContainsFunc(x.Dead, func(a string) bool { return slices.Contains(x.Answer, a) }):
 		answer.Look, answer.Text = lookDown.as("dead address"), "In spite of failing checks it has "+humanize.Few(x.Dead, ", ")+"."
 		verdict.Cut = true
-	case len(x.Answer) == 0:
-		answer.Look, answer.Text = lookDown.as("no address"), "Clients get no address."
 	}
-	servers := link{Name: "Name servers", Look: lookUp.as(of(x.Agreeing, x.Servers) + " agree"), Text: "They say what is wanted."}
+	servers := link{Name: "Name servers", Look: lookUp.as(of(x.Agreeing, x.Servers) + " in sync"), Text: "They have this answer."}
 	switch {
 	case x.Servers == 0:
 		servers.Look, servers.Text = lookUnknown.as("not asked yet"), "rota asks them after the next change."
 	case x.Agreeing < x.Servers && d.now.Sub(x.Changed) < changeTakes:
-		servers.Look, servers.Text = lookUnknown.as(of(x.Agreeing, x.Servers)+" agree yet"), "The answer has just changed."
+		servers.Look, servers.Text = lookUnknown.as(of(x.Agreeing, x.Servers)+" in sync"), "The answer has just changed."
 	case x.Agreeing < x.Servers:
-		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" differ"), "They do not answer what is wanted."
+		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" not in sync"), "They have another answer."
 		answer.Cut = true
+	}
+	if !d.summary.Impacts[x.Service].Harms() {
+		for _, l := range []*link{&checks, &verdict, &answer, &servers} {
+			l.Look = l.Look.harmless()
+		}
 	}
 	return []link{checks, verdict, answer, servers}
 }
@@ -388,14 +368,14 @@ func (d *serviceData) servers() []serverRow {
 			continue
 		}
 		for _, server := range z.Servers {
-			r := serverRow{Name: server.Server, Publisher: "by " + z.Publisher, Look: lookUp.as("agrees"), Text: "what is wanted"}
+			r := serverRow{Name: server.Server, Publisher: "by " + z.Publisher, Look: lookUp.as("in sync"), Text: "the current answer"}
 			if z.Publisher == rota.Embedded {
 				r.Publisher = "rota itself"
 			}
 			switch server.State {
 			case "in-step":
 			case "behind":
-				r.Look, r.Text = lookFailing.as("differs"), "older records than the others"
+				r.Look, r.Text = lookFailing.as("not in sync"), "older records than the others"
 			case "lame":
 				r.Look, r.Text = lookFailing.as("refuses"), "it does not answer for "+z.Zone
 			case "silent":
@@ -405,7 +385,7 @@ func (d *serviceData) servers() []serverRow {
 			}
 			for _, problem := range z.Findings {
 				if problem.Server == server.Server && (problem.Name == "" || problem.Name == x.Service) {
-					r.Look, r.Text = lookFailing.as("differs"), problem.Text
+					r.Look, r.Text = lookFailing.as("not in sync"), problem.Text
 				}
 			}
 			out = append(out, r)

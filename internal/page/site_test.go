@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -55,7 +56,7 @@ var start = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 const words = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
 
 func check() rota.Check {
-	return rota.Check{Name: "web", Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
+	return rota.Check{Name: "tcp://{}:443", Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
 }
 
 // siteWith returns the pages of a node with this many services of two endpoints. The second endpoint of the first service is down.
@@ -94,6 +95,12 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	o := api.Options{
 		Source: src, Append: src.Append, Records: src.Records, Node: "ams", Version: "v1", Now: now, Admission: api.Admission{LocalRole: api.RoleOperator},
 	}
+	report := &rota.Report{Vantage: "ams", At: now()}
+	for _, v := range e.Verdicts {
+		report.Opinions = append(report.Opinions, &rota.Opinion{Target: v.Target, Status: v.Status, Since: start, Reason: words})
+	}
+	slices.SortFunc(report.Opinions, func(a, b *rota.Opinion) int { return strings.Compare(string(a.Target), string(b.Target)) })
+	o.Reports = func() []*rota.Report { return []*rota.Report{report} }
 	for _, f := range change {
 		f(&o)
 	}
@@ -172,9 +179,26 @@ func TestOverriddenService(t *testing.T) {
 	}
 	page := ask(h, http.MethodGet, path, nil).Body.String()
 	slab := regexp.MustCompile(`(?s)<div class="slab.*?</h1>.*?</p>`).FindString(page)
-	if text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(slab, ""); !strings.Contains(text, "1 endpoint with an override") ||
-		!strings.Contains(text, "Clients get 192.0.2.4.") || strings.HasPrefix(slab, `<div class="slab part bad"`) {
+	if text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(slab, ""); !strings.Contains(text, "1 endpoint has an override") ||
+		!strings.Contains(text, "Clients get 192.0.2.4.") || strings.Contains(slab, ` bad"`) {
 		t.Errorf("the headline is %s", slab)
+	}
+}
+
+// One host is one row, whatever the number of its names, and no page has the notation of the configuration or of `rota explain`.
+func TestHandledFailure(t *testing.T) {
+	_, h := siteWith(t, 300)
+	page := ask(h, http.MethodGet, "/", nil).Body.String()
+	for _, want := range []string{`class="slab part warn"`, "1 host is out</h1>", `class="effect"`, "297 up, 3 degraded", "597 up, 3 down", "rota finds"} {
+		if n := strings.Count(page, want); n != 1 {
+			t.Errorf("%s is there %d times", want, n)
+		}
+	}
+	notation := regexp.MustCompile(`\{\}|by \d+ of|partly`)
+	for _, path := range []string{"/", "/services/s00000.example.org", "/services/s00001.example.org", "/cluster", "/events"} {
+		if found := notation.FindString(ask(h, http.MethodGet, path, nil).Body.String()); found != "" {
+			t.Errorf("%s has %q", path, found)
+		}
 	}
 }
 
@@ -224,39 +248,36 @@ func TestHeldChangeLeadsToItsRelease(t *testing.T) {
 			t.Errorf("%s does not lead to the release:\n%s", path, body)
 		}
 	}
-	if body := ask(h, http.MethodGet, "/cluster", nil).Body.String(); strings.Contains(body, "The DNS is up to date") || !strings.Contains(body, "Write these changes") {
+	if body := ask(h, http.MethodGet, "/cluster", nil).Body.String(); strings.Contains(body, "The DNS is in sync") || !strings.Contains(body, "Write these changes") {
 		t.Errorf("the page of the cluster:\n%s", body)
 	}
 }
 
-// Only the leader knows whether the DNS is up to date, so no other node says so.
+// Only the leader knows whether the DNS is in sync, so no other node says so.
 func TestClusterPageOfFollower(t *testing.T) {
 	for state, want := range map[string]bool{"in-step": true, "standby": false} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
-			o.Reports = func() []*rota.Report { return []*rota.Report{{Vantage: "ams", At: start.Add(time.Minute)}} }
 			o.Publishers = func() []api.PublisherStatus {
 				return []api.PublisherStatus{{Publisher: "bind", Zones: []api.PublishedZone{{Zone: "example.org.", State: state}}}}
 			}
 		})
 		body := ask(h, http.MethodGet, "/cluster", nil).Body.String()
-		if title, sum := strings.Contains(body, "The DNS is up to date"), strings.Contains(body, "zones up to date"); title != want || sum != want {
-			t.Errorf("%s: the title says that the DNS is up to date: %v, the sum: %v", state, title, sum)
+		if title, sum := strings.Contains(body, "The DNS is in sync"), strings.Contains(body, "zones in sync"); title != want || sum != want {
+			t.Errorf("%s: the title says that the DNS is in sync: %v, the sum: %v", state, title, sum)
 		}
 	}
 }
 
 // What a person wanted is no problem, but not everything is up then.
 func TestHeadingOfDrain(t *testing.T) {
-	src, h := siteWith(t, 1, func(o *api.Options) {
-		o.Reports = func() []*rota.Report { return []*rota.Report{{Vantage: "ams", At: start.Add(time.Minute)}} }
-	})
+	src, h := siteWith(t, 1)
 	id := rota.EndpointID{Service: "s00000.example.org.", Address: netip.MustParseAddr("192.0.2.2")}
 	if _, err := src.Append(t.Context(), rota.Event{At: start, Kind: rota.EventOverride, Author: "mira", Overrides: []rota.Override{{
 		Endpoint: id, Action: rota.ActionDrain, Author: "mira", Reason: "kernel", Set: start, Expires: start.Add(time.Hour),
 	}}}); err != nil {
 		t.Fatal(err)
 	}
-	if body := ask(h, http.MethodGet, "/", nil).Body.String(); !strings.Contains(body, "No problems") || strings.Contains(body, "Everything is up") {
+	if body := ask(h, http.MethodGet, "/", nil).Body.String(); !strings.Contains(body, "works; 1 endpoint has an override") || strings.Contains(body, " warn\"") {
 		t.Errorf("the overview:\n%s", body)
 	}
 }
@@ -395,7 +416,7 @@ func TestFailbackByButton(t *testing.T) {
 		}
 	}
 	page := ask(h, http.MethodGet, path, nil).Body.String()
-	if !strings.Contains(page, "waits for a failback") || !strings.Contains(page, "<button>Fail back</button>") {
+	if !strings.Contains(page, "a failback is waiting") || !strings.Contains(page, "<button>Fail back</button>") {
 		t.Fatalf("the page does not offer the failback:\n%s", page)
 	}
 	if w := ask(h, http.MethodPost, path, url.Values{"form": formToken.FindStringSubmatch(page)[1:], "do": {"failback"}}); w.Code != http.StatusSeeOther {

@@ -14,7 +14,7 @@ type look struct {
 
 var (
 	lookUp       = look{"up", "up", "up"}
-	lookPart     = look{"partly up", "part", "part"}
+	lookPart     = look{"degraded", "part", "part"}
 	lookDown     = look{"down", "down", "down"}
 	lookPanic    = look{"panic", "panic", "panic"}
 	lookDraining = look{"draining", "drain", "drain"}
@@ -26,6 +26,14 @@ var (
 // as returns the look with another word.
 func (l look) as(word string) look {
 	l.Word = word
+	return l
+}
+
+// harmless returns the look for something that makes no client fail: red becomes amber.
+func (l look) harmless() look {
+	if l.Class == lookDown.Class || l.Class == lookFailing.Class {
+		l.Class = lookPart.Class
+	}
 	return l
 }
 

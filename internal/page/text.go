@@ -3,8 +3,10 @@ package page
 import (
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -14,20 +16,21 @@ type part struct {
 	Mono bool
 }
 
-// names matches commands in backquotes, IP addresses and domain names.
+// names matches commands in backquotes, URLs, IP addresses with the sign of a change, and domain names.
 var names = regexp.MustCompile("`[^`]+`" +
-	`|[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7}(?:/\d+)?` +
-	`|\b\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d+)?\b` +
+	`|\b[a-z]+://[^\s;,)]*[^\s;,).:]` +
+	`|[+-]?[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7}(?:/\d+)?` +
+	`|[+-]?\b\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d+)?\b` +
 	`|(?:\*\.)?\b(?:[\pL\d_](?:[\pL\d_-]*[\pL\d])?\.)+[\pL][\pL\d-]*[\pL\d]\b(?:/[0-9a-fA-F.:]*[0-9a-fA-F])?`)
 
 // parts splits a sentence for people at its names. It hides secrets, as the API does in its answers.
 func parts(s string) []part {
-	s = rota.Hide(s)
+	s = humanize.CheckText(rota.Hide(s))
 	var out []part
 	end := 0
 	for _, m := range names.FindAllStringIndex(s, -1) {
-		if found := s[m[0]:m[1]]; !strings.ContainsAny(found, "`.") { // an IPv6 address, or a time
-			address, _, _ := strings.Cut(found, "/")
+		if found := s[m[0]:m[1]]; !strings.ContainsAny(found, "`.") && !strings.Contains(found, "://") { // an IPv6 address, or a time
+			address, _, _ := strings.Cut(strings.TrimLeft(found, "+-"), "/")
 			if _, err := netip.ParseAddr(address); err != nil {
 				continue
 			}
@@ -42,4 +45,9 @@ func parts(s string) []part {
 		out = append(out, part{s[end:], false})
 	}
 	return out
+}
+
+// hasLongWord reports whether a headline needs smaller letters on a phone, so that a name fits on one line.
+func hasLongWord(title string) bool {
+	return slices.ContainsFunc(strings.Fields(title), func(w string) bool { return len(w) > 20 })
 }

@@ -22,15 +22,17 @@ const signIn = async page => {
 
 // An endpoint fails while somebody looks at the page.
 const page = await open();
-await page.getByRole("heading", {name: /Everything is up/}).waitFor();
+await page.getByRole("heading", {name: / works$/}).waitFor();
 await accessible(page, "the overview when all is well");
 await page.evaluate(() => { window.sameDocument = true; });
+await page.locator("#q").focus(); // a cursor in the filter must not keep the page from changing
 const failed = await ask("stop the first endpoint");
 const before = Date.now();
 await page.locator("#problems").getByText(failed).first().waitFor();
 console.log(`the page shows a failure after ${Date.now() - before} ms`);
 check(await page.evaluate(() => window.sameDocument), "the page was loaded again");
 check(/refused|connect/.test(await page.locator("#problems").innerText()), "the page does not say why");
+await page.locator(".slab.warn").getByText("1 host is out").waitFor();
 
 const looker = await open({});
 await signIn(looker);
@@ -46,12 +48,18 @@ for (const path of ["/", service, "/cluster", "/events", "/login", "/services/no
       const what = `${path}, ${colorScheme}, ${width} px wide`;
       await accessible(looker, what);
       check(await looker.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${what}: it is wider than the window`);
+      const broken = await looker.evaluate(() => [...document.querySelectorAll("a.m, h1 .m, th .m")].find(name => {
+        const text = document.createRange();
+        text.selectNodeContents(name);
+        return text.getClientRects().length > 1;
+      })?.textContent);
+      check(!broken, `${what}: ${broken} is on two lines`);
     }
   }
 }
 await looker.context().close();
 await ask("start the first endpoint");
-await page.getByRole("heading", {name: /Everything is up/}).waitFor();
+await page.getByRole("heading", {name: / works$/}).waitFor();
 
 // Somebody drains an endpoint and brings it back, with a reason that tries to be more than text.
 const evil = `"><script>alert(1)</script><img src=x onerror=alert(2)> ‮gnirts`;
@@ -110,7 +118,7 @@ await plain.getByRole("button", {name: "Freeze"}).waitFor();
 // The leader dies, and the page of another node goes on.
 const other = Number(await ask("name a node that does not lead"));
 const rest = await open({}, "/", other);
-await rest.getByRole("heading", {name: /Everything is up/}).waitFor();
+await rest.getByRole("heading", {name: / works$/}).waitFor();
 await ask("kill the leader");
 await ask("stop the first endpoint");
 await rest.locator("#problems").getByText(failed).first().waitFor();

@@ -27,14 +27,15 @@
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (!find("main", next)) throw new Error("no page");
     const old = [...document.querySelectorAll("[data-part]")], parts = [...next.querySelectorAll("[data-part]")];
-    if (old.map(p => p.id).join() != parts.map(p => p.id).join()) { // there are other parts than before
-      if (!inUse(find("main"))) find("main").replaceWith(find("main", next));
+    if (old.map(p => p.id).join() != parts.map(p => p.id).join() && !inUse(find("main"))) { // there are other parts than before
+      find("main").replaceWith(find("main", next));
     } else {
-      parts.forEach((p, i) => {
-        if (old[i].outerHTML == p.outerHTML || inUse(old[i])) return;
-        old[i].className = p.className;
-        old[i].replaceChildren(...p.childNodes); // screen readers announce new content, but not a new headline element
-      });
+      for (const part of old) {
+        const p = next.getElementById(part.id);
+        if (!p || part.outerHTML == p.outerHTML || inUse(part)) continue;
+        part.className = p.className;
+        part.replaceChildren(...p.childNodes); // screen readers announce new content, but not a new headline element
+      }
     }
     const at = find("#at", next);
     if (at && find("#at")) find("#at").replaceWith(at);
@@ -50,7 +51,7 @@
     running = true;
     do {
       again = false;
-      try { await show(); lost.hidden = true; } catch { lost.hidden = false; } // the stream tells when the server is back
+      try { await show(); lost.hidden = true; } catch { lost.hidden = false; document.title = "No answer – rota"; } // the stream tells when the server is back
     } while (again);
     running = false;
   };
@@ -107,6 +108,8 @@
       if (text != t.textContent) t.textContent = text;
     }
   }, 5000);
-  // The pictures of the past move on.
-  setInterval(() => { if (stream) refresh(); }, 300000);
+  // Some doubts end by time alone: a change that is still not written means a dead address, and a remembered verdict is confirmed without an event.
+  setInterval(() => { if (stream && find(".slab.unsure")) refresh(); }, 10000);
+  // The pictures of the past move on, and votes expire without an event.
+  setInterval(() => { if (stream) refresh(); }, 60000);
 })();

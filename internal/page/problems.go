@@ -1,0 +1,83 @@
+package page
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/humanize"
+)
+
+// problemList is what is wrong, with one row for each cause.
+type problemList struct {
+	Rows []problemRow
+	Rest string // how many are left out
+}
+
+type problemRow struct {
+	Cause   string
+	Effects []effectRow
+}
+
+type effectRow struct {
+	api.Effect
+	Look           look
+	Names          []string // of the first services, which stand for the subject
+	More           string
+	Link, LinkText string
+}
+
+// namesInRow is the number of services that a row names.
+const namesInRow = 3
+
+func newProblemList(s *api.Summary) problemList {
+	var out problemList
+	advised := map[string]bool{}
+	for _, x := range s.Incidents {
+		row := problemRow{Cause: x.Cause}
+		for _, e := range x.Effects {
+			if advised[e.Advice] {
+				e.Advice = ""
+			}
+			advised[e.Advice] = true
+			if slices.ContainsFunc(row.Effects, func(r effectRow) bool { return r.Next == e.Next }) {
+				e.Next, e.Ends = "", false
+			}
+			row.Effects = append(row.Effects, newEffectRow(s, e, x.Cause != ""))
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	if s.Omitted > 0 {
+		out.Rest = humanize.Count(s.Omitted, "more problem") + ", less severe or older: see `rota status`."
+	}
+	return out
+}
+
+func newEffectRow(s *api.Summary, e api.Effect, hasCause bool) effectRow {
+	r := effectRow{Effect: e, Look: problemLook(&e.Problem)}
+	services := e.Services
+	if e.Service != "" {
+		services = []string{e.Service}
+	}
+	if !e.ClientsFail() && !slices.ContainsFunc(services, func(n string) bool { i, ok := s.Impacts[n]; return ok && i.Harms() }) {
+		r.Look = r.Look.harmless()
+	}
+	if hasCause || e.Service != "" {
+		r.Names = services[:min(len(services), namesInRow)]
+		if n := len(services) - namesInRow; n > 0 {
+			r.More = fmt.Sprintf("and %d more", n)
+		}
+	}
+	switch {
+	case e.Kind == "held" && e.Publisher != "": // also of a single service, whose page cannot release it
+		r.Link, r.LinkText = "/cluster#held", "Check and release"
+	case len(r.Names) > 0:
+	case len(services) > 0:
+		r.Link, r.LinkText = servicePath(services[0]), "See "+services[0]
+	case e.Publisher != "" || e.Zone != "":
+		r.Link, r.LinkText = "/cluster#dns", "See the DNS"
+	default:
+		r.Link, r.LinkText = "/cluster", "See the cluster"
+	}
+	return r
+}
