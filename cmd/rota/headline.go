@@ -247,7 +247,7 @@ func panicText(s *api.ServiceView) string {
 	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
 		return ""
 	}
-	why := "too few endpoints are up to believe the checks"
+	why := "too few endpoints are up (panic mode)"
 	if s.Up == 0 {
 		why = "no endpoint is up"
 	}

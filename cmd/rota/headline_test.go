@@ -255,7 +255,7 @@ func TestPanicText(t *testing.T) {
 		want   string
 	}{
 		{rota.ModeKeep, rota.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
-		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up to believe the checks, so clients get all endpoints"},
+		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up (panic mode), so clients get all endpoints"},
 	} {
 		if got := panicText(&api.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
 			t.Errorf("%s and %s: %q, want %q", x.v4, x.v6, got, x.want)

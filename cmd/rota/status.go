@@ -242,32 +242,12 @@ func (o *overview) listed() []api.ServiceView {
 }
 
 // totalsText counts services and endpoints by their status.
-func totalsText(services []api.ServiceView) string {
-	count := map[string]int{}
-	endpoints, up, down, expected, overridden, dead := 0, 0, 0, 0, 0, 0
-	for i := range services {
-		s := &services[i]
-		count[s.Status]++
-		dead, expected = dead+len(s.Dead), expected+s.ExpectedDown
-		endpoints, up, down, overridden = endpoints+s.Endpoints, up+s.Up, down+s.Down, overridden+s.Held
-	}
-	text := fmt.Sprintf("%s: %d up", humanize.Count(len(services), "service"), count["up"])
-	for _, x := range []struct{ status, word string }{
-		{"degraded", "degraded"}, {"panic", "in panic"}, {"down", "down"}, {"empty", "empty"}, {"warmup", "in warmup"}, {"disabled", "disabled"},
-	} {
-		if n := count[x.status]; n > 0 {
-			text += fmt.Sprintf(", %d %s", n, x.word)
-		}
-	}
-	text += fmt.Sprintf("; %s: %d up", humanize.Count(endpoints, "endpoint"), up)
-	if down > expected {
-		text += fmt.Sprintf(", %d down", down-expected)
-	}
-	if expected > 0 {
-		text += fmt.Sprintf(", %d down as expected", expected)
-	}
-	if overridden > 0 {
-		text += fmt.Sprintf(", %d with an override", overridden)
+func totalsText(all []api.ServiceView) string {
+	services, endpoints := api.Totals(all)
+	text := fmt.Sprintf("%s: %s; %s: %s", services.Of, services.States, endpoints.Of, endpoints.States)
+	dead := 0
+	for i := range all {
+		dead += len(all[i].Dead)
 	}
 	if dead > 0 {
 		text += fmt.Sprintf("; %d answered in spite of failing checks", dead)

@@ -499,7 +499,7 @@ func TestUndecidedIsShown(t *testing.T) {
 		others rota.Status
 		want   []string
 	}{
-		{rota.Unknown, []string{"192.0.2.10: down for ams, which is 1 of 2 voices needed, so it stays up: exit 2"}},
+		{rota.Unknown, []string{"192.0.2.10: down for ams, which is 1 of 2 votes needed, so it stays up: exit 2"}},
 		{rota.Up, nil},
 	} {
 		o := options(t, f)

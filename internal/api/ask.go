@@ -106,7 +106,7 @@ func (s *Server) listInstructions(context.Context, *noInput) (*List[rota.Instruc
 type FreezeRequest struct {
 	Reason string `json:"reason" maxLength:"200"`
 	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed only over the unix socket."`
-	Here   bool   `json:"here,omitempty" doc:"Only this node, also when the cluster could be told."`
+	Here   bool   `json:"here,omitempty" doc:"Only this node, also when the cluster could be reached."`
 }
 
 // FreezeView says what is frozen.
@@ -114,7 +114,7 @@ type FreezeView struct {
 	Node    *rota.Freeze `json:"node,omitempty" doc:"This node by itself: it publishes nothing, and its name server's answers stand."`
 	Cluster *rota.Freeze `json:"cluster,omitempty" doc:"The whole cluster: neither verdicts nor time change an answer; what a person says of endpoints and services still does."`
 	Event   uint64       `json:"event,omitempty" doc:"Index of the event that this request became."`
-	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not told."`
+	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
 }
 
 func (s *Server) frozen() *FreezeView {

@@ -31,7 +31,7 @@ type AuthorityView struct {
 	Begun         time.Time       `json:"begun,omitzero" doc:"When the last change began."`
 	Author        string          `json:"author,omitempty" doc:"Who asked for it."`
 	WithoutAgents bool            `json:"without_agents,omitempty"`
-	Signs         string          `json:"signs,omitempty" doc:"SHA-256 of the certificate of the authority that signs."`
+	Signs         string          `json:"signs,omitempty" doc:"SHA-256 of the certificate of the CA that signs."`
 	Roots         []string        `json:"roots" nullable:"false" doc:"SHA-256 of the certificates of all that are trusted; none while it was never changed."`
 	Waits         []AuthorityWait `json:"waits" nullable:"false" doc:"Who has not followed."`
 }

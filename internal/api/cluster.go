@@ -216,7 +216,7 @@ func (s *Server) clusterRoutes(a huma.API) {
 	}{
 		{OpPromote, http.MethodPost, "members/{node}/promote", "Give a node a vote"},
 		{OpDemote, http.MethodPost, "members/{node}/demote", "Take a node's vote"},
-		{OpRemove, http.MethodDelete, "members/{node}", "Take a node out of the cluster, for good"},
+		{OpRemove, http.MethodDelete, "members/{node}", "Take a node out of the cluster, permanently"},
 	} {
 		register(s, a, admin(x.method, x.path, string(x.op)+"-member", x.summary), func(ctx context.Context, in *nodeInput) (*ClusterChanged, error) {
 			return s.change(ctx, ClusterChange{Op: x.op, Node: in.Node, Author: in.Author})
@@ -226,14 +226,14 @@ func (s *Server) clusterRoutes(a huma.API) {
 		func(ctx context.Context, in *transferInput) (*ClusterChanged, error) {
 			return s.change(ctx, ClusterChange{Op: OpTransfer, Node: in.To, Author: in.Author})
 		})
-	register(s, a, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, for good"),
+	register(s, a, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, permanently"),
 		func(ctx context.Context, in *authorInput) (*ClusterChanged, error) {
 			return s.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
 		})
 	register(s, a, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.makeToken)
 	register(s, a, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.listTokens)
 	register(s, a, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.revokeToken)
-	register(s, a, admin(http.MethodPost, "authority", "rotate-ca", "Change the cluster's authority"), s.rotateCA)
+	register(s, a, admin(http.MethodPost, "authority", "rotate-ca", "Replace the cluster's CA"), s.rotateCA)
 	register(s, a, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.authority)
 	register(s, a, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.verify)
 

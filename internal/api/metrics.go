@@ -176,9 +176,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 
 	vs := v.vantages(c.o.VantageStats(), &c.dissents)
 	if v.hasAllReports {
-		w.Gauge("rota_vantage_voting", "Voices that can be heard now.", float64(vs.Voting))
+		w.Gauge("rota_vantage_voting", "Votes that count now.", float64(vs.Voting))
 	}
-	w.Gauge("rota_vantage_quorum", "Voices that a change of verdict needs.", float64(vs.Need))
+	w.Gauge("rota_vantage_quorum", "Votes that a change of verdict needs.", float64(vs.Need))
 	for _, x := range vs.Items {
 		c.vantage(v, x, w)
 	}
@@ -361,7 +361,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	w.Gauge("rota_service_observed_down_endpoints", "Endpoints that a check finds down which decides nothing, without those of which a person has spoken.", float64(observed), "service", name)
 	w.Gauge("rota_service_unlearnt_endpoints", "Endpoints of which an exporter, an agent or a command does not say how they are.", float64(unlearnt), "service", name)
 	w.Bool("rota_service_disabled", "1 while neither verdicts nor time change its answer.", svc.Disabled, "service", name)
-	w.Gauge("rota_service_published_endpoints", "Endpoints that publishers are told.", float64(published), "service", name)
+	w.Gauge("rota_service_published_endpoints", "Endpoints whose addresses publishers get.", float64(published), "service", name)
 	if v.hasAllReports {
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}

@@ -65,12 +65,8 @@ func (p *Problem) Word() string {
 	switch p.Kind {
 	case problemUnexpected:
 		return "too many up"
-	case problemSilent:
-		return "not heard"
 	case problemUndecided:
 		return "no decision"
-	case problemWarmup:
-		return "starting"
 	}
 	return p.Kind
 }

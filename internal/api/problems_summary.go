@@ -114,8 +114,8 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 		{count["degraded"], "degraded"},
 		{count["panic"], "in panic"},
 		{count["down"], "down"},
-		{count["empty"], "without an address"},
-		{count["warmup"], "starting"},
+		{count["empty"], "empty"},
+		{count["warmup"], "in warmup"},
 		{count["disabled"], "disabled"},
 	})}
 	endpoints = Total{humanize.Count(total, "endpoint"), list(up, []state{{down - expected, "down"}, {expected, "down as expected"}, {overridden, "with an override"}})}

@@ -203,7 +203,7 @@ func TestProblems(t *testing.T) {
 					x.fail(time.Duration(i+1)*time.Minute, a, "status 503, want 200", "ams", "fra", "nyc")
 				}
 			},
-			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 `,
 		},
 		"down": {
@@ -220,7 +220,7 @@ func TestProblems(t *testing.T) {
 				x.fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
 			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
-panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To believe the checks, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},

@@ -24,7 +24,7 @@ type LeftRecords struct {
 	Publisher string    `json:"publisher"`
 	Type      rota.Type `json:"type"`
 	Data      []string  `json:"data" nullable:"false"`
-	State     string    `json:"state" enum:"kept,removing,unreachable" doc:"kept: they stay until somebody removes them; removing: the publisher was told to remove them; unreachable: they stay, and the publisher was removed from the configuration, too, so rota cannot remove them."`
+	State     string    `json:"state" enum:"kept,removing,unreachable" doc:"kept: they stay until somebody removes them; removing: the publisher is removing them; unreachable: they stay, and the publisher was removed from the configuration, too, so rota cannot remove them."`
 }
 
 // The states of LeftRecords.

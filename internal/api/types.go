@@ -47,14 +47,14 @@ type ServiceView struct {
 	Failing   []string          `json:"failing,omitempty" doc:"Endpoints that are down, drain by their own word, or are up again and held by min_hold, and why; not those of which a person has spoken."`
 	Unprobed  []string          `json:"unprobed,omitempty" doc:"Endpoints that a vantage cannot probe, or learns nothing of, and why: they are not what fails."`
 	Unsaid    []string          `json:"unsaid,omitempty" doc:"Endpoints with a check of type agent of which nobody says how they are; only who leads knows."`
-	Undecided []string          `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has the voices of a verdict, so that the last one stands; and why."`
+	Undecided []string          `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has enough votes for a verdict, so that the last one stands; and why."`
 	Observed  []string          `json:"observed,omitempty" doc:"Endpoints that a check with role observe finds down, and why: it decides nothing."`
 	Trials    []string          `json:"on_trial,omitempty" doc:"Checks that no endpoint has passed since they are new or ask something else: that they say down does not count."`
 	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
 	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
 
-	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a person orders a failback."`
+	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
 	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
 	ExpectUp       int      `json:"expect_up,omitempty" doc:"As configured: so many endpoints of each address family are up when all is well."`
 	ExpectedDown   int      `json:"expected_down,omitempty" doc:"Of those that are down, the ones that expect_up expects to be, such as replicas."`
@@ -76,9 +76,9 @@ type ServiceDetail struct {
 
 // VotesView is the votes on an endpoint.
 type VotesView struct {
-	For     int      `json:"for" doc:"Voices that hold the verdict."`
-	Need    int      `json:"need" doc:"Voices that a change of verdict needs."`
-	Of      int      `json:"of" doc:"Voices there are, heard or not."`
+	For     int      `json:"for" doc:"Votes for the verdict."`
+	Need    int      `json:"need" doc:"Votes that a change of verdict needs."`
+	Of      int      `json:"of" doc:"All votes, including those of silent vantages."`
 	Against []string `json:"against,omitempty" doc:"Vantages that hold something else, and what."`
 }
 
@@ -194,10 +194,10 @@ type VantageView struct {
 type VantageList struct {
 	Index  uint64        `json:"index"`
 	At     time.Time     `json:"at"`
-	Of     string        `json:"of" enum:"nodes,sites" doc:"What has a voice."`
-	Voting int           `json:"voting" doc:"Voices that can be heard now; -1: unknown here."`
-	Need   int           `json:"need" doc:"Voices that a change of verdict needs."`
-	Voices int           `json:"voices" doc:"Voices there are."`
+	Of     string        `json:"of" enum:"nodes,sites" doc:"What has a vote."`
+	Voting int           `json:"voting" doc:"Votes that count now; -1: unknown here."`
+	Need   int           `json:"need" doc:"Votes that a change of verdict needs."`
+	Voices int           `json:"voices" doc:"All votes."`
 	Ask    string        `json:"ask,omitempty" doc:"While unknown here: the leader, which hears the reports; absent: there is none."`
 	Items  []VantageView `json:"items" nullable:"false"`
 }
@@ -307,7 +307,7 @@ type ClusterHealth struct {
 	Trouble     []string `json:"trouble,omitempty" doc:"What is wrong although the node serves."`
 	Others      []string `json:"others,omitempty" doc:"What is wrong with other nodes, as they say or as their silence does."`
 	TwoClusters bool     `json:"two_clusters,omitempty" doc:"There is another cluster with the id of this one; trouble says whom the DNS belongs to."`
-	YieldsTo    []string `json:"yields_to,omitempty" doc:"Nodes of the other cluster with the id of this one, when that one has the DNS: this one writes to none and takes no orders."`
+	YieldsTo    []string `json:"yields_to,omitempty" doc:"Nodes of the other cluster with the id of this one, when that one has the DNS: this one writes to none and refuses changes."`
 	Advice      []string `json:"advice,omitempty" doc:"What could be better about this node, and is no trouble."`
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 

@@ -375,7 +375,7 @@ func (b *builder) apiTLS(n *node, a *API) {
 	case a.AutoTLS && textOr(b.root.get("cluster").get("election"), "") == Kubernetes:
 		b.fail(n.at, "write tls: {cert: FILE, key: FILE}", "api: tls: auto needs a disk, and replicas under a Lease have none")
 	case a.AutoTLS && b.root.get("cluster").has("tls"):
-		b.fail(n.at, "write tls: {cert: FILE, key: FILE}", "api: tls: auto is a certificate of the authority that rota makes for its cluster, and this cluster has another (cluster.tls)")
+		b.fail(n.at, "write tls: {cert: FILE, key: FILE}", "api: tls: auto is a certificate of the CA that rota makes for its cluster, and this cluster has another (cluster.tls)")
 	}
 }
 

@@ -94,7 +94,7 @@ var apiKeys = []field{
 		bind: toParsed(parseListen, func(a *API) *string { return &a.Listen }),
 	},
 	{
-		key: "tls", doc: "Certificate of the listener; auto: one that rota makes, of its cluster's authority. Default: plain HTTP.", shape: either{
+		key: "tls", doc: "Certificate of the listener; auto: one that rota makes, signed by its cluster's CA. Default: plain HTTP.", shape: either{
 			object{fields: slices.Concat(apiTLSKeys, []field{{key: "acme", doc: "Certificates by ACME.", later: always, shape: object{fields: []field{
 				{key: "email", shape: required}, {key: "challenge", shape: word("dns-01", "http-01", "tls-alpn-01")},
 			}}}})}, word(autoTLS),

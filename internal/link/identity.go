@@ -249,7 +249,7 @@ func identify(cert *x509.Certificate, m *Mapping) (Identity, error) {
 	}
 	if uri == nil {
 		if m == nil {
-			return Identity{}, errors.New("it has no rota:// name; certificates of another authority need cluster.tls")
+			return Identity{}, errors.New("it has no rota:// name; certificates of another CA need cluster.tls")
 		}
 		return m.identify(cert)
 	}

@@ -31,7 +31,7 @@ func (n *Node) proof() api.Proof {
 func (n *Node) propagation(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
 	out, err := n.dnsWatch.Ask(ctx, name, gone)
 	if errors.Is(err, witness.ErrUnwatched) {
-		return nil, fmt.Errorf("%w: %w (no publisher with a proof keeps it, or its zone is not known yet)", api.ErrUnseen, err)
+		return nil, fmt.Errorf("%w: %w (it has no publisher with propagation checks, or its zone is not known yet)", api.ErrUnseen, err)
 	}
 	return out, err
 }

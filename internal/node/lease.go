@@ -218,7 +218,7 @@ func (u *underLease) trouble() []string {
 	defer u.mu.Unlock()
 	switch {
 	case u.err != nil:
-		return []string{"the state cannot be stored for the next leader, which would not know new orders: " + u.err.Error()}
+		return []string{"the state cannot be stored for the next leader, which would not know new overrides: " + u.err.Error()}
 	case u.detail > cluster.DetailAll:
 		return []string{fmt.Sprintf("the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
 	}

@@ -127,7 +127,7 @@ func (n *Node) storeTold(ctx context.Context, receiver, memory, title string) er
 func (n *Node) toldHere(receiver string) string {
 	all, err := n.readTold()
 	if err != nil {
-		n.log.Warn("the file with what receivers of notifications know cannot be read, so they may be told again", "err", err)
+		n.log.Warn("the file with what receivers of notifications know cannot be read, so they may be notified again", "err", err)
 	}
 	return all[receiver]
 }

@@ -21,7 +21,7 @@ func (n *Node) clusterStatus() api.ClusterStatus {
 	s := n.raft.Status()
 	trouble := n.trouble(s)
 	if w := n.selfCheck.abstention(); w.Cause != "" {
-		trouble = append(trouble, api.TroubleAbstains+", so its opinions do not count: "+w.Text)
+		trouble = append(trouble, api.TroubleAbstains+", so its votes do not count: "+w.Text)
 	}
 	others, undecided := n.otherNodesTrouble(trouble), n.whyUndecided(s)
 	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin

@@ -44,7 +44,7 @@ func (n *Node) requestToken(ctx context.Context, r api.TokenRequest, why error) 
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", m.Label(), err))
 	}
-	return api.TokenReply{}, fmt.Errorf("%w: no node that answers can let anybody join. If the key of the authority is on none of them any more, `rota cluster rotate-ca` makes another. %w", api.ErrConflict, errors.Join(errs...))
+	return api.TokenReply{}, fmt.Errorf("%w: no node that answers can let anybody join. If the key of the CA is on none of them any more, `rota cluster rotate-ca` makes another. %w", api.ErrConflict, errors.Join(errs...))
 }
 
 // serveToken makes a join token for an operator of another node.
@@ -91,7 +91,7 @@ func (o operator) Token(ctx context.Context, r api.TokenRequest) (api.TokenReply
 	}
 	notes := []string{next}
 	if o.n.raft.State().Authority().Changing() {
-		notes = append(notes, "The cluster's authority is being changed: until that is done, this lets in only agents and nodes that were in the cluster before, and afterwards it may be refused.")
+		notes = append(notes, "The cluster's CA is being replaced: until that is done, this lets in only agents and nodes that were in the cluster before, and afterwards it may be refused.")
 	}
 	return api.TokenReply{Token: t.Reveal(), ID: t.ID, Expires: t.Expires, Notes: notes}, nil
 }

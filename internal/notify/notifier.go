@@ -299,7 +299,7 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 				if warning != "" {
 					n.log.Warn("a receiver was notified, but not completely", "receiver", to.Name, "err", warning)
 				}
-				n.log.Info("told", "receiver", to.Name, "message", m.Title)
+				n.log.Info("notified", "receiver", to.Name, "message", m.Title)
 				t.owed = nil
 				taken()
 				t.unstored = &record{string(encode(t.memory)), m.Title}

@@ -27,7 +27,7 @@ type ownedAddress struct{ Address, Service string }
 // healthWords are the words for the states of a service that a filter may have after `health:`.
 var healthWords = map[string][]string{
 	"up": {"up"}, "partly": {"degraded"}, "degraded": {"degraded"}, "down": {"down", "empty"}, "panic": {"panic"},
-	"starting": {"warmup"}, "disabled": {"disabled"}, "bad": {"panic", "down", "empty", "degraded", "warmup"},
+	"warmup": {"warmup"}, "starting": {"warmup"}, "disabled": {"disabled"}, "bad": {"panic", "down", "empty", "degraded", "warmup"},
 }
 
 func parseFilter(text string) (filter, error) {
@@ -41,7 +41,7 @@ func parseFilter(text string) (filter, error) {
 		case ok && key == "health":
 			states, known := healthWords[strings.ToLower(value)]
 			if !known {
-				return f, fmt.Errorf("health:%s is unknown: use up, degraded, down, panic, starting, disabled or bad", value)
+				return f, fmt.Errorf("health:%s is unknown: use up, degraded, down, panic, warmup, disabled or bad", value)
 			}
 			f.states = append(f.states, states...)
 		case ok && key == "site":

@@ -47,13 +47,13 @@ func serviceLook(status string) look {
 	case "down":
 		return lookDown
 	case "empty":
-		return lookDown.as("no address")
+		return lookDown.as("empty")
 	case "panic":
 		return lookPanic
 	case "draining":
 		return lookDraining
 	case "warmup":
-		return lookUnknown.as("starting")
+		return lookUnknown.as("warmup")
 	case "disabled":
 		return lookUnknown.as("disabled")
 	}

@@ -34,7 +34,7 @@ func (s *scheduler) updateOpinion(e *entry, was, is rota.Streak) {
 func (s *scheduler) logChanges() {
 	for _, o := range s.changedOpinions {
 		// target is the last attribute because it may be long: it contains the whole check.
-		s.p.log.Info("opinion changed", "status", o.Status.String(), "reason", o.Reason, "class", o.Class, "target", o.Target)
+		s.p.log.Info("vote changed", "status", o.Status.String(), "reason", o.Reason, "class", o.Class, "target", o.Target)
 	}
 	clear(s.changedOpinions)
 	s.changedOpinions = s.changedOpinions[:0]

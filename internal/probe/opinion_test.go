@@ -206,7 +206,7 @@ func TestDampedFlappingIsLogged(t *testing.T) {
 		if strings.Contains(line, "flapping damped") {
 			said++
 		}
-		if strings.Contains(line, "opinion changed") {
+		if strings.Contains(line, "vote changed") {
 			opinions++
 		}
 	}

@@ -294,7 +294,7 @@ func (r *run) checkChain(sent []*x509.Certificate, known *cachedChain, name stri
 			return &f
 		}
 		if to := known.verified.Load().to; to.Before(ends) {
-			ends, whose = to, "certificate of its authority"
+			ends, whose = to, "certificate of its CA"
 		}
 	}
 	if days := r.plan.check.CertDays; days > 0 && ends.Sub(now) < time.Duration(days)*24*time.Hour {

@@ -79,7 +79,7 @@ func TestCACertificateExpires(t *testing.T) {
 	check := rota.Check{Kind: rota.KindTLS, Host: "www.example.org", CertDays: 5}
 	expect(t, o, at, check, "up ok: handshake, TLS 1.3")
 	check.CertDays = 6
-	expect(t, o, at, check, "down certificate: certificate of its authority expires "+tmpl.NotAfter.UTC().Format(time.DateOnly)+", in 5 days, want at least 6")
+	expect(t, o, at, check, "down certificate: certificate of its CA expires "+tmpl.NotAfter.UTC().Format(time.DateOnly)+", in 5 days, want at least 6")
 	check.Verify = rota.VerifyNone
 	expect(t, o, at, check, "up ok: handshake, TLS 1.3")
 }

@@ -40,7 +40,7 @@ type ExecOptions struct {
 // Keys names the keys of the configuration.
 func (o *ExecOptions) Keys(k rota.PublisherKeys) {
 	k.Command(&o.Command, "command", rota.Required, "Program and arguments; no shell reads them.")
-	k.Word(&o.Mode, "mode", []string{ExecJSON, ExecSimple}, "json (default): what to do is on its standard input; simple: run once for each record, told by the environment.")
+	k.Word(&o.Mode, "mode", []string{ExecJSON, ExecSimple}, "json (default): what to do is on its standard input; simple: run once for each record, which is in its environment.")
 	k.Timeout(&o.Timeout)
 	k.Servers(&o.Servers.Servers, "servers", rota.Optional, "Name servers that are asked what the DNS says, with mode simple.")
 	k.Zones()

@@ -71,7 +71,7 @@ type LeavingData struct {
 	TTL    uint32    `json:"ttl" doc:"The longest it was seen with."`
 	Gone   time.Time `json:"gone,omitzero" doc:"When the last server was first seen without it."`
 	Proven bool      `json:"proven" doc:"Every server was seen without it."`
-	Until  time.Time `json:"until,omitzero" doc:"When no honest cache holds it any more; only when proven."`
+	Until  time.Time `json:"until,omitzero" doc:"When it has expired in all caches that respect the TTL; only if all name servers have confirmed the removal."`
 	Unseen []string  `json:"unseen,omitempty" doc:"Servers that still answer it, or of which that cannot be said."`
 }
 

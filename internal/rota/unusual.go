@@ -128,9 +128,9 @@ func (v *Service) panicKey(p *FamilyPick) string {
 	case c.Up == 1 && !failed:
 		return "if only one endpoint is meant to pass, such as a primary, set expect_up: 1; else lower safety.fail_open_below"
 	case c.Up < v.Safety.MinPublished:
-		return fmt.Sprintf("to believe the checks, lower safety.min_published (now %d) and safety.fail_open_below", v.Safety.MinPublished)
+		return fmt.Sprintf("to avoid a panic, lower safety.min_published (now %d) and safety.fail_open_below", v.Safety.MinPublished)
 	}
-	return "to believe the checks, lower safety.fail_open_below"
+	return "to avoid a panic, lower safety.fail_open_below"
 }
 
 // panicAdvice says what ends the panic of a family with endpoints that are up, as the end of a sentence; or it returns "".

@@ -20,7 +20,7 @@ var ranByGo = map[string]string{
 	"drain --timeout":     "cmd.TestDrainWaits",
 	"events -f":           "cmd.TestDrainWaits",
 	"init --systemd":      "cmd.TestInitChoices",
-	"migrate dnslb": "cmd.TestMigrateSeveralFiles",
+	"migrate dnslb":       "cmd.TestMigrate",
 	"report":              "cmd.TestReportCommand",
 	"init --force":        "e2e.TestInit",
 	"propagation":         "cmd.TestDrainWaits",

@@ -116,7 +116,7 @@ func TestDashboardAndAlerts(t *testing.T) {
 		await(a.Name, a.Expr, func([]float64) bool { return true })
 	}
 	shows("an endpoint is dead", func(p *panel, colors []string) bool {
-		return slices.Contains(colors, map[bool]string{true: "red", false: "green"}[p.Title == "Partly up"])
+		return slices.Contains(colors, map[bool]string{true: "red", false: "green"}[p.Title == "Degraded"])
 	})
 	await("its alert begins", `ALERTS{alertname="RotaEndpointDown"}`, some)
 
