@@ -105,16 +105,12 @@ func (v *view) staleRecords(zones []*PublishedZone) string {
 					continue
 				}
 				if m := sel.Candidate(a); m != nil && !m.Serves() && m.Health == rota.Down {
-					if !slices.Contains(down, data) {
-						down = append(down, data)
-					}
-					if n := s.Name.Short(); len(of) == 0 || of[len(of)-1] != n { // records are sorted by name
-						of = append(of, n)
-					}
+					down, of = append(down, data), append(of, s.Name.Short())
 				}
 			}
 		}
 	}
+	down, of = withoutRepeats(down), withoutRepeats(of)
 	switch len(down) {
 	case 0:
 		return "The records there stay as they are."
@@ -124,32 +120,31 @@ func (v *view) staleRecords(zones []*PublishedZone) string {
 	return fmt.Sprintf("Clients of %s may still get %s, which are down.", humanize.Names(of, maxNamed), humanize.Names(down, maxNamed))
 }
 
+// withoutRepeats keeps the first of equal texts.
+func withoutRepeats(all []string) []string {
+	return distinctBy(all, func(s *string) string { return *s })
+}
+
 // heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
 func (v *view) heldProblem(in *situation, publisher string, z *PublishedZone) foundProblem {
 	zone := shortName(z.Zone)
 	p := Problem{Kind: problemHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
 	var names []string
 	for _, h := range z.Held {
-		if n := h.Change.Key().Name.Short(); !slices.Contains(names, n) {
-			names = append(names, n)
-		}
+		names = append(names, h.Change.Key().Name.Short())
 		p.Since = laterOf(p.Since, h.Since)
 	}
-	if len(names) == 1 {
+	if names = withoutRepeats(names); len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
 	}
 	return foundProblem{Problem: p, about: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
 		var data []string
 		for _, h := range z.Held {
-			for _, d := range h.Change.Removed() {
-				if !slices.Contains(data, d) {
-					data = append(data, d)
-				}
-			}
+			data = append(data, h.Change.Removed()...)
 		}
 		what := "A change of "
 		if len(data) > 0 {
-			what = "Removing " + humanize.Names(data, maxNamed) + " from "
+			what = "Removing " + humanize.Names(withoutRepeats(data), maxNamed) + " from "
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
 		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)
@@ -267,8 +262,8 @@ func (v *view) keepsOld(publisher string, t *serviceTrouble) bool {
 	read := false
 	for _, p := range v.publishers {
 		for i := range p.Zones {
-			for _, s := range p.Zones[i].Records {
-				if p.Publisher != publisher || s.Name != t.Name || len(s.Data) == 0 {
+			for _, s := range p.Zones[i].recordsOf(t.Name) {
+				if p.Publisher != publisher || len(s.Data) == 0 {
 					continue
 				}
 				read = true

@@ -14,7 +14,7 @@ const (
 	ImpactDown       Impact = iota // they get no address that works
 	ImpactDead                     // they get dead addresses beside healthy ones
 	ImpactFamilyDown               // no endpoint of one address family is up
-	ImpactMaybeDead                // an endpoint is down, and a DNS that is not in sync may still have it
+	ImpactMaybeDead                // an endpoint is down, and a DNS that is not in sync may still have it; or a DNS may not answer the name
 	ImpactFallback                 // they get the fallback, which nobody checks
 	ImpactPanic                    // health is ignored, but they get no address that is known to fail
 	ImpactNotInSync                // a DNS has other records than wanted, or cannot be read
@@ -27,7 +27,62 @@ const (
 // Harms reports whether requests of clients fail.
 func (i Impact) Harms() bool { return i <= ImpactMaybeDead }
 
-// impactOf returns the impact on a service. checked is what view.checked returns; stale means that a name server of its zone has wrong records.
+// dnsFaults is what the propagation check has found that can reach clients.
+type dnsFaults struct {
+	stale, unresolvable []rota.Name     // zones
+	disputed            map[string]bool // services whose publishers disagree
+}
+
+// dnsFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
+func (v *view) dnsFaults(p *Proof) dnsFaults {
+	out := dnsFaults{disputed: map[string]bool{}}
+	if p == nil {
+		return out
+	}
+	for i := range p.Zones {
+		z := &p.Zones[i]
+		if unresolvable(z) {
+			out.unresolvable = append(out.unresolvable, rota.Name(z.Zone+"."))
+		}
+		if slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+			return f.Code == "stuck-secondary" || v.Service(rota.Name(f.Name+".")) != nil
+		}) {
+			out.stale = append(out.stale, rota.Name(z.Zone+"."))
+		}
+	}
+	for _, d := range p.Disagreements {
+		out.disputed[d.Service] = true
+	}
+	return out
+}
+
+// unresolvable reports whether resolvers may get no answer from a zone. If only some of its servers are lame, they ask the others.
+func unresolvable(z *rota.ProofZone) bool {
+	public, lame := 0, 0
+	for _, s := range z.Servers {
+		if s.Origin {
+			continue
+		}
+		if public++; s.State == "lame" || s.State == "silent" {
+			lame++
+		}
+	}
+	return slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+		return f.Code == "missing-zone" || f.Code == "wrong-ds" || f.Code == "lame" && lame > 0 && lame == public
+	})
+}
+
+// impact returns the impact on a service, of which s is the view.
+func (v *view) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impact {
+	out := impactOf(s, v.checked(svc), faults.disputed[s.Service] || slices.ContainsFunc(faults.stale, svc.Name.In))
+	unwritten := s.Blocked == "failing" && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
+	if unwritten || slices.ContainsFunc(faults.unresolvable, svc.Name.In) {
+		return min(out, ImpactMaybeDead)
+	}
+	return out
+}
+
+// impactOf returns the impact on a service whose name is answered. checked is what view.checked returns; stale means that a name server of its zone has wrong records.
 func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
 	alive := func(a string) bool { return !slices.Contains(s.Dead, a) }
 	inSync := s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending"

@@ -33,16 +33,7 @@ func (s *Server) Summary(name string) (*Summary, error) {
 		}
 		in.only, services = svc, slices.Values([]*rota.Service{svc})
 	}
-	found := v.problems(in)
-	var staleZones []rota.Name
-	for i := range found {
-		if f := &found[i]; f.Kind == problemDiffers && f.Service != "" {
-			staleZones = append(staleZones, rota.Name(f.Service+"."))
-			if f.Zone != "" {
-				staleZones = append(staleZones, rota.Name(f.Zone+"."))
-			}
-		}
-	}
+	found, faults := v.problems(in), v.dnsFaults(in.proof)
 	if in.only != nil {
 		found = slices.DeleteFunc(found, func(f foundProblem) bool { return !f.affects(in.only) })
 	}
@@ -50,7 +41,7 @@ func (s *Server) Summary(name string) (*Summary, error) {
 	for svc := range services {
 		x := v.service(svc)
 		out.Services = append(out.Services, x)
-		out.Impacts[x.Service] = impactOf(&x, v.checked(svc), slices.ContainsFunc(staleZones, svc.Name.In))
+		out.Impacts[x.Service] = v.impact(svc, &x, faults)
 	}
 	hosts := map[string]bool{}
 	for i := range found {

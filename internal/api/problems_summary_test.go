@@ -117,3 +117,56 @@ func TestLatestChanges(t *testing.T) {
 		}
 	}
 }
+
+// Clients can fail although rota wants only healthy addresses.
+func TestImpactOfNameServers(t *testing.T) {
+	found := func(code string, states ...string) func(*troubled) {
+		return func(x *troubled) {
+			z := rota.ProofZone{Publisher: rota.Embedded, Zone: "example.org", Findings: []rota.ProofFinding{{Code: code, Server: "ns2", Text: "fails"}}}
+			for _, state := range states {
+				z.Servers = append(z.Servers, rota.ProofServer{State: state})
+			}
+			other := z
+			other.Zone = "example.net"
+			x.o.Proof = func() Proof { return Proof{Zones: []rota.ProofZone{other, z}} }
+			x.o.Agreement = func(rota.Name) rota.Agreement { return rota.Agreement{Servers: 2, Agreeing: 1} }
+			x.failAll(time.Minute, "192.0.2.20")
+		}
+	}
+	for name, c := range map[string]struct {
+		do    func(*troubled)
+		harms bool
+	}{
+		"one server is stuck in two zones": {found("stuck-secondary", "in-step", "behind"), true},
+		"one server has stopped":           {found("lame", "in-step", "silent"), false},
+		"all servers have stopped":         {found("lame", "lame", "silent"), true},
+		"no server has the zone":           {found("missing-zone", "lame"), true},
+		"DNSSEC is broken":                 {found("wrong-ds", "in-step"), true},
+		"the old records are right":        {func(x *troubled) { x.inBind(PublishedZone{State: "failing"}) }, false},
+		"the name was never written": {func(x *troubled) {
+			x.inBind(PublishedZone{})
+			x.o.Publishers = nil
+			x.publisher("bind", PublishedZone{Zone: "example.org.", State: "failing", Read: t0})
+		}, true},
+	} {
+		x := newest(t)
+		c.do(x)
+		if got := x.summary().Impacts[apiName]; got.Harms() != c.harms {
+			t.Errorf("%s: the impact is %d", name, got)
+		}
+	}
+}
+
+func TestFailingPublisherNamesAllServices(t *testing.T) {
+	x := newest(t)
+	x.edit(0, func(_ *rota.Service, all *rota.Spec) {
+		all.Services = append(all.Services, service("b.example.org", "192.0.2.20", "192.0.2.21"))
+	})
+	x.failAll(time.Minute, "192.0.2.20")
+	x.publisher("bind", PublishedZone{
+		Zone: "example.org.", State: "failing", Records: []rota.RRset{addresses(apiName, "192.0.2.20"), addresses("b.example.org", "192.0.2.20")},
+	})
+	if got := x.list(); !strings.Contains(got, "Clients of api.example.org and b.example.org may still get 192.0.2.20, which is down") {
+		t.Error(got)
+	}
+}
