@@ -55,11 +55,13 @@ func TestHabitsThatAreValid(t *testing.T) {
 		"dns: {zones: {a.test: {ns: [b.test], soa: {rname: root}}}}":                                               `"root" is taken`,
 		"services: {www: {endpoints: [192.0.2.1], publish: 'rfc2136://192.0.2.53'}}":                               `"www" is taken`,
 		with(checked + "[192.0.2.1]\nsafety: {on_all_down: fallback, fallback: {cname: sorry}}"):                   `"sorry" is taken`,
-		with(checked + "[192.0.2.1-5]"):                                          "looked up as a host name",
-		with(checked + "[192.0.2.1, 192.0.2.1.example.net]"):                     "",
-		"node: {data_dir: ~/rota}":                                               "~ is not replaced",
-		"node: {data_dir: $HOME/rota}":                                           "without braces",
-		"notify: [{type: webhook, url: 'https://a.test', token: 'file:/token'}]": "taken as the secret itself",
+		with(checked + "[192.0.2.1-5]"):                                                               "looked up as a host name",
+		with(checked + "[192.0.2.1, 192.0.2.1.example.net]"):                                          "",
+		"notify: [{type: slack, url: 'https://a.test', match: shop}]\n" + with(checked+"[192.0.2.1]"): `"shop" matches no service`,
+		"notify: [{type: slack, url: 'https://a.test', match: '*'}]\n" + with(checked+"[192.0.2.1]"):  "",
+		"node: {data_dir: ~/rota}":                                                                    "~ is not replaced",
+		"node: {data_dir: $HOME/rota}":                                                                "without braces",
+		"notify: [{type: webhook, url: 'https://a.test', token: 'file:/token'}]":                      "taken as the secret itself",
 	} {
 		if got := said(parse(t, in).Warnings); want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got\n%swant %s", in, got, want)

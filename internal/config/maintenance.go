@@ -150,9 +150,14 @@ func overlap(a, b *rota.Window) bool {
 	return false
 }
 
+// findsServices reports whether there may be services and endpoints that the configuration does not show.
+func (b *builder) findsServices() bool {
+	return len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) > 0
+}
+
 // reach warns of a window that takes out nothing, or all of a service.
 func (b *builder) reach(at place, w *rota.Window) {
-	some := len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) > 0 // their endpoints are not known here
+	some := b.findsServices()
 	matches := w.Matcher()
 	for v := range b.c.packed.Scan(nil) {
 		n := 0

@@ -253,6 +253,7 @@ func (b *builder) receivers() {
 			}
 		}
 		b.readMap(receiverKeys, n, &r)
+		b.unmatched(n.get("match").placeOr(n.at), r.Match)
 		switch kind {
 		case ReceiverWebhook:
 			r.Format = "json"
@@ -279,6 +280,35 @@ func (b *builder) receivers() {
 		}
 		seen[r.Name] = n.at
 		b.c.Receivers = append(b.c.Receivers, r)
+	}
+}
+
+// unmatched warns of patterns that name no service, because the receiver would miss the problems of the one that was meant.
+func (b *builder) unmatched(at place, patterns []string) {
+	if len(patterns) == 0 || b.findsServices() {
+		return
+	}
+	left := map[string]func(*rota.Service, *rota.Endpoint) bool{}
+	for _, p := range patterns {
+		left[p] = (&rota.Window{Match: []string{p}}).Matcher()
+	}
+	for v := range b.c.packed.Scan(nil) {
+		endpoints := slices.Concat(v.Endpoints, v.ByName, []rota.Endpoint{{}}) // a service without endpoints has a name and labels too
+		for p, matches := range left {
+			for i := range endpoints {
+				if matches(v, &endpoints[i]) {
+					delete(left, p)
+				}
+			}
+		}
+		if len(left) == 0 {
+			return
+		}
+	}
+	for _, p := range patterns {
+		if left[p] != nil {
+			b.warn(at, "write the full name of a service, or use *", "notify: %q matches no service", p)
+		}
 	}
 }
 

@@ -52,3 +52,14 @@ func TestPatternsAndOlderNodes(t *testing.T) {
 		t.Errorf("%+v, %+v", spec.Maintenance, h.state.Overrides())
 	}
 }
+
+func TestMatchRegisteredHost(t *testing.T) {
+	f := newFleet(t, hosts())
+	f.must(reg("a-web-sfo", "10.0.0.1"))
+	f.must(reg("b-web-sfo", "10.0.0.2"))
+	for _, pattern := range []string{"a-web-sfo", "a-web-sfo.sky.test", "web.sky.test/a-web-sfo"} {
+		if got, err := f.Match(pattern); fmt.Sprint(got) != "[web.sky.test/10.0.0.1]" {
+			t.Errorf("%s: %v, %v", pattern, got, err)
+		}
+	}
+}
