@@ -51,6 +51,7 @@ func TestDoctor(t *testing.T) {
 		{published("www.example.org", "example.org", key+".none"), "", exitcode.Failed, "/etc/bind/rota.key " + key + ".none"},
 		{published("www.example.org", "example.org", key), "", 0, "www.example.org: rota will change the TTL from 1h to 30s"},
 		{published("www.example.org", "example.org", key+"&dry_run=true"), "", 0, "this is a dry run"},
+		{published("www.only.test", "only.test", key) + "ownership: {registry: txt}\n", "", exitcode.Found, "grant rota name _rota.aaaa-www.only.test. TXT;"},
 		{published("www.closed.test", "closed.test", key), "", exitcode.Found, "REFUSED"},
 		{published("www.none.test", "none.test", key), "", exitcode.Found, "PROBLEM: publisher "},
 		{published("www.example.org", "example.org", open), "", exitcode.Found, "chmod 600 " + open},

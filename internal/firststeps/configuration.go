@@ -15,12 +15,13 @@ import (
 type Service struct {
 	Name      rota.Name
 	Addresses []netip.Addr
-	Check     string    // a URL with {} for the address
-	Zone      rota.Name // that has the name now
-	Server    string    // accepts updates of Zone, HOST or HOST:PORT; empty: rota's own name server answers for the name
-	Key       string    // signs the updates: file:PATH or credential:NAME; empty: none
-	TTL       uint32    // in seconds; 0: not written
-	DryRun    bool      // nothing is written to Server
+	Check     string      // a URL with {} for the address
+	Zone      rota.Name   // that has the name now
+	Server    string      // accepts updates of Zone, HOST or HOST:PORT; empty: rota's own name server answers for the name
+	Key       string      // signs the updates: file:PATH or credential:NAME; empty: none
+	TTL       uint32      // in seconds; 0: not written
+	Registry  []rota.Name // of its TXT records of ownership
+	DryRun    bool        // nothing is written to Server
 }
 
 // Configuration returns the text of a configuration file for these services.

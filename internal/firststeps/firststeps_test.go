@@ -115,6 +115,8 @@ func TestServerSteps(t *testing.T) {
 		{0, "9.18.47-1~deb12u1-Debian", "/etc/bind/rota.key '/my key'", "Knot"},
 		{0, "Knot DNS 3.2.6", `["a.test.", "b.test.", "_rota.test."]`, "BIND"},
 		{0, "PowerDNS Authoritative Server 4.7.3", "add-meta test TSIG-ALLOW-DNSUPDATE rota", "BIND"},
+		{0, "9.18", "test -e '/my key' || install", "\ninstall"},
+		{1, "PowerDNS Authoritative", `|| pdnsutil import-tsig-key rota hmac-sha256 "${SECRET:?}"`, "generate"},
 		{0, "none", "If ns1 runs Knot DNS", "c.example"},
 		{1, "", "grant rota name c.example. A", "Make a key"},
 	} {

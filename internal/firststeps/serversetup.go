@@ -21,10 +21,10 @@ func NewKey(file string) Key {
 	return Key{Name: "rota", Algorithm: "hmac-sha256", File: file, New: true}
 }
 
-// Grant is what rota changes in a zone: the addresses of some names, and the fence record.
+// Grant is what rota changes in a zone: the addresses of some names, and the TXT records of the fence and the registry.
 type Grant struct {
-	Zone, Fence rota.Name
-	Names       []rota.Name
+	Zone       rota.Name
+	Names, TXT []rota.Name
 }
 
 // ServerSetup is what a name server has to allow.
@@ -47,9 +47,10 @@ func ServerSetups(services []Service, key Key, fence func(zone rota.Name) rota.N
 		s := &out[i]
 		j := slices.IndexFunc(s.Grants, func(g Grant) bool { return g.Zone == v.Zone })
 		if j < 0 {
-			j, s.Grants = len(s.Grants), append(s.Grants, Grant{Zone: v.Zone, Fence: fence(v.Zone)})
+			j, s.Grants = len(s.Grants), append(s.Grants, Grant{Zone: v.Zone, TXT: []rota.Name{fence(v.Zone)}})
 		}
 		s.Grants[j].Names = append(s.Grants[j].Names, v.Name)
+		s.Grants[j].TXT = append(s.Grants[j].TXT, v.Registry...)
 	}
 	return out
 }
@@ -82,7 +83,8 @@ func (s ServerSetup) Steps() string {
 		fmt.Fprintf(&b, "\n"+heading, s.Server, w.name)
 		steps := w.steps(s, w.keyFile)
 		if s.Key.New && s.Key.File != w.keyFile {
-			steps = append(steps, step{"Copy the key to rota's machine. If that is the same one:", "install -D -m 0600 " + w.keyFile + " " + rota.ShellWord(s.Key.File)})
+			to := rota.ShellWord(s.Key.File)
+			steps = append(steps, step{"Copy the key to rota's machine. If that is the same one:", "test -e " + to + " || install -D -m 0600 " + w.keyFile + " " + to})
 		}
 		for i, lines := range steps {
 			fmt.Fprintf(&b, "\n# %d. %s\n", i+1, strings.Join(lines, "\n"))
@@ -113,7 +115,10 @@ func (s ServerSetup) bind(keyFile string) []step {
 		for _, name := range g.Names {
 			policy = append(policy, fmt.Sprintf("  grant %s name %s A AAAA CNAME;", k.Name, name))
 		}
-		steps = append(steps, append(policy, fmt.Sprintf("  grant %s name %s TXT;", k.Name, g.Fence), "};"))
+		for _, name := range g.TXT {
+			policy = append(policy, fmt.Sprintf("  grant %s name %s TXT;", k.Name, name))
+		}
+		steps = append(steps, append(policy, "};"))
 	}
 	return append(steps, step{"The zone file must be where BIND can write: in /var/lib/bind, not /etc/bind. Then:", "named-checkconf && rndc reload"})
 }
@@ -128,7 +133,7 @@ func (s ServerSetup) knot(keyFile string) []step {
 	}
 	var owners []string
 	for _, g := range s.Grants {
-		for _, name := range append(slices.Clip(g.Names), g.Fence) {
+		for _, name := range slices.Concat(g.Names, g.TXT) {
 			owners = append(owners, strconv.Quote(name.String()))
 		}
 	}
@@ -141,16 +146,23 @@ func (s ServerSetup) knot(keyFile string) []step {
 }
 
 func (s ServerSetup) powerDNS(keyFile string) []step {
-	name := rota.ShellWord(s.Key.Name)
-	key := step{ifKeyUnknown + ":", "pdnsutil import-tsig-key " + name + " " + s.Key.Algorithm + " SECRET"}
+	name, line := rota.ShellWord(s.Key.Name), rota.ShellWord("^"+s.Key.Name+"[.] ")
+	unlessKnown := "pdnsutil list-tsig-keys | grep -q " + line + " || "
+	// PowerDNS stores any text as a secret, so a placeholder that is pasted unchanged has to fail in the shell.
+	key := step{
+		"If the server does not have rota's key yet, set the variable SECRET to its secret. Then:",
+		unlessKnown + "pdnsutil import-tsig-key " + name + " " + s.Key.Algorithm + ` "${SECRET:?}"`,
+	}
 	if s.Key.New {
-		line := rota.ShellWord("^" + s.Key.Name + "[.] ")
 		key = step{
-			"Make a key:", "pdnsutil list-tsig-keys | grep -q " + line + " || pdnsutil generate-tsig-key " + name + " " + s.Key.Algorithm,
-			"(umask 077; pdnsutil list-tsig-keys | grep " + line + " >" + keyFile + ")",
+			"Make a key:", unlessKnown + "pdnsutil generate-tsig-key " + name + " " + s.Key.Algorithm,
+			"(umask 077; set -C; pdnsutil list-tsig-keys | grep " + line + " >" + keyFile + ")",
 		}
 	}
-	allow := step{"Allow signed updates from any address. The key can change the whole zone:"}
+	allow := step{
+		"Allow signed updates. The key can change the whole zone. If other programs update it: unsigned updates",
+		"# are then refused, and all its keys work from any address, unless you write rota's for 0.0.0.0/0 ::/0.",
+	}
 	for _, g := range s.Grants {
 		zone := rota.ShellWord(g.Zone.Short())
 		allow = append(allow, "pdnsutil add-meta "+zone+" TSIG-ALLOW-DNSUPDATE "+name+" &&", // without it, the next line would allow unsigned updates

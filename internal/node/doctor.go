@@ -269,7 +269,7 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 		servers, err := resolver.nameServers(ctx, z.Zone)
 		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
 		if u, ok := provider.Backend.(updater); ok {
-			out = append(out, rightFindings(ctx, u, z, write)...)
+			out = append(out, rightFindings(ctx, u, z, registryOf(cfg.Ownership), write)...)
 		} else {
 			out = append(out, firststeps.Finding{About: "zone " + z.Zone.Short(), Text: "the right to write was not tried: a publisher of type " + p.Type + " can only try it by a real change"})
 		}
@@ -281,7 +281,7 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 const maxTriedNames = 50
 
 // rightFindings compares the clocks, and finds out whether the zone's server accepts updates.
-func rightFindings(ctx context.Context, u updater, z *ProviderZone, write bool) []firststeps.Finding {
+func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, write bool) []firststeps.Finding {
 	about := "zone " + z.Zone.Short()
 	fault := func(err error) []firststeps.Finding {
 		return []firststeps.Finding{{Fault: true, About: about, Text: rota.CleanReason("%v", err)}}
@@ -296,7 +296,7 @@ func rightFindings(ctx context.Context, u updater, z *ProviderZone, write bool) 
 	}
 	keys := []rota.Key{publish.FenceKey(z.Zone)}
 	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
-		keys = append(keys, rota.Key{Name: n, Type: rota.TypeA})
+		keys = append(keys, keysToTry(n, registry.Names(z.Zone, n))...)
 	}
 	for _, k := range keys {
 		if err := u.CheckRight(ctx, z.Zone, k); err != nil {

@@ -182,7 +182,7 @@ const (
 
 // CheckUpdateRight asks a name server whether it accepts updates of the addresses of a name and of the fence record. It changes nothing. key may be nil. The
 // error explains every answer but UpdatesAllowed.
-func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone, name rota.Name) (UpdateRight, error) {
+func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone, name rota.Name, registry ...rota.Name) (UpdateRight, error) {
 	o := publish.RFC2136Options{Servers: []string{server}, Zones: []rota.Name{zone}}
 	if key != nil {
 		o.Key = &publish.Key{Name: key.Name.String(), Algorithm: key.Algorithm, Secret: key.Secret.Reveal()}
@@ -191,7 +191,7 @@ func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone,
 	if err != nil {
 		return UpdatesUnsupported, err
 	}
-	for _, k := range []rota.Key{{Name: name, Type: rota.TypeA}, publish.FenceKey(zone)} {
+	for _, k := range append(keysToTry(name, registry), publish.FenceKey(zone)) {
 		err := b.CheckRight(ctx, zone, k)
 		if err == nil {
 			continue
@@ -209,6 +209,15 @@ func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone,
 		return UpdatesUnsupported, err
 	}
 	return UpdatesAllowed, nil
+}
+
+// keysToTry returns the RRsets by which the right to update a name is tried: its A records, and their registry record, which is the first.
+func keysToTry(name rota.Name, registry []rota.Name) []rota.Key {
+	keys := []rota.Key{{Name: name, Type: rota.TypeA}}
+	if len(registry) > 0 {
+		keys = append(keys, rota.Key{Name: registry[0], Type: rota.TypeTXT})
+	}
+	return keys
 }
 
 // TryCheck probes all addresses of a service once with a check, a URL with {}. once is ProbeOnce, or replaces it in tests.

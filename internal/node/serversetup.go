@@ -71,7 +71,7 @@ func updatedServices(ctx context.Context, cfg *config.Config, p config.Publisher
 			continue
 		}
 		for _, name := range z.Names {
-			out = append(out, firststeps.Service{Name: name, Zone: z.Zone, Server: o.Servers[0]})
+			out = append(out, firststeps.Service{Name: name, Zone: z.Zone, Server: o.Servers[0], Registry: registryOf(cfg.Ownership).Names(z.Zone, name)})
 		}
 	}
 	return out
@@ -89,7 +89,7 @@ func setupFindings(ctx context.Context, cfg *config.Config, p config.Publisher) 
 	}
 	services := updatedServices(ctx, cfg, p)
 	if !slices.ContainsFunc(services[:min(len(services), maxTriedNames)], func(s firststeps.Service) bool {
-		right, _ := CheckUpdateRight(ctx, s.Server, signing, s.Zone, s.Name)
+		right, _ := CheckUpdateRight(ctx, s.Server, signing, s.Zone, s.Name, s.Registry...)
 		return right == UpdatesNeedKey || right == UpdatesRefused
 	}) {
 		return nil

@@ -21,6 +21,21 @@ type Registry struct {
 	Prefix string // empty: DefaultPrefix
 }
 
+// Names returns the names of the registry records for the addresses and the alias of a name. A nil Registry has none.
+func (r *Registry) Names(zone, name rota.Name) []rota.Name {
+	if r == nil {
+		return nil
+	}
+	g := registry{prefix: cmp.Or(r.Prefix, DefaultPrefix), zone: zone}
+	var out []rota.Name
+	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+		if k, err := g.key(rota.Key{Name: name, Type: t}); err == nil {
+			out = append(out, k.Name)
+		}
+	}
+	return out
+}
+
 // registry is the Registry for one zone.
 type registry struct {
 	on           bool
