@@ -341,7 +341,7 @@ func (c *Client) explainDial(err error) error {
 		return fmt.Errorf("no rota runs with data directory %s, and whether that is the right one is not known: %w; name it by --data-dir",
 			filepath.Dir(c.Where), c.guess)
 	case !c.named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
-		return notRunning{fmt.Errorf("no rota runs with data directory %s: start it with `rota run`, or name another by --data-dir or --addr; if it has just been started, try again in a few seconds", filepath.Dir(c.Where))}
+		return notRunning{fmt.Errorf("no rota runs with data directory %s: start it with `%s`, or name another by --data-dir or --addr; if it has just been started, try again in a few seconds", filepath.Dir(c.Where), startCommand(filepath.Dir(c.Where)))}
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("nobody answers at %s: start rota there with `rota run`, or name another by --addr", c.Where)
 	case errors.Is(err, fs.ErrPermission):

@@ -88,7 +88,7 @@ func (o Options) namedDirectory() (Directory, error) {
 	}
 	service := cmp.Or(o.ServiceDir, serviceData)
 	at, whose := here()
-	isHere, doubtful := whichNode(at, presenceOf(service))
+	isHere, doubtful := whichNode(at, o.presenceOfService(service))
 	out := Directory{Path: service, Guess: guess}
 	switch {
 	case isHere && at == foreignNode:
@@ -103,6 +103,23 @@ func (o Options) namedDirectory() (Directory, error) {
 		out.Doubt = fmt.Sprintf("this asks the service (%s): the node in this folder (%s) does not run", service, localData)
 	}
 	return out, nil
+}
+
+// presenceOfService is presenceOf for the service. One that was stopped has no socket, but a command with its configuration is still for it.
+func (o Options) presenceOfService(dir string) presence {
+	p := presenceOf(dir)
+	if _, err := os.Stat(dir); p == noNode && err == nil && o.ConfigPath() == serviceConfig {
+		return deadNode
+	}
+	return p
+}
+
+// startCommand returns the command that starts the node of a data directory.
+func startCommand(dir string) string {
+	if _, err := os.Stat("/run/systemd/system"); err == nil && dir == serviceData { // as sd_booted(3) finds systemd
+		return "systemctl start rota"
+	}
+	return "rota run"
 }
 
 // presenceOf finds out whether a node answers on the socket of a data directory.
@@ -182,12 +199,14 @@ func (o Options) ConfigPath() string {
 	if p := cmp.Or(o.Config, o.Getenv("ROTA_CONFIG")); p != "" {
 		return p
 	}
-	const system = "/etc/rota/rota.yaml"
-	if _, err := os.Stat(system); err == nil {
-		return system
+	if _, err := os.Stat(serviceConfig); err == nil {
+		return serviceConfig
 	}
 	return localConfig
 }
 
-// localConfig is the configuration in the current folder.
-const localConfig = "rota.yaml"
+// The configurations in the current folder, and of the service.
+const (
+	localConfig   = "rota.yaml"
+	serviceConfig = "/etc/rota/rota.yaml"
+)

@@ -15,6 +15,14 @@ eventually '192.0.2.10 192.0.2.11' addresses www.lb.example.org 192.0.2.53
 publishes www.lb.example.org
 systemctl reload rota
 
+step 'commands are for the service also while it is stopped'
+systemctl stop rota
+eventually '.*systemctl start rota.*' rota status
+rota freeze --reason test
+start
+eventually '.*FROZEN.*' rota status
+rota thaw
+
 migrate gdnsd
 start
 eventually 192.0.2.25 addresses mail.lb.example.org 192.0.2.53
