@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -88,7 +90,7 @@ func portFindings(cfg *config.Config) []firststeps.Finding {
 			_ = c.Close()
 			return
 		}
-		out = append(out, firststeps.Port(key, address+"/"+network, err, portHolder(network, port))...)
+		out = append(out, firststeps.Port(key, address+"/"+network, err, portHolder(network, host, port))...)
 	}
 	if cfg.DNS != nil {
 		for _, l := range cfg.DNS.Listen {
@@ -105,7 +107,7 @@ func portFindings(cfg *config.Config) []firststeps.Finding {
 
 // portHolder returns the program that has a port of this machine. Its name is empty if it cannot be found, as on systems without /proc, or for programs of
 // other users.
-func portHolder(network, port string) firststeps.Process {
+func portHolder(network, host, port string) firststeps.Process {
 	inodes := map[string]bool{}
 	for _, table := range []string{network, network + "6"} {
 		text, _ := os.ReadFile("/proc/net/" + table)
@@ -114,9 +116,9 @@ func portHolder(network, port string) firststeps.Process {
 			if len(f) < 10 {
 				continue
 			}
-			_, hex, _ := strings.Cut(f[1], ":")
+			bound, hex, _ := strings.Cut(f[1], ":")
 			const listening, unconnected = "0A", "07"
-			if hex == fmt.Sprintf("%04X", portNumber(port)) && (f[3] == listening || f[3] == unconnected) {
+			if hex == fmt.Sprintf("%04X", portNumber(port)) && overlaps(host, bound) && (f[3] == listening || f[3] == unconnected) {
 				inodes["socket:["+f[9]+"]"] = true
 			}
 		}
@@ -133,6 +135,18 @@ func portHolder(network, port string) firststeps.Process {
 		return p
 	}
 	return firststeps.Process{}
+}
+
+// overlaps reports whether listening on host needs an address of /proc/net, which has 32-bit words in the byte order of the machine.
+func overlaps(host, listed string) bool {
+	var raw []byte
+	for digits := range slices.Chunk([]byte(listed), 8) {
+		word, _ := strconv.ParseUint(string(digits), 16, 32)
+		raw = binary.NativeEndian.AppendUint32(raw, uint32(word))
+	}
+	bound, _ := netip.AddrFromSlice(raw)
+	want, err := netip.ParseAddr(host)
+	return err != nil || want.IsUnspecified() || bound.IsUnspecified() || bound.Unmap() == want.WithZone("")
 }
 
 func portNumber(port string) int {
@@ -242,7 +256,7 @@ type updater interface {
 // publisherFindings reads the zones of a publisher and tries its rights.
 func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publisher, resolver *ResolverClient, write bool) []firststeps.Finding {
 	fault := func(err error) firststeps.Finding {
-		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: rota.CleanReason("%v", err)}
+		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: rota.CleanText(err.Error())}
 	}
 	provider, err := ProviderFor(cfg, p)
 	if err != nil {
@@ -284,7 +298,7 @@ const maxTriedNames = 50
 func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, write bool) []firststeps.Finding {
 	about := "zone " + z.Zone.Short()
 	fault := func(err error) []firststeps.Finding {
-		return []firststeps.Finding{{Fault: true, About: about, Text: rota.CleanReason("%v", err)}}
+		return []firststeps.Finding{{Fault: true, About: about, Text: rota.CleanText(err.Error())}}
 	}
 	ahead, signed, err := u.ClockDifference(ctx, z.Zone)
 	if err != nil {
