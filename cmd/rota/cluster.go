@@ -36,7 +36,7 @@ func (a *app) clusterCommand() *cobra.Command {
 		a.memberCommand(api.OpPromote, "promote NODE", "Give a node a vote",
 			"Make a node a voter. The node must answer and have all events."),
 		a.memberCommand(api.OpDemote, "demote NODE", "Remove a node's vote",
-			"Make a node a non-voter. The node still gets all events, probes and answers queries.\n"+
+			"Make a node a nonvoter. The node still gets all events, probes and answers queries.\n"+
 				"The command is refused if the cluster would lose its quorum."),
 		a.memberCommand(api.OpRemove, "remove NODE", "Remove a node from the cluster permanently",
 			"Remove a node from the cluster. The node can join again only as a new node, with an empty data directory.\n"+
@@ -180,7 +180,7 @@ func (a *app) addCommand() *cobra.Command {
 			"it has caught up.",
 		Example: "  rota cluster add fra1 fra1.example.org:3648\n  rota cluster add fra1 192.0.2.7:3648 --nonvoter",
 	}
-	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it as a non-voter; it still gets all events, probes and answers queries")
+	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it as a nonvoter; it still gets all events, probes and answers queries")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Node, req.Address, req.Author = args[0], args[1], client.Author()
 		return a.changeMembers(cmd.Context(), f, http.MethodPost, "/members", nil, req)

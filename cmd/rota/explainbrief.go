@@ -41,7 +41,7 @@ func briefEndpoints(all []rota.EndpointExplanation, only netip.Addr) *table {
 		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
 	})
 	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return e.Address.String() }}}, settings, []column{
-		{"ANSWERED", func(e endpoint) string { return answeredText(e.InAnswer) }},
+		{"SELECTED", func(e endpoint) string { return answeredText(e.InAnswer) }},
 		{"WHY", func(e endpoint) string { return cmp.Or(e.Brief, e.Why) }}, // older nodes have only Why
 	})
 	t := &table{}

@@ -131,7 +131,7 @@ func TestFirstTwoLines(t *testing.T) {
 				late := *reports[1]
 				late.At = t0.Add(-time.Hour)
 				reports[1] = &late
-			}, "all 2 services: clients get the last answers", "not heard: fra sends no reports any more", "rota get vantages",
+			}, "all 2 services: clients get the last answers", "silent: fra sends no reports any more", "rota get vantages",
 		},
 		"a drained endpoint": {override(rota.ActionDrain), two, "192.0.2.11 is drained by tom until 2026-12-21 02:14Z: new kernel", "rota ready www.example.org/192.0.2.11"},
 		"a forgotten override": {

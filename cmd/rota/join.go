@@ -49,7 +49,7 @@ func (a *app) joinCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join as a non-voter, until \"rota cluster promote\"")
+	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join as a nonvoter, until \"rota cluster promote\"")
 	return c
 }
 

@@ -286,7 +286,7 @@ func TestUnusualAnswers(t *testing.T) {
 
 // One endpoint that passes beside others that answer and never passed looks like the primary of a database.
 func TestPanicNamesItsKey(t *testing.T) {
-	for key, wasUp := range map[string]bool{"expect_up: 1": false, "checks, lower safety.fail_open_below": true} {
+	for key, wasUp := range map[string]bool{"expect_up: 1": false, "panic, lower safety.fail_open_below": true} {
 		x := newest(t)
 		replicas := []string{"192.0.2.21", "192.0.2.22"}
 		if !wasUp {

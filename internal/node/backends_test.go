@@ -96,7 +96,7 @@ func TestBackendsPage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range cfg.Publishers {
+		for _, p := range slices.Concat(cfg.Publishers, cfg.Idle) {
 			b, err := BackendOf(p, clusters.statuses(""))
 			if err != nil {
 				t.Errorf("%s: %v", p.Type, err)

@@ -109,7 +109,7 @@ func TestAgentSecrets(t *testing.T) {
 		{dir, "env:ROTA_JOIN_TOKEN", "begin with ROTA_SECRET_"},
 		{dir, "env:PATH", "begin with ROTA_SECRET_"},
 		{dir, "credential:../x", "begin with ROTA_SECRET_"},
-		{dir, "", "is no place"},
+		{dir, "", "is no reference"},
 	} {
 		b, err := agentSecrets(c.dir)(c.place)
 		text := string(b)

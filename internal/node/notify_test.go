@@ -46,7 +46,7 @@ func TestClusterTells(t *testing.T) {
 		first.start()
 		c.advance(10 * time.Minute)
 		expect("the leader stops",
-			second.name+": "+first.name+" is not heard", second.name+": Over: "+first.name+" was not heard (all clear)")
+			second.name+": "+first.name+" is silent", second.name+": Over: "+first.name+" was silent (all clear)")
 
 		c.setStatus(rota.Down, "192.0.2.20", "192.0.2.21")
 		c.advance(2 * time.Minute)

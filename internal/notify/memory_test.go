@@ -131,7 +131,7 @@ func TestWhatIsTold(t *testing.T) {
 			"one ends while another one is young",
 			situation{{0, 10 * m, "down a"}, {11 * m, 12 * m, "silent fra"}},
 			h, nil,
-			"15s a is DOWN (1, 0 over)\n11m15s fra is not heard (1, 1 over)\n13m15s Over: fra was not heard (0, 1 over)",
+			"15s a is DOWN (1, 0 over)\n11m15s fra is silent (1, 1 over)\n13m15s Over: fra was silent (0, 1 over)",
 		},
 		{"a publisher that fails once", situation{{0, 50 * time.Second, "failing bind example.org"}}, h, nil, ""},
 		{"another zone fails", situation{{0, h, "failing bind a"}, {10 * m, h, "failing bind b"}}, 30 * m, nil, "1m15s bind a cannot be written (1, 0 over)\n11m15s bind b cannot be written (2, 0 over)"},

@@ -84,7 +84,7 @@ var phrases = map[string][2]string{
 	"held":       {"has a change that waits", "had a change that waited"},
 	"failback":   {"must wait for a failback", "had to wait for a failback"},
 	"unexpected": {"has too many endpoints up", "had too many endpoints up"},
-	"silent":     {"is not heard", "was not heard"},
+	"silent":     {"is silent", "was silent"},
 	"node":       {"has a problem", "had a problem"},
 }
 

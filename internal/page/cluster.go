@@ -226,7 +226,7 @@ func (p *cluster) addVantages(list *api.VantageList) {
 		case "unknown":
 			row.Look, row.Note = lookUnknown, v.Reason
 		default:
-			row.Look, row.Note = lookFailing.as("not heard"), v.Reason
+			row.Look, row.Note = lookFailing.as("silent"), v.Reason
 		}
 		p.Vantages = append(p.Vantages, row)
 	}
@@ -235,7 +235,7 @@ func (p *cluster) addVantages(list *api.VantageList) {
 func (p *cluster) addNodes(c *api.ClusterStatus) {
 	voters := 0
 	for _, m := range c.Members {
-		row := nodeRow{Look: lookUp.as("heard"), Name: m.Label(), Role: "non-voter", Address: m.Address}
+		row := nodeRow{Look: lookUp.as("heard"), Name: m.Label(), Role: "nonvoter", Address: m.Address}
 		if m.Voter {
 			voters++
 			row.Role = "voter"
@@ -247,7 +247,7 @@ func (p *cluster) addNodes(c *api.ClusterStatus) {
 		case m.Self:
 			row.Look = lookUp.as("this node")
 		case m.LastContact < 0 && c.Leading:
-			row.Look = lookFailing.as("not heard")
+			row.Look = lookFailing.as("silent")
 		case m.LastContact < 0:
 			row.Look = lookUnknown.as("ask the leader")
 		case m.LastContact > 10*time.Second:

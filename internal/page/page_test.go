@@ -14,6 +14,7 @@ func TestParts(t *testing.T) {
 	for in, want := range map[string][]part{
 		"fra1 cannot connect to 198.51.100.10, ams1 can.": {{"fra1 cannot connect to ", false}, {"198.51.100.10", true}, {", ams1 can.", false}},
 		"www.example.org: 1 of 5 endpoints is down":       {{"www.example.org", true}, {": 1 of 5 endpoints is down", false}},
+		"ns1.example.org/example.org":                     {{"ns1.example.org/example.org", true}},
 		"2001:db8:a::10 left":                             {{"2001:db8:a::10", true}, {" left", false}},
 		"at 12:30:11, see `rota plan` for 3.5 s":          {{"at 12:30:11, see ", false}, {"rota plan", true}, {" for 3.5 s", false}},
 		"www.example.org/192.0.2.10 and *.example.org.":   {{"www.example.org/192.0.2.10", true}, {" and ", false}, {"*.example.org", true}, {".", false}},

@@ -21,7 +21,7 @@ var names = regexp.MustCompile("`[^`]+`" +
 	`|\b[a-z]+://[^\s;,)]*[^\s;,).:]` +
 	`|[+-]?[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7}(?:/\d+)?` +
 	`|[+-]?\b\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d+)?\b` +
-	`|(?:\*\.)?\b(?:[\pL\d_](?:[\pL\d_-]*[\pL\d])?\.)+[\pL][\pL\d-]*[\pL\d]\b(?:/[0-9a-fA-F.:]*[0-9a-fA-F])?`)
+	`|(?:\*\.)?\b(?:[\pL\d_](?:[\pL\d_-]*[\pL\d])?\.)+[\pL][\pL\d-]*[\pL\d]\b(?:/[\pL\d.:-]*[\pL\d])?`)
 
 // parts splits a sentence for people at its names. It hides secrets, as the API does in its answers.
 func parts(s string) []part {

@@ -223,7 +223,7 @@ func (r *serverConn) explain(m *dns.Msg, rcode int, tsig uint16) *Reason {
 		out.Code, out.Text, out.Transient = CodeServfail, "SERVFAIL: the server could not do it", true
 		out.Advice = "see the server's log: a zone it cannot load or write to disk"
 		if m.Opcode == dns.OpcodeUpdate {
-			out.Advice += ", or an RRset over its limit (BIND: max-records-per-type, 100 records)"
+			out.Advice += " (BIND on Debian cannot write in /etc/bind), or an RRset over its limit (BIND: max-records-per-type, 100 records)"
 		}
 	case dns.RcodeFormatError:
 		out.Code, out.Text = CodeFormerr, "FORMERR: the server could not read the "+what

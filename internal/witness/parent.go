@@ -187,7 +187,7 @@ func (w *Witness) checkParent(ctx context.Context, subject Subject) parentResult
 // notDelegated returns the result for a zone that is not delegated, with the records to add.
 func (s *search) notDelegated(own *ownZone, subject Subject) parentResult {
 	parent := s.found.Parent.Short()
-	text := fmt.Sprintf("%s, the zone above, does not delegate %s: only clients that ask this name server directly can resolve it", parent, subject.Zone.Short())
+	text := fmt.Sprintf("the parent zone %s does not delegate %s: only clients that ask this name server directly can resolve it", parent, subject.Zone.Short())
 	if subject.Private {
 		return parentResult{notes: []string{text}}
 	}

@@ -53,7 +53,7 @@ func TestOwnZoneAtItsParent(t *testing.T) {
 		},
 		{name: "not delegated", parent: denied, want: []string{"missing-zone"}, text: "add to test: example.test. NS ns1.example.test., ns1.example.test. A 192.0.2.51"},
 		{name: "the parent has the name and no delegation", parent: reply(dns.RcodeSuccess, nil, above, nil), want: []string{"missing-zone"}, text: "does not delegate"},
-		{name: "nobody need be sent here", parent: denied, private: true, text: "note: test, the zone above, does not delegate"},
+		{name: "nobody need be sent here", parent: denied, private: true, text: "note: the parent zone test does not delegate"},
 		{name: "a copy that is tried out", parent: refers(nil, "ns.old.test"), with: old, private: true, text: "note: test delegates it to other servers"},
 		{name: "only the resolvers here know it", parent: denied, with: func(w *fakeNetwork) {
 			resolver(w).records = append(resolver(w).records, "example.test. 300 IN NS ns1.example.test.", glue[0])

@@ -46,19 +46,19 @@ var failureCases = map[string]failureCase{
 	},
 	"files in `DIR/link` are lost, or the certificate has expired": {
 		whole:  true,
-		before: `end c; rm -r c/link; run c; await says c '^TROUBLE.*node.crt.*rota cluster join TOKEN'`,
+		before: `end c; rm -r c/link; run c; await says c '^TROUBLE.*node.crt.*rota (--config c.yaml )?cluster join TOKEN'`,
 		on:     []string{"a", "c"},
 		after:  `await leads c`,
 	},
 	"a node came back with another address": {
 		whole:  true,
-		before: `end c; conf c 127.0.1.3; run c; await says c '^TROUBLE.*rota cluster add c 127.0.1.3:3648'`,
+		before: `end c; conf c 127.0.1.3; run c; await says c '^TROUBLE.*rota (--config c.yaml )?cluster add c 127.0.1.3:3648'`,
 		words:  map[string]string{"NODE": "c", "HOST:PORT": "127.0.1.3:3648"}, on: []string{"a"},
 		after: `await leads c`,
 	},
 	"a node was removed, and is to come back": {
 		whole:  true,
-		before: `rota cluster remove c --config a.yaml; await says c '^TROUBLE.*rota cluster join TOKEN' && end c`,
+		before: `rota cluster remove c --config a.yaml; await says c '^TROUBLE.*rota (--config c.yaml )?cluster join TOKEN' && end c`,
 		words:  map[string]string{"DIR": "c"}, on: []string{"a", "", "c"},
 		after: `run c; await votes c a`,
 	},
@@ -91,7 +91,7 @@ var failureCases = map[string]failureCase{
 		after: `votes b a && for n in a b; do ! openssl verify -CAfile $n/link/ca.crt stolen/node.crt || return; done`,
 	},
 	"the CA was replaced while a node was away": {
-		before: `three; end c; cp -r c/link old; run c; await votes c a && await rota cluster rotate-ca --config a.yaml && end c; rm -r c/link; mv old c/link; run c; await says c '^TROUBLE.*rota cluster token'`,
+		before: `three; end c; cp -r c/link old; run c; await votes c a && await rota cluster rotate-ca --config a.yaml && end c; rm -r c/link; mv old c/link; run c; await says c '^TROUBLE.*rota (--config c.yaml )?cluster token'`,
 		on:     []string{"a", "c"},
 		after:  `await leads c`,
 	},

@@ -1,4 +1,5 @@
-# From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/guides/kubernetes.md takes this file as `config`.
+# From loadworks' dnslb. rota runs in the cluster: the Helm chart in docs/guides/kubernetes.md takes this file as
+# `config`.
 # CHANGE: ns1.dns.lb.example.org needs an address: add `records: "ns1.dns A ADDRESS"` to the zone, or write the names of
 # your name servers in `ns`.
 discover:
