@@ -250,7 +250,7 @@ func (o operator) Change(ctx context.Context, c api.ClusterChange) (api.ClusterC
 		out.Notes = []string{done.Waits + ", then `rota cluster promote " + done.Member.Label() + "`"}
 	}
 	if c.Op == api.OpRemove || c.Op == api.OpLeave {
-		next := "`rota cluster rotate-ca`"
+		next := "`rota cluster rotate-ca` on a remaining node"
 		if !n.net.ownCA {
 			next = "replace the cluster's certificates, too"
 		}
