@@ -18,7 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 )
 
-//go:generate go tool -modfile=../../tools/go.mod templ generate -path . -lazy
+//go:generate go tool -modfile=../../tools/go.mod templ generate -path .
 
 //go:embed static
 var static embed.FS
