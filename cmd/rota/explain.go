@@ -111,7 +111,7 @@ func (a *app) explainCommand() *cobra.Command {
 		if verbose() {
 			return a.printf("%s", &text)
 		}
-		return a.printf("%sAdd -v for votes and probes.\n", withoutBraces(text.String()))
+		return a.printf("%sAdd -v for votes and probes.\n", humanize.CheckText(text.String()))
 	})
 	return c
 }

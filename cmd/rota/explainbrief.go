@@ -67,6 +67,3 @@ func answeredText(inAnswer bool) string {
 	}
 	return "no"
 }
-
-// withoutBraces spells out the placeholder in the URLs by which a text names the checks of a whole service.
-func withoutBraces(text string) string { return strings.ReplaceAll(text, "://{}", "://ADDRESS") }
