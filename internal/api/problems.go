@@ -104,7 +104,7 @@ type foundProblem struct {
 	about    []string       // each thing that it is about, where the subject names only some; nil: the subject
 	write    func(*Problem) // nil: the text is complete
 	group    *troubleGroup  // nil: it is not about the endpoints of services
-	brief    string         // the text without what clients get, for an incident that says that already; may be empty
+	cause    string         // why a publisher fails, as the heading of an incident
 	lostSite bool
 	inDNS    bool // another DNS keeps a dead address that rota does not want there
 }

@@ -80,14 +80,16 @@ func (v *view) failingProblem(publisher string, zones []*PublishedZone) foundPro
 		about = append(about, publisher+" "+n)
 	}
 	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
-	brief, rest := "It cannot write: "+why+".", ""
+	what, rest := "", ""
 	if only := shortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
 		if len(only) == 1 {
 			why = strings.TrimPrefix(why, only[0]+": ")
 		}
-		brief, rest = fmt.Sprintf("It cannot write %s: %s.", humanize.Names(only, maxNamed), why), " Other names of the zone are written."
+		what, rest = " "+humanize.Names(only, maxNamed), " Other names of the zone are written."
 	}
-	return foundProblem{Problem: p, about: about, brief: brief + rest, write: func(p *Problem) { p.Text = brief + " " + v.staleRecords(zones) + rest }}
+	return foundProblem{Problem: p, about: about, cause: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
+		p.Text = "It cannot write" + what + ": " + why + ". " + v.staleRecords(zones) + rest
+	}}
 }
 
 // staleRecords says which endpoints that are down are still in the DNS of a publisher.

@@ -14,7 +14,7 @@ import (
 // Incident is one cause with all that follows from it. A dead host is several problems if some of its services are down and others only degraded,
 // because alerts select problems by their kind. To a person it is one thing to repair.
 type Incident struct {
-	Cause   string   // which endpoints fail, and how; empty: the text of the effect says it
+	Cause   string   // what to repair first; empty: the text of the effect says it
 	Effects []Effect // at least one, the worst first
 }
 
@@ -154,15 +154,15 @@ func (s disjointSets) join(i, j int) {
 // incident puts problems with one cause into words. Services whose clients notice the same are one effect.
 func (v *view) incident(in *situation, symptoms []symptom) Incident {
 	var seen []sight
-	var sites []string
+	var sites, writeErrors []string
 	var groups []*troubleGroup
 	var others []Effect
 	byOutcome := map[string]*troubleGroup{}
 	for _, s := range symptoms {
 		if len(s.seen) == 0 {
 			p := s.complete()
-			if len(groups) > 0 {
-				p.Text = cmp.Or(rota.CleanText(s.brief), p.Text)
+			if len(groups) > 0 && s.cause != "" {
+				writeErrors, p.Text = append(writeErrors, s.cause), "The old records stay."
 			}
 			others = append(others, Effect{Problem: p})
 			continue
@@ -186,6 +186,10 @@ func (v *view) incident(in *situation, symptoms []symptom) Incident {
 	out := Incident{Cause: rota.CleanText(strings.TrimSpace(cause))}
 	for _, g := range groups {
 		out.Effects = append(out.Effects, v.effect(in, g, len(others) > 0))
+	}
+	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
+		first := &out.Effects[0]
+		out.Cause, first.Text = rota.CleanText(strings.Join(writeErrors, " ")), rota.CleanText(out.Cause+" "+first.Text)
 	}
 	at := slices.IndexFunc(out.Effects, func(e Effect) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
 	if at < 0 {

@@ -92,6 +92,9 @@ func TestIncidents(t *testing.T) {
 				if strings.Count(text, "refused") != 1 || strings.Count(text, "denied") > 1 {
 					t.Errorf("the cause is not there once: %s", text)
 				}
+				if strings.Contains(incident.Cause, "denied") != slices.Contains(effects, "failing 1") {
+					t.Errorf("a failing publisher is not named first: %s", text)
+				}
 				got = append(got, strings.Join(effects, ", "))
 			}
 			if !slices.Equal(got, c.want) {
