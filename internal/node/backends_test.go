@@ -59,7 +59,6 @@ func guarantees(c publish.Capabilities) string {
 	} else if c.Unordered {
 		write = "any order"
 	}
-	c.Batch = 0 // rota splits larger writes, so this limits no user
 	limits := strings.Split(DescribeCapabilities(c), "; ")[2:]
 	return outdated + " | " + write + " | " + strings.Join(limits, "; ")
 }
@@ -89,7 +88,7 @@ func TestBackendsPage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(cfg.Warnings) > 1 || len(cfg.Warnings) == 1 && !strings.Contains(fmt.Sprint(cfg.Warnings), "no service is configured") {
+		if len(cfg.Warnings) > 0 {
 			t.Errorf("an example with warnings: %v\n%s", cfg.Warnings, m[1])
 		}
 		clusters, err := newKubernetesSources(cfg)

@@ -23,7 +23,7 @@ start
 eventually '.*FROZEN.*' rota status
 rota thaw
 
-migrate gdnsd
+migrate gdnsd 3
 start
 eventually 192.0.2.25 addresses mail.lb.example.org 192.0.2.53
 
@@ -67,7 +67,7 @@ grep -B 2 '^ExecStart=.* --bootstrap ' /usr/share/doc/rota/docs/guides/cluster.m
 start
 publishes www.example.org
 
-migrate hiveary
+migrate hiveary 3
 hostname i1-web-prod
 rota register --direct --config rota.yaml
 eventually '192\.0\.2\.[0-9]+' addresses web.lab.example.org 192.0.2.53

@@ -40,7 +40,7 @@ start
 eventually 192.0.2.10 addresses web.lb.example.org 127.0.0.1
 eventually ' *"ip": "192.0.2.10",?' api api/v1/namespaces/shop/services/web
 
-migrate external-dns
+migrate external-dns 3
 name_server externaldns-key hmac-sha512
 environment
 start

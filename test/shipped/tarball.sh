@@ -20,11 +20,13 @@ start() {
 	timeout 90 systemctl start rota || fail 'rota does not start'
 }
 
-# migrate PROGRAM converts a sample, and runs the commands for secrets at the top of the new file.
+# migrate PROGRAM [EXIT-CODE] converts a sample, and runs the commands for secrets at the top of the new file.
 migrate() {
 	begin "rota migrate $1"
 	cp -r /mnt/testdata/{"$1".old,gdnsd.d,zones} .
-	rota migrate "$1" "$1.old" >rota.yaml || [ $? = 3 ] # some samples have settings that are lost
+	local code=0
+	rota migrate "$1" "$1.old" >rota.yaml || code=$?
+	((code == ${2:-0})) || fail "rota migrate $1 ends with $code, want ${2:-0}"
 	sed -n 's/^# \((umask .*\)/\1/p' rota.yaml | bash -e
 }
 
