@@ -71,7 +71,7 @@ fuzz: ## every fuzz target for SECONDS=10
 	./test/fuzz $(SECONDS)
 
 sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test` has 30)
-	go test ./internal/sim -seeds $(NIGHTS) -timeout 60m
+	go test ./internal/testutil/sim -seeds $(NIGHTS) -timeout 60m
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
 	go test ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1

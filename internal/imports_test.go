@@ -65,18 +65,18 @@ var forbidden = map[string]struct {
 	"io/ioutil":                             {"os and io have it", nil},
 	"math/rand":                             {"math/rand/v2 has it", nil},
 	"plugin":                                {"one static binary", nil},
-	"os/exec":                               {"internal/process starts processes, with limits; only peers and tests start their own", []string{"internal/process", "internal/peers"}},
+	"os/exec":                               {"internal/util/process starts processes, with limits; only peers and tests start their own", []string{"internal/util/process", "internal/testutil/peers"}},
 	"github.com/stretchr/testify":           {"standard testing and go-cmp", nil},
-	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/peers", "internal/sim", "internal/node", "internal/demo", "cmd/rota"}},
-	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster", "internal/sim"}},
+	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/testutil/peers", "internal/testutil/sim", "internal/node", "internal/demo", "cmd/rota"}},
+	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster", "internal/testutil/sim"}},
 	"github.com/spf13/cobra":                {"only cmd/rota has a command line", []string{"cmd/rota"}},
 	"go.yaml.in/yaml/v4":                    {"internal/config reads YAML, cmd/rota prints it, internal/migrate reads that of other programs, and a mock publisher has its zones in a YAML file", []string{"internal/config", "internal/migrate", "internal/publish", "cmd/rota"}},
 	"github.com/aws/aws-sdk-go-v2":          {"only internal/publish uses providers", []string{"internal/publish"}},
 	"github.com/danielgtaylor/huma":         {"only internal/api has an HTTP API", []string{"internal/api"}},
 	"google.golang.org/grpc":                {"nodes and agents use internal/link; gRPC is only for the standard raftadmin", []string{"internal/raftadmin"}},
 	"github.com/Jille/raftadmin":            {"only internal/raftadmin supports the standard raftadmin", []string{"internal/raftadmin"}},
-	"github.com/landlock-lsm/go-landlock":   {"only internal/sandbox takes rights from the process", []string{"internal/sandbox"}},
-	"kernel.org/pub/linux/libs/security":    {"only internal/sandbox takes rights from the process", []string{"internal/sandbox"}},
+	"github.com/landlock-lsm/go-landlock":   {"only internal/util/sandbox takes rights from the process", []string{"internal/util/sandbox"}},
+	"kernel.org/pub/linux/libs/security":    {"only internal/util/sandbox takes rights from the process", []string{"internal/util/sandbox"}},
 	"github.com/libdns/libdns":              {"only internal/publish uses providers", []string{"internal/publish"}},
 	"github.com/a-h/templ":                  {"only internal/page has web pages", []string{"internal/page"}},
 	"k8s.io/api":                            {"only internal/kube knows Kubernetes", []string{"internal/kube"}},
@@ -91,13 +91,13 @@ var forbidden = map[string]struct {
 
 // shared packages may be imported by all others except internal/rota. They import nothing of this module.
 var shared = map[string]string{
-	module + "/internal/clientlimit": "limits for clients are the same for all listeners",
-	module + "/internal/exitcode":    "the code that fails knows the exit code",
-	module + "/internal/humanize":    "numbers, times and lists for people",
-	module + "/internal/files":       "permissions of secrets and faults of disks are the same for all",
-	module + "/internal/mmsg":        "system calls",
-	module + "/internal/resolve":     "finds the addresses of machines",
-	module + "/internal/signals":     "must be ready before all others",
+	module + "/internal/util/clientlimit": "limits for clients are the same for all listeners",
+	module + "/internal/util/exitcode":    "the code that fails knows the exit code",
+	module + "/internal/util/humanize":    "numbers, times and lists for people",
+	module + "/internal/util/files":       "permissions of secrets and faults of disks are the same for all",
+	module + "/internal/util/mmsg":        "system calls",
+	module + "/internal/util/resolve":     "finds the addresses of machines",
+	module + "/internal/util/signals":     "must be ready before all others",
 }
 
 // withoutModules lists packages that import no module at all, with the reason.
@@ -107,10 +107,10 @@ var withoutModules = map[string]string{
 
 // testOnly packages are only for tests.
 var testOnly = map[string]string{
-	module + "/internal/peers":       "starts real name servers and web servers",
-	module + "/internal/randomstate": "draws random events",
-	module + "/internal/sim":         "simulates a network and DNS servers",
-	module + "/internal/testhelp":    "waits and collects for tests",
+	module + "/internal/testutil/peers":       "starts real name servers and web servers",
+	module + "/internal/testutil/randomstate": "draws random events",
+	module + "/internal/testutil/sim":         "simulates a network and DNS servers",
+	module + "/internal/testutil/testhelp":    "waits and collects for tests",
 }
 
 // apiUsers lists packages that use the API as a client, and what else they may import.
@@ -166,14 +166,14 @@ func (f file) imports() []string {
 	return out
 }
 
-// internalPackage returns the name of the package directly under internal/ that a directory or an import path belongs to, or "".
+// internalPackage returns the name of the package under internal/, internal/util/ or internal/testutil/ that a directory or an import path belongs to, or "".
 func internalPackage(p string) string {
 	p = strings.TrimPrefix(p, module+"/")
 	rest, ok := strings.CutPrefix(p, "internal/")
 	if !ok {
 		return ""
 	}
-	r, _, _ := strings.Cut(rest, "/")
+	r, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "util/"), "testutil/"), "/")
 	return r
 }
 
@@ -254,6 +254,9 @@ func violation(f file, imp string) string {
 	if shared[imp] != "" && f.dir != "internal/rota" {
 		return ""
 	}
+	if strings.HasPrefix(f.dir, "internal/node/") && imp == module+"/internal/node" {
+		return "a part of a node declares what it needs, and internal/node passes that in"
+	}
 	mine, theirs := internalPackage(f.dir), internalPackage(imp)
 	if n, ok := withFewModules[mine]; ok && !f.test && theirs == "" && strings.Contains(strings.Split(imp, "/")[0], ".") && !within(imp, n.modules) {
 		return n.reason
@@ -265,7 +268,7 @@ func violation(f file, imp string) string {
 		return ""
 	case mine == "sim" || mine == "scenario" || mine == "node" || mine == "demo":
 		return "" // they connect the packages
-	case f.test && testOnly[module+"/internal/"+theirs] != "":
+	case f.test && testOnly[imp] != "":
 		return ""
 	case f.test && mine == "config" && (theirs == "publish" || theirs == "probe"):
 		return "" // tests need all types of publishers and all kinds of checks
@@ -419,11 +422,11 @@ func TestAddressesAreNetip(t *testing.T) {
 	}
 }
 
-// Init functions hide what a program registers. Use tables, and let main connect the parts. Only internal/signals must run before main.
+// Init functions hide what a program registers. Use tables, and let main connect the parts. Only internal/util/signals must run before main.
 func TestNoInit(t *testing.T) {
 	files, fset := source(t)
 	for _, f := range files {
-		if f.dir == "internal/signals" {
+		if f.dir == "internal/util/signals" {
 			continue
 		}
 		for _, decl := range f.ast.Decls {
@@ -447,13 +450,13 @@ var lookupFunctions = map[string]bool{
 // allowedLookups lists exceptions that never look up a name.
 var allowedLookups = map[string]string{
 	"internal/node/findname.go dns.Client":             "the address of a resolver",
-	"internal/node/serversetup.go dns.Client":          "the address is one that internal/resolve found",
+	"internal/node/serversetup.go dns.Client":          "the address is one that internal/util/resolve found",
 	"internal/node/agent.go http.Client":               "it is replaced by a copy of the client for nodes",
 	"internal/publish/route53.go http.Transport":       "it is told how to connect",
 	"internal/probe/dns.go net.Dialer":                 "a check asks an address",
 	"internal/probe/classify.go net.Dialer":            "a check asks an address",
 	"internal/probe/dial.go net.Dialer":                "a check asks an address",
-	"internal/publish/exchange.go net.Dialer":          "the addresses are those that internal/resolve found",
+	"internal/publish/exchange.go net.Dialer":          "the addresses are those that internal/util/resolve found",
 	"internal/publish/rest.go http.DefaultTransport":   "it is copied and gets its own dial function",
 	"internal/witness/query.go net.Dialer":             "the witness finds addresses itself, like a resolver",
 	"internal/api/listen.go net.Dialer":                "a socket of this machine",
@@ -462,15 +465,15 @@ var allowedLookups = map[string]string{
 	"internal/discover/lookup.go net.Resolver":         "it also needs the TTL, and finds endpoints, not machines to connect to",
 	"internal/demo/demo.go dns.Client":                 "the address of the demo's own name server",
 	"internal/publish/libdns.go http.DefaultTransport": "it is told how to connect",
-	"cmd/rota/dig.go dns.Client":                       "the address is one that internal/resolve found",
+	"cmd/rota/dig.go dns.Client":                       "the address is one that internal/util/resolve found",
 }
 
-// Only internal/resolve looks up the addresses of machines.
+// Only internal/util/resolve looks up the addresses of machines.
 func TestNamesAreLookedUpByResolve(t *testing.T) {
 	files, fset := source(t)
 	used := map[string]bool{}
 	for _, f := range files {
-		if f.test || f.dir == "internal/resolve" || testOnly[module+"/"+f.dir] != "" || strings.HasPrefix(f.dir, "test/") {
+		if f.test || f.dir == "internal/util/resolve" || testOnly[module+"/"+f.dir] != "" || strings.HasPrefix(f.dir, "test/") {
 			continue
 		}
 		told := map[ast.Expr]bool{} // types of literals with their own dial function, and of declarations
@@ -493,7 +496,7 @@ func TestNamesAreLookedUpByResolve(t *testing.T) {
 				}
 				use := f.name + " " + x.Name + "." + n.Sel.Name
 				if used[use] = true; allowedLookups[use] == "" {
-					t.Errorf("%v: %s.%s would look up names itself: use internal/resolve", fset.Position(n.Pos()), x.Name, n.Sel.Name)
+					t.Errorf("%v: %s.%s would look up names itself: use internal/util/resolve", fset.Position(n.Pos()), x.Name, n.Sel.Name)
 				}
 			}
 			return true
@@ -518,12 +521,12 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"internal/config/migrate/gatus.go", module + "/internal/publish"},
 		{"internal/publish/kinds_test.go", module + "/internal/config"},
 		{"internal/api/api.go", module + "/cmd/rota"},
-		{"cmd/rota/main.go", module + "/internal/peers"},
-		{"internal/publish/publish.go", module + "/internal/peers"},
+		{"cmd/rota/main.go", module + "/internal/testutil/peers"},
+		{"internal/publish/publish.go", module + "/internal/testutil/peers"},
 		{"internal/publish/publish.go", "github.com/hashicorp/raft"},
 		{"internal/publish/publish.go", "os/exec"},
 		{"internal/publish/publish_test.go", "github.com/stretchr/testify/assert"},
-		{"internal/publish/exec.go", module + "/internal/process"},
+		{"internal/publish/exec.go", module + "/internal/util/process"},
 		{"internal/publish/publish.go", "log"},
 		{"internal/link/port.go", "github.com/hashicorp/raft"},
 		{"internal/link/port.go", "golang.org/x/sync/errgroup"},
@@ -536,10 +539,12 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"internal/raftadmin/service.go", "github.com/Jille/raftadmin"},
 		{"internal/raftadmin/service.go", module + "/internal/cluster"},
 		{"internal/cluster/node.go", "google.golang.org/grpc"},
-		{"internal/rota/state.go", module + "/internal/resolve"},
-		{"internal/resolve/resolve.go", module + "/internal/rota"},
-		{"internal/resolve/resolve.go", "github.com/miekg/dns"},
+		{"internal/rota/state.go", module + "/internal/util/resolve"},
+		{"internal/util/resolve/resolve.go", module + "/internal/rota"},
+		{"internal/util/resolve/resolve.go", "github.com/miekg/dns"},
 		{"internal/client/client.go", module + "/internal/node"},
+		{"internal/node/membership/join.go", module + "/internal/node"},
+		{"internal/util/logging/logging.go", module + "/internal/util/process"},
 		{"internal/api/api.go", module + "/internal/client"},
 		{"cmd/rota/run.go", "github.com/Jille/raftadmin/proto"},
 		{"cmd/rota/backends.go", "github.com/aws/aws-sdk-go-v2/config"},
@@ -556,13 +561,13 @@ func TestImportRulesAreEffective(t *testing.T) {
 	for _, c := range []struct{ file, imports string }{
 		{"internal/rota/state_test.go", "testing"},
 		{"internal/probe/http.go", module + "/internal/rota"},
-		{"internal/publish/bind_test.go", module + "/internal/peers"},
+		{"internal/publish/bind_test.go", module + "/internal/testutil/peers"},
 		{"internal/config/config_test.go", module + "/internal/publish"},
 		{"internal/config/config.go", module + "/internal/config/migrate"},
 		{"cmd/rota/main.go", module + "/internal/publish"},
 		{"internal/client/client.go", module + "/internal/api"},
 		{"internal/publish/publish.go", "github.com/miekg/dns"},
-		{"internal/publish/exchange.go", module + "/internal/resolve"},
+		{"internal/publish/exchange.go", module + "/internal/util/resolve"},
 		{"internal/publish/publish.go", "log/slog"},
 		{"internal/link/port.go", "crypto/tls"},
 		{"internal/link/port.go", module + "/internal/rota"},
@@ -572,7 +577,7 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"internal/raftadmin/service.go", "github.com/Jille/raftadmin/proto"},
 		{"internal/raftadmin/service.go", "google.golang.org/grpc/codes"},
 		{"internal/kube/kube.go", "k8s.io/client-go/rest"},
-		{"internal/kube/kube.go", module + "/internal/resolve"},
+		{"internal/kube/kube.go", module + "/internal/util/resolve"},
 		{"internal/node/node.go", module + "/internal/kube"},
 	} {
 		f := file{name: c.file, dir: path.Dir(c.file), test: strings.HasSuffix(c.file, "_test.go")}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/logging"
 	"github.com/rota-dns/rota/internal/node"
-	"github.com/rota-dns/rota/internal/process"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/logging"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 func (a *app) agentCommand() *cobra.Command {

@@ -16,8 +16,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 const clusterPath = "/api/v1/cluster"

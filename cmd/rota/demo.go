@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/demo"
-	"github.com/rota-dns/rota/internal/exitcode"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func (a *app) demoCommand() *cobra.Command {

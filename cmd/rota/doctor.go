@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func (a *app) doctorCommand() *cobra.Command {

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/firststeps"
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // `rota doctor` finds a taken port, an open key file, and a key without rights, at a real BIND. It leaves the zones as they were.

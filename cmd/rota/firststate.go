@@ -10,7 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/clock"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // firstStateWithin is how long a command waits for the first state of a rota that has just started.

@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/files"
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 func (a *app) fmtCommand() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // headline is what `status`, `explain` and `plan` begin with if something is wrong: one line says what clients get, and one what is wrong and what

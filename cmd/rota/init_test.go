@@ -12,9 +12,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // `rota init` chooses the first check that works, says what each address answers, and writes a valid file for a name server that accepts updates and for one

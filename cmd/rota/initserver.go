@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.

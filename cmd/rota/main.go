@@ -22,11 +22,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // app has the flags, streams and functions that all commands share.

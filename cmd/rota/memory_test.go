@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 func TestMain(m *testing.M) {

@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/migrate"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // migrateExamples has an example for each program, for the help.

@@ -11,9 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/migrate"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // effective returns what a configuration means, with all defaults.

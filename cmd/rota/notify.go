@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/exitcode"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func (a *app) notifyCommand() *cobra.Command {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // `rota ready` ends only the overrides of its author, and shows those of others. --wait ends when the endpoints serve, or fails if another override

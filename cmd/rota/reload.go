@@ -13,7 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 func (a *app) reloadCommand() *cobra.Command {

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/node"
-	"github.com/rota-dns/rota/internal/peers"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // A service leaves the configuration, and then its records leave the real name server. What somebody else added stays.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/clock"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // rotateInterval is the time between two requests for the state of the change.

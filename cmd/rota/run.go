@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/logging"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node"
-	"github.com/rota-dns/rota/internal/process"
-	"github.com/rota-dns/rota/internal/signals"
+	"github.com/rota-dns/rota/internal/util/logging"
+	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/signals"
 )
 
 func (a *app) runCommand() *cobra.Command {

@@ -15,8 +15,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 func (a *app) snapshotCommand() *cobra.Command {

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // healthagent behaves like NectGmbH's, with ticks for seconds. It gets the monitors from the first upstream that works.

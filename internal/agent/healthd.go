@@ -24,8 +24,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // agentHeader has the name of a healthagent in every request.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func (h *healthd) serve(t *testing.T, ca *authority) string {

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // TLSFiles are the paths of PEM files: a certificate, its key, and the CA of the other side.

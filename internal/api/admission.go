@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Admission says who may use the API over TCP, and which certificate the server has. Server.Admit replaces it while the

@@ -15,8 +15,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // Source returns the newest state. Its methods never block and are safe for concurrent use. Changed returns a channel

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // One rule finds all cases in which clients get an address that does not work: it compares what they get with what the checks find, and asks for the

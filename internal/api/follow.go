@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // followEvery is how often Follow looks for a new value while the state does not change.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // A client may send guessBurst wrong tokens at once, and then one in each guessEvery. All clients of one proxy together may send guessClients times

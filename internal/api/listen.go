@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // SocketName is the file name of the unix socket in a data directory.

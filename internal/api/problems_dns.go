@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason

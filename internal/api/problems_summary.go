@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Summary is what clients notice and why. All of it is from one state, so that the parts of a page do not contradict each other.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // spareDir has the socket when the data directory is read-only. Only root or systemd can create it.

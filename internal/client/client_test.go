@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/exitcode"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // An order that is not answered in time may still be done. A question that is not answered says nothing but that somebody does not answer.

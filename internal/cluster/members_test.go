@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/sim"
+	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
 func TestChangesOfMembers(t *testing.T) {

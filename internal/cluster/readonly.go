@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // troubleReadOnly means that a node answers from its disk, but cannot change anything.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The directory of raft's snapshots, and the files of each snapshot.

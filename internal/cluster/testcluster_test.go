@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/sim"
+	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
 // testCluster is a cluster in a synctest bubble.

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: func(s string) error {

@@ -3,8 +3,8 @@ package config
 import (
 	"slices"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // expectsUp reports whether a service or template has policy.expect_up.

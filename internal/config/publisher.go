@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // publisher is a Publisher with where it was made.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, puts the text into room if that takes it, and never blocks on

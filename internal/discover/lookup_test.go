@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // The addresses, the TTL and the aliases are those of the name server, over UDP and, for a long answer, over TCP.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Finding is something about this machine that the user should know.

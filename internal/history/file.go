@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The file has a line with its format, and then, compressed with gzip, a storedHead and a storedService for each service, as encoding/gob writes them.

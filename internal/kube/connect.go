@@ -12,7 +12,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // Connect returns a client for the API server of a kubeconfig. Without one it uses the account of the pod, or outside of a cluster $KUBECONFIG

@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rota-dns/rota/internal/files"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Lifetimes of certificates. A certificate is renewed after two thirds of its lifetime, so there are four months for

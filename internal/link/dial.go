@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // The protocols of the cluster port (ALPN). Each connection uses one of them.

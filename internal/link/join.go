@@ -25,8 +25,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // JoinReason is why a join was refused.

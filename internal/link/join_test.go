@@ -18,7 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // joinNode is a node with a JoinServer.

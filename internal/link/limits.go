@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clientlimit"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // limits are the limits of the port. The zero value means defaultLimits.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // raftBytes look like a raft message with a term of 2^40.

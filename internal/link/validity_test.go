@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // There is no warning if a third of the lifetime is left, however short it is.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // WaitForCaller finds out whether a cluster still has this machine as a member: then the other nodes connect to it all

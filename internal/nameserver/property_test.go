@@ -10,8 +10,8 @@ import (
 	"github.com/miekg/dns"
 	"pgregory.net/rapid"
 
-	"github.com/rota-dns/rota/internal/randomstate"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
 // TestNeverEmpty: after any sequence of events, each type with a configured endpoint is answered, unless the operator

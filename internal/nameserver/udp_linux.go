@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/mmsg"
+	"github.com/rota-dns/rota/internal/util/mmsg"
 )
 
 const (

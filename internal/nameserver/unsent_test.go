@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // TestUnsentLog: each reason has a line a minute, without the exact address of the client.

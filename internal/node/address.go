@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // advertised returns the address at which others reach a new node: the configured one, the one it listens on, or this

@@ -19,17 +19,17 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/agent"
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/logging"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/process"
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/sandbox"
-	"github.com/rota-dns/rota/internal/signals"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/logging"
+	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/sandbox"
+	"github.com/rota-dns/rota/internal/util/signals"
 )
 
 // maxTokenFile limits how much of a file with a join token is read, in bytes.

@@ -33,9 +33,9 @@ import (
 	"github.com/rota-dns/rota/internal/agent"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/logging"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/logging"
 )
 
 // agentCluster is a cluster as an agent sees it: nodes with a port each, and one list of tokens.

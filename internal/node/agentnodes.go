@@ -14,8 +14,8 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/agent"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // agentNodes are the nodes that an agent can report to. Each node tells the current list, which is kept for the next

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // apiCertificatePath is where a node without the CA's key requests the certificate of its API: POST a serverRequest.

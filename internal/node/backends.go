@@ -13,9 +13,9 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/humanize"
-	"github.com/rota-dns/rota/internal/process"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // BackendOf returns the backend of a publisher. It sends nothing yet.

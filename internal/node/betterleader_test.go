@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // A leader hands over to a node that reaches more DNS servers. It stays if no other node reaches more.

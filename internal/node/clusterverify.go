@@ -11,8 +11,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // verifyTimeout limits how long to wait for a node.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/witness"
 )
 

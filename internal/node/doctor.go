@@ -18,11 +18,11 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Doctor finds what would keep a configuration from working on this machine. With write it also writes a record into each zone and removes it at once.

@@ -16,10 +16,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Each node of a cluster has a configuration file, but only one configuration is in force: that of the file that was

@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The rule of editedconfig.go also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/process"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // Limits for the programs of exec checks: how many run at once, how long they may take to end before they are killed,

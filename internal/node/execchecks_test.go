@@ -14,8 +14,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/process"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // plugin writes a script that works like a Nagios plugin, and returns its path.

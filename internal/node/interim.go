@@ -14,12 +14,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // answersFile has the last answers of the name server. The next process gives them until it has read its configuration and its state, which takes seconds with

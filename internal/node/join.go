@@ -19,9 +19,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // JoinTokenEnv is the environment variable for a join token. Everybody on the machine can read arguments.

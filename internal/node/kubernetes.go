@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // kubernetesSources are the Kubernetes clusters of a configuration. A node that leads runs them.

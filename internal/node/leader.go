@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // lead runs the tasks of the leader, while this node leads.

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/logging"
+	"github.com/rota-dns/rota/internal/util/logging"
 )
 
 func TestLogProblems(t *testing.T) {

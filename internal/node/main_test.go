@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 func TestMain(m *testing.M) {

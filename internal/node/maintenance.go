@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // maintenanceAgainAfter is how long the leader waits after an override of planned maintenance was refused or not stored.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The leader takes out what the configuration plans, and brings it back when that is removed from the configuration.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // requestMembership asks the known nodes to add this one to the cluster, until they have. The node asks to be a voter

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A member starts although the file for joining is damaged.

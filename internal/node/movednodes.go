@@ -13,7 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // movedNodes finds nodes that are no longer at the address in the cluster's state. It asks only at addresses that an

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // All nodes restart at the same time, each at the former address of another. They find each other through cluster.join,

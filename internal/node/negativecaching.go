@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
 

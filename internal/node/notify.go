@@ -14,10 +14,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/process"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, and the dead addresses that stay in its answers. What receivers

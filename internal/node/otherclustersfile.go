@@ -13,8 +13,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rota-dns/rota/internal/files"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // otherClustersFile has the nodes of other clusters with this one's id. They are kept over a restart, since a node that

@@ -20,7 +20,6 @@ import (
 	"github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
@@ -28,7 +27,8 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/sim"
+	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // quickCluster is a cluster of three nodes in a synctest bubble, where an hour takes a second. The nodes have real

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/exitcode"
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/register"
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // registerDNS writes to an authoritative server for a host that registers itself.

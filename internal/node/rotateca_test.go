@@ -15,9 +15,9 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // rotated changes the CA through a node, and waits until the change is complete.

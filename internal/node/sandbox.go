@@ -10,7 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/publish"
-	"github.com/rota-dns/rota/internal/sandbox"
+	"github.com/rota-dns/rota/internal/util/sandbox"
 )
 
 // EnterSandbox takes all rights from this process that a configuration does not need. Call it when the data directory exists.

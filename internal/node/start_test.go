@@ -17,7 +17,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func parsed(t *testing.T, format string, args ...any) *config.Config {

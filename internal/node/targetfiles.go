@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // readFilesEvery is how often files with targets are looked at. A change counts when two looks have seen the same, so that half of a file is not used.

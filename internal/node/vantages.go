@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // nameOf returns the name that the cluster has for a node.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/rota-dns/rota/internal/clock"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // followersMarkAfter is how long other nodes leave it to the leader to add the marks of written keys. Of several such events all but one would be refused.

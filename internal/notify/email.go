@@ -19,9 +19,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // Values of Email.TLS.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Problem is something that is wrong now, without its text.

@@ -30,7 +30,7 @@ type deferred struct {
 	recipients []string // for Message.only
 }
 
-// Command is a command that internal/process runs.
+// Command is a command that internal/util/process runs.
 type Command struct {
 	Argv  []string // absolute path of the program, and arguments
 	Env   []string

@@ -18,9 +18,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // The formats of a webhook's body.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // tone is the color of a headline, as a class of the style sheet.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // sentence writes text with its names in another font. All text that may come from checks, servers or people is written by it, because it hides secrets.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // problemList is what is wrong, with one row for each cause.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/humanize"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // part is a piece of a sentence. Names, addresses and commands are shown in another font, so that they can be told from the words around them.

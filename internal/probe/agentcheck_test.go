@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // says returns a server that sends text to each client.

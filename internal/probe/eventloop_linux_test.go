@@ -25,7 +25,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/probe/uring"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // eachHandshakeStage runs f for the two places where a probe waits for a silent target: the answer, and the TLS

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/mmsg"
+	"github.com/rota-dns/rota/internal/util/mmsg"
 )
 
 // Sizes of batches.

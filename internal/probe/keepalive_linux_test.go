@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // keepaliveServer serves pages over connections that stay open. After limit answers (0: no limit) it closes a

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 const nginxBinary = "/usr/sbin/nginx"

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // ownIdle returns the seconds that each core of this machine was not busy (idle, iowait and steal), from the kernel.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // serve runs a server on a loopback port until the test ends; f handles each connection.

@@ -32,8 +32,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // pemOf returns a certificate and its key in PEM.

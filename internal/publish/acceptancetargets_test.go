@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // acceptanceTargets are the backends that TestAcceptance runs. A new provider adds one line, with the fake of its API.

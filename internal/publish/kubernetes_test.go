@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // fakeCluster is a Kubernetes cluster behind HTTP. Like the API server it gives an object a new version with each change, and refuses a request

@@ -18,8 +18,8 @@ import (
 	"github.com/libdns/libdns"
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 var libDNSKind = rota.PublisherKind{

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
-	"github.com/rota-dns/rota/internal/resolve"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // useProxy configures a transport for an API. It resolves names as the rest of rota does. https requests use the

@@ -3,8 +3,8 @@ package publish
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // Real servers say whether a key may change a record, and nothing in the zone changes.

@@ -3,8 +3,8 @@ package rota_test
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/randomstate"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
 func TestMain(m *testing.M) {

@@ -19,8 +19,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rota-dns/rota/internal/randomstate"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
 var recordTo = flag.String("record", "", "write random events and the states of this version to a file, such as testdata/released/COMMIT.jsonl.gz")

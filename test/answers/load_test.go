@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/mmsg"
+	"github.com/rota-dns/rota/internal/util/mmsg"
 )
 
 // job is what the load generator, a process of its own, does.

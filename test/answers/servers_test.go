@@ -17,9 +17,9 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/nameserver"
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // role in the environment makes a process of this test binary the load generator or rota's name server.

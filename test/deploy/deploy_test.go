@@ -21,8 +21,8 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 const (

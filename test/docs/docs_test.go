@@ -31,7 +31,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 const root = "../.."
@@ -311,7 +311,7 @@ func TestReadmeListsEveryPage(t *testing.T) {
 // Pages that messages, comments and shipped files name exist.
 func TestPagesNamedInSource(t *testing.T) {
 	named := regexp.MustCompile(`\b(?:docs|contributing)/[a-z/-]+\.md\b`)
-	for _, file := range files(t, "cmd/rota/*.go", "internal/*/*.go", "internal/*/*.md", "config/*.*", "deploy/*/*.yaml", "deploy/helm/rota/*.yaml", "docs/examples/*") {
+	for _, file := range files(t, "cmd/rota/*.go", "internal/*/*.go", "internal/*/*/*.go", "internal/*/*.md", "internal/*/*/*.md", "config/*.*", "deploy/*/*.yaml", "deploy/helm/rota/*.yaml", "docs/examples/*") {
 		for _, page := range named.FindAllString(read(t, file), -1) {
 			if _, err := os.Stat(filepath.Join(root, page)); err != nil {
 				t.Errorf("%s names %s, which does not exist", file, page)
@@ -360,14 +360,8 @@ func allTests(t *testing.T) map[string]bool {
 	for room, dir := range map[string]string{"": "internal", "cmd": "cmd/rota", "docs": "test/docs", "e2e": "test/e2e", "probing": "test/probing", "answers": "test/answers"} {
 		collect(t, found, room, dir)
 	}
-	rooms, err := os.ReadDir(filepath.Join(root, "internal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range rooms {
-		if r.IsDir() {
-			collect(t, found, r.Name(), "internal/"+r.Name())
-		}
+	for _, dir := range files(t, "internal/*", "internal/*/*") {
+		collect(t, found, filepath.Base(dir), dir)
 	}
 	return found
 }

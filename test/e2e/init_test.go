@@ -10,7 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // Somebody has a name with two addresses in a BIND that accepts signed updates. `rota init` writes a configuration with which `rota run` removes the address

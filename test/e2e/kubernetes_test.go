@@ -14,7 +14,7 @@ import (
 	"github.com/miekg/dns"
 	policyv1 "k8s.io/api/policy/v1"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // These tests install the chart and the manifests as they are shipped, by the commands of docs/guides/kubernetes.md. A cluster takes long to start, so each

@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // BenchmarkLargeKubernetes lets one of 200 nodes die. Each of 5,000 Services has a name and three pods. The API server is real; the nodes are

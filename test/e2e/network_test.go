@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // namespace is a network namespace without a name. Only its descriptor and the processes in it keep it, so nothing is left when the process of

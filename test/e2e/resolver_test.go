@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // TestResolversFollow: clients of common resolvers lose a dead endpoint and get it again. No resolver keeps an answer for longer than its TTL.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // Secrets of the configuration below: one that only its place or a name gives away, one that looks like a token, and one that stands in files.

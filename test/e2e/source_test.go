@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // The results are those of the program as it is now.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/peers"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 var allFailures = flag.Bool("all-failures", false, "TestTwoClusters also tries the failures that take minutes, or need a machine that is not busy")

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/humanize"
-	"github.com/rota-dns/rota/internal/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // withSummaries runs a test with a log that summarizes repeated lines. written returns the lines since its last call, without their times.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rota-dns/rota/internal/resolve"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // Dialect says how the labels of a metric are written.

@@ -25,8 +25,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/peers"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 var (
@@ -76,7 +76,7 @@ func TestSimulations(t *testing.T) {
 				t.Error(v)
 			}
 			if t.Failed() {
-				t.Logf("run this simulation again: go test ./internal/sim -run TestSimulations -seed %d -seeds 1 -v", seed)
+				t.Logf("run this simulation again: go test ./internal/testutil/sim -run TestSimulations -seed %d -seeds 1 -v", seed)
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/rota-dns/rota/internal/humanize"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // One cause can lead to hundreds of log lines: a failed host changes the answers of all its services, and a wrong line in a template affects all services

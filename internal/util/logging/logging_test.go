@@ -19,8 +19,9 @@ import (
 
 	"github.com/coreos/go-systemd/v22/journal"
 	"github.com/google/go-cmp/cmp"
-	"github.com/rota-dns/rota/internal/rota"
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // token is a secret that redacts itself, as those of the configuration do.
