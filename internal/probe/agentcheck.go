@@ -41,7 +41,7 @@ func probeAgentCheck(ctx context.Context, r *run) finding {
 		bad = &f
 	}
 	if bad != nil {
-		return r.applyOnError(*bad)
+		return r.plan.applyOnError(*bad)
 	}
 	if r.state != nil {
 		r.state.sample = state
@@ -79,7 +79,7 @@ func (r *run) agentLine(ctx context.Context) (string, *finding) {
 			end = seen + i
 		}
 	}
-	r.trace.Received, r.trace.ReceivedSize = escape(r.redact(buf), maxHead), len(buf)
+	r.trace.Received, r.trace.ReceivedSize = escape(r.secrets.redact(buf), maxHead), len(buf)
 	done(fmt.Sprintf("%d bytes", len(buf)))
 	switch {
 	case end >= 0 && buf[end] == 0:

@@ -11,10 +11,24 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// checkPlan is a check with its patterns compiled and its defaults filled in. Targets with equal checks share one.
+// checkPlan is a check that is ready to run. Targets with equal checks share one.
 type checkPlan struct {
-	key          string // rota.Check.Key
-	place        uint32 // in the scheduler's targetList.plans
+	planKey
+	configured *rota.Check
+	place      uint32 // in the scheduler's targetList.plans
+	invalid    error  // why the check can never run; nil: it can
+
+	allGroupsSince *atomic.Pointer[time.Time] // since when a target is known to refuse fastGroups; nil in it: none did
+}
+
+// planKey identifies a plan. Services usually have the same check, but each sends its own name. So the names are not part of what is compiled.
+type planKey struct {
+	*compiledCheck
+	host, serverName string // rota.Check.Host and ServerName
+}
+
+// compiledCheck is a check without Host and ServerName, with its patterns compiled and its defaults filled in.
+type compiledCheck struct {
 	check        rota.Check
 	status       []rota.StatusRange
 	body         *regexp.Regexp
@@ -24,25 +38,39 @@ type checkPlan struct {
 	expectHeader []*regexp.Regexp // one for each of check.ExpectHeader; nil: the field must only be present
 	maxBody      int
 	prepared     any   // by kind.prepare
-	invalid      error // why the check can never run; nil: it can
-	sameRequest  bool  // its HTTP request differs between addresses only in the Host field
+	err          error // why it could not be compiled
+	sameRequest  bool  // its HTTP request differs between targets only in the Host field
 	requests     requestTemplates
 	statusText   lastText
 	sizeText     lastText
 	headText     lastText
-	once         bool            // for Prober.Once: the trace may show more
-	sendsSecrets bool            // it sends secrets that are read from files or the environment (rota.SecretSource)
-	secrets      []secretPattern // texts in the check itself that must not be shown
+	once         bool           // for Prober.Once: the trace may show more
+	sendsSecrets bool           // it sends secrets that are read from files or the environment (rota.SecretSource)
+	secrets      secretPatterns // texts in the check itself that must not be shown
 
-	withSecrets atomic.Pointer[planWithSecrets] // with the secrets that were read last
-
-	tlsFiles       atomic.Pointer[tlsFiles]  // as read last
-	allGroupsSince atomic.Pointer[time.Time] // since when a target is known to refuse fastGroups; nil: none did
+	withSecrets atomic.Pointer[checkWithSecrets] // with the secrets that were read last
+	tlsFiles    atomic.Pointer[tlsFiles]         // as read last
 }
 
 // newCheckPlan compiles c. If the configuration let an invalid check pass, plan.invalid says why, and every probe of it
 // is unknown with that reason.
-func newCheckPlan(c rota.Check) *checkPlan {
+func newCheckPlan(c rota.Check) *checkPlan { return compileCheck(withoutNames(c)).planFor(&c) }
+
+func withoutNames(c rota.Check) rota.Check {
+	c.Host, c.ServerName = "", ""
+	return c
+}
+
+// planFor returns a plan with the names of c.
+func (p *compiledCheck) planFor(c *rota.Check) *checkPlan {
+	plan := &checkPlan{planKey: planKey{p, c.Host, c.ServerName}, configured: c, invalid: p.err, allGroupsSince: new(atomic.Pointer[time.Time])}
+	if strings.ContainsFunc(c.Host, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/@\?#`, r) }) {
+		plan.invalid = errors.Join(p.err, fmt.Errorf("host %q is not valid", c.Host))
+	}
+	return plan
+}
+
+func compileCheck(c rota.Check) *compiledCheck {
 	d := rota.DefaultTiming()
 	if c.Interval <= 0 {
 		c.Interval = d.Interval
@@ -61,7 +89,7 @@ func newCheckPlan(c rota.Check) *checkPlan {
 		*n = min(max(*n, 1), maxCount)
 	}
 	c.Count = min(max(c.Count, 1), rota.MaxCount)
-	plan := &checkPlan{check: c, status: c.Status, maxBody: c.MaxBody}
+	plan := &compiledCheck{check: c, status: c.Status, maxBody: c.MaxBody}
 	if len(plan.status) == 0 {
 		plan.status = []rota.StatusRange{{From: 200, To: 399}}
 	}
@@ -117,16 +145,13 @@ func newCheckPlan(c rota.Check) *checkPlan {
 	if c.Reuse && c.Kind != rota.KindHTTP && c.Kind != rota.KindHTTPS {
 		errs = append(errs, errors.New("reuse is for http and https"))
 	}
-	if strings.ContainsFunc(c.Host, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/@\?#`, r) }) {
-		errs = append(errs, fmt.Errorf("host %q is not valid", c.Host))
-	}
 	for _, b := range []byte(c.Path) {
 		if b <= ' ' || b == 0x7f {
 			errs = append(errs, fmt.Errorf("path %q has a space or control character; escape it as %%20", c.Path))
 			break
 		}
 	}
-	plan.invalid = errors.Join(errs...)
+	plan.err = errors.Join(errs...)
 	plan.sendsSecrets = c.SendsFrom()
 	for _, s := range c.Secrets() {
 		if len(s) >= minSecret {
@@ -137,7 +162,7 @@ func newCheckPlan(c rota.Check) *checkPlan {
 }
 
 // targetSpeaksFirst reports whether the probe waits for data before it sends any.
-func (p *checkPlan) targetSpeaksFirst() bool {
+func (p *compiledCheck) targetSpeaksFirst() bool {
 	switch p.check.Kind {
 	case rota.KindTCP:
 		return p.greeting != nil || p.expect != nil && p.check.Send == ""
@@ -148,7 +173,7 @@ func (p *checkPlan) targetSpeaksFirst() bool {
 }
 
 // keepsState reports whether a probe leaves something for the next one.
-func (p *checkPlan) keepsState() bool {
+func (p *compiledCheck) keepsState() bool {
 	return p.check.Reuse || p.check.Watch || kindsByName[p.check.Kind].usesPrevious
 }
 

@@ -167,9 +167,9 @@ func (r *run) classifyTLS(phase string, err error) (finding, bool) {
 		case code == alertProtocolVersion:
 			return down(rota.ClassTLS, "%s: the target offers neither TLS 1.2 nor 1.3", phase), true
 		case code == alertNoProtocol:
-			return down(rota.ClassTLS, "%s: the target does not offer %s", phase, r.alpnProtocol()), true
+			return down(rota.ClassTLS, "%s: the target does not offer %s", phase, r.plan.alpnProtocol()), true
 		case code == alertUnrecognizedName:
-			return down(rota.ClassTLS, "%s: the target does not know the server name %s", phase, r.serverName()), true
+			return down(rota.ClassTLS, "%s: the target does not know the server name %s", phase, r.plan.certificateName(r.addr)), true
 		}
 		return down(rota.ClassTLS, "%s: alert %d (%s)", phase, code, text), true
 	}

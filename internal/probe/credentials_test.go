@@ -170,7 +170,7 @@ func TestRedirectKeepsData(t *testing.T) {
 	r := &run{plan: newCheckPlan(rota.Check{Kind: rota.KindHTTP, Port: 80, Method: "POST", Data: "x", Follow: true}), addr: netip.MustParseAddr("192.0.2.1")}
 	for status, want := range map[int]httpRequest{301: {method: "GET"}, 302: {method: "GET"}, 303: {method: "GET"}, 307: {method: "POST", data: "x"}, 308: {method: "POST", data: "x"}} {
 		want.host, want.path = "192.0.2.1", "/a"
-		_, next := r.redirect(httpRequest{method: "POST", host: "192.0.2.1", path: "/", data: "x"}, httpResponse{status: status, header: map[string][]string{"Location": {"/a"}}})
+		_, next := r.plan.redirect(r.addr, httpRequest{method: "POST", host: "192.0.2.1", path: "/", data: "x"}, httpResponse{status: status, header: map[string][]string{"Location": {"/a"}}})
 		if next == nil || *next != want {
 			t.Errorf("%d: %+v, want %+v", status, next, want)
 		}
@@ -281,14 +281,14 @@ func TestPartialCredentialsAreRedacted(t *testing.T) {
 	for name, write := range writers {
 		whole := write(text)
 		for n := range len(whole) {
-			got := string(r.redact([]byte("x: " + whole[:n])))
+			got := string(r.secrets.redact([]byte("x: " + whole[:n])))
 			if enough := len(write(text[:minPartial])); n >= enough && got != "x: ***" {
 				t.Errorf("%s: %q is shown of %q", name, got, whole[:n])
 			}
 		}
 	}
 	for _, harmless := range []string{"", "x", "x 012", "%", `\`, `\u00`, "100 % of 0", "%3"} {
-		if got := string(r.redact([]byte(harmless))); got != harmless {
+		if got := string(r.secrets.redact([]byte(harmless))); got != harmless {
 			t.Errorf("%q of %q", got, harmless)
 		}
 	}

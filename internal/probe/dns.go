@@ -41,7 +41,7 @@ var dnsKind = kind{
 }
 
 // prepareDNS compiles the query of a check.
-func prepareDNS(plan *checkPlan) error {
+func prepareDNS(plan *compiledCheck) error {
 	c := &plan.check
 	name := dns.Fqdn(c.Query)
 	if _, ok := dns.IsDomainName(name); !ok || c.Query == "" {

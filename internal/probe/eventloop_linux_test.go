@@ -198,7 +198,7 @@ func TestCanRunInLoop(t *testing.T) {
 		{netip.MustParseAddr("fe80::1%lo"), rota.Check{Kind: rota.KindHTTP}, false},
 		{here, rota.Check{Kind: rota.KindExec}, false},
 	} {
-		if got := (job{addr: c.at, plan: &checkPlan{check: c.check}}).canRunInLoop(); got != c.want {
+		if got := (job{addr: c.at, plan: &checkPlan{planKey: planKey{compiledCheck: &compiledCheck{check: c.check}}}}).canRunInLoop(); got != c.want {
 			t.Errorf("%v %+v: %v", c.at, c.check, got)
 		}
 	}

@@ -25,7 +25,7 @@ var execKind = kind{
 	probe:     probeExec, prepare: prepareExec,
 }
 
-func prepareExec(plan *checkPlan) error {
+func prepareExec(plan *compiledCheck) error {
 	words, size := plan.check.Command, 0
 	for _, w := range words {
 		size += len(w)
@@ -109,7 +109,7 @@ func probeExec(_ context.Context, r *run) finding {
 	case late:
 		return down(rota.ClassTimeout, "command: not done within %v%s", c.Timeout, firstLine(result))
 	case err != nil:
-		return r.applyOnError(down(rota.ClassExit, "command: %v", err))
+		return r.plan.applyOnError(down(rota.ClassExit, "command: %v", err))
 	}
 	text := fmt.Sprintf("exit %d%s", result.Code, firstLine(result))
 	switch result.Code {
@@ -118,9 +118,9 @@ func probeExec(_ context.Context, r *run) finding {
 	case execCritical:
 		return down(rota.ClassExit, "%s", text)
 	case execUnknown:
-		return r.applyOnError(down(rota.ClassExit, "%s", text))
+		return r.plan.applyOnError(down(rota.ClassExit, "%s", text))
 	}
-	return r.applyOnError(down(rota.ClassExit, "%s; want 0, 1, 2 or 3", text))
+	return r.plan.applyOnError(down(rota.ClassExit, "%s; want 0, 1, 2 or 3", text))
 }
 
 // outOfProcesses reports whether a command did not start because this machine or a limit allows no more processes.

@@ -45,8 +45,8 @@ func missingLocally(format string, args ...any) finding {
 
 // applyOnError is for checks that ask an agent or a command about the target. f is a failure of the agent or the
 // command itself. The result is then unknown, unless on_error of the check is down.
-func (r *run) applyOnError(f finding) finding {
-	if f.status == rota.Down && r.plan.check.OnError != rota.Down {
+func (p *compiledCheck) applyOnError(f finding) finding {
+	if f.status == rota.Down && p.check.OnError != rota.Down {
 		return unknown(rota.ClassExporter, "%s", f.reason)
 	}
 	return f

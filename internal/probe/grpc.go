@@ -28,7 +28,7 @@ var grpcKind = kind{
 	probe:     probeGRPC, prepare: prepareGRPC,
 }
 
-func prepareGRPC(plan *checkPlan) error {
+func prepareGRPC(plan *compiledCheck) error {
 	c := &plan.check
 	switch err := validateAuth(c); {
 	case err != nil:
@@ -55,7 +55,7 @@ func probeGRPC(ctx context.Context, r *run) finding {
 	}
 	defer func() { release(); _ = tcp.Close() }()
 	fields := []rota.Header{
-		{Name: "Host", Value: cmp.Or(c.Host, c.ServerName, addressHost(r.addr, c.Port, c.TLS))},
+		{Name: "Host", Value: cmp.Or(r.plan.host, r.plan.serverName, addressHost(r.addr, c.Port, c.TLS))},
 		{Name: "Content-Type", Value: "application/grpc"},
 		{Name: "User-Agent", Value: r.p.userAgent},
 		{Name: "TE", Value: "trailers"},
@@ -67,18 +67,18 @@ func probeGRPC(ctx context.Context, r *run) finding {
 	s := r.requestStream(conn, httpRequest{tls: c.TLS, method: http.MethodPost, path: healthMethod, data: healthRequest(c.Service)}, fields, maxCall)
 	a := grpcResponseOf(s)
 	for name, value := range a.fields {
-		a.fields[name] = string(r.redact([]byte(value)))
+		a.fields[name] = string(r.secrets.redact([]byte(value)))
 	}
 	shown := a
-	shown.message = r.redact(a.message)
+	shown.message = r.secrets.redact(a.message)
 	r.trace.Received, r.trace.ReceivedSize = escape([]byte(shown.String()), maxHead), len(a.message)
 	switch {
 	case s.err != nil:
-		return r.withoutSecrets(r.classifyResponse(ctx, s.httpResponse), s.httpResponse)
+		return r.secrets.withoutSecrets(r.classifyResponse(ctx, s.httpResponse), s.httpResponse)
 	case len(a.message) == maxCall:
 		return down(rota.ClassProtocol, "body: no end within %d bytes", maxCall)
 	}
-	return r.judgeCall(a)
+	return r.plan.judgeCall(a)
 }
 
 const healthMethod = "/grpc.health.v1.Health/Check"
@@ -147,9 +147,9 @@ const (
 var healthStates = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"}
 
 // judgeCall turns a reply into a finding. Only SERVING is up.
-func (r *run) judgeCall(a grpcResponse) finding {
+func (p *compiledCheck) judgeCall(a grpcResponse) finding {
 	what := "the server"
-	if service := r.plan.check.Service; service != "" {
+	if service := p.check.Service; service != "" {
 		what = "service " + strconv.Quote(service)
 	}
 	status, said := a.fields["grpc-status"]

@@ -371,7 +371,7 @@ func FuzzGRPCAnswer(f *testing.F) {
 		if s.err != nil {
 			return
 		}
-		if v := r.judgeCall(a); v.status == rota.Unknown || len(v.reason) > rota.MaxReason {
+		if v := r.plan.judgeCall(a); v.status == rota.Unknown || len(v.reason) > rota.MaxReason {
 			t.Errorf("%+v", v)
 		}
 	})

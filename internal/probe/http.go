@@ -26,7 +26,7 @@ var (
 )
 
 // prepareHTTP checks the settings of an HTTP check and compiles its rules for JSON.
-func prepareHTTP(plan *checkPlan) error {
+func prepareHTTP(plan *compiledCheck) error {
 	c := &plan.check
 	var errs []error
 	if body, ok := methods[c.Method]; c.Method != "" && !ok {
@@ -59,7 +59,7 @@ func prepareHTTP(plan *checkPlan) error {
 		errs = append(errs, errors.New("an answer to HEAD has no body that rules on JSON could hold for"))
 	}
 	plan.prepared = rules
-	plan.sameRequest = c.Auth.Secret == "" && len(c.Path)+len(c.Host) < maxHead/2 && isPlainLines([]byte(c.Path)) &&
+	plan.sameRequest = c.Auth.Secret == "" && len(c.Path) < maxHead/2 && isPlainLines([]byte(c.Path)) &&
 		!slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Host") })
 	return errors.Join(errs...)
 }
@@ -90,7 +90,7 @@ func probeHTTP(ctx context.Context, r *run) finding {
 	}
 	r.buffer = responseBuffers.Get().(*responseBuffer)
 	defer func() { responseBuffers.Put(r.buffer) }()
-	p := httpRequest{tls: c.Kind == rota.KindHTTPS, method: c.Method, host: c.Host, path: c.Path, data: c.Data, auth: auth, cacheable: r.plan.sameRequest}
+	p := httpRequest{tls: c.Kind == rota.KindHTTPS, method: c.Method, host: r.plan.host, path: c.Path, data: c.Data, auth: auth, cacheable: r.plan.sameRequest && len(r.plan.host) < maxHead/4}
 	if p.method == "" {
 		p.method = http.MethodGet
 	}
@@ -105,7 +105,7 @@ func probeHTTP(ctx context.Context, r *run) finding {
 		if hops == maxRedirects {
 			return down(rota.ClassRedirect, "more than %d redirects", maxRedirects)
 		}
-		r.begin("redirect")(r.redactedPath(next.path))
+		r.begin("redirect")(r.secrets.redactedPath(next.path))
 		p = *next
 	}
 }
@@ -183,13 +183,13 @@ func (r *run) handleResponse(ctx context.Context, p httpRequest, a httpResponse)
 		f, next = r.judgeResponse(ctx, p, a)
 	}
 	if r.plan.once && f.status == rota.Down && (f.class == rota.ClassStatus || f.class == rota.ClassBody) {
-		r.trace.Received += "\n\n" + escape(r.redact(a.body[:min(len(a.body), maxShownBody+1)]), maxShownBody)
+		r.trace.Received += "\n\n" + escape(r.secrets.redact(a.body[:min(len(a.body), maxShownBody+1)]), maxShownBody)
 	}
-	return r.withoutSecrets(f, a), next
+	return r.secrets.withoutSecrets(f, a), next
 }
 
 // searchesBody reports whether the check has a condition for the body.
-func (p *checkPlan) searchesBody() bool {
+func (p *compiledCheck) searchesBody() bool {
 	return p.body != nil || p.bodyNot != nil || len(p.check.JSON) > 0
 }
 
@@ -200,7 +200,7 @@ func hasGzip(a *httpResponse) bool {
 }
 
 // judgedBytes returns how many bytes of a response are searched.
-func (p *checkPlan) judgedBytes(a httpResponse) int {
+func (p *compiledCheck) judgedBytes(a httpResponse) int {
 	n := len(a.body)
 	for _, h := range p.check.ExpectHeader {
 		for _, v := range a.header.Values(h.Name) {
@@ -251,14 +251,14 @@ func (r *run) judgeResponse(ctx context.Context, p httpRequest, a httpResponse) 
 		if repeatsSecret(a, r.credential) {
 			return down(rota.ClassRedirect, "redirect with the check's credential"), nil
 		}
-		return r.redirect(p, a)
+		return r.plan.redirect(r.addr, p, a)
 	}
 	return r.plan.matchExpectations(a), nil
 }
 
 // announcesDrain checks for the header field with which an endpoint announces that it will stop. It counts with any
 // status.
-func (p *checkPlan) announcesDrain(a httpResponse) (finding, bool) {
+func (p *compiledCheck) announcesDrain(a httpResponse) (finding, bool) {
 	name := cmp.Or(p.check.DrainHeader, rota.DefaultDrainHeader)
 	if name == "-" {
 		return finding{}, false
@@ -274,7 +274,7 @@ func (p *checkPlan) announcesDrain(a httpResponse) (finding, bool) {
 }
 
 // matchExpectations compares a complete response with the check: status, header fields, then body.
-func (p *checkPlan) matchExpectations(a httpResponse) finding {
+func (p *compiledCheck) matchExpectations(a httpResponse) finding {
 	ok := false
 	for _, s := range p.status {
 		ok = ok || (s.From <= a.status && a.status <= s.To)

@@ -36,7 +36,7 @@ var (
 // frames.
 func (r *run) exchangeHTTP2(c net.Conn, p httpRequest) httpResponse {
 	fields := r.headerFields(p)
-	r.trace.Sent = shownHead(r.redact(formatHead(p.method+" "+p.path+" HTTP/2", fields)))
+	r.trace.Sent = shownHead(r.secrets.redact(formatHead(p.method+" "+p.path+" HTTP/2", fields)))
 	return r.requestStream(c, p, fields, r.plan.maxBody).httpResponse
 }
 
@@ -44,7 +44,7 @@ func (r *run) exchangeHTTP2(c net.Conn, p httpRequest) httpResponse {
 func (r *run) requestStream(c net.Conn, p httpRequest, fields []rota.Header, maxBody int) *http2Stream {
 	done := r.begin("request")
 	_, err := c.Write(encodeHTTP2Request(p, fields, maxBody))
-	done(r.requestLine(p))
+	done(r.secrets.requestLine(p))
 	if err != nil && timedOut(err) {
 		return &http2Stream{httpResponse: httpResponse{err: err, unsent: true}}
 	}

@@ -43,6 +43,37 @@ func requests(text string) (func(net.Conn), <-chan string) {
 	}, seen
 }
 
+// Checks that differ only in their Host are compiled once, and each still sends and shows its own.
+func TestChecksWithOtherNamesAreCompiledOnce(t *testing.T) {
+	handler, seen := requests("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+	at := serve(t, handler)
+	for _, header := range [][]rota.Header{nil, {{Name: "X-Key", From: "env:KEY"}}} {
+		p := New(Options{Secret: places(map[rota.SecretSource]string{"env:KEY": "0123456789"})})
+		s := newScheduler(p, nil)
+		for _, host := range []string{"a.example.org", "", "not valid", "longer.example.org"} {
+			plan := s.planFor(&rota.Check{Kind: rota.KindHTTP, Port: at.Port(), Host: host, Header: header, Timing: rota.Timing{Timeout: patient}})
+			trace := p.observe(t.Context(), "x", at.Addr(), plan, nil, nil).expanded()
+			if up := trace.Observation.Status == rota.Up; up != (host != "not valid") {
+				t.Fatalf("%q: %s", host, verdict(trace))
+			} else if !up {
+				continue
+			}
+			if host == "" {
+				host = at.String()
+			}
+			if sent := <-seen; !strings.Contains(sent, "\nHost: "+host+"\r\n") || !strings.Contains(trace.Sent, "\nHost: "+host+"\n") {
+				t.Errorf("%s: sent %q, shown %q", host, sent, trace.Sent)
+			}
+		}
+		if len(s.compiled) != 1 {
+			t.Errorf("%d checks were compiled, want 1", len(s.compiled))
+		}
+		if s.dropUnusedPlans(); len(s.compiled)+len(s.plans) != 0 {
+			t.Errorf("without targets there are %d checks and %d plans", len(s.compiled), len(s.plans))
+		}
+	}
+}
+
 // Without a limit for the body the probe ends after the head, whatever follows, and closes the connection.
 func TestHTTPWithoutBody(t *testing.T) { bothWays(t, testHTTPWithoutBody) }
 
@@ -597,7 +628,7 @@ func FuzzAnswer(f *testing.F) {
 		if v := r.plan.matchExpectations(a); v.status == rota.Unknown || len(v.reason) > rota.MaxReason {
 			t.Errorf("judged %+v", v)
 		}
-		if _, next := r.redirect(httpRequest{method: "GET", host: "192.0.2.1", path: "/"}, a); next != nil {
+		if _, next := r.plan.redirect(r.addr, httpRequest{method: "GET", host: "192.0.2.1", path: "/"}, a); next != nil {
 			if strings.ContainsAny(next.path+next.host, "\r\n") {
 				t.Errorf("a redirect smuggles a line: %+v", next)
 			}

@@ -22,8 +22,8 @@ func isRedirect(status int) bool {
 // redirect returns the next request if a redirect stays on the same endpoint, else a finding. It must keep the
 // endpoint's port and the host that was asked, or use the endpoint's address, and may not go from https to http. The
 // connection goes to the endpoint's address in any case.
-func (r *run) redirect(from httpRequest, a httpResponse) (finding, *httpRequest) {
-	from.host = r.hostHeader(from)
+func (p *compiledCheck) redirect(endpoint netip.Addr, from httpRequest, a httpResponse) (finding, *httpRequest) {
+	from.host = from.hostHeader(endpoint, p.check.Port)
 	scheme := "http"
 	if from.tls {
 		scheme = "https"
@@ -61,7 +61,7 @@ func (r *run) redirect(from httpRequest, a httpResponse) (finding, *httpRequest)
 		}
 		port = uint16(n)
 	}
-	if port != r.plan.check.Port {
+	if port != p.check.Port {
 		return off("port")
 	}
 	asked := from.host
@@ -71,7 +71,7 @@ func (r *run) redirect(from httpRequest, a httpResponse) (finding, *httpRequest)
 	host := to.Hostname()
 	same := strings.EqualFold(host, trimBrackets(asked))
 	if !same {
-		if addr, err := netip.ParseAddr(host); err != nil || addr.Unmap().WithZone("") != r.addr.WithZone("") {
+		if addr, err := netip.ParseAddr(host); err != nil || addr.Unmap().WithZone("") != endpoint.WithZone("") {
 			return off("host")
 		}
 	}

@@ -22,14 +22,14 @@ type httpRequest struct {
 	data        string // the body
 	auth        string // value of Authorization; empty: none
 	crossOrigin bool   // after a redirect to another scheme or name: secrets are not sent
-	cacheable   bool   // differs between endpoints only in the address
+	cacheable   bool   // differs between targets only in Host
 }
 
-func (r *run) hostHeader(p httpRequest) string {
+func (p httpRequest) hostHeader(addr netip.Addr, port uint16) string {
 	if p.host != "" {
 		return p.host
 	}
-	return addressHost(r.addr, r.plan.check.Port, p.tls)
+	return addressHost(addr, port, p.tls)
 }
 
 // addressHost returns the Host header for an endpoint that has no name.
@@ -68,7 +68,7 @@ func hasBody(method string) bool { return methods[method] }
 // headerFields returns the fields of a request, Host first. Accept-Encoding asks for an uncompressed response.
 func (r *run) headerFields(p httpRequest) []rota.Header {
 	fields := make([]rota.Header, 1, len(r.plan.check.Header)+6)
-	fields[0] = rota.Header{Name: "Host", Value: r.hostHeader(p)}
+	fields[0] = rota.Header{Name: "Host", Value: p.hostHeader(r.addr, r.plan.check.Port)}
 	for _, d := range []rota.Header{
 		{Name: "User-Agent", Value: r.p.userAgent},
 		{Name: "Accept", Value: "*/*"},
@@ -118,11 +118,10 @@ func (r *run) encodeRequest(p httpRequest) []byte {
 	return b
 }
 
-// requestTemplate is a request without its Host value, for all addresses of a check, and its form for traces.
+// requestTemplate is a request without its Host value, for all targets of a check, and its form for traces.
 type requestTemplate struct {
 	before, after           []byte
 	shownBefore, shownAfter string
-	shown                   string // the whole request, if all addresses have the same Host; else empty
 	note                    string // of the step "request"
 }
 
@@ -133,8 +132,8 @@ type requestTemplates [2]atomic.Pointer[requestTemplate]
 func (r *run) buildRequest(p httpRequest) (request []byte, note string) {
 	if !p.cacheable {
 		request = r.encodeRequest(p)
-		r.trace.Sent, r.trace.template = shownHead(r.redact(request)), nil
-		return request, r.requestLine(p)
+		r.trace.Sent, r.trace.template = shownHead(r.secrets.redact(request)), nil
+		return request, r.secrets.requestLine(p)
 	}
 	i := 0
 	if r.mayKeepConn() {
@@ -146,10 +145,9 @@ func (r *run) buildRequest(p httpRequest) (request []byte, note string) {
 		r.plan.requests[i].Store(w)
 	}
 	request = append(r.buffer[:0], w.before...)
-	if r.trace.Sent = w.shown; w.shown != "" {
+	if r.trace.template, r.trace.host = w, p.host; p.host != "" {
 		request = append(request, p.host...)
 	} else {
-		r.trace.template = w
 		request = appendHost(request, r.addr, r.plan.check.Port, p.tls)
 	}
 	return append(request, w.after...), w.note
@@ -158,28 +156,29 @@ func (r *run) buildRequest(p httpRequest) (request []byte, note string) {
 // newTemplate splits a request at its Host value. Host is the first field, and nothing before it needs escaping.
 func (r *run) newTemplate(p httpRequest) *requestTemplate {
 	const field = "\r\nHost: "
-	request, host := r.encodeRequest(p), r.hostHeader(p)
+	p.host = "-" // any value
+	request := r.encodeRequest(p)
 	at := bytes.Index(request, []byte(field)) + len(field)
-	behind := at + len(host)
-	shown := shownHead(r.redact(request))
+	behind := at + len(p.host)
+	shown := shownHead(r.secrets.redact(request))
 	shownAt := strings.Index(shown, "\nHost: ") + len("\nHost: ")
-	w := &requestTemplate{
+	return &requestTemplate{
 		before: request[:at], after: request[behind:],
-		shownBefore: shown[:shownAt], shownAfter: shown[shownAt+len(host):],
-		note: escape([]byte(r.requestLine(p)), maxHead),
+		shownBefore: shown[:shownAt], shownAfter: shown[shownAt+len(p.host):],
+		note: escape([]byte(r.secrets.requestLine(p)), maxHead),
 	}
-	if p.host != "" {
-		w.shown = shown
-	}
-	return w
 }
 
 // requestLine returns method and path for a trace, without secrets.
-func (r *run) requestLine(p httpRequest) string { return p.method + " " + r.redactedPath(p.path) }
+func (secrets secretPatterns) requestLine(p httpRequest) string {
+	return p.method + " " + secrets.redactedPath(p.path)
+}
 
 // redactedPath returns a path without secrets. Known secrets are replaced first: HidePath may hide a part of one, and
 // then the rest would not be found.
-func (r *run) redactedPath(path string) string { return rota.HidePath(string(r.redact([]byte(path)))) }
+func (secrets secretPatterns) redactedPath(path string) string {
+	return rota.HidePath(string(secrets.redact([]byte(path))))
+}
 
 // hiddenText replaces sent data in a trace. Any part of it may be a secret.
 func hiddenText(sent string) string { return fmt.Sprintf("%s (%d bytes)", rota.Hidden, len(sent)) }

@@ -128,7 +128,7 @@ func (r *run) keepConn(ctx context.Context, k *keptConn, c, tcp net.Conn) bool {
 			r.p.keptConns.Add(-1)
 			return false
 		}
-		k = &keptConn{p: r.p, conn: c, tcp: tcp, tls: r.trace.TLS, expires: r.keepUntil(), reusable: r.plan.check.Reuse}
+		k = &keptConn{p: r.p, conn: c, tcp: tcp, tls: r.trace.TLS, expires: r.plan.keepUntil(r.trace), reusable: r.plan.check.Reuse}
 		if r.plan.check.Watch {
 			k.onDisconnect = r.state.onDisconnect
 		}
@@ -168,10 +168,10 @@ func hasUnreadTLS(c, tcp net.Conn) bool {
 
 // keepUntil returns how long a new connection may be used: at most maxKeepalive, and not past the day on which its
 // certificate would fail the check.
-func (r *run) keepUntil() time.Time {
-	until := r.trace.Started.Add(maxKeepalive)
-	c := &r.plan.check
-	if f := r.trace.TLS; f != nil && (c.Verify != rota.VerifyNone || c.CertDays > 0) {
+func (p *compiledCheck) keepUntil(t *Trace) time.Time {
+	until := t.Started.Add(maxKeepalive)
+	c := &p.check
+	if f := t.TLS; f != nil && (c.Verify != rota.VerifyNone || c.CertDays > 0) {
 		for i, x := range f.Chain {
 			if i > 0 && c.Verify == rota.VerifyNone {
 				break

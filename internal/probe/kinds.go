@@ -37,7 +37,7 @@ type kind struct {
 	// allows.
 	probe func(context.Context, *run) finding
 	// prepare checks the settings of a check and compiles them into plan.prepared. It may be nil.
-	prepare      func(*checkPlan) error
+	prepare      func(*compiledCheck) error
 	usesPrevious bool // needs the probeState of the previous probe
 	// canRunInLoop: the probe needs no goroutine. It waits only through loopIO, its context or the connection from
 	// run.dial, and it never computes for long.

@@ -38,7 +38,7 @@ var exporterKind = kind{
 	probe:     probeExporter, prepare: prepareExporter, usesPrevious: true, canRunInLoop: true,
 }
 
-func prepareExporter(plan *checkPlan) error {
+func prepareExporter(plan *compiledCheck) error {
 	if len(plan.check.Rules) == 0 || len(plan.check.Rules) > rota.MaxRules {
 		return fmt.Errorf("%d rules; want 1 to %d", len(plan.check.Rules), rota.MaxRules)
 	}
@@ -128,7 +128,7 @@ func probeExporter(ctx context.Context, r *run) finding {
 	}
 	now, bad := r.scrape(ctx, e, auth)
 	if bad != nil {
-		return r.exporterFailure(*bad)
+		return r.plan.exporterFailure(*bad)
 	}
 	j := e.applyRules(last, now)
 	if j.incomplete != "" && j.stale == "" && (j.violated == "" || r.state == nil) { // Prober.Once shows the values of all rules
@@ -137,7 +137,7 @@ func probeExporter(ctx context.Context, r *run) finding {
 			r.waitForSample(ctx, pause)
 			last = &now.sample
 			if now, bad = r.scrape(ctx, e, auth); bad != nil {
-				return r.exporterFailure(*bad)
+				return r.plan.exporterFailure(*bad)
 			}
 			j = e.applyRules(last, now)
 		}
@@ -152,11 +152,11 @@ func probeExporter(ctx context.Context, r *run) finding {
 	r.begin("rules")(j.all)
 	switch {
 	case j.stale != "":
-		return r.exporterFailure(unknown(rota.ClassExporter, "%s", j.stale))
+		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.stale))
 	case j.violated != "":
 		return down(rota.ClassThreshold, "%s", j.violated)
 	case j.unusable != "":
-		return r.exporterFailure(unknown(rota.ClassExporter, "%s", j.unusable))
+		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.unusable))
 	case j.incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.incomplete)
 	case len(e.rules) == 1:
@@ -195,7 +195,7 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 		return nil, bad
 	}
 	defer func() { release(); _ = tcp.Close() }()
-	ask := httpRequest{tls: r.plan.check.TLS, method: http.MethodGet, host: r.plan.check.Host, path: r.plan.check.Path, auth: auth}
+	ask := httpRequest{tls: r.plan.check.TLS, method: http.MethodGet, host: r.plan.host, path: r.plan.check.Path, auth: auth}
 	if ask.path == "" {
 		ask.path = "/metrics"
 	}
@@ -203,34 +203,34 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 		ask.host = addressHost(r.addr, r.plan.check.Port, ask.tls)
 	}
 	request := r.encodeRequest(ask)
-	r.trace.Sent = shownHead(r.redact(request))
+	r.trace.Sent = shownHead(r.secrets.redact(request))
 	now := e.newPage()
 	now.at = time.Now()
 	done := r.begin("request")
 	_, err := c.Write(request)
-	done(r.requestLine(ask))
+	done(r.secrets.requestLine(ask))
 	if err != nil {
 		return fail(r.classify(ctx, "request", err))
 	}
 	first := r.begin("first byte")
 	a, body := readResponseHead(c, ask.method, func() { first("") })
-	r.trace.Received = shownHead(r.redact(a.head))
+	r.trace.Received = shownHead(r.secrets.redact(a.head))
 	showPage := func() { // shows the start of a page that is not an exporter's
 		if r.plan.once && body != nil {
 			b, _ := io.ReadAll(io.LimitReader(body, maxShownBody+1))
-			r.trace.Received += "\n\n" + escape(r.redact(b), maxShownBody)
+			r.trace.Received += "\n\n" + escape(r.secrets.redact(b), maxShownBody)
 		}
 	}
 	switch {
 	case a.err != nil:
-		return fail(r.withoutSecrets(r.classifyResponse(ctx, a), a))
+		return fail(r.secrets.withoutSecrets(r.classifyResponse(ctx, a), a))
 	case a.status != http.StatusOK:
 		showPage()
-		return fail(badStatus(a.status, a.value("Retry-After") != "", "status %d, want 200%s", a.status, r.statusHint(a.status)))
+		return fail(badStatus(a.status, a.value("Retry-After") != "", "status %d, want 200%s", a.status, r.plan.statusHint(a.status)))
 	}
 	if err := validateExporterHead(a.header); err != nil {
 		showPage()
-		return fail(r.withoutSecrets(down(rota.ClassProtocol, "%v", err), a))
+		return fail(r.secrets.withoutSecrets(down(rota.ClassProtocol, "%v", err), a))
 	}
 	done = r.begin("body")
 	size, err := e.selector.read(body, r.plan.maxBody, now)
@@ -240,10 +240,10 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 	switch {
 	case errors.As(err, &wrong):
 		a.body = wrong.line
-		return fail(r.withoutSecrets(down(rota.ClassBody, "page: %v", wrong), a))
+		return fail(r.secrets.withoutSecrets(down(rota.ClassBody, "page: %v", wrong), a))
 	case err != nil:
 		a.err = err
-		return fail(r.withoutSecrets(r.classifyResponse(ctx, a), a))
+		return fail(r.secrets.withoutSecrets(r.classifyResponse(ctx, a), a))
 	}
 	now.keepCounters(e)
 	now.took = time.Since(begun)
@@ -251,8 +251,8 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 }
 
 // statusHint says which setting of the check may be missing or wrong when the exporter answers with this status.
-func (r *run) statusHint(status int) string {
-	c := &r.plan.check
+func (p *compiledCheck) statusHint(status int) string {
+	c := &p.check
 	switch {
 	case status == http.StatusUnauthorized && c.Auth.Secret == "":
 		return ": the exporter requires a password; set auth of the check"
@@ -279,12 +279,12 @@ func validateExporterHead(h http.Header) error {
 
 // exporterFailure is the finding when there are no usable metrics: unknown, or down if on_error of the check says so.
 // Failures of this machine stay unknown.
-func (r *run) exporterFailure(f finding) finding {
+func (p *compiledCheck) exporterFailure(f finding) finding {
 	if f.status == rota.Unknown && f.class != rota.ClassExporter {
 		return f
 	}
 	f.status, f.class, f.reason = rota.Unknown, rota.ClassExporter, rota.CleanReason("exporter: %s", f.reason)
-	if r.plan.check.OnError == rota.Down {
+	if p.check.OnError == rota.Down {
 		f.status = rota.Down
 	}
 	return f

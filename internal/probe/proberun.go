@@ -30,8 +30,8 @@ type run struct {
 	certSent        bool          // a client certificate was sent
 
 	buffer     *responseBuffer // of an HTTP probe
-	credential []secretPattern // password or token of the check, and the encoded Authorization value
-	secrets    []secretPattern // credential and all other texts that must not be shown
+	credential secretPatterns  // password or token of the check, and the encoded Authorization value
+	secrets    secretPatterns  // credential and all other texts that must not be shown
 }
 
 // probeState is what a probe of a target leaves for the next one. Only the probe in flight uses it, and of probes
@@ -124,7 +124,7 @@ func (r *run) runCheck(ctx context.Context) (f finding) {
 	}
 	f = kindsByName[r.plan.check.Kind].probe(ctx, r)
 	if len(r.secrets) > 0 {
-		f.reason = strings.TrimSuffix(string(r.redact([]byte(f.reason+"\n"))), "\n") // the added newline keeps redact from hiding the last letters as the start of a secret
+		f.reason = strings.TrimSuffix(string(r.secrets.redact([]byte(f.reason+"\n"))), "\n") // the added newline keeps redact from hiding the last letters as the start of a secret
 	}
 	return f
 }

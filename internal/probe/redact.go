@@ -159,11 +159,14 @@ func parseHex(b []byte, from, n int) (rune, bool) {
 	return rune(v), err == nil
 }
 
+// secretPatterns are the texts that must not be shown.
+type secretPatterns []secretPattern
+
 // redact replaces all secrets in head by ***, in every encoding. It also replaces the start of a secret at the end of
 // head.
-func (r *run) redact(head []byte) []byte {
+func (secrets secretPatterns) redact(head []byte) []byte {
 	var places [][2]int
-	for _, c := range r.secrets {
+	for _, c := range secrets {
 		for _, s := range encodings {
 			begun := s.find(head, c, func(from, to int) bool {
 				places = append(places, [2]int{from, to})
@@ -220,10 +223,10 @@ func containsSecret(text []byte, secrets []secretPattern) (yes bool) {
 }
 
 // withoutSecrets replaces the reason of a finding if the response contains a secret, since the reason may quote it.
-func (r *run) withoutSecrets(f finding, a httpResponse) finding {
+func (secrets secretPatterns) withoutSecrets(f finding, a httpResponse) finding {
 	switch f.class {
 	case rota.ClassBody, rota.ClassRedirect, rota.ClassProtocol, rota.ClassSaid:
-		if repeatsSecret(a, r.secrets) {
+		if repeatsSecret(a, secrets) {
 			f.reason = rota.CleanReason("%s: the target's answer is not shown, because it contains a secret of the check", f.class)
 		}
 	}

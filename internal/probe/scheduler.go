@@ -48,7 +48,8 @@ type scheduler struct {
 	base              time.Time
 	list              *targetList              // the same as the prober's
 	removedInFlight   map[rota.TargetID]*entry // no longer wanted, but their last probe has not ended
-	plans             map[string]*checkPlan
+	plans             map[planKey]*checkPlan
+	compiled          map[string]*compiledCheck // by rota.Check.Key
 	reasons           reasonInterner
 	queue             queue // of the targets without a probe in flight, by their places in list
 	inFlight          int
@@ -70,7 +71,7 @@ type scheduler struct {
 func newScheduler(p *Prober, ping *pinger) *scheduler {
 	return &scheduler{
 		p: p, ping: ping, base: time.Now(),
-		removedInFlight: map[rota.TargetID]*entry{}, plans: map[string]*checkPlan{}, reasons: reasonInterner{},
+		removedInFlight: map[rota.TargetID]*entry{}, plans: map[planKey]*checkPlan{}, compiled: map[string]*compiledCheck{}, reasons: reasonInterner{},
 		list: &targetList{}, resumedAt: -1, seq: p.report.Load().Seq,
 	}
 }

@@ -111,10 +111,10 @@ func isBearerToken(s string) bool {
 	return s != ""
 }
 
-// planWithSecrets is a plan with its secrets filled in, and the texts that were read for it.
-type planWithSecrets struct {
+// checkWithSecrets is a check with its secrets filled in, and the texts that were read for it.
+type checkWithSecrets struct {
 	texts []string
-	plan  *checkPlan
+	check *compiledCheck
 }
 
 // readSentSecrets reads the secrets that the check sends and sets r.plan to a plan that contains them. A secret that
@@ -166,15 +166,17 @@ func (r *run) readSentSecrets() *finding {
 	}
 	now := r.plan.withSecrets.Load()
 	if now == nil || !slices.Equal(now.texts, texts) {
-		now = &planWithSecrets{texts, newCheckPlan(c)}
-		now.plan.once = r.plan.once
+		now = &checkWithSecrets{texts, compileCheck(c)}
+		now.check.once = r.plan.once
 		for _, text := range texts {
 			if s := strings.TrimSpace(text); s != "" {
-				now.plan.secrets = append(now.plan.secrets, newSecretPattern(s))
+				now.check.secrets = append(now.check.secrets, newSecretPattern(s))
 			}
 		}
 		r.plan.withSecrets.Store(now)
 	}
-	r.plan, r.secrets = now.plan, now.plan.secrets
+	plan := now.check.planFor(r.plan.configured)
+	plan.allGroupsSince = r.plan.allGroupsSince
+	r.plan, r.secrets = plan, plan.secrets
 	return nil
 }

@@ -27,16 +27,18 @@ func (l *lastText) get(before string, n int, behind string) string {
 }
 
 // statusReason returns the reason of a success.
-func (p *checkPlan) statusReason(status int) string { return p.statusText.get("status ", status, "") }
+func (p *compiledCheck) statusReason(status int) string {
+	return p.statusText.get("status ", status, "")
+}
 
 // sizeNote returns the note for a number of bytes.
-func (p *checkPlan) sizeNote(n int) string { return p.sizeText.get("", n, " bytes") }
+func (p *compiledCheck) sizeNote(n int) string { return p.sizeText.get("", n, " bytes") }
 
 // redactedHead returns the head of an answer for a trace. Equal heads share memory; most servers send the same one
 // within a second.
 func (r *run) redactedHead(head []byte) string {
 	if len(r.secrets) > 0 {
-		return shownHead(r.redact(head))
+		return shownHead(r.secrets.redact(head))
 	}
 	last := r.plan.headText.Load()
 	if last == nil || !bytes.Equal(last.head, head) {

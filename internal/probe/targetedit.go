@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -71,9 +72,7 @@ func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
 		s.addTarget(places.ofAdded(n), t, planOf[t.Check])
 	}
 	if len(places.removed) > 0 {
-		for _, unused := range s.list.dropUnusedPlans() {
-			delete(s.plans, unused.key)
-		}
+		s.dropUnusedPlans()
 	}
 	s.p.mu.Unlock()
 	var run []sharer
@@ -127,14 +126,30 @@ func (s *scheduler) removeTarget(i int) {
 
 // planFor returns the plan of a check. Equal checks share one.
 func (s *scheduler) planFor(c *rota.Check) *checkPlan {
-	key := c.Key()
-	plan := s.plans[key]
+	common := withoutNames(*c)
+	key := common.Key()
+	if s.compiled[key] == nil {
+		s.compiled[key] = compileCheck(common)
+	}
+	plan := s.plans[planKey{s.compiled[key], c.Host, c.ServerName}]
 	if plan == nil {
-		plan = newCheckPlan(*c)
-		plan.key, s.plans[key] = key, plan
+		plan = s.compiled[key].planFor(c)
+		s.plans[plan.planKey] = plan
 		s.list.addPlan(plan)
 	}
 	return plan
+}
+
+// dropUnusedPlans forgets the checks that no target has.
+func (s *scheduler) dropUnusedPlans() {
+	for _, unused := range s.list.dropUnusedPlans() {
+		delete(s.plans, unused.planKey)
+	}
+	used := map[*compiledCheck]bool{}
+	for _, p := range s.list.plans {
+		used[p.compiledCheck] = true
+	}
+	maps.DeleteFunc(s.compiled, func(_ string, c *compiledCheck) bool { return !used[c] })
 }
 
 // addTarget puts a new target at its place. If it was removed and its last probe is still in flight, it gets its old entry. The caller holds the prober's mu.

@@ -64,7 +64,7 @@ func (l *targetList) findFrom(first int, id rota.TargetID) (int, bool) {
 func (l *targetList) targets() []rota.Target {
 	out := make([]rota.Target, l.len())
 	for i := range out {
-		out[i] = rota.Target{ID: l.id(i), Address: l.addresses.at(i), Check: &l.plan(i).check, Lazy: l.lazy(i)}
+		out[i] = rota.Target{ID: l.id(i), Address: l.addresses.at(i), Check: l.plan(i).configured, Lazy: l.lazy(i)}
 	}
 	return out
 }

@@ -14,7 +14,7 @@ import (
 
 var tcpKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTCP}, probe: probeTCP, prepare: prepareTCP, canRunInLoop: true}
 
-func prepareTCP(p *checkPlan) error {
+func prepareTCP(p *compiledCheck) error {
 	if c := &p.check; c.Count > 1 && (!c.OnlyConnects() || c.Watch) {
 		return errors.New("count is for connections without greeting, send, expect, proxy_protocol and watch")
 	}
@@ -106,7 +106,7 @@ func oneOf(ctx context.Context, n int, wait time.Duration, try func(context.Cont
 }
 
 // converses reports whether a check of kind tcp or tls reads or sends data.
-func (p *checkPlan) converses() bool {
+func (p *compiledCheck) converses() bool {
 	return p.greeting != nil || p.check.Send != "" || p.expect != nil
 }
 
@@ -141,7 +141,7 @@ func (r *run) readUntil(ctx context.Context, c net.Conn, key string, pattern *re
 	done := r.begin(key)
 	m := matcher{re: pattern, limit: r.plan.maxBody, offload: r.offloadLarge}
 	err := m.read(c)
-	r.trace.Received, r.trace.ReceivedSize = escape(r.redact(m.got), maxHead), len(m.got)
+	r.trace.Received, r.trace.ReceivedSize = escape(r.secrets.redact(m.got), maxHead), len(m.got)
 	done(fmt.Sprintf("%d bytes", len(m.got)))
 	switch {
 	case m.found:

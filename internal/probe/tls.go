@@ -167,11 +167,11 @@ func (r *run) doHandshake(ctx context.Context, raw net.Conn, groups []tls.CurveI
 	if r.plan.check.Verify == rota.VerifyNone {
 		conf.CipherSuites = allCiphers
 	}
-	name := r.serverName()
+	name := r.plan.certificateName(r.addr)
 	if _, err := netip.ParseAddr(name); err != nil {
 		conf.ServerName = name // RFC 6066 §3: an address is not sent
 	}
-	if p := r.alpnProtocol(); p != "" {
+	if p := r.plan.alpnProtocol(); p != "" {
 		conf.NextProtos = []string{p}
 	}
 	conn := &handshakeConn{Conn: raw, buffering: true}
@@ -194,10 +194,10 @@ func (r *run) doHandshake(ctx context.Context, raw net.Conn, groups []tls.CurveI
 	known := r.p.chains.lookup(&state, roots, conf.ServerName, r.certRequested)
 	r.trace.TLS = known.facts
 	done(known.facts.Version + " " + known.facts.Cipher)
-	if f := r.checkChain(state.PeerCertificates, known, name, roots, time.Now()); f != nil {
+	if f := r.plan.checkChain(state.PeerCertificates, known, name, roots, time.Now()); f != nil {
 		return nil, false, f
 	}
-	if p := r.alpnProtocol(); p == "h2" && state.NegotiatedProtocol != p { // RFC 9113 §3.2 requires ALPN for HTTP/2
+	if p := r.plan.alpnProtocol(); p == "h2" && state.NegotiatedProtocol != p { // RFC 9113 §3.2 requires ALPN for HTTP/2
 		f := down(rota.ClassTLS, "tls: the target does not offer %s", p)
 		return nil, false, &f
 	}
@@ -247,8 +247,8 @@ func (c *handshakeConn) flush() error {
 }
 
 // alpnProtocol returns the protocol to offer by ALPN (RFC 7301); empty: none.
-func (r *run) alpnProtocol() string {
-	switch c := &r.plan.check; {
+func (p *compiledCheck) alpnProtocol() string {
+	switch c := &p.check; {
 	case c.Kind == rota.KindGRPC, c.HTTP2:
 		return "h2"
 	case c.Kind == rota.KindHTTPS:
@@ -257,32 +257,31 @@ func (r *run) alpnProtocol() string {
 	return ""
 }
 
-// serverName returns the name that the certificate must have: ServerName, else Host without its port, else the address.
-func (r *run) serverName() string {
-	c := &r.plan.check
-	if c.ServerName != "" {
-		return c.ServerName
+// certificateName returns the name that the certificate must have: ServerName, else Host without its port, else the address.
+func (p *checkPlan) certificateName(addr netip.Addr) string {
+	if p.serverName != "" {
+		return p.serverName
 	}
-	if c.Host == "" {
-		return r.addr.WithZone("").String()
+	if p.host == "" {
+		return addr.WithZone("").String()
 	}
-	if h, _, err := net.SplitHostPort(c.Host); err == nil {
+	if h, _, err := net.SplitHostPort(p.host); err == nil {
 		return h
 	}
-	if a, err := netip.ParseAddr(trimBrackets(c.Host)); err == nil {
+	if a, err := netip.ParseAddr(trimBrackets(p.host)); err == nil {
 		return a.WithZone("").String()
 	}
-	return c.Host
+	return p.host
 }
 
 // checkChain returns what is wrong with the certificates, or nil. Nil roots are the system's.
-func (r *run) checkChain(sent []*x509.Certificate, known *cachedChain, name string, roots *x509.CertPool, now time.Time) *finding {
+func (p *compiledCheck) checkChain(sent []*x509.Certificate, known *cachedChain, name string, roots *x509.CertPool, now time.Time) *finding {
 	if len(sent) == 0 {
 		f := down(rota.ClassTLS, "tls: the target sent no certificate")
 		return &f
 	}
 	ends, whose := sent[0].NotAfter, "certificate"
-	if v := r.plan.check.Verify; v != rota.VerifyNone {
+	if v := p.check.Verify; v != rota.VerifyNone {
 		if v == rota.VerifyCA {
 			name = ""
 		}
@@ -297,7 +296,7 @@ func (r *run) checkChain(sent []*x509.Certificate, known *cachedChain, name stri
 			ends, whose = to, "certificate of its CA"
 		}
 	}
-	if days := r.plan.check.CertDays; days > 0 && ends.Sub(now) < time.Duration(days)*24*time.Hour {
+	if days := p.check.CertDays; days > 0 && ends.Sub(now) < time.Duration(days)*24*time.Hour {
 		left, end := ends.Sub(now), ends.UTC().Format(time.DateOnly)
 		f := down(rota.ClassCertificate, "%s expires %s, in %d days, want at least %d", whose, end, int(left.Hours()/24), days)
 		if left <= 0 {

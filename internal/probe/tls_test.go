@@ -522,7 +522,7 @@ func TestRedirectNeverLeavesTLS(t *testing.T) {
 		"https://192.0.2.1/a": true, "/a": true, "//192.0.2.1/a": true,
 		"http://192.0.2.1:443/a": false, "http://192.0.2.1/a": false,
 	} {
-		f, next := r.redirect(from, httpResponse{status: 302, header: http.Header{"Location": {location}}})
+		f, next := r.plan.redirect(r.addr, from, httpResponse{status: 302, header: http.Header{"Location": {location}}})
 		if (next != nil) != want || (next != nil && !next.tls) || (next == nil && f.class != rota.ClassRedirect) {
 			t.Errorf("%s: %+v, next %+v", location, f, next)
 		}

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -32,20 +33,21 @@ type Trace struct {
 	// Added to the trace by expanded.
 	localEnd netip.AddrPort   // our address, for the step connect, if that has no note
 	template *requestTemplate // of Sent; nil: Sent is complete
+	host     string           // for the template; empty: the address
 }
 
 // expanded returns a copy with all texts. Most traces are never shown, so some texts are only made here. The copy stays
 // valid when t is reused.
 func (t *Trace) expanded() Trace {
 	out := *t
-	out.localEnd, out.template = netip.AddrPort{}, nil
+	out.localEnd, out.template, out.host = netip.AddrPort{}, nil, ""
 	out.Steps = slices.Clone(t.Steps)
 	if t.localEnd.IsValid() {
 		i := slices.IndexFunc(out.Steps, func(s rota.ProbeStep) bool { return s.Name == "connect" })
 		out.Steps[i].Note = t.localEnd.String() + " to " + netip.AddrPortFrom(dialable(t.Address), t.Port).String()
 	}
 	if w := t.template; w != nil {
-		out.Sent = w.shownBefore + string(appendHost(nil, dialable(t.Address), t.Port, t.Kind == rota.KindHTTPS)) + w.shownAfter
+		out.Sent = w.shownBefore + cmp.Or(t.host, addressHost(dialable(t.Address), t.Port, t.Kind == rota.KindHTTPS)) + w.shownAfter
 	}
 	return out
 }
