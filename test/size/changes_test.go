@@ -17,11 +17,11 @@ import (
 type change func(*node) []string
 
 func override(n *node) []string {
-	return []string{"drain", n.name(n.count()) + "/" + address(1, n.changes%n.services), "--reason", "measured"}
+	return []string{"drain", name(n.count()) + "/" + address(ams, n.changes%n.services), "--reason", "measured"}
 }
 
 func registration(n *node) []string {
-	return []string{"register", "--name", "a-" + n.label(n.count()), "--address", fmt.Sprintf("192.0.2.%d", n.changes%250+1)}
+	return []string{"register", "--name", "a-" + label(n.count()), "--address", fmt.Sprintf("192.0.2.%d", n.changes%250+1)}
 }
 
 func editedLine(n *node) []string {
@@ -30,7 +30,7 @@ func editedLine(n *node) []string {
 	return []string{"reload"}
 }
 
-func explanation(n *node) []string { return []string{"explain", n.name(n.count())} }
+func explanation(n *node) []string { return []string{"explain", name(n.count())} }
 
 // count returns the number of another service at each call. It is never the first one, which the queries ask for.
 func (n *node) count() int {
@@ -40,20 +40,24 @@ func (n *node) count() int {
 	return n.changes % n.services
 }
 
+func (n *node) command(args []string) *exec.Cmd {
+	return exec.Command(n.binary, append(args, "--config", n.config())...)
+}
+
 // run runs a command of rota, and returns how long it took and its processor time.
 func (n *node) run(args []string) (wall, processor time.Duration) {
 	n.b.Helper()
-	c, begun := exec.Command(n.binary, append(args, "--config", n.config())...), time.Now()
+	c, begun := n.command(args), time.Now()
 	if out, err := c.CombinedOutput(); err != nil {
 		n.b.Fatalf("rota %s: %v\n%.500s", args, err, out)
 	}
 	return time.Since(begun), c.ProcessState.UserTime() + c.ProcessState.SystemTime()
 }
 
-// cost returns the medians of several changes. The processor time is that of the command, and of the program until it has stored its answers.
+// cost returns the medians of several changes. The processor time is that of the command, and of the node meanwhile.
 func cost(of change) func(*node) string {
 	return func(n *node) string {
-		times, after := 7, 6*time.Second
+		times, after := 5, 500*time.Millisecond
 		if testing.Short() {
 			times, after = 1, 0
 		}
@@ -62,8 +66,8 @@ func cost(of change) func(*node) string {
 			args := of(n)
 			before := n.used()
 			wall, processor := n.run(args)
-			time.Sleep(after)
 			walls, processors = append(walls, wall), append(processors, n.used()-before+processor)
+			time.Sleep(after)
 		}
 		return took(median(walls), median(processors))
 	}
@@ -75,7 +79,7 @@ func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Val
 // machine changes.
 func delay(of change) func(*node) string {
 	return func(n *node) string {
-		rounds, length := 15, time.Second
+		rounds, length := 5, time.Second
 		if testing.Short() {
 			rounds, length = 1, 100*time.Millisecond
 		}
@@ -100,7 +104,7 @@ func (n *node) during(f func()) time.Duration {
 		n.b.Fatal(err)
 	}
 	defer c.Close()
-	query, err := new(dns.Msg).SetQuestion(n.name(0)+".", dns.TypeA).Pack()
+	query, err := new(dns.Msg).SetQuestion(name(0)+".", dns.TypeA).Pack()
 	if err != nil {
 		n.b.Fatal(err)
 	}
@@ -137,13 +141,11 @@ func (n *node) reloadAll() string {
 	n.forgetPeak()
 	before := n.used()
 	wall, processor := n.run([]string{"reload"})
-	n.rest()
 	return fmt.Sprintf("%s, at most %s", took(wall, n.used()-before+processor), n.memory("VmHWM"))
 }
 
 func (n *node) get(path string) string {
 	n.b.Helper()
-	n.rest()
 	before, begun := n.used(), time.Now()
 	r, err := n.client.Get("http://" + n.api + path)
 	if err != nil {

@@ -1,9 +1,7 @@
 package size
 
 import (
-	"bytes"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,78 +20,14 @@ const patience = 5 * time.Minute
 
 // node is a running rota with its data directory.
 type node struct {
-	b        *testing.B
-	binary   string
-	dir      string
-	services int
-	check    string // of all endpoints
-	ttl      int    // of all services but the last, in seconds
-	lastTTL  int
-	changes  int    // made so far
-	api, dns string // addresses
-	client   http.Client
-	process  *exec.Cmd
-	begun    time.Time
-	ended    chan struct{}
-}
-
-func newNode(b *testing.B, services int, check string) *node {
-	b.Helper()
-	n := &node{b: b, binary: os.Getenv("ROTA_E2E_BINARY"), dir: b.TempDir(), services: services, check: check, ttl: 30, lastTTL: 30, api: freeAddress(b), dns: freeAddress(b), client: http.Client{Timeout: patience}}
-	if n.binary == "" {
-		n.binary = filepath.Join(n.dir, "rota")
-		if out, err := exec.Command("../build", n.binary).CombinedOutput(); err != nil {
-			b.Fatalf("%v\n%s", err, out)
-		}
-	}
-	n.writeConfig()
-	return n
-}
-
-func freeAddress(b *testing.B) string {
-	b.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
-func (n *node) label(i int) string { return fmt.Sprintf("s%d", i) }
-func (n *node) name(i int) string  { return n.label(i) + ".lb.example.org" }
-
-// config is the name of the configuration file.
-func (n *node) config() string { return filepath.Join(n.dir, "rota.yaml") }
-
-func (n *node) writeConfig() {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, `node: {name: size, data_dir: %q}
-api: {listen: %q}
-dns: {listen: %q, zones: {lb.example.org: {ns: [ns1.example.org]}}}
-log: {level: error}
-checks:
-  all: %s
-  never: {type: agent}
-discover:
-  - {type: register, host_name: "{id}-{service}", service_name: "{service}.lb.example.org", also: {host_record: "{host}.lb.example.org"}, checks: [never]}
-services:
-`, filepath.Join(n.dir, "data"), n.api, n.dns, n.check)
-	for i := range n.services {
-		of := n.ttl
-		if i == n.services-1 {
-			of = n.lastTTL
-		}
-		fmt.Fprintf(&b, "  %s: {endpoints: [%s, %s], check: all, ttl: %ds}\n", n.name(i), address(1, i), address(101, i), of)
-	}
-	if err := os.WriteFile(n.config(), b.Bytes(), 0o600); err != nil {
-		n.b.Fatal(err)
-	}
-}
-
-// address returns a loopback address of service i.
-func address(first, i int) string {
-	return fmt.Sprintf("127.%d.%d.%d", first+i/62500, i/250%250, 1+i%250)
+	*lab
+	number         int
+	dir            string
+	api, dns, peer string // addresses
+	client         http.Client
+	process        *exec.Cmd
+	begun          time.Time
+	ended          chan struct{}
 }
 
 // start starts rota and waits for its first answer.
@@ -117,21 +51,28 @@ func (n *node) start() string {
 		close(n.ended)
 	}()
 	n.b.Cleanup(n.stop)
-	for !n.answers() {
-		if time.Since(n.begun) > patience {
-			n.b.Fatalf("%s does not answer", n.dns)
-		}
-		n.used()
-		time.Sleep(time.Millisecond)
-	}
+	n.await("an answer", time.Millisecond, func() bool { return n.addresses(0) > 0 })
 	return took(time.Since(n.begun), n.used())
 }
 
-func (n *node) answers() bool {
+// await waits for a condition while the process runs.
+func (n *node) await(what string, every time.Duration, ok func() bool) {
+	n.b.Helper()
+	for begun := time.Now(); !ok(); time.Sleep(every) {
+		if n.used(); time.Since(begun) > patience {
+			n.b.Fatalf("%s: waited %s for %s", n.setup, patience, what)
+		}
+	}
+}
+
+// addresses returns how many addresses the DNS gives for a service.
+func (n *node) addresses(service int) int {
 	client := dns.Client{Timeout: 50 * time.Millisecond}
-	question := new(dns.Msg).SetQuestion(n.name(0)+".", dns.TypeA)
-	r, _, err := client.Exchange(question, n.dns)
-	return err == nil && len(r.Answer) == 2
+	r, _, err := client.Exchange(new(dns.Msg).SetQuestion(name(service)+".", dns.TypeA), n.dns)
+	if err != nil {
+		return 0
+	}
+	return len(r.Answer)
 }
 
 func (n *node) stop() {
@@ -166,21 +107,23 @@ func (n *node) used() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// rest waits until the program uses less than a twentieth of a processor for two seconds, and returns what it used until then.
-func (n *node) rest() time.Duration {
-	n.b.Helper()
-	begun, first := time.Now(), n.used()
-	quiet, since := first, time.Now()
-	for time.Since(since) < 2*time.Second && time.Since(begun) < patience {
-		time.Sleep(100 * time.Millisecond)
-		if now := n.used(); now-quiet > 100*time.Millisecond {
-			quiet, since = now, time.Now()
-		}
+// firstStart returns the time of the first node. The others join after it.
+func (n *node) firstStart() string {
+	if n.nodes > 1 {
+		n.run([]string{"cluster", "bootstrap"})
 	}
-	return quiet - first
+	result := n.start()
+	for _, other := range n.members[1:] {
+		file := filepath.Join(other.dir, "token")
+		n.await("a join token", 100*time.Millisecond, func() bool {
+			token, err := n.command([]string{"cluster", "token"}).Output()
+			return err == nil && os.WriteFile(file, token, 0o600) == nil
+		})
+		other.run([]string{"cluster", "join", "@" + file})
+		other.start()
+	}
+	return result
 }
-
-func (n *node) firstStart() string { return n.start() }
 
 func (n *node) restart() string {
 	n.stop()
@@ -188,10 +131,8 @@ func (n *node) restart() string {
 }
 
 func (n *node) waitForVerdicts() string {
-	begun, before := time.Now(), n.used()
-	n.waitForAll("up")
-	n.rest()
-	return fmt.Sprintf("%s, at most %s", took(time.Since(begun), n.used()-before), n.memory("VmHWM"))
+	n.waitForVotes("up", 2*n.services)
+	return took(time.Since(n.begun), n.used())
 }
 
 // memory returns a size in /proc/PID/status.
@@ -217,49 +158,25 @@ func (n *node) forgetPeak() {
 	}
 }
 
-// resident also returns the part that is not from files: the kernel may drop unused pages of the program at any time.
 func (n *node) resident() string {
-	n.rest()
-	return fmt.Sprintf("%s, %s without files", n.memory("VmRSS"), n.memory("RssAnon"))
+	return fmt.Sprintf("%s, at most %s", n.memory("VmRSS"), n.memory("VmHWM"))
 }
 
-// residentAtRest waits until rota has given back memory: with a large heap it needs more than a minute without garbage, see probe.TuneGC.
-func (n *node) residentAtRest() string {
-	if n.services >= 10_000 {
-		n.rest()
-		time.Sleep(100 * time.Second)
-	}
-	return n.resident()
-}
-
-func (n *node) residentAfterRestart() string {
-	n.waitForAll("up")
-	return n.residentAtRest()
-}
-
+// atRest returns the share of a processor during one interval. Before, rota has two to give back the memory of its start.
 func (n *node) atRest() string {
-	long := 10 * time.Second
-	if testing.Short() {
-		long = time.Second
+	if !testing.Short() {
+		time.Sleep(2 * n.interval)
 	}
 	before := n.used()
-	time.Sleep(long)
-	return fmt.Sprintf("%.1f %%", 100*(n.used()-before).Seconds()/long.Seconds())
+	time.Sleep(n.interval)
+	return fmt.Sprintf("%.1f %%", 100*(n.used()-before).Seconds()/n.interval.Seconds())
 }
 
 // waitForAPI returns the time since the process began.
 func (n *node) waitForAPI() string {
-	n.b.Helper()
-	for {
+	n.await("the API", 10*time.Millisecond, func() bool {
 		r, err := n.client.Get("http://" + n.api + "/readyz")
-		if err == nil {
-			r.Body.Close()
-			return took(time.Since(n.begun), n.used())
-		}
-		if time.Since(n.begun) > patience {
-			n.b.Fatal(err)
-		}
-		n.used()
-		time.Sleep(10 * time.Millisecond)
-	}
+		return err == nil && r.Body.Close() == nil
+	})
+	return took(time.Since(n.begun), n.used())
 }

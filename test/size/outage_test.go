@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -12,9 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outage lets all endpoints of a new node fail, and returns the most resident memory until all are down. Their checks run every 20 seconds.
-func outage(b *testing.B, services int) string {
-	onlyLoopback := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+// hosts is one web server for all endpoints. It does without net/http, which would take more processor time than rota.
+type hosts struct {
+	port     int
+	amsFails atomic.Bool
+}
+
+func startHosts(b *testing.B) *hosts {
+	onlyLoopback := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) (err error) {
 		if e := c.Control(func(fd uintptr) { err = unix.BindToDevice(int(fd), "lo") }); e != nil {
 			return e
 		}
@@ -24,46 +32,53 @@ func outage(b *testing.B, services int) string {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer endpoints.Close()
+	b.Cleanup(func() { endpoints.Close() })
+	h := &hosts{port: endpoints.Addr().(*net.TCPAddr).Port}
 	go func() {
 		for {
 			c, err := endpoints.Accept()
 			if err != nil {
 				return
 			}
-			c.Close()
+			go h.serve(c)
 		}
 	}()
-	interval := 20 * time.Second
-	if testing.Short() {
-		interval = time.Second
-	}
-	n := newNode(b, services, fmt.Sprintf("{type: tcp, port: %d, interval: %s, timeout: 1s}", endpoints.Addr().(*net.TCPAddr).Port, interval))
-	n.start()
-	defer n.stop()
-	n.waitForAll("up")
-	time.Sleep(2 * interval) // events of the start leave the memory
-	before := n.memory("VmRSS")
-	n.forgetPeak()
-	endpoints.Close()
-	n.waitForAll("down")
-	time.Sleep(interval)
-	return fmt.Sprintf("%s, before %s", n.memory("VmHWM"), before)
+	return h
 }
 
-// waitForAll waits until the node has this opinion of all endpoints.
-func (n *node) waitForAll(status string) {
+func (h *hosts) serve(c net.Conn) {
+	defer c.Close()
+	if _, err := c.Read(make([]byte, 256)); err != nil {
+		return
+	}
+	status := "200 OK"
+	if h.amsFails.Load() && c.LocalAddr().(*net.TCPAddr).AddrPort().Addr().As4()[1] == ams {
+		status = "500 Internal Server Error"
+	}
+	fmt.Fprintf(c, "HTTP/1.1 %s\r\nDate: %s\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok", status, time.Now().UTC().Format(http.TimeFormat))
+}
+
+// loseSite lets half of the endpoints fail. It waits for all votes, and for the answers of a hundred names.
+func (n *node) loseSite() string {
+	n.forgetPeak()
+	begun, before := time.Now(), n.used()
+	n.hosts.amsFails.Store(true)
+	n.waitForVotes("down", n.services)
+	for i := 0; i < n.services; i += max(1, n.services/100) {
+		n.await("only one address of "+name(i), time.Millisecond, func() bool { return n.addresses(i) == 1 })
+	}
+	return fmt.Sprintf("%s, at most %s", took(time.Since(begun), n.used()-before), n.memory("VmHWM"))
+}
+
+// waitForVotes waits until each node has given this vote on so many targets.
+func (n *node) waitForVotes(status string, targets int) {
 	n.b.Helper()
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(time.Second) {
+	n.await(fmt.Sprint(targets, " targets that are ", status), n.interval/30, func() bool {
 		var vantages struct{ Items []map[string]any }
 		if r, err := n.client.Get("http://" + n.api + "/api/v1/vantages"); err == nil {
 			_ = json.NewDecoder(r.Body).Decode(&vantages) // it is asked again
 			r.Body.Close()
 		}
-		if len(vantages.Items) == 1 && vantages.Items[0][status] == float64(2*n.services) {
-			return
-		}
-		n.used()
-	}
-	n.b.Fatalf("not all endpoints are %s after %s", status, patience)
+		return len(slices.DeleteFunc(vantages.Items, func(v map[string]any) bool { return v[status] != float64(targets) })) == n.nodes
+	})
 }

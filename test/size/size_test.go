@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,7 +12,39 @@ import (
 	"time"
 )
 
-var sizes = flag.String("services", "100", "how many services to measure with, such as 1000,10000,100000")
+var (
+	alone    = flag.String("services", "100", "how many services to measure one node with, such as 1000,10000,100000")
+	together = flag.String("cluster", "20", "the same for three nodes")
+	withBIND = flag.String("bind", "20", "the same for one node that publishes to BIND")
+)
+
+// setup is one column of the table.
+type setup struct {
+	services, nodes int
+	bind            bool
+}
+
+func (s setup) String() string {
+	switch {
+	case s.bind:
+		return fmt.Sprintf("%d in BIND", s.services)
+	case s.nodes > 1:
+		return fmt.Sprintf("%d on %d nodes", s.services, s.nodes)
+	}
+	return strconv.Itoa(s.services)
+}
+
+// withSizes returns the setup for each number of services in a flag.
+func (s setup) withSizes(b *testing.B, list string) (all []setup) {
+	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+		var err error
+		if s.services, err = strconv.Atoi(text); err != nil || s.services < 10 {
+			b.Fatalf("%q is not a number of services from 10 on", text)
+		}
+		all = append(all, s)
+	}
+	return all
+}
 
 // measurement is one line of the table.
 type measurement struct {
@@ -21,42 +54,39 @@ type measurement struct {
 
 var measurements = []measurement{
 	{"first start, until an answer", (*node).firstStart},
-	{"all checked, and at rest", (*node).waitForVerdicts},
-	{"resident at rest", (*node).residentAtRest},
+	{"the same, until all are checked", (*node).waitForVerdicts},
 	{"processor at rest", (*node).atRest},
-	{"one override", cost(override)},
-	{"one registration", cost(registration)},
-	{"reload, one line edited", cost(editedLine)},
+	{"resident at rest", (*node).resident},
+	{"status", cost(func(*node) []string { return []string{"status"} })},
 	{"explain one name", cost(explanation)},
-	{"99 % of the answers, during overrides", delay(override)},
-	{"the same, during registrations", delay(registration)},
-	{"the same, during reloads", delay(editedLine)},
 	{"100 endpoints of the list", func(n *node) string { return n.get("/api/v1/endpoints?limit=100") }},
 	{"metrics", func(n *node) string { return n.get("/metrics") }},
-	{"resident after all this", (*node).resident},
-	{"reload, all lines edited", (*node).reloadAll},
+	{"one drain", cost(override)},
+	{"one registration", cost(registration)},
+	{"reload, one line edited", cost(editedLine)},
+	{"99 % of the answers, during drains", delay(override)},
+	{"the same, during reloads", delay(editedLine)},
+	{"reload, all services edited", (*node).reloadAll},
+	{"a site fails, until it has left the answers", (*node).loseSite},
+	{"status during this outage", cost(func(*node) []string { return []string{"status"} })},
 	{"restart, until an answer", (*node).restart},
 	{"the same, until the API answers", (*node).waitForAPI},
-	{"resident after the restart", (*node).residentAfterRestart},
-	{"resident while all endpoints fail, at most", func(n *node) string { n.stop(); return outage(n.b, n.services) }},
 }
 
 // BenchmarkSize prints one table. It runs only once, whatever b.N is, and never fails because rota is slow.
 func BenchmarkSize(b *testing.B) {
 	var columns []string
 	results := make([][]string, len(measurements))
-	for _, text := range strings.Split(*sizes, ",") {
-		services, err := strconv.Atoi(text)
-		if err != nil || services < 10 {
-			b.Fatalf("-services: %q is not a number from 10 on", text)
-		}
-		columns = append(columns, text)
-		n := newNode(b, services, "{type: tcp, port: 9, accept_refused: true, interval: 24h}")
+	for _, s := range slices.Concat(setup{nodes: 1}.withSizes(b, *alone), setup{nodes: 3}.withSizes(b, *together), setup{nodes: 1, bind: true}.withSizes(b, *withBIND)) {
+		columns = append(columns, s.String())
+		l := newLab(b, s)
 		for i, m := range measurements {
-			results[i] = append(results[i], m.run(n))
-			fmt.Fprintf(os.Stderr, "%s services: %s: %s\n", text, m.name, results[i][len(results[i])-1])
+			results[i] = append(results[i], m.run(l.members[0]))
+			fmt.Fprintf(os.Stderr, "%s: %s: %s\n", s, m.name, results[i][len(results[i])-1])
 		}
-		n.stop()
+		for _, n := range l.members {
+			n.stop()
+		}
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(out, "\nservices\t%s\n", strings.Join(columns, "\t"))
