@@ -24,9 +24,9 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/memory"
 )
 
 // app has the flags, streams and functions that all commands share.
@@ -60,7 +60,7 @@ func (a *app) configPath() string { return a.clientOptions().ConfigPath() }
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	probe.TuneGC(os.Getenv)
+	go memory.ReleaseAtRest(ctx)
 	node.LibDNSProviders = libDNSProviders()
 	cobra.EnableCommandSorting = false // the help lists the commands in the order of commands()
 	a := &app{out: os.Stdout, err: os.Stderr, getenv: os.Getenv, now: time.Now, version: node.Version(), once: node.ProbeOnce}

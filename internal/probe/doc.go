@@ -10,4 +10,17 @@
 // and the report has the opinions of all targets.
 //
 // DESIGN.md beside this file explains the decisions and their trade-offs.
+//
+// # Files
+//
+//   - The Prober and what it tells: probe.go, lastprobes.go, stats.go, visibility.go, history.go, trace.go
+//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, ratelimit.go
+//   - The state of targets: target*.go, entry.go, addresslist.go, places.go, opinion.go, typicaltime.go
+//   - The event loop, and goroutines without it: engine.go, plainengine.go, eventloop*.go, loop*.go, task_linux.go
+//   - System calls: syscall_linux.go, sockopt*.go, iouring*.go, descriptorlimit*.go
+//   - One probe: kinds.go, checkplan.go, proberun.go, finding.go, classify.go, sharedtext.go
+//   - Connections: dial.go, keepalive.go, tcpclose.go, tls*.go, certcache.go
+//   - Secrets: secrets.go, redact.go
+//   - Kinds of checks: tcp.go, http*.go, grpc.go, icmp*.go, dns.go, exec.go, agentcheck.go
+//   - The kind node_exporter: nodeexporter.go, exporter*.go, metricstext.go
 package probe

@@ -22,7 +22,6 @@ func (s *scheduler) updateOpinion(e *entry, was, is rota.Streak) {
 			s.reportOutdated = true
 		}
 		s.list.setOpinion(e, next)
-		s.scattered.count++
 	}
 	if was.Status == rota.Up && is.Status == rota.Up && was.Failures > 0 && is.Failures == 0 {
 		s.p.stats.kind(e.plan.check.Kind).forgiven++

@@ -61,7 +61,6 @@ type scheduler struct {
 	timesOutdated     bool      // the time that probes of a target take has changed since the last report
 	reportedAt        time.Time // time of the last report
 	damped            dampedFlapping
-	scattered         scatteredOpinions
 	pacer             pacer
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
 	warnedNoKeepalive bool
@@ -125,10 +124,6 @@ func (s *scheduler) step(ctx context.Context) int64 {
 	}
 	if s.inFlight < s.p.concurrency {
 		until = min(until, max(s.queue.first(), now))
-	}
-	gather, again := s.scattered.due(now, s.list.len(), s.list.countDown)
-	if until = min(until, again); gather {
-		s.gatherOpinions()
 	}
 	if gap := s.nextReportGap(); gap != 0 {
 		if since := time.Since(s.reportedAt); since >= gap {

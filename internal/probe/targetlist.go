@@ -243,16 +243,6 @@ func (l *targetList) summarize(i int) {
 	unusedEntries.Put(e)
 }
 
-// countDown returns how many targets are down.
-func (l *targetList) countDown() (n int) {
-	for _, e := range l.entries { // all that are down have one, but others too
-		if e.opinion.Status == rota.Down {
-			n++
-		}
-	}
-	return n
-}
-
 // took returns how long probes of a target take.
 func (l *targetList) took(i int) rota.ProbeTime {
 	if e := l.entry(i); e != nil {

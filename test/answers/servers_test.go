@@ -17,9 +17,9 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/nameserver"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/memory"
 )
 
 // role in the environment makes a process of this test binary the load generator or rota's name server.
@@ -44,7 +44,7 @@ type setup struct {
 
 // runRota is a process with only rota's name server. Its garbage collector has the same settings as in rota.
 func runRota() {
-	probe.TuneGC(os.Getenv)
+	go memory.ReleaseAtRest(context.Background())
 	var c setup
 	if err := json.Unmarshal([]byte(os.Getenv("ROTA_ANSWERS_SETUP")), &c); err != nil {
 		panic(err)

@@ -22,7 +22,7 @@ import (
 
 var full = flag.Bool("full", false, "measure with 10,000 and 100,000 targets, for minutes; else with few, to see that everything runs")
 
-var only = flag.String("only", "", "measure this alone: the rates of http, kept, tcp, icmp or https, or the load of many targets")
+var only = flag.String("only", "", "measure this alone: the rates of http, container (without io_uring), kept, tcp, icmp or https, or the load of many targets")
 
 // size says how much is measured.
 type size struct {
@@ -213,16 +213,14 @@ func (x *bench) rota(core, targets int, c rota.Check) (p *part, empty int) {
 	return p, empty
 }
 
-func (x *bench) ownRate(ask question, reuse bool) rate {
+func (x *bench) ownRate(role string, ask question, reuse bool) rate {
 	x.b.Helper()
 	c := x.check(ask)
 	c.Reuse = reuse
-	p, _ := x.rota(proberCore, x.targets, c)
-	switch {
-	case reuse: // the connections are made first
+	p := x.own(proberCore, role)
+	p.ask(job{x.targets, c, x.id.Cert}, new(progress))
+	if reuse { // the connections are made first
 		x.until(p, "has seen all up", func() bool { n := now(p); return n.Reason == "" && n.Up >= uint64(x.targets) })
-	case ask == askHTTPS: // after 6 s of much garbage the heap may grow: see probe.TuneGC
-		time.Sleep(7 * x.settle)
 	}
 	return x.watch(p, ask)
 }
@@ -275,7 +273,7 @@ func (x *bench) rates() {
 	x.table(fmt.Sprintf("Checks a second of one processor's time, %d targets, prober and target on a processor each, the best of %d rounds", x.targets, x.rounds),
 		"what", "who", "checks/s/core", "checks/s", "rota is", "promised")
 	own := func(ask question, reuse bool) func() rate {
-		return func() rate { return x.ownRate(ask, reuse) }
+		return func() rate { return x.ownRate("rota", ask, reuse) }
 	}
 	alone := func(who, how string, ask question, reuse bool, promised float64) contender {
 		return contender{who: who, promised: promised, rate: func() rate { return x.bareRate(how, ask, reuse) }}
@@ -302,6 +300,13 @@ func (x *bench) rates() {
 				contender{who: "gdnsd", rate: func() rate { return x.watch(x.gdnsd(ask, x.targets, gdnsdInterval), ask) }},
 				blackbox(ask, 10))
 		}
+	}
+	if wanted("container") {
+		contained := func(ask question) func() rate {
+			return func() rate { return x.ownRate("container", ask, false) }
+		}
+		x.compare("HTTP without io_uring", contained(askHTTP), alone(bare, "bare", askHTTP, false, 0.95), haproxy(askHTTP, 1))
+		x.compare("TCP without io_uring", contained(askTCP), alone(bare, "bare", askTCP, false, 0), haproxy(askTCP, 0))
 	}
 	if wanted("kept") {
 		x.compare("HTTP, kept connection", own(askHTTP, true),

@@ -28,6 +28,9 @@ func TestMain(m *testing.M) {
 		serveTarget()
 	case "rota":
 		runRota()
+	case "container":
+		forbidIOUring()
+		runRota()
 	case "bare":
 		runBare(false)
 	case "ring":
