@@ -122,7 +122,7 @@ func (b *compiler) nextTarget(was *usedTarget, uses []targetUse) (next usedTarge
 	if was != nil {
 		next.id, services = was.id, was.services() // the id of before shares its memory with verdicts
 	} else {
-		next.id = TargetID(b.packer.texts.add(string(uses[0].id)))
+		next.id = uses[0].id
 	}
 	for i := range uses {
 		if uses[i].ended {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // packedService is a service in little memory: of 100,000 services, most differ only in their names and addresses. It never changes. Two equal ones are the same
@@ -155,7 +156,6 @@ type servicePacker struct {
 	checks map[*Check]*keyedCheck
 	kinds  alike[kindSummary, serviceKind]
 	packed []byte // reused
-	texts  textBlocks
 }
 
 // kindSummary is a part of what services of one kind have in common.
@@ -184,10 +184,10 @@ func (b *servicePacker) pack(v *Service, was *packedService) (packedService, err
 		}
 	}
 	if out.name != v.Name {
-		out.name = Name(b.texts.add(string(v.Name)))
+		out.name = Name(strings.Clone(string(v.Name))) // it may be a part of a much longer text
 	}
 	if string(b.packed) != string(out.addresses) {
-		out.addresses = packedAddresses(b.texts.add(string(b.packed)))
+		out.addresses = packedAddresses(b.packed)
 	}
 	if out.kind != nil {
 		return out, nil

@@ -40,7 +40,6 @@ func (r *Record) Compact(s *State) {
 			r.Transitions[i].Service = p.name
 		}
 	}
-	gatherTexts(r.Transitions)
 }
 
 // WithFewServices returns the record with only the first services of a configuration or its edit.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Restore returns the state of a snapshot, and keeps most of the snapshot's slices. It fails if the snapshot contradicts itself.
@@ -152,33 +151,8 @@ func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
 			s.waiting.put(v.name, next)
 		}
 	}
-	gatherSelections(all)
 	s.selections = pmapOf(all)
 	return nil
-}
-
-// gatherSelections copies what selections have in common into one piece of memory. It was allocated between the elements of the snapshot, and would keep their
-// memory from being given back to the system.
-func gatherSelections(all []pentry[Name, packedSelection]) {
-	places, size := map[*selectionKind]int{}, 0
-	for _, x := range all {
-		if _, known := places[x.val.like]; !known {
-			places[x.val.like] = len(places)
-			size += len(x.val.like.candidates)
-		}
-	}
-	gathered := make([]selectionKind, len(places))
-	var room strings.Builder
-	room.Grow(size)
-	for like, at := range places {
-		start := room.Len()
-		room.WriteString(string(like.candidates))
-		gathered[at] = *like
-		gathered[at].candidates = packedCandidates(room.String()[start:])
-	}
-	for i := range all {
-		all[i].val.like = &gathered[places[all[i].val.like]]
-	}
 }
 
 // pmapOf returns a map of entries. Of several with one key, the last one counts.
