@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -20,9 +19,7 @@ func (s *State) Apply(e Event) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
-	t := spareTransactions.Get().(*transaction)
-	defer t.release()
-	t.State, t.before = *s, s.compiled()
+	t := &transaction{State: *s, before: s.compiled()}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
 	t.index, t.at = e.Index, t.now
 	t.dropExpired()
@@ -71,21 +68,6 @@ type transaction struct {
 
 	verdictPacker   verdictPacker
 	selectionPacker selectionPacker
-}
-
-// spareTransactions are empty ones for Apply.
-var spareTransactions = sync.Pool{New: func() any { return new(transaction) }}
-
-// release empties the transaction for the next event.
-func (t *transaction) release() {
-	const maxKept = 8 // services; a large map keeps its memory when it is emptied
-	undecided := t.undecided
-	if len(undecided) > maxKept {
-		undecided = nil
-	}
-	clear(undecided)
-	*t = transaction{undecided: undecided, selectionPacker: t.selectionPacker.withoutKinds()}
-	spareTransactions.Put(t)
 }
 
 // result returns a copy of the state, which does not depend on the transaction.

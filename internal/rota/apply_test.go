@@ -195,7 +195,7 @@ func TestLimitSpreadsByWeight(t *testing.T) {
 			e := &Endpoint{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(j)}), Weight: w}
 			stand = append(stand, endpointState{endpoint: e, address: e.Address, health: Up})
 		}
-		count[new(chooser).choose(v, stand, nil, decision{now: epoch, index: 1, format: NewestFormat}).V4.Published()[0].String()]++
+		count[choose(v, stand, nil, decision{now: epoch, index: 1, format: NewestFormat}).V4.Published()[0].String()]++
 	}
 	for a, want := range map[string]int{"192.0.2.0": 1000, "192.0.2.1": 2000, "192.0.2.2": 3000} {
 		if got := count[a]; got < want*9/10 || got > want*11/10 {

@@ -34,12 +34,6 @@ func (s *endpointState) fillHealth(m, old *Candidate) {
 	m.New = (m.Health == Down || m.Health == Draining) && (old == nil || old.Health == Unknown || old.New)
 }
 
-// chooser selects answers, one after the other. It only keeps memory for the next one. The zero value is ready for use.
-type chooser struct {
-	v4, v6 family
-	result Selection
-}
-
 // decision is when and under which rules a service is decided.
 type decision struct {
 	now      time.Time // during a freeze, its beginning
@@ -51,10 +45,8 @@ type decision struct {
 }
 
 // choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses.
-// The result is valid until the next call.
-func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection, d decision) *Selection {
-	next := &c.result
-	*next = Selection{Service: v.Name, At: d.now, Index: d.index}
+func choose(v *Service, endpoints []endpointState, prev *Selection, d decision) *Selection {
+	next := &Selection{Service: v.Name, At: d.now, Index: d.index}
 	if prev == nil {
 		prev = &Selection{}
 	}
@@ -64,9 +56,7 @@ func (c *chooser) choose(v *Service, endpoints []endpointState, prev *Selection,
 		}
 		next.DisabledSince, d.frozen = d.now, true
 	}
-	f4, f6 := &c.v4, &c.v6
-	f4.begin(v, &prev.V4, d)
-	f6.begin(v, &prev.V6, d)
+	f4, f6 := newFamily(v, &prev.V4, d), newFamily(v, &prev.V6, d)
 	for i := range endpoints {
 		s := &endpoints[i]
 		switch a := s.address; {
@@ -181,12 +171,12 @@ type family struct {
 	next         time.Time
 }
 
-// begin prepares the family for the endpoints of another service.
-func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
-	clear(f.endpoints)
-	*f = family{
+// newFamily returns a family of a service, without endpoints yet.
+func newFamily(v *Service, prev *FamilyPick, d decision) *family {
+	f := &family{
 		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: indexCandidates(prev),
-		candidates: f.candidates[:0], endpoints: f.endpoints[:0], priorities: f.priorities[:0], shared: v.Shared, removalDelay: v.RemovalDelay,
+		candidates: make([]Candidate, 0, len(prev.Candidates)), endpoints: make([]*endpointState, 0, len(prev.Candidates)),
+		shared: v.Shared, removalDelay: v.RemovalDelay,
 	}
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == Up })
 	if d.format < 7 {
@@ -198,6 +188,7 @@ func (f *family) begin(v *Service, prev *FamilyPick, d decision) {
 	if f.policy.Failback == FailbackManual && !d.failback {
 		f.failedOverTo = prev.FailedOverTo
 	}
+	return f
 }
 
 // assess finds out, after all endpoints were added, what the choice of both families needs.

@@ -47,7 +47,7 @@ func TestFallbackWithTwoFamilies(t *testing.T) {
 					}
 				}
 			}
-			sel := new(chooser).choose(v, now, new(chooser).choose(v, good, nil, decision{now: epoch, index: 1, format: c.format}), decision{now: epoch, index: 2, format: c.format})
+			sel := choose(v, now, choose(v, good, nil, decision{now: epoch, index: 1, format: c.format}), decision{now: epoch, index: 2, format: c.format})
 			got := strings.Join(append(texts(sel.V4.Serving()), texts(sel.V6.Serving())...), " ")
 			if sel.Fallback() {
 				got += string(v.Safety.Fallback)

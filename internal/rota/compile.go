@@ -25,21 +25,23 @@ type compiled struct {
 
 	services  sortedList[packedService] // of the configuration, of sources and of registered hosts, sorted by name
 	targets   sortedList[usedTarget]    // all, sorted by id
-	table     *lazyTable                // of the targets
+	targetIDs *version                  // changes when a target is added or removed
 	endpoints int                       // of all services
 
 	sources   []string        // that have found services, sorted
 	aliases   map[Name][]Name // by service: the services with SameAs, sorted
 	hostNames []Name          // of endpoints, sorted
-
-	recent *recentCopies
 }
 
-var noSpec = &compiled{table: &lazyTable{}, recent: &recentCopies{}}
+var noSpec = &compiled{}
 
-// service returns a copy of a service by name, or nil.
+// service returns a service by name, or nil. It must not be changed.
 func (c *compiled) service(n Name) *Service {
-	return c.recent.unpackService(serviceNamed(c.services, n))
+	p := serviceNamed(c.services, n)
+	if p != nil && p.whole != nil {
+		return p.whole
+	}
+	return p.unpack()
 }
 
 // asked returns for each endpoint of a service the targets of its required checks.
@@ -142,7 +144,7 @@ func compile(before *compiled, s configuration, found []DiscoveredService, hosts
 
 // defineAll finds what compile changes, without the indexes.
 func defineAll(before *compiled, s configuration, found []DiscoveredService, hosts []*registered) (*compiler, error) {
-	b := &compiler{before: before, c: &compiled{configuration: s, found: found, hosts: hosts, recent: &recentCopies{}}}
+	b := &compiler{before: before, c: &compiled{configuration: s, found: found, hosts: hosts}}
 	if err := b.emptyChecks(); err != nil {
 		return nil, err
 	}
@@ -350,7 +352,7 @@ func duplicateAddress(es []Endpoint) (a netip.Addr, found bool) {
 func (b *compiler) index() *edit {
 	c, before := b.c, b.before
 	e := &edit{next: c, changed: make([]Name, 0, len(b.edits))}
-	c.services, c.targets, c.table = before.services, before.targets, before.table
+	c.services, c.targets, c.targetIDs = before.services, before.targets, before.targetIDs
 	c.aliases, c.hostNames, c.endpoints = c.findAliases(), before.hostNames, before.endpoints
 	c.sources = before.sources
 	if !sameSlice(before.found, c.found) {

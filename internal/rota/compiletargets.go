@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // usedTarget is a target with the services that have it. It never changes.
@@ -52,23 +51,8 @@ func (c *compiled) servicesWith(id TargetID) []Name {
 	return nil
 }
 
-// lazyTable is made when somebody asks for it: it needs a hash of all targets.
-type lazyTable struct {
-	once    sync.Once
-	table   *Table
-	targets sortedList[usedTarget]
-}
-
-func (l *lazyTable) get() *Table {
-	l.once.Do(func() {
-		ids := make([]TargetID, 0, l.targets.n)
-		for t := range l.targets.all() {
-			ids = append(ids, t.id)
-		}
-		l.table, l.targets = sortedTable(ids), sortedList[usedTarget]{}
-	})
-	return l.table
-}
+// version is compared by its address. It has a size, because Go may give all empty values the same address.
+type version byte
 
 // targetUse is a target that a changed service has, or had before.
 type targetUse struct {
@@ -112,7 +96,7 @@ func (b *compiler) indexTargets(e *edit) {
 	}
 	c.targets = c.targets.with(by)
 	if !same {
-		c.table = &lazyTable{targets: c.targets}
+		c.targetIDs = new(version)
 	}
 }
 

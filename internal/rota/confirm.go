@@ -10,8 +10,9 @@ import (
 // verdict already agrees with them. It is fastest if called for sorted targets.
 func (s *State) Confirmed(reports []*Report, now time.Time) func(TargetID) bool {
 	b := s.ballots(reports, now)
+	buffer := make([]Vote, len(b.vantages))
 	return func(id TargetID) bool {
-		votes, q, voices := b.votesOn(id)
+		votes, q, voices := b.votesOn(id, buffer)
 		need, err := q.Needed(voices)
 		if err != nil || q.CountVotes(votes, Up)+q.Agreeing(votes, Down) < need {
 			return false

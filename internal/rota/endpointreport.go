@@ -114,22 +114,21 @@ type voteCounter struct {
 	voices   int
 	vantages []voter
 	agent    []voter         // one
-	votes    []Vote          // reused for each target
 	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
 }
 
-// votesOn returns the votes on a target, its quorum and the number of possible votes. The next call overwrites the votes.
-func (b *voteCounter) votesOn(id TargetID) (votes []Vote, q Quorum, voices int) {
+// votesOn returns the votes on a target, its quorum and the number of possible votes. It stores the votes in buffer, which may be nil.
+func (b *voteCounter) votesOn(id TargetID, buffer []Vote) (votes []Vote, q Quorum, voices int) {
 	who, q, voices := b.vantages, b.quorum, b.voices
 	if id.isReported() {
 		who, q, voices = b.agent, byAgent, 1
 	}
-	b.votes = b.votes[:0]
+	votes = buffer[:0]
 	for i := range who {
-		b.votes = append(b.votes, who[i].vote(id))
+		votes = append(votes, who[i].vote(id))
 	}
 	if len(who) > 1 {
-		b.discountLoneVote()
+		b.discountLoneVote(votes)
 	}
-	return b.votes, q, voices
+	return votes, q, voices
 }

@@ -41,18 +41,10 @@ type askedTarget struct {
 	since       time.Time
 }
 
-// appendAsked adds the targets of these entries with their verdicts. It reads all verdicts in one short loop, so that the processor waits for their memory only once.
-func appendAsked(to []askedTarget, verdicts pmap[TargetID, *Verdict], entries []pentry[TargetID, *Verdict]) []askedTarget {
-	verdicts.getAll(entries)
-	for _, e := range entries {
-		a := askedTarget{id: e.key}
-		if v := e.val; v != nil {
-			a.status, a.weight, a.awaited = v.Status, v.Weight, v.Awaited
-			a.unreachable, a.since = v.Unreachable, v.Since
-		}
-		to = append(to, a)
-	}
-	return to
+// askedIn returns a target with its verdict among these.
+func askedIn(verdicts pmap[TargetID, *Verdict], id TargetID) askedTarget {
+	v := verdictOn(verdicts, id)
+	return askedTarget{id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited, unreachable: v.Unreachable, since: v.Since}
 }
 
 // worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
@@ -75,13 +67,13 @@ func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
 // false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
 func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok bool) {
-	var required []pentry[TargetID, *Verdict]
+	var required []askedTarget
 	for _, u := range e.Checks {
 		if !u.Observe {
-			required = append(required, pentry[TargetID, *Verdict]{key: e.Target(u).ID})
+			required = append(required, askedIn(s.verdicts, e.Target(u).ID))
 		}
 	}
-	worst := s.worst(appendAsked(nil, s.verdicts, required), s.Trials(n))
+	worst := s.worst(required, s.Trials(n))
 	if health, reason := e.Conditions.overrule(worst.status); reason != "" {
 		v = Verdict{Target: worst.target, Status: health, Votes: []Vote{{Vantage: OwnAgent, Status: health, Reason: reason}}}
 		if sel := s.Selection(n); sel != nil && health == Down {

@@ -31,7 +31,7 @@ func TestWorstDecides(t *testing.T) {
 		{Down, Down, 3, 0, Unknown},
 		{Draining, Up, 1, 0, Draining},
 	} {
-		s := &State{spec: &compiled{recent: &recentCopies{}}}
+		s := &State{spec: &compiled{}}
 		var targets []replacement[usedTarget]
 		for i := range 2 {
 			targets = append(targets, replacement[usedTarget]{item: usedTarget{id: id(i), check: &keyedCheck{e.Checks[i].Check, e.Checks[i].Check.Key()}}})
@@ -54,7 +54,7 @@ func TestWorstDecides(t *testing.T) {
 			t.Errorf("%+v: check %q decides, on trial %v", c, v.Target, onTrial)
 		}
 		var got endpointState
-		asked := appendAsked(nil, s.verdicts, []pentry[TargetID, *Verdict]{{key: id(0)}, {key: id(1)}})
+		asked := []askedTarget{askedIn(s.verdicts, id(0)), askedIn(s.verdicts, id(1))}
 		if s.health(&got, asked, trial); got.health != c.health {
 			t.Errorf("%+v: health %v", c, got.health)
 		}

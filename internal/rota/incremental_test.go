@@ -46,8 +46,8 @@ func compareIndexes(t *rapid.T, got, want *State) {
 		}
 		t.Fatalf("targets %+v, want %+v", got.Targets(), want.Targets())
 	}
-	if a, b := got.Table().Fingerprint(), want.Table().Fingerprint(); a != b {
-		t.Fatalf("table %v of %v, want %v", a, got.Table().Targets(), b)
+	if a, b := got.TargetSet().Table(nil).Fingerprint(), want.TargetSet().Table(nil).Fingerprint(); a != b {
+		t.Fatalf("table %v of %v, want %v", a, got.TargetSet().Table(nil).Targets(), b)
 	}
 	if !slices.Equal(got.HostNames(), want.HostNames()) || !slices.Equal(got.Sources(), want.Sources()) {
 		t.Fatalf("host names %v, sources %v; want %v, %v", got.HostNames(), got.Sources(), want.HostNames(), want.Sources())

@@ -15,16 +15,16 @@ const LoneFailuresReason = "it alone sees most targets fail, so the fault may be
 
 // discountLoneVote takes the vote from a vantage that is the only one to see the target down, if it alone sees most targets fail. The vantage keeps
 // its vote on all others.
-func (b *voteCounter) discountLoneVote() {
+func (b *voteCounter) discountLoneVote(votes []Vote) {
 	if need, _ := b.quorum.Needed(b.voices); need != 1 { // otherwise one vote counts for nothing, and this would only cost time
 		return
 	}
 	isDown := func(v Vote) bool { return v.Status == Down }
-	i := slices.IndexFunc(b.votes, isDown)
-	if i < 0 || slices.ContainsFunc(b.votes[i+1:], isDown) || !slices.ContainsFunc(b.votes, func(v Vote) bool { return v.Status == Up }) {
+	i := slices.IndexFunc(votes, isDown)
+	if i < 0 || slices.ContainsFunc(votes[i+1:], isDown) || !slices.ContainsFunc(votes, func(v Vote) bool { return v.Status == Up }) {
 		return
 	}
-	v := &b.votes[i]
+	v := &votes[i]
 	alone, known := b.alone[v.Vantage]
 	if !known {
 		if alone = aloneSeesMostFail(slices.Clone(b.vantages), i); b.alone == nil {

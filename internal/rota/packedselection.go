@@ -2,7 +2,7 @@ package rota
 
 import (
 	"hash/maphash"
-	"slices"
+	"net/netip"
 	"time"
 )
 
@@ -11,6 +11,7 @@ import (
 type packedSelection struct {
 	like      *selectionKind  // nil: there is no selection
 	addresses packedAddresses // of the candidates for V4, V6 and Unpublishable
+	whole     *Selection      // only with manyEndpoints
 }
 
 // selectionKind is a selection without its service and the addresses that fit into packedAddresses. It never changes.
@@ -30,51 +31,45 @@ func (s *Selection) candidates() [3]*[]Candidate {
 	return [3]*[]Candidate{&s.V4.Candidates, &s.V6.Candidates, &s.Unpublishable}
 }
 
-// unpack returns the selection of a service, or nil.
+// read returns the selection of a service, or nil. It must not be changed.
+func (p packedSelection) read(of Name) *Selection {
+	if p.whole != nil {
+		return p.whole
+	}
+	return p.unpack(of)
+}
+
+// unpack returns a copy of the selection of a service, or nil.
 func (p packedSelection) unpack(of Name) *Selection {
 	if p.like == nil {
 		return nil
 	}
-	s := &Selection{}
-	p.unpackTo(s, of, nil)
-	return s
-}
-
-// unpackTo replaces s by the selection of a service. It stores the candidates in memory, which it enlarges if necessary, and returns that slice.
-func (p packedSelection) unpackTo(s *Selection, of Name, memory []Candidate) []Candidate {
 	k := p.like
-	*s = Selection{
+	s := &Selection{
 		Service: of, At: k.at, Index: k.index,
 		V4:   FamilyPick{Mode: k.mode4, Since: k.since4, FailedOverTo: k.failedOver4},
 		V6:   FamilyPick{Mode: k.mode6, Since: k.since6, FailedOverTo: k.failedOver6},
 		Next: k.next, LastFallback: k.lastFallback, DisabledSince: k.disabledSince,
 	}
-	count := int(k.counts[0] + k.counts[1] + k.counts[2])
-	memory = slices.Grow(memory[:0], count)[:count]
+	all := make([]Candidate, k.counts[0]+k.counts[1]+k.counts[2])
 	candidates, addresses := k.candidates, p.addresses
-	for i := range memory {
-		m := &memory[i]
+	for i := range all {
+		m := &all[i]
 		candidates = candidates.next(m)
 		m.Address, addresses = addresses.next(m.Address)
 	}
-	rest := memory
 	for i, list := range s.candidates() {
 		if n := k.counts[i]; n > 0 {
-			*list, rest = rest[:n:n], rest[n:]
+			*list, all = all[:n:n], all[n:]
 		}
 	}
-	return memory
+	return s
 }
 
 // selectionPacker packs selections. Those that differ only in services and addresses share memory.
 type selectionPacker struct {
 	kinds                 alike[uint64, selectionKind] // by their hashes
 	candidates, addresses []byte                       // reused
-}
-
-// withoutKinds returns a packer that knows no selections, and has the memory of this one.
-func (b *selectionPacker) withoutKinds() selectionPacker {
-	return selectionPacker{candidates: b.candidates, addresses: b.addresses}
 }
 
 // pack packs a selection. known has addresses that are probably the same, those of the service's endpoints.
@@ -100,6 +95,15 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 	if out.like = b.kinds.find(hash, func(o *selectionKind) bool { return *o == k }); out.like == nil {
 		out.like = new(k)
 		b.kinds.add(hash(), out.like)
+	}
+	if n := k.counts[0] + k.counts[1] + k.counts[2]; n >= manyEndpoints {
+		out.whole = out.unpack(s.Service)
+		out.whole.byAddress = make(map[netip.Addr]*Candidate, n)
+		for _, list := range out.whole.candidates() {
+			for i := range *list {
+				out.whole.byAddress[(*list)[i].Address] = &(*list)[i]
+			}
+		}
 	}
 	return out
 }

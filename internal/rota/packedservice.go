@@ -15,7 +15,12 @@ type packedService struct {
 	name      Name
 	kind      *serviceKind
 	addresses packedAddresses // of the endpoints, in their order
+	whole     *Service        // only with manyEndpoints
 }
+
+// manyEndpoints is the number of endpoints from which a service and its selection are also kept unpacked. Callers ask for them once for each endpoint, so
+// copies would take quadratic time.
+const manyEndpoints = 100
 
 // serviceKind is what services have in common. It never changes.
 type serviceKind struct {
@@ -37,12 +42,16 @@ func serviceNamed(l sortedList[packedService], n Name) *packedService {
 	return l.find(string(n))
 }
 
-// unpack returns the service, or nil for nil.
+// unpack returns a copy of the service, or nil for nil.
 func (p *packedService) unpack() *Service {
 	if p == nil {
 		return nil
 	}
-	v := p.unpackWith(slices.Clone(p.kind.like.Endpoints))
+	v := p.kind.like
+	v.Name, v.Endpoints = p.name, slices.Clone(v.Endpoints)
+	for i, a := range p.endpoints() {
+		v.Endpoints[i].Address = a
+	}
 	return &v
 }
 
@@ -52,39 +61,6 @@ func (p *packedService) countEndpoints() int {
 		return 0
 	}
 	return len(p.kind.like.Endpoints)
-}
-
-// unpackWith returns the service with these endpoints, which are a copy of those of its kind, and sets their addresses.
-func (p *packedService) unpackWith(endpoints []Endpoint) Service {
-	v := p.kind.like
-	v.Name, v.Endpoints = p.name, endpoints
-	rest := p.addresses
-	for i := range endpoints {
-		e := &endpoints[i]
-		e.Address, rest = rest.next(e.Address)
-	}
-	return v
-}
-
-// unpackAll returns all services of a list, or nil if there are none.
-func unpackAll(l sortedList[packedService]) []Service {
-	if l.n == 0 {
-		return nil
-	}
-	count := 0
-	for p := range l.all() {
-		count += len(p.kind.like.Endpoints)
-	}
-	out, endpoints := make([]Service, 0, l.n), make([]Endpoint, count) // in one piece, because 100,000 small ones take longer
-	for p := range l.all() {
-		own := p.kind.like.Endpoints
-		if n := len(own); n > 0 {
-			copy(endpoints, own)
-			own, endpoints = endpoints[:n:n], endpoints[n:]
-		}
-		out = append(out, p.unpackWith(own))
-	}
-	return out
 }
 
 // endpoints yields the addresses of the endpoints with their positions.
@@ -189,16 +165,21 @@ func (b *servicePacker) pack(v *Service, was *packedService) (packedService, err
 	if string(b.packed) != string(out.addresses) {
 		out.addresses = packedAddresses(b.packed)
 	}
-	if out.kind != nil {
-		return out, nil
+	if out.kind == nil {
+		if e := v.emptyCheck(); e != nil {
+			return out, emptyCheckError(v, e)
+		}
+		summary := func() kindSummary { return b.summarize(v) }
+		if out.kind = b.kinds.find(summary, fits); out.kind == nil {
+			out.kind = b.kindOf(v)
+			b.kinds.add(summary(), out.kind)
+		}
 	}
-	if e := v.emptyCheck(); e != nil {
-		return out, emptyCheckError(v, e)
-	}
-	summary := func() kindSummary { return b.summarize(v) }
-	if out.kind = b.kinds.find(summary, fits); out.kind == nil {
-		out.kind = b.kindOf(v)
-		b.kinds.add(summary(), out.kind)
+	switch {
+	case was != nil && out.name == was.name && out.kind == was.kind && out.addresses == was.addresses:
+		out.whole = was.whole
+	case len(v.Endpoints) >= manyEndpoints:
+		out.whole = out.unpack()
 	}
 	return out, nil
 }

@@ -62,48 +62,6 @@ func (m pmap[K, V]) get(k K) (V, bool) {
 	return zero, false
 }
 
-// getAll sets the value of each entry to that of its key in the map, or to zero. In a large map most of the time of get is spent waiting for memory, once
-// for each level. So getAll goes one level down for several keys before it goes to the next, and the processor waits for all at once.
-func (m pmap[K, V]) getAll(entries []pentry[K, V]) {
-	const atOnce = 16
-	for some := range slices.Chunk(entries, atOnce) {
-		var hashes [atOnce]uint64
-		var nodes [atOnce]pnode[K, V]
-		for i := range some {
-			hashes[i], nodes[i] = phash(some[i].key), m.root
-		}
-		for shift, moved := 0, true; moved; shift += pbits {
-			moved = false
-			for i, n := range nodes[:len(some)] {
-				if n.below != nil {
-					nodes[i], moved = n.below[hashes[i]>>shift&pmask], true
-				}
-			}
-		}
-		var lowest [atOnce]pentries[K, V]
-		for i, n := range nodes[:len(some)] {
-			if n.entries != nil {
-				lowest[i] = *n.entries // all are copied before one is searched, so that the reads from memory overlap
-			}
-		}
-		var probably [atOnce]int
-		for i := range some {
-			probably[i] = lowest[i].firstWith(ptag(hashes[i]))
-		}
-		var found [atOnce]pentry[K, V]
-		for i, at := range probably[:len(some)] {
-			if at >= 0 {
-				found[i] = pentry[K, V]{lowest[i].keys[at], lowest[i].vals[at]}
-			}
-		}
-		for i := range some {
-			if some[i].val = found[i].val; probably[i] < 0 || found[i].key != some[i].key {
-				some[i].val, _ = m.get(some[i].key)
-			}
-		}
-	}
-}
-
 // find returns the value of a key with the hash h, or nil.
 func (n pnode[K, V]) find(k K, h uint64, shift int) *V {
 	for ; n.below != nil; shift += pbits {
@@ -115,11 +73,6 @@ func (n pnode[K, V]) find(k K, h uint64, shift int) *V {
 		}
 	}
 	return nil
-}
-
-// firstWith returns the position of the first entry with a tag, or -1.
-func (e *pentries[K, V]) firstWith(tag uint8) int {
-	return slices.Index(e.tags[:min(len(e.keys), pfull)], tag)
 }
 
 // position returns the position of a key, or -1.

@@ -54,15 +54,10 @@ func checkPmap(t *testing.T) {
 			if got := maps.Collect(v.m.all()); !maps.Equal(got, v.want) || v.m.len() != len(v.want) {
 				t.Fatalf("got %v, want %v", got, v.want)
 			}
-			all := make([]pentry[int, int], keys)
-			for k := range all {
-				all[k] = pentry[int, int]{k, -1}
-			}
-			v.m.getAll(all)
 			for k := range keys {
 				got, ok := v.m.get(k)
-				if want, had := v.want[k]; got != want || ok != had || all[k].val != want {
-					t.Fatalf("key %d: get has %d %v, getAll %d, want %d %v", k, got, ok, all[k].val, want, had)
+				if want, had := v.want[k]; got != want || ok != had {
+					t.Fatalf("key %d: get has %d %v, want %d %v", k, got, ok, want, had)
 				}
 			}
 		}

@@ -115,9 +115,7 @@ func (s *State) records(n Name, limited bool) Records {
 	if p == nil {
 		return nil
 	}
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	sel := copies.Selection(s, n)
+	sel := s.Selection(n)
 	if sel == nil { // only a damaged backup has a service without one
 		sel = &Selection{V4: FamilyPick{Mode: ModeWarmup}, V6: FamilyPick{Mode: ModeWarmup}}
 		for i, a := range p.endpoints() {

@@ -165,7 +165,7 @@ func TestUpSince(t *testing.T) {
 		r := &Report{Vantage: "a", Seq: 1, Opinions: []*Opinion{{Target: table.ids[0], Status: s, Class: ClassOK, Since: epoch.Add(at - time.Second)}}}
 		return mustUnpack(t, &u, table, table.Pack(r, ReportCompact), epoch.Add(at)).Opinions[0]
 	}
-	if o := say(0, Up); !o.Since.IsZero() || o != &table.plain()[0] {
+	if o := say(0, Up); !o.Since.IsZero() || o != &table.plain[0] {
 		t.Errorf("up from the start: %+v", o)
 	}
 	if o := say(time.Minute, Down); !o.Since.Equal(epoch.Add(59 * time.Second)) {
@@ -191,7 +191,7 @@ func TestUnpackedReportsGiveTheSameVerdicts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rng, table := rand.New(rand.NewPCG(7, 8)), s.Table()
+	rng, table := rand.New(rand.NewPCG(7, 8)), s.TargetSet().Table(nil)
 	var u Unpacker
 	for i := range 200 {
 		at := epoch.Add(time.Duration(i) * time.Second)

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"sync"
 )
 
 // Table is the sorted list of targets that a vantage has to probe, with its fingerprint. Vantage and receiver both have it, so a packed report
@@ -14,7 +13,8 @@ import (
 type Table struct {
 	ids   []TargetID
 	mark  Fingerprint
-	plain func() []Opinion // for each target the opinion "up" without details; all unpacked reports share them
+	of    *version  // of the ids of a TargetSet; nil: it is not made from one
+	plain []Opinion // for each target the opinion "up" without details; all unpacked reports share them
 }
 
 // Fingerprint is a hash of the targets of a table. Nobody can make another table with the same one.
@@ -43,14 +43,10 @@ func NewTable(ids []TargetID) *Table {
 
 // sortedTable returns the table of targets that are sorted and differ. It keeps the slice.
 func sortedTable(ids []TargetID) *Table {
-	t := &Table{ids: ids}
-	t.plain = sync.OnceValue(func() []Opinion { // not needed where reports are only packed
-		all := make([]Opinion, len(t.ids))
-		for i, id := range t.ids {
-			all[i] = Opinion{Target: id, Status: Up, Class: ClassOK}
-		}
-		return all
-	})
+	t := &Table{ids: ids, plain: make([]Opinion, len(ids))}
+	for i, id := range ids {
+		t.plain[i] = Opinion{Target: id, Status: Up, Class: ClassOK}
+	}
 	h := sha256.New()
 	var buf []byte
 	for _, id := range t.ids {
@@ -79,7 +75,17 @@ func (t *Table) Fingerprint() Fingerprint { return t.mark }
 // Targets returns the table's targets, sorted. The slice must not be changed.
 func (t *Table) Targets() []TargetID { return t.ids }
 
-// Table returns the table of all targets.
-func (s *State) Table() *Table {
-	return s.compiled().table.get()
+// Table returns the table of the targets. A new one needs a hash of all of them, so the caller keeps the result and passes it as last next time: it is
+// returned again if no target was added or removed since. last may be nil.
+func (t TargetSet) Table(last *Table) *Table {
+	if last != nil && last.of == t.ids && len(last.ids) == t.list.n {
+		return last
+	}
+	ids := make([]TargetID, 0, t.list.n)
+	for x := range t.list.all() {
+		ids = append(ids, x.id)
+	}
+	out := sortedTable(ids)
+	out.of = t.ids
+	return out
 }

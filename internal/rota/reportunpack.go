@@ -312,7 +312,7 @@ func (u *Unpacker) Unpack(t *Table, b []byte, at time.Time) (*Report, error) {
 
 // opine sets the opinions of r.
 func (u *Unpacker) opine(r *Report, t *Table, status []byte, details []detail) {
-	at, plain := r.At.UTC().Round(0), t.plain()
+	at, plain := r.At.UTC().Round(0), t.plain
 	renew := func(i int, d *detail) {
 		s := Status(status[i/4] >> (i % 4 * 2) & 3)
 		r.Opinions[i] = updatedOpinion(r.Opinions[i], &plain[i], s, d, at)

@@ -438,7 +438,7 @@ func (w *scenario) report(args []string) error {
 	if w.inbox[r.Vantage] == nil {
 		w.inbox[r.Vantage] = &Unpacker{}
 	}
-	r, err := w.inbox[r.Vantage].Unpack(w.state.Table(), w.state.Table().Pack(r, ReportCompact), w.now)
+	r, err := w.inbox[r.Vantage].Unpack(w.state.TargetSet().Table(nil), w.state.TargetSet().Table(nil).Pack(r, ReportCompact), w.now)
 	if err != nil {
 		return err
 	}
@@ -450,7 +450,7 @@ func (w *scenario) report(args []string) error {
 }
 
 func (w *scenario) judge() error {
-	if vs := w.state.Judge(w.state.Table().Targets(), w.reports, w.now); len(vs) > 0 {
+	if vs := w.state.Judge(w.state.TargetSet().Table(nil).Targets(), w.reports, w.now); len(vs) > 0 {
 		return w.apply(Event{Kind: EventVerdicts, Verdicts: vs})
 	}
 	w.serial = w.state.Serial()

@@ -133,7 +133,7 @@ type Selection struct {
 	LastFallback  Name        `json:"alias,omitempty"`  // the fallback that answers now, or did last: other name servers may still have it
 	DisabledSince time.Time   `json:"pinned,omitzero"`  // when the service was disabled, or zero; decisions use this time
 
-	byAddress map[netip.Addr]*Candidate // only if there are many; see recentCopies
+	byAddress map[netip.Addr]*Candidate // only with manyEndpoints
 }
 
 // Candidate returns the endpoint with an address, or nil.

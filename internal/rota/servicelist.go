@@ -47,7 +47,13 @@ func (l ServiceList) Position(n Name) (int, bool) {
 }
 
 // Services returns copies of the services. Their slices must not be changed.
-func (l ServiceList) Services() []Service { return unpackAll(l.list) }
+func (l ServiceList) Services() []Service {
+	out := slices.Grow([]Service(nil), l.Len())
+	for v := range l.All() {
+		out = append(out, *v)
+	}
+	return out
+}
 
 // Names yields the names of the services.
 func (l ServiceList) Names() iter.Seq[Name] {
@@ -60,26 +66,15 @@ func (l ServiceList) Names() iter.Seq[Name] {
 	}
 }
 
-// Scan yields the services for which wanted returns true, as State.ServicesLike does; nil wants all. It makes no garbage: each service is valid only until
-// the next one comes, and must not be changed.
-func (l ServiceList) Scan(wanted func(*Service) bool) iter.Seq[*Service] {
+// All yields copies of the services one after the other, which needs less memory than Services.
+func (l ServiceList) All() iter.Seq[*Service] { return l.Like(nil) }
+
+// Like yields the services for which wanted returns true; nil wants all. wanted gets a service without its name and the addresses of its endpoints, and
+// decides for all services that differ only in these. The others are not copied.
+func (l ServiceList) Like(wanted func(*Service) bool) iter.Seq[*Service] {
 	return func(yield func(*Service) bool) {
-		var v Service
-		var endpoints []Endpoint
-		var kind *serviceKind // of v
 		for p := range servicesLike(l.list, wanted) {
-			if p.kind != kind {
-				kind, v = p.kind, p.kind.like
-				if len(v.Endpoints) > 0 {
-					endpoints = append(endpoints[:0], v.Endpoints...)
-					v.Endpoints = endpoints
-				}
-			}
-			v.Name = p.name
-			for i, a := range p.endpoints() {
-				endpoints[i].Address = a
-			}
-			if !yield(&v) {
+			if !yield(p.unpack()) {
 				return
 			}
 		}

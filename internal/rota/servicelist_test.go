@@ -56,9 +56,8 @@ func TestServiceListEdits(t *testing.T) {
 			t.Fatalf("round %d: has %s: %v", round, n, list.Has(n))
 		}
 		var scanned []Service
-		for v := range list.Scan(func(v *Service) bool { return v.TTL == 0 }) {
+		for v := range list.Like(func(v *Service) bool { return v.TTL == 0 }) {
 			scanned = append(scanned, *v)
-			scanned[len(scanned)-1].Endpoints = slices.Clone(v.Endpoints)
 		}
 		if !reflect.DeepEqual(list.Services(), want) || !reflect.DeepEqual(scanned, short) {
 			t.Fatalf("round %d: the list has other services", round)

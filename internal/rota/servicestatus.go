@@ -30,9 +30,7 @@ func (c StatusCounts) Total() int { return c.Up + c.Down + c.Draining + c.Unknow
 
 // CountEndpoints counts the endpoints of a service by their health, and those with an override that is active at a time.
 func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, overridden int) {
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	sel := copies.Selection(s, v.Name)
+	sel := s.Selection(v.Name)
 	if sel == nil {
 		return health, 0
 	}

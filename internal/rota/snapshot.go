@@ -70,8 +70,8 @@ func collect[T any](elements iter.Seq[*T]) (out []T) {
 	return out
 }
 
-// LongLists yield the lists of a Snapshot that have something for each service or target. With 100,000 services they would take 200 MB at once. An element is valid until
-// the next one comes. Each is nil if its list is empty.
+// LongLists yield the lists of a Snapshot that have something for each service or target. With 100,000 services they would take 200 MB at once.
+// Each is nil if its list is empty.
 type LongLists struct {
 	Services                 iter.Seq[*Service]
 	Verdicts, FrozenVerdicts iter.Seq[*Verdict]
@@ -105,7 +105,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	slices.SortFunc(out.Trials, func(a, b Trial) int { return cmp.Compare(a.Service, b.Service) })
 	lists := LongLists{Verdicts: sortedVerdicts(s.verdicts), FrozenVerdicts: sortedVerdicts(s.frozenVerdicts)}
 	if configured := s.ConfiguredServices(); configured.Len() > 0 {
-		lists.Services = configured.Scan(nil)
+		lists.Services = configured.All()
 	}
 	if s.selections.len() > 0 {
 		lists.Selections = func(yield func(*Selection) bool) {
@@ -124,9 +124,8 @@ func sortedVerdicts(of pmap[TargetID, *Verdict]) iter.Seq[*Verdict] {
 		return nil
 	}
 	return func(yield func(*Verdict) bool) {
-		var v Verdict
 		for _, id := range sortedKeys(of) {
-			if v = verdictOn(of, id); !yield(&v) {
+			if !yield(new(verdictOn(of, id))) {
 				return
 			}
 		}

@@ -2,7 +2,6 @@ package rota
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"time"
 )
@@ -93,7 +92,7 @@ func (s *State) Lead() Lead { return s.lead }
 func (s *State) Spec() Spec {
 	spec := s.compiled().spec
 	if l := s.compiled().configured; l.n > 0 {
-		spec.Services = unpackAll(l)
+		spec.Services = ServiceList{l}.Services()
 	}
 	return spec
 }
@@ -123,39 +122,8 @@ func (s *State) AppliedAt(id string) (index uint64, ok bool) {
 	return 0, false
 }
 
-// Services returns all services, also those of registered hosts, sorted by name. Their slices must not be changed.
-func (s *State) Services() []Service { return unpackAll(s.compiled().services) }
-
-// AllServices yields the same services one after the other, which needs less memory.
-func (s *State) AllServices() iter.Seq[*Service] {
-	return func(yield func(*Service) bool) {
-		for p := range s.compiled().services.all() {
-			if !yield(p.unpack()) {
-				return
-			}
-		}
-	}
-}
-
-// ServicesLike yields the services for which wanted returns true. wanted gets a service without its name and the addresses of its endpoints, and decides for all
-// services that differ only in these. So of 100,000 services, the others cost hardly anything.
-func (s *State) ServicesLike(wanted func(*Service) bool) iter.Seq[*Service] {
-	return func(yield func(*Service) bool) {
-		for p := range servicesLike(s.compiled().services, wanted) {
-			if !yield(p.unpack()) {
-				return
-			}
-		}
-	}
-}
-
-// ScanServices yields all services as ServiceList.Scan does.
-func (s *State) ScanServices() iter.Seq[*Service] {
-	return ServiceList{s.compiled().services}.Scan(nil)
-}
-
-// CountServices returns how many services there are.
-func (s *State) CountServices() int { return s.compiled().services.n }
+// ServiceList returns all services, also those of sources and registered hosts.
+func (s *State) ServiceList() ServiceList { return ServiceList{s.compiled().services} }
 
 // CountAllEndpoints returns how many endpoints all services have.
 func (s *State) CountAllEndpoints() int { return s.compiled().endpoints }
@@ -166,16 +134,13 @@ func (s *State) SameServices(o *State) bool { return s.compiled() == o.compiled(
 // OnlyServices returns a state that has only what SameServices compares. It keeps no old verdicts and answers in memory.
 func (s *State) OnlyServices() *State { return &State{spec: s.spec} }
 
-// HasService reports whether there is a service with this name.
-func (s *State) HasService(n Name) bool { return serviceNamed(s.compiled().services, n) != nil }
-
 // Publishes reports whether there is a service with this name that has this publisher.
 func (s *State) Publishes(n Name, publisher string) bool {
 	p := serviceNamed(s.compiled().services, n)
 	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
 }
 
-// Service returns a copy of a service by name, or nil. Its slices and maps must not be changed.
+// Service returns a service by name, or nil. It must not be changed.
 func (s *State) Service(n Name) *Service { return s.compiled().service(n) }
 
 // Targets returns all targets, sorted by id, or nil before the first configuration. Each call makes them anew.
@@ -214,7 +179,7 @@ func verdictOn(verdicts pmap[TargetID, *Verdict], t TargetID) Verdict {
 // Selection returns the answer of a service and how it was chosen, or nil if there is no such service.
 func (s *State) Selection(n Name) *Selection {
 	sel, _ := s.selections.get(n)
-	return s.compiled().recent.unpackSelection(sel, n)
+	return sel.read(n)
 }
 
 // Undecided returns a service without a selection, and false if all have one.
@@ -268,11 +233,8 @@ func (s *State) Deadline() time.Time {
 // addresses, or another mode. The cost depends on the number of changes.
 func Transitions(prev, next *State) []Transition {
 	var out []Transition
-	was, is := spareCopies.Get().(*Copies), spareCopies.Get().(*Copies)
-	defer spareCopies.Put(was)
-	defer spareCopies.Put(is)
 	changedKeys(prev.selections, next.selections, func(n Name) {
-		a, b := was.Selection(prev, n), is.Selection(next, n)
+		a, b := prev.Selection(n), next.Selection(n)
 		if a == nil {
 			a = &Selection{}
 		}
@@ -286,7 +248,7 @@ func Transitions(prev, next *State) []Transition {
 				continue
 			}
 			out = append(out, Transition{
-				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.describeChanges(is.Service(next, n), p, q),
+				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.describeChanges(next.Service(n), p, q),
 			})
 		}
 	})

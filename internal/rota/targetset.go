@@ -9,6 +9,7 @@ import (
 type TargetSet struct {
 	known bool // there is a configuration
 	list  sortedList[usedTarget]
+	ids   *version
 	lazy  pmap[TargetID, struct{}]
 }
 
@@ -17,7 +18,7 @@ func (s *State) TargetSet() TargetSet {
 	if s.spec == nil {
 		return TargetSet{}
 	}
-	return TargetSet{true, s.spec.targets, s.lazy}
+	return TargetSet{true, s.spec.targets, s.spec.targetIDs, s.lazy}
 }
 
 // Same reports whether two sets have the same targets. The cost depends on the number of changes between them.

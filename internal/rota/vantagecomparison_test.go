@@ -24,9 +24,9 @@ func votingState(tb testing.TB, n int) (*State, []*Report) {
 		tb.Fatal(err)
 	}
 	for _, v := range spec.Vantages {
-		r := upReport(s.Table())
+		r := upReport(s.TargetSet().Table(nil))
 		r.Vantage = v.Name
-		got, err := new(Unpacker).Unpack(s.Table(), s.Table().Pack(r, ReportCompact), epoch)
+		got, err := new(Unpacker).Unpack(s.TargetSet().Table(nil), s.TargetSet().Table(nil).Pack(r, ReportCompact), epoch)
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -49,14 +49,14 @@ func TestJudgeAndCompareVantagesCountLikeVotes(t *testing.T) {
 				r.At = epoch.Add(-time.Hour)
 			}
 			r.Opinions = nil
-			for _, id := range s.Table().Targets() {
+			for _, id := range s.TargetSet().Table(nil).Targets() {
 				if rng.IntN(10) > 0 {
 					r.Opinions = append(r.Opinions, &Opinion{Target: id, Status: Status(rng.IntN(4))})
 				}
 			}
 		}
 		heard := reports[rng.IntN(2):]
-		ids := slices.Clone(s.Table().Targets())
+		ids := slices.Clone(s.TargetSet().Table(nil).Targets())
 		if rng.IntN(2) == 0 {
 			rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 		}
@@ -132,19 +132,25 @@ func TestTableOfState(t *testing.T) {
 	spec := s.Spec()
 	spec.Quorum.Need = "all"
 	next, err := s.Apply(Event{Index: 9, At: epoch, Kind: EventSpec, Spec: &spec})
-	if err != nil || next.Table() != s.Table() {
+	if err != nil || !keepsTable(s, next) {
 		t.Errorf("%v: another table of the same targets", err)
 	}
 	spec.Services = spec.Services[1:]
 	next, err = s.Apply(Event{Index: 9, At: epoch, Kind: EventSpec, Spec: &spec})
-	if err != nil || next.Table().Fingerprint() == s.Table().Fingerprint() || len(next.Table().Targets()) != 10 {
+	if err != nil || keepsTable(s, next) || next.TargetSet().Table(nil).Fingerprint() == s.TargetSet().Table(nil).Fingerprint() || len(next.TargetSet().Table(nil).Targets()) != 10 {
 		t.Errorf("%v: the same table of other targets", err)
 	}
 	back, err := Restore(s.Snapshot())
-	if err != nil || back.Table().Fingerprint() != s.Table().Fingerprint() {
+	if err != nil || back.TargetSet().Table(nil).Fingerprint() != s.TargetSet().Table(nil).Fingerprint() {
 		t.Errorf("%v: another table after a restart", err)
 	}
-	if n := len((&State{}).Table().Targets()); n != 0 {
+	if n := len((&State{}).TargetSet().Table(nil).Targets()); n != 0 {
 		t.Errorf("%d targets of nothing", n)
 	}
+}
+
+// keepsTable reports whether the table of one state is used again for the next.
+func keepsTable(s, next *State) bool {
+	table := s.TargetSet().Table(nil)
+	return next.TargetSet().Table(table) == table
 }

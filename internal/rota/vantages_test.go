@@ -87,8 +87,8 @@ func TestVantagesComeAndGo(t *testing.T) {
 				t.Errorf("the verdict on %s was %+v and is %+v", x.ID, a, b)
 			}
 		}
-		if s.Serial() != before.Serial() || !s.Deadline().Equal(before.Deadline()) || s.Table() != before.Table() || len(Transitions(before, s)) != 0 {
-			t.Errorf("with %v: serial %d, deadline %v, same table %v, transitions %v", set, s.Serial(), s.Deadline(), s.Table() == before.Table(), Transitions(before, s))
+		if s.Serial() != before.Serial() || !s.Deadline().Equal(before.Deadline()) || !keepsTable(before, s) || len(Transitions(before, s)) != 0 {
+			t.Errorf("with %v: serial %d, deadline %v, same table %v, transitions %v", set, s.Serial(), s.Deadline(), keepsTable(before, s), Transitions(before, s))
 		}
 	}
 	a, b := before.Snapshot(), s.Snapshot()

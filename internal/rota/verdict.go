@@ -354,12 +354,13 @@ func weightsSaid(votes []Vote) (said []uint8, silent int) {
 func (s *State) Judge(targets []TargetID, reports []*Report, now time.Time) []Verdict {
 	c := s.compiled()
 	b := s.ballots(reports, now)
+	buffer := make([]Vote, len(b.vantages))
 	var changed []Verdict
 	for _, id := range targets {
 		if c.usedTarget(id) == nil {
 			continue
 		}
-		votes, q, voices := b.votesOn(id)
+		votes, q, voices := b.votesOn(id, buffer)
 		if v, ok := q.decide(s.Verdict(id), votes, voices, s.Format(), now); ok {
 			v.Votes = votesToStore(votes)
 			changed = append(changed, v)
@@ -381,6 +382,6 @@ func votesToStore(votes []Vote) []Vote {
 
 // Votes returns the vote of each configured vantage on a target, sorted by vantage; for a reported target the one of OwnAgent.
 func (s *State) Votes(id TargetID, reports []*Report, now time.Time) []Vote {
-	votes, _, _ := s.ballots(reports, now).votesOn(id)
+	votes, _, _ := s.ballots(reports, now).votesOn(id, nil)
 	return votes
 }

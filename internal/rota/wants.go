@@ -24,7 +24,7 @@ type Want struct {
 func (s *State) Wants(publisher string) iter.Seq[Want] {
 	return func(yield func(Want) bool) {
 		more := s.claimed(publisher)
-		for v := range (ServiceList{s.compiled().services}).Scan(func(v *Service) bool { return slices.Contains(v.Publish, publisher) }) {
+		for v := range s.ServiceList().Like(func(v *Service) bool { return slices.Contains(v.Publish, publisher) }) {
 			for len(more) > 0 && more[0].Service < v.Name {
 				if !yield(more[0]) {
 					return
