@@ -35,7 +35,7 @@ func allUp(t *testing.T, n int, change func(*Service)) *State {
 // judged returns the state after a verdict on endpoint i.
 func judged(t *testing.T, s *State, i int, is Status) *State {
 	t.Helper()
-	e := &s.Services()[0].Endpoints[i]
+	e := &s.ServiceList().Services()[0].Endpoints[i]
 	s, err := s.Apply(Event{Index: s.Index() + 1, At: s.At().Add(time.Second), Kind: EventVerdicts, Verdicts: []Verdict{{Target: e.Target(e.Checks[0]).ID, Status: is}}})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestLimitedPickIsStable(t *testing.T) {
 	moved := 0
 	for range 60 {
 		i := rnd.IntN(150)
-		a := s.Services()[0].Endpoints[i].Address.String()
+		a := s.ServiceList().Services()[0].Endpoints[i].Address.String()
 		s = judged(t, s, i, Down)
 		now, want := told(), 0
 		if slices.Contains(before, a) {

@@ -19,12 +19,15 @@ func (s *State) Apply(e Event) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
-	t := &transaction{State: *s, before: s.compiled()}
+	next := new(*s)
+	t := &transaction{state: next, before: s.Catalog()}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
-	t.index, t.at = e.Index, t.now
-	t.dropExpired()
-	for id := range t.weaker.all() { // when the strictest has expired, the next one counts at once, not only after the next tick
-		if t.freeze == nil && t.expireOverrides(id) {
+	next.index, next.at = e.Index, t.now
+	next.members.dropExpired(t.now)
+	next.publishing.dropExpired(t.now)
+	next.overrides.forgetEnded(t.before.spec.Maintenance, t.now)
+	for id := range next.overrides.weaker.all() { // when the strictest has expired, the next one counts at once, not only after the next tick
+		if next.health.freeze == nil && next.overrides.expire(id, t.now) {
 			t.mustDecide(id.Service)
 		}
 	}
@@ -35,31 +38,31 @@ func (s *State) Apply(e Event) (*State, error) {
 	}
 	if t.now.Before(s.at) {
 		// The clock went back: whatever waits for a time that is now far away is decided again, and so are overrides.
-		for n := range t.waiting.all() {
+		for n := range next.waiting.all() {
 			t.mustDecide(n)
 		}
-		for id := range t.overrides.all() {
+		for id := range next.overrides.strictest.all() {
 			t.mustDecide(id.Service)
 		}
 	}
-	if s.freeze == nil || t.freeze == nil || e.Kind.ByPerson() {
+	if s.health.freeze == nil || next.health.freeze == nil || e.Kind.ByPerson() {
 		t.decideServices()
 	}
-	if t.spec != s.spec || t.overrides != s.overrides || t.freeze != s.freeze {
-		changedKeys(s.overrides, t.overrides, func(id EndpointID) { t.respecify(id.Service) })
-		for id := range t.overrides.all() { // some may have expired
+	if next.spec != s.spec || next.overrides.strictest != s.overrides.strictest || next.health.freeze != s.health.freeze {
+		changedKeys(s.overrides.strictest, next.overrides.strictest, func(id EndpointID) { t.respecify(id.Service) })
+		for id := range next.overrides.strictest.all() { // some may have expired
 			t.respecify(id.Service)
 		}
 		t.updateLazyTargets(t.respecified)
 	}
-	return t.result(), nil
+	return next, nil
 }
 
-// transaction is the next state while Apply makes it, with the services that must be decided again.
+// transaction makes the next state. It has the rules that concern several parts of it, and knows which services must be decided again.
 type transaction struct {
-	State
+	state          *State // nobody else has it yet
 	now            time.Time
-	before         *compiled
+	before         *Catalog
 	undecided      map[Name]bool
 	respecified    map[Name]bool // services with another definition than before
 	failingBack    map[Name]bool // services of an EventFailback
@@ -68,12 +71,6 @@ type transaction struct {
 
 	verdictPacker   verdictPacker
 	selectionPacker selectionPacker
-}
-
-// result returns a copy of the state, which does not depend on the transaction.
-func (t *transaction) result() *State {
-	out := t.State
-	return &out
 }
 
 func (t *transaction) mustDecide(n Name) {
@@ -91,22 +88,22 @@ func (t *transaction) respecify(n Name) {
 }
 
 func (t *transaction) apply(e Event) error {
-	if at, ok := t.AppliedAt(e.ID); ok {
+	if at, ok := t.state.AppliedAt(e.ID); ok {
 		return fmt.Errorf("%w, as event %d", ErrDuplicate, at)
 	}
 	if e.ID != "" {
 		if len(e.ID) > MaxEventID {
 			return fmt.Errorf("its id takes %d bytes, want at most %d", len(e.ID), MaxEventID)
 		}
-		kept := t.seen[max(0, len(t.seen)-MaxSeen+1):]
-		t.seen = append(kept[:len(kept):len(kept)], AppliedEvent{e.ID, e.Index})
+		kept := t.state.seen[max(0, len(t.state.seen)-MaxSeen+1):]
+		t.state.seen = append(kept[:len(kept):len(kept)], AppliedEvent{e.ID, e.Index})
 	}
 	switch e.Kind {
 	case EventSpec:
-		t.lacksMarks = false
+		t.state.lacksMarks = false
 		switch {
 		case e.Edit != nil:
-			edited, err := t.edited(e.Edit)
+			edited, err := t.state.Revision().edited(e.Edit)
 			if err != nil {
 				return err
 			}
@@ -119,11 +116,11 @@ func (t *transaction) apply(e Event) error {
 		var decided []pentry[TargetID, *Verdict]
 		for i := range e.Verdicts {
 			if i > 0 && e.Verdicts[i].Target <= e.Verdicts[i-1].Target { // one may depend on an earlier one
-				t.verdicts, decided = t.verdicts.withAll(decided), nil
+				t.state.health.verdicts, decided = t.state.health.verdicts.withAll(decided), nil
 			}
 			decided = t.applyVerdict(e.Verdicts[i], decided)
 		}
-		t.verdicts = t.verdicts.withAll(decided)
+		t.state.health.verdicts = t.state.health.verdicts.withAll(decided)
 	case EventOverride:
 		return t.override(e)
 	case EventLift:
@@ -131,59 +128,23 @@ func (t *transaction) apply(e Event) error {
 	case EventTick:
 		t.applyTick()
 	case EventLead:
-		switch {
-		case e.Lead == nil:
-			return errors.New("names no leader")
-		case e.Lead.Term < t.lead.Term || e.Lead.Term == t.lead.Term && t.lead.Node != "" && e.Lead.Node != t.lead.Node:
-			return fmt.Errorf("%s leads in term %d, which is not after %s in term %d", e.Lead.Node, e.Lead.Term, t.lead.Node, t.lead.Term)
-		}
-		was := t.Format()
-		t.lead, t.leasesSince = *e.Lead, t.now
-		switch {
-		case was < 7 && t.Format() >= 7: // no service is decided again, so an upgrade changes no answer
-			t.lacksMarks = t.compiled().configured.n+len(t.compiled().spec.Registers) > 0
-		case was >= 7 && t.Format() < 7:
-			if err := t.forgetFormat7(); err != nil {
-				return err
-			}
-		}
-		if t.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
-			t.weaker, t.keys, t.joins, t.authority = pmap[EndpointID, []*Override]{}, nil, nil, nil
-			t.removed = slices.Clone(t.removed)
-			for i := range t.removed {
-				t.removed[i].GivenUp = false
-			}
-		}
-		if t.Format() < 3 && len(t.discovered) > 0 { // older nodes know no sources
-			if err := t.useDiscovered(nil, t.discoveredNames()); err != nil {
-				return err
-			}
-		}
-		switch {
-		case t.Format() < 5: // older nodes do not have it
-			t.specIndex = 0
-		case t.specIndex == 0:
-			t.specIndex = t.index
-		}
-		if t.Format() < 4 {
-			return t.forgetFormat4()
-		}
+		return t.applyLead(e.Lead)
 	case EventPublished:
-		t.dropWrittenLeftovers(e.Published)
+		t.state.publishing.dropWrittenLeftovers(e.Published)
 	case EventVantages:
 		if len(e.Vantages) == 0 {
 			return errors.New("names no vantage")
 		}
-		next := t.compiled().configuration
+		next := t.state.Catalog().configuration
 		next.spec.Vantages = e.Vantages
 		return t.useConfiguration(next)
 	case EventNodes:
 		if err := t.applyNodes(e.Nodes); err != nil {
 			return err
 		}
-		return t.addKeys(e.Keys)
+		return t.state.members.addKeys(e.Keys)
 	case EventJoin:
-		return t.applyJoin(e.Join)
+		return t.state.members.applyJoin(e.Join, t.now)
 	case EventRestore:
 		return t.restore(e)
 	case EventFreeze:
@@ -197,11 +158,11 @@ func (t *transaction) apply(e Event) error {
 	case EventDeregister:
 		return t.deregister(e)
 	case EventAuthority:
-		return t.applyAuthority(e.Authority)
+		return t.state.members.applyAuthority(e.Authority, t.now)
 	case EventDiscover:
 		return t.discover(e.Discovered)
 	case EventTold:
-		return t.tell(e.Told)
+		return t.state.told.tell(e.Told)
 	case EventResolve:
 		return t.resolve(e.Resolved)
 	case EventFailback:
@@ -214,6 +175,7 @@ func (t *transaction) apply(e Event) error {
 
 // restore uses the configuration and the overrides of a backup. The verdicts, the serial and the terms of today stay.
 func (t *transaction) restore(e Event) error {
+	overrides := &t.state.overrides
 	if e.Spec == nil {
 		return errors.New("holds no spec")
 	}
@@ -223,27 +185,27 @@ func (t *transaction) restore(e Event) error {
 	if err := t.applySpec(*e.Spec); err != nil {
 		return err
 	}
-	t.lacksMarks = e.LacksMarks && t.KnowsMarks()
-	t.overrides, t.weaker = pmap[EndpointID, *Override]{}, pmap[EndpointID, []*Override]{}
+	t.state.lacksMarks = e.LacksMarks && t.state.Revision().KnowsMarks()
+	overrides.strictest, overrides.weaker = pmap[EndpointID, *Override]{}, pmap[EndpointID, []*Override]{}
 	if err := t.restoreHosts(e.Registrations); err != nil {
 		return err
 	}
 	for _, o := range e.Overrides {
-		if err := t.checkOverride(o); err != nil {
+		if err := t.state.OverrideRules().check(o); err != nil {
 			return err
 		}
-		t.setOverrides(o.Endpoint, append(t.overridesOf(o.Endpoint), &o))
+		overrides.set(o.Endpoint, append(overrides.of(o.Endpoint), &o))
 	}
 	for _, r := range e.Removed {
-		if !slices.ContainsFunc(t.nodes, func(n Node) bool { return n.ID == r.ID }) {
-			t.addRemoved(r)
+		if !slices.ContainsFunc(t.state.members.nodes, func(n Node) bool { return n.ID == r.ID }) {
+			t.state.members.addRemoved(r)
 		}
 	}
 	return nil
 }
 
 func (t *transaction) applySpec(s Spec) error {
-	next, err := t.compiled().pack(s)
+	next, err := t.state.Catalog().pack(s)
 	if err != nil {
 		return err
 	}
@@ -252,32 +214,32 @@ func (t *transaction) applySpec(s Spec) error {
 
 // applyConfiguration puts a configuration in force in which the nodes of the cluster vote, if nodes vote.
 func (t *transaction) applyConfiguration(next configuration) error {
-	next.spec = t.withNodesVoting(next.spec)
+	next.spec = t.state.members.withNodesVoting(next.spec)
 	return t.useConfiguration(next)
 }
 
 func (t *transaction) useConfiguration(s configuration) error {
-	s, err := t.withAllAddresses(s)
+	s, err := s.edit(hasHostNames, func(v *Service) { *v = t.withAddresses(*v, t.state.resolved) })
 	if err != nil {
 		return err
 	}
-	e, err := t.compile(s, t.discovered, resolveClaims(s, t.discovered, t.hosts))
+	e, err := t.compile(s, t.state.Catalog().found, resolveClaims(s, t.state.Catalog().found, t.state.hosts.all))
 	if err != nil {
 		return err
 	}
-	if t.compiled().spec.Static != s.spec.Static {
+	if t.state.Catalog().spec.Static != s.spec.Static {
 		t.advanceSerial("")
 	}
-	before := t.State
+	before := *t.state
 	t.carryVerdictsOver(e.next)
 	t.startTrials(e.next)
 	t.useSpec(e)
 	t.rememberRemoved(&before)
-	if t.Format() < 5 { // older nodes decide all, and all nodes must have the same state
+	if t.state.Format() < 5 { // older nodes decide all, and all nodes must have the same state
 		t.decideAll()
 		return nil
 	}
-	t.specIndex = t.index
+	t.state.specIndex = t.state.index
 	for n := range t.respecified {
 		t.mustDecide(n)
 	}
@@ -287,26 +249,26 @@ func (t *transaction) useConfiguration(s configuration) error {
 
 // decideDue decides the services again whose answer may depend on the time.
 func (t *transaction) decideDue() {
-	for n, at := range t.waiting.all() {
+	for n, at := range t.state.waiting.all() {
 		if !at.After(t.now) {
 			t.mustDecide(n)
 		}
 	}
-	for id := range t.overrides.all() {
+	for id := range t.state.overrides.strictest.all() {
 		t.mustDecide(id.Service)
 	}
 }
 
 // decideAll decides all services again.
 func (t *transaction) decideAll() {
-	for p := range t.compiled().services.all() {
+	for p := range t.state.Catalog().services.all() {
 		t.mustDecide(p.name)
 	}
 }
 
 // compile makes the next compiled spec, and remembers which services differ. The caller puts it in force with useSpec.
 func (t *transaction) compile(s configuration, found []DiscoveredService, hosts []*registered) (*edit, error) {
-	e, err := compile(t.compiled(), s, found, hosts)
+	e, err := compile(t.state.Catalog(), s, found, hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -318,62 +280,63 @@ func (t *transaction) compile(s configuration, found []DiscoveredService, hosts 
 
 // useSpec puts a compiled configuration with its registered hosts in force. The caller says which services must be decided again (mustDecide).
 func (t *transaction) useSpec(e *edit) {
+	health := &t.state.health
 	c := e.next
-	t.spec = c
-	if len(t.resolved) > 0 {
-		t.resolved = slices.DeleteFunc(slices.Clone(t.resolved), func(r ResolvedName) bool {
+	t.state.spec = c
+	if len(t.state.resolved) > 0 {
+		t.state.resolved = slices.DeleteFunc(slices.Clone(t.state.resolved), func(r ResolvedName) bool {
 			_, used := slices.BinarySearch(c.hostNames, r.Name)
 			return !used
 		})
 	}
 	t.setHosts(c.hosts)
 	for _, id := range e.gone {
-		t.verdicts, t.frozenVerdicts, t.lazy = t.verdicts.without(id), t.frozenVerdicts.without(id), t.lazy.without(id)
+		health.verdicts, health.frozenVerdicts, t.state.lazy = health.verdicts.without(id), health.frozenVerdicts.without(id), t.state.lazy.without(id)
 	}
 	for _, n := range e.changed {
-		if _, decided := t.selections.get(n); !decided || serviceNamed(c.services, n) != nil {
+		if _, decided := t.state.selections.get(n); !decided || serviceNamed(c.services, n) != nil {
 			continue
 		}
-		t.selections = t.selections.without(n)
-		t.waiting = t.waiting.without(n)
-		t.trials = t.trials.without(n)
+		t.state.selections = t.state.selections.without(n)
+		t.state.waiting = t.state.waiting.without(n)
+		health.trials = health.trials.without(n)
 		t.advanceOf(t.before.service(n))
 	}
 }
 
 // applyVerdict adds a verdict to those that the event has decided.
 func (t *transaction) applyVerdict(v Verdict, decided []pentry[TargetID, *Verdict]) []pentry[TargetID, *Verdict] {
-	target := t.compiled().usedTarget(v.Target)
+	health := &t.state.health
+	target := t.state.Catalog().usedTarget(v.Target)
 	if target == nil {
 		return decided // its service was removed from the configuration
 	}
-	last, ok := t.verdicts.get(v.Target)
+	last, ok := health.verdicts.get(v.Target)
 	v.Awaited = ok && v.Status != Up && (last.Awaited || v.Status == Unknown && (last.Status == Down || last.Status == Draining))
 	if ok && v.Status == Unknown {
 		v.Weight = last.Weight
 	}
 	decided = append(decided, pentry[TargetID, *Verdict]{target.id, t.verdictPacker.pack(&v)}) // the id shares the memory of the target's
-	services := target.services()
-	if v.Status == Up && t.trials.len() > 0 && t.freeze == nil { // trials do not end during a freeze
-		t.endTrials(v.Target, services)
+	if v.Status == Up && health.trials.len() > 0 && health.freeze == nil {                     // trials do not end during a freeze
+		health.endTrials(target)
 	}
-	for _, n := range services {
+	for _, n := range target.services() {
 		t.mustDecide(n)
 	}
 	return decided
 }
 
 func (t *transaction) applyTick() {
-	if t.freeze != nil {
+	if t.state.health.freeze != nil {
 		return
 	}
-	for id := range t.overrides.all() {
-		if t.expireOverrides(id) {
+	for id := range t.state.overrides.strictest.all() {
+		if t.state.overrides.expire(id, t.now) {
 			t.mustDecide(id.Service)
 		}
 	}
 	t.expireLeases()
-	for n, at := range t.waiting.all() {
+	for n, at := range t.state.waiting.all() {
 		if !at.After(t.now) {
 			t.mustDecide(n)
 		}

@@ -176,11 +176,11 @@ func TestSerial(t *testing.T) {
 		{1<<32 - 1, year(2026), 1767225600},
 		{1<<32 - 1, year(2105), 1},
 	} {
-		s := &transaction{State: State{serial: tt.from}, now: time.Unix(tt.at, 0)}
+		s := &transaction{state: &State{serials: serials{latest: tt.from}}, now: time.Unix(tt.at, 0)}
 		s.advanceSerial("")
 		s.advanceSerial("") // only once for each event
-		if s.serial != tt.want || tt.from != 0 && int32(s.serial-tt.from) <= 0 {
-			t.Errorf("from %d at %v: got %d, want %d", tt.from, s.now.UTC(), s.serial, tt.want)
+		if s.state.serials.latest != tt.want || tt.from != 0 && int32(s.state.serials.latest-tt.from) <= 0 {
+			t.Errorf("from %d at %v: got %d, want %d", tt.from, s.now.UTC(), s.state.serials.latest, tt.want)
 		}
 	}
 }
@@ -299,7 +299,7 @@ func FuzzApplyJSON(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, v := range next.Services() {
+		for _, v := range next.ServiceList().Services() {
 			next.Explain(v.Name, TypeA)
 			next.Explain(v.Name, TypeAAAA)
 		}

@@ -37,7 +37,7 @@ const (
 )
 
 // Authority returns the trusted roots, or nil if the CA was never changed. The result must not be changed.
-func (s *State) Authority() *Authority { return s.authority }
+func (m *Members) Authority() *Authority { return m.authority }
 
 // Changing reports whether a change of the CA is under way, so that several roots are trusted.
 func (a *Authority) Changing() bool { return a != nil && len(a.Roots) > 1 }
@@ -47,7 +47,7 @@ func (a *Authority) Has(id string) bool {
 	return slices.ContainsFunc(a.Roots, func(r Root) bool { return r.ID == id })
 }
 
-func (t *transaction) applyAuthority(a *Authority) error {
+func (m *Members) applyAuthority(a *Authority, now time.Time) error {
 	if a == nil || len(a.Roots) == 0 || len(a.Roots) > maxRoots {
 		return fmt.Errorf("wants 1 to %d trusted roots", maxRoots)
 	}
@@ -60,8 +60,8 @@ func (t *transaction) applyAuthority(a *Authority) error {
 		return errors.New("names a root that is not trusted, or the same root as old and new")
 	}
 	next := *a
-	next.Since = t.now
-	t.authority = &next
+	next.Since = now
+	m.authority = &next
 	return nil
 }
 

@@ -26,7 +26,7 @@ func TestAuthoritySteps(t *testing.T) {
 	same := func(*AuthorityProgress) {}
 	waits := func(all ...AuthorityProgress) string {
 		var out []string
-		for _, l := range s.Authority().Lagging(all, now) {
+		for _, l := range s.Members().Authority().Lagging(all, now) {
 			out = append(out, l.Name+" "+l.Why)
 		}
 		return strings.Join(out, "; ")
@@ -46,7 +46,7 @@ func TestAuthoritySteps(t *testing.T) {
 	}
 
 	order((*Authority)(nil).Begin([]Root{old}, "old", next))
-	if a := s.Authority(); !a.Changing() || a.Signs != "old" || a.Next != "next" {
+	if a := s.Members().Authority(); !a.Changing() || a.Signs != "old" || a.Next != "next" {
 		t.Fatalf("%+v", a)
 	}
 	check("all trust it", waits(node("a", same), node("b", same), follows), "")
@@ -56,37 +56,37 @@ func TestAuthoritySteps(t *testing.T) {
 	check("others need none", waits(node("a", func(f *AuthorityProgress) { f.Keys, f.Voter = nil, false })), "")
 	check("agents", waits(away, agent(same), agent(func(f *AuthorityProgress) { f.Unable = true })),
 		"berlin is away; berlin it does not use the new CA yet; berlin its version is too old for a change of the CA")
-	if a := s.Authority(); !a.NextKeyLost([]AuthorityProgress{node("a", func(f *AuthorityProgress) { f.Keys = nil }), away}) || a.NextKeyLost([]AuthorityProgress{node("a", same)}) ||
+	if a := s.Members().Authority(); !a.NextKeyLost([]AuthorityProgress{node("a", func(f *AuthorityProgress) { f.Keys = nil }), away}) || a.NextKeyLost([]AuthorityProgress{node("a", same)}) ||
 		a.NextKeyLost([]AuthorityProgress{node("a", func(f *AuthorityProgress) { f.Keys = nil }), node("b", func(f *AuthorityProgress) { f.Keys, f.Away = nil, "is away" })}) {
 		t.Error("a key is lost when every node answers and none has it, and only then")
 	}
 
-	withoutAgents := *s.Authority()
+	withoutAgents := *s.Members().Authority()
 	withoutAgents.WithoutAgents = true
 	order(withoutAgents)
 	check("agents that are away are left behind, others are not", waits(away, agent(same)), "berlin it does not use the new CA yet")
-	if l := s.Authority().LeftBehind([]AuthorityProgress{away, agent(same), node("a", func(f *AuthorityProgress) { f.Away = "is away" })}, now); len(l) != 1 || l[0].Why != "is away" {
+	if l := s.Members().Authority().LeftBehind([]AuthorityProgress{away, agent(same), node("a", func(f *AuthorityProgress) { f.Away = "is away" })}, now); len(l) != 1 || l[0].Why != "is away" {
 		t.Errorf("left behind: %+v", l)
 	}
 	now = now.Add(2 * agentTime)
 	check("nor do they keep the rest for ever", waits(agent(same)), "")
 
-	order(s.Authority().NextStep())
+	order(s.Members().Authority().NextStep())
 	check("an old certificate", waits(node("a", same), node("b", func(f *AuthorityProgress) { f.Proof = "next" })), "a it has no certificate of the new CA yet")
-	order(s.Authority().NextStep())
-	if a := s.Authority(); a.Changing() || len(a.Roots) != 1 || a.Signs != "next" || !a.Since.Equal(now) {
+	order(s.Members().Authority().NextStep())
+	if a := s.Members().Authority(); a.Changing() || len(a.Roots) != 1 || a.Signs != "next" || !a.Since.Equal(now) {
 		t.Errorf("%+v", a)
 	}
 	check("who trusts the old one still", waits(node("a", func(f *AuthorityProgress) { f.Proof = "next" })), "a it still trusts the old CA")
 
 	// If another change begins, a new root that never signed is removed.
-	order(s.Authority().Begin(nil, "", Root{"third", []byte("3")}))
-	order(s.Authority().Begin(nil, "", Root{"fourth", []byte("4")}))
-	if a := s.Authority(); a.Has("third") || !a.Has("next") || a.Next != "fourth" || a.Signs != "next" {
+	order(s.Members().Authority().Begin(nil, "", Root{"third", []byte("3")}))
+	order(s.Members().Authority().Begin(nil, "", Root{"fourth", []byte("4")}))
+	if a := s.Members().Authority(); a.Has("third") || !a.Has("next") || a.Next != "fourth" || a.Signs != "next" {
 		t.Errorf("%+v", a)
 	}
 	again, err := Restore(s.Snapshot())
-	if err != nil || again.Authority() == nil || again.Authority().Next != "fourth" {
+	if err != nil || again.Members().Authority() == nil || again.Members().Authority().Next != "fourth" {
 		t.Errorf("a snapshot lost it: %v", err)
 	}
 
@@ -95,7 +95,7 @@ func TestAuthoritySteps(t *testing.T) {
 		"signed by none of them": {Roots: []Root{old}, Signs: "next"}, "taken over by none": {Roots: []Root{old}, Signs: "old", Next: "next"},
 		"taken over by itself": {Roots: []Root{old}, Signs: "old", Next: "old"}, "too many": {Roots: make([]Root, maxRoots+1), Signs: "old"},
 	} {
-		if got, err := s.Apply(Event{Index: s.Index() + 1, At: now, Kind: EventAuthority, Authority: a}); err == nil || got.Authority() != s.Authority() {
+		if got, err := s.Apply(Event{Index: s.Index() + 1, At: now, Kind: EventAuthority, Authority: a}); err == nil || got.Members().Authority() != s.Members().Authority() {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -86,7 +86,7 @@ func BenchmarkRestore(b *testing.B) {
 // Goal: at most 1 ms.
 func BenchmarkExplain(b *testing.B) {
 	s, _ := grownState(b, 100_000)
-	n := s.Services()[5000].Name
+	n := s.ServiceList().Services()[5000].Name
 	b.ReportAllocs()
 	for b.Loop() {
 		if x, ok := s.Explain(n, TypeA); !ok || len(x.Endpoints) != 10 {
@@ -200,14 +200,14 @@ func BenchmarkJudgeAll5(b *testing.B) {
 		b.Run(fmt.Sprintf("%d/judge", n), func(b *testing.B) {
 			targets := s.TargetSet().Table(nil).Targets()
 			for b.Loop() {
-				if vs := s.Judge(targets, reports, epoch); len(vs) != 0 {
+				if vs := s.Ballot(reports, epoch).Judge(targets); len(vs) != 0 {
 					b.Fatal(len(vs))
 				}
 			}
 		})
 		b.Run(fmt.Sprintf("%d/dissent", n), func(b *testing.B) {
 			for b.Loop() {
-				s.CompareVantages(reports, epoch)
+				s.Ballot(reports, epoch).CompareVantages()
 			}
 		})
 	}

@@ -9,7 +9,7 @@ import (
 // Cause says why a step dropped an endpoint, or why an endpoint was kept although it is not simply up.
 type Cause uint8
 
-// The causes. A new one needs a constant here and a row in causes.
+// The causes. A new one needs a constant here, a row in causes, and a case in beforeFormat7.
 const (
 	CauseNone           Cause = iota
 	CauseDown                 // it is down
@@ -52,7 +52,7 @@ const (
 )
 
 // sentence says why an endpoint is in the answer or not.
-type sentence func(*State, *indexedService, Candidate) string
+type sentence func(*explainedService, Candidate) string
 
 // causes defines the causes. The names are stored.
 var causes = [numCauses]struct {
@@ -60,26 +60,26 @@ var causes = [numCauses]struct {
 	origin   Origin
 	sentence sentence
 }{
-	CauseNone: {"", ByConfiguration, func(s *State, v *indexedService, m Candidate) string {
+	CauseNone: {"", ByConfiguration, func(v *explainedService, m Candidate) string {
 		if e := v.endpoints.find(m.Address); e != nil && len(e.Checks) == 0 {
 			return "up: it has no check"
 		}
-		return s.evidence(v, m, "up")
+		return v.evidence(m, "up")
 	}},
-	CauseDown: {"down", ByHealth, func(s *State, v *indexedService, m Candidate) string {
+	CauseDown: {"down", ByHealth, func(v *explainedService, m Candidate) string {
 		if m.SiteLost {
-			return s.evidence(v, m, "down") + "; its site cannot be reached"
+			return v.evidence(m, "down") + "; its site cannot be reached"
 		}
-		return s.evidence(v, m, "down")
+		return v.evidence(m, "down")
 	}},
 	CauseDrained:     {"drained", ByPerson, describeOverride("drained")},
 	CauseMaintenance: {"maintenance", ByPerson, describeOverride("maintenance")},
 	CauseForcedDown:  {"forced-down", ByPerson, describeOverride("forced-down")},
 	CauseForcedUp:    {"forced-up", ByConfiguration, describeOverride("forced-up")},
-	CauseWaiting: {"waiting", ByConfiguration, func(s *State, v *indexedService, m Candidate) string {
-		return "has no verdict yet" + s.describeMissing(v, m) + s.describeTrial(v, m)
+	CauseWaiting: {"waiting", ByConfiguration, func(v *explainedService, m Candidate) string {
+		return "has no verdict yet" + v.describeMissing(m) + v.describeTrial(m)
 	}},
-	CauseHeld: {"held", ByHealth, func(_ *State, v *indexedService, m Candidate) string {
+	CauseHeld: {"held", ByHealth, func(v *explainedService, m Candidate) string {
 		from, length := m.hold(v.Safety.MinHold)
 		text := fmt.Sprintf("up again, held until %s (min_hold %v", from.Add(length).UTC().Format(time.TimeOnly+"Z"), v.Safety.MinHold)
 		if length > v.Safety.MinHold {
@@ -88,69 +88,69 @@ var causes = [numCauses]struct {
 		return text + ")"
 	}},
 	CauseUnpublished: {"unpublished", ByConfiguration, says("probed but never published: clients cannot use an address with a zone id")},
-	CauseNotLastGood: {"not-last-good", ByHealth, func(s *State, v *indexedService, m Candidate) string {
-		return s.evidence(v, m, m.Health.String()) + "; it was not in the last good answer"
+	CauseNotLastGood: {"not-last-good", ByHealth, func(v *explainedService, m Candidate) string {
+		return v.evidence(m, m.Health.String()) + "; it was not in the last good answer"
 	}},
-	CauseLowerPriority: {"lower-tier", ByPreference, func(_ *State, _ *indexedService, m Candidate) string {
+	CauseLowerPriority: {"lower-tier", ByPreference, func(_ *explainedService, m Candidate) string {
 		return fmt.Sprintf("priority %d is not used while a better one serves", m.Priority)
 	}},
 	CauseNoWeight: {"no-weight", ByConfiguration, says("weight 0, and others have a weight")},
-	CauseOverLimit: {"over-limit", ByConfiguration, func(_ *State, v *indexedService, _ Candidate) string {
+	CauseOverLimit: {"over-limit", ByConfiguration, func(v *explainedService, _ Candidate) string {
 		text := fmt.Sprintf("over the limit of %d answers", v.Policy.MaxInAnswer())
 		if !slices.Contains(v.Publish, Embedded) {
 			return text + "; it is published when another one is removed"
 		}
 		return text + "; in rota's own name server the endpoints take turns"
 	}},
-	CauseFallback: {"fallback", ByPreference, func(s *State, v *indexedService, m Candidate) string {
-		return s.evidence(v, m, m.Health.String()) + "; the fallback answers instead"
+	CauseFallback: {"fallback", ByPreference, func(v *explainedService, m Candidate) string {
+		return v.evidence(m, m.Health.String()) + "; the fallback answers instead"
 	}},
-	CauseRemoved: {"removed", ByConfiguration, func(s *State, v *indexedService, _ Candidate) string { return s.whyAbsent(v.Name) }},
-	CauseHealthIgnored: {"disbelieved", ByConfiguration, func(s *State, v *indexedService, m Candidate) string {
-		return s.evidence(v, m, "down") + ", but health is ignored"
+	CauseRemoved: {"removed", ByConfiguration, func(v *explainedService, _ Candidate) string { return v.whyAbsent() }},
+	CauseHealthIgnored: {"disbelieved", ByConfiguration, func(v *explainedService, m Candidate) string {
+		return v.evidence(m, "down") + ", but health is ignored"
 	}},
-	CauseUnproven: {"unproven", ByConfiguration, func(s *State, v *indexedService, m Candidate) string {
-		return "kept without a verdict: no check says down" + s.describeMissing(v, m) + s.describeTrial(v, m)
+	CauseUnproven: {"unproven", ByConfiguration, func(v *explainedService, m Candidate) string {
+		return "kept without a verdict: no check says down" + v.describeMissing(m) + v.describeTrial(m)
 	}},
 	CauseHoldIgnored: {"hold-ignored", ByConfiguration, says("up again; min_hold does not apply because too few other endpoints can serve")},
-	CausePriorityLost: {"tier-lost", ByHealth, func(_ *State, v *indexedService, m Candidate) string {
+	CausePriorityLost: {"tier-lost", ByHealth, func(v *explainedService, m Candidate) string {
 		if v.Policy.Families == FamiliesTogether {
 			return fmt.Sprintf("too few endpoints of priority %d can serve by IPv4 or by IPv6, so both use another priority", m.Priority)
 		}
 		return fmt.Sprintf("too few endpoints of priority %d can serve, so another priority serves", m.Priority)
 	}},
-	CauseAnnounced: {"announced", ByHealth, func(s *State, v *indexedService, m Candidate) string {
-		text := s.evidence(v, m, "draining: the endpoint announced it")
+	CauseAnnounced: {"announced", ByHealth, func(v *explainedService, m Candidate) string {
+		text := v.evidence(m, "draining: the endpoint announced it")
 		if m.Serves() && m.Until.IsZero() {
 			text += "; kept because no other endpoint can serve"
 		}
 		return text
 	}},
-	CauseTrial: {"on-trial", ByConfiguration, func(s *State, v *indexedService, m Candidate) string {
-		return s.evidence(v, m, "kept") + s.describeTrial(v, m)
+	CauseTrial: {"on-trial", ByConfiguration, func(v *explainedService, m Candidate) string {
+		return v.evidence(m, "kept") + v.describeTrial(m)
 	}},
-	CauseReplaced: {"replaced", ByConfiguration, func(s *State, v *indexedService, _ Candidate) string {
-		return s.whyAbsent(v.Name) + ", and not checked; it stays until a configured endpoint is up"
+	CauseReplaced: {"replaced", ByConfiguration, func(v *explainedService, _ Candidate) string {
+		return v.whyAbsent() + ", and not checked; it stays until a configured endpoint is up"
 	}},
-	CauseHandingBack: {"handing-back", ByConfiguration, func(_ *State, _ *indexedService, m Candidate) string {
+	CauseHandingBack: {"handing-back", ByConfiguration, func(_ *explainedService, m Candidate) string {
 		return fmt.Sprintf("priority %d keeps a part of the clients during the slow start of a better one", m.Priority)
 	}},
-	CauseAwaitsFailback: {"awaits-failback", ByPreference, func(_ *State, v *indexedService, m Candidate) string {
+	CauseAwaitsFailback: {"awaits-failback", ByPreference, func(v *explainedService, m Candidate) string {
 		return fmt.Sprintf("priority %d can serve again, and waits for `rota failback %s`", m.Priority, v.Name.Short())
 	}},
-	CauseUnexpected: {"unexpected", ByPreference, func(s *State, v *indexedService, m Candidate) string {
-		return s.evidence(v, m, "up") + fmt.Sprintf(", but expect_up is %d, and so many already serve", v.Policy.ExpectUp)
+	CauseUnexpected: {"unexpected", ByPreference, func(v *explainedService, m Candidate) string {
+		return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and so many already serve", v.Policy.ExpectUp)
 	}},
 	CausePending: {"pending", ByPreference, says("not in the status of its Service yet, so kube-proxy would refuse clients")},
 }
 
 func says(text string) sentence {
-	return func(*State, *indexedService, Candidate) string { return text }
+	return func(*explainedService, Candidate) string { return text }
 }
 
 func describeOverride(action string) sentence {
-	return func(s *State, v *indexedService, m Candidate) string {
-		o := s.Override(EndpointID{v.Name, m.Address})
+	return func(v *explainedService, m Candidate) string {
+		o := v.overrides.strictest.value(EndpointID{v.Name, m.Address})
 		if o == nil {
 			return action
 		}
@@ -185,4 +185,17 @@ func (c *Cause) UnmarshalText(b []byte) error {
 	i, err := enumValue(causeNames[:], string(b))
 	*c = Cause(i)
 	return err
+}
+
+// beforeFormat7 returns the nearest cause that older versions know.
+func (c Cause) beforeFormat7() Cause {
+	switch c {
+	case CauseReplaced, CauseHandingBack:
+		return CauseNone
+	case CauseAwaitsFailback, CauseUnexpected:
+		return CauseLowerPriority
+	case CausePending:
+		return CauseWaiting
+	}
+	return c
 }

@@ -11,7 +11,7 @@ func ChangedServices(prev, next *State) iter.Seq[Name] {
 	return func(yield func(Name) bool) {
 		changed := map[Name]bool{}
 		changedKeys(prev.selections, next.selections, func(n Name) { changed[n] = true })
-		if was, is := prev.compiled(), next.compiled(); was != is {
+		if was, is := prev.Catalog(), next.Catalog(); was != is {
 			was.eachDifferent(is, func(n Name) { changed[n] = true })
 		}
 		for n := range changed {
@@ -23,7 +23,7 @@ func ChangedServices(prev, next *State) iter.Seq[Name] {
 }
 
 // eachDifferent calls visit for the services that only one of two configurations has, or that they define otherwise.
-func (c *compiled) eachDifferent(o *compiled, visit func(Name)) {
+func (c *Catalog) eachDifferent(o *Catalog, visit func(Name)) {
 	eachDifference(c.services, o.services, func(a, b *packedService) {
 		switch {
 		case a == nil:
@@ -40,30 +40,30 @@ func AffectedServices(prev, next *State) []Name {
 	changed := map[Name]bool{}
 	add := func(n Name) { changed[n] = true }
 	changedKeys(prev.selections, next.selections, add)
-	if prev.trials != next.trials {
+	if prev.health.trials != next.health.trials {
 		for _, x := range [][2]*State{{prev, next}, {next, prev}} {
-			for n, keys := range x[0].trials.all() {
-				if !slices.Equal(keys, x[1].Trials(n)) {
+			for n, keys := range x[0].health.trials.all() {
+				if !slices.Equal(keys, x[1].health.Trials(n)) {
 					add(n)
 				}
 			}
 		}
 	}
-	changedKeys(prev.overrides, next.overrides, func(id EndpointID) { add(id.Service) })
+	changedKeys(prev.overrides.strictest, next.overrides.strictest, func(id EndpointID) { add(id.Service) })
 	states := []*State{prev, next}
-	if prev.compiled() == next.compiled() {
+	if prev.Catalog() == next.Catalog() {
 		states = states[1:]
 	}
-	changedKeys(prev.verdicts, next.verdicts, func(id TargetID) {
+	changedKeys(prev.health.verdicts, next.health.verdicts, func(id TargetID) {
 		for _, s := range states {
-			for _, n := range s.ServicesWith(id) {
+			for _, n := range s.Catalog().ServicesWith(id) {
 				add(n)
 			}
 		}
 	})
-	if was := prev.compiled(); was != next.compiled() {
-		was.eachDifferent(next.compiled(), func(n Name) {
-			if serviceNamed(next.compiled().services, n) != nil && !slices.EqualFunc(next.compiled().asked(n), was.asked(n), slices.Equal[[]TargetID]) {
+	if was := prev.Catalog(); was != next.Catalog() {
+		was.eachDifferent(next.Catalog(), func(n Name) {
+			if serviceNamed(next.Catalog().services, n) != nil && !slices.EqualFunc(next.Catalog().asked(n), was.asked(n), slices.Equal[[]TargetID]) {
 				add(n)
 			}
 		})
@@ -71,19 +71,16 @@ func AffectedServices(prev, next *State) []Name {
 	return slices.Sorted(maps.Keys(changed))
 }
 
-// ServicesWith lists the services with a check of this target, sorted. The slice must not be changed.
-func (s *State) ServicesWith(id TargetID) []Name { return s.compiled().servicesWith(id) }
-
 // RequiredTargets are the targets of the required checks of a service.
 type RequiredTargets struct {
-	state  *State
-	asked  [][]TargetID // for each endpoint
-	trials []string
+	catalog *Catalog
+	asked   [][]TargetID // for each endpoint
+	trials  []string
 }
 
 // RequiredTargets returns those of a service.
 func (s *State) RequiredTargets(n Name) RequiredTargets {
-	return RequiredTargets{s, s.compiled().asked(n), s.Trials(n)}
+	return RequiredTargets{s.Catalog(), s.Catalog().asked(n), s.health.Trials(n)}
 }
 
 // WorstStatus returns the worst of the statuses that somebody has found in the required checks of an endpoint, in the same order as for verdicts:
@@ -95,7 +92,7 @@ func (r *RequiredTargets) WorstStatus(endpoint int, status func(TargetID) (Statu
 		if !known {
 			continue
 		}
-		if x == Down && len(r.trials) > 0 && r.state.isAmong(id, r.trials) {
+		if x == Down && len(r.trials) > 0 && r.catalog.isAmong(id, r.trials) {
 			x = Unknown
 		}
 		if !ok || severity(x, false) > severity(worst, false) {

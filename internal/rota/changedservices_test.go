@@ -89,7 +89,7 @@ func TestWorstStatusIsThatOfTheDecidingVerdict(t *testing.T) {
 			e.Index, e.At = s.Index()+1, epoch.Add(time.Duration(i)*time.Minute)
 			s, _ = s.Apply(e)
 		}
-		for _, v := range s.Services() {
+		for _, v := range s.ServiceList().Services() {
 			required := s.RequiredTargets(v.Name)
 			for i := range v.Endpoints {
 				verdict, trial, checked := s.DecidingVerdict(v.Name, &v.Endpoints[i])
@@ -137,7 +137,7 @@ func TestServiceWhoseTrialEndedIsChanged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(before.Trials("one.example.org.")) == 0 || len(s.Trials("one.example.org.")) > 0 {
+	if len(before.Health().Trials("one.example.org.")) == 0 || len(s.Health().Trials("one.example.org.")) > 0 {
 		t.Fatal("the thaw ended no trial")
 	}
 	if got := AffectedServices(before, s); !slices.Equal(got, []Name{"one.example.org."}) {

@@ -325,7 +325,7 @@ func (f *family) decide(againstFallback int) Mode {
 	}
 	if f.up+f.down+f.unknown == 0 {
 		mode := f.allTakenOut(againstFallback)
-		if f.hasNoAnswerYet() && mode.Panic() && mode != ModeNone && !f.anyHealthKnown() {
+		if f.prev.hasNoAnswerYet() && mode.Panic() && mode != ModeNone && !anyHealthKnown(f.candidates) {
 			return ModeWarmup
 		}
 		return mode
@@ -379,7 +379,7 @@ func (f *family) chooseMode(againstFallback int) Mode {
 }
 
 // usesHealth reports whether health decides which endpoints serve.
-func (f *family) usesHealth() bool { return f.mode == ModeNormal || f.mode == ModeNone }
+func (m Mode) usesHealth() bool { return m == ModeNormal || m == ModeNone }
 
 // eachKept calls visit for the candidates that no step has dropped yet.
 func (f *family) eachKept(visit func(*Candidate)) {
@@ -436,18 +436,18 @@ func (f *family) allTakenOut(againstFallback int) Mode {
 }
 
 // hasNoAnswerYet reports whether the family has given no answer yet.
-func (f *family) hasNoAnswerYet() bool {
-	return f.prev.Mode == ModeAbsent || f.prev.Mode == ModeWarmup || f.prev.Mode == ModeWithdrawn
+func (p *FamilyPick) hasNoAnswerYet() bool {
+	return p.Mode == ModeAbsent || p.Mode == ModeWarmup || p.Mode == ModeWithdrawn
 }
 
 // anyHealthKnown reports whether any endpoint has known health.
-func (f *family) anyHealthKnown() bool {
-	return slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Health != Unknown })
+func anyHealthKnown(all []Candidate) bool {
+	return slices.ContainsFunc(all, func(m Candidate) bool { return m.Health != Unknown })
 }
 
 // isWarmingUp reports whether too few endpoints have a verdict for a first answer. It notes when to decide again.
 func (f *family) isWarmingUp() bool {
-	if !f.hasNoAnswerYet() || f.unknown == 0 || f.policy.ExpectUp > 0 && f.up >= f.policy.ExpectUp {
+	if !f.prev.hasNoAnswerYet() || f.unknown == 0 || f.policy.ExpectUp > 0 && f.up >= f.policy.ExpectUp {
 		return false
 	}
 	if f.up+f.down+f.draining == 0 {

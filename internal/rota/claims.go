@@ -19,7 +19,7 @@ type Claim struct {
 }
 
 // Leftover is data that a host left in a DNS when it was deregistered or changed its address, or that a removed service left. Publishers remove
-// those in State.Leftovers, and keep all other data of the RRset.
+// those in Publishing.Leftovers, and keep all other data of the RRset.
 type Leftover struct {
 	Publisher string    `json:"publisher"`
 	Zone      Name      `json:"zone,omitempty"`
@@ -208,46 +208,32 @@ func claimsOf(hosts []*registered) []Claim {
 
 // Claims returns the RRsets that hosts have besides their services, sorted by name and type. The slice must not be changed. It is the same
 // slice until something in it changes.
-func (s *State) Claims() []Claim { return s.claims }
+func (hs *Hosts) Claims() []Claim { return hs.claims }
 
 // Claim returns the RRset that hosts have at a name and type, or nil. It must not be changed.
-func (s *State) Claim(k Key) *Claim {
-	i, ok := slices.BinarySearchFunc(s.claims, k, func(c Claim, k Key) int { return compareKeys(c.Set.Key(), k) })
+func (hs *Hosts) Claim(k Key) *Claim {
+	i, ok := slices.BinarySearchFunc(hs.claims, k, func(c Claim, k Key) int { return compareKeys(c.Set.Key(), k) })
 	if !ok {
 		return nil
 	}
-	return &s.claims[i]
+	return &hs.claims[i]
 }
 
-// Leftovers returns what publishers still have to remove, sorted by name, type and publisher. The slice must not be changed.
-func (s *State) Leftovers() []Leftover { return s.leftovers }
-
 // claimed returns what a publisher has to do for claims and leftovers, sorted by name and type.
-func (s *State) claimed(publisher string) []Want {
+func claimed(publisher string, claims []Claim, leftovers []Leftover) []Want {
 	var out []Want
-	for _, c := range s.claims {
+	for _, c := range claims {
 		if slices.Contains(c.Publish, publisher) {
 			out = append(out, Want{Service: c.Set.Name, Zone: c.Zone, Set: c.Set})
 		}
 	}
-	for _, l := range s.leftovers {
+	for _, l := range leftovers {
 		if l.Publisher == publisher {
 			out = append(out, Want{Service: l.Key.Name, Zone: l.Zone, Set: RRset{Name: l.Key.Name, Type: l.Key.Type, TTL: l.TTL}, Drop: l.Data, Empty: EmptyConfigured})
 		}
 	}
 	slices.SortFunc(out, func(a, b Want) int { return compareKeys(a.Set.Key(), b.Set.Key()) })
 	return out
-}
-
-// explainClaim explains the RRset of registered hosts.
-func (s *State) explainClaim(n Name, t Type) (Explanation, bool) {
-	c := s.Claim(Key{n, t})
-	if c == nil {
-		return Explanation{}, false
-	}
-	return Explanation{
-		Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: ModeNormal, Changed: c.At, Index: s.index, Epoch: s.lead.Term, Summary: c.why(),
-	}, true
 }
 
 // why says which hosts registered the claim.

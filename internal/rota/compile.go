@@ -16,9 +16,9 @@ type configuration struct {
 	twice      []Name                    // names of several services; compile refuses them
 }
 
-// compiled is a configuration with indexes for fast access. It never changes. The next one shares everything that belongs to services with the same
+// Catalog has the configuration, all services and their targets, with indexes. It never changes. The next one shares everything that belongs to services with the same
 // definition, so that a change costs what it changes, also with 100,000 services.
-type compiled struct {
+type Catalog struct {
 	configuration
 	found []DiscoveredService // by sources, sorted by name
 	hosts []*registered
@@ -33,10 +33,10 @@ type compiled struct {
 	hostNames []Name          // of endpoints, sorted
 }
 
-var noSpec = &compiled{}
+var noSpec = &Catalog{}
 
 // service returns a service by name, or nil. It must not be changed.
-func (c *compiled) service(n Name) *Service {
+func (c *Catalog) service(n Name) *Service {
 	p := serviceNamed(c.services, n)
 	if p != nil && p.whole != nil {
 		return p.whole
@@ -44,11 +44,20 @@ func (c *compiled) service(n Name) *Service {
 	return p.unpack()
 }
 
+// CountAllEndpoints returns how many endpoints all services have.
+func (c *Catalog) CountAllEndpoints() int { return c.endpoints }
+
+// Publishes reports whether there is a service with this name that has this publisher.
+func (c *Catalog) Publishes(n Name, publisher string) bool {
+	p := serviceNamed(c.services, n)
+	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
+}
+
 // asked returns for each endpoint of a service the targets of its required checks.
-func (c *compiled) asked(n Name) [][]TargetID { return serviceNamed(c.services, n).asked() }
+func (c *Catalog) asked(n Name) [][]TargetID { return serviceNamed(c.services, n).asked() }
 
 // keys returns the keys of the required checks of a service, sorted.
-func (c *compiled) keys(n Name) []string {
+func (c *Catalog) keys(n Name) []string {
 	if p := serviceNamed(c.services, n); p != nil {
 		return p.kind.keys
 	}
@@ -76,13 +85,13 @@ func foundAs(found []DiscoveredService, n Name) []DiscoveredService {
 
 // edit is the way from one compiled configuration to the next.
 type edit struct {
-	next    *compiled
+	next    *Catalog
 	changed []Name     // services that are new, removed or defined otherwise, sorted
 	gone    []TargetID // targets that no service has any more
 }
 
 // pack returns a spec in little memory. What has the same definition as before takes no new memory.
-func (c *compiled) pack(s Spec) (configuration, error) {
+func (c *Catalog) pack(s Spec) (configuration, error) {
 	services := complete(s.Services)
 	if len(services) > 0 { // an empty list and none are stored as different texts
 		s.Services = nil
@@ -134,7 +143,7 @@ func (c configuration) edit(wanted func(*Service) bool, change func(*Service)) (
 }
 
 // compile makes the indexes of a configuration with what sources have found and the registered hosts. It returns an error if parts contradict each other.
-func compile(before *compiled, s configuration, found []DiscoveredService, hosts []*registered) (*edit, error) {
+func compile(before *Catalog, s configuration, found []DiscoveredService, hosts []*registered) (*edit, error) {
 	b, err := defineAll(before, s, found, hosts)
 	if err != nil {
 		return nil, err
@@ -143,8 +152,8 @@ func compile(before *compiled, s configuration, found []DiscoveredService, hosts
 }
 
 // defineAll finds what compile changes, without the indexes.
-func defineAll(before *compiled, s configuration, found []DiscoveredService, hosts []*registered) (*compiler, error) {
-	b := &compiler{before: before, c: &compiled{configuration: s, found: found, hosts: hosts}}
+func defineAll(before *Catalog, s configuration, found []DiscoveredService, hosts []*registered) (*compiler, error) {
+	b := &compiler{before: before, c: &Catalog{configuration: s, found: found, hosts: hosts}}
 	if err := b.emptyChecks(); err != nil {
 		return nil, err
 	}
@@ -160,8 +169,8 @@ func defineAll(before *compiled, s configuration, found []DiscoveredService, hos
 
 // compiler makes the next compiled configuration from the one before.
 type compiler struct {
-	before *compiled
-	c      *compiled
+	before *Catalog
+	c      *Catalog
 	packer servicePacker
 
 	edits []definitionChange // sorted by name

@@ -37,14 +37,14 @@ func (t *usedTarget) target() Target {
 }
 
 // usedTarget returns a target by id, or nil.
-func (c *compiled) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
+func (c *Catalog) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
 
 func targetWith(l sortedList[usedTarget], id TargetID) *usedTarget {
 	return l.find(string(id))
 }
 
-// servicesWith returns the services with a target, sorted.
-func (c *compiled) servicesWith(id TargetID) []Name {
+// ServicesWith returns the services with a target, sorted.
+func (c *Catalog) ServicesWith(id TargetID) []Name {
 	if t := c.usedTarget(id); t != nil {
 		return t.services()
 	}

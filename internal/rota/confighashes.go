@@ -21,8 +21,8 @@ func (m ConfigHashes) EditedSince(had ConfigHashes) bool {
 }
 
 // NeverHadOtherNodes reports whether the cluster has one member and never had another. Then no other configuration file can be newer.
-func (s *State) NeverHadOtherNodes(members int) bool {
-	return members == 1 && len(s.nodes) <= 1 && len(s.removed) == 0
+func (m *Members) NeverHadOtherNodes(members int) bool {
+	return members == 1 && len(m.nodes) <= 1 && len(m.removed) == 0
 }
 
 // ListHash is a hash of the services in a list. It combines a hash of each service, so that the one of the next list costs only what has changed. The zero value is

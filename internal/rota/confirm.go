@@ -8,8 +8,7 @@ import (
 
 // Confirmed returns a function that reports whether today's reports confirm the verdict on a target: enough vantages have an opinion, and the
 // verdict already agrees with them. It is fastest if called for sorted targets.
-func (s *State) Confirmed(reports []*Report, now time.Time) func(TargetID) bool {
-	b := s.ballots(reports, now)
+func (b *Ballot) Confirmed() func(TargetID) bool {
 	buffer := make([]Vote, len(b.vantages))
 	return func(id TargetID) bool {
 		votes, q, voices := b.votesOn(id, buffer)
@@ -17,7 +16,7 @@ func (s *State) Confirmed(reports []*Report, now time.Time) func(TargetID) bool 
 		if err != nil || q.CountVotes(votes, Up)+q.Agreeing(votes, Down) < need {
 			return false
 		}
-		_, behind := q.decide(s.Verdict(id), votes, voices, s.Format(), now)
+		_, behind := q.decide(verdictOn(b.verdicts, id), votes, voices, b.format, b.now)
 		return !behind
 	}
 }
@@ -33,7 +32,7 @@ func (s *State) Unconfirmed(n Name, since time.Time, confirmed func(TargetID) bo
 		return nil
 	}
 	var out []netip.Addr
-	for i, targets := range s.compiled().asked(n) {
+	for i, targets := range s.Catalog().asked(n) {
 		a := v.Endpoints[i].Address
 		if s.IsActive(s.Override(EndpointID{n, a}), s.At()) {
 			continue
@@ -72,7 +71,7 @@ func (c *Confirmations) Update(s *State, reports []*Report, now time.Time) {
 	}
 	c.targets = targets
 	if len(c.open) > 0 {
-		confirmed := s.Confirmed(reports, now)
+		confirmed := s.Ballot(reports, now).Confirmed()
 		c.open = slices.DeleteFunc(c.open, func(id TargetID) bool { return !targets.Has(id) || confirmed(id) })
 	}
 	if len(c.open) == 0 {

@@ -44,7 +44,7 @@ func TestUnconfirmed(t *testing.T) {
 		{"the state has not taken it in", up, []*Report{report("a", Down, 0), report("b", Down, 0)}, false},
 		{"nor the first verdict", st, []*Report{report("a", Up, 0), report("b", Up, 0)}, false},
 	} {
-		if got := len(c.st.Unconfirmed("www.example.org.", at, c.st.Confirmed(c.reports, at))) == 0; got != c.want {
+		if got := len(c.st.Unconfirmed("www.example.org.", at, c.st.Ballot(c.reports, at).Confirmed())) == 0; got != c.want {
 			t.Errorf("%s: confirmed %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestUnconfirmed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := drained.Unconfirmed("www.example.org.", at, drained.Confirmed(nil, at)); len(got) != 0 {
+	if got := drained.Unconfirmed("www.example.org.", at, drained.Ballot(nil, at).Confirmed()); len(got) != 0 {
 		t.Errorf("a drained endpoint waits to be looked at: %v", got)
 	}
 }

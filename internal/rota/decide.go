@@ -9,21 +9,21 @@ func (t *transaction) decideServices() {
 	var selected []pentry[Name, packedSelection]
 	var waiting []pentry[Name, time.Time]
 	for n := range t.undecided {
-		service := serviceNamed(t.compiled().services, n)
+		service := serviceNamed(t.state.Catalog().services, n)
 		if service == nil {
 			continue
 		}
 		v := new(service.kind.like)
 		v.Name = n
-		prev := t.Selection(n)
-		d := decision{now: t.now, index: t.index, format: t.Format(), failback: t.failingBack[n], released: t.releasing[n]}
-		if t.freeze != nil {
-			d.now, d.frozen = t.freeze.At, true
+		prev := t.state.Selection(n)
+		d := decision{now: t.now, index: t.state.index, format: t.state.Format(), failback: t.failingBack[n], released: t.releasing[n]}
+		if t.state.health.freeze != nil {
+			d.now, d.frozen = t.state.health.freeze.At, true
 		}
 		next := choose(v, t.endpointStates(service), prev, d)
 		next.At = t.now
 		was := service
-		if t.before != t.compiled() {
+		if t.before != t.state.Catalog() {
 			was = serviceNamed(t.before.services, n)
 		}
 		lasts := was != nil && was.kind.like.TTL == v.TTL
@@ -37,13 +37,13 @@ func (t *transaction) decideServices() {
 			t.advanceOf(v)
 		}
 		if next.Next.IsZero() {
-			t.waiting = t.waiting.without(n)
+			t.state.waiting = t.state.waiting.without(n)
 		} else {
 			waiting = append(waiting, pentry[Name, time.Time]{service.name, next.Next})
 		}
 		selected = append(selected, pentry[Name, packedSelection]{service.name, t.selectionPacker.pack(next, service.addresses)})
 	}
-	t.selections, t.waiting = t.selections.withAll(selected), t.waiting.withAll(waiting)
+	t.state.selections, t.state.waiting = t.state.selections.withAll(selected), t.state.waiting.withAll(waiting)
 }
 
 // endpointStates returns what is known of the endpoints of a service.
@@ -52,24 +52,24 @@ func (t *transaction) endpointStates(p *packedService) []endpointState {
 	out := make([]endpointState, len(v.Endpoints))
 	for i, a := range p.endpoints() {
 		out[i] = endpointState{endpoint: &v.Endpoints[i], address: a}
-		if t.overrides.len() == 0 {
+		if t.state.overrides.strictest.len() == 0 {
 			continue
 		}
-		if o := t.Override(EndpointID{p.name, a}); t.IsActive(o, t.at) {
+		if o := t.state.Override(EndpointID{p.name, a}); t.state.IsActive(o, t.state.at) {
 			out[i].override = o
-			out[i].servesAsLast = o.Action == ActionDrain && t.Format() > 1
+			out[i].servesAsLast = o.Action == ActionDrain && t.state.Format() > 1
 		}
 	}
 	if v.Disabled { // the last known health stays
 		return out
 	}
-	trial, _ := t.trials.get(p.name)
+	trial, _ := t.state.health.trials.get(p.name)
 	for i := range out {
 		var asked []askedTarget
 		for c := range p.kind.required(i) {
-			asked = append(asked, askedIn(t.verdictsInForce(), p.kind.target(i, out[i].address, c)))
+			asked = append(asked, askedIn(t.state.health.verdictsInForce(), p.kind.target(i, out[i].address, c)))
 		}
-		t.health(&out[i], asked, trial)
+		out[i].setHealth(t.state.Catalog(), asked, trial)
 		out[i].applyConditions()
 	}
 	return out

@@ -52,8 +52,7 @@ func (d *definitions) alike(a, b *Service) bool {
 // equalEndpoints compares lists, and of addresses what part returns. An empty list and none are stored as different texts.
 func (d *definitions) equalEndpoints(a, b []Endpoint, part func(netip.Addr) netip.Addr) bool {
 	return sameSlice(a, b) || (a == nil) == (b == nil) && slices.EqualFunc(a, b, func(x, y Endpoint) bool {
-		return part(x.Address) == part(y.Address) && x.Name == y.Name && x.Monitor == y.Monitor && x.Weight == y.Weight && x.Priority == y.Priority &&
-			x.Site == y.Site && x.Agent == y.Agent && x.Conditions == y.Conditions && maps.Equal(x.Labels, y.Labels) &&
+		return part(x.Address) == part(y.Address) && x.sameSettings(&y) &&
 			(sameSlice(x.Checks, y.Checks) || (x.Checks == nil) == (y.Checks == nil) && slices.EqualFunc(x.Checks, y.Checks, func(u, v Use) bool {
 				return u.Observe == v.Observe && d.equalChecks(u.Check, v.Check)
 			}))
@@ -81,4 +80,12 @@ func sameOrNone[T any](a, b []T) bool { return len(a)+len(b) == 0 || sameSlice(a
 // sameSlice reports whether two slices are the same memory.
 func sameSlice[T any](a, b []T) bool {
 	return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0]
+}
+
+// withoutFunc is slices.DeleteFunc for a list that states share. It makes a copy if there is something to delete.
+func withoutFunc[T any](list []T, drop func(T) bool) []T {
+	if !slices.ContainsFunc(list, drop) {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(list), drop)
 }

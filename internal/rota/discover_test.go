@@ -57,8 +57,8 @@ func TestDiscovered(t *testing.T) {
 	f.must(discovered([]Name{web, "web.lb.test."}))
 	f.wants("k8s")
 	f.wants("bind", "web.lb.test A drop 10.0.0.1 10.0.0.2")
-	if len(f.Services())+len(f.Discovered()) > 0 {
-		t.Errorf("left: %v", f.Services())
+	if len(f.ServiceList().Services())+len(f.Catalog().Discovered()) > 0 {
+		t.Errorf("left: %v", f.ServiceList().Services())
 	}
 }
 
@@ -72,7 +72,7 @@ func TestMatchServices(t *testing.T) {
 		"web.default": "[web.default.kubernetes.]", "empty.default": "[empty.default.kubernetes.]", "*.kubernetes": "[empty.default.kubernetes. web.default.kubernetes.]",
 		"label:tier=web": "[empty.default.kubernetes.]", "10.0.0.2": "[web.default.kubernetes. web.lb.test.]", "site:ams": "[]", "empty.default/10.0.0.1": "[]", "[": "[]",
 	} {
-		if got := fmt.Sprint(f.MatchServices(pattern)); got != want {
+		if got := fmt.Sprint(f.Matcher().MatchServices(pattern)); got != want {
 			t.Errorf("%s names %s, want %s", pattern, got, want)
 		}
 	}
@@ -84,8 +84,8 @@ func TestEndedSource(t *testing.T) {
 	f.must(Event{Kind: EventDiscover, Discovered: &Discovered{Source: "kubernetes", Ended: true}})
 	f.wants("bind", "shop.test A 192.0.2.1")
 	f.wants("k8s")
-	if len(f.Discovered())+len(f.Sources())+len(f.Leftovers()) > 0 {
-		t.Errorf("left: %v %v", f.Discovered(), f.Leftovers())
+	if len(f.Catalog().Discovered())+len(f.Catalog().Sources())+len(f.Publishing().Leftovers()) > 0 {
+		t.Errorf("left: %v %v", f.Catalog().Discovered(), f.Publishing().Leftovers())
 	}
 }
 
@@ -131,8 +131,8 @@ func TestDiscoveredSurvivesASnapshot(t *testing.T) {
 	if diff := cmp.Diff(string(before), string(after)); diff != "" {
 		t.Errorf("(-before +after)\n%s", diff)
 	}
-	if !slices.Equal(got.NamesOf("web.lb.test."), []Name{web, "web.lb.test."}) {
-		t.Errorf("names: %v", got.NamesOf("web.lb.test."))
+	if !slices.Equal(got.Catalog().NamesOf("web.lb.test."), []Name{web, "web.lb.test."}) {
+		t.Errorf("names: %v", got.Catalog().NamesOf("web.lb.test."))
 	}
 }
 
@@ -166,8 +166,8 @@ func TestDiscoveredNeedsFormat3(t *testing.T) {
 		t.Errorf("format %d", e.Format())
 	}
 	f.must(Event{Kind: EventLead, Lead: &Lead{Node: "b", Term: 2, Format: 2}})
-	if len(f.Discovered())+len(f.Leftovers()) > 0 || f.Service(web) != nil {
-		t.Errorf("left: %v %v", f.Discovered(), f.Leftovers())
+	if len(f.Catalog().Discovered())+len(f.Publishing().Leftovers()) > 0 || f.Service(web) != nil {
+		t.Errorf("left: %v %v", f.Catalog().Discovered(), f.Publishing().Leftovers())
 	}
 }
 
@@ -175,11 +175,11 @@ func TestDiscoveredNeedsFormat3(t *testing.T) {
 func TestNamesWithoutTheSource(t *testing.T) {
 	f := newSource(t)
 	for pattern, want := range map[string]int{"web.default": 2, "web.default/10.0.0.1": 1, "*.default": 2, "web.lb.test": 2, "web.other": 0, "label:a=b": 0} {
-		if got, _ := f.Match(pattern); len(got) != want {
+		if got, _ := f.Matcher().Match(pattern); len(got) != want {
 			t.Errorf("%s: %v", pattern, got)
 		}
 	}
-	if v := f.ServiceNamed("web.default."); v == nil || v.Name != web || f.ServiceNamed("web.other.") != nil {
+	if v := f.Catalog().ServiceNamed("web.default."); v == nil || v.Name != web || f.Catalog().ServiceNamed("web.other.") != nil {
 		t.Errorf("got %v", v)
 	}
 }

@@ -29,7 +29,7 @@ type EndpointReport struct {
 	Seq         uint64 `json:"seq,omitempty"`         // grows with each report of this process
 }
 
-// Errors of State.ReportedTarget.
+// Errors of Catalog.ReportedTarget.
 var (
 	ErrNoEndpoint   = errors.New("no such endpoint")
 	ErrNoAgentCheck = errors.New("the endpoint has no check that accepts reports")
@@ -38,8 +38,8 @@ var (
 
 // ReportedTarget returns the target of a report. It returns ErrNoEndpoint, ErrNoAgentCheck if the endpoint has no such check, or ErrNotAllowed
 // if the agent may not report for it, wrapped with what to do.
-func (s *State) ReportedTarget(x EndpointReport) (Target, error) {
-	v := s.Service(x.Service)
+func (c *Catalog) ReportedTarget(x EndpointReport) (Target, error) {
+	v := c.service(x.Service)
 	if v == nil {
 		return Target{}, fmt.Errorf("%w: there is no service %s", ErrNoEndpoint, x.Service.Short())
 	}
@@ -72,8 +72,8 @@ func (s *State) ReportedTarget(x EndpointReport) (Target, error) {
 	if e.Agent != x.Agent {
 		return Target{}, fmt.Errorf("%w: %s may not report for endpoint %v of %s; see its `agent:` in the configuration", ErrNotAllowed, x.Agent, e.Address, v.Name.Short())
 	}
-	for _, id := range s.EndpointsWith(found[0].ID) { // another service may have the same check of the same address
-		if other := s.Service(id.Service).endpoint(id.Address); other.Agent != x.Agent {
+	for _, id := range c.EndpointsWith(found[0].ID) { // another service may have the same check of the same address
+		if other := c.service(id.Service).endpoint(id.Address); other.Agent != x.Agent {
 			return Target{}, fmt.Errorf("%w: %v is also an endpoint of %s, where %s may report for it", ErrNotAllowed, id.Address, id.Service.Short(), cmp.Or(other.Agent, "no agent"))
 		}
 	}
@@ -81,10 +81,10 @@ func (s *State) ReportedTarget(x EndpointReport) (Target, error) {
 }
 
 // EndpointsWith lists the endpoints that a report for a target of KindAgent concerns, sorted by service: all with the same check and address.
-func (s *State) EndpointsWith(id TargetID) []EndpointID {
+func (c *Catalog) EndpointsWith(id TargetID) []EndpointID {
 	var out []EndpointID
-	for _, n := range s.compiled().servicesWith(id) {
-		for _, e := range s.Service(n).Endpoints {
+	for _, n := range c.ServicesWith(id) {
+		for _, e := range c.service(n).Endpoints {
 			if slices.ContainsFunc(e.Checks, func(u Use) bool { return u.Check.Kind == KindAgent && e.Target(u).ID == id }) {
 				out = append(out, EndpointID{n, e.Address})
 			}
@@ -100,35 +100,10 @@ func (id TargetID) isReported() bool { return strings.HasPrefix(string(id), stri
 var byAgent = Quorum{Need: "any"}
 
 // QuorumFor returns the quorum for a target and the number of possible votes.
-func (s *State) QuorumFor(id TargetID) (q Quorum, voices int) {
+func (c *Catalog) QuorumFor(id TargetID) (q Quorum, voices int) {
 	if id.isReported() {
 		return byAgent, 1
 	}
-	spec := &s.compiled().spec
+	spec := &c.spec
 	return spec.Quorum, spec.Quorum.VotesOf(spec.Vantages)
-}
-
-// voteCounter counts votes: those of the vantages, and for reported targets that of OwnAgent.
-type voteCounter struct {
-	quorum   Quorum
-	voices   int
-	vantages []voter
-	agent    []voter         // one
-	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
-}
-
-// votesOn returns the votes on a target, its quorum and the number of possible votes. It stores the votes in buffer, which may be nil.
-func (b *voteCounter) votesOn(id TargetID, buffer []Vote) (votes []Vote, q Quorum, voices int) {
-	who, q, voices := b.vantages, b.quorum, b.voices
-	if id.isReported() {
-		who, q, voices = b.agent, byAgent, 1
-	}
-	votes = buffer[:0]
-	for i := range who {
-		votes = append(votes, who[i].vote(id))
-	}
-	if len(who) > 1 {
-		b.discountLoneVote(votes)
-	}
-	return votes, q, voices
 }

@@ -30,7 +30,7 @@ func TestQuorumFor(t *testing.T) {
 			reports = append(reports, &Report{Vantage: v.Name, At: now, Opinions: opinions(Down)})
 		}
 		got := map[TargetID]Verdict{}
-		for _, v := range s.Judge([]TargetID{said, tcp}, reports, now) {
+		for _, v := range s.Ballot(reports, now).Judge([]TargetID{said, tcp}) {
 			got[v.Target] = v
 		}
 		if v := got[said]; v.Status != Draining || v.Need != 1 || len(v.Votes) != 1 || v.Votes[0].Vantage != OwnAgent {
@@ -43,10 +43,10 @@ func TestQuorumFor(t *testing.T) {
 		if v := got[tcp]; v.Status != want || len(v.Votes) != 0 && len(v.Votes) != 3 {
 			t.Errorf("%s: of what is asked: %+v", name, v)
 		}
-		if _, voices := s.QuorumFor(said); voices != 1 {
+		if _, voices := s.Catalog().QuorumFor(said); voices != 1 {
 			t.Errorf("%s: %d voices on what nobody asks", name, voices)
 		}
-		if votes := s.Votes(said, reports[1:], now); len(votes) != 1 || votes[0].Status != Unknown || votes[0].Reason != "nothing was said" {
+		if votes := s.Ballot(reports[1:], now).Votes(said); len(votes) != 1 || votes[0].Status != Unknown || votes[0].Reason != "nothing was said" {
 			t.Errorf("%s: in silence: %+v", name, votes)
 		}
 	}

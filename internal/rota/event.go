@@ -80,7 +80,7 @@ type Event struct {
 	Failback    []Name         `json:"failback,omitempty"`
 	Frozen      *Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
 	Instructed  []Instructed   `json:"instructed,omitempty"`  // of restore: the releases in the backup
-	LacksMarks  bool           `json:"lacks_marks,omitempty"` // of restore: see State.LacksMarks
+	LacksMarks  bool           `json:"lacks_marks,omitempty"` // of restore: see Revision.LacksMarks
 }
 
 // Lead is the leader and its term. Terms only grow.

@@ -53,7 +53,7 @@ func Example() {
 			}
 			reports = append(reports, r)
 		}
-		apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: state.Judge(asked, reports, now)})
+		apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: state.Ballot(reports, now).Judge(asked)})
 		now = now.Add(time.Minute)
 	}
 

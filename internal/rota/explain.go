@@ -71,73 +71,98 @@ type Dropped struct {
 	Why     string     `json:"why"`
 }
 
+// explainedService is a service with everything that its answer was decided by.
+type explainedService struct {
+	*indexedService
+	selection *Selection
+	catalog   *Catalog
+	health    *Health
+	overrides *overrideSet
+	resolved  ResolvedNames
+	format    int
+}
+
+// explained returns a service for explanations, or nil if there is none.
+func (s *State) explained(n Name) *explainedService {
+	v := s.Service(n)
+	if v == nil {
+		return nil
+	}
+	return &explainedService{v.indexed(), s.Selection(n), s.Catalog(), &s.health, &s.overrides, s.resolved, s.Format()}
+}
+
 // Explain explains the answer for type A or AAAA of a service, or of a name of registered hosts. It returns false if there is neither.
 func (s *State) Explain(n Name, t Type) (Explanation, bool) {
-	v, sel := s.Service(n), s.Selection(n)
-	if v == nil || sel == nil || t != TypeA && t != TypeAAAA {
-		return s.explainClaim(n, t)
+	v := s.explained(n)
+	if v == nil || v.selection == nil || t != TypeA && t != TypeAAAA {
+		c := s.hosts.Claim(Key{n, t})
+		if c == nil {
+			return Explanation{}, false
+		}
+		return Explanation{
+			Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: ModeNormal, Changed: c.At, Index: s.index, Epoch: s.lead.Term, Summary: c.why(),
+		}, true
 	}
-	p := sel.answered(t)
+	p := v.selection.answered(t)
 	if v.publishesElsewhere() {
 		p = limitedPick(n, p)
 	}
 	x := Explanation{
-		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: sel.At, Index: sel.Index, Epoch: s.lead.Term,
-		Answer: texts(p.Serving()), Summary: s.fullSummary(v, p), Frozen: s.freeze, Disabled: sel.DisabledSince,
+		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: v.selection.At, Index: v.selection.Index, Epoch: s.lead.Term,
+		Answer: texts(p.Serving()), Summary: v.fullSummary(p), Frozen: s.health.freeze, Disabled: v.selection.DisabledSince,
 	}
 	members := slices.Clone(p.Candidates)
 	if t == TypeAAAA {
-		members = append(members, sel.Unpublishable...) // only IPv6 addresses have zone ids
+		members = append(members, v.selection.Unpublishable...) // only IPv6 addresses have zone ids
 	}
-	indexed := v.indexed()
 	for _, m := range members {
-		x.Endpoints = append(x.Endpoints, s.explainCandidate(indexed, m))
+		x.Endpoints = append(x.Endpoints, v.explainCandidate(m))
 	}
-	x.Steps = s.explainSteps(indexed, p, members)
+	x.Steps = v.explainSteps(p, members)
 	return x, true
 }
 
 // Summary returns Explanation.Summary without the cost of Explain.
 func (s *State) Summary(n Name, t Type) (string, bool) {
-	v, sel := s.Service(n), s.Selection(n)
-	if v == nil || sel == nil || t != TypeA && t != TypeAAAA {
-		c := s.Claim(Key{n, t})
+	v := s.explained(n)
+	if v == nil || v.selection == nil || t != TypeA && t != TypeAAAA {
+		c := s.hosts.Claim(Key{n, t})
 		if c == nil {
 			return "", false
 		}
 		return c.why(), true
 	}
-	return s.fullSummary(v, sel.answered(t)), true
+	return v.fullSummary(v.selection.answered(t)), true
 }
 
 // Why returns EndpointExplanation.Why without the cost of Explain, or "" if the service has no such endpoint.
 func (s *State) Why(e EndpointID) string {
-	v, sel := s.Service(e.Service), s.Selection(e.Service)
-	if v == nil || sel == nil {
+	v := s.explained(e.Service)
+	if v == nil || v.selection == nil {
 		return ""
 	}
-	m := sel.Candidate(e.Address)
-	if t := addressType(e.Address); m != nil && e.Address.Zone() == "" && sel.Family(t).Mode == ModeWarmup {
-		m = sel.answered(t).candidate(e.Address)
+	m := v.selection.Candidate(e.Address)
+	if t := addressType(e.Address); m != nil && e.Address.Zone() == "" && v.selection.Family(t).Mode == ModeWarmup {
+		m = v.selection.answered(t).candidate(e.Address)
 	}
 	if m == nil {
 		return ""
 	}
-	return s.fullReason(v.indexed(), *m)
+	return v.fullReason(*m)
 }
 
-func (s *State) explainCandidate(v *indexedService, m Candidate) EndpointExplanation {
+func (v *explainedService) explainCandidate(m Candidate) EndpointExplanation {
 	x := EndpointExplanation{
-		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: s.fullReason(v, m), Weight: m.Weight, Share: m.Share,
-		Override: s.Override(EndpointID{v.Name, m.Address}),
+		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: v.fullReason(m), Weight: m.Weight, Share: m.Share,
+		Override: v.overrides.strictest.value(EndpointID{v.Name, m.Address}),
 	}
-	x.Brief = s.briefReason(v, m, x.Why)
+	x.Brief = v.briefReason(m, x.Why)
 	if e := v.endpoints.find(m.Address); e != nil {
 		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[FileLabel], e.Labels[NodeLabel], e.Site, e.Priority
 		for _, u := range e.Checks {
 			t := e.Target(u)
 			x.Checks = append(x.Checks, CheckExplanation{
-				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: s.Verdict(t.ID), Trial: !u.Observe && s.OnTrial(v.Name, u.Check),
+				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: verdictOn(v.health.verdicts, t.ID), Trial: !u.Observe && v.health.OnTrial(v.Name, u.Check),
 			})
 		}
 	}
@@ -146,27 +171,27 @@ func (s *State) explainCandidate(v *indexedService, m Candidate) EndpointExplana
 
 // fullSummary adds to summary how many endpoints take turns, which checks are on trial, and whether a freeze or a disabled service keeps the
 // answer.
-func (s *State) fullSummary(v *Service, p *FamilyPick) string {
-	text := s.summary(v, p) + v.describeLimits(p) + s.describeTrials(v)
-	if sel := s.Selection(v.Name); sel != nil && !sel.DisabledSince.IsZero() {
+func (v *explainedService) fullSummary(p *FamilyPick) string {
+	text := v.summary(p) + v.describeLimits(p) + v.describeTrials()
+	if sel := v.selection; sel != nil && !sel.DisabledSince.IsZero() {
 		text = fmt.Sprintf("disabled since %s: neither verdicts nor time change the answer; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
 	}
-	if s.freeze != nil {
-		return s.freeze.String() + "; " + text
+	if v.health.freeze != nil {
+		return v.health.freeze.String() + "; " + text
 	}
 	return text
 }
 
 // describeTrials lists the checks of a service that are on trial.
-func (s *State) describeTrials(v *Service) string {
+func (v *explainedService) describeTrials() string {
 	var names []string
 	for _, e := range v.Endpoints {
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(names, u.Check.Name) && s.OnTrial(v.Name, u.Check) {
+			if !u.Observe && !slices.Contains(names, u.Check.Name) && v.health.OnTrial(v.Name, u.Check) {
 				names = append(names, u.Check.Name)
 			}
 		}
-		if len(s.Trials(v.Name)) == len(names) {
+		if len(v.health.Trials(v.Name)) == len(names) {
 			break
 		}
 	}
@@ -177,24 +202,25 @@ func (s *State) describeTrials(v *Service) string {
 }
 
 // fullReason adds to describeCandidate the newer health that a freeze or a disabled service ignores.
-func (s *State) fullReason(v *indexedService, m Candidate) string {
+func (v *explainedService) fullReason(m Candidate) string {
 	switch e := v.endpoints.find(m.Address); {
 	case e == nil:
-	case s.freeze != nil:
-		return s.describeCandidate(v, m) + s.ignoredHealth(v.Name, e, m, "; it is %v now, which does not count during the freeze")
+	case v.health.freeze != nil:
+		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count during the freeze")
 	case v.Disabled:
-		return s.describeCandidate(v, m) + s.ignoredHealth(v.Name, e, m, "; it is %v now, which does not count while the service is disabled")
+		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count while the service is disabled")
 	}
-	return s.describeCandidate(v, m)
+	return v.describeCandidate(m)
 }
 
 // ignoredHealth describes the health of an endpoint now, if it differs from the one that counts.
-func (s *State) ignoredHealth(n Name, e *Endpoint, m Candidate, format string) string {
-	v, onTrial, ok := s.DecidingVerdict(n, e)
-	if !ok || onTrial || v.Status == Unknown || v.Status == m.Health {
+func (v *explainedService) ignoredHealth(e *Endpoint, m Candidate, format string) string {
+	worst := v.health.worstOf(v.catalog, v.Name, e)
+	status, reason := e.Conditions.overrule(worst.status)
+	if reason == "" && (worst.target == "" || worst.trial) || status == Unknown || status == m.Health {
 		return ""
 	}
-	return fmt.Sprintf(format, v.Status)
+	return fmt.Sprintf(format, status)
 }
 
 // asks says what is asked of which address, for people.
@@ -212,7 +238,7 @@ func (v *Service) endpoint(a netip.Addr) *Endpoint {
 	return v.indexed().endpoints.find(a)
 }
 
-func (s *State) explainSteps(v *indexedService, p *FamilyPick, in []Candidate) []StepExplanation {
+func (v *explainedService) explainSteps(p *FamilyPick, in []Candidate) []StepExplanation {
 	var out []StepExplanation
 	for i, row := range steps {
 		step := Step(i)
@@ -223,7 +249,7 @@ func (s *State) explainSteps(v *indexedService, p *FamilyPick, in []Candidate) [
 		rest := in[:0:0]
 		for _, m := range in {
 			if m.Step == step {
-				x.Dropped = append(x.Dropped, Dropped{m.Address, s.describeCandidate(v, m)})
+				x.Dropped = append(x.Dropped, Dropped{m.Address, v.describeCandidate(m)})
 				continue
 			}
 			rest = append(rest, m)
@@ -231,7 +257,7 @@ func (s *State) explainSteps(v *indexedService, p *FamilyPick, in []Candidate) [
 		}
 		in = rest
 		if row.note != nil {
-			x.Note = row.note(s, v.Service, p)
+			x.Note = row.note(v, p)
 		}
 		out = append(out, x)
 	}
@@ -239,15 +265,15 @@ func (s *State) explainSteps(v *indexedService, p *FamilyPick, in []Candidate) [
 }
 
 // panicNote says why health is ignored, or returns "".
-func (s *State) panicNote(v *Service, p *FamilyPick) string {
+func (v *explainedService) panicNote(p *FamilyPick) string {
 	if !p.Mode.Panic() {
 		return ""
 	}
-	return s.summary(v, p)
+	return v.summary(p)
 }
 
 // summary says in one sentence why the family has its answer.
-func (s *State) summary(v *Service, p *FamilyPick) string {
+func (v *explainedService) summary(p *FamilyPick) string {
 	c := p.count()
 	up, down, draining, waiting := c.Up, c.Down, c.Draining, c.Unknown
 	count := fmt.Sprintf("%d of %d up", up, up+down)
@@ -264,17 +290,17 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 	if p.ServesReplaced() {
 		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up, or `rota force up` says so"
 	}
-	if up+down > 0 && s.basis(v, s.Selection(v.Name), p) == BasisNeverUp {
+	if up+down > 0 && v.selection.basis(v.Service, p, v.format) == BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
 	}
-	if lost := s.lostFamily(v, p); lost != "" && p.Mode == ModeFallback {
+	if lost := v.lostFamily(p); lost != "" && p.Mode == ModeFallback {
 		return fmt.Sprintf("%s; no %s endpoint is up and families is together, so the fallback %s answers", count, lost, v.Safety.Fallback.Short())
 	} else if lost != "" {
 		return fmt.Sprintf("%s, so the name has no %s address while the other family serves", count, lost)
 	}
 	switch p.Mode {
 	case ModeAbsent:
-		if names := s.Unresolved(v); len(names) > 0 {
+		if names := v.resolved.Unresolved(v.Service); len(names) > 0 {
 			return "no endpoint of this family can be published; no address is known yet of " + shortNames(names)
 		}
 		return "no endpoint of this family can be published"
@@ -292,7 +318,7 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
 			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
 		}
-		if up == 0 && s.Format() >= 7 {
+		if up == 0 && v.format >= 7 {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}
 		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + v.panicAdvice(p)
@@ -325,11 +351,11 @@ func (s *State) summary(v *Service, p *FamilyPick) string {
 }
 
 // lostFamily is Selection.LostFamily if that is the reason for the mode of p.
-func (s *State) lostFamily(v *Service, p *FamilyPick) string {
+func (v *explainedService) lostFamily(p *FamilyPick) string {
 	if p.Mode != ModeNone && p.Mode != ModeFallback {
 		return ""
 	}
-	if sel := s.Selection(v.Name); sel != nil {
+	if sel := v.selection; sel != nil {
 		return sel.LostFamily()
 	}
 	return ""
@@ -344,8 +370,8 @@ func floor(s Safety) string {
 }
 
 // describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
-func (s *State) describeCandidate(v *indexedService, m Candidate) string {
-	text := causes[m.Cause].sentence(s, v, m)
+func (v *explainedService) describeCandidate(m Candidate) string {
+	text := causes[m.Cause].sentence(v, m)
 	if !m.Until.IsZero() {
 		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", while clients have it in their caches"
 	}
@@ -363,22 +389,22 @@ func (s *State) describeCandidate(v *indexedService, m Candidate) string {
 }
 
 // evidence names the first check whose verdict is the health of the endpoint, with its votes.
-func (s *State) evidence(v *indexedService, m Candidate, word string) string {
+func (v *explainedService) evidence(m Candidate, word string) string {
 	if reason := v.overruled(m); reason != "" {
 		return m.Health.String() + ": " + reason
 	}
-	full, _ := s.describeVotes(v, m)
+	full, _ := v.describeVotes(m)
 	return word + full
 }
 
 // describeVotes returns the text that follows the health of an endpoint. The brief form names the check only if there are several, and the votes
 // only if they differ.
-func (s *State) describeVotes(v *indexedService, m Candidate) (full, brief string) {
-	for check, verdict := range s.requiredVerdicts(v, m.Address) {
+func (v *explainedService) describeVotes(m Candidate) (full, brief string) {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
 		}
-		q := s.compiled().spec.Quorum
+		q := v.catalog.spec.Quorum
 		agree, all := q.Agreeing(verdict.Votes, verdict.Status), q.VotesOf(voters(verdict.Votes))
 		if reasons := agreeing(verdict); reasons != "" {
 			brief = ": " + reasons
@@ -396,8 +422,8 @@ func (s *State) describeVotes(v *indexedService, m Candidate) (full, brief strin
 }
 
 // briefReason shortens the result of fullReason. Checks without a name get the address into their URL.
-func (s *State) briefReason(v *indexedService, m Candidate, reason string) string {
-	full, brief := s.describeVotes(v, m)
+func (v *explainedService) briefReason(m Candidate, reason string) string {
+	full, brief := v.describeVotes(m)
 	reason = strings.Replace(reason, full, brief, 1)
 	if e := v.endpoints.find(m.Address); e != nil {
 		reason = strings.ReplaceAll(reason, "://{}", "://"+urlHost(e.probed()))
@@ -416,21 +442,21 @@ func (v *indexedService) overruled(m Candidate) string {
 }
 
 // requiredVerdicts yields the required checks of an endpoint with their verdicts.
-func (s *State) requiredVerdicts(v *indexedService, a netip.Addr) iter.Seq2[*Check, Verdict] {
+func (v *explainedService) requiredVerdicts(a netip.Addr) iter.Seq2[*Check, Verdict] {
 	return func(yield func(*Check, Verdict) bool) {
 		i := v.endpoints.position(a)
 		if i < 0 {
 			return
 		}
 		var ids []TargetID
-		if p := serviceNamed(s.compiled().services, v.Name); p != nil {
+		if p := serviceNamed(v.catalog.services, v.Name); p != nil {
 			ids = p.askedOf(i, a)
 		}
 		for _, u := range v.Endpoints[i].Checks {
 			if u.Observe {
 				continue
 			}
-			if !yield(u.Check, s.verdictInForce(ids[0])) {
+			if !yield(u.Check, v.health.verdictInForce(ids[0])) {
 				return
 			}
 			ids = ids[1:]
@@ -461,9 +487,9 @@ func agreeing(v Verdict) string {
 }
 
 // describeTrial names the check that says down and is on trial.
-func (s *State) describeTrial(v *indexedService, m Candidate) string {
-	for check, verdict := range s.requiredVerdicts(v, m.Address) {
-		if verdict.Status == Down && s.OnTrial(v.Name, check) {
+func (v *explainedService) describeTrial(m Candidate) string {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
+		if verdict.Status == Down && v.health.OnTrial(v.Name, check) {
 			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", check.Name)
 		}
 	}
@@ -471,8 +497,8 @@ func (s *State) describeTrial(v *indexedService, m Candidate) string {
 }
 
 // describeMissing names the check without a verdict.
-func (s *State) describeMissing(v *indexedService, m Candidate) string {
-	for check, verdict := range s.requiredVerdicts(v, m.Address) {
+func (v *explainedService) describeMissing(m Candidate) string {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
 		if verdict.Status == Unknown {
 			return " (" + check.Name + ")"
 		}
@@ -480,42 +506,42 @@ func (s *State) describeMissing(v *indexedService, m Candidate) string {
 	return ""
 }
 
-// describeChanges says for each endpoint that differs between two picks why it was added or removed.
-func (s *State) describeChanges(v *Service, p, q *FamilyPick) []string {
+// describeChanges says for each endpoint that differs between two picks why it was added or removed. v may be nil.
+func (v *explainedService) describeChanges(p, q *FamilyPick) []string {
 	if v == nil {
 		return []string{"the service is no longer configured"}
 	}
 	var out []string
 	if q.Mode != p.Mode && (q.Mode.Panic() || p.Mode.Panic()) {
-		out = append(out, s.summary(v, q))
+		out = append(out, v.summary(q))
 	}
 	fell := func(old, m *Candidate) bool { // it failed and stays because of a panic
 		return q.Mode.Panic() && !p.Mode.Panic() && m.effectiveHealth() == Down && old.effectiveHealth() != Down
 	}
-	indexed, before, after := v.indexed(), indexCandidates(p), indexCandidates(q)
+	before, after := indexCandidates(p), indexCandidates(q)
 	for _, m := range q.Candidates {
 		old := before.find(m.Address)
 		if old == nil {
 			old = &Candidate{Step: StepEligible}
 		}
 		if old.Serves() != m.Serves() || (old.Step == StepKept) != (m.Step == StepKept) || fell(old, &m) {
-			out = append(out, m.Address.String()+" "+s.describeCandidate(indexed, m))
+			out = append(out, m.Address.String()+" "+v.describeCandidate(m))
 		}
 	}
 	for _, m := range p.Candidates {
 		if m.Serves() && after.find(m.Address) == nil {
-			out = append(out, m.Address.String()+" "+s.whyAbsent(v.Name))
+			out = append(out, m.Address.String()+" "+v.whyAbsent())
 		}
 	}
 	return out
 }
 
 // whyAbsent says why an address is no endpoint of a service any more.
-func (s *State) whyAbsent(n Name) string {
-	if source := s.SourceOf(n); source != "" {
+func (v *explainedService) whyAbsent() string {
+	if source := v.catalog.SourceOf(v.Name); source != "" {
 		return "no longer named by " + source
 	}
-	if v := s.Service(n); v != nil && len(v.ByName) > 0 {
+	if len(v.ByName) > 0 {
 		return "no longer configured, or no longer an address of the host names"
 	}
 	return "no longer configured"
@@ -532,68 +558,4 @@ func shortNames(names []Name) string {
 		out = append(out, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(out, ", ")
-}
-
-// AllTakenOut lists the services that would have a family with all endpoints taken out by hand, if the overrides were set at now instead of
-// those of author (as in Event.Author). Such a name keeps its last answer, or gets none with on_all_down: none. Operators seldom want either.
-func (s *State) AllTakenOut(overrides []Override, author string, now time.Time) []Name {
-	return s.servicesLosing(overrides, author, now, func(v *Service, is4 bool, in func(netip.Addr) bool) bool {
-		return !slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.Address.Zone() == "" && e.Address.Is4() == is4 && in(e.Address) })
-	})
-}
-
-// OnlyDownLeft lists the services that would have a family in which all endpoints are down that no person has taken out, if the overrides were
-// set at now instead of those of author (as in Event.Author).
-func (s *State) OnlyDownLeft(overrides []Override, author string, now time.Time) []Name {
-	return s.servicesLosing(overrides, author, now, func(v *Service, is4 bool, in func(netip.Addr) bool) bool {
-		sel, typ := s.Selection(v.Name), TypeAAAA
-		if is4 {
-			typ = TypeA
-		}
-		if sel == nil {
-			return false
-		}
-		lost, dead := false, false
-		for _, m := range sel.Family(typ).Candidates {
-			o := s.Override(EndpointID{v.Name, m.Address})
-			switch {
-			case !in(m.Address):
-				lost = lost || m.effectiveHealth() == Up && !(s.IsActive(o, now) && o.out())
-			case m.effectiveHealth() != Down:
-				return false
-			default:
-				dead = true
-			}
-		}
-		return lost && dead
-	})
-}
-
-// servicesLosing lists the services with a family that the overrides concern and for which lost returns true. in reports whether no person
-// would have taken out an endpoint.
-func (s *State) servicesLosing(overrides []Override, author string, now time.Time, lost func(v *Service, is4 bool, in func(netip.Addr) bool) bool) []Name {
-	set := map[EndpointID]Override{}
-	for _, o := range overrides {
-		set[o.Endpoint] = o
-	}
-	var out []Name
-	for _, o := range overrides {
-		v, of := s.Service(o.Endpoint.Service), o.Endpoint.Address
-		if v == nil || v.endpoint(of) == nil || of.Zone() != "" || slices.Contains(out, v.Name) {
-			continue
-		}
-		in := func(a netip.Addr) bool {
-			id := EndpointID{v.Name, a}
-			if n, ok := set[id]; ok {
-				return !slices.ContainsFunc(s.overridesWith(n, author), (*Override).out)
-			}
-			o := s.Override(id)
-			return !s.IsActive(o, now) || !o.out()
-		}
-		if lost(v, of.Is4(), in) {
-			out = append(out, v.Name)
-		}
-	}
-	slices.Sort(out)
-	return out
 }

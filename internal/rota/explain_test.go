@@ -37,7 +37,7 @@ func TestMatch(t *testing.T) {
 		"*/192.0.2.11":               "[www.example.org/192.0.2.11]",
 		"nobody":                     "", "": "", "/192.0.2.10": "", "www.example.org/x": "", "[": "", "label:team": "", "site:nowhere": "", "192.0.2.99": "",
 	} {
-		got, err := s.Match(pattern)
+		got, err := s.Matcher().Match(pattern)
 		if err == nil && fmt.Sprint(got) != want || (err == nil) != (want != "") {
 			t.Errorf("%q: got %v, %v; want %s", pattern, got, err, want)
 		}
@@ -69,19 +69,23 @@ func TestSteps(t *testing.T) {
 	}
 }
 
+func explainedAlone(v *Service) *explainedService {
+	return &explainedService{indexedService: v.indexed(), catalog: noSpec, health: &Health{}, overrides: &overrideSet{}, format: 1}
+}
+
 // Every cause and every mode has a sentence.
 func TestExplainWords(t *testing.T) {
 	v := &Service{Name: "www.example.org.", Safety: DefaultSafety(), Policy: Policy{Answers: 2}}
 	v.Safety.Fallback = "sorry.example.net."
-	s := &State{}
+	s := explainedAlone(v)
 	for c := range Cause(len(causeNames)) {
-		why := s.describeCandidate(v.indexed(), Candidate{Cause: c, Health: Up, Left: epoch})
+		why := s.describeCandidate(Candidate{Cause: c, Health: Up, Left: epoch})
 		if why == "" || strings.Contains(why, "%!") {
 			t.Errorf("State.cause has no sentence for %v: %q", c, why)
 		}
 	}
 	for m := range Mode(len(modeNames)) {
-		text := s.summary(v, &FamilyPick{Mode: m, Candidates: []Candidate{{Health: Up}, {Health: Down}}})
+		text := s.summary(&FamilyPick{Mode: m, Candidates: []Candidate{{Health: Up}, {Health: Down}}})
 		if text == "" || strings.Contains(text, "%!") || strings.HasPrefix(text, "PANIC") != m.Panic() {
 			t.Errorf("mode %v says %q", m, text)
 		}
@@ -91,7 +95,7 @@ func TestExplainWords(t *testing.T) {
 // Endpoints without a verdict are counted too. Otherwise one of two would look like all.
 func TestSummaryCountsAll(t *testing.T) {
 	v := &Service{Name: "www.example.org.", Safety: DefaultSafety()}
-	got := (&State{}).summary(v, &FamilyPick{Mode: ModeNormal, Candidates: []Candidate{{Health: Up}, {Health: Unknown}, {Health: Unknown, Cause: CauseForcedUp}, {Cause: CauseDrained}}})
+	got := explainedAlone(v).summary(&FamilyPick{Mode: ModeNormal, Candidates: []Candidate{{Health: Up}, {Health: Unknown}, {Health: Unknown, Cause: CauseForcedUp}, {Cause: CauseDrained}}})
 	if want := "2 of 2 up, 1 without a verdict yet"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

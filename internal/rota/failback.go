@@ -53,11 +53,11 @@ func (t *transaction) failBack(services []Name) error {
 	}
 	t.failingBack = map[Name]bool{}
 	for _, n := range services {
-		if !t.HasService(n) {
+		if !t.state.ServiceList().Has(n) {
 			return fmt.Errorf("there is no service %s", n.Short())
 		}
-		for _, n := range t.NamesOf(n) {
-			if sel := t.Selection(n); sel != nil && sel.FailedOverTo() != 0 {
+		for _, n := range t.state.Catalog().NamesOf(n) {
+			if sel := t.state.Selection(n); sel != nil && sel.FailedOverTo() != 0 {
 				t.failingBack[n] = true
 				t.mustDecide(n)
 			}

@@ -1,6 +1,10 @@
 package rota
 
-import "slices"
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // NewestFormat is the newest format of events that this version writes and reads.
 //
@@ -21,7 +25,7 @@ import "slices"
 //	   with OnAllDownFallback, a family without an endpoint that is up has no address while the other family serves
 //	   Spec.Maintenance and Event.Planned: planned maintenance, and who ended it
 //	   State.ZoneSerial: a serial for each zone
-//	   State.Unmanaged: records of services that were removed from the configuration; VerbRemove and VerbKeep
+//	   Publishing.Unmanaged: records of services that were removed from the configuration; VerbRemove and VerbKeep
 //	5  a new configuration decides only services again that it changes
 //	   Event.Edit: only what an edit of the configuration changed
 //	6  the same events; all nodes read reports in the format ReportCompact
@@ -101,4 +105,88 @@ func (s *Spec) has(such func(*Check) bool) bool {
 // namesAgents reports whether a template says which hosts may register themselves.
 func (s *Spec) namesAgents() bool {
 	return slices.ContainsFunc(s.Registers, func(t RegisterTemplate) bool { return t.Agents != nil })
+}
+
+// applyLead notes a new leader with its format, and removes from the state what nodes with this format do not know.
+func (t *transaction) applyLead(next *Lead) error {
+	s := t.state
+	switch {
+	case next == nil:
+		return errors.New("names no leader")
+	case next.Term < s.lead.Term || next.Term == s.lead.Term && s.lead.Node != "" && next.Node != s.lead.Node:
+		return fmt.Errorf("%s leads in term %d, which is not after %s in term %d", next.Node, next.Term, s.lead.Node, s.lead.Term)
+	}
+	was := s.Format()
+	s.lead, s.hosts.leasesSince = *next, t.now
+	switch {
+	case was < 7 && s.Format() >= 7: // no service is decided again, so an upgrade changes no answer
+		s.lacksMarks = s.Catalog().configured.n+len(s.Catalog().spec.Registers) > 0
+	case was >= 7 && s.Format() < 7:
+		if err := t.forgetFormat7(); err != nil {
+			return err
+		}
+	}
+	if s.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
+		s.overrides.weaker = pmap[EndpointID, []*Override]{}
+		s.members.forgetFormat2()
+	}
+	if s.Format() < 3 && len(s.Catalog().found) > 0 { // older nodes know no sources
+		if err := t.useServices(s.Catalog().configuration, nil, s.Catalog().discoveredNames()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.Format() < 5: // older nodes do not have it
+		s.specIndex = 0
+	case s.specIndex == 0:
+		s.specIndex = s.index
+	}
+	if s.Format() < 4 {
+		return t.forgetFormat4()
+	}
+	return nil
+}
+
+func (m *Members) forgetFormat2() {
+	m.keys, m.joins, m.authority, m.removed = nil, nil, nil, slices.Clone(m.removed)
+	for i := range m.removed {
+		m.removed[i].GivenUp = false
+	}
+}
+
+// forgetFormat4 leaves in the state what nodes of an older version have there, too. The addresses of host names become configured ones, as these nodes read them.
+func (t *transaction) forgetFormat4() error {
+	t.state.told, t.state.overrides.ended, t.state.resolved, t.state.publishing.unmanaged = nil, nil, nil, nil
+	t.state.serials.unify()
+	needs := func(v *Service) bool { return needsFormat4(*v) }
+	found := slices.ContainsFunc(t.state.Catalog().found, func(x DiscoveredService) bool {
+		return needs(&x.Service) && t.state.Catalog().own(x.Service.Name) != nil
+	})
+	configured := false
+	for p := range t.state.Catalog().configured.all() {
+		configured = configured || needs(&p.kind.like)
+	}
+	if len(t.state.Catalog().spec.Maintenance) == 0 && !found && !configured {
+		return nil
+	}
+	plain := func(v *Service) {
+		if v.Policy.Families != "" {
+			v.Policy.Families = ""
+			t.mustDecide(v.Name)
+		}
+		v.ByName, v.Endpoints = nil, slices.Clone(v.Endpoints)
+		for i := range v.Endpoints {
+			v.Endpoints[i].Name = ""
+		}
+	}
+	s, err := t.state.Catalog().edit(func(v *Service) bool { return needs(v) || v.Policy.Families != "" }, plain)
+	if err != nil {
+		return err
+	}
+	s.spec.Maintenance = nil
+	discovered := slices.Clone(t.state.Catalog().found)
+	for i := range discovered {
+		plain(&discovered[i].Service)
+	}
+	return t.useServices(s, discovered, nil)
 }

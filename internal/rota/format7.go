@@ -32,8 +32,8 @@ func (x *SpecEdit) needsFormat7() bool {
 
 // forgetFormat7 removes from the state what older nodes do not know, and decides the services again by their rules.
 func (t *transaction) forgetFormat7() error {
-	t.lacksMarks = false
-	for _, verdicts := range []*pmap[TargetID, *Verdict]{&t.verdicts, &t.frozenVerdicts} {
+	t.state.lacksMarks = false
+	for _, verdicts := range []*pmap[TargetID, *Verdict]{&t.state.health.verdicts, &t.state.health.frozenVerdicts} {
 		for id, v := range verdicts.all() {
 			if v.Unreachable {
 				plain := *v
@@ -42,28 +42,28 @@ func (t *transaction) forgetFormat7() error {
 			}
 		}
 	}
-	for n, packed := range t.selections.all() {
+	for n, packed := range t.state.selections.all() {
 		sel := packed.unpack(n)
 		sel.V4.forgetFormat7()
 		sel.V6.forgetFormat7()
-		t.selections = t.selections.with(n, t.selectionPacker.pack(sel, packed.addresses))
+		t.state.selections = t.state.selections.with(n, t.selectionPacker.pack(sel, packed.addresses))
 	}
-	for id := range t.overrides.all() {
+	for id := range t.state.overrides.strictest.all() {
 		var plain []*Override
-		for _, o := range t.OverridesOf(id) {
+		for _, o := range t.state.OverridesOf(id) {
 			o.Match = ""
 			plain = append(plain, &o)
 		}
-		t.setOverrides(id, plain)
+		t.state.overrides.set(id, plain)
 	}
 	t.decideAll()
-	t.inputs = nil
+	t.state.inputs = nil
 
-	s, err := t.compiled().withoutFormat7()
+	s, err := t.state.Catalog().withoutFormat7()
 	if err != nil {
 		return err
 	}
-	discovered := slices.Clone(t.discovered)
+	discovered := slices.Clone(t.state.Catalog().found)
 	for i := range discovered {
 		discovered[i].Since = 0
 		discovered[i].Service.forgetFormat7()
@@ -104,19 +104,6 @@ func (p *FamilyPick) forgetFormat7() {
 		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
 		m.Cause, m.Until = m.Cause.beforeFormat7(), time.Time{}
 	}
-}
-
-// beforeFormat7 returns the nearest cause that older versions know.
-func (c Cause) beforeFormat7() Cause {
-	switch c {
-	case CauseReplaced, CauseHandingBack:
-		return CauseNone
-	case CauseAwaitsFailback, CauseUnexpected:
-		return CauseLowerPriority
-	case CausePending:
-		return CauseWaiting
-	}
-	return c
 }
 
 // toStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node

@@ -19,38 +19,42 @@ func (f Freeze) String() string {
 }
 
 // Frozen returns the current freeze, or nil. It must not be changed.
-func (s *State) Frozen() *Freeze { return s.freeze }
+func (s *State) Frozen() *Freeze { return s.health.freeze }
 
 // verdictsInForce returns the verdicts that decisions use: during a freeze those of its beginning.
-func (s *State) verdictsInForce() pmap[TargetID, *Verdict] {
-	if s.freeze != nil {
-		return s.frozenVerdicts
+func (h *Health) verdictsInForce() pmap[TargetID, *Verdict] {
+	if h.freeze != nil {
+		return h.frozenVerdicts
 	}
-	return s.verdicts
+	return h.verdicts
 }
 
 // IsActive reports whether an override counts at now: until it expires, and during a freeze until the end of the freeze.
-func (s *State) IsActive(o *Override, now time.Time) bool {
-	return o != nil && s.freeze != nil || o.ActiveAt(now)
+func (s *State) IsActive(o *Override, now time.Time) bool { return o.counts(s.health.freeze, now) }
+
+// counts is State.IsActive with the freeze f, or nil.
+func (o *Override) counts(f *Freeze, now time.Time) bool {
+	return o != nil && f != nil || o.ActiveAt(now)
 }
 
 // applyFreeze begins a freeze, unless there is one.
 func (t *transaction) applyFreeze(actor, reason string) {
-	if t.freeze != nil {
+	health := &t.state.health
+	if health.freeze != nil {
 		return
 	}
-	for id, o := range t.overrides.all() {
-		if !t.decidesAnswer(o) {
-			t.expireOverrides(id)
+	for id, o := range t.state.overrides.strictest.all() {
+		if !t.state.OverrideRules().decidesAnswer(o) {
+			t.state.overrides.expire(id, t.now)
 		}
 	}
-	t.freeze, t.frozenVerdicts = &Freeze{t.now, CleanReason("%s", actor), CleanReason("%s", reason)}, t.verdicts
+	health.freeze, health.frozenVerdicts = &Freeze{t.now, CleanReason("%s", actor), CleanReason("%s", reason)}, health.verdicts
 }
 
 // decidesAnswer reports whether an override is the reason for the place of its endpoint in the selection. Only such overrides stay after they
 // expire during a freeze.
-func (s *State) decidesAnswer(o *Override) bool {
-	sel := s.Selection(o.Endpoint.Service)
+func (r OverrideRules) decidesAnswer(o *Override) bool {
+	sel := r.selections.value(o.Endpoint.Service).read(o.Endpoint.Service)
 	if sel == nil {
 		return false
 	}
@@ -64,16 +68,17 @@ func (s *State) decidesAnswer(o *Override) bool {
 
 // applyThaw ends a freeze: everything is decided again, with the verdicts and the time of now.
 func (t *transaction) applyThaw() {
-	if t.freeze == nil {
+	health := &t.state.health
+	if health.freeze == nil {
 		return
 	}
-	t.freeze, t.frozenVerdicts, t.leasesSince = nil, pmap[TargetID, *Verdict]{}, t.now
+	health.freeze, health.frozenVerdicts, t.state.hosts.leasesSince = nil, pmap[TargetID, *Verdict]{}, t.now
 	t.applyTick()
 	t.decideAll()
-	for n := range t.trials.all() {
-		v := t.Service(n)
-		if keys := t.Trials(n); len(keys) > 0 { // some endpoint may have passed the check during the freeze
-			t.setTrials(n, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return t.proven(v, key) }))
+	for n := range health.trials.all() {
+		v := t.state.Service(n)
+		if keys := health.Trials(n); len(keys) > 0 { // some endpoint may have passed the check during the freeze
+			health.setTrials(n, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return health.proven(v, key) }))
 		}
 	}
 }

@@ -5,6 +5,31 @@ import (
 	"time"
 )
 
+// Health has the verdicts, and what keeps them from counting: trials and a freeze.
+type Health struct {
+	verdicts       pmap[TargetID, *Verdict] // without Target, because many share one
+	trials         pmap[Name, []string]     // keys of checks that no endpoint of the service has passed yet, sorted; no empty slices
+	freeze         *Freeze                  // nil: none
+	frozenVerdicts pmap[TargetID, *Verdict] // the verdicts at the beginning of the freeze
+}
+
+// Health returns the verdicts and trials.
+func (s *State) Health() *Health { return &s.health }
+
+// verdictInForce returns the verdict on a target that decisions use.
+func (h *Health) verdictInForce(t TargetID) Verdict {
+	return verdictOn(h.verdictsInForce(), t)
+}
+
+func verdictOn(verdicts pmap[TargetID, *Verdict], t TargetID) Verdict {
+	var out Verdict
+	if v, ok := verdicts.get(t); ok {
+		out = *v
+	}
+	out.Target = t
+	return out
+}
+
 // severity orders the results of an endpoint's required checks: the worst decides. A check on trial that is down counts like one without a
 // result, but explanations prefer to mention it.
 func severity(s Status, trial bool) int {
@@ -48,13 +73,13 @@ func askedIn(verdicts pmap[TargetID, *Verdict], id TargetID) askedTarget {
 }
 
 // worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
-func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
+func (c *Catalog) worst(asked []askedTarget, trial []string) decidingVerdict {
 	worst, weight := decidingVerdict{status: Up}, uint8(0)
 	for _, a := range asked {
 		if a.weight != 0 && a.weight < uint8(percent(weight)) {
 			weight = a.weight
 		}
-		x := decidingVerdict{target: a.id, status: a.status, trial: a.status == Down && len(trial) > 0 && s.isAmong(a.id, trial)}
+		x := decidingVerdict{target: a.id, status: a.status, trial: a.status == Down && len(trial) > 0 && c.isAmong(a.id, trial)}
 		if worst.target == "" || severity(x.status, x.trial) > severity(worst.status, worst.trial) {
 			worst = x
 		}
@@ -63,17 +88,22 @@ func (s *State) worst(asked []askedTarget, trial []string) decidingVerdict {
 	return worst
 }
 
+// worstOf returns the worst of today's verdicts on an endpoint of the service n.
+func (h *Health) worstOf(c *Catalog, n Name, e *Endpoint) decidingVerdict {
+	var required []askedTarget
+	for _, u := range e.Checks {
+		if !u.Observe {
+			required = append(required, askedIn(h.verdicts, e.Target(u).ID))
+		}
+	}
+	return c.worst(required, h.Trials(n))
+}
+
 // DecidingVerdict returns the verdict that decides the health of an endpoint: the first of the worst of its required checks. During a freeze
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
 // false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
 func (s *State) DecidingVerdict(n Name, e *Endpoint) (v Verdict, onTrial, ok bool) {
-	var required []askedTarget
-	for _, u := range e.Checks {
-		if !u.Observe {
-			required = append(required, askedIn(s.verdicts, e.Target(u).ID))
-		}
-	}
-	worst := s.worst(required, s.Trials(n))
+	worst := s.health.worstOf(s.Catalog(), n, e)
 	if health, reason := e.Conditions.overrule(worst.status); reason != "" {
 		v = Verdict{Target: worst.target, Status: health, Votes: []Vote{{Vantage: OwnAgent, Status: health, Reason: reason}}}
 		if sel := s.Selection(n); sel != nil && health == Down {
@@ -96,19 +126,19 @@ func recovered(asked []askedTarget) bool {
 	return some
 }
 
-// health sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.
-func (s *State) health(out *endpointState, asked []askedTarget, trial []string) {
-	worst := s.worst(asked, trial)
-	if out.health, out.trial, out.weight = worst.status, worst.trial, worst.weight; out.trial {
-		out.health = Unknown
+// setHealth sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.
+func (s *endpointState) setHealth(c *Catalog, asked []askedTarget, trial []string) {
+	worst := c.worst(asked, trial)
+	if s.health, s.trial, s.weight = worst.status, worst.trial, worst.weight; s.trial {
+		s.health = Unknown
 	}
-	out.recovered = out.health == Unknown && recovered(asked)
+	s.recovered = s.health == Unknown && recovered(asked)
 	for _, a := range asked {
-		if out.health == Down && a.status == Down {
-			out.unreachable = out.unreachable || a.unreachable
+		if s.health == Down && a.status == Down {
+			s.unreachable = s.unreachable || a.unreachable
 		}
 		if a.id == worst.target {
-			out.since = a.since
+			s.since = a.since
 		}
 	}
 }

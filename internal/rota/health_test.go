@@ -31,7 +31,7 @@ func TestWorstDecides(t *testing.T) {
 		{Down, Down, 3, 0, Unknown},
 		{Draining, Up, 1, 0, Draining},
 	} {
-		s := &State{spec: &compiled{}}
+		s := &State{spec: &Catalog{}}
 		var targets []replacement[usedTarget]
 		for i := range 2 {
 			targets = append(targets, replacement[usedTarget]{item: usedTarget{id: id(i), check: &keyedCheck{e.Checks[i].Check, e.Checks[i].Check.Key()}}})
@@ -40,22 +40,22 @@ func TestWorstDecides(t *testing.T) {
 		var trial []string
 		for i, status := range []Status{c.a, c.b, Down} {
 			if status != Unknown {
-				s.verdicts.put(id(i), &Verdict{Target: id(i), Status: status})
+				s.health.verdicts.put(id(i), &Verdict{Target: id(i), Status: status})
 			}
 			if c.onTrial&(i+1) != 0 && i < 2 {
 				trial = append(trial, e.Checks[i].Check.Key())
 			}
 		}
 		if len(trial) > 0 {
-			s.trials.put(n, trial)
+			s.health.trials.put(n, trial)
 		}
 		v, onTrial, ok := s.DecidingVerdict(n, e)
 		if wantTrial := c.onTrial != 0 && c.health == Unknown; !ok || v.Target != id(c.want) || onTrial != wantTrial {
 			t.Errorf("%+v: check %q decides, on trial %v", c, v.Target, onTrial)
 		}
 		var got endpointState
-		asked := []askedTarget{askedIn(s.verdicts, id(0)), askedIn(s.verdicts, id(1))}
-		if s.health(&got, asked, trial); got.health != c.health {
+		asked := []askedTarget{askedIn(s.health.verdicts, id(0)), askedIn(s.health.verdicts, id(1))}
+		if got.setHealth(s.spec, asked, trial); got.health != c.health {
 			t.Errorf("%+v: health %v", c, got.health)
 		}
 	}

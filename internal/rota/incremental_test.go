@@ -28,11 +28,11 @@ func TestIndexesAreAsFromScratch(t *testing.T) {
 
 func compareIndexes(t *rapid.T, got, want *State) {
 	var same definitions
-	if !slices.EqualFunc(got.Services(), want.Services(), func(a, b Service) bool { return same.equal(&a, &b) }) {
-		t.Fatalf("services %+v, want %+v", got.Services(), want.Services())
+	if !slices.EqualFunc(got.ServiceList().Services(), want.ServiceList().Services(), func(a, b Service) bool { return same.equal(&a, &b) }) {
+		t.Fatalf("services %+v, want %+v", got.ServiceList().Services(), want.ServiceList().Services())
 	}
-	if got.CountServices() != len(want.Services()) {
-		t.Fatalf("%d services, want %d", got.CountServices(), len(want.Services()))
+	if got.ServiceList().Len() != len(want.ServiceList().Services()) {
+		t.Fatalf("%d services, want %d", got.ServiceList().Len(), len(want.ServiceList().Services()))
 	}
 	// An override that has expired counts until the next tick.
 	expired := slices.ContainsFunc(got.Overrides(), func(o Override) bool { return !got.IsActive(&o, got.At()) })
@@ -49,20 +49,20 @@ func compareIndexes(t *rapid.T, got, want *State) {
 	if a, b := got.TargetSet().Table(nil).Fingerprint(), want.TargetSet().Table(nil).Fingerprint(); a != b {
 		t.Fatalf("table %v of %v, want %v", a, got.TargetSet().Table(nil).Targets(), b)
 	}
-	if !slices.Equal(got.HostNames(), want.HostNames()) || !slices.Equal(got.Sources(), want.Sources()) {
-		t.Fatalf("host names %v, sources %v; want %v, %v", got.HostNames(), got.Sources(), want.HostNames(), want.Sources())
+	if !slices.Equal(got.Catalog().HostNames(), want.Catalog().HostNames()) || !slices.Equal(got.Catalog().Sources(), want.Catalog().Sources()) {
+		t.Fatalf("host names %v, sources %v; want %v, %v", got.Catalog().HostNames(), got.Catalog().Sources(), want.Catalog().HostNames(), want.Catalog().Sources())
 	}
 	for _, x := range want.Targets() {
-		if a, b := got.ServicesWith(x.ID), want.ServicesWith(x.ID); !slices.Equal(a, b) {
+		if a, b := got.Catalog().ServicesWith(x.ID), want.Catalog().ServicesWith(x.ID); !slices.Equal(a, b) {
 			t.Fatalf("%s is a target of %v, want %v", x.ID, a, b)
 		}
 	}
-	for _, v := range want.Services() {
-		a, b := got.compiled(), want.compiled()
+	for _, v := range want.ServiceList().Services() {
+		a, b := got.Catalog(), want.Catalog()
 		if !slices.EqualFunc(a.asked(v.Name), b.asked(v.Name), slices.Equal[[]TargetID]) || !slices.Equal(a.keys(v.Name), b.keys(v.Name)) {
 			t.Fatalf("%s asks %v by %v, want %v by %v", v.Name, a.asked(v.Name), a.keys(v.Name), b.asked(v.Name), b.keys(v.Name))
 		}
-		if a, b := got.NamesOf(v.Name), want.NamesOf(v.Name); !slices.Equal(a, b) {
+		if a, b := got.Catalog().NamesOf(v.Name), want.Catalog().NamesOf(v.Name); !slices.Equal(a, b) {
 			t.Fatalf("%s has the names %v, want %v", v.Name, a, b)
 		}
 	}

@@ -16,7 +16,7 @@ const (
 	VerbRefresh Verb = "refresh" // correct the RRsets of Names in two steps: first add what is missing, then delete the rest
 	VerbImport  Verb = "import"  // become the owner of the zone, if its owner is From or there is none; with a registry also of the existing RRsets of Names (without Names: all)
 	VerbRelease Verb = "release" // stop writing to the zone; with To: let that owner take it
-	VerbRemove  Verb = "remove"  // remove the records of Names, which are removed services (State.Unmanaged); safety limits do not delay this
+	VerbRemove  Verb = "remove"  // remove the records of Names, which are removed services (Publishing.Unmanaged); safety limits do not delay this
 	VerbKeep    Verb = "keep"    // leave the records of Names, which are removed services, and forget them
 )
 
@@ -59,11 +59,27 @@ const (
 	maxParty            = 128            // bytes of a publisher's or an owner's name
 )
 
+// Publishing is what publishers need besides the records of services and hosts: instructions of people, and records that were left behind.
+type Publishing struct {
+	instructed []Instructed // in force, oldest first
+	leftovers  []Leftover   // sorted by name, type and publisher
+	unmanaged  []Leftover   // of removed services, sorted likewise; publishers do not touch them
+}
+
+// Publishing returns the instructions and leftovers.
+func (s *State) Publishing() *Publishing { return &s.publishing }
+
+// dropExpired forgets old instructions and leftovers.
+func (p *Publishing) dropExpired(now time.Time) {
+	p.instructed = withoutFunc(p.instructed, func(x Instructed) bool { return x.expired(now) })
+	p.leftovers = withoutFunc(p.leftovers, func(l Leftover) bool { return now.Sub(l.Since) > LeftoverLife })
+}
+
 // Instructions returns the instructions in force for a publisher and a zone, the newest last. Instructions without a publisher or a zone are
 // for all. A release is in force until an import of the same zone by the same publisher.
-func (s *State) Instructions(publisher string, zone Name) []Instructed {
+func (p *Publishing) Instructions(publisher string, zone Name) []Instructed {
 	var out []Instructed
-	for _, x := range s.instructed {
+	for _, x := range p.instructed {
 		if (x.Publisher == "" || x.Publisher == publisher) && (x.Zone == "" || x.Zone == zone) {
 			out = append(out, x)
 		}
@@ -72,14 +88,14 @@ func (s *State) Instructions(publisher string, zone Name) []Instructed {
 }
 
 // Instructed returns all instructions in force, the newest last. The slice must not be changed.
-func (s *State) Instructed() []Instructed { return s.instructed }
+func (p *Publishing) Instructed() []Instructed { return p.instructed }
 
 // instruct adds an instruction, and removes those that it replaces.
 func (t *transaction) instruct(e Event) error {
 	if e.Instruction == nil {
 		return errors.New("holds no instruction")
 	}
-	x := Instructed{*e.Instruction, t.index, t.now, CleanReason("%s", e.Actor), CleanReason("%s", e.Reason)}
+	x := Instructed{*e.Instruction, t.state.index, t.now, CleanReason("%s", e.Actor), CleanReason("%s", e.Reason)}
 	if x.Until.IsZero() && x.Verb != VerbRelease {
 		x.Until = t.now.Add(DefaultInstruction)
 	}
@@ -94,16 +110,16 @@ func (t *transaction) instruct(e Event) error {
 	if x.Verb == VerbApply {
 		t.releaseReplaced(x.Names)
 	}
-	return t.addInstruction(x)
+	return t.state.publishing.addInstruction(x, t.now)
 }
 
-func (t *transaction) addInstruction(x Instructed) error {
+func (p *Publishing) addInstruction(x Instructed, now time.Time) error {
 	x.Until = x.Until.Round(0).UTC()
 	x.Names = slices.Compact(slices.Sorted(slices.Values(x.Names)))
-	if err := x.check(t.now); err != nil {
+	if err := x.check(now); err != nil {
 		return err
 	}
-	kept := slices.DeleteFunc(slices.Clone(t.instructed), x.supersedes)
+	kept := slices.DeleteFunc(slices.Clone(p.instructed), x.supersedes)
 	names := len(x.Names)
 	for _, o := range kept {
 		names += len(o.Names)
@@ -116,7 +132,7 @@ func (t *transaction) addInstruction(x Instructed) error {
 		names -= len(kept[i].Names)
 		kept = slices.Delete(kept, i, i+1)
 	}
-	t.instructed = append(kept, x)
+	p.instructed = append(kept, x)
 	return nil
 }
 
@@ -180,15 +196,15 @@ func (t *transaction) restoreInstructions(e Event) error {
 		t.applyFreeze(f.Actor, f.Reason)
 	}
 	for _, x := range e.Instructed {
-		spoken := slices.ContainsFunc(t.instructed, func(o Instructed) bool {
+		spoken := slices.ContainsFunc(t.state.publishing.instructed, func(o Instructed) bool {
 			return o.Publisher == x.Publisher && o.Zone == x.Zone && (o.Verb == VerbImport || o.Verb == VerbRelease)
 		})
 		if x.Verb != VerbRelease || spoken {
 			continue
 		}
-		x.Index, x.At = t.index, x.At.Round(0).UTC()
+		x.Index, x.At = t.state.index, x.At.Round(0).UTC()
 		x.Actor, x.Reason = CleanReason("%s", x.Actor), CleanReason("%s", x.Reason)
-		if err := t.addInstruction(x); err != nil {
+		if err := t.state.publishing.addInstruction(x, t.now); err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ func TestInstructions(t *testing.T) {
 	}
 	expect := func(publisher string, zone Name, want string) {
 		t.Helper()
-		if got := verbs(s.Instructions(publisher, zone)); got != want {
+		if got := verbs(s.Publishing().Instructions(publisher, zone)); got != want {
 			t.Errorf("%s/%s: %q, want %q", publisher, zone, got, want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestInstructions(t *testing.T) {
 	expect("bind", "example.org.", "apply refresh apply")
 	expect("bind", "example.net.", "apply refresh")
 	expect("knot", "example.org.", "apply")
-	if got := s.Instructions("bind", "example.net.")[1]; fmt.Sprint(got.Names) != "[a.example.org. www.example.org.]" || got.Actor != "alice" || got.Index != 2 || !got.At.Equal(at) {
+	if got := s.Publishing().Instructions("bind", "example.net.")[1]; fmt.Sprint(got.Names) != "[a.example.org. www.example.org.]" || got.Actor != "alice" || got.Index != 2 || !got.At.Equal(at) {
 		t.Errorf("%+v", got)
 	}
 	if d := s.Deadline(); !d.Equal(at.Add(DefaultInstruction)) {
@@ -65,7 +65,7 @@ func TestInstructions(t *testing.T) {
 	}
 	s = next
 	expect("bind", "example.org.", "refresh release")
-	if verbs(before.Instructed()) != "apply refresh release" {
+	if verbs(before.Publishing().Instructed()) != "apply refresh release" {
 		t.Error("an older state changed")
 	}
 	at = at.Add(100 * 24 * time.Hour)
@@ -85,8 +85,8 @@ func TestInstructions(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := Restore(snap)
-	if err != nil || verbs(again.Instructed()) != verbs(s.Instructed()) || !again.Deadline().Equal(s.Deadline()) {
-		t.Errorf("restored %s, %v", verbs(again.Instructed()), err)
+	if err != nil || verbs(again.Publishing().Instructed()) != verbs(s.Publishing().Instructed()) || !again.Deadline().Equal(s.Deadline()) {
+		t.Errorf("restored %s, %v", verbs(again.Publishing().Instructed()), err)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestRefusedInstructions(t *testing.T) {
 		"empty label":                              of(VerbApply, func(x *Instruction) { x.Names = []Name{"a..b."} }),
 	} {
 		next, err := new(State).Apply(Event{Index: 1, At: epoch, Kind: EventInstruct, Instruction: x})
-		if err == nil || !strings.Contains(err.Error(), want) || len(next.Instructed()) > 0 {
+		if err == nil || !strings.Contains(err.Error(), want) || len(next.Publishing().Instructed()) > 0 {
 			t.Errorf("%+v: %v, want %q", x, err, want)
 		}
 	}
@@ -138,24 +138,24 @@ func TestInstructionsAreBounded(t *testing.T) {
 	for range 7 {
 		s = instructed(t, s, epoch, Instruction{Verb: VerbApply, Names: manyNames(MaxInstructionNames)})
 	}
-	if got := verbs(s.Instructed()); got != "release apply apply apply apply apply" || s.Instructed()[5].Index != 8 {
+	if got := verbs(s.Publishing().Instructed()); got != "release apply apply apply apply apply" || s.Publishing().Instructed()[5].Index != 8 {
 		t.Errorf("in force: %s", got)
 	}
 	for i := range MaxInstructed - 1 {
 		s = instructed(t, s, epoch, Instruction{Verb: VerbRelease, Publisher: "bind", Zone: Name(fmt.Sprintf("z%d.", i))})
 	}
-	if n := len(s.Instructed()); n != MaxInstructed || s.Instructed()[0].Zone != "example.org." || strings.Contains(verbs(s.Instructed()), "apply") {
+	if n := len(s.Publishing().Instructed()); n != MaxInstructed || s.Publishing().Instructed()[0].Zone != "example.org." || strings.Contains(verbs(s.Publishing().Instructed()), "apply") {
 		t.Errorf("%d in force", n)
 	}
 	for _, v := range []Instruction{{Verb: VerbRelease, Publisher: "bind", Zone: "one.more."}, {Verb: VerbApply}} {
 		next, err := s.Apply(Event{Index: s.Index() + 1, At: epoch, Kind: EventInstruct, Instruction: &v})
-		if err == nil || len(next.Instructed()) != MaxInstructed {
+		if err == nil || len(next.Publishing().Instructed()) != MaxInstructed {
 			t.Errorf("%s beside 1000 releases: %v", v.Verb, err)
 		}
 	}
 	s = instructed(t, s, epoch, Instruction{Verb: VerbRelease, Publisher: "bind", Zone: "example.org.", To: "others"}) // the same again
 	s = instructed(t, s, epoch, Instruction{Verb: VerbImport, Publisher: "bind", Zone: "z0."})
-	if n := len(s.Instructed()); n != MaxInstructed {
+	if n := len(s.Publishing().Instructed()); n != MaxInstructed {
 		t.Errorf("%d in force", n)
 	}
 }
@@ -179,10 +179,10 @@ func TestRestoredFreezeAndReleases(t *testing.T) {
 		return next
 	}
 	s = restore(s, Event{Instructed: old})
-	if got := verbs(s.Instructions("bind", "example.org.")); got != "release" || s.Instructed()[1].Reason != "moved" || s.Instructed()[1].Index != 2 {
-		t.Errorf("released: %s, %+v", got, s.Instructed())
+	if got := verbs(s.Publishing().Instructions("bind", "example.org.")); got != "release" || s.Publishing().Instructed()[1].Reason != "moved" || s.Publishing().Instructed()[1].Index != 2 {
+		t.Errorf("released: %s, %+v", got, s.Publishing().Instructed())
 	}
-	if got := verbs(s.Instructions("bind", "example.net.")); got != "import" {
+	if got := verbs(s.Publishing().Instructions("bind", "example.net.")); got != "import" {
 		t.Errorf("what was taken over since: %s", got)
 	}
 	if s.Frozen() != nil {

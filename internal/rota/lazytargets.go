@@ -8,14 +8,14 @@ import (
 // updateLazyTargets finds the targets on which no answer depends now: all their endpoints are disabled, in maintenance or forced down. It only looks at
 // the targets that these services have or had.
 func (t *transaction) updateLazyTargets(services map[Name]bool) {
-	c, lazy, visited := t.compiled(), t.lazy, map[TargetID]bool{}
+	c, rules, lazy, visited := t.state.Catalog(), t.state.OverrideRules(), t.state.lazy, map[TargetID]bool{}
 	visit := func(p *packedService, exists bool) {
-		if p == nil || exists && lazy.len() == 0 && !p.kind.like.Disabled && t.overrides.len() == 0 {
+		if p == nil || exists && lazy.len() == 0 && !p.kind.like.Disabled && t.state.overrides.strictest.len() == 0 {
 			return
 		}
 		resting := make([]bool, len(p.kind.like.Endpoints))
 		for i, a := range p.endpoints() {
-			resting[i] = p.kind.like.Disabled || t.isResting(p.name, a)
+			resting[i] = p.kind.like.Disabled || rules.isResting(p.name, a)
 		}
 		p.targets(func(i int, id TargetID, _ *keyedCheck) {
 			decides := exists && !resting[i]
@@ -24,7 +24,7 @@ func (t *transaction) updateLazyTargets(services map[Name]bool) {
 			}
 			visited[id] = true
 			switch _, was := lazy.get(id); {
-			case was == (!decides && t.isLazy(id)):
+			case was == (!decides && rules.isLazy(id)):
 			case was:
 				lazy = lazy.without(id)
 			default:
@@ -40,24 +40,24 @@ func (t *transaction) updateLazyTargets(services map[Name]bool) {
 			visit(was, false)
 		}
 	}
-	t.lazy = lazy
+	t.state.lazy = lazy
 }
 
 // isLazy reports whether no endpoint with this target decides anything.
-func (s *State) isLazy(id TargetID) bool {
-	t := s.compiled().usedTarget(id)
+func (r OverrideRules) isLazy(id TargetID) bool {
+	t := r.catalog.usedTarget(id)
 	if t == nil {
 		return false
 	}
 	probed := t.address()
 	return !slices.ContainsFunc(t.services(), func(n Name) bool {
-		v := s.Service(n)
-		return !v.Disabled && slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.probed() == probed && !s.isResting(n, e.Address) })
+		v := r.catalog.service(n)
+		return !v.Disabled && slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.probed() == probed && !r.isResting(n, e.Address) })
 	})
 }
 
 // isResting reports whether a person has taken an endpoint out, so that its health does not matter.
-func (s *State) isResting(n Name, a netip.Addr) bool {
-	o := s.Override(EndpointID{n, a})
-	return s.IsActive(o, s.at) && (o.Action == ActionMaintenance || o.Action == ActionForceDown)
+func (r OverrideRules) isResting(n Name, a netip.Addr) bool {
+	o := r.overrides.strictest.value(EndpointID{n, a})
+	return o.counts(r.freeze, r.at) && (o.Action == ActionMaintenance || o.Action == ActionForceDown)
 }

@@ -33,7 +33,7 @@ type judgedReport struct {
 func (l *Leader) Next(s *State, reports []*Report, now, eventTime time.Time) (events []Event, wake time.Time) {
 	targets, wake := l.changedTargets(s, reports, now)
 	if len(targets) > 0 {
-		if verdicts := s.Judge(targets, reports, now); len(verdicts) > 0 {
+		if verdicts := s.Ballot(reports, now).Judge(targets); len(verdicts) > 0 {
 			events = append(events, Event{Kind: EventVerdicts, Verdicts: verdicts})
 		}
 	}

@@ -15,7 +15,7 @@ const LoneFailuresReason = "it alone sees most targets fail, so the fault may be
 
 // discountLoneVote takes the vote from a vantage that is the only one to see the target down, if it alone sees most targets fail. The vantage keeps
 // its vote on all others.
-func (b *voteCounter) discountLoneVote(votes []Vote) {
+func (b *Ballot) discountLoneVote(votes []Vote) {
 	if need, _ := b.quorum.Needed(b.voices); need != 1 { // otherwise one vote counts for nothing, and this would only cost time
 		return
 	}

@@ -41,7 +41,7 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 	sites := f.countSites(health)
 	workingSite, severalWork, hasFaultless := "", false, map[uint16]bool{}
 	for k, x := range sites {
-		if f.enoughUp(x.up+x.draining, x.down) {
+		if f.safety.enoughUp(x.up+x.draining, x.down) {
 			workingSite, severalWork = k.site, severalWork || workingSite != "" && workingSite != k.site
 		}
 		if x.up > 0 && x.down == 0 {

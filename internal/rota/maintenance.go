@@ -10,7 +10,7 @@ import (
 
 // Window is a planned absence of endpoints. While it runs, the leader keeps an override of PlannedAuthor for each of them.
 type Window struct {
-	Match  []string      `json:"match"` // patterns as in State.Match; an endpoint has to match all
+	Match  []string      `json:"match"` // patterns as in Matcher.Match; an endpoint has to match all
 	From   time.Time     `json:"from"`
 	For    time.Duration `json:"for_ns"`
 	Every  time.Duration `json:"every_ns,omitempty"` // it begins again after this time; 0: once
@@ -89,8 +89,8 @@ func (w *Window) Matcher() func(*Service, *Endpoint) bool {
 	var empty State
 	all := make([][]accepts, len(w.Match))
 	for i, pattern := range w.Match {
-		for _, p := range empty.meanings(pattern) {
-			if accept, err := empty.matcher(p); err == nil {
+		for _, p := range empty.Matcher().meanings(pattern) {
+			if accept, err := empty.Matcher().matcher(p); err == nil {
 				all[i] = append(all[i], accept)
 			}
 		}
@@ -127,7 +127,7 @@ type PlannedChange struct {
 func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 	var out PlannedChange
 	wanted := map[EndpointID]Override{}
-	windows := s.compiled().spec.Maintenance
+	windows := s.Catalog().spec.Maintenance
 	for i := range windows {
 		w := &windows[i]
 		from, until, ok := w.At(now)
@@ -144,8 +144,8 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 		if now.Before(from) {
 			continue
 		}
-		for _, id := range s.plannedEndpoints(w) {
-			if s.endedSince(id, from) {
+		for _, id := range s.Matcher().Absences(w) {
+			if s.overrides.endedSince(id, from) {
 				continue
 			}
 			o := Override{Endpoint: id, Action: w.Action, Author: PlannedAuthor, Reason: w.Reason, Set: now, Expires: until}
@@ -154,7 +154,7 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 			}
 		}
 	}
-	if s.freeze != nil || s.Format() < 4 { // an older node cannot end the overrides: they expire when the maintenance was planned to end
+	if s.health.freeze != nil || s.Format() < 4 { // an older node cannot end the overrides: they expire when the maintenance was planned to end
 		return PlannedChange{Next: out.Next}
 	}
 	for _, o := range s.Overrides() {
@@ -172,18 +172,18 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 		out.Set = append(out.Set, o)
 	}
 	slices.SortFunc(out.Set, func(a, b Override) int { return compareEndpoints(a.Endpoint, b.Endpoint) })
-	out.Held = slices.Compact(slices.Sorted(slices.Values(append(s.AllTakenOut(out.Set, PlannedAuthor, now), s.OnlyDownLeft(out.Set, PlannedAuthor, now)...))))
+	out.Held = slices.Compact(slices.Sorted(slices.Values(append(s.OverrideRules().AllTakenOut(out.Set, PlannedAuthor, now), s.OverrideRules().OnlyDownLeft(out.Set, PlannedAuthor, now)...))))
 	out.Set = slices.DeleteFunc(out.Set, func(o Override) bool {
-		return slices.ContainsFunc(s.NamesOf(o.Endpoint.Service), func(n Name) bool { return slices.Contains(out.Held, n) })
+		return slices.ContainsFunc(s.Catalog().NamesOf(o.Endpoint.Service), func(n Name) bool { return slices.Contains(out.Held, n) })
 	})
 	return out
 }
 
-// plannedEndpoints returns the endpoints of a window, under all names of their services.
-func (s *State) plannedEndpoints(w *Window) []EndpointID {
+// Absences returns the endpoints that a window takes out, under all names of their services, sorted.
+func (m Matcher) Absences(w *Window) []EndpointID {
 	var all, out []EndpointID
 	for i, pattern := range w.Match {
-		named, _ := s.Match(pattern) // an error: it names none
+		named, _ := m.Match(pattern) // an error: it names none
 		if i == 0 {
 			all = named
 			continue
@@ -194,42 +194,33 @@ func (s *State) plannedEndpoints(w *Window) []EndpointID {
 		})
 	}
 	for _, id := range all {
-		for _, n := range s.NamesOf(id.Service) {
-			if other := (EndpointID{n, id.Address}); s.hasEndpoint(other) {
+		for _, n := range m.catalog.NamesOf(id.Service) {
+			if other := (EndpointID{n, id.Address}); m.catalog.hasEndpoint(other) {
 				out = append(out, other)
 			}
 		}
 	}
-	return out
-}
-
-// Absences returns the endpoints that a window takes out, sorted.
-func (s *State) Absences(w *Window) []EndpointID {
-	out := s.plannedEndpoints(w)
 	slices.SortFunc(out, compareEndpoints)
 	return slices.Compact(out)
 }
 
 // endedSince reports whether a person has ended the maintenance of an endpoint in the window that began at from.
-func (s *State) endedSince(id EndpointID, from time.Time) bool {
+func (s *overrideSet) endedSince(id EndpointID, from time.Time) bool {
 	return slices.ContainsFunc(s.ended, func(x EndedByPerson) bool { return x.Endpoint == id && !x.At.Before(from) })
 }
 
 // rememberEnded remembers that a person ended the planned maintenance of an endpoint, as long as a window runs.
-func (t *transaction) rememberEnded(id EndpointID) {
-	if slices.ContainsFunc(t.overridesOf(id), func(o *Override) bool { return o.Author == PlannedAuthor && o.ActiveAt(t.now) }) {
-		t.ended = append(t.ended[:len(t.ended):len(t.ended)], EndedByPerson{id, t.now})
+func (s *overrideSet) rememberEnded(id EndpointID, now time.Time) {
+	if slices.ContainsFunc(s.of(id), func(o *Override) bool { return o.Author == PlannedAuthor && o.ActiveAt(now) }) {
+		s.ended = append(s.ended[:len(s.ended):len(s.ended)], EndedByPerson{id, now})
 	}
 }
 
 // forgetEnded forgets what people ended in windows that are over.
-func (t *transaction) forgetEnded() {
-	if len(t.ended) == 0 {
-		return
-	}
-	t.ended = slices.DeleteFunc(slices.Clone(t.ended), func(x EndedByPerson) bool {
-		return !slices.ContainsFunc(t.compiled().spec.Maintenance, func(w Window) bool {
-			from, _, ok := w.runs(t.now)
+func (s *overrideSet) forgetEnded(windows []Window, now time.Time) {
+	s.ended = withoutFunc(s.ended, func(x EndedByPerson) bool {
+		return !slices.ContainsFunc(windows, func(w Window) bool {
+			from, _, ok := w.runs(now)
 			return ok && !x.At.Before(from)
 		})
 	})

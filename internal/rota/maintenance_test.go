@@ -172,7 +172,7 @@ func TestPlannedMaintenance(t *testing.T) {
 func TestPlannedMaintenanceOfDiscoveredService(t *testing.T) {
 	f := newSource(t)
 	for want, match := range map[string][]string{"[web.default.kubernetes/10.0.0.1 web.lb.test/10.0.0.1]": {"web.default", "10.0.0.1"}, "[]": {"web.default", "site:ams"}} {
-		if got := fmt.Sprint(f.Absences(&Window{Match: match})); got != want {
+		if got := fmt.Sprint(f.Matcher().Absences(&Window{Match: match})); got != want {
 			t.Errorf("%v takes out %s, want %s", match, got, want)
 		}
 	}

@@ -9,13 +9,22 @@ import (
 	"strings"
 )
 
+// Matcher finds the endpoints that people name by patterns.
+type Matcher struct {
+	catalog  *Catalog
+	resolved ResolvedNames
+}
+
+// Matcher returns the matcher for the services and hosts of the state.
+func (s *State) Matcher() Matcher { return Matcher{s.Catalog(), s.resolved} }
+
 // Match returns the endpoints that a pattern names, sorted: a service (www.example.org), one endpoint of it (www.example.org/192.0.2.10), an
 // address in any service (192.0.2.10), site:NAME, or label:KEY=VALUE of an endpoint or its service. Service names may contain the wildcards of
 // path.Match; * also matches dots. Services that a source has found may be named without the source: web.default for web.default.kubernetes. A host
 // name can stand for an address. It is an error if no endpoint matches.
-func (s *State) Match(pattern string) ([]EndpointID, error) {
-	for _, p := range s.meanings(pattern) {
-		if out, err := s.match(p); err != nil || len(out) > 0 {
+func (m Matcher) Match(pattern string) ([]EndpointID, error) {
+	for _, p := range m.meanings(pattern) {
+		if out, err := m.match(p); err != nil || len(out) > 0 {
 			slices.SortFunc(out, compareEndpoints)
 			return out, err
 		}
@@ -24,14 +33,14 @@ func (s *State) Match(pattern string) ([]EndpointID, error) {
 }
 
 // MatchServices returns the services with an endpoint that a pattern of Match names. A service that has no endpoints is named by its name or label.
-func (s *State) MatchServices(pattern string) []Name {
+func (m Matcher) MatchServices(pattern string) []Name {
 	var out []Name
-	for _, p := range s.meanings(pattern) {
-		accept, err := s.matcher(p)
+	for _, p := range m.meanings(pattern) {
+		accept, err := m.matcher(p)
 		if err != nil || len(out) > 0 {
 			break
 		}
-		for v := range s.servicesFor(p) {
+		for v := range m.servicesFor(p) {
 			named := len(v.Endpoints) == 0 && accept(v, &Endpoint{})
 			for j := range v.Endpoints {
 				named = named || accept(v, &v.Endpoints[j])
@@ -45,22 +54,22 @@ func (s *State) MatchServices(pattern string) []Name {
 }
 
 // meanings returns the patterns to try, in order. A name means a host only if no service has it; */HOST always means the host.
-func (s *State) meanings(pattern string) []string {
-	out := s.fullPatterns(pattern)
-	if host, ok := parseHost(pattern); ok && s.ServiceNamed(host) == nil {
+func (m Matcher) meanings(pattern string) []string {
+	out := m.catalog.fullPatterns(pattern)
+	if host, ok := parseHost(pattern); ok && m.catalog.ServiceNamed(host) == nil {
 		out = append(out, "*/"+pattern)
 	}
 	return out
 }
 
 // fullPatterns returns a pattern, and what it stands for if it matches nothing: the same with the name of each source.
-func (s *State) fullPatterns(pattern string) []string {
+func (c *Catalog) fullPatterns(pattern string) []string {
 	out := []string{pattern}
 	service, address, one := strings.Cut(pattern, "/")
 	if strings.Contains(service, ":") {
 		return out
 	}
-	for _, source := range s.Sources() {
+	for _, source := range c.Sources() {
 		full := strings.TrimSuffix(service, ".") + "." + source
 		if one {
 			full += "/" + address
@@ -70,13 +79,13 @@ func (s *State) fullPatterns(pattern string) []string {
 	return out
 }
 
-func (s *State) match(pattern string) ([]EndpointID, error) {
-	accept, err := s.matcher(pattern)
+func (m Matcher) match(pattern string) ([]EndpointID, error) {
+	accept, err := m.matcher(pattern)
 	if err != nil {
 		return nil, err
 	}
 	var out []EndpointID
-	for v := range s.servicesFor(pattern) {
+	for v := range m.servicesFor(pattern) {
 		for j := range v.Endpoints {
 			if accept(v, &v.Endpoints[j]) {
 				out = append(out, EndpointID{v.Name, v.Endpoints[j].Address})
@@ -88,24 +97,24 @@ func (s *State) match(pattern string) ([]EndpointID, error) {
 
 // CheckPattern returns an error if Match could never use a pattern.
 func CheckPattern(pattern string) error {
-	_, err := new(State).matcher(pattern)
+	_, err := new(State).Matcher().matcher(pattern)
 	return err
 }
 
 // servicesFor yields the services that a pattern can name: for the name of a service only this one, otherwise all.
-func (s *State) servicesFor(pattern string) iter.Seq[*Service] {
+func (m Matcher) servicesFor(pattern string) iter.Seq[*Service] {
 	service, _, _ := strings.Cut(pattern, "/")
 	if _, err := netip.ParseAddr(pattern); err == nil || strings.ContainsAny(service, `:*?[\`) {
-		return s.AllServices()
+		return ServiceList{m.catalog.services}.All()
 	}
 	return func(yield func(*Service) bool) {
-		if v := s.Service(Name(strings.ToLower(strings.TrimSuffix(service, ".")) + ".")); v != nil {
+		if v := m.catalog.service(Name(strings.ToLower(strings.TrimSuffix(service, ".")) + ".")); v != nil {
 			yield(v)
 		}
 	}
 }
 
-func (s *State) matcher(pattern string) (func(*Service, *Endpoint) bool, error) {
+func (m Matcher) matcher(pattern string) (func(*Service, *Endpoint) bool, error) {
 	if site, ok := strings.CutPrefix(pattern, "site:"); ok {
 		return func(_ *Service, e *Endpoint) bool { return e.Site == site }, nil
 	}
@@ -129,7 +138,7 @@ func (s *State) matcher(pattern string) (func(*Service, *Endpoint) bool, error) 
 	accept := func(*Endpoint) bool { return true }
 	if one {
 		var ok bool
-		if accept, ok = s.endpointMatcher(endpoint); !ok {
+		if accept, ok = m.endpointMatcher(endpoint); !ok {
 			return nil, fmt.Errorf("pattern %q: %q is not an address or a host name", pattern, endpoint)
 		}
 	}
@@ -145,13 +154,13 @@ func (s *State) matcher(pattern string) (func(*Service, *Endpoint) bool, error) 
 
 // endpointMatcher is matcher for the part of a pattern after the slash. A host is the name by which an endpoint is configured, a registered
 // host, or a node of Kubernetes.
-func (s *State) endpointMatcher(text string) (func(*Endpoint) bool, bool) {
+func (m Matcher) endpointMatcher(text string) (func(*Endpoint) bool, bool) {
 	if a, err := netip.ParseAddr(text); err == nil {
 		return func(e *Endpoint) bool { return e.Address == a }, true
 	}
 	host, ok := parseHost(text)
-	addresses := slices.Clone(s.AddressesOf(host)) // other services may have them without the name, or under another one
-	for _, h := range s.hosts {
+	addresses := slices.Clone(m.resolved.AddressesOf(host)) // other services may have them without the name, or under another one
+	for _, h := range m.catalog.hosts {
 		if h.record == host || h.Host == host.Short() {
 			addresses = append(addresses, h.Addresses...)
 		}

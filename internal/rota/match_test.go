@@ -30,7 +30,7 @@ func TestMatchHost(t *testing.T) {
 		"*.example.net":                     "names no endpoint",
 		"www.example.org/192.0.2.300":       "is not an address",
 	} {
-		if got := fmt.Sprint(h.state.Match(pattern)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(h.state.Matcher().Match(pattern)); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
 		}
 	}
@@ -58,7 +58,7 @@ func TestMatchRegisteredHost(t *testing.T) {
 	f.must(reg("a-web-sfo", "10.0.0.1"))
 	f.must(reg("b-web-sfo", "10.0.0.2"))
 	for _, pattern := range []string{"a-web-sfo", "a-web-sfo.sky.test", "web.sky.test/a-web-sfo"} {
-		if got, err := f.Match(pattern); fmt.Sprint(got) != "[web.sky.test/10.0.0.1]" {
+		if got, err := f.Matcher().Match(pattern); fmt.Sprint(got) != "[web.sky.test/10.0.0.1]" {
 			t.Errorf("%s: %v, %v", pattern, got, err)
 		}
 	}

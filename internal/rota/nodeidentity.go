@@ -29,36 +29,36 @@ const (
 )
 
 // HasKey reports whether a node is known to have a key.
-func (s *State) HasKey(k NodeKey) bool { return slices.Contains(s.keys, k) }
+func (m *Members) HasKey(k NodeKey) bool { return slices.Contains(m.keys, k) }
 
 // JoinOf returns the last join of an agent, and false if it is not known: the agent joined with an older version, or more than RemovedLife
 // ago.
-func (s *State) JoinOf(agent string) (Join, bool) {
-	i := slices.IndexFunc(s.joins, func(j Join) bool { return j.Agent == agent })
+func (m *Members) JoinOf(agent string) (Join, bool) {
+	i := slices.IndexFunc(m.joins, func(j Join) bool { return j.Agent == agent })
 	if i < 0 {
 		return Join{}, false
 	}
-	return s.joins[i], true
+	return m.joins[i], true
 }
 
 // LastJoin returns the newest join of any agent.
-func (s *State) LastJoin() Join {
-	if len(s.joins) == 0 {
+func (m *Members) LastJoin() Join {
+	if len(m.joins) == 0 {
 		return Join{}
 	}
-	return s.joins[len(s.joins)-1]
+	return m.joins[len(m.joins)-1]
 }
 
 // addKeys stores keys of nodes.
-func (t *transaction) addKeys(keys []NodeKey) error {
+func (m *Members) addKeys(keys []NodeKey) error {
 	for _, k := range keys {
 		if k.Node == "" || k.Hash == "" {
 			return errors.New("a key has no node or no hash")
 		}
-		if t.HasKey(k) || !slices.ContainsFunc(t.nodes, func(n Node) bool { return n.ID == k.Node }) {
+		if m.HasKey(k) || !slices.ContainsFunc(m.nodes, func(n Node) bool { return n.ID == k.Node }) {
 			continue
 		}
-		next, known := slices.Clone(t.keys), 0
+		next, known := slices.Clone(m.keys), 0
 		for i := len(next) - 1; i >= 0; i-- {
 			if next[i].Node != k.Node {
 				continue
@@ -67,36 +67,36 @@ func (t *transaction) addKeys(keys []NodeKey) error {
 				next = slices.Delete(next, i, i+1)
 			}
 		}
-		t.keys = append(next, k)
+		m.keys = append(next, k)
 	}
 	return nil
 }
 
 // dropKeysOf removes the keys of a node that left, and remembers them as removed, unless the node never answered.
-func (t *transaction) dropKeysOf(n Node) {
-	left := slices.DeleteFunc(slices.Clone(t.keys), func(k NodeKey) bool { return k.Node == n.ID })
-	for _, k := range t.keys {
+func (m *Members) dropKeysOf(n Node, now time.Time) {
+	left := slices.DeleteFunc(slices.Clone(m.keys), func(k NodeKey) bool { return k.Node == n.ID })
+	for _, k := range m.keys {
 		shared := slices.ContainsFunc(left, func(o NodeKey) bool { return o.Hash == k.Hash }) // by a node that stays
 		if k.Node == n.ID && !n.Unmet && !shared {
-			t.addRemoved(Removed{ID: k.Hash, Name: n.Name, At: t.now})
+			m.addRemoved(Removed{ID: k.Hash, Name: n.Name, At: now})
 		}
 	}
-	t.keys = left
+	m.keys = left
 }
 
 // applyJoin stores the join of an agent.
-func (t *transaction) applyJoin(j *Join) error {
+func (m *Members) applyJoin(j *Join, now time.Time) error {
 	if j == nil || j.Agent == "" || j.ID == "" {
 		return errors.New("names no agent or no join")
 	}
 	if len(j.ID) > MaxEventID {
 		return fmt.Errorf("the id of the join takes %d bytes, want at most %d", len(j.ID), MaxEventID)
 	}
-	if last, ok := t.JoinOf(j.Agent); ok && last.ID == j.ID {
+	if last, ok := m.JoinOf(j.Agent); ok && last.ID == j.ID {
 		return nil // the agent did not get the answer and asked again
 	}
-	next := slices.DeleteFunc(slices.Clone(t.joins), func(o Join) bool { return o.Agent == j.Agent })
-	next = append(next, Join{j.Agent, j.ID, t.now})
-	t.joins = next[max(0, len(next)-MaxJoins):]
+	next := slices.DeleteFunc(slices.Clone(m.joins), func(o Join) bool { return o.Agent == j.Agent })
+	next = append(next, Join{j.Agent, j.ID, now})
+	m.joins = next[max(0, len(next)-MaxJoins):]
 	return nil
 }

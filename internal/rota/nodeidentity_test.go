@@ -22,7 +22,7 @@ func (c *certified) apply(e Event) {
 		c.Fatal(err)
 	}
 	again, err := Restore(next.Snapshot())
-	if err != nil || fmt.Sprint(again.keys, again.joins) != fmt.Sprint(next.keys, next.joins) {
+	if err != nil || fmt.Sprint(again.members.keys, again.members.joins) != fmt.Sprint(next.members.keys, next.members.joins) {
 		c.Fatalf("restored %v, %v", again, err)
 	}
 	c.State = next
@@ -44,18 +44,18 @@ func TestKeysOfRemovedNodes(t *testing.T) {
 	for i := range MaxKeys + 1 {
 		c.apply(Event{Kind: EventNodes, Keys: []NodeKey{{"b", fmt.Sprint("kb", i)}}})
 	}
-	if c.HasKey(NodeKey{"x", "kx"}) || c.HasKey(NodeKey{"b", "kb0"}) || !c.HasKey(NodeKey{"b", "kb1"}) || !c.HasKey(NodeKey{"a", "ka"}) {
-		t.Errorf("keys %v", c.keys)
+	if c.Members().HasKey(NodeKey{"x", "kx"}) || c.Members().HasKey(NodeKey{"b", "kb0"}) || !c.Members().HasKey(NodeKey{"b", "kb1"}) || !c.Members().HasKey(NodeKey{"a", "ka"}) {
+		t.Errorf("keys %v", c.members.keys)
 	}
 	c.apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "b", Gone: true}, {ID: "c", Gone: true, Unmet: true}}})
 	c.apply(Event{Kind: EventLead, Lead: &Lead{Node: "one", Term: 2, Format: 1}})
 	for id, want := range map[string]bool{"b": true, "kb1": true, "kb8": true, "kb0": false, "a": false, "ka": false, "c": false, "kc": false} {
-		if c.WasRemoved(id) != want {
+		if c.Members().WasRemoved(id) != want {
 			t.Errorf("%s: removed %v", id, !want)
 		}
 	}
-	if len(c.keys) != 0 {
-		t.Errorf("nodes of an older version do not know %v", c.keys)
+	if len(c.members.keys) != 0 {
+		t.Errorf("nodes of an older version do not know %v", c.members.keys)
 	}
 }
 
@@ -64,11 +64,11 @@ func TestSharedKeyOfRemovedNode(t *testing.T) {
 	c := newCertified(t)
 	c.apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "a", Name: "one"}, {ID: "b", Name: "two"}}, Keys: []NodeKey{{"a", "shared"}, {"b", "shared"}}})
 	c.apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "b", Gone: true}}})
-	if !c.WasRemoved("b") || c.WasRemoved("shared") {
-		t.Errorf("removed: %+v", c.Removed())
+	if !c.Members().WasRemoved("b") || c.Members().WasRemoved("shared") {
+		t.Errorf("removed: %+v", c.Members().Removed())
 	}
 	c.apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "a", Gone: true}}})
-	if !c.WasRemoved("shared") {
+	if !c.Members().WasRemoved("shared") {
 		t.Error("the key of the last one that had it stays good")
 	}
 }
@@ -79,10 +79,10 @@ func TestJoinsOfAgents(t *testing.T) {
 	for _, j := range []Join{{Agent: "far", ID: "1"}, {Agent: "near", ID: "2"}, {Agent: "far", ID: "3"}, {Agent: "far", ID: "3"}} {
 		c.apply(Event{Kind: EventJoin, Join: &j})
 	}
-	if j, ok := c.JoinOf("far"); !ok || j.ID != "3" || !j.At.Equal(c.now.Add(-time.Hour)) || len(c.joins) != 2 || c.LastJoin() != j {
-		t.Errorf("%+v of %+v", j, c.joins)
+	if j, ok := c.Members().JoinOf("far"); !ok || j.ID != "3" || !j.At.Equal(c.now.Add(-time.Hour)) || len(c.members.joins) != 2 || c.Members().LastJoin() != j {
+		t.Errorf("%+v of %+v", j, c.members.joins)
 	}
-	if _, ok := c.JoinOf("nobody"); ok {
+	if _, ok := c.Members().JoinOf("nobody"); ok {
 		t.Error("a join of nobody")
 	}
 	for _, j := range []*Join{nil, {Agent: "far"}, {ID: "4"}} {
@@ -92,7 +92,7 @@ func TestJoinsOfAgents(t *testing.T) {
 	}
 	c.now = c.now.Add(RemovedLife)
 	c.apply(Event{Kind: EventTick})
-	if len(c.joins) != 0 {
-		t.Errorf("still %+v", c.joins)
+	if len(c.members.joins) != 0 {
+		t.Errorf("still %+v", c.members.joins)
 	}
 }

@@ -18,8 +18,8 @@ func TestNodes(t *testing.T) {
 			t.Fatalf("%+v: %v", e, err)
 		}
 		s = next
-		if want != "refused" && fmt.Sprint(s.Nodes()) != want {
-			t.Fatalf("nodes %v, want %s", s.Nodes(), want)
+		if want != "refused" && fmt.Sprint(s.Members().Nodes()) != want {
+			t.Fatalf("nodes %v, want %s", s.Members().Nodes(), want)
 		}
 	}
 	step("[{b two  false false}]", Event{Nodes: []Node{{ID: "b", Name: "two"}}})
@@ -30,12 +30,12 @@ func TestNodes(t *testing.T) {
 	step("refused", Event{Nodes: []Node{{Name: "x"}}})
 	step("[{a two x false false} {b one  false false}]", Event{Nodes: []Node{{ID: "a", Name: "two", Site: "x"}, {ID: "b", Name: "one"}}})
 	step("[{a two x false false}]", Event{Nodes: []Node{{ID: "b", Gone: true}, {ID: "nobody", Gone: true}}})
-	if len(before.Nodes()) != 1 || before.Nodes()[0].Name != "two" {
+	if len(before.Members().Nodes()) != 1 || before.Members().Nodes()[0].Name != "two" {
 		t.Error("an older state changed")
 	}
 	again, err := Restore(s.Snapshot())
-	if err != nil || fmt.Sprint(again.Nodes()) != fmt.Sprint(s.Nodes()) {
-		t.Errorf("restored %v, %v", again.Nodes(), err)
+	if err != nil || fmt.Sprint(again.Members().Nodes()) != fmt.Sprint(s.Members().Nodes()) {
+		t.Errorf("restored %v, %v", again.Members().Nodes(), err)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestRemovedNodes(t *testing.T) {
 	}
 	known := func() string {
 		var out []string
-		for _, r := range s.Removed() {
+		for _, r := range s.Members().Removed() {
 			out = append(out, r.ID+"="+r.Name)
 		}
 		return fmt.Sprint(out)
@@ -66,7 +66,7 @@ func TestRemovedNodes(t *testing.T) {
 	before := s
 	now = now.Add(time.Hour)
 	must(apply(Node{ID: "b", Gone: true}, Node{ID: "c", Gone: true, Unmet: true}))
-	if got := known(); got != "[b=two unheard=]" || !s.Removed()[0].At.Equal(now.Add(-time.Hour)) || !s.WasRemoved("b") || s.WasRemoved("a") {
+	if got := known(); got != "[b=two unheard=]" || !s.Members().Removed()[0].At.Equal(now.Add(-time.Hour)) || !s.Members().WasRemoved("b") || s.Members().WasRemoved("a") {
 		t.Errorf("removed %s", got)
 	}
 	for _, id := range []string{"b", "unheard"} {
@@ -77,7 +77,7 @@ func TestRemovedNodes(t *testing.T) {
 	must(apply(Node{ID: "c", Name: "three"}))
 	must(apply(Node{ID: "d", Name: "two"})) // its name is free
 	again, err := Restore(s.Snapshot())
-	if err != nil || !again.WasRemoved("b") {
+	if err != nil || !again.Members().WasRemoved("b") {
 		t.Errorf("forgotten by a restart: %v", err)
 	}
 	// They are forgotten when all their certificates have expired; if there are too many, the oldest are forgotten.
@@ -90,10 +90,10 @@ func TestRemovedNodes(t *testing.T) {
 		now = now.Add(time.Second)
 		must(apply(Node{ID: fmt.Sprint("x", i), Gone: true}))
 	}
-	if n := len(s.Removed()); n != MaxRemoved || s.WasRemoved("d") || !s.WasRemoved("x0") {
+	if n := len(s.Members().Removed()); n != MaxRemoved || s.Members().WasRemoved("d") || !s.Members().WasRemoved("x0") {
 		t.Errorf("%d remembered", n)
 	}
-	if len(before.Removed()) != 2 || before.Removed()[0].ID != "b" {
+	if len(before.Members().Removed()) != 2 || before.Members().Removed()[0].ID != "b" {
 		t.Error("an older state changed")
 	}
 }
@@ -114,7 +114,7 @@ func TestRemovedNodesOfABackup(t *testing.T) {
 		}
 		s = next
 	}
-	if got := fmt.Sprint(s.WasRemoved("a"), s.WasRemoved("b"), s.WasRemoved("c"), " ", len(s.Removed()), " ", s.Removed()[0].ID); got != "false true true 2 c" {
+	if got := fmt.Sprint(s.Members().WasRemoved("a"), s.Members().WasRemoved("b"), s.Members().WasRemoved("c"), " ", len(s.Members().Removed()), " ", s.Members().Removed()[0].ID); got != "false true true 2 c" {
 		t.Error(got)
 	}
 }
@@ -154,8 +154,8 @@ func TestNodesVote(t *testing.T) {
 			t.Fatalf("%s %v: %s, %v; want %s", step.e.Kind, step.e.Spec, voters(), err, step.want)
 		}
 	}
-	if err := apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "4", Name: "far"}}}); err == nil || len(s.Nodes()) != 3 {
-		t.Errorf("a node got the name of an agent: %v, %v", s.Nodes(), err)
+	if err := apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "4", Name: "far"}}}); err == nil || len(s.Members().Nodes()) != 3 {
+		t.Errorf("a node got the name of an agent: %v, %v", s.Members().Nodes(), err)
 	}
 }
 

@@ -49,7 +49,7 @@ const (
 )
 
 // Override is what a person decided for one endpoint. It stays until it expires or is lifted, also through restarts and changes of the leader.
-// A new override replaces only those of the same person; see State.Replaces.
+// A new override replaces only those of the same person; see OverrideRules.Replaces.
 type Override struct {
 	Endpoint EndpointID `json:"endpoint"`
 	Action   Action     `json:"action"`
@@ -66,24 +66,30 @@ func (o *Override) ActiveAt(now time.Time) bool { return o != nil && now.Before(
 // out reports whether the override removes the endpoint from the answer.
 func (o *Override) out() bool { return o != nil && o.Action != ActionForceUp }
 
+// overrideSet has the overrides of all endpoints.
+type overrideSet struct {
+	strictest pmap[EndpointID, *Override]   // of each endpoint; it is the one that counts
+	weaker    pmap[EndpointID, []*Override] // the others of each endpoint, the strictest first; no empty slices
+	ended     []EndedByPerson               // in windows that run, oldest first
+}
+
 // Override returns the strictest override of an endpoint, which is the one that counts, or nil. It may have expired since the last event; see
 // State.IsActive.
 func (s *State) Override(e EndpointID) *Override {
-	o, _ := s.overrides.get(e)
-	return o
+	return s.overrides.strictest.value(e)
 }
 
 // OverridesOf returns all overrides of an endpoint, the strictest first.
 func (s *State) OverridesOf(e EndpointID) []Override {
 	var out []Override
-	for _, o := range s.overridesOf(e) {
+	for _, o := range s.overrides.of(e) {
 		out = append(out, *o)
 	}
 	return out
 }
 
-func (s *State) overridesOf(e EndpointID) []*Override {
-	o, ok := s.overrides.get(e)
+func (s *overrideSet) of(e EndpointID) []*Override {
+	o, ok := s.strictest.get(e)
 	if !ok {
 		return nil
 	}
@@ -93,15 +99,15 @@ func (s *State) overridesOf(e EndpointID) []*Override {
 
 // Overrides returns all overrides, sorted by endpoint, the strictest of each first.
 func (s *State) Overrides() []Override {
-	strictest, weaker := s.splitOverrides()
+	strictest, weaker := s.overrides.split()
 	out := append(strictest, weaker...)
 	slices.SortStableFunc(out, func(a, b Override) int { return compareEndpoints(a.Endpoint, b.Endpoint) })
 	return out
 }
 
-// splitOverrides returns the overrides that count and the weaker ones, both sorted by endpoint.
-func (s *State) splitOverrides() (strictest, weaker []Override) {
-	for _, o := range s.overrides.all() {
+// split returns the overrides that count and the weaker ones, both sorted by endpoint.
+func (s *overrideSet) split() (strictest, weaker []Override) {
+	for _, o := range s.strictest.all() {
 		strictest = append(strictest, *o)
 	}
 	for _, os := range s.weaker.all() {
@@ -121,33 +127,49 @@ var ErrHeld = errors.New("held")
 // override sets overrides. It also decides whether a guarded one is allowed: events are applied one after the other, so two people cannot each
 // take out one of the last two endpoints.
 func (t *transaction) override(e Event) error {
+	rules := t.state.OverrideRules()
 	for _, o := range e.Overrides {
-		if err := t.checkOverride(o); err != nil {
+		if err := rules.check(o); err != nil {
 			return err
 		}
 	}
-	e.Overrides = t.forAllNames(e.Overrides)
+	e.Overrides = t.state.Catalog().forAllNames(e.Overrides)
 	if e.Guarded {
-		if lost := append(t.AllTakenOut(e.Overrides, e.Author, t.now), t.OnlyDownLeft(e.Overrides, e.Author, t.now)...); len(lost) > 0 {
+		if lost := append(rules.AllTakenOut(e.Overrides, e.Author, t.now), rules.OnlyDownLeft(e.Overrides, e.Author, t.now)...); len(lost) > 0 {
 			return fmt.Errorf("%w: %s would have no serving address left", ErrHeld, lost[0].Short())
 		}
 	}
 	for _, o := range e.Overrides {
-		t.setOverrides(o.Endpoint, t.overridesWith(o, e.Author))
+		t.state.overrides.set(o.Endpoint, rules.overridesWith(o, e.Author))
 		t.mustDecide(o.Endpoint.Service)
 	}
 	return nil
 }
 
+// OverrideRules says what new overrides would do to the older ones and to the answers.
+type OverrideRules struct {
+	overrides  *overrideSet
+	catalog    *Catalog
+	selections pmap[Name, packedSelection]
+	freeze     *Freeze
+	format     int
+	at         time.Time // of the state
+}
+
+// OverrideRules returns the rules for this state.
+func (s *State) OverrideRules() OverrideRules {
+	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.health.freeze, s.Format(), s.at}
+}
+
 // stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
-func (s *State) stacksOverrides(author string) bool {
-	return s.Format() >= 7 && author != "" && author != PlannedAuthor
+func (r OverrideRules) stacksOverrides(author string) bool {
+	return r.format >= 7 && author != "" && author != PlannedAuthor
 }
 
 // Replaces reports whether an override that author (as in Event.Author) sets ends an older one. Taking an endpoint out ends nothing stricter: a
 // deploy script often runs as the user who began a maintenance.
-func (s *State) Replaces(o, older *Override, author string) bool {
-	if s.stacksOverrides(author) && o.out() && o.Action.strictness() < older.Action.strictness() {
+func (r OverrideRules) Replaces(o, older *Override, author string) bool {
+	if r.stacksOverrides(author) && o.out() && o.Action.strictness() < older.Action.strictness() {
 		return false
 	}
 	return author == "" || older.Author == author
@@ -155,19 +177,19 @@ func (s *State) Replaces(o, older *Override, author string) bool {
 
 // Lifts returns the overrides of an endpoint that a lift by author (as in Event.Author) ends. Of several of one author it is the weakest, which
 // is also the newest.
-func (s *State) Lifts(id EndpointID, author string) []*Override {
-	own := slices.DeleteFunc(s.overridesOf(id), func(o *Override) bool { return author != "" && o.Author != author })
-	if s.stacksOverrides(author) && len(own) > 1 {
+func (r OverrideRules) Lifts(id EndpointID, author string) []*Override {
+	own := slices.DeleteFunc(r.overrides.of(id), func(o *Override) bool { return author != "" && o.Author != author })
+	if r.stacksOverrides(author) && len(own) > 1 {
 		return own[len(own)-1:]
 	}
 	return own
 }
 
 // overridesWith returns the overrides of an endpoint after author (as in Event.Author) has set o.
-func (s *State) overridesWith(o Override, author string) []*Override {
+func (r OverrideRules) overridesWith(o Override, author string) []*Override {
 	all := []*Override{&o}
-	for _, x := range s.overridesOf(o.Endpoint) {
-		if !s.Replaces(&o, x, author) && s.IsActive(x, s.at) {
+	for _, x := range r.overrides.of(o.Endpoint) {
+		if !r.Replaces(&o, x, author) && x.counts(r.freeze, r.at) {
 			all = append(all, x)
 		}
 	}
@@ -178,66 +200,130 @@ func (s *State) overridesWith(o Override, author string) []*Override {
 func (t *transaction) lift(e Event) {
 	done := map[EndpointID]bool{} // the event may have several of the names, and a second lift would end a second override
 	for _, id := range e.Lift {
-		for _, n := range t.NamesOf(id.Service) {
+		for _, n := range t.state.Catalog().NamesOf(id.Service) {
 			if id.Service = n; done[id] {
 				continue
 			}
 			done[id] = true
 			if !e.Planned && (e.Author == "" || e.Author == PlannedAuthor) {
-				t.rememberEnded(id)
+				t.state.overrides.rememberEnded(id, t.now)
 			}
-			ended := t.Lifts(id, e.Author)
-			t.setOverrides(id, slices.DeleteFunc(t.overridesOf(id), func(o *Override) bool { return slices.Contains(ended, o) }))
+			ended := t.state.OverrideRules().Lifts(id, e.Author)
+			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *Override) bool { return slices.Contains(ended, o) }))
 			t.mustDecide(n)
 		}
 	}
 }
 
-// expireOverrides removes the expired overrides of an endpoint, and reports whether there were any.
-func (t *transaction) expireOverrides(id EndpointID) bool {
-	all := t.overridesOf(id)
-	left := slices.DeleteFunc(slices.Clone(all), func(o *Override) bool { return !o.ActiveAt(t.now) })
+// expire removes the expired overrides of an endpoint, and reports whether there were any.
+func (s *overrideSet) expire(id EndpointID, now time.Time) bool {
+	all := s.of(id)
+	left := slices.DeleteFunc(slices.Clone(all), func(o *Override) bool { return !o.ActiveAt(now) })
 	if len(left) == len(all) {
 		return false
 	}
-	t.setOverrides(id, left)
+	s.set(id, left)
 	return true
 }
 
-// setOverrides replaces the overrides of an endpoint. It sorts them: the strictest first, and of equal ones the one that lasts longest.
-func (t *transaction) setOverrides(id EndpointID, all []*Override) {
+// set replaces the overrides of an endpoint. It sorts them: the strictest first, and of equal ones the one that lasts longest.
+func (s *overrideSet) set(id EndpointID, all []*Override) {
 	slices.SortStableFunc(all, func(a, b *Override) int {
 		return cmp.Or(cmp.Compare(b.Action.strictness(), a.Action.strictness()), b.Expires.Compare(a.Expires), cmp.Compare(a.Author, b.Author))
 	})
 	if len(all) == 0 {
-		t.overrides = t.overrides.without(id)
+		s.strictest = s.strictest.without(id)
 	} else {
-		t.overrides = t.overrides.with(id, all[0])
+		s.strictest = s.strictest.with(id, all[0])
 	}
 	if len(all) > 1 {
-		t.weaker = t.weaker.with(id, all[1:])
-	} else if t.weaker.len() > 0 {
-		t.weaker = t.weaker.without(id)
+		s.weaker = s.weaker.with(id, all[1:])
+	} else if s.weaker.len() > 0 {
+		s.weaker = s.weaker.without(id)
 	}
 }
 
-func (s *State) hasEndpoint(id EndpointID) bool {
-	v := s.Service(id.Service)
+func (c *Catalog) hasEndpoint(id EndpointID) bool {
+	v := c.service(id.Service)
 	return v != nil && slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.Address == id.Address })
 }
 
-func (s *State) checkOverride(o Override) error {
-	if !s.hasEndpoint(o.Endpoint) {
+func (r OverrideRules) check(o Override) error {
+	if !r.catalog.hasEndpoint(o.Endpoint) {
 		return fmt.Errorf("no endpoint %s", o.Endpoint)
 	}
 	if _, err := ParseAction(string(o.Action)); err != nil {
 		return err
 	}
-	if left := o.Expires.Sub(s.at); left > MaxOverride {
+	if left := o.Expires.Sub(r.at); left > MaxOverride {
 		return fmt.Errorf("override of %s would last another %v, want at most %v", o.Endpoint, left, MaxOverride)
 	}
 	if life := o.Expires.Sub(o.Set); life <= 0 || life > MaxOverride {
 		return fmt.Errorf("override of %s would last %v, want more than 0 and at most %v", o.Endpoint, life, MaxOverride)
 	}
 	return nil
+}
+
+// AllTakenOut lists the services that would have a family with all endpoints taken out by hand, if the overrides were set at now instead of
+// those of author (as in Event.Author). Such a name keeps its last answer, or gets none with on_all_down: none. Operators seldom want either.
+func (r OverrideRules) AllTakenOut(overrides []Override, author string, now time.Time) []Name {
+	return r.servicesLosing(overrides, author, now, func(v *Service, is4 bool, in func(netip.Addr) bool) bool {
+		return !slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.Address.Zone() == "" && e.Address.Is4() == is4 && in(e.Address) })
+	})
+}
+
+// OnlyDownLeft lists the services that would have a family in which all endpoints are down that no person has taken out, if the overrides were
+// set at now instead of those of author (as in Event.Author).
+func (r OverrideRules) OnlyDownLeft(overrides []Override, author string, now time.Time) []Name {
+	return r.servicesLosing(overrides, author, now, func(v *Service, is4 bool, in func(netip.Addr) bool) bool {
+		sel, typ := r.selections.value(v.Name).read(v.Name), TypeAAAA
+		if is4 {
+			typ = TypeA
+		}
+		if sel == nil {
+			return false
+		}
+		lost, dead := false, false
+		for _, m := range sel.Family(typ).Candidates {
+			o := r.overrides.strictest.value(EndpointID{v.Name, m.Address})
+			switch {
+			case !in(m.Address):
+				lost = lost || m.effectiveHealth() == Up && !(o.counts(r.freeze, now) && o.out())
+			case m.effectiveHealth() != Down:
+				return false
+			default:
+				dead = true
+			}
+		}
+		return lost && dead
+	})
+}
+
+// servicesLosing lists the services with a family that the overrides concern and for which lost returns true. in reports whether no person
+// would have taken out an endpoint.
+func (r OverrideRules) servicesLosing(overrides []Override, author string, now time.Time, lost func(v *Service, is4 bool, in func(netip.Addr) bool) bool) []Name {
+	set := map[EndpointID]Override{}
+	for _, o := range overrides {
+		set[o.Endpoint] = o
+	}
+	var out []Name
+	for _, o := range overrides {
+		v, of := r.catalog.service(o.Endpoint.Service), o.Endpoint.Address
+		if v == nil || v.endpoint(of) == nil || of.Zone() != "" || slices.Contains(out, v.Name) {
+			continue
+		}
+		in := func(a netip.Addr) bool {
+			id := EndpointID{v.Name, a}
+			if n, ok := set[id]; ok {
+				return !slices.ContainsFunc(r.overridesWith(n, author), (*Override).out)
+			}
+			o := r.overrides.strictest.value(id)
+			return !o.counts(r.freeze, now) || !o.out()
+		}
+		if lost(v, of.Is4(), in) {
+			out = append(out, v.Name)
+		}
+	}
+	slices.Sort(out)
+	return out
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -107,8 +108,8 @@ func TestAlikeShareMemory(t *testing.T) {
 	if a.addresses == b.addresses {
 		t.Error("two services have the same addresses")
 	}
-	x, _ := s.verdicts.get(ids[0])
-	y, _ := s.verdicts.get(ids[99])
+	x, _ := s.health.verdicts.get(ids[0])
+	y, _ := s.health.verdicts.get(ids[99])
 	if x == nil || x != y {
 		t.Error("two verdicts do not share memory")
 	}
@@ -183,5 +184,20 @@ func TestRecentCopies(t *testing.T) {
 	apply(Event{Kind: EventOverride, Overrides: []Override{drain}})
 	if is := s.Selection(v.Name); is == was || len(is.V4.Serving()) != 199 || len(was.V4.Serving()) != 200 {
 		t.Error("after a change there is still the old selection")
+	}
+	v.Endpoints = slices.Clone(v.Endpoints)
+	v.Endpoints[0].Address = numberedAddress(1)
+	apply(Event{Kind: EventSpec, Spec: &Spec{Services: []Service{v}}})
+	restored, err := Restore(s.Snapshot())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []*State{s, restored} {
+		if s.Service(v.Name).Endpoints[0].Address != numberedAddress(1) || s.Selection(v.Name).Candidate(numberedAddress(1)) == nil {
+			t.Error("after an edit there is still the old address")
+		}
+		if n := testing.AllocsPerRun(10, func() { _, _ = s.Service(v.Name), s.Selection(v.Name) }); n != 0 {
+			t.Errorf("reading takes %v allocations", n)
+		}
 	}
 }

@@ -91,7 +91,7 @@ func TestServicesLike(t *testing.T) {
 	}
 	var got []Name
 	asked := 0
-	for v := range s.ServicesLike(func(v *Service) bool { asked++; return v.TTL == 1 }) {
+	for v := range s.ServiceList().Like(func(v *Service) bool { asked++; return v.TTL == 1 }) {
 		if v.TTL != 1 || !v.Endpoints[0].Address.IsValid() {
 			t.Errorf("got %+v", v)
 		}

@@ -46,8 +46,8 @@ func TestPastDoesNotCount(t *testing.T) {
 			}
 		}
 		l.settle()
-		for i := range l.s.Services() {
-			l.check(&l.s.Services()[i])
+		for i := range l.s.ServiceList().Services() {
+			l.check(&l.s.ServiceList().Services()[i])
 		}
 	})
 }
@@ -109,13 +109,13 @@ func (l *pastCheck) update(before *State) {
 	for _, x := range l.s.Targets() {
 		heirs[x.ID] = l.replacements[x.ID] && l.s.Verdict(x.ID).Status != Up
 	}
-	for _, v := range l.s.Services() {
+	for _, v := range l.s.ServiceList().Services() {
 		for _, a := range l.s.Selection(v.Name).Replaced() { // it still serves, so it is not new if an edit adds it again
 			proven[EndpointID{v.Name, a}] = true
 		}
 		for _, e := range v.Endpoints {
 			id := EndpointID{v.Name, e.Address}
-			up := !slices.ContainsFunc(deciding(&e), func(x TargetID) bool { return l.s.verdictInForce(x).Status != Up })
+			up := !slices.ContainsFunc(deciding(&e), func(x TargetID) bool { return l.s.health.verdictInForce(x).Status != Up })
 			proven[id] = l.proven[id] || up && !v.Disabled
 			old := before.Service(v.Name)
 			if old == nil || old.endpoint(e.Address) == nil {
@@ -171,7 +171,7 @@ func deciding(e *Endpoint) []TargetID {
 func (s *State) failing(n Name, id TargetID) bool {
 	target, _ := s.Target(id)
 	status := s.Verdict(id).Status
-	return status == Draining || status == Down && !s.OnTrial(n, target.Check)
+	return status == Draining || status == Down && !s.Health().OnTrial(n, target.Check)
 }
 
 // randomStep applies a random event.
@@ -342,7 +342,7 @@ func (l *pastCheck) health(v *Service, e *Endpoint) Status {
 			if verdict.Weight != 0 {
 				least = min(least, verdict.Weight)
 			}
-			if l.s.OnTrial(v.Name, target.Check) {
+			if l.s.Health().OnTrial(v.Name, target.Check) {
 				l.t.Fatalf("%s is up and on trial", x)
 			}
 		case l.s.failing(v.Name, x):

@@ -52,6 +52,12 @@ func ptag(h uint64) uint8 { return uint8(h >> (pall - 8)) }
 
 func (m pmap[K, V]) len() int { return m.n }
 
+// value returns the value of a key, or the zero value.
+func (m pmap[K, V]) value(k K) V {
+	v, _ := m.get(k)
+	return v
+}
+
 func (m pmap[K, V]) get(k K) (V, bool) {
 	if m.n > 0 { // otherwise no hash is necessary
 		if v := m.root.find(k, phash(k), 0); v != nil {

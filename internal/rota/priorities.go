@@ -19,9 +19,9 @@ type priorityState struct {
 func comparePriorities(a, b priorityState) int { return cmp.Compare(a.priority, b.priority) }
 
 // enoughUp reports whether so many endpoints that are up reach fail_open_below.
-func (f *family) enoughUp(up, down int) bool {
+func (s Safety) enoughUp(up, down int) bool {
 	// Without the conversion, some machines would combine multiplication and subtraction and round differently.
-	need := float64(f.safety.FailOpenBelow*float64(up+down)) - 1e-9
+	need := float64(s.FailOpenBelow*float64(up+down)) - 1e-9
 	return up > 0 && float64(up) >= need
 }
 
@@ -84,16 +84,12 @@ func (f *family) countPriorities(parts []priorityState, health healthView, lost 
 		}
 	}
 	for i := range all {
-		all[i].enough = f.enoughUp(all[i].up, all[i].down)
+		all[i].enough = f.safety.enoughUp(all[i].up, all[i].down)
 	}
 	return all
 }
 
-// priorityState returns the state of a priority; the zero value if it has no endpoints.
-func (f *family) priorityState(priority uint16) priorityState {
-	return findPriority(f.priorities, priority)
-}
-
+// findPriority returns the state of a priority; the zero value if it has no endpoints.
 func findPriority(all []priorityState, priority uint16) priorityState {
 	if i, ok := slices.BinarySearchFunc(all, priorityState{priority: priority}, comparePriorities); ok {
 		return all[i]

@@ -44,20 +44,20 @@ func checkRegistered(t *rapid.T, s, next *State, k EventKind) {
 		if last != nil && (w.Service < last.Service || w.Set.Key() == last.Set.Key()) {
 			t.Fatalf("%+v is wanted after %+v", w, *last)
 		}
-		if c := next.Claim(w.Set.Key()); c != nil && (w.Drop != nil || !slices.Equal(w.Set.Data, c.Set.Data)) && next.Service(w.Service) == nil {
+		if c := next.Hosts().Claim(w.Set.Key()); c != nil && (w.Drop != nil || !slices.Equal(w.Set.Data, c.Set.Data)) && next.Service(w.Service) == nil {
 			t.Fatalf("%+v is wanted and %+v claimed", w, c)
 		}
 		last = &w
 	}
-	for _, l := range next.Unmanaged() {
-		if next.Service(l.Key.Name) != nil || next.Claim(l.Key) != nil {
+	for _, l := range next.Publishing().Unmanaged() {
+		if next.Service(l.Key.Name) != nil || next.Hosts().Claim(l.Key) != nil {
 			t.Fatalf("%+v is remembered as removed, and exists", l)
 		}
 	}
 	if k == EventDeregister || k == EventSpec || k == EventRestore {
 		return
 	}
-	for _, v := range s.Services() {
+	for _, v := range s.ServiceList().Services() {
 		if len(v.Endpoints) > 0 && next.Service(v.Name) == nil && k != EventRegister {
 			t.Fatalf("%s took the service %v away", k, v.Name)
 		}
@@ -74,8 +74,8 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 		return
 	}
 	ended := map[Name]bool{} // services in which the strictest of several overrides has expired, so the next one counts
-	for id := range s.weaker.all() {
-		strictest, _ := s.overrides.get(id)
+	for id := range s.overrides.weaker.all() {
+		strictest, _ := s.overrides.strictest.get(id)
 		ended[id.Service] = ended[id.Service] || s.Frozen() == nil && !strictest.ActiveAt(next.At())
 	}
 	for _, n := range names(s, next) {
@@ -85,7 +85,7 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 			t.Fatalf("%s changed the answer of %v, frozen before: %v", k, n, s.Frozen())
 		}
 	}
-	if d := next.Deadline(); next.Frozen() != nil && !d.IsZero() && !slices.ContainsFunc(next.Instructed(), func(x Instructed) bool { return x.Until.Equal(d) }) {
+	if d := next.Deadline(); next.Frozen() != nil && !d.IsZero() && !slices.ContainsFunc(next.Publishing().Instructed(), func(x Instructed) bool { return x.Until.Equal(d) }) {
 		t.Fatalf("a frozen state waits for %v", d)
 	}
 }
@@ -93,9 +93,9 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 // checkInstructed checks that no zone is both released and imported, and that no instruction has expired.
 func checkInstructed(t *rapid.T, s *State) {
 	released := map[string]bool{}
-	for i, x := range s.Instructed() {
+	for i, x := range s.Publishing().Instructed() {
 		zone := x.Publisher + "/" + x.Zone.String()
-		if x.Verb == VerbRelease && released[zone] || x.Verb != VerbRelease && !s.At().Before(x.Until) || i > 0 && x.Index <= s.Instructed()[i-1].Index {
+		if x.Verb == VerbRelease && released[zone] || x.Verb != VerbRelease && !s.At().Before(x.Until) || i > 0 && x.Index <= s.Publishing().Instructed()[i-1].Index {
 			t.Fatalf("%+v is in force", x)
 		}
 		if x.Verb == VerbImport && released[zone] {
@@ -137,7 +137,7 @@ func recorded(s *State, n Name) string {
 func names(states ...*State) []Name {
 	all := map[Name]bool{}
 	for _, s := range states {
-		for _, v := range s.Services() {
+		for _, v := range s.ServiceList().Services() {
 			all[v.Name] = true
 		}
 	}
@@ -178,8 +178,8 @@ func TestInvariants(t *testing.T) {
 			checkFreeze(t, s, next, e.Kind)
 			checkInstructed(t, next)
 			checkRegistered(t, s, next, e.Kind)
-			for i := range next.Services() {
-				checkAnswer(t, next, &next.Services()[i], answered)
+			for i := range next.ServiceList().Services() {
+				checkAnswer(t, next, &next.ServiceList().Services()[i], answered)
 			}
 			forget(answered, next)
 			if rapid.IntRange(0, 9).Draw(t, "restart") == 0 {
@@ -222,7 +222,7 @@ func checkSerial(t *rapid.T, s, next *State) {
 	for _, n := range names(s, next) {
 		changed = changed || recorded(s, n) != recorded(next, n)
 	}
-	changed = changed || fmt.Sprint(s.Claims()) != fmt.Sprint(next.Claims())
+	changed = changed || fmt.Sprint(s.Hosts().Claims()) != fmt.Sprint(next.Hosts().Claims())
 	if grown := int32(next.Serial()-s.Serial()) > 0; s.Serial() != 0 && grown != changed || s.Serial() != next.Serial() && !changed {
 		t.Fatalf("serial %d → %d while records changed: %v", s.Serial(), next.Serial(), changed)
 	}
@@ -320,7 +320,7 @@ func checkAnswer(t *rapid.T, s *State, v *Service, answered map[Key]bool) {
 			}
 			continue
 		}
-		neverUp := s.basis(v, sel, p) == BasisNeverUp
+		neverUp := sel.basis(v, p, s.Format()) == BasisNeverUp
 		if mentioned && w.Unproven != neverUp {
 			t.Fatalf("never up: %v, and other name servers are told %+v", neverUp, w)
 		}

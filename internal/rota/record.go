@@ -31,12 +31,12 @@ func (r *Record) Compact(s *State) {
 		return
 	}
 	for i := range r.Event.Verdicts {
-		if t := s.compiled().usedTarget(r.Event.Verdicts[i].Target); t != nil {
+		if t := s.Catalog().usedTarget(r.Event.Verdicts[i].Target); t != nil {
 			r.Event.Verdicts[i].Target = t.id
 		}
 	}
 	for i := range r.Transitions {
-		if p := serviceNamed(s.compiled().services, r.Transitions[i].Service); p != nil {
+		if p := serviceNamed(s.Catalog().services, r.Transitions[i].Service); p != nil {
 			r.Transitions[i].Service = p.name
 		}
 	}

@@ -12,7 +12,7 @@ func TestCompactRecordIsTheSame(t *testing.T) {
 	for i := range 3 * keptElements {
 		r.Event.Verdicts = append(r.Event.Verdicts, Verdict{Target: []TargetID{s.Targets()[i%20].ID, "gone"}[i%2]})
 		r.Transitions = append(r.Transitions, Transition{
-			Service: []Name{s.Services()[0].Name, "gone."}[i%2], Before: []string{}, After: []string{fmt.Sprint(i), "b"}, Why: make([]string, i*3),
+			Service: []Name{s.ServiceList().Services()[0].Name, "gone."}[i%2], Before: []string{}, After: []string{fmt.Sprint(i), "b"}, Why: make([]string, i*3),
 		})
 	}
 	want, _ := json.Marshal(r)

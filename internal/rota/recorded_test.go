@@ -260,7 +260,7 @@ func drawVerdicts(t *rapid.T, s *rota.State, status rota.Status, of func(*rota.E
 		votes = []rota.Vote{{Vantage: "a", Status: status, Class: class}, {Vantage: "b", Status: status, Class: class}}
 	}
 	e := rota.Event{Kind: rota.EventVerdicts}
-	for _, v := range s.Services() {
+	for _, v := range s.ServiceList().Services() {
 		for _, endpoint := range v.Endpoints {
 			for _, u := range endpoint.Checks {
 				if of(&endpoint) {

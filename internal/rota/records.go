@@ -111,7 +111,7 @@ var addressTypes = [...]Type{TypeA, TypeAAAA}
 
 // records is Records. With limited, at most MaxAnswer records of a set are within the limit; only publishers need that choice, which takes time.
 func (s *State) records(n Name, limited bool) Records {
-	p := serviceNamed(s.compiled().services, n)
+	p := serviceNamed(s.Catalog().services, n)
 	if p == nil {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (s *State) records(n Name, limited bool) Records {
 		if len(pick.Candidates) == 0 {
 			continue
 		}
-		basis := s.basis(v, sel, pick)
+		basis := sel.basis(v, pick, s.Format())
 		if limited && pick.ServesReplaced() {
 			pick = pick.withoutReplaced(n, v.Policy)
 		} else if limited {
@@ -144,7 +144,7 @@ func (s *State) records(n Name, limited bool) Records {
 	}
 	alias := RecordSet{Key: Key{n, TypeCNAME}, TTL: v.TTL}
 	if sel.Fallback() {
-		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, s.basis(v, sel, &FamilyPick{Mode: ModeFallback})
+		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, sel.basis(v, &FamilyPick{Mode: ModeFallback}, s.Format())
 		return append(out, alias)
 	}
 	for _, target := range []Name{v.Safety.Fallback, sel.LastFallback} {

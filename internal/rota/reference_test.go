@@ -52,7 +52,7 @@ func TestReference(t *testing.T) {
 			for _, v := range e.Verdicts {
 				if _, asked := s.Target(v.Target); asked {
 					verdicts[v.Target] = v.Status
-					for _, x := range s.Services() {
+					for _, x := range s.ServiceList().Services() {
 						if v.Status == Up && slices.ContainsFunc(x.Endpoints, func(e Endpoint) bool { return e.Target(e.Checks[0]).ID == v.Target }) {
 							tried[x.Name] = false
 						}
@@ -69,8 +69,8 @@ func TestReference(t *testing.T) {
 					delete(books, k)
 				}
 			}
-			for i := range s.Services() {
-				v := &s.Services()[i]
+			for i := range s.ServiceList().Services() {
+				v := &s.ServiceList().Services()[i]
 				for _, typ := range []Type{TypeA, TypeAAAA} {
 					k := Key{v.Name, typ}
 					if books[k] == nil {

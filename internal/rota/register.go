@@ -71,7 +71,7 @@ const (
 	MaxRegistered = 20_000 // hosts
 	MinLease      = time.Minute
 	MaxLease      = 366 * 24 * time.Hour
-	MaxLeftovers  = 20_000             // RRsets in State.Leftovers, and in State.Unmanaged; the oldest are dropped first
+	MaxLeftovers  = 20_000             // RRsets in Publishing.Leftovers, and in Publishing.Unmanaged; the oldest are dropped first
 	LeftoverLife  = 7 * 24 * time.Hour // after this time a leftover is dropped, although no publisher removed it: perhaps it never existed
 )
 
@@ -98,37 +98,51 @@ func compareHosts(a, b *registered) int {
 	return cmp.Or(cmp.Compare(a.Template, b.Template), cmp.Compare(a.Host, b.Host))
 }
 
+// Hosts are the registered hosts, with their leases and their own records.
+type Hosts struct {
+	all         []*registered      // sorted by template and host
+	claims      []Claim            // their RRsets, sorted by name and type
+	templates   []RegisterTemplate // of the configuration in force
+	leasesSince time.Time          // leases count from this time at the earliest, because hosts could not renew them before
+}
+
+// Hosts returns the registered hosts.
+func (s *State) Hosts() *Hosts { return &s.hosts }
+
 // Registrations returns the registered hosts, sorted by template and host.
-func (s *State) Registrations() []Registered {
-	out := make([]Registered, len(s.hosts))
-	for i, h := range s.hosts {
-		out[i] = Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: s.Expires(&h.Registration), Problem: h.problem}
+func (hs *Hosts) Registrations() []Registered {
+	out := make([]Registered, len(hs.all))
+	for i, h := range hs.all {
+		out[i] = Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: hs.Expires(&h.Registration), Problem: h.problem}
 	}
 	return out
 }
 
 // Registration returns a registered host, and false if it is not registered.
-func (s *State) Registration(template, host string) (Registered, bool) {
-	i, ok := s.host(template, host)
-	if !ok {
+func (hs *Hosts) Registration(template, host string) (Registered, bool) {
+	h := hs.find(template, host)
+	if h == nil {
 		return Registered{}, false
 	}
-	h := s.hosts[i]
-	return Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: s.Expires(&h.Registration), Problem: h.problem}, true
+	return Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: hs.Expires(&h.Registration), Problem: h.problem}, true
 }
 
-func (s *State) host(template, host string) (int, bool) {
-	return slices.BinarySearchFunc(s.hosts, &registered{Registration: Registration{Template: template, Host: host}}, compareHosts)
+// find returns a host, or nil.
+func (hs *Hosts) find(template, host string) *registered {
+	if i, ok := slices.BinarySearchFunc(hs.all, &registered{Registration: Registration{Template: template, Host: host}}, compareHosts); ok {
+		return hs.all[i]
+	}
+	return nil
 }
 
 // Expires returns when a registration ends without a renewal, or the zero time. A lease counts from the last renewal, but not from before
 // leasesSince.
-func (s *State) Expires(r *Registration) time.Time {
-	for i := range s.compiled().spec.Registers {
-		if t := &s.compiled().spec.Registers[i]; t.Name == r.Template && t.ExpireAfter > 0 {
+func (hs *Hosts) Expires(r *Registration) time.Time {
+	for i := range hs.templates {
+		if t := &hs.templates[i]; t.Name == r.Template && t.ExpireAfter > 0 {
 			from := r.Renewed
-			if s.leasesSince.After(from) {
-				from = s.leasesSince
+			if hs.leasesSince.After(from) {
+				from = hs.leasesSince
 			}
 			return from.Add(t.ExpireAfter)
 		}
@@ -137,12 +151,11 @@ func (s *State) Expires(r *Registration) time.Time {
 }
 
 // NeedsEvent reports whether a registration changes anything, or renews a lease of which more than a third has passed. Others need no event.
-func (s *State) NeedsEvent(r Registration, now time.Time) bool {
-	i, ok := s.host(r.Template, r.Host)
-	if !ok || s.hosts[i].problem != "" {
+func (hs *Hosts) NeedsEvent(r Registration, now time.Time) bool {
+	h := hs.find(r.Template, r.Host)
+	if h == nil || h.problem != "" {
 		return true
 	}
-	h := s.hosts[i]
 	return !slices.Equal(h.Addresses, r.sorted().Addresses) ||
 		h.template.ExpireAfter > 0 && now.Sub(h.Renewed) > h.template.ExpireAfter/3
 }

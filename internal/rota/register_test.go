@@ -110,8 +110,8 @@ func TestRegistrations(t *testing.T) {
 	f.must(dereg("b-web-sfo"))
 	f.wants("bind", "a-web-sfo.sky.test A drop 10.0.0.1", "1.0.0.10.in-addr.arpa PTR drop a-web-sfo.sky.test.",
 		"web.sky.test A drop 13.37.0.2", "b-web-sfo.sky.test A drop 13.37.0.2")
-	if len(f.Services()) > 0 || len(f.Registrations()) > 0 {
-		t.Errorf("left: %v %v", f.Services(), f.Registrations())
+	if len(f.ServiceList().Services()) > 0 || len(f.Hosts().Registrations()) > 0 {
+		t.Errorf("left: %v %v", f.ServiceList().Services(), f.Hosts().Registrations())
 	}
 	// If the host returns, its records are no leftovers any more.
 	f.must(reg("b-web-sfo", "13.37.0.2"))
@@ -124,7 +124,7 @@ func TestRegistrations(t *testing.T) {
 	if x, ok := f.Explain("b-web-sfo.sky.test.", TypeA); !ok || !strings.Contains(x.Summary, "registered by b-web-sfo since") || x.Answer[0] != "13.37.0.2" {
 		t.Errorf("explained as %+v", x)
 	}
-	if got, err := f.Match("label:host=b-web-sfo"); err != nil || len(got) != 1 {
+	if got, err := f.Matcher().Match("label:host=b-web-sfo"); err != nil || len(got) != 1 {
 		t.Errorf("its endpoint by its label: %v %v", got, err)
 	}
 }
@@ -202,11 +202,11 @@ func TestRegistrationsRefused(t *testing.T) {
 	} {
 		f := newFleet(t, c.spec)
 		_ = f.do(reg("a-www-sfo", "13.37.0.1"))
-		before := f.Registrations()
+		before := f.Hosts().Registrations()
 		if err := f.do(c.e); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v; want an error with %q", err, c.want)
 		}
-		if diff := cmp.Diff(before, f.Registrations(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
+		if diff := cmp.Diff(before, f.Hosts().Registrations(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 			t.Errorf("%s: the refused event left:\n%s", c.want, diff)
 		}
 	}
@@ -227,16 +227,16 @@ func TestLeases(t *testing.T) {
 	f.must(reg("a-web-sfo", "10.0.0.1"))
 	f.must(reg("b-web-sfo", "10.0.0.2"))
 	a := reg("a-web-sfo", "10.0.0.1").Registrations[0]
-	if f.NeedsEvent(a, f.now.Add(19*time.Minute)) || !f.NeedsEvent(a, f.now.Add(21*time.Minute)) || !f.NeedsEvent(reg("a-web-sfo", "10.0.0.3").Registrations[0], f.now) {
+	if f.Hosts().NeedsEvent(a, f.now.Add(19*time.Minute)) || !f.Hosts().NeedsEvent(a, f.now.Add(21*time.Minute)) || !f.Hosts().NeedsEvent(reg("a-web-sfo", "10.0.0.3").Registrations[0], f.now) {
 		t.Error("a renewal is news at another time than after a third of the lease, or another address is none")
 	}
 	f.now = f.now.Add(30 * time.Minute)
 	f.must(reg("a-web-sfo", "10.0.0.1"))
-	x, _ := f.Registration("vm", "a-web-sfo")
+	x, _ := f.Hosts().Registration("vm", "a-web-sfo")
 	if want := f.now.Add(time.Hour); !x.Expires.Equal(want) || x.At.Equal(x.Renewed) {
 		t.Errorf("renewed until %v, want %v; since %v", x.Expires, want, x.At)
 	}
-	b, _ := f.Registration("vm", "b-web-sfo")
+	b, _ := f.Hosts().Registration("vm", "b-web-sfo")
 	if !f.Deadline().Equal(b.Expires) {
 		t.Errorf("the next tick is due at %v, want %v", f.Deadline(), b.Expires)
 	}
@@ -247,12 +247,12 @@ func TestLeases(t *testing.T) {
 	// The last host of a service stays after its lease, and needs no tick.
 	f.now = f.now.Add(24 * time.Hour)
 	f.must(Event{Kind: EventTick})
-	if _, ok := f.Registration("vm", "a-web-sfo"); !ok || !f.Deadline().IsZero() {
+	if _, ok := f.Hosts().Registration("vm", "a-web-sfo"); !ok || !f.Deadline().IsZero() {
 		t.Errorf("the last host of the service is gone, or is waited for at %v", f.Deadline())
 	}
 	// It is removed when another host registers.
 	f.must(reg("c-web-sfo", "10.0.0.3"))
-	if _, ok := f.Registration("vm", "a-web-sfo"); ok {
+	if _, ok := f.Hosts().Registration("vm", "a-web-sfo"); ok {
 		t.Error("a host whose lease ended yesterday is there beside a new one")
 	}
 	// Without a leader, hosts cannot renew their leases, so these start again.
@@ -260,7 +260,7 @@ func TestLeases(t *testing.T) {
 	f.now = f.now.Add(2 * time.Hour)
 	f.must(Event{Kind: EventLead, Lead: &Lead{Node: "n", Term: 1}})
 	f.must(Event{Kind: EventTick})
-	if got := f.Registrations(); len(got) != 2 || !got[0].Expires.After(f.now) {
+	if got := f.Hosts().Registrations(); len(got) != 2 || !got[0].Expires.After(f.now) {
 		t.Errorf("after two hours without a leader there are %+v", got)
 	}
 	// The same after a freeze.
@@ -268,7 +268,7 @@ func TestLeases(t *testing.T) {
 	f.now = f.now.Add(2 * time.Hour)
 	f.must(Event{Kind: EventTick})
 	f.must(Event{Kind: EventThaw})
-	if got := f.Registrations(); len(got) != 2 || !got[0].Expires.After(f.now) {
+	if got := f.Hosts().Registrations(); len(got) != 2 || !got[0].Expires.After(f.now) {
 		t.Errorf("after a freeze of two hours there are %+v", got)
 	}
 }
@@ -288,7 +288,7 @@ func TestRegistrationsAreBounded(t *testing.T) {
 	}
 	f.must(in) // renewed
 	f.must(out)
-	if n := len(f.Leftovers()); n != MaxLeftovers {
+	if n := len(f.Publishing().Leftovers()); n != MaxLeftovers {
 		t.Errorf("%d leftovers, want %d", n, MaxLeftovers)
 	}
 }
@@ -303,14 +303,14 @@ func TestSilenceOfAll(t *testing.T) {
 	f.now = f.now.Add(2 * time.Hour)
 	f.must(Event{Kind: EventTick})
 	f.must(reg("a-web-sfo", "10.0.0.1"))
-	if n := len(f.Registrations()); n != 3 {
+	if n := len(f.Hosts().Registrations()); n != 3 {
 		t.Fatalf("%d hosts are left after the first renewal", n)
 	}
 	f.now = f.now.Add(30 * time.Minute)
 	f.must(reg("b-web-sfo", "10.0.0.2"))
 	f.now = f.now.Add(31 * time.Minute)
 	f.must(Event{Kind: EventTick})
-	if got := f.Registrations(); len(got) != 1 || got[0].Host != "b-web-sfo" {
+	if got := f.Hosts().Registrations(); len(got) != 1 || got[0].Host != "b-web-sfo" {
 		t.Errorf("who is silent while others are heard is still there: %+v", got)
 	}
 }
@@ -322,7 +322,7 @@ func TestTemplateGoesAndComes(t *testing.T) {
 	with, without := hosts(), hosts(func(s *Spec) { s.Registers = nil })
 	f.must(Event{Kind: EventSpec, Spec: &without})
 	f.wants("bind")
-	if r := f.Registrations(); len(r) != 1 || !strings.Contains(r[0].Problem, `no register block "vm"`) {
+	if r := f.Hosts().Registrations(); len(r) != 1 || !strings.Contains(r[0].Problem, `no register block "vm"`) {
 		t.Errorf("registered: %+v", r)
 	}
 	f.must(Event{Kind: EventSpec, Spec: &with})
@@ -353,8 +353,8 @@ func TestRegistrationsSurvive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fmt.Sprint(again.Claims(), again.Registrations(), again.Leftovers()) != fmt.Sprint(f.Claims(), f.Registrations(), f.Leftovers()) || !again.Deadline().Equal(f.Deadline()) {
-		t.Errorf("restored: %v %v %v", again.Claims(), again.Registrations(), again.Leftovers())
+	if fmt.Sprint(again.Hosts().Claims(), again.Hosts().Registrations(), again.Publishing().Leftovers()) != fmt.Sprint(f.Hosts().Claims(), f.Hosts().Registrations(), f.Publishing().Leftovers()) || !again.Deadline().Equal(f.Deadline()) {
+		t.Errorf("restored: %v %v %v", again.Hosts().Claims(), again.Hosts().Registrations(), again.Publishing().Leftovers())
 	}
 	// An older backup has a host that the state does not have.
 	spec := f.Spec()

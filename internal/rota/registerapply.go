@@ -1,37 +1,24 @@
 package rota
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // setHosts puts hosts and their RRsets in force.
 func (t *transaction) setHosts(hosts []*registered) {
-	t.hosts = hosts
+	t.state.hosts.all, t.state.hosts.templates = hosts, t.state.spec.spec.Registers
 	claims := claimsOf(hosts)
-	if !slices.EqualFunc(claims, t.claims, func(a, b Claim) bool {
+	if !slices.EqualFunc(claims, t.state.hosts.claims, func(a, b Claim) bool {
 		return a.Set.Equal(b.Set) && a.Zone == b.Zone && a.At.Equal(b.At) && slices.Equal(a.Publish, b.Publish) && slices.Equal(a.Hosts, b.Hosts)
 	}) {
-		t.advanceClaimed(t.claims, claims)
-		t.claims = claims
+		t.advanceClaimed(t.state.hosts.claims, claims)
+		t.state.hosts.claims = claims
 	}
-	t.dropClaimedLeftovers()
-	t.dropManaged()
-}
-
-// dropClaimedLeftovers forgets leftovers whose name and type a host or a service has now: publishers then write the whole RRset.
-func (t *transaction) dropClaimedLeftovers() {
-	taken := func(l Leftover) bool {
-		if c := t.Claim(l.Key); c != nil && slices.Contains(c.Publish, l.Publisher) {
-			return true
-		}
-		return t.Publishes(l.Key.Name, l.Publisher)
-	}
-	if slices.ContainsFunc(t.leftovers, taken) {
-		t.leftovers = slices.DeleteFunc(slices.Clone(t.leftovers), taken)
-	}
+	t.state.publishing.dropClaimedLeftovers(t.state.Catalog(), &t.state.hosts)
+	t.state.publishing.dropManaged(t.state.ServiceList(), &t.state.hosts)
 }
 
 // ErrFrozen says that hosts can neither register nor deregister during a freeze.
@@ -39,16 +26,16 @@ var ErrFrozen = errors.New("all automatic changes are stopped")
 
 // register adds hosts or renews their leases.
 func (t *transaction) register(e Event) error {
-	if t.freeze != nil {
-		return fmt.Errorf("%w: %v", ErrFrozen, t.freeze)
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
 	}
 	if len(e.Registrations) == 0 {
 		return errors.New("names no host")
 	}
-	if t.allLeasesEnded() {
-		t.leasesSince = t.now
+	if t.state.hosts.allLeasesEnded(t.now) {
+		t.state.hosts.leasesSince = t.now
 	}
-	next := slices.Clone(t.hosts)
+	next := slices.Clone(t.state.hosts.all)
 	for _, r := range e.Registrations {
 		r = r.sorted()
 		host, err := HostLabel(r.Host)
@@ -85,10 +72,10 @@ func (t *transaction) register(e Event) error {
 
 // deregister removes hosts.
 func (t *transaction) deregister(e Event) error {
-	if t.freeze != nil {
-		return fmt.Errorf("%w: %v", ErrFrozen, t.freeze)
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
 	}
-	next := slices.Clone(t.hosts)
+	next := slices.Clone(t.state.hosts.all)
 	for _, r := range e.Registrations {
 		i, ok := slices.BinarySearchFunc(next, &registered{Registration: r}, compareHosts)
 		if !ok {
@@ -102,25 +89,25 @@ func (t *transaction) deregister(e Event) error {
 // applyHosts replaces the registered hosts, and remembers the records that must be removed from the DNS. It returns an error if a host in
 // fresh does not get its records, or takes those of another host.
 func (t *transaction) applyHosts(hosts []*registered, fresh []Registration) error {
-	now := t.compiled().configuration
-	hosts = resolveClaims(now, t.discovered, t.withoutExpired(hosts))
+	now := t.state.Catalog().configuration
+	hosts = resolveClaims(now, t.state.Catalog().found, t.withoutExpired(hosts))
 	asks := make(map[[2]string]bool, len(fresh))
 	for _, r := range fresh {
 		asks[[2]string{r.Template, r.Host}] = true
 	}
 	for _, h := range hosts {
 		// A new host must get its records, and no other host may lose its own.
-		was := t.hostBefore(h)
+		was := t.state.hosts.find(h.Template, h.Host)
 		if h.problem != "" && (asks[[2]string{h.Template, h.Host}] || len(fresh) > 0 && was != nil && was.problem == "") {
 			return fmt.Errorf("host %s: %s", h.Host, h.problem)
 		}
 	}
-	gone, came := differences(t.hosts, hosts)
+	gone, came := differences(t.state.hosts.all, hosts)
 	if len(gone)+len(came) == 0 {
-		t.hosts = hosts // only leases changed
+		t.state.hosts.all = hosts // only leases changed
 		return nil
 	}
-	e, err := t.compile(now, t.discovered, hosts)
+	e, err := t.compile(now, t.state.Catalog().found, hosts)
 	if err != nil {
 		return err
 	}
@@ -132,14 +119,6 @@ func (t *transaction) applyHosts(hosts []*registered, fresh []Registration) erro
 		}
 	}
 	t.addLeftovers(left)
-	return nil
-}
-
-// hostBefore returns the host as it is in the state, or nil.
-func (t *transaction) hostBefore(h *registered) *registered {
-	if i, ok := t.host(h.Template, h.Host); ok {
-		return t.hosts[i]
-	}
 	return nil
 }
 
@@ -163,109 +142,26 @@ func differences(a, b []*registered) (onlyA, onlyB []*registered) {
 
 // leftoversOf returns the records that removed or changed hosts leave in the DNS: their claims, and the records of services that no longer
 // exist.
-func (t *transaction) leftoversOf(next *compiled, gone []*registered) []Leftover {
+func (t *transaction) leftoversOf(next *Catalog, gone []*registered) []Leftover {
 	var out []Leftover
 	ended := map[Name]bool{}
 	for _, h := range gone {
 		for _, c := range h.claims {
-			out = append(out, t.leave(c.Publish, Leftover{Zone: c.Zone, Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data, Host: h.Host})...)
+			out = append(out, leave(c.Publish, t.now, Leftover{Zone: c.Zone, Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data, Host: h.Host})...)
 		}
-		if ended[h.service] || !t.HasService(h.service) || serviceNamed(next.services, h.service) != nil {
+		if ended[h.service] || !t.state.ServiceList().Has(h.service) || serviceNamed(next.services, h.service) != nil {
 			continue
 		}
-		v := t.Service(h.service)
+		v := t.state.Service(h.service)
 		ended[h.service] = true
-		out = append(out, t.leftoversOfService(v, h.Host)...)
+		out = append(out, leftoversOfService(v, t.state.Selection(v.Name), h.Host, t.now)...)
 	}
 	return out
-}
-
-// leave returns a leftover for each publisher of another DNS.
-func (t *transaction) leave(publish []string, l Leftover) []Leftover {
-	var out []Leftover
-	for _, p := range publish {
-		if p != Embedded {
-			l.Publisher, l.Since = p, t.now
-			out = append(out, l)
-		}
-	}
-	return out
-}
-
-// leftoversOfService returns the records that a service leaves in the DNS when it no longer exists. host is empty if no host was its last one.
-func (t *transaction) leftoversOfService(v *Service, host string) []Leftover {
-	var out []Leftover
-	for _, typ := range []Type{TypeA, TypeAAAA} {
-		var data []string
-		for _, e := range v.Endpoints {
-			if e.Address.Is4() == (typ == TypeA) {
-				data = append(data, e.Address.String())
-			}
-		}
-		if len(data) > 0 {
-			slices.Sort(data)
-			out = append(out, t.leave(v.Publish, Leftover{Zone: v.Zone, Key: Key{v.Name, typ}, TTL: v.TTL, Data: data, Host: host})...)
-		}
-	}
-	if sel := t.Selection(v.Name); sel != nil && sel.LastFallback != "" {
-		out = append(out, t.leave(v.Publish, Leftover{Zone: v.Zone, Key: Key{v.Name, TypeCNAME}, TTL: v.TTL, Data: []string{sel.LastFallback.String()}, Host: host})...)
-	}
-	return out
-}
-
-// addLeftovers adds leftovers to the state.
-func (t *transaction) addLeftovers(left []Leftover) {
-	if len(left) == 0 {
-		return
-	}
-	t.leftovers = joinLeftovers(t.leftovers, left)
-	t.dropClaimedLeftovers()
-}
-
-// joinLeftovers returns the leftovers of both lists, sorted, and at most MaxLeftovers, the newest.
-func joinLeftovers(a, b []Leftover) []Leftover {
-	all := slices.Concat(a, b)
-	order := func(a, b Leftover) int {
-		return cmp.Or(compareKeys(a.Key, b.Key), cmp.Compare(a.Publisher, b.Publisher))
-	}
-	slices.SortStableFunc(all, order)
-	var out []Leftover
-	for _, l := range all {
-		if n := len(out); n > 0 && order(out[n-1], l) == 0 {
-			l.Data = slices.Compact(slices.Sorted(slices.Values(slices.Concat(out[n-1].Data, l.Data))))
-			out[n-1] = l
-		} else {
-			out = append(out, l)
-		}
-	}
-	if len(out) > MaxLeftovers {
-		slices.SortStableFunc(out, func(a, b Leftover) int { return b.Since.Compare(a.Since) })
-		out = out[:MaxLeftovers]
-		slices.SortFunc(out, order)
-	}
-	return out
-}
-
-// dropWrittenLeftovers forgets the leftovers that a publisher has removed.
-func (t *transaction) dropWrittenLeftovers(p *Published) {
-	if p == nil || len(t.leftovers) == 0 {
-		return
-	}
-	var out []Leftover
-	for _, l := range t.leftovers {
-		if i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.Key() == l.Key }); i >= 0 && l.Publisher == p.Publisher {
-			l.Data = slices.DeleteFunc(slices.Clone(l.Data), func(d string) bool { return !slices.Contains(p.Changes[i].New.Data, d) })
-		}
-		if len(l.Data) > 0 {
-			out = append(out, l)
-		}
-	}
-	t.leftovers = out
 }
 
 // expireLeases removes the hosts whose lease has ended.
 func (t *transaction) expireLeases() {
-	if next := t.withoutExpired(t.hosts); len(next) < len(t.hosts) {
+	if next := t.withoutExpired(t.state.hosts.all); len(next) < len(t.state.hosts.all) {
 		// This cannot fail: it is the current spec with fewer hosts.
 		_ = t.applyHosts(next, nil)
 	}
@@ -274,37 +170,38 @@ func (t *transaction) expireLeases() {
 // withoutExpired returns the hosts without those whose lease has ended. If a service would lose all its endpoints, its hosts stay, so that no
 // name gets empty.
 func (t *transaction) withoutExpired(hosts []*registered) []*registered {
-	if !slices.ContainsFunc(hosts, t.leaseEnded) {
+	ended := func(h *registered) bool { return t.state.hosts.leaseEnded(h, t.now) }
+	if !slices.ContainsFunc(hosts, ended) {
 		return hosts
 	}
 	lives := map[Name]bool{}
-	for _, h := range resolveClaims(t.compiled().configuration, t.discovered, hosts) {
-		if h.service != "" && !t.leaseEnded(h) {
+	for _, h := range resolveClaims(t.state.Catalog().configuration, t.state.Catalog().found, hosts) {
+		if h.service != "" && !ended(h) {
 			lives[h.service] = true
 		}
 	}
 	for _, h := range hosts {
-		if own := t.compiled().own(h.service); own != nil && len(own.Endpoints) > 0 {
+		if own := t.state.Catalog().own(h.service); own != nil && len(own.Endpoints) > 0 {
 			lives[h.service] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(hosts), func(h *registered) bool { return t.leaseEnded(h) && (h.service == "" || lives[h.service]) })
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *registered) bool { return ended(h) && (h.service == "" || lives[h.service]) })
 }
 
-func (t *transaction) leaseEnded(h *registered) bool {
-	end := t.Expires(&h.Registration)
-	return !end.IsZero() && !t.now.Before(end)
+func (hs *Hosts) leaseEnded(h *registered, now time.Time) bool {
+	end := hs.Expires(&h.Registration)
+	return !end.IsZero() && !now.Before(end)
 }
 
 // allLeasesEnded reports whether at least two hosts have leases and all leases have ended. Then the hosts could probably not reach this
 // cluster.
-func (t *transaction) allLeasesEnded() bool {
+func (hs *Hosts) allLeasesEnded(now time.Time) bool {
 	leased := 0
-	for _, h := range t.hosts {
+	for _, h := range hs.all {
 		switch {
-		case t.leaseEnded(h):
+		case hs.leaseEnded(h, now):
 			leased++
-		case !t.Expires(&h.Registration).IsZero():
+		case !hs.Expires(&h.Registration).IsZero():
 			return false
 		}
 	}
@@ -322,18 +219,18 @@ func hostsOf(all []Registration) []*registered {
 
 // restoreHosts adds the hosts of a backup that are not registered now. Their leases begin again.
 func (t *transaction) restoreHosts(all []Registration) error {
-	t.leasesSince = t.now
-	next := slices.Clone(t.hosts)
+	t.state.hosts.leasesSince = t.now
+	next := slices.Clone(t.state.hosts.all)
 	for _, r := range all {
 		if i, ok := slices.BinarySearchFunc(next, &registered{Registration: r}, compareHosts); !ok && len(next) < MaxRegistered {
 			next = slices.Insert(next, i, &registered{Registration: r.sorted()})
 		}
 	}
-	if len(next) == len(t.hosts) {
+	if len(next) == len(t.state.hosts.all) {
 		return nil
 	}
-	hosts := resolveClaims(t.compiled().configuration, t.discovered, next)
-	e, err := t.compile(t.compiled().configuration, t.discovered, hosts)
+	hosts := resolveClaims(t.state.Catalog().configuration, t.state.Catalog().found, next)
+	e, err := t.compile(t.state.Catalog().configuration, t.state.Catalog().found, hosts)
 	if err != nil {
 		return err
 	}

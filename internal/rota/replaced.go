@@ -7,7 +7,7 @@ import "slices"
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
-	if f.format < 7 || f.released || f.up > 0 || f.hasNoAnswerYet() || f.stillWorks() {
+	if f.format < 7 || f.released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
 	awaited := false
@@ -51,7 +51,7 @@ func (f *family) serveReplaced() Mode {
 func (t *transaction) releaseReplaced(services []Name) {
 	t.releasing = map[Name]bool{}
 	for _, n := range services {
-		if sel := t.Selection(n); sel != nil && (sel.V4.ServesReplaced() || sel.V6.ServesReplaced()) {
+		if sel := t.state.Selection(n); sel != nil && (sel.V4.ServesReplaced() || sel.V6.ServesReplaced()) {
 			t.releasing[n] = true
 			t.mustDecide(n)
 		}

@@ -203,8 +203,8 @@ func TestUnpackedReportsGiveTheSameVerdicts(t *testing.T) {
 			}
 		}
 		packed := mustUnpack(t, &u, table, table.Pack(r, ReportCompact), at)
-		got, want := s.Judge(table.Targets(), []*Report{r}, at), s.Judge(table.Targets(), []*Report{packed}, at)
-		if id := table.Targets()[i%len(table.Targets())]; !reflect.DeepEqual(votesToStore(s.Votes(id, []*Report{r}, at)), votesToStore(s.Votes(id, []*Report{packed}, at))) {
+		got, want := s.Ballot([]*Report{r}, at).Judge(table.Targets()), s.Ballot([]*Report{packed}, at).Judge(table.Targets())
+		if id := table.Targets()[i%len(table.Targets())]; !reflect.DeepEqual(votesToStore(s.Ballot([]*Report{r}, at).Votes(id)), votesToStore(s.Ballot([]*Report{packed}, at).Votes(id))) {
 			t.Fatalf("report %d: the votes on %s differ", i, id)
 		}
 		for j := range want {

@@ -17,25 +17,29 @@ type ResolvedName struct {
 	Addresses []netip.Addr `json:"addresses"` // at least one, sorted
 }
 
+// ResolvedNames are the host names of endpoints that have addresses, sorted by name.
+type ResolvedNames []ResolvedName
+
+// Resolved returns the addresses of host names. They must not be changed.
+func (s *State) Resolved() ResolvedNames { return s.resolved }
+
 // HostNames returns the host names that endpoints are configured by, sorted. The slice must not be changed.
-func (s *State) HostNames() []Name { return s.compiled().hostNames }
+func (c *Catalog) HostNames() []Name { return c.hostNames }
 
 // AddressesOf returns the addresses that a host name has in the state, sorted; nil: it was never resolved. The slice must not be changed.
-func (s *State) AddressesOf(n Name) []netip.Addr { return addressesOf(s.resolved, n) }
-
-func addressesOf(resolved []ResolvedName, n Name) []netip.Addr {
-	i, ok := slices.BinarySearchFunc(resolved, n, func(r ResolvedName, n Name) int { return cmp.Compare(r.Name, n) })
+func (all ResolvedNames) AddressesOf(n Name) []netip.Addr {
+	i, ok := slices.BinarySearchFunc(all, n, func(r ResolvedName, n Name) int { return cmp.Compare(r.Name, n) })
 	if !ok {
 		return nil
 	}
-	return resolved[i].Addresses
+	return all[i].Addresses
 }
 
 // Unresolved returns the host names of a service that were never resolved.
-func (s *State) Unresolved(v *Service) []Name {
+func (all ResolvedNames) Unresolved(v *Service) []Name {
 	var out []Name
 	for i := range v.ByName {
-		if n := v.ByName[i].Name; s.AddressesOf(n) == nil && !slices.Contains(out, n) {
+		if n := v.ByName[i].Name; all.AddressesOf(n) == nil && !slices.Contains(out, n) {
 			out = append(out, n)
 		}
 	}
@@ -44,13 +48,13 @@ func (s *State) Unresolved(v *Service) []Name {
 
 // resolve uses new addresses of host names. The services without these names stay as they are.
 func (t *transaction) resolve(found []ResolvedName) error {
-	if t.freeze != nil {
-		return fmt.Errorf("%w: %v", ErrFrozen, t.freeze)
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
 	}
 	if len(found) == 0 {
 		return errors.New("names no host")
 	}
-	next := slices.Clone(t.resolved)
+	next := slices.Clone(t.state.resolved)
 	changed := map[Name]bool{}
 	for _, r := range found {
 		switch bad := slices.IndexFunc(r.Addresses, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() || a.Zone() != "" }); {
@@ -70,20 +74,20 @@ func (t *transaction) resolve(found []ResolvedName) error {
 			next = slices.Insert(next, i, r)
 		}
 	}
-	before := t.resolved
-	t.resolved = next
+	before := t.state.resolved
+	t.state.resolved = next
 	services := map[Name]bool{}
 	names := func(v *Service) bool {
 		return slices.ContainsFunc(v.ByName, func(e Endpoint) bool { return changed[e.Name] })
 	}
-	s, err := t.compiled().edit(names, func(v *Service) {
+	s, err := t.state.Catalog().edit(names, func(v *Service) {
 		services[v.Name] = true
 		*v = t.withAddresses(*v, before)
 	})
 	if err != nil {
 		return err
 	}
-	discovered := slices.Clone(t.discovered)
+	discovered := slices.Clone(t.state.Catalog().found)
 	for i := range discovered {
 		if v := &discovered[i].Service; names(v) {
 			services[v.Name] = true
@@ -96,11 +100,11 @@ func (t *transaction) resolve(found []ResolvedName) error {
 // withAddresses returns a service with an endpoint for each address of its host names. An address that is also configured, or that two names have,
 // is one endpoint: the first counts. Until new names are resolved for the first time, they have the endpoints that the service had before and that are not
 // configured any more. So nobody loses an endpoint by writing its name in place of its address. resolved has the addresses before this event.
-func (t *transaction) withAddresses(v Service, resolved []ResolvedName) Service {
+func (t *transaction) withAddresses(v Service, resolved ResolvedNames) Service {
 	if len(v.ByName) == 0 {
 		return v
 	}
-	before := t.Service(v.Name)
+	before := t.state.Service(v.Name)
 	if before == nil {
 		before = &Service{}
 	}
@@ -125,30 +129,25 @@ func (t *transaction) withAddresses(v Service, resolved []ResolvedName) Service 
 		}
 	}
 	for _, e := range v.ByName {
-		for _, a := range t.AddressesOf(e.Name) {
+		for _, a := range t.state.resolved.AddressesOf(e.Name) {
 			if v.Namespace == "" || a.IsGlobalUnicast() { // an annotation must not make vantages probe their own machines
 				add(e, a)
 			}
 		}
 	}
 	for _, e := range v.ByName {
-		if t.AddressesOf(e.Name) != nil {
+		if t.state.resolved.AddressesOf(e.Name) != nil {
 			continue
 		}
 		isNew := !slices.ContainsFunc(before.ByName, func(b Endpoint) bool { return b.Name == e.Name })
 		for _, k := range known {
-			if isNew || k.Name != "" && addressesOf(resolved, k.Name) == nil {
+			if isNew || k.Name != "" && resolved.AddressesOf(k.Name) == nil {
 				add(e, k.Address)
 			}
 		}
 	}
 	v.Endpoints = out
 	return v
-}
-
-// withAllAddresses does the same for all services of a configuration.
-func (t *transaction) withAllAddresses(s configuration) (configuration, error) {
-	return s.edit(hasHostNames, func(v *Service) { *v = t.withAddresses(*v, t.resolved) })
 }
 
 // hasHostNames reports whether a service has endpoints that are configured by host name.
@@ -168,41 +167,6 @@ func (v *Service) dropResolved() {
 		}
 	}
 	v.Endpoints = own
-}
-
-// forgetFormat4 leaves in the state what nodes of an older version have there, too. The addresses of host names become configured ones, as these nodes read them.
-func (t *transaction) forgetFormat4() error {
-	t.told, t.ended, t.resolved, t.unmanaged = nil, nil, nil, nil
-	t.oneSerial()
-	needs := func(v *Service) bool { return needsFormat4(*v) }
-	found := slices.ContainsFunc(t.discovered, func(x DiscoveredService) bool { return needs(&x.Service) && t.compiled().own(x.Service.Name) != nil })
-	configured := false
-	for p := range t.compiled().configured.all() {
-		configured = configured || needs(&p.kind.like)
-	}
-	if len(t.compiled().spec.Maintenance) == 0 && !found && !configured {
-		return nil
-	}
-	plain := func(v *Service) {
-		if v.Policy.Families != "" {
-			v.Policy.Families = ""
-			t.mustDecide(v.Name)
-		}
-		v.ByName, v.Endpoints = nil, slices.Clone(v.Endpoints)
-		for i := range v.Endpoints {
-			v.Endpoints[i].Name = ""
-		}
-	}
-	s, err := t.compiled().edit(func(v *Service) bool { return needs(v) || v.Policy.Families != "" }, plain)
-	if err != nil {
-		return err
-	}
-	s.spec.Maintenance = nil
-	discovered := slices.Clone(t.discovered)
-	for i := range discovered {
-		plain(&discovered[i].Service)
-	}
-	return t.useServices(s, discovered, nil)
 }
 
 // Configured returns the spec as it was configured: without the endpoints that host names have become.

@@ -115,7 +115,7 @@ func TestHostNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a, b := snapshotBytes(t, f.State), snapshotBytes(t, again); string(a) != string(b) || !slices.Equal(f.HostNames(), again.HostNames()) {
+		if a, b := snapshotBytes(t, f.State), snapshotBytes(t, again); string(a) != string(b) || !slices.Equal(f.Catalog().HostNames(), again.Catalog().HostNames()) {
 			t.Errorf("%s: after a restart the state is\n%s, was\n%s", c.name, b, a)
 		}
 	}
@@ -144,7 +144,7 @@ func TestNewAddressesOfOneName(t *testing.T) {
 		t.Errorf("explained: %+v", x.Endpoints)
 	}
 	f.must(configured(byName("www.test", "192.0.2.1")))
-	if f.AddressesOf("a.test.") != nil || len(f.HostNames()) > 0 {
+	if f.Resolved().AddressesOf("a.test.") != nil || len(f.Catalog().HostNames()) > 0 {
 		t.Error("names that nobody uses are remembered")
 	}
 }

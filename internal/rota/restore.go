@@ -73,43 +73,45 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 		return nil, err
 	}
 	c := e.next
-	s := &State{index: snap.Index, at: snap.At, lead: snap.Lead, serial: snap.Serial, otherSerial: cmp.Or(snap.OtherZones, snap.Serial), spec: c, specIndex: snap.SpecIndex}
-	for _, z := range snap.Zones {
-		s.zoneSerials.put(z.Zone, z.Serial)
+	s := &State{
+		index: snap.Index, at: snap.At, lead: snap.Lead, seen: snap.Seen, told: snap.Told,
+		spec: c, specIndex: snap.SpecIndex, lacksMarks: snap.LacksMarks, inputs: snap.Inputs, resolved: snap.Resolved,
+		hosts:      Hosts{all: hosts, claims: claimsOf(hosts), templates: c.spec.Registers, leasesSince: snap.LeasesSince},
+		health:     Health{verdicts: c.restoreVerdicts(r.verdicts), freeze: snap.Frozen, frozenVerdicts: c.restoreVerdicts(r.frozen)},
+		overrides:  overrideSet{ended: snap.Ended},
+		members:    Members{nodes: snap.Nodes, removed: snap.Removed, keys: snap.Keys, joins: snap.Joins, authority: snap.Authority, recoveries: snap.Recoveries},
+		serials:    serials{latest: snap.Serial, others: cmp.Or(snap.OtherZones, snap.Serial)},
+		publishing: Publishing{instructed: snap.Instructed, leftovers: snap.Leftovers, unmanaged: snap.Unmanaged},
 	}
-	s.nodes, s.removed, s.seen, s.recoveries, s.authority = snap.Nodes, snap.Removed, snap.Seen, snap.Recoveries, snap.Authority
-	s.keys, s.joins, s.told = snap.Keys, snap.Joins, snap.Told
-	s.freeze, s.instructed = snap.Frozen, snap.Instructed
-	s.hosts, s.claims, s.leftovers, s.leasesSince = hosts, claimsOf(hosts), snap.Leftovers, snap.LeasesSince
-	s.discovered, s.inputs, s.resolved = snap.Discovered, snap.Inputs, snap.Resolved
-	s.ended, s.unmanaged, s.lacksMarks = snap.Ended, snap.Unmanaged, snap.LacksMarks
-	s.verdicts, s.frozenVerdicts = c.restoreVerdicts(r.verdicts), c.restoreVerdicts(r.frozen)
+	for _, z := range snap.Zones {
+		s.serials.zones.put(z.Zone, z.Serial)
+	}
 	for i := range snap.Overrides {
-		s.overrides.put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
+		s.overrides.strictest.put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
 	}
 	for i := range snap.Weaker {
 		o := &snap.Weaker[i]
-		weaker, _ := s.weaker.get(o.Endpoint)
-		s.weaker.put(o.Endpoint, append(weaker, o))
+		weaker, _ := s.overrides.weaker.get(o.Endpoint)
+		s.overrides.weaker.put(o.Endpoint, append(weaker, o))
 	}
-	if err := s.restoreSelections(r.selections); err != nil {
+	if err := r.restoreSelections(s); err != nil {
 		return nil, err
 	}
 	for _, x := range snap.Trials {
 		if serviceNamed(c.services, x.Service) != nil && len(x.Keys) > 0 {
-			s.trials.put(x.Service, x.Keys)
+			s.health.trials.put(x.Service, x.Keys)
 		}
 	}
-	t := &transaction{State: *s, before: noSpec}
+	t := &transaction{state: s, before: noSpec}
 	rest := map[Name]bool{}
 	for p := range servicesLike(c.services, func(v *Service) bool { return v.Disabled }) {
 		rest[p.name] = true
 	}
-	for id := range s.overrides.all() {
+	for id := range s.overrides.strictest.all() {
 		rest[id.Service] = true
 	}
 	t.updateLazyTargets(rest)
-	return t.result(), nil
+	return t.state, nil
 }
 
 // configuration returns a spec with the services that were added.
@@ -128,7 +130,7 @@ func (r *Restorer) configuration(spec Spec) configuration {
 	return out
 }
 
-func (c *compiled) restoreVerdicts(all []pentry[TargetID, *Verdict]) pmap[TargetID, *Verdict] {
+func (c *Catalog) restoreVerdicts(all []pentry[TargetID, *Verdict]) pmap[TargetID, *Verdict] {
 	for i := range all {
 		if t := c.usedTarget(all[i].key); t != nil {
 			all[i].key = t.id // shares the memory
@@ -137,9 +139,9 @@ func (c *compiled) restoreVerdicts(all []pentry[TargetID, *Verdict]) pmap[Target
 	return pmapOf(all)
 }
 
-func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
-	for i := range all {
-		x := &all[i]
+func (r *Restorer) restoreSelections(s *State) error {
+	for i := range r.selections {
+		x := &r.selections[i]
 		v := serviceNamed(s.spec.services, x.key)
 		if v == nil {
 			return fmt.Errorf("answer of %s, which is not configured", x.key.Short())
@@ -151,7 +153,7 @@ func (s *State) restoreSelections(all []pentry[Name, packedSelection]) error {
 			s.waiting.put(v.name, next)
 		}
 	}
-	s.selections = pmapOf(all)
+	s.selections = pmapOf(r.selections)
 	return nil
 }
 

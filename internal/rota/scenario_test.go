@@ -450,7 +450,7 @@ func (w *scenario) report(args []string) error {
 }
 
 func (w *scenario) judge() error {
-	if vs := w.state.Judge(w.state.TargetSet().Table(nil).Targets(), w.reports, w.now); len(vs) > 0 {
+	if vs := w.state.Ballot(w.reports, w.now).Judge(w.state.TargetSet().Table(nil).Targets()); len(vs) > 0 {
 		return w.apply(Event{Kind: EventVerdicts, Verdicts: vs})
 	}
 	w.serial = w.state.Serial()
@@ -460,7 +460,7 @@ func (w *scenario) judge() error {
 // votes returns the votes of the vantages on an address.
 func (w *scenario) votes(address string) string {
 	var out []string
-	for _, v := range w.state.Votes(w.asked(address)[0].ID, w.reports, w.now) {
+	for _, v := range w.state.Ballot(w.reports, w.now).Votes(w.asked(address)[0].ID) {
 		word := v.Status.String()
 		for prefix, is := range map[string]string{"silent": "silent", "report is older": "stale", "abstains": "abstains"} {
 			if strings.HasPrefix(v.Reason, prefix) {
@@ -474,7 +474,7 @@ func (w *scenario) votes(address string) string {
 
 func (w *scenario) outliers() string {
 	var out []string
-	for _, v := range w.state.CompareVantages(w.reports, w.now).Vantages {
+	for _, v := range w.state.Ballot(w.reports, w.now).CompareVantages().Vantages {
 		if v.Outlier() {
 			out = append(out, v.Vantage)
 		}
@@ -488,14 +488,14 @@ func (w *scenario) outliers() string {
 func (w *scenario) split(service string) string {
 	name, targets, split := MustParseName(service), 0, 0
 	for _, t := range w.state.Targets() {
-		if slices.Contains(w.state.ServicesWith(t.ID), name) {
+		if slices.Contains(w.state.Catalog().ServicesWith(t.ID), name) {
 			targets++
 		}
 	}
 	if targets == 0 {
 		return "nothing"
 	}
-	for _, d := range w.state.CompareVantages(w.reports, w.now).Services {
+	for _, d := range w.state.Ballot(w.reports, w.now).CompareVantages().Services {
 		if d.Service == name {
 			split = d.Split
 		}
@@ -519,14 +519,14 @@ func (w *scenario) override(a Action, args []string) error {
 
 // service returns the service with an address, or the first one.
 func (w *scenario) service(address string) Name {
-	for _, v := range w.state.Services() {
+	for _, v := range w.state.ServiceList().Services() {
 		for _, e := range v.Endpoints {
 			if e.Address.String() == address {
 				return v.Name
 			}
 		}
 	}
-	return w.state.Services()[0].Name
+	return w.state.ServiceList().Services()[0].Name
 }
 
 func (w *scenario) expect(args []string, rest string) error {
@@ -562,7 +562,7 @@ func (w *scenario) expect(args []string, rest string) error {
 		return same(strings.Join(out, " "), more...)
 	case "trial": // NAME…, the paths of the checks on trial
 		var out []string
-		for _, k := range w.state.Trials(w.service("")) {
+		for _, k := range w.state.Health().Trials(w.service("")) {
 			k, _, _ = strings.Cut(strings.TrimPrefix(k, "http://{}:80"), "#")
 			out = append(out, k)
 		}
@@ -622,9 +622,9 @@ func (w *scenario) expect(args []string, rest string) error {
 		}
 		got := "kept"
 		switch {
-		case len(w.state.AllTakenOut(os, "", w.now)) > 0:
+		case len(w.state.OverrideRules().AllTakenOut(os, "", w.now)) > 0:
 			got = "alltakenout"
-		case len(w.state.OnlyDownLeft(os, "", w.now)) > 0:
+		case len(w.state.OverrideRules().OnlyDownLeft(os, "", w.now)) > 0:
 			got = "onlydownleft"
 		}
 		return same(got, what)

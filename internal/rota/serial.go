@@ -1,6 +1,9 @@
 package rota
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // ZoneSerial is the serial of one zone.
 type ZoneSerial struct {
@@ -8,65 +11,77 @@ type ZoneSerial struct {
 	Serial uint32 `json:"serial"`
 }
 
+// serials are those of the zones of rota's own name server.
+type serials struct {
+	latest uint32
+	zones  pmap[Name, uint32] // of zones whose records changed since all had the same serial
+	others uint32             // of all other zones
+}
+
 // Serial returns the latest serial of any zone.
-func (s *State) Serial() uint32 { return s.serial }
+func (s *State) Serial() uint32 { return s.serials.latest }
 
 // ZoneSerial returns the serial of a zone of rota's own name server (RFC 1982). It grows when records of the zone change, and follows the clock. Weights are not in a
 // zone, so a new weight changes the serial only if a record is added or removed.
 func (s *State) ZoneSerial(zone Name) uint32 {
-	if own, ok := s.zoneSerials.get(zone); ok {
+	if own, ok := s.serials.zones.get(zone); ok {
 		return own
 	}
-	return s.otherSerial
+	return s.serials.others
 }
 
 // nextSerial makes a new serial, once for each event.
 func (t *transaction) nextSerial() {
-	if t.serialAdvanced {
-		return
+	if !t.serialAdvanced {
+		t.serialAdvanced = true
+		t.state.serials.advance(t.now)
 	}
-	t.serialAdvanced = true
-	clock := uint32(t.now.Unix())
+}
+
+// advance makes a new latest serial.
+func (s *serials) advance(now time.Time) {
+	clock := uint32(now.Unix())
 	switch {
-	case t.now.Unix() > 0 && (t.serial == 0 || int32(clock-t.serial) > 0):
-		t.serial = clock
+	case now.Unix() > 0 && (s.latest == 0 || int32(clock-s.latest) > 0):
+		s.latest = clock
 	default:
-		t.serial++
+		s.latest++
 	}
-	if t.serial == 0 {
-		t.serial = 1 // 0 means that there is no zone yet
+	if s.latest == 0 {
+		s.latest = 1 // 0 means that there is no zone yet
 	}
-	if t.otherSerial == 0 {
-		t.otherSerial = t.serial
+	if s.others == 0 {
+		s.others = s.latest
 	}
 }
 
 // advanceSerial gives a zone a new serial, the same for all zones that an event changes. Without a zone, all get it.
 func (t *transaction) advanceSerial(zone Name) {
+	serials := &t.state.serials
 	t.nextSerial()
 	switch {
-	case zone == "", t.Format() < 4: // older nodes have one serial for all, and all nodes must have the same state
-		t.oneSerial()
-	case t.otherSerial != t.serial: // otherwise the event has changed all, and the order in which it changes them must not matter
-		t.zoneSerials = t.zoneSerials.with(zone, t.serial)
+	case zone == "", t.state.Format() < 4: // older nodes have one serial for all, and all nodes must have the same state
+		serials.unify()
+	case serials.others != serials.latest: // otherwise the event has changed all, and the order in which it changes them must not matter
+		serials.zones = serials.zones.with(zone, serials.latest)
 	}
 }
 
 // advanceOf gives a new serial to the zone of a service whose records have changed. If only other name servers have them, no zone of this one changes.
 func (t *transaction) advanceOf(v *Service) {
-	if t.nextSerial(); t.Format() < 4 || slices.Contains(v.Publish, Embedded) {
+	if t.nextSerial(); t.state.Format() < 4 || slices.Contains(v.Publish, Embedded) {
 		t.advanceSerial(v.Zone)
 	}
 }
 
-// oneSerial gives all zones the latest serial.
-func (t *transaction) oneSerial() {
-	t.zoneSerials, t.otherSerial = pmap[Name, uint32]{}, t.serial
+// unify gives all zones the latest serial.
+func (s *serials) unify() {
+	s.zones, s.others = pmap[Name, uint32]{}, s.latest
 }
 
 // advanceClaimed gives new serials to the zones in which the records of registered hosts differ.
 func (t *transaction) advanceClaimed(before, next []Claim) {
-	if t.Format() < 4 { // older nodes do this even if only the time of a registration differs
+	if t.state.Format() < 4 { // older nodes do this even if only the time of a registration differs
 		t.advanceSerial("")
 	}
 	missing := func(of, in []Claim) {

@@ -13,10 +13,7 @@ import (
 type ServiceList struct{ list sortedList[packedService] }
 
 // ConfiguredServices returns the services of the current configuration, without those of sources and registered hosts.
-func (s *State) ConfiguredServices() ServiceList { return ServiceList{s.compiled().configured} }
-
-// IsConfigured reports whether the current configuration has a service with this name.
-func (s *State) IsConfigured(n Name) bool { return s.ConfiguredServices().Has(n) }
+func (c *Catalog) ConfiguredServices() ServiceList { return ServiceList{c.configured} }
 
 // ListOf returns a list of these services.
 func ListOf(services []Service) (ServiceList, error) {

@@ -43,7 +43,7 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 			}
 			health.Add(all[i].Health)
 			health.ExpectedDown += oneIf(expected.Down(&all[i]))
-			if s.overrides.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
+			if s.overrides.strictest.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++
 			}
 		}

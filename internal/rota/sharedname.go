@@ -20,12 +20,12 @@ func (v *Service) SharesWith(o *Service) bool {
 
 // askedSince returns DiscoveredService.Since for a service that a source has found. Those that share a name count as equally old, so that the
 // name stays with them when the first one goes.
-func (t *transaction) askedSince(source string, v *Service) uint64 {
-	all := foundAs(t.discovered, v.Name)
+func (c *Catalog) askedSince(source string, v *Service, index uint64) uint64 {
+	all := foundAs(c.found, v.Name)
 	if v.Namespace == "" && !slices.ContainsFunc(all, func(x DiscoveredService) bool { return x.Service.Namespace != "" }) {
 		return 0 // of files, the first source in the alphabet has the name
 	}
-	since := t.index
+	since := index
 	for _, x := range all {
 		if x.Source == source && cmp.Or(x.Service.Namespace, v.Namespace) == v.Namespace || x.Service.SharesWith(v) {
 			since = min(since, x.Since)
@@ -35,7 +35,7 @@ func (t *transaction) askedSince(source string, v *Service) uint64 {
 }
 
 // owners returns what is in use of all that sources have found with a name, sorted by source.
-func (c *compiled) owners(n Name) []*DiscoveredService {
+func (c *Catalog) owners(n Name) []*DiscoveredService {
 	configured := serviceNamed(c.configured, n)
 	var out []*DiscoveredService
 	all := foundAs(c.found, n)
@@ -52,7 +52,7 @@ func (c *compiled) owners(n Name) []*DiscoveredService {
 }
 
 // findAliases returns for each service the other names that have its endpoints, sorted.
-func (c *compiled) findAliases() (out map[Name][]Name) {
+func (c *Catalog) findAliases() (out map[Name][]Name) {
 	for i := range c.found {
 		if x := &c.found[i]; x.Service.SameAs != "" && slices.Contains(c.owners(x.Service.Name), x) {
 			if out == nil {
@@ -65,13 +65,13 @@ func (c *compiled) findAliases() (out map[Name][]Name) {
 }
 
 // hasOriginal reports whether a source has found the service that v.SameAs names, if it names one.
-func (c *compiled) hasOriginal(v *Service) bool {
+func (c *Catalog) hasOriginal(v *Service) bool {
 	return v.SameAs == "" || serviceNamed(c.configured, v.SameAs) == nil &&
 		slices.ContainsFunc(foundAs(c.found, v.SameAs), func(x DiscoveredService) bool { return x.Service.SameAs == "" })
 }
 
 // own returns the service with this name without the endpoints of registered hosts, or nil.
-func (c *compiled) own(n Name) *Service {
+func (c *Catalog) own(n Name) *Service {
 	var parts []*Service
 	if p := serviceNamed(c.configured, n); p != nil {
 		parts = append(parts, p.unpack())
@@ -130,18 +130,18 @@ func (o NameOwner) String() string {
 }
 
 // TakenNames returns the names that a source asks for and others have.
-func (s *State) TakenNames(source string) map[Name]NameOwner {
+func (c *Catalog) TakenNames(source string) map[Name]NameOwner {
 	out := map[Name]NameOwner{}
-	for i := range s.discovered {
-		x := &s.discovered[i]
+	for i := range c.found {
+		x := &c.found[i]
 		if x.Source != source {
 			continue
 		}
-		switch owners := s.compiled().owners(x.Service.Name); {
+		switch owners := c.owners(x.Service.Name); {
 		case slices.ContainsFunc(owners, func(o *DiscoveredService) bool { return o.Source == source }):
 		case len(owners) > 0:
 			out[x.Service.Name] = NameOwner{owners[0].Source, owners[0].Service.Namespace}
-		case s.IsConfigured(x.Service.Name):
+		case c.ConfiguredServices().Has(x.Service.Name):
 			out[x.Service.Name] = NameOwner{}
 		}
 	}

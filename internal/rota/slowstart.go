@@ -26,7 +26,7 @@ func (f *family) computeShares() {
 		if !m.Back.IsZero() {
 			slow = f.slowStartPercent(m, length/10)
 		}
-		if all := percent(m.Asks) * slow / 100; f.usesHealth() && all < 100 {
+		if all := percent(m.Asks) * slow / 100; f.mode.usesHealth() && all < 100 {
 			m.Share = uint8(max(all, 1))
 		}
 	}

@@ -44,7 +44,7 @@ type Snapshot struct {
 	Inputs        []SourceInput       `json:"source_inputs,omitempty"`
 	Told          []Told              `json:"told,omitempty"`
 	Resolved      []ResolvedName      `json:"resolved,omitempty"`
-	LeasesSince   time.Time           `json:"revived,omitzero"` // as in State
+	LeasesSince   time.Time           `json:"revived,omitzero"` // as in Hosts
 }
 
 // Trial has the checks of a service that none of its endpoints has passed yet.
@@ -80,31 +80,31 @@ type LongLists struct {
 
 // SnapshotInParts returns a Snapshot without its long lists, and these.
 func (s *State) SnapshotInParts() (Snapshot, LongLists) {
-	out := Snapshot{Index: s.index, At: s.at, Lead: s.lead, Serial: s.serial, Spec: s.SpecWithoutServices(), SpecIndex: s.specIndex}
-	for zone, serial := range s.zoneSerials.all() {
+	out := Snapshot{Index: s.index, At: s.at, Lead: s.lead, Serial: s.serials.latest, Spec: s.SpecWithoutServices(), SpecIndex: s.specIndex}
+	for zone, serial := range s.serials.zones.all() {
 		out.Zones = append(out.Zones, ZoneSerial{zone, serial})
 	}
 	slices.SortFunc(out.Zones, func(a, b ZoneSerial) int { return cmp.Compare(a.Zone, b.Zone) })
-	if s.otherSerial != s.serial {
-		out.OtherZones = s.otherSerial
+	if s.serials.others != s.serials.latest {
+		out.OtherZones = s.serials.others
 	}
-	out.Overrides, out.Weaker = s.splitOverrides()
-	out.Nodes, out.Removed, out.Seen, out.Recoveries, out.Authority = s.nodes, s.removed, s.seen, s.recoveries, s.authority
-	out.Keys, out.Joins, out.Told = s.keys, s.joins, s.told
-	out.Frozen, out.Instructed = s.freeze, s.instructed
-	out.Leftovers, out.LeasesSince, out.Discovered, out.Resolved = s.leftovers, s.leasesSince, s.discovered, s.resolved
-	out.Ended, out.LacksMarks = s.ended, s.lacksMarks
-	out.Unmanaged = s.unmanaged
+	out.Overrides, out.Weaker = s.overrides.split()
+	out.Nodes, out.Removed, out.Seen, out.Recoveries, out.Authority = s.members.nodes, s.members.removed, s.seen, s.members.recoveries, s.members.authority
+	out.Keys, out.Joins, out.Told = s.members.keys, s.members.joins, s.told
+	out.Frozen, out.Instructed = s.health.freeze, s.publishing.instructed
+	out.Leftovers, out.LeasesSince, out.Discovered, out.Resolved = s.publishing.leftovers, s.hosts.leasesSince, s.Catalog().found, s.resolved
+	out.Ended, out.LacksMarks = s.overrides.ended, s.lacksMarks
+	out.Unmanaged = s.publishing.unmanaged
 	out.Inputs = s.inputs
-	for _, h := range s.hosts {
+	for _, h := range s.hosts.all {
 		out.Registrations = append(out.Registrations, h.Registration)
 	}
-	for n, keys := range s.trials.all() {
+	for n, keys := range s.health.trials.all() {
 		out.Trials = append(out.Trials, Trial{n, keys})
 	}
 	slices.SortFunc(out.Trials, func(a, b Trial) int { return cmp.Compare(a.Service, b.Service) })
-	lists := LongLists{Verdicts: sortedVerdicts(s.verdicts), FrozenVerdicts: sortedVerdicts(s.frozenVerdicts)}
-	if configured := s.ConfiguredServices(); configured.Len() > 0 {
+	lists := LongLists{Verdicts: sortedVerdicts(s.health.verdicts), FrozenVerdicts: sortedVerdicts(s.health.frozenVerdicts)}
+	if configured := s.Catalog().ConfiguredServices(); configured.Len() > 0 {
 		lists.Services = configured.All()
 	}
 	if s.selections.len() > 0 {

@@ -22,41 +22,41 @@ func compareInputs(a, b SourceInput) int {
 	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.File, b.File))
 }
 
-// SourceInputs returns the versions in force, sorted by source and file. The slice must not be changed.
-func (s *State) SourceInputs() []SourceInput { return s.inputs }
+// SourceInputs are the versions in force, sorted by source and file.
+type SourceInputs []SourceInput
 
-// InputInForce returns the version in force of the same block or file, or the zero value.
-func (s *State) InputInForce(of SourceInput) SourceInput {
-	if i, ok := slices.BinarySearchFunc(s.inputs, of, compareInputs); ok {
-		return s.inputs[i]
+// SourceInputs returns the versions in force. They must not be changed.
+func (s *State) SourceInputs() SourceInputs { return s.inputs }
+
+// InForce returns the version in force of the same block or file, or the zero value.
+func (all SourceInputs) InForce(of SourceInput) SourceInput {
+	if i, ok := slices.BinarySearchFunc(all, of, compareInputs); ok {
+		return all[i]
 	}
 	return SourceInput{}
 }
 
-// HasNewerInput reports whether another version came into force after a node's own was edited. A file that was never in force is compared with its block:
+// HasNewer reports whether another version came into force after a node's own was edited. A file that was never in force is compared with its block:
 // it may be one that the block has got a new name to forget.
-func (s *State) HasNewerInput(own SourceInput) bool {
-	in := s.InputInForce(own)
-	if block := s.InputInForce(SourceInput{Source: own.Source}); in.Index == 0 && block.Hash != "" {
+func (all SourceInputs) HasNewer(own SourceInput) bool {
+	in := all.InForce(own)
+	if block := all.InForce(SourceInput{Source: own.Source}); in.Index == 0 && block.Hash != "" {
 		in.Index = block.Index
 	}
 	return in.Hash != own.Hash && in.Index > own.Index
 }
 
-// noteInputs stores the versions that an event puts in force. That a block was removed is remembered, so that no older configuration brings it back.
-func (t *transaction) noteInputs(d *Discovered) {
-	if t.Format() < 7 {
-		return
-	}
+// note stores the versions that an event puts in force. That a block was removed is remembered, so that no older configuration brings it back.
+func (all *SourceInputs) note(d *Discovered, index uint64) {
 	var next []SourceInput
-	stay := t.inputs
-	if block := (SourceInput{Source: d.Source}); d.Ended && t.InputInForce(block).Hash != "" {
-		block.Index = t.index
+	stay := *all
+	if block := (SourceInput{Source: d.Source}); d.Ended && all.InForce(block).Hash != "" {
+		block.Index = index
 		next, stay = append(next, block), slices.DeleteFunc(slices.Clone(stay), func(x SourceInput) bool { return x.Source == d.Source })
 	}
 	for _, x := range d.Inputs {
-		x.Source, x.Index = d.Source, t.index
-		if in := t.InputInForce(x); in.Index != 0 && in.Hash == x.Hash { // only the path is another
+		x.Source, x.Index = d.Source, index
+		if in := all.InForce(x); in.Index != 0 && in.Hash == x.Hash { // only the path is another
 			x.Index = in.Index
 		}
 		next = append(next, x)
@@ -64,6 +64,6 @@ func (t *transaction) noteInputs(d *Discovered) {
 	if len(next) > 0 {
 		next = append(next, stay...)
 		slices.SortStableFunc(next, compareInputs)
-		t.inputs = slices.CompactFunc(next, func(a, b SourceInput) bool { return compareInputs(a, b) == 0 })
+		*all = slices.CompactFunc(next, func(a, b SourceInput) bool { return compareInputs(a, b) == 0 })
 	}
 }

@@ -14,7 +14,7 @@ func TestNewerInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := restored.HasNewerInput(SourceInput{Source: "s", File: file, Hash: hash, Index: edited}); got != want {
+		if got := restored.SourceInputs().HasNewer(SourceInput{Source: "s", File: file, Hash: hash, Index: edited}); got != want {
 			t.Errorf("%s is older: %v", what, got)
 		}
 	}

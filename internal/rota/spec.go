@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -66,11 +67,17 @@ type Endpoint struct {
 	Weight   uint32            `json:"weight"`           // share of the answers within its priority; 0: only if no other has a weight
 	Priority uint16            `json:"priority"`         // lower is preferred
 	Site     string            `json:"site,omitempty"`   // location
-	Labels   map[string]string `json:"labels,omitempty"` // for State.Match
+	Labels   map[string]string `json:"labels,omitempty"` // for Matcher.Match
 	Agent    string            `json:"agent,omitempty"`  // name of the token that may report its status for checks of KindAgent; empty: only operators may
 	Checks   []Use             `json:"checks"`           // without a check it counts as up
 
 	Conditions Conditions `json:"conditions,omitzero"`
+}
+
+// sameSettings compares all fields but Address and Checks.
+func (e *Endpoint) sameSettings(o *Endpoint) bool {
+	return e.Name == o.Name && e.Monitor == o.Monitor && e.Weight == o.Weight && e.Priority == o.Priority &&
+		e.Site == o.Site && e.Agent == o.Agent && e.Conditions == o.Conditions && maps.Equal(e.Labels, o.Labels)
 }
 
 // Use is a check of an endpoint.
@@ -312,8 +319,8 @@ func (s Spec) Validate() error {
 
 // Validate returns all contradictions in the next configuration, which has these services. It checks only those that differ from the ones in force, which have
 // no contradictions.
-func (s *State) Validate(rest Spec, services ServiceList) error {
-	before := *s.compiled()
+func (c *Catalog) Validate(rest Spec, services ServiceList) error {
+	before := *c
 	before.found, before.hosts = nil, nil // only the configuration is compared
 	_, err := defineAll(&before, configuration{spec: rest, configured: services.list}, nil, nil)
 	return err

@@ -18,17 +18,30 @@ type SpecEdit struct {
 	Rest     *Spec     `json:"rest,omitempty"`     // everything but the services; nil: as before
 }
 
+// Revision is the configuration in force, with what a node needs to compare its own with it and to replace it.
+type Revision struct {
+	catalog    *Catalog
+	index      uint64 // as in SpecEdit.Of
+	format     int    // of events
+	lacksMarks bool
+}
+
+// Revision returns the revision in force.
+func (s *State) Revision() Revision {
+	return Revision{s.Catalog(), s.specIndex, s.Format(), s.lacksMarks}
+}
+
 // EventFor returns an event that puts a configuration with these services in force, or nil if it is in force already. rest has no services. If another
 // configuration is put in force before the event is applied, the event may be refused with ErrSpecChanged.
-func (s *State) EventFor(rest Spec, services ServiceList) (*Event, error) {
-	x, err := s.editTo(rest, services, s.KnowsMarks())
+func (r Revision) EventFor(rest Spec, services ServiceList) (*Event, error) {
+	x, err := r.editTo(rest, services, r.KnowsMarks())
 	switch {
 	case err != nil || x.isEmpty():
 		return nil, err
-	case s.Format() < 5 || x.changes >= services.Len():
+	case r.format < 5 || x.changes >= services.Len():
 		return &Event{Kind: EventSpec, Spec: x.rest.With(x.services)}, nil
 	}
-	return &Event{Kind: EventSpec, Edit: x.edit(s.specIndex)}, nil
+	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil
 }
 
 // specDifference is how much a configuration differs from the one in force.
@@ -40,8 +53,8 @@ type specDifference struct {
 }
 
 // editTo compares a configuration, with or without its marks of written keys, with the one in force.
-func (s *State) editTo(rest Spec, services ServiceList, marks bool) (*specDifference, error) {
-	old, err := s.compiled().withoutResolved()
+func (r Revision) editTo(rest Spec, services ServiceList, marks bool) (*specDifference, error) {
+	old, err := r.catalog.withoutResolved()
 	if err != nil {
 		return nil, err
 	}
@@ -87,14 +100,14 @@ func (s Spec) With(services ServiceList) *Spec {
 }
 
 // edited returns the configuration in force with an edit.
-func (s *State) edited(x *SpecEdit) (configuration, error) {
+func (r Revision) edited(x *SpecEdit) (configuration, error) {
 	switch {
-	case s.Format() < 5: // older nodes refuse it, too
+	case r.format < 5: // older nodes refuse it, too
 		return configuration{}, errors.New("not every node knows edits of a configuration")
-	case x.Of != s.specIndex:
-		return configuration{}, fmt.Errorf("%w: it is of event %d, and the edit changes that of event %d", ErrSpecChanged, s.specIndex, x.Of)
+	case x.Of != r.index:
+		return configuration{}, fmt.Errorf("%w: it is of event %d, and the edit changes that of event %d", ErrSpecChanged, r.index, x.Of)
 	}
-	out, err := s.compiled().withoutResolved()
+	out, err := r.catalog.withoutResolved()
 	if err != nil {
 		return out, err
 	}
@@ -118,7 +131,7 @@ func (s *State) edited(x *SpecEdit) (configuration, error) {
 	slices.SortFunc(by, func(a, b replacement[packedService]) int { return compareItems(&a.item, &b.item) })
 	out.configured = out.configured.with(by)
 	if x.Rest != nil {
-		next, err := s.compiled().pack(*x.Rest)
+		next, err := r.catalog.pack(*x.Rest)
 		if err != nil {
 			return out, err
 		}

@@ -63,7 +63,7 @@ func eventFor(s *State, next Spec) (*Event, error) {
 		return nil, err
 	}
 	next.Services = nil
-	return s.EventFor(next, list)
+	return s.Revision().EventFor(next, list)
 }
 
 // A state finds the same contradictions in the next configuration as without the one in force.
@@ -88,7 +88,7 @@ func TestValidateAfterTheOneInForce(t *testing.T) {
 			want := next.Validate()
 			list, got := ListOf(next.Services)
 			if next.Services = nil; got == nil {
-				got = s.Validate(next, list)
+				got = s.Catalog().Validate(next, list)
 			}
 			if (got == nil) != (want == nil) {
 				t.Fatalf("after the one in force: %v; alone: %v", got, want)

@@ -9,74 +9,36 @@ import (
 // State is the result of all events. It never changes: Apply returns the next one, which shares all unchanged parts. The zero value is the
 // state before the first event.
 type State struct {
-	index  uint64
-	at     time.Time
-	lead   Lead
-	serial uint32
+	index uint64
+	at    time.Time
+	lead  Lead
+	seen  []AppliedEvent // events with an id, oldest first
 
-	zoneSerials pmap[Name, uint32] // of zones whose records changed since all had the same serial
-	otherSerial uint32             // of all other zones
+	spec       *Catalog // nil: there is no configuration yet
+	specIndex  uint64   // of the event that put the configuration in force, for SpecEdit.Of
+	lacksMarks bool     // see Revision.LacksMarks
+	hosts      Hosts
+	inputs     SourceInputs
+	resolved   ResolvedNames
 
-	nodes   []Node         // sorted by id
-	removed []Removed      // removed nodes, the latest last
-	keys    []NodeKey      // of nodes of the cluster, the newest last
-	joins   []Join         // of agents, the newest last
-	seen    []AppliedEvent // events with an id, oldest first
-
-	recoveries uint64
-	authority  *Authority // nil: the CA was never changed
-
-	spec       *compiled
-	specIndex  uint64                        // of the event that put the configuration in force, for SpecEdit.Of
-	lacksMarks bool                          // see LacksMarks
-	verdicts   pmap[TargetID, *Verdict]      // without Target, because many share one
-	overrides  pmap[EndpointID, *Override]   // the strictest of each endpoint, which counts
-	weaker     pmap[EndpointID, []*Override] // the others of each endpoint, the strictest first; no empty slices
+	health     Health
+	overrides  overrideSet
 	selections pmap[Name, packedSelection]
 	waiting    pmap[Name, time.Time] // services to decide again, and when
-	trials     pmap[Name, []string]  // keys of checks that no endpoint of the service has passed yet, sorted; no empty slices
 	lazy       pmap[TargetID, struct{}]
 
-	freeze         *Freeze                  // nil: none
-	frozenVerdicts pmap[TargetID, *Verdict] // the verdicts at the beginning of the freeze
-	instructed     []Instructed             // in force, oldest first
-	told           []Told                   // what receivers of notifications know, the latest last
-	ended          []EndedByPerson          // in windows that run, oldest first
-
-	hosts       []*registered       // sorted by template and host
-	claims      []Claim             // RRsets of hosts, sorted by name and type
-	leftovers   []Leftover          // sorted by name, type and publisher
-	unmanaged   []Leftover          // of removed services, sorted likewise; publishers do not touch them
-	discovered  []DiscoveredService // by sources, sorted by name
-	inputs      []SourceInput       // sorted by source and file
-	resolved    []ResolvedName      // sorted by name; only names that endpoints have
-	leasesSince time.Time           // leases count from this time at the earliest, because hosts could not renew them before
+	members    Members
+	serials    serials
+	publishing Publishing
+	told       receivers
 }
 
-func (s *State) compiled() *compiled {
+// Catalog returns what is configured, found by sources and registered. It is the same pointer until something of that changes.
+func (s *State) Catalog() *Catalog {
 	if s.spec == nil {
 		return noSpec
 	}
 	return s.spec
-}
-
-// Recoveries returns how often a single node continued alone because the others were lost. It distinguishes the new cluster from the old one,
-// whose nodes may return.
-func (s *State) Recoveries() uint64 { return s.recoveries }
-
-// AfterRecovery returns the state with which one node continues alone: all others are removed. Its Recoveries are higher than those of this
-// state, and than other: the Recoveries of another cluster with the same id, or 0.
-func (s *State) AfterRecovery(node string, other uint64) *State {
-	t := transaction{State: *s, now: s.at}
-	for _, n := range s.nodes {
-		if n.ID != node {
-			t.addRemoved(Removed{ID: n.ID, Name: n.Name, At: s.at, GivenUp: true})
-		}
-	}
-	// Their machines may join again as new nodes with the same keys.
-	t.keys = slices.DeleteFunc(slices.Clone(s.keys), func(k NodeKey) bool { return k.Node != node })
-	t.recoveries = max(s.recoveries, other) + 1
-	return t.result()
 }
 
 // Index returns the index of the last event.
@@ -90,15 +52,15 @@ func (s *State) Lead() Lead { return s.lead }
 
 // Spec returns the current configuration, without registered hosts. Its slices must not be changed. Each call makes the services anew.
 func (s *State) Spec() Spec {
-	spec := s.compiled().spec
-	if l := s.compiled().configured; l.n > 0 {
+	spec := s.Catalog().spec
+	if l := s.Catalog().configured; l.n > 0 {
 		spec.Services = ServiceList{l}.Services()
 	}
 	return spec
 }
 
 // SpecWithoutServices returns the same without the services, which takes no time.
-func (s *State) SpecWithoutServices() Spec { return s.compiled().spec }
+func (s *State) SpecWithoutServices() Spec { return s.Catalog().spec }
 
 // AppliedEvent is an event with an id that was applied.
 type AppliedEvent struct {
@@ -123,32 +85,23 @@ func (s *State) AppliedAt(id string) (index uint64, ok bool) {
 }
 
 // ServiceList returns all services, also those of sources and registered hosts.
-func (s *State) ServiceList() ServiceList { return ServiceList{s.compiled().services} }
-
-// CountAllEndpoints returns how many endpoints all services have.
-func (s *State) CountAllEndpoints() int { return s.compiled().endpoints }
+func (s *State) ServiceList() ServiceList { return ServiceList{s.Catalog().services} }
 
 // SameServices reports whether two states have the same services, vantages and quorum, because nothing of them was changed in between.
-func (s *State) SameServices(o *State) bool { return s.compiled() == o.compiled() }
+func (s *State) SameServices(o *State) bool { return s.Catalog() == o.Catalog() }
 
 // OnlyServices returns a state that has only what SameServices compares. It keeps no old verdicts and answers in memory.
 func (s *State) OnlyServices() *State { return &State{spec: s.spec} }
 
-// Publishes reports whether there is a service with this name that has this publisher.
-func (s *State) Publishes(n Name, publisher string) bool {
-	p := serviceNamed(s.compiled().services, n)
-	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
-}
-
 // Service returns a service by name, or nil. It must not be changed.
-func (s *State) Service(n Name) *Service { return s.compiled().service(n) }
+func (s *State) Service(n Name) *Service { return s.Catalog().service(n) }
 
 // Targets returns all targets, sorted by id, or nil before the first configuration. Each call makes them anew.
 func (s *State) Targets() []Target { return s.TargetSet().Targets() }
 
 // Target returns a target by id, and false if there is none.
 func (s *State) Target(id TargetID) (Target, bool) {
-	t := s.compiled().usedTarget(id)
+	t := s.Catalog().usedTarget(id)
 	if t == nil {
 		return Target{}, false
 	}
@@ -159,35 +112,20 @@ func (s *State) Target(id TargetID) (Target, bool) {
 
 // Verdict returns the verdict on a target. If there is none, it is Unknown and has no votes.
 func (s *State) Verdict(t TargetID) Verdict {
-	return verdictOn(s.verdicts, t)
-}
-
-// verdictInForce returns the verdict on a target that decisions use.
-func (s *State) verdictInForce(t TargetID) Verdict {
-	return verdictOn(s.verdictsInForce(), t)
-}
-
-func verdictOn(verdicts pmap[TargetID, *Verdict], t TargetID) Verdict {
-	var out Verdict
-	if v, ok := verdicts.get(t); ok {
-		out = *v
-	}
-	out.Target = t
-	return out
+	return verdictOn(s.health.verdicts, t)
 }
 
 // Selection returns the answer of a service and how it was chosen, or nil if there is no such service.
 func (s *State) Selection(n Name) *Selection {
-	sel, _ := s.selections.get(n)
-	return sel.read(n)
+	return s.selections.value(n).read(n)
 }
 
 // Undecided returns a service without a selection, and false if all have one.
 func (s *State) Undecided() (Name, bool) {
-	if s.selections.len() == s.compiled().services.n { // only services have selections
+	if s.selections.len() == s.Catalog().services.n { // only services have selections
 		return "", false
 	}
-	for p := range s.compiled().services.all() {
+	for p := range s.Catalog().services.all() {
 		if _, ok := s.selections.get(p.name); !ok {
 			return p.name, true
 		}
@@ -207,22 +145,22 @@ func (s *State) Deadline() time.Time {
 			next = t
 		}
 	}
-	for _, x := range s.instructed {
+	for _, x := range s.publishing.instructed {
 		if x.Verb != VerbRelease {
 			sooner(x.Until)
 		}
 	}
-	if s.freeze != nil {
+	if s.health.freeze != nil {
 		return next
 	}
 	for _, t := range s.waiting.all() {
 		sooner(t)
 	}
-	for _, o := range s.overrides.all() {
+	for _, o := range s.overrides.strictest.all() {
 		sooner(o.Expires)
 	}
-	for _, h := range s.hosts {
-		if end := s.Expires(&h.Registration); end.After(s.at) {
+	for _, h := range s.hosts.all {
+		if end := s.hosts.Expires(&h.Registration); end.After(s.at) {
 			sooner(end)
 		}
 	}
@@ -248,7 +186,7 @@ func Transitions(prev, next *State) []Transition {
 				continue
 			}
 			out = append(out, Transition{
-				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.describeChanges(next.Service(n), p, q),
+				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.explained(n).describeChanges(p, q),
 			})
 		}
 	})

@@ -24,12 +24,12 @@ const (
 // steps defines the steps. A new step needs a constant above, a row here and its function.
 var steps = [numSteps]struct {
 	name string
-	drop func(*family)                              // sets step and cause of the candidates that it drops; nil: drops none
-	note func(*State, *Service, *FamilyPick) string // what Explain says about the step; nil: nothing
+	drop func(*family)                               // sets step and cause of the candidates that it drops; nil: drops none
+	note func(*explainedService, *FamilyPick) string // what Explain says about the step; nil: nothing
 }{
 	StepKept:     {name: "kept"},
 	StepEligible: {name: "eligible", drop: (*family).dropIneligible},
-	StepPanic:    {name: "panic", drop: (*family).dropInPanic, note: (*State).panicNote},
+	StepPanic:    {name: "panic", drop: (*family).dropInPanic, note: (*explainedService).panicNote},
 	StepPlace:    {name: "place"}, // reserved for the choice of endpoints near the client
 	StepPriority: {name: "priority", drop: (*family).dropOtherPriorities},
 	StepWeight:   {name: "weight", drop: (*family).dropWeightless},
@@ -60,7 +60,7 @@ func (s *Step) UnmarshalText(b []byte) error {
 
 // dropIneligible drops endpoints that are down, and those without a verdict, unless none has one.
 func (f *family) dropIneligible() {
-	if !f.usesHealth() {
+	if !f.mode.usesHealth() {
 		return
 	}
 	f.eachKept(func(m *Candidate) {
@@ -90,7 +90,7 @@ func (f *family) dropInPanic() {
 			m.Step, m.Cause = StepPanic, CauseNotLastGood
 		}
 	})
-	if !f.usesHealth() {
+	if !f.mode.usesHealth() {
 		f.markUnproven()
 	}
 }
@@ -123,7 +123,7 @@ func (f *family) dropUnexpected() {
 
 // dropOtherPriorities keeps one priority. It also drops endpoints that min_hold delays, unless the service cannot do without them.
 func (f *family) dropOtherPriorities() {
-	if !f.usesHealth() {
+	if !f.mode.usesHealth() {
 		return
 	}
 	best := f.choice.priority
@@ -145,7 +145,7 @@ func (f *family) dropOtherPriorities() {
 	holds := false
 	f.eachKept(func(m *Candidate) { holds = holds || !f.held(m) })
 	if f.priorityKnown {
-		holds = f.priorityState(best).free
+		holds = findPriority(f.priorities, best).free
 	}
 	f.eachKept(func(m *Candidate) {
 		switch {
@@ -189,7 +189,7 @@ func (f *family) markUnproven() {
 func (f *family) dropWeightless() {
 	some := false
 	f.eachKept(func(m *Candidate) {
-		some = some || m.Weight > 0 && (f.usesHealth() || f.beforeTrouble != nil || m.effectiveHealth() == Up)
+		some = some || m.Weight > 0 && (f.mode.usesHealth() || f.beforeTrouble != nil || m.effectiveHealth() == Up)
 	})
 	f.eachKept(func(m *Candidate) {
 		if some && m.Weight == 0 {

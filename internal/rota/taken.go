@@ -29,22 +29,22 @@ func (t TakenAddress) String() string {
 // moment, both may get it.
 func (s *State) Taken(r Registration, now time.Time) []TakenAddress {
 	var joins Name
-	if t, err := TemplateOf(s.compiled().spec.Registers, r.Template); err == nil {
+	if t, err := TemplateOf(s.Catalog().spec.Registers, r.Template); err == nil {
 		_, joins, _, _ = t.Names(r.Host)
 	}
 	var out []TakenAddress
 	for _, a := range r.sorted().Addresses {
-		if slices.ContainsFunc(s.hosts, func(h *registered) bool { return h.Host == r.Host && slices.Contains(h.Addresses, a) }) {
+		if slices.ContainsFunc(s.hosts.all, func(h *registered) bool { return h.Host == r.Host && slices.Contains(h.Addresses, a) }) {
 			continue
 		}
-		if i := slices.IndexFunc(s.hosts, func(h *registered) bool {
-			ends := s.Expires(&h.Registration)
+		if i := slices.IndexFunc(s.hosts.all, func(h *registered) bool {
+			ends := s.hosts.Expires(&h.Registration)
 			return h.problem == "" && (ends.IsZero() || now.Before(ends)) && slices.Contains(h.Addresses, a)
 		}); i >= 0 {
-			out = append(out, TakenAddress{Address: a, Host: s.hosts[i].Host, Template: s.hosts[i].Template})
+			out = append(out, TakenAddress{Address: a, Host: s.hosts.all[i].Host, Template: s.hosts.all[i].Template})
 			continue
 		}
-		if v := s.compiled().configuredWith(a, joins); v != nil {
+		if v := s.Catalog().configuredWith(a, joins); v != nil {
 			out = append(out, TakenAddress{Address: a, Service: v.name})
 		}
 	}

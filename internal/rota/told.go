@@ -19,6 +19,9 @@ const (
 	MaxToldMemory = 512 << 10 // bytes, of one receiver
 )
 
+// receivers has what each receiver knows, the one that was told last at the end.
+type receivers []Told
+
 // Told returns the memory of a receiver, or "" if there is none.
 func (s *State) Told(receiver string) string {
 	for _, x := range s.told {
@@ -30,14 +33,14 @@ func (s *State) Told(receiver string) string {
 }
 
 // tell replaces what a receiver knows.
-func (t *transaction) tell(x *Told) error {
+func (r *receivers) tell(x *Told) error {
 	switch {
 	case x == nil || x.Receiver == "":
 		return errors.New("names no receiver")
 	case len(x.Receiver)+len(x.Memory) > MaxToldMemory:
 		return fmt.Errorf("what the receiver knows takes %d bytes, want at most %d", len(x.Memory), MaxToldMemory)
 	}
-	others := slices.DeleteFunc(slices.Clone(t.told), func(o Told) bool { return o.Receiver == x.Receiver })
-	t.told = append(others[max(0, len(others)-MaxReceivers+1):], *x)
+	others := slices.DeleteFunc(slices.Clone(*r), func(o Told) bool { return o.Receiver == x.Receiver })
+	*r = append(others[max(0, len(others)-MaxReceivers+1):], *x)
 	return nil
 }

@@ -11,42 +11,42 @@ import (
 // as unknown.
 
 // Trials returns the keys (Check.Key) of the checks on trial of a service, sorted. The slice must not be changed.
-func (s *State) Trials(n Name) []string {
-	keys, _ := s.trials.get(n)
-	return keys
+func (h *Health) Trials(n Name) []string {
+	return h.trials.value(n)
 }
 
 // OnTrial reports whether a check of a service is on trial.
-func (s *State) OnTrial(n Name, c *Check) bool {
-	keys := s.Trials(n)
+func (h *Health) OnTrial(n Name, c *Check) bool {
+	keys := h.Trials(n)
 	return len(keys) > 0 && slices.Contains(keys, c.Key())
 }
 
 // isAmong reports whether the check of a target has one of these keys.
-func (s *State) isAmong(id TargetID, keys []string) bool {
-	t := s.compiled().usedTarget(id)
+func (c *Catalog) isAmong(id TargetID, keys []string) bool {
+	t := c.usedTarget(id)
 	return t != nil && slices.Contains(keys, t.check.key)
 }
 
 // startTrials puts the new checks of the next spec on trial.
-func (t *transaction) startTrials(next *compiled) {
+func (t *transaction) startTrials(next *Catalog) {
+	health := &t.state.health
 	visit := map[Name]bool{} // in the others, no check is new and none on trial
 	maps.Copy(visit, t.respecified)
-	for n := range t.trials.all() {
+	for n := range health.trials.all() {
 		visit[n] = true
 	}
 	for n := range visit {
-		v, sel := next.service(n), t.Selection(n)
+		v, sel := next.service(n), t.state.Selection(n)
 		if v == nil || sel == nil {
 			continue
 		}
 		decided := sel.V4.Mode == ModeNormal || sel.V6.Mode == ModeNormal
-		was, before := t.Trials(v.Name), t.before.keys(v.Name)
+		was, before := health.Trials(v.Name), t.before.keys(v.Name)
 		var keys []string
 		var asked map[string]bool // seldom needed, so it is made only then
 		for _, key := range next.keys(v.Name) {
 			if _, old := slices.BinarySearch(before, key); old {
-				if slices.Contains(was, key) && !t.proven(v, key) {
+				if slices.Contains(was, key) && !health.proven(v, key) {
 					keys = append(keys, key)
 				}
 				continue
@@ -55,18 +55,18 @@ func (t *transaction) startTrials(next *compiled) {
 				asked = t.askedBefore(v)
 			}
 			tried, known := asked[key]
-			if (tried || !known && decided) && !t.proven(v, key) {
+			if (tried || !known && decided) && !health.proven(v, key) {
 				keys = append(keys, key)
 			}
 		}
-		t.setTrials(v.Name, keys)
+		health.setTrials(v.Name, keys)
 	}
 }
 
 // askedBefore returns the keys of checks that differ from an old check of the service only in their timing. The value says whether the old one
 // is on trial. Such checks cannot have a new mistake.
 func (t *transaction) askedBefore(v *Service) map[string]bool {
-	was, before := t.Trials(v.Name), map[string]bool{}
+	was, before := t.state.health.Trials(v.Name), map[string]bool{}
 	visit := func(v *Service, do func(key, question string)) {
 		seen := map[string]bool{}
 		for i := range v.Endpoints {
@@ -100,11 +100,12 @@ func (c Check) question() string {
 
 // carryVerdictsOver handles checks that the next spec replaces. If an endpoint is out because of the old check, the new one must be up before
 // it returns: a removed check is no recovery. The weight that the endpoint asked for stays until the new check reports one.
-func (t *transaction) carryVerdictsOver(next *compiled) {
+func (t *transaction) carryVerdictsOver(next *Catalog) {
+	health := &t.state.health
 	h := replacedChecks{t: t, next: next, questions: map[*Check]string{}}
 	for _, n := range slices.Sorted(maps.Keys(t.respecified)) { // services may have a new target in common
 		v, old := next.service(n), t.before.service(n)
-		if v == nil || old == nil || t.Selection(n) == nil {
+		if v == nil || old == nil || t.state.Selection(n) == nil {
 			continue
 		}
 		before, askedBefore := old.indexed().endpoints, t.before.asked(n)
@@ -115,8 +116,8 @@ func (t *transaction) carryVerdictsOver(next *compiled) {
 				continue
 			}
 			was := askedBefore[at]
-			t.verdicts = h.carryOver(t.verdicts, EndpointID{v.Name, a}, was, asked)
-			t.frozenVerdicts = h.carryOver(t.frozenVerdicts, EndpointID{v.Name, a}, was, asked)
+			health.verdicts = h.carryOver(health.verdicts, EndpointID{v.Name, a}, was, asked)
+			health.frozenVerdicts = h.carryOver(health.frozenVerdicts, EndpointID{v.Name, a}, was, asked)
 		}
 	}
 }
@@ -124,18 +125,18 @@ func (t *transaction) carryVerdictsOver(next *compiled) {
 // replacedChecks finds out which checks of the next spec replace old ones.
 type replacedChecks struct {
 	t         *transaction
-	next      *compiled
+	next      *Catalog
 	questions map[*Check]string
 }
 
 // carryOver copies Awaited and Weight from the verdicts on old targets of an endpoint (was) to the new targets (asked) that replace them.
 func (h *replacedChecks) carryOver(verdicts pmap[TargetID, *Verdict], e EndpointID, was, asked []TargetID) pmap[TargetID, *Verdict] {
-	trial := h.t.Trials(e.Service)
+	trial := h.t.state.health.Trials(e.Service)
 	left := map[TargetID]Verdict{}
 	for _, id := range was {
 		if v, ok := verdicts.get(id); ok && !slices.Contains(asked, id) {
-			out := v.Awaited || v.Status == Draining || v.Status == Down && !h.t.isAmong(id, trial)
-			if out = out && h.t.Selection(e.Service).out(e.Address); out || v.Weight != 0 {
+			out := v.Awaited || v.Status == Draining || v.Status == Down && !h.t.state.Catalog().isAmong(id, trial)
+			if out = out && h.t.state.Selection(e.Service).out(e.Address); out || v.Weight != 0 {
 				left[id] = Verdict{Awaited: out, Weight: v.Weight}
 			}
 		}
@@ -171,7 +172,7 @@ func (h *replacedChecks) replaces(id, old TargetID, was, asked []TargetID) bool 
 		!slices.ContainsFunc(asked, func(x TargetID) bool { return h.question(h.next, x) == then })
 }
 
-func (h *replacedChecks) question(c *compiled, id TargetID) string {
+func (h *replacedChecks) question(c *Catalog, id TargetID) string {
 	check := c.usedTarget(id).check.Check
 	q, ok := h.questions[check]
 	if !ok {
@@ -187,18 +188,18 @@ func (s *Selection) out(a netip.Addr) bool {
 	return m != nil && a.Zone() == "" && (m.Health == Down || m.Health == Draining)
 }
 
-func (t *transaction) setTrials(n Name, keys []string) {
+func (h *Health) setTrials(n Name, keys []string) {
 	switch {
-	case len(keys) > 0 && !slices.Equal(keys, t.Trials(n)):
-		t.trials = t.trials.with(n, keys)
+	case len(keys) > 0 && !slices.Equal(keys, h.Trials(n)):
+		h.trials = h.trials.with(n, keys)
 	case len(keys) == 0:
-		t.trials = t.trials.without(n)
+		h.trials = h.trials.without(n)
 	}
 }
 
 // proven reports whether the check with this key needs no trial: an endpoint of the service passes it already, because another service has the same
 // check; or it is only for lost nodes, which are expected to fail it.
-func (t *transaction) proven(v *Service, key string) bool {
+func (h *Health) proven(v *Service, key string) bool {
 	onlyLost := true
 	for i := range v.Endpoints {
 		e := &v.Endpoints[i]
@@ -206,7 +207,7 @@ func (t *transaction) proven(v *Service, key string) bool {
 			if u.Check.Key() != key {
 				continue
 			}
-			if t.verdictInForce(newTarget(e.probed(), u.Check, key).ID).Status == Up {
+			if h.verdictInForce(newTarget(e.probed(), u.Check, key).ID).Status == Up {
 				return true
 			}
 			onlyLost = onlyLost && e.Conditions.Lost
@@ -215,13 +216,9 @@ func (t *transaction) proven(v *Service, key string) bool {
 	return onlyLost
 }
 
-// endTrials ends the trials of a check in these services, because the target id is up.
-func (t *transaction) endTrials(id TargetID, services []Name) {
-	for _, n := range services {
-		keys := t.Trials(n)
-		if t.isAmong(id, keys) {
-			key := t.compiled().usedTarget(id).check.key
-			t.setTrials(n, slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == key }))
-		}
+// endTrials ends the trials of a target's check in its services, because the target is up.
+func (h *Health) endTrials(up *usedTarget) {
+	for _, n := range up.services() {
+		h.setTrials(n, withoutFunc(h.Trials(n), func(key string) bool { return key == up.check.key }))
 	}
 }

@@ -8,7 +8,7 @@ func (m *Candidate) proven() bool {
 }
 
 // basis returns what is known about the endpoints that decide the RRset of the family p in the selection of the service v.
-func (s *State) basis(v *Service, sel *Selection, p *FamilyPick) Basis {
+func (s *Selection) basis(v *Service, p *FamilyPick, format int) Basis {
 	deciding, onlyServing := [][]Candidate{p.Candidates}, true
 	switch {
 	case p.Mode == ModeWarmup:
@@ -17,10 +17,10 @@ func (s *State) basis(v *Service, sel *Selection, p *FamilyPick) Basis {
 		return BasisNeverUp
 	case !p.Mode.Panic():
 		return BasisProven
-	case p.Mode == ModeFallback && s.Format() >= 7:
-		deciding, onlyServing = [][]Candidate{sel.V4.Candidates, sel.V6.Candidates}, false
+	case p.Mode == ModeFallback && format >= 7:
+		deciding, onlyServing = [][]Candidate{s.V4.Candidates, s.V6.Candidates}, false
 	case p.Mode == ModeNone:
-		onlyServing = v.Safety.OnAllDown == OnAllDownNone && s.Format() < 7
+		onlyServing = v.Safety.OnAllDown == OnAllDownNone && format < 7
 	}
 	anyNew := false
 	for _, all := range deciding {

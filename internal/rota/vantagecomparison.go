@@ -3,7 +3,6 @@ package rota
 import (
 	"maps"
 	"slices"
-	"time"
 )
 
 // VantageComparison is how often the vantages contradict each other now. Only opinions of up and down count, from configured vantages with a fresh
@@ -62,17 +61,16 @@ func share(part, whole int) float64 {
 	return float64(part) / float64(whole)
 }
 
-// CompareVantages compares the reports. now is the time by the receiver's clock.
-func (s *State) CompareVantages(reports []*Report, now time.Time) VantageComparison {
-	c := s.compiled()
-	voters := s.voters(reports, now)
+// CompareVantages compares the reports.
+func (b *Ballot) CompareVantages() VantageComparison {
+	voters := b.vantages
 	held := make([]Status, len(voters))
 	vantages := make([]VantageDisagreement, len(voters))
 	for i, v := range voters {
 		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.why}
 	}
 	split := map[Name]int{}
-	for t := range c.targets.all() {
+	for t := range b.catalog.targets.all() {
 		up, down := 0, 0
 		for i := range voters {
 			held[i] = Unknown

@@ -61,12 +61,12 @@ func TestJudgeAndCompareVantagesCountLikeVotes(t *testing.T) {
 			rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 		}
 		changed := map[TargetID]Verdict{}
-		for _, v := range s.Judge(ids, heard, epoch) {
+		for _, v := range s.Ballot(heard, epoch).Judge(ids) {
 			changed[v.Target] = v
 		}
 		split, claims, against := 0, map[string]int{}, map[string]int{}
 		for _, id := range ids {
-			votes := s.Votes(id, heard, epoch)
+			votes := s.Ballot(heard, epoch).Votes(id)
 			up, down, draining := 0, 0, 0
 			for _, v := range votes {
 				switch v.Status {
@@ -105,7 +105,7 @@ func TestJudgeAndCompareVantagesCountLikeVotes(t *testing.T) {
 				}
 			}
 		}
-		d := s.CompareVantages(heard, epoch)
+		d := s.Ballot(heard, epoch).CompareVantages()
 		if len(d.Vantages) != 5 {
 			t.Fatalf("%+v", d)
 		}

@@ -77,7 +77,7 @@ func TestVantagesComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = next
-		for _, v := range s.Services() {
+		for _, v := range s.ServiceList().Services() {
 			if !sameSelection(s, before, v.Name) {
 				t.Errorf("%s was decided anew with %v:\n%+v\n%+v", v.Name, set, before.Selection(v.Name), s.Selection(v.Name))
 			}
@@ -116,7 +116,7 @@ func TestMajorityFollowsVantages(t *testing.T) {
 				reports = append(reports, &Report{Vantage: v, Seq: 1, At: now, Opinions: []*Opinion{{Target: target, Status: status}}})
 			}
 		}
-		vs := s.Judge([]TargetID{target}, reports, now)
+		vs := s.Ballot(reports, now).Judge([]TargetID{target})
 		if len(vs) == 0 {
 			return "stays " + s.Verdict(target).Status.String()
 		}
@@ -175,7 +175,7 @@ func TestVantagesEvent(t *testing.T) {
 	if got := fmt.Sprint(s.Spec().Vantages); got != "[{a x false false} {d y true true}]" {
 		t.Error(got)
 	}
-	if len(s.Services()) != len(before.Services()) || len(before.Spec().Vantages) != 3 || s.Serial() != before.Serial() {
+	if len(s.ServiceList().Services()) != len(before.ServiceList().Services()) || len(before.Spec().Vantages) != 3 || s.Serial() != before.Serial() {
 		t.Error("something else changed")
 	}
 	again, err := Restore(s.Snapshot())

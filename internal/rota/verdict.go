@@ -165,18 +165,17 @@ type voter struct {
 	next     int    // position after the opinion that was returned last
 }
 
-// voters returns the vantages with their reports, sorted by name.
-func (s *State) voters(reports []*Report, now time.Time) []voter {
-	spec := &s.compiled().spec
-	maxAge := cmp.Or(spec.Quorum.MaxAge, DefaultMaxAge)
+// withReports returns the vantages with their reports, sorted by name.
+func (s Spec) withReports(reports []*Report, now time.Time) []voter {
+	maxAge := cmp.Or(s.Quorum.MaxAge, DefaultMaxAge)
 	of := make(map[string]*Report, len(reports))
 	for _, r := range reports {
 		if r != nil && of[r.Vantage] == nil {
 			of[r.Vantage] = r
 		}
 	}
-	out := make([]voter, 0, len(spec.Vantages))
-	for _, v := range spec.Vantages {
+	out := make([]voter, 0, len(s.Vantages))
+	for _, v := range s.Vantages {
 		w := voter{Vantage: v}
 		switch r := of[v.Name]; {
 		case r == nil:
@@ -194,10 +193,26 @@ func (s *State) voters(reports []*Report, now time.Time) []voter {
 	return out
 }
 
-// ballots returns a counter for the votes in these reports.
-func (s *State) ballots(reports []*Report, now time.Time) *voteCounter {
-	b := &voteCounter{vantages: s.voters(reports, now)}
-	b.quorum, b.voices = s.compiled().spec.Quorum, s.compiled().spec.Quorum.VotesOf(s.compiled().spec.Vantages)
+// Ballot counts votes: those of the vantages, and for reported targets that of OwnAgent. It is for one goroutine.
+type Ballot struct {
+	catalog  *Catalog
+	verdicts pmap[TargetID, *Verdict]
+	format   int
+	now      time.Time
+
+	quorum   Quorum
+	voices   int
+	vantages []voter
+	agent    []voter         // one
+	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
+}
+
+// Ballot returns a counter for the votes in these reports, at most one of each vantage. Those of vantages that are not configured are ignored. now is
+// the time by the receiver's clock.
+func (s *State) Ballot(reports []*Report, now time.Time) *Ballot {
+	c := s.Catalog()
+	b := &Ballot{catalog: c, verdicts: s.health.verdicts, format: s.Format(), now: now, vantages: c.spec.withReports(reports, now)}
+	b.quorum, b.voices = c.spec.Quorum, c.spec.Quorum.VotesOf(c.spec.Vantages)
 	agent := voter{Vantage: Vantage{Name: OwnAgent}, why: "nothing was said"}
 	for _, r := range reports {
 		if r != nil && r.Vantage == OwnAgent {
@@ -349,19 +364,32 @@ func weightsSaid(votes []Vote) (said []uint8, silent int) {
 	return said, silent
 }
 
-// Judge returns the verdicts on these targets that change in status or weight. reports has at most one report of each vantage; those of
-// vantages that are not configured are ignored. now is the time by the receiver's clock. It is fastest for sorted targets.
-func (s *State) Judge(targets []TargetID, reports []*Report, now time.Time) []Verdict {
-	c := s.compiled()
-	b := s.ballots(reports, now)
+// votesOn returns the votes on a target, its quorum and the number of possible votes. It stores the votes in buffer, which may be nil.
+func (b *Ballot) votesOn(id TargetID, buffer []Vote) (votes []Vote, q Quorum, voices int) {
+	who, q, voices := b.vantages, b.quorum, b.voices
+	if id.isReported() {
+		who, q, voices = b.agent, byAgent, 1
+	}
+	votes = buffer[:0]
+	for i := range who {
+		votes = append(votes, who[i].vote(id))
+	}
+	if len(who) > 1 {
+		b.discountLoneVote(votes)
+	}
+	return votes, q, voices
+}
+
+// Judge returns the verdicts on these targets that change in status or weight. It is fastest for sorted targets.
+func (b *Ballot) Judge(targets []TargetID) []Verdict {
 	buffer := make([]Vote, len(b.vantages))
 	var changed []Verdict
 	for _, id := range targets {
-		if c.usedTarget(id) == nil {
+		if b.catalog.usedTarget(id) == nil {
 			continue
 		}
 		votes, q, voices := b.votesOn(id, buffer)
-		if v, ok := q.decide(s.Verdict(id), votes, voices, s.Format(), now); ok {
+		if v, ok := q.decide(verdictOn(b.verdicts, id), votes, voices, b.format, b.now); ok {
 			v.Votes = votesToStore(votes)
 			changed = append(changed, v)
 		}
@@ -381,7 +409,7 @@ func votesToStore(votes []Vote) []Vote {
 }
 
 // Votes returns the vote of each configured vantage on a target, sorted by vantage; for a reported target the one of OwnAgent.
-func (s *State) Votes(id TargetID, reports []*Report, now time.Time) []Vote {
-	votes, _, _ := s.ballots(reports, now).votesOn(id, nil)
+func (b *Ballot) Votes(id TargetID) []Vote {
+	votes, _, _ := b.votesOn(id, nil)
 	return votes
 }

@@ -23,7 +23,7 @@ type Want struct {
 // families that never had an endpoint.
 func (s *State) Wants(publisher string) iter.Seq[Want] {
 	return func(yield func(Want) bool) {
-		more := s.claimed(publisher)
+		more := claimed(publisher, s.hosts.claims, s.publishing.leftovers)
 		for v := range s.ServiceList().Like(func(v *Service) bool { return slices.Contains(v.Publish, publisher) }) {
 			for len(more) > 0 && more[0].Service < v.Name {
 				if !yield(more[0]) {

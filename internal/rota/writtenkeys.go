@@ -45,14 +45,14 @@ func (l ServiceList) unmarked() (ServiceList, error) {
 }
 
 // KnowsMarks reports whether all nodes know the marks of written keys.
-func (s *State) KnowsMarks() bool { return s.Format() >= 7 }
+func (r Revision) KnowsMarks() bool { return r.format >= 7 }
 
 // LacksMarks reports whether the configuration in force is from before all nodes knew the marks of written keys, and they know them now.
-func (s *State) LacksMarks() bool { return s.lacksMarks }
+func (r Revision) LacksMarks() bool { return r.lacksMarks }
 
 // ForAllNodes returns the event without the marks of written keys, and without the conditions of Kubernetes, if a node does not know them. It does not change what e points to.
-func (s *State) ForAllNodes(e Event) Event {
-	if s.KnowsMarks() {
+func (r Revision) ForAllNodes(e Event) Event {
+	if r.KnowsMarks() {
 		return e
 	}
 	e.LacksMarks = false
@@ -79,8 +79,8 @@ func (s *State) ForAllNodes(e Event) Event {
 }
 
 // AssumeMarks gives services of the state the marks of their source's template while the state cannot have any, so that these are no difference.
-func (s *State) AssumeMarks(services []Service, template Safety) []Service {
-	if s.KnowsMarks() {
+func (r Revision) AssumeMarks(services []Service, template Safety) []Service {
+	if r.KnowsMarks() {
 		return services
 	}
 	for i := range services {
@@ -90,30 +90,30 @@ func (s *State) AssumeMarks(services []Service, template Safety) []Service {
 }
 
 // HasInForce reports whether a configuration is the one in force, apart from marks that this one cannot have yet.
-func (s *State) HasInForce(rest Spec, services ServiceList) (bool, error) {
-	x, err := s.editTo(rest, services, s.KnowsMarks() && !s.lacksMarks)
+func (r Revision) HasInForce(rest Spec, services ServiceList) (bool, error) {
+	x, err := r.editTo(rest, services, r.KnowsMarks() && !r.lacksMarks)
 	return err == nil && x.isEmpty(), err
 }
 
 // EventForMarks returns the event that adds the marks of a configuration to the one in force, and the keys that it lost while an older node was a member. It is nil if none are missing, or if the two differ in more.
-func (s *State) EventForMarks(rest Spec, services ServiceList) (*Event, error) {
-	if !s.lacksMarks {
+func (r Revision) EventForMarks(rest Spec, services ServiceList) (*Event, error) {
+	if !r.lacksMarks {
 		return nil, nil
 	}
 	plain, err := configuration{spec: rest, configured: services.list}.withoutFormat7()
 	if err != nil {
 		return nil, err
 	}
-	same, err := s.HasInForce(rest, services)
+	same, err := r.HasInForce(rest, services)
 	if !same && err == nil {
-		same, err = s.HasInForce(plain.spec, ServiceList{plain.configured})
+		same, err = r.HasInForce(plain.spec, ServiceList{plain.configured})
 	}
 	if !same {
 		return nil, err
 	}
-	x, err := s.editTo(rest, services, true)
+	x, err := r.editTo(rest, services, true)
 	if err != nil || x.isEmpty() {
 		return nil, err
 	}
-	return &Event{Kind: EventSpec, Edit: x.edit(s.specIndex)}, nil // an edit, because it must not undo one of a person
+	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil // an edit, because it must not undo one of a person
 }

@@ -24,7 +24,7 @@ func TestMarksOfWrittenKeys(t *testing.T) {
 	st := new(State)
 	apply := func(e Event) {
 		t.Helper()
-		if e = st.ForAllNodes(e); e.Format() > st.Format() {
+		if e = st.Revision().ForAllNodes(e); e.Format() > st.Format() {
 			t.Fatalf("an event %s of format %d in format %d", e.Kind, e.Format(), st.Format())
 		}
 		e.Index, e.At = st.Index()+1, time.Unix(1e9, 0)
@@ -60,32 +60,32 @@ func TestMarksOfWrittenKeys(t *testing.T) {
 	if !hasMarks(&whole.Services[0]) || !hasMarks(&rest.Registers[0].Service) {
 		t.Error("the node's own configuration has lost its marks")
 	}
-	if event(st.EventFor(rest, list)) != nil || event(st.EventForMarks(rest, list)) != nil {
+	if event(st.Revision().EventFor(rest, list)) != nil || event(st.Revision().EventForMarks(rest, list)) != nil {
 		t.Error("the file differs from the configuration in force while older nodes run")
 	}
-	if d := Differences("files", st.AssumeMarks([]Service{st.Discovered()[0].Service}, found.Services[0].Safety), found.Services); d != nil {
+	if d := Differences("files", st.Revision().AssumeMarks([]Service{st.Catalog().Discovered()[0].Service}, found.Services[0].Safety), found.Services); d != nil {
 		t.Errorf("a source sees changes: %+v", d)
 	}
 
 	lead(7)
-	if event(st.EventForMarks(writtenFile(t, true, 60))) != nil {
+	if event(st.Revision().EventForMarks(writtenFile(t, true, 60))) != nil {
 		t.Error("an older file is put in force")
 	}
-	e := event(st.EventForMarks(rest, list))
+	e := event(st.Revision().EventForMarks(rest, list))
 	if e == nil {
 		t.Fatal("the marks are not added")
 	}
-	if apply(*e); !marked() || event(st.EventForMarks(rest, list)) != nil {
+	if apply(*e); !marked() || event(st.Revision().EventForMarks(rest, list)) != nil {
 		t.Error("the marks are not in force, or the next node changes them")
 	}
 
-	apply(*event(st.EventFor(writtenFile(t, false, 30))))
-	if same, _ := st.HasInForce(rest, list); same || marked() || event(st.EventForMarks(rest, list)) != nil {
+	apply(*event(st.Revision().EventFor(writtenFile(t, false, 30))))
+	if same, _ := st.Revision().HasInForce(rest, list); same || marked() || event(st.Revision().EventForMarks(rest, list)) != nil {
 		t.Error("a person removed the keys on one node, and another node brings them back or does not say that it differs")
 	}
 
 	apply(Event{Kind: EventRestore, Spec: new(whole.Unmarked()), LacksMarks: true})
-	if event(st.EventForMarks(rest, list)) == nil {
+	if event(st.Revision().EventForMarks(rest, list)) == nil {
 		t.Error("the marks are not added to a backup of an older release")
 	}
 }
@@ -124,7 +124,7 @@ func TestKeysReturnAfterAnOlderNode(t *testing.T) {
 	apply(Event{Kind: EventSpec, Spec: rest.With(list)})
 	apply(Event{Kind: EventLead, Lead: &Lead{Format: 6}})
 	apply(Event{Kind: EventLead, Lead: &Lead{Format: 7}})
-	e, err := st.EventForMarks(rest, list)
+	e, err := st.Revision().EventForMarks(rest, list)
 	if e == nil {
 		t.Fatalf("no event: %v", err)
 	}

@@ -117,12 +117,12 @@ func drawRegistration(t *rapid.T) rota.Event {
 
 // Event returns an event that may follow s, without index and time.
 func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
-	if len(s.Services()) == 0 {
+	if len(s.ServiceList().Services()) == 0 {
 		x := Spec(t, plain)
 		return rota.Event{Kind: rota.EventSpec, Spec: &x}
 	}
 	id := rota.EndpointID{
-		Service: s.Services()[rapid.IntRange(0, len(s.Services())-1).Draw(t, "service")].Name,
+		Service: s.ServiceList().Services()[rapid.IntRange(0, len(s.ServiceList().Services())-1).Draw(t, "service")].Name,
 		Address: rapid.SampledFrom(pool).Draw(t, "address"),
 	}
 	most := 25

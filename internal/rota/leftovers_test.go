@@ -33,7 +33,7 @@ func (f *fleet) instruct(v Verb, publisher string, names ...Name) error {
 func (f *fleet) stays(want ...string) {
 	f.t.Helper()
 	var got []string
-	for _, l := range f.Unmanaged() {
+	for _, l := range f.Publishing().Unmanaged() {
 		got = append(got, fmt.Sprintf("%s %s %s", l.Publisher, l.Key, strings.Join(l.Data, " ")))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -105,8 +105,8 @@ func TestRemovedServiceIsRemembered(t *testing.T) {
 	}
 	f.stays()
 	f.wants("knot")
-	if n := slices.IndexFunc(f.Instructed(), func(x Instructed) bool { return x.Verb == VerbKeep }); n >= 0 {
-		t.Errorf("%+v is in force", f.Instructed()[n])
+	if n := slices.IndexFunc(f.Publishing().Instructed(), func(x Instructed) bool { return x.Verb == VerbKeep }); n >= 0 {
+		t.Errorf("%+v is in force", f.Publishing().Instructed()[n])
 	}
 }
 
@@ -136,7 +136,7 @@ func TestRemovedServiceLeavesItsNameToAHost(t *testing.T) {
 	f.must(reg("a-web-sfo", "13.37.0.1"))
 	f.must(Event{Kind: EventSpec, Spec: &with})
 	f.must(Event{Kind: EventSpec, Spec: &without})
-	if f.Claim(Key{"a-web-sfo.sky.test.", TypeA}) == nil {
+	if f.Hosts().Claim(Key{"a-web-sfo.sky.test.", TypeA}) == nil {
 		t.Fatal("the host has not got its name")
 	}
 	f.stays()

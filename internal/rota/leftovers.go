@@ -1,0 +1,171 @@
+package rota
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Unmanaged returns the records that services had in other DNS when they were removed from the configuration, sorted by name, type and
+// publisher. They stay there until a person removes them. The slice must not be changed.
+func (p *Publishing) Unmanaged() []Leftover { return p.unmanaged }
+
+// rememberRemoved remembers the records of services that are in before and do not exist now, so that people can find and remove them.
+func (t *transaction) rememberRemoved(before *State) {
+	if t.state.Format() < 4 { // older nodes do not remember them, and all nodes must have the same state
+		return
+	}
+	var left []Leftover
+	for _, n := range slices.Sorted(maps.Keys(t.respecified)) {
+		v, source := before.Service(n), before.Catalog().SourceOf(n)
+		if v == nil || t.state.Service(n) != nil || source != "" && v.Name.In(Name(source+".")) { // that is the status of a Kubernetes Service, not a record
+			continue
+		}
+		for _, w := range before.WantsOf(v) {
+			// If no endpoint was ever up, publishers may have kept the records of somebody else.
+			if len(w.Set.Data) > 0 && !w.Unproven {
+				left = append(left, leave(v.Publish, t.now, Leftover{Zone: v.Zone, Key: w.Set.Key(), TTL: v.TTL, Data: w.Set.Data})...)
+			}
+		}
+	}
+	if len(left) > 0 {
+		t.state.publishing.unmanaged = joinLeftovers(t.state.publishing.unmanaged, left)
+		t.state.publishing.dropManaged(t.state.ServiceList(), &t.state.hosts) // a host may have the name again
+	}
+}
+
+// dropManaged forgets the records of removed services whose name a service or a host has now.
+func (p *Publishing) dropManaged(services ServiceList, hosts *Hosts) {
+	managed := func(l Leftover) bool { return services.Has(l.Key.Name) || hosts.Claim(l.Key) != nil }
+	p.unmanaged = withoutFunc(p.unmanaged, managed)
+}
+
+// endUnmanaged forgets the records of removed services that an instruction names. With VerbRemove, publishers remove them.
+func (t *transaction) endUnmanaged(x Instruction) error {
+	meant := make(map[Name]bool, len(x.Names))
+	for _, n := range x.Names {
+		if t.state.Service(n) != nil {
+			return fmt.Errorf("%s is still a service: remove it from the configuration first", n.Short())
+		}
+		meant[n] = false
+	}
+	var kept, gone []Leftover
+	for _, l := range t.state.publishing.unmanaged {
+		if _, ok := meant[l.Key.Name]; !ok || x.Publisher != "" && x.Publisher != l.Publisher {
+			kept = append(kept, l)
+			continue
+		}
+		meant[l.Key.Name] = true
+		l.Since = t.now
+		gone = append(gone, l)
+	}
+	for _, n := range x.Names {
+		if !meant[n] {
+			return fmt.Errorf("%s is not a removed service with records in another DNS; `rota get removed-services` lists them", n.Short())
+		}
+	}
+	t.state.publishing.unmanaged = kept
+	if x.Verb == VerbRemove {
+		t.addLeftovers(gone)
+	}
+	return nil
+}
+
+// Leftovers returns what publishers still have to remove, sorted by name, type and publisher. The slice must not be changed.
+func (p *Publishing) Leftovers() []Leftover { return p.leftovers }
+
+// dropClaimedLeftovers forgets leftovers whose name and type a host or a service has now: publishers then write the whole RRset.
+func (p *Publishing) dropClaimedLeftovers(catalog *Catalog, hosts *Hosts) {
+	taken := func(l Leftover) bool {
+		if c := hosts.Claim(l.Key); c != nil && slices.Contains(c.Publish, l.Publisher) {
+			return true
+		}
+		return catalog.Publishes(l.Key.Name, l.Publisher)
+	}
+	p.leftovers = withoutFunc(p.leftovers, taken)
+}
+
+// dropWrittenLeftovers forgets the leftovers that a publisher has removed.
+func (p *Publishing) dropWrittenLeftovers(written *Published) {
+	if written == nil || len(p.leftovers) == 0 {
+		return
+	}
+	var out []Leftover
+	for _, l := range p.leftovers {
+		if i := slices.IndexFunc(written.Changes, func(c Change) bool { return c.Key() == l.Key }); i >= 0 && l.Publisher == written.Publisher {
+			l.Data = slices.DeleteFunc(slices.Clone(l.Data), func(d string) bool { return !slices.Contains(written.Changes[i].New.Data, d) })
+		}
+		if len(l.Data) > 0 {
+			out = append(out, l)
+		}
+	}
+	p.leftovers = out
+}
+
+// leave returns a leftover for each publisher of another DNS.
+func leave(publish []string, now time.Time, l Leftover) []Leftover {
+	var out []Leftover
+	for _, p := range publish {
+		if p != Embedded {
+			l.Publisher, l.Since = p, now
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// leftoversOfService returns the records that a service leaves in the DNS when it no longer exists. host is empty if no host was its last one.
+func leftoversOfService(v *Service, sel *Selection, host string, now time.Time) []Leftover {
+	var out []Leftover
+	for _, typ := range []Type{TypeA, TypeAAAA} {
+		var data []string
+		for _, e := range v.Endpoints {
+			if e.Address.Is4() == (typ == TypeA) {
+				data = append(data, e.Address.String())
+			}
+		}
+		if len(data) > 0 {
+			slices.Sort(data)
+			out = append(out, leave(v.Publish, now, Leftover{Zone: v.Zone, Key: Key{v.Name, typ}, TTL: v.TTL, Data: data, Host: host})...)
+		}
+	}
+	if sel != nil && sel.LastFallback != "" {
+		out = append(out, leave(v.Publish, now, Leftover{Zone: v.Zone, Key: Key{v.Name, TypeCNAME}, TTL: v.TTL, Data: []string{sel.LastFallback.String()}, Host: host})...)
+	}
+	return out
+}
+
+// addLeftovers adds leftovers to the state.
+func (t *transaction) addLeftovers(left []Leftover) {
+	if len(left) == 0 {
+		return
+	}
+	t.state.publishing.leftovers = joinLeftovers(t.state.publishing.leftovers, left)
+	t.state.publishing.dropClaimedLeftovers(t.state.Catalog(), &t.state.hosts)
+}
+
+// joinLeftovers returns the leftovers of both lists, sorted, and at most MaxLeftovers, the newest.
+func joinLeftovers(a, b []Leftover) []Leftover {
+	all := slices.Concat(a, b)
+	order := func(a, b Leftover) int {
+		return cmp.Or(compareKeys(a.Key, b.Key), cmp.Compare(a.Publisher, b.Publisher))
+	}
+	slices.SortStableFunc(all, order)
+	var out []Leftover
+	for _, l := range all {
+		if n := len(out); n > 0 && order(out[n-1], l) == 0 {
+			l.Data = slices.Compact(slices.Sorted(slices.Values(slices.Concat(out[n-1].Data, l.Data))))
+			out[n-1] = l
+		} else {
+			out = append(out, l)
+		}
+	}
+	if len(out) > MaxLeftovers {
+		slices.SortStableFunc(out, func(a, b Leftover) int { return b.Since.Compare(a.Since) })
+		out = out[:MaxLeftovers]
+		slices.SortFunc(out, order)
+	}
+	return out
+}
