@@ -64,8 +64,9 @@ func (t *transaction) endpointStates(p *packedService) []endpointState {
 		return out
 	}
 	trial, _ := t.state.health.trials.get(p.name)
+	var asked []askedTarget
 	for i := range out {
-		var asked []askedTarget
+		asked = asked[:0]
 		for c := range p.kind.required(i) {
 			asked = append(asked, askedIn(t.state.health.verdictsInForce(), p.kind.target(i, out[i].address, c)))
 		}

@@ -3,6 +3,7 @@ package rota
 import (
 	"hash/maphash"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -78,7 +79,8 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 		mode4: s.V4.Mode, mode6: s.V6.Mode, since4: s.V4.Since, since6: s.V6.Since, failedOver4: s.V4.FailedOverTo, failedOver6: s.V6.FailedOverTo,
 		at: s.At, next: s.Next, disabledSince: s.DisabledSince, index: s.Index, lastFallback: s.LastFallback,
 	}
-	candidates, addresses := b.candidates[:0], b.addresses[:0]
+	n := len(s.V4.Candidates) + len(s.V6.Candidates) + len(s.Unpublishable)
+	candidates, addresses := slices.Grow(b.candidates[:0], n*packedCandidateSize), slices.Grow(b.addresses[:0], len(known))
 	for i, list := range s.candidates() {
 		k.counts[i] = int32(len(*list))
 		for j := range *list {
@@ -96,7 +98,7 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 		out.like = new(k)
 		b.kinds.add(hash(), out.like)
 	}
-	if n := k.counts[0] + k.counts[1] + k.counts[2]; n >= manyEndpoints {
+	if n >= manyEndpoints {
 		out.whole = out.unpack(s.Service)
 		out.whole.byAddress = make(map[netip.Addr]*Candidate, n)
 		for _, list := range out.whole.candidates() {
