@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // usedTarget is a target with the services that have it. It never changes.
@@ -38,37 +37,22 @@ func (t *usedTarget) target() Target {
 }
 
 // usedTarget returns a target by id, or nil.
-func (c *compiled) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
+func (c *Catalog) usedTarget(id TargetID) *usedTarget { return targetWith(c.targets, id) }
 
 func targetWith(l sortedList[usedTarget], id TargetID) *usedTarget {
 	return l.find(string(id))
 }
 
-// servicesWith returns the services with a target, sorted.
-func (c *compiled) servicesWith(id TargetID) []Name {
+// ServicesWith returns the services with a target, sorted.
+func (c *Catalog) ServicesWith(id TargetID) []Name {
 	if t := c.usedTarget(id); t != nil {
 		return t.services()
 	}
 	return nil
 }
 
-// lazyTable is made when somebody asks for it: it needs a hash of all targets.
-type lazyTable struct {
-	once    sync.Once
-	table   *Table
-	targets sortedList[usedTarget]
-}
-
-func (l *lazyTable) get() *Table {
-	l.once.Do(func() {
-		ids := make([]TargetID, 0, l.targets.n)
-		for t := range l.targets.all() {
-			ids = append(ids, t.id)
-		}
-		l.table, l.targets = sortedTable(ids), sortedList[usedTarget]{}
-	})
-	return l.table
-}
+// version is compared by its address. It has a size, because Go may give all empty values the same address.
+type version byte
 
 // targetUse is a target that a changed service has, or had before.
 type targetUse struct {
@@ -112,7 +96,7 @@ func (b *compiler) indexTargets(e *edit) {
 	}
 	c.targets = c.targets.with(by)
 	if !same {
-		c.table = &lazyTable{targets: c.targets}
+		c.targetIDs = new(version)
 	}
 }
 
@@ -122,7 +106,7 @@ func (b *compiler) nextTarget(was *usedTarget, uses []targetUse) (next usedTarge
 	if was != nil {
 		next.id, services = was.id, was.services() // the id of before shares its memory with verdicts
 	} else {
-		next.id = TargetID(b.packer.texts.add(string(uses[0].id)))
+		next.id = uses[0].id
 	}
 	for i := range uses {
 		if uses[i].ended {

@@ -111,13 +111,11 @@ var addressTypes = [...]Type{TypeA, TypeAAAA}
 
 // records is Records. With limited, at most MaxAnswer records of a set are within the limit; only publishers need that choice, which takes time.
 func (s *State) records(n Name, limited bool) Records {
-	p := serviceNamed(s.compiled().services, n)
+	p := serviceNamed(s.Catalog().services, n)
 	if p == nil {
 		return nil
 	}
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	sel := copies.Selection(s, n)
+	sel := s.Selection(n)
 	if sel == nil { // only a damaged backup has a service without one
 		sel = &Selection{V4: FamilyPick{Mode: ModeWarmup}, V6: FamilyPick{Mode: ModeWarmup}}
 		for i, a := range p.endpoints() {
@@ -134,7 +132,7 @@ func (s *State) records(n Name, limited bool) Records {
 		if len(pick.Candidates) == 0 {
 			continue
 		}
-		basis := s.basis(v, sel, pick)
+		basis := sel.basis(v, pick, s.Format())
 		if limited && pick.ServesReplaced() {
 			pick = pick.withoutReplaced(n, v.Policy)
 		} else if limited {
@@ -146,7 +144,7 @@ func (s *State) records(n Name, limited bool) Records {
 	}
 	alias := RecordSet{Key: Key{n, TypeCNAME}, TTL: v.TTL}
 	if sel.Fallback() {
-		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, s.basis(v, sel, &FamilyPick{Mode: ModeFallback})
+		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, sel.basis(v, &FamilyPick{Mode: ModeFallback}, s.Format())
 		return append(out, alias)
 	}
 	for _, target := range []Name{v.Safety.Fallback, sel.LastFallback} {

@@ -30,9 +30,7 @@ func (c StatusCounts) Total() int { return c.Up + c.Down + c.Draining + c.Unknow
 
 // CountEndpoints counts the endpoints of a service by their health, and those with an override that is active at a time.
 func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, overridden int) {
-	copies := spareCopies.Get().(*Copies)
-	defer spareCopies.Put(copies)
-	sel := copies.Selection(s, v.Name)
+	sel := s.Selection(v.Name)
 	if sel == nil {
 		return health, 0
 	}
@@ -45,7 +43,7 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 			}
 			health.Add(all[i].Health)
 			health.ExpectedDown += oneIf(expected.Down(&all[i]))
-			if s.overrides.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
+			if s.overrides.strictest.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++
 			}
 		}

@@ -77,7 +77,7 @@ func TestVantagesComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = next
-		for _, v := range s.Services() {
+		for _, v := range s.ServiceList().Services() {
 			if !sameSelection(s, before, v.Name) {
 				t.Errorf("%s was decided anew with %v:\n%+v\n%+v", v.Name, set, before.Selection(v.Name), s.Selection(v.Name))
 			}
@@ -87,8 +87,8 @@ func TestVantagesComeAndGo(t *testing.T) {
 				t.Errorf("the verdict on %s was %+v and is %+v", x.ID, a, b)
 			}
 		}
-		if s.Serial() != before.Serial() || !s.Deadline().Equal(before.Deadline()) || s.Table() != before.Table() || len(Transitions(before, s)) != 0 {
-			t.Errorf("with %v: serial %d, deadline %v, same table %v, transitions %v", set, s.Serial(), s.Deadline(), s.Table() == before.Table(), Transitions(before, s))
+		if s.Serial() != before.Serial() || !s.Deadline().Equal(before.Deadline()) || !keepsTable(before, s) || len(Transitions(before, s)) != 0 {
+			t.Errorf("with %v: serial %d, deadline %v, same table %v, transitions %v", set, s.Serial(), s.Deadline(), keepsTable(before, s), Transitions(before, s))
 		}
 	}
 	a, b := before.Snapshot(), s.Snapshot()
@@ -116,7 +116,7 @@ func TestMajorityFollowsVantages(t *testing.T) {
 				reports = append(reports, &Report{Vantage: v, Seq: 1, At: now, Opinions: []*Opinion{{Target: target, Status: status}}})
 			}
 		}
-		vs := s.Judge([]TargetID{target}, reports, now)
+		vs := s.Ballot(reports, now).Judge([]TargetID{target})
 		if len(vs) == 0 {
 			return "stays " + s.Verdict(target).Status.String()
 		}
@@ -175,7 +175,7 @@ func TestVantagesEvent(t *testing.T) {
 	if got := fmt.Sprint(s.Spec().Vantages); got != "[{a x false false} {d y true true}]" {
 		t.Error(got)
 	}
-	if len(s.Services()) != len(before.Services()) || len(before.Spec().Vantages) != 3 || s.Serial() != before.Serial() {
+	if len(s.ServiceList().Services()) != len(before.ServiceList().Services()) || len(before.Spec().Vantages) != 3 || s.Serial() != before.Serial() {
 		t.Error("something else changed")
 	}
 	again, err := Restore(s.Snapshot())
