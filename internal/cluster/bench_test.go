@@ -1,10 +1,14 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"syscall"
 	"testing"
 	"time"
 
@@ -211,4 +215,67 @@ func BenchmarkReports(b *testing.B) {
 		}
 		mustClose(b, n)
 	}
+}
+
+// BenchmarkRead reads 10,000 services, each with its own HTTP check, a label and two sites: as an event, and as a state with verdicts. It reports the processor
+// time, and the memory that the result keeps.
+func BenchmarkRead(b *testing.B) {
+	s := spec(10_000, 2)
+	for i := range s.Services {
+		v := &s.Services[i]
+		v.Labels = map[string]string{"customer": fmt.Sprint("c", i)}
+		check := &rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Path: "/health", Host: v.Name.Short(), Timing: rota.DefaultTiming()}
+		for j, site := range []string{"ams", "fra"} {
+			v.Endpoints[j].Site, v.Endpoints[j].Checks = site, []rota.Use{{Check: check}}
+		}
+	}
+	n := mustOpen(b, b.TempDir())
+	waitForLeader(b, n)
+	event := rota.Event{Kind: rota.EventSpec, Spec: s}
+	mustAppend(b, n, event)
+	var verdicts []rota.Verdict
+	for _, t := range n.State().Targets() {
+		verdicts = append(verdicts, rota.Verdict{Target: t.ID, Status: rota.Up, Need: 1, Votes: []rota.Vote{{Vantage: "a", Site: "x", Status: rota.Up, Class: rota.ClassOK}}})
+	}
+	mustAppend(b, n, rota.Event{Kind: rota.EventVerdicts, Verdicts: verdicts})
+	mustClose(b, n)
+	var state bytes.Buffer
+	frame, _, err := encodeEvent(event)
+	if err := errors.Join(err, n.WriteState(&state, DetailAll)); err != nil {
+		b.Fatal(err)
+	}
+	measure := func(b *testing.B, read func() (any, error)) {
+		var kept any
+		var before, after syscall.Rusage
+		b.ReportAllocs()
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
+		for b.Loop() {
+			if kept, err = read(); err != nil {
+				b.Fatal(err)
+			}
+		}
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+		b.ReportMetric(float64(after.Utime.Nano()-before.Utime.Nano())/1e6/float64(b.N), "cpu-ms/op")
+		with := liveHeap()
+		runtime.KeepAlive(kept)
+		b.ReportMetric((with-liveHeap())/1e6, "kept-MB")
+	}
+	b.Run("state", func(b *testing.B) {
+		measure(b, func() (any, error) { return ReadState(bytes.NewReader(state.Bytes())) })
+	})
+	b.Run("event", func(b *testing.B) {
+		measure(b, func() (any, error) {
+			e, _, err := decodeEvent(frame)
+			return e, err
+		})
+	})
+}
+
+// liveHeap returns the bytes that are in use.
+func liveHeap() float64 {
+	runtime.GC()
+	runtime.GC() // pools are empty only after the second one
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
 }

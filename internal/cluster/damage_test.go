@@ -645,7 +645,7 @@ func TestCodec(t *testing.T) {
 		}
 		a, _ := json.Marshal(e)
 		b, _ := json.Marshal(got)
-		if !bytes.Equal(a, b) || size != len(a) || hasLongLists(&e) != (size > streamAbove) {
+		if !bytes.Equal(a, b) || size != len(a) || hasLongLists(&e) != (size > 1<<20) {
 			t.Errorf("differs, or has %d bytes instead of %d", size, len(a))
 		}
 		for _, wrong := range []int{size - 1, size + 1} {

@@ -9,8 +9,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"reflect"
 	"sync"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -24,7 +25,6 @@ const (
 	checksumStart = 5 // start of the bytes with a checksum
 	frameHeader   = 9
 	compressAbove = 4 << 10 // bytes of JSON
-	streamAbove   = 1 << 20 // bytes of JSON that are in memory at once
 )
 
 // Limits of an event in the log.
@@ -132,37 +132,17 @@ func decodeEvent(frame []byte) (e rota.Event, size int, err error) {
 	if size, err = checkFrame(frame); err != nil {
 		return e, 0, err
 	}
-	body := frame[frameHeader:]
+	var body io.Reader = bytes.NewReader(frame[frameHeader:])
 	if frame[0] == encodingDeflate {
-		r := &io.LimitedReader{R: flate.NewReader(bytes.NewReader(body)), N: int64(size) + 1}
-		if size > streamAbove {
-			e, err = decodeLargeEvent(r)
-			return e, size, err
-		}
-		var plain bytes.Buffer
-		plain.Grow(size + bytes.MinRead)
-		if _, err := io.Copy(&plain, r); err != nil {
-			return e, 0, fmt.Errorf("event cannot be decompressed: %w", err)
-		}
-		body = plain.Bytes()
+		body = flate.NewReader(body)
 	}
-	if len(body) != size {
-		return e, 0, fmt.Errorf("event has %d bytes instead of %d", len(body), size)
-	}
-	if err := newDecoder().decode(body, reflect.ValueOf(&e).Elem()); err != nil {
+	limited := &io.LimitedReader{R: body, N: int64(size) + 1} // one more, to notice a longer event
+	in := jsontext.NewDecoder(limited)
+	if err := decode(in, &e); err != nil {
 		return e, 0, fmt.Errorf("event cannot be read: %w", err)
 	}
+	if _, err := in.ReadToken(); err != io.EOF || limited.N != 1 {
+		return e, 0, errors.New("event does not end where its size says")
+	}
 	return e, size, nil
-}
-
-// decodeLargeEvent decodes an event from a reader whose limit is one more than the size of the event.
-func decodeLargeEvent(r *io.LimitedReader) (e rota.Event, err error) {
-	in := newStreamDecoder(r)
-	if err := in.read(reflect.ValueOf(&e).Elem()); err != nil {
-		return e, fmt.Errorf("event cannot be read: %w", err)
-	}
-	if _, err := in.peek(); !errors.Is(err, io.ErrUnexpectedEOF) || !in.done || r.N != 1 {
-		return e, errors.New("event does not end where its size says")
-	}
-	return e, nil
 }

@@ -3,14 +3,15 @@ package cluster
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"reflect"
-	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -71,6 +72,18 @@ type slowReader struct {
 
 func (s *slowReader) Read(b []byte) (int, error) { return s.Reader.Read(b[:min(len(b), s.size)]) }
 
+// decodeText decodes a value after which nothing may follow.
+func decodeText(text []byte, pointer any) error {
+	in := jsontext.NewDecoder(bytes.NewReader(text))
+	if err := decode(in, pointer); err != nil {
+		return err
+	}
+	if _, err := in.ReadToken(); err != io.EOF {
+		return errors.New("more follows")
+	}
+	return nil
+}
+
 // The result equals that of encoding/json for every field.
 func TestDecodeEqualsEncodingJSON(t *testing.T) {
 	n := 0
@@ -92,14 +105,14 @@ func TestDecodeEqualsEncodingJSON(t *testing.T) {
 			if err := json.Unmarshal(text, want.Interface()); err != nil {
 				t.Fatal(err)
 			}
-			if err := newDecoder().decode(text, got.Elem()); err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
+			if err := decodeText(text, got.Interface()); err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
 				t.Errorf("%T: %v:\n got %+v\nwant %+v", v, err, got.Elem(), want.Elem())
 			}
-			if err := newStreamDecoder(&slowReader{bytes.NewReader(text), 1 + len(text)/1000}).read(streamed.Elem()); err != nil || !reflect.DeepEqual(streamed.Interface(), want.Interface()) {
+			if err := decode(jsontext.NewDecoder(&slowReader{bytes.NewReader(text), 1 + len(text)/1000}), streamed.Interface()); err != nil || !reflect.DeepEqual(streamed.Interface(), want.Interface()) {
 				t.Errorf("%T streamed: %v:\n got %+v\nwant %+v", v, err, streamed.Elem(), want.Elem())
 			}
 			for i := 0; i < len(text); i += 1 + len(text)/200 {
-				if err := newDecoder().decode(text[:i], got.Elem()); err == nil {
+				if err := decodeText(text[:i], got.Interface()); err == nil {
 					t.Fatalf("%T cut off at byte %d is read: %s", v, i, text[:i])
 				}
 			}
@@ -114,6 +127,8 @@ func TestDecodeUnusualJSON(t *testing.T) {
 		`{"index":007}`, `{"index":-1}`, `{"index":1.5}`, `{"index":1e3}`, `{"index":18446744073709551615}`, `{"index":18446744073709551616}`, `{"index":"1"}`,
 		`{"lead":{"term":1,"node":"\ud83d\ude00\u00e4"}}`, `{"lead":{"node":"ä€"}}`, "{\"lead\":{\"node\":\"\xff\"}}", "{\"lead\":{\"node\":\"a\nb\"}}", `{"lead":[]}`, `{"lead":{}}`,
 		`{"what":[{"a":"]}"},"\\\""],"index":1}`, `{"what":[1,],"index":1}`, `{"index":1,}`, `{,"index":1}`, `{"index" 1}`, `{"index":}`, `{"index":1}{}`, `{"index":1]`, `[]`, `null`, `tru`, ``, `{`, `{"a`, `"`,
+		`{"index":1,"index":2}`, `{"index":1,"index":null}`, `{"in_dex":1}`, `{"lead":{"node":"\ud83d"}}`, "{\"\xff\":1}", `{"at":"2026-01-02T3:04:05,5Z"}`,
+		`{"spec":{"services":[{"labels":{"a":"b","a":"c"},"endpoints":[{"checks":[{"check":{"KIND":"tcp","port":1,"port":2,"what":1,"interval_ns":5}}]}]}]}}`,
 		`{"verdicts":[]}`, `{"verdicts":[{}]}`, `{"verdicts":[{},]}`, `{"verdicts":[{"votes":null},{"votes":[]},{"votes":[{"status":"up"}]},{"votes":[{"status":3}]}]}`, `{"verdicts":{"a":1}}`,
 		`{"verdicts":[{"weight":255}]}`, `{"verdicts":[{"weight":256}]}`, `{"verdicts":[{"need":-3}]}`, `{"verdicts":[{"status":"of a later version"}]}`,
 		`{"at":"2026-01-02T03:04:05.123Z"}`, `{"at":"2026-01-02T03:04:05+01:00"}`, `{"at":"yesterday"}`, `{"at":5}`,
@@ -122,21 +137,21 @@ func TestDecodeUnusualJSON(t *testing.T) {
 	} {
 		var want, got rota.Event
 		refused := json.Unmarshal([]byte(text), &want)
-		err := newDecoder().decode([]byte(text), reflect.ValueOf(&got).Elem())
+		err := decodeText([]byte(text), &got)
 		if (err == nil) != (refused == nil) || refused == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\n got %+v, %v\nwant %+v, %v", text, got, err, want, refused)
 		}
 	}
 }
 
-// Equal checks, votes and safety settings are held in memory once.
+// Equal checks are held in memory once.
 func TestDecodedValuesAreShared(t *testing.T) {
 	text, err := json.Marshal(rota.Event{Spec: spec(2, 2)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var e rota.Event
-	if err := newDecoder().decode(text, reflect.ValueOf(&e).Elem()); err != nil {
+	if err := decodeText(text, &e); err != nil {
 		t.Fatal(err)
 	}
 	a, b := e.Spec.Services[0].Endpoints, e.Spec.Services[1].Endpoints
@@ -144,15 +159,17 @@ func TestDecodedValuesAreShared(t *testing.T) {
 		t.Error("endpoints that are asked the same have a check each")
 	}
 	// Any number of different values is decoded, but only some are remembered.
-	d := newDecoder()
+	var want, got []rota.Use
 	for i := range 3 * maxSharedValues {
-		var u rota.Use
-		if err := d.decode(fmt.Appendf(nil, `{"check":{"name":"n%d","kind":"tcp"}}`, i), reflect.ValueOf(&u).Elem()); err != nil || u.Check.Name != fmt.Sprint("n", i) {
-			t.Fatal(u, err)
-		}
+		want = append(want, rota.Use{Check: &rota.Check{Name: fmt.Sprint("n", i)}})
 	}
-	if n := len(d.shared[typeInfoOf(reflect.TypeFor[*rota.Check]())].byText); n > maxSharedValues {
-		t.Errorf("%d are remembered", n)
+	want = append(want, want[0])
+	text, _ = json.Marshal(want)
+	if err := decodeText(text, &got); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("other checks are read: %v", err)
+	}
+	if got[0].Check == got[len(got)-1].Check {
+		t.Error("all are remembered")
 	}
 }
 
@@ -167,13 +184,13 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var got, want, again rota.Event
-		err := newDecoder().decode(text, reflect.ValueOf(&got).Elem())
+		err := decodeText(text, &got)
 		if err == nil && !json.Valid(text) {
 			t.Fatalf("read though it is not JSON: %+v", got)
 		}
 		half := len(text) / 2
 		var streamed rota.Event
-		e := newStreamDecoder(io.MultiReader(bytes.NewReader(text[:half]), bytes.NewReader(text[half:]))).read(reflect.ValueOf(&streamed).Elem())
+		e := decode(jsontext.NewDecoder(io.MultiReader(bytes.NewReader(text[:half]), bytes.NewReader(text[half:]))), &streamed)
 		if err == nil && (e != nil || !reflect.DeepEqual(streamed, got)) {
 			t.Fatalf("read whole %+v, as a stream %+v, %v", got, streamed, e)
 		}
@@ -184,7 +201,7 @@ func FuzzDecode(f *testing.F) {
 		if e != nil {
 			return
 		}
-		if e := newDecoder().decode(plain, reflect.ValueOf(&again).Elem()); e != nil {
+		if e := decodeText(plain, &again); e != nil {
 			t.Fatalf("%s: %v", plain, e)
 		}
 		if same, _ := json.Marshal(again); !bytes.Equal(same, plain) {
@@ -193,16 +210,22 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// A reader that gives little at a time, as one that decompresses does, does not cause more searches for the end of a value.
-func TestStreamIsFilledInLargeSteps(t *testing.T) {
-	const size = 4 << 20
-	in, steps := newStreamDecoder(iotest.OneByteReader(strings.NewReader(strings.Repeat("x", size)))), 0
-	for ; !in.done && steps < 100; steps++ {
-		if err := in.fill(); err != nil {
-			t.Fatal(err)
-		}
+// The JSON of a long list is never in memory at once, and no slice has capacity to which two states could append.
+func TestLongListIsReadElementByElement(t *testing.T) {
+	const services = 1000
+	text, err := json.Marshal(spec(services, 3))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if steps > 6 || len(in.data) != size {
-		t.Errorf("%d bytes in %d steps", len(in.data), steps)
+	r, count := bytes.NewReader(text), 0
+	var got rota.Spec
+	err = decode(jsontext.NewDecoder(r), &got, eachElement(&got.Services, func(v *rota.Service) {
+		count++
+		if ahead := len(text) - r.Len() - count*len(text)/services; ahead > 64<<10 || cap(v.Endpoints) != 3 {
+			t.Fatalf("service %d: %d more bytes were read; capacity for %d endpoints", count, ahead, cap(v.Endpoints))
+		}
+	}))
+	if err != nil || count != services || len(got.Services) > 0 || cap(got.Vantages) != 3 {
+		t.Errorf("%d services, %d in the list, capacity for %d vantages: %v", count, len(got.Services), cap(got.Vantages), err)
 	}
 }

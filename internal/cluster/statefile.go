@@ -10,7 +10,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"reflect"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -81,9 +82,9 @@ func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLis
 
 // readSaved reads a state without its trailer. All errors except *newerVersionError mean damage.
 func readSaved(r io.Reader) (*storedState, error) {
-	in := newStreamDecoder(r)
+	in := jsontext.NewDecoder(r)
 	var s storedState
-	if err := in.readValue(reflect.ValueOf(&s.header).Elem()); err != nil {
+	if err := decode(in, &s.header); err != nil {
 		return nil, fmt.Errorf("header: %w", err)
 	}
 	if s.header.Format > stateFormat {
@@ -94,20 +95,20 @@ func readSaved(r io.Reader) (*storedState, error) {
 	}
 	var snap rota.Snapshot
 	var long rota.Restorer
-	divertList(in, &snap.Spec.Services, long.AddService)
-	divertList(in, &snap.Verdicts, long.AddVerdict)
-	divertList(in, &snap.FrozenVerdicts, long.AddFrozenVerdict)
-	divertList(in, &snap.Selections, long.AddSelection)
-	if err := in.read(reflect.ValueOf(&snap).Elem()); err != nil {
+	err := decode(in, &snap,
+		eachElement(&snap.Spec.Services, long.AddService),
+		eachElement(&snap.Verdicts, long.AddVerdict),
+		eachElement(&snap.FrozenVerdicts, long.AddFrozenVerdict),
+		eachElement(&snap.Selections, long.AddSelection))
+	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	if snap.Index != s.header.Index {
 		return nil, fmt.Errorf("the state is of event %d, but the header of event %d", snap.Index, s.header.Index)
 	}
-	if err := in.read(reflect.ValueOf(&s.notes).Elem()); err != nil {
+	if err := decode(in, &s.notes); err != nil {
 		return nil, fmt.Errorf("notes: %w", err)
 	}
-	var err error
 	s.state, err = long.Restore(snap)
 	return &s, err
 }
