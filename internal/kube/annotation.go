@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -45,16 +46,16 @@ func externalPrefixes(s *rota.KubernetesSource) []string {
 }
 
 // annotation returns the value of an annotation of rota, or else that of external-dns with the same name, and the key that has it.
-func (t *translation) annotation(o object, own string) (key, value string) {
+func annotation(source *rota.KubernetesSource, o object, own string) (key, value string) {
 	if v, ok := o.GetAnnotations()[own]; ok {
 		return own, strings.TrimSpace(v)
 	}
-	return t.external(o, strings.TrimPrefix(own, ownPrefix))
+	return externalAnnotation(source, o, strings.TrimPrefix(own, ownPrefix))
 }
 
-// external returns the value of an annotation of external-dns, and the key that has it. Without one, the key is empty.
-func (t *translation) external(o object, name string) (key, value string) {
-	for _, prefix := range externalPrefixes(t.source) {
+// externalAnnotation returns the value of an annotation of external-dns, and the key that has it. Without one, the key is empty.
+func externalAnnotation(source *rota.KubernetesSource, o object, name string) (key, value string) {
+	for _, prefix := range externalPrefixes(source) {
 		if v, ok := o.GetAnnotations()[prefix+name]; ok {
 			return prefix + name, strings.TrimSpace(v)
 		}
@@ -63,11 +64,11 @@ func (t *translation) external(o object, name string) (key, value string) {
 }
 
 // noticeIgnored tells of each annotation of external-dns that rota does not obey.
-func (t *translation) noticeIgnored(o object) {
+func (r *objectReader) noticeIgnored(o object) {
 	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
-		for _, prefix := range externalPrefixes(t.source) {
+		for _, prefix := range externalPrefixes(r.source) {
 			if name, ok := strings.CutPrefix(key, prefix); ok && prefix != ownPrefix && !slices.Contains(externalAnnotations, name) {
-				t.notice(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
+				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
 			}
 		}
 	}
@@ -103,22 +104,28 @@ func keysOf(s labels.Selector) (keys []string) {
 }
 
 // filteredOut says why an object must not ask for names, or returns "".
-func (t *translation) filteredOut(o object) string {
-	key, controller := t.external(o, "controller")
+func (r *objectReader) filteredOut(o object) string {
+	key, controller := externalAnnotation(r.source, o, "controller")
 	switch {
-	case !kindOf(keyOf(o).kind).mayAsk(t.source):
+	case !kindOf(keyOf(o).kind).mayAsk(r.source):
 		return "its kind is not in `sources:`"
-	case !t.selectors.labels.Matches(labels.Set(o.GetLabels())):
+	case !r.selectors.labels.Matches(labels.Set(o.GetLabels())):
 		return "its labels do not match `selector:`"
-	case !t.selectors.annotations.Matches(labels.Set(o.GetAnnotations())):
+	case !r.selectors.annotations.Matches(labels.Set(o.GetAnnotations())):
 		return "its annotations do not match `annotation_selector:`"
 	case key != "" && controller != "dns-controller" && o.GetAnnotations()[AnnotationHostname] == "":
 		return fmt.Sprintf("annotation %s gives it to another controller", key)
 	}
-	if i, ok := o.(*networkingv1.Ingress); ok && len(t.source.IngressClasses) > 0 {
-		if class := cmp.Or(i.Spec.IngressClassName, new(i.Annotations[ingressClassAnnotation])); !slices.Contains(t.source.IngressClasses, *class) {
+	if i, ok := o.(*networkingv1.Ingress); ok && len(r.source.IngressClasses) > 0 {
+		if class := cmp.Or(i.Spec.IngressClassName, new(i.Annotations[ingressClassAnnotation])); !slices.Contains(r.source.IngressClasses, *class) {
 			return "its class is not in `ingress_classes:`"
 		}
 	}
 	return ""
+}
+
+// namedForExternalDNS reports whether a Service has its names from an annotation of external-dns.
+func namedForExternalDNS(source *rota.KubernetesSource, s *corev1.Service) bool {
+	key, value := annotation(source, s, AnnotationHostname)
+	return key != AnnotationHostname && value != ""
 }

@@ -14,48 +14,56 @@ import (
 // kubeProxyPort is where kube-proxy says that it is healthy, at /healthz.
 const kubeProxyPort = 10256
 
-// checksOf returns the checks of the addresses of a Service: those of its annotation, else those of the configuration, else one that fits. host is
+// checkMaker chooses the checks of endpoints.
+type checkMaker struct {
+	*input
+	notices    *noticeList
+	parseCheck func(string) (*rota.Check, error)
+	shared     rota.CheckSet
+}
+
+// ofService returns the checks of the addresses of a Service: those of its annotation, else those of the configuration, else one that fits. host is
 // the name that they ask for. atNodes is false if the addresses are not those of nodes, so that connections go there directly.
-func (t *translation) checksOf(s *corev1.Service, host string, old []rota.Use, atNodes bool) []rota.Use {
+func (m *checkMaker) ofService(s *corev1.Service, host string, old []rota.Use, atNodes bool) []rota.Use {
 	text := s.Annotations[AnnotationCheck]
 	switch {
 	case text == "none":
 		return nil
 	case text != "":
-		c, err := t.annotatedCheck(text)
+		c, err := m.annotatedCheck(text)
 		if err == nil {
-			return t.chosen([]rota.Use{{Check: c}}, s, host, atNodes)
+			return m.chosen([]rota.Use{{Check: c}}, s, host, atNodes)
 		}
-		t.notice(s, "BadCheck", "annotation %s is refused: %v. %s", AnnotationCheck, err, kept(old != nil, "The old check stays.", "The default check is used."))
+		m.notices.warn(s, "BadCheck", "annotation %s is refused: %v. %s", AnnotationCheck, err, kept(old != nil, "The old check stays.", "The default check is used."))
 		if old != nil {
 			return old
 		}
 	}
-	if len(t.source.Endpoint.Checks) > 0 {
-		return t.chosen(t.source.Endpoint.Checks, s, host, atNodes)
+	if len(m.source.Endpoint.Checks) > 0 {
+		return m.chosen(m.source.Endpoint.Checks, s, host, atNodes)
 	}
-	c := rota.Check{Timing: t.source.Timing}
+	c := rota.Check{Timing: m.source.Timing}
 	if atNodes {
-		t.askNode(s, &c)
-	} else if c.Kind, c.Port = rota.KindTCP, t.podPort(s); c.Port == 0 {
+		m.askNode(s, &c)
+	} else if c.Kind, c.Port = rota.KindTCP, m.podPort(s); c.Port == 0 {
 		c.Kind = rota.KindICMP
 	}
 	c.Name = c.Describe()
-	return t.use(c)
+	return m.use(c)
 }
 
 // chosen returns checks that somebody has chosen, with the name and the port that they ask for. s is nil for an Ingress.
-func (t *translation) chosen(checks []rota.Use, s *corev1.Service, host string, atNodes bool) []rota.Use {
+func (m *checkMaker) chosen(checks []rota.Use, s *corev1.Service, host string, atNodes bool) []rota.Use {
 	out := slices.Clone(checks)
 	for i, u := range out {
 		c := *u.Check.WithHost(rota.NameOfService, host)
 		if atNodes {
-			t.useOtherPort(s, &c)
+			m.useOtherPort(s, &c)
 		}
 		if u.Check.Name == u.Check.Describe() {
 			c.Name = c.Describe()
 		}
-		out[i].Check = t.checks.Share(c)
+		out[i].Check = m.shared.Share(c)
 	}
 	return out
 }
@@ -71,9 +79,9 @@ func hostOf(names []rota.Name) string {
 }
 
 // checkedBefore returns the checks that the DNS names of a Service had, or else the Service itself; nil if it had no endpoints.
-func (t *translation) checkedBefore(s *corev1.Service) []rota.Use {
-	for _, n := range append(slices.Clone(t.oldNames[keyOf(s)]), serviceName(t.source, s.Namespace, s.Name)) {
-		if v := t.before[n]; v != nil && len(v.Endpoints) > 0 && !slices.ContainsFunc(v.Endpoints[0].Checks, func(u rota.Use) bool { return u.Check.AcceptRefused }) {
+func (m *checkMaker) checkedBefore(s *corev1.Service) []rota.Use {
+	for _, n := range append(slices.Clone(m.oldNames[keyOf(s)]), serviceName(m.source, s.Namespace, s.Name)) {
+		if v := m.before[n]; v != nil && len(v.Endpoints) > 0 && !slices.ContainsFunc(v.Endpoints[0].Checks, func(u rota.Use) bool { return u.Check.AcceptRefused }) {
 			return v.Endpoints[0].Checks
 		}
 	}
@@ -83,7 +91,7 @@ func (t *translation) checkedBefore(s *corev1.Service) []rota.Use {
 // withoutStatus returns the checks that decide which addresses the status of a Service gets. kube-proxy accepts connections to a port of the Service
 // only at addresses that are in the status already. So a check that somebody chose asks the nodePort, and without one, as by default, a refused
 // connection is enough. The checks themselves decide about the DNS names.
-func (t *translation) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.Use {
+func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.Use {
 	out := slices.Clone(checks)
 	for i, u := range out {
 		at := slices.IndexFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return uint16(p.Port) == u.Check.Port })
@@ -92,32 +100,32 @@ func (t *translation) withoutStatus(s *corev1.Service, checks []rota.Use) []rota
 		}
 		c := rota.Check{Kind: rota.KindTCP, Port: u.Check.Port, AcceptRefused: true, Count: connections(s), Timing: u.Check.Timing}
 		switch nodePort := uint16(s.Spec.Ports[at].NodePort); {
-		case t.choseChecks(s) && nodePort != 0:
+		case m.choseChecks(s) && nodePort != 0:
 			c = *u.Check
 			c.Port = nodePort
 		case !isTCP(s.Spec.Ports[at]):
 			c = rota.Check{Kind: rota.KindICMP, Timing: u.Check.Timing}
 		}
 		c.Name = c.Describe()
-		out[i].Check = t.checks.Share(c)
+		out[i].Check = m.shared.Share(c)
 	}
 	return out
 }
 
 // choseChecks reports whether somebody has chosen the checks of a Service.
-func (t *translation) choseChecks(s *corev1.Service) bool {
-	return s.Annotations[AnnotationCheck] != "" || len(t.source.Endpoint.Checks) > 0
+func (m *checkMaker) choseChecks(s *corev1.Service) bool {
+	return s.Annotations[AnnotationCheck] != "" || len(m.source.Endpoint.Checks) > 0
 }
 
 // use returns a check as the only one of an endpoint. Endpoints with equal checks share it.
-func (t *translation) use(c rota.Check) []rota.Use { return []rota.Use{{Check: t.checks.Share(c)}} }
+func (m *checkMaker) use(c rota.Check) []rota.Use { return []rota.Use{{Check: m.shared.Share(c)}} }
 
 // annotatedCheck reads a check from an annotation. People who may edit a Service may not run commands on the vantages, or use their secrets.
-func (t *translation) annotatedCheck(text string) (*rota.Check, error) {
+func (m *checkMaker) annotatedCheck(text string) (*rota.Check, error) {
 	if len(text) > maxAnnotation {
 		return nil, fmt.Errorf("it is longer than %d bytes", maxAnnotation)
 	}
-	c, err := t.parseCheck(text)
+	c, err := m.parseCheck(text)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +143,8 @@ func (t *translation) annotatedCheck(text string) (*rota.Check, error) {
 
 // useOtherPort replaces the port of the Service by its nodePort where the former says nothing about the node: connections from inside the cluster
 // never leave the asking node, and without kube-proxy's rule (ipMode Proxy) nobody listens there.
-func (t *translation) useOtherPort(s *corev1.Service, c *rota.Check) {
-	if !t.cluster.inside && !t.proxy {
+func (m *checkMaker) useOtherPort(s *corev1.Service, c *rota.Check) {
+	if !m.cluster.inside && !m.proxy {
 		return
 	}
 	for _, p := range s.Spec.Ports {
@@ -148,16 +156,16 @@ func (t *translation) useOtherPort(s *corev1.Service, c *rota.Check) {
 }
 
 // askNode makes a check that says whether a node serves the Service.
-func (t *translation) askNode(s *corev1.Service, c *rota.Check) {
+func (m *checkMaker) askNode(s *corev1.Service, c *rota.Check) {
 	var tcp corev1.ServicePort
 	if i := slices.IndexFunc(s.Spec.Ports, isTCP); i >= 0 {
 		tcp = s.Spec.Ports[i]
 	}
-	ofNode := s.Spec.Type == corev1.ServiceTypeNodePort || t.proxy
+	ofNode := s.Spec.Type == corev1.ServiceTypeNodePort || m.proxy
 	switch health := uint16(s.Spec.HealthCheckNodePort); {
-	case health != 0 && (t.cluster.inside || tcp.Port == 0):
+	case health != 0 && (m.cluster.inside || tcp.Port == 0):
 		c.Kind, c.Port, c.Path, c.Status = rota.KindHTTP, health, "/healthz", []rota.StatusRange{{From: 200, To: 200}}
-	case t.cluster.inside:
+	case m.cluster.inside:
 		c.Kind, c.Port, c.Path, c.Status = rota.KindHTTP, kubeProxyPort, "/healthz", []rota.StatusRange{{From: 200, To: 200}}
 		c.AcceptRefused = true // k3s binds the port to 127.0.0.1, and other programs than kube-proxy may not have it
 	case ofNode && tcp.NodePort != 0:
@@ -173,58 +181,58 @@ func (t *translation) askNode(s *corev1.Service, c *rota.Check) {
 }
 
 // clientCheck returns a check that passes only if a node passes a connection to a pod, or nil if the Service has no port for that.
-func (t *translation) clientCheck(s *corev1.Service, e *rota.Endpoint) []rota.Use {
+func (m *checkMaker) clientCheck(s *corev1.Service, e *rota.Endpoint) []rota.Use {
 	i := slices.IndexFunc(s.Spec.Ports, isTCP)
 	if i < 0 {
 		return nil
 	}
-	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Count: connections(s), Timing: t.source.Timing}
-	if t.cluster.inside || t.proxy || e.Monitor.IsValid() || s.Spec.Type == corev1.ServiceTypeNodePort {
+	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Count: connections(s), Timing: m.source.Timing}
+	if m.cluster.inside || m.proxy || e.Monitor.IsValid() || s.Spec.Type == corev1.ServiceTypeNodePort {
 		c.Port = uint16(s.Spec.Ports[i].NodePort)
 	}
 	if c.Port == 0 {
 		return nil
 	}
 	c.Name = c.Describe()
-	return t.use(c)
+	return m.use(c)
 }
 
-// checksOfLost returns the checks of an endpoint whose node is not ready. There a refused connection is not enough: the machine may run without Kubernetes.
-func (t *translation) checksOfLost(s *corev1.Service, e *rota.Endpoint) []rota.Use {
+// ofLost returns the checks of an endpoint whose node is not ready. There a refused connection is not enough: the machine may run without Kubernetes.
+func (m *checkMaker) ofLost(s *corev1.Service, e *rota.Endpoint) []rota.Use {
 	out := slices.Clone(e.Checks)
 	for i, u := range out {
 		if !u.Check.AcceptRefused {
 			continue
 		}
-		if checks := t.clientCheck(s, e); checks != nil {
+		if checks := m.clientCheck(s, e); checks != nil {
 			out[i].Check = checks[0].Check
 			continue
 		}
 		c := *u.Check
 		c.AcceptRefused = false
-		out[i].Check = t.checks.Share(c)
+		out[i].Check = m.shared.Share(c)
 	}
 	return out
 }
 
-// directChecks returns the checks of addresses that belong to no Service of rota. By default that is a connection to the port, unless it is 0.
-func (t *translation) directChecks(o object, names []rota.Name, port uint16) []rota.Use {
-	checks := t.source.Endpoint.Checks
+// direct returns the checks of addresses that belong to no Service of rota. By default that is a connection to the port, unless it is 0.
+func (m *checkMaker) direct(o object, names []rota.Name, port uint16) []rota.Use {
+	checks := m.source.Endpoint.Checks
 	if text := o.GetAnnotations()[AnnotationCheck]; text == "none" {
 		return nil
 	} else if text != "" {
-		if c, err := t.annotatedCheck(text); err != nil {
-			t.notice(o, "BadCheck", "annotation %s is refused: %v. The default check is used.", AnnotationCheck, err)
+		if c, err := m.annotatedCheck(text); err != nil {
+			m.notices.warn(o, "BadCheck", "annotation %s is refused: %v. The default check is used.", AnnotationCheck, err)
 		} else {
 			checks = []rota.Use{{Check: c}}
 		}
 	}
 	if len(checks) > 0 || port == 0 {
-		return t.chosen(checks, nil, hostOf(names), false)
+		return m.chosen(checks, nil, hostOf(names), false)
 	}
-	c := rota.Check{Timing: t.source.Timing, Kind: rota.KindTCP, Port: port}
+	c := rota.Check{Timing: m.source.Timing, Kind: rota.KindTCP, Port: port}
 	c.Name = c.Describe()
-	return t.use(c)
+	return m.use(c)
 }
 
 // connections returns how many connections a check may open. With the policy Cluster, kube-proxy passes each to any pod, for about 50
@@ -239,9 +247,9 @@ func connections(s *corev1.Service) int {
 func isTCP(p corev1.ServicePort) bool { return portOf(p).protocol == corev1.ProtocolTCP }
 
 // podPort returns the first TCP port of the pods of a headless Service, and of other Services their own; or 0.
-func (t *translation) podPort(s *corev1.Service) uint16 {
+func (m *checkMaker) podPort(s *corev1.Service) uint16 {
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
-		for _, x := range t.slices[keyOf(s)] {
+		for _, x := range m.slices[keyOf(s)] {
 			for _, p := range x.Ports {
 				if p.Port != nil && (p.Protocol == nil || *p.Protocol == corev1.ProtocolTCP) {
 					return uint16(*p.Port)

@@ -25,29 +25,29 @@ type dnsEndpoint struct {
 
 // dnsEndpoint adds the names of a DNSEndpoint. It names no port, so there is no default check.
 func (t *translation) dnsEndpoint(d *dnsEndpoint) {
-	if len(d.Spec.Endpoints) == 0 || !t.mayAsk(d) {
+	if len(d.Spec.Endpoints) == 0 || !t.reader.mayAsk(d) {
 		return
 	}
 	if len(d.Spec.Endpoints) > maxHostnames {
-		t.notice(d, "BadHostname", "its records are refused: want at most %d. Names that were published before stay.", maxHostnames)
+		t.notices.warn(d, "BadHostname", "its records are refused: want at most %d. Names that were published before stay.", maxHostnames)
 		t.keepNames(keyOf(d))
 		return
 	}
 	for _, e := range d.Spec.Endpoints {
 		if !slices.Contains([]string{"A", "AAAA", "CNAME"}, e.RecordType) {
-			t.notice(d, "NotPublished", "%s %s is not published: rota takes the types A, AAAA and CNAME", short(e.DNSName), short(e.RecordType))
+			t.notices.warn(d, "NotPublished", "%s %s is not published: rota takes the types A, AAAA and CNAME", short(e.DNSName), short(e.RecordType))
 			continue
 		}
-		n, err := t.hostname(e.DNSName, d.Namespace)
+		n, err := t.reader.hostname(e.DNSName, d.Namespace)
 		if err != nil {
-			t.notice(d, "BadHostname", "%v", err)
+			t.notices.warn(d, "BadHostname", "%v", err)
 			continue
 		}
-		to, err := t.parseTargets(e.Targets)
+		to, err := t.reader.parseTargets(e.Targets)
 		if err != nil {
-			t.notice(d, "BadTarget", "the targets of %s are refused: %v. The addresses stay as they were.", n.Short(), err)
+			t.notices.warn(d, "BadTarget", "the targets of %s are refused: %v. The addresses stay as they were.", n.Short(), err)
 		}
-		c := t.claimOfTargets(to, t.directChecks(d, []rota.Name{n}, 0))
+		c := t.claimOfTargets(to, t.checks.direct(d, []rota.Name{n}, 0))
 		if e.RecordTTL > 0 && e.RecordTTL <= math.MaxInt32 {
 			c.service.TTL = uint32(e.RecordTTL)
 		}

@@ -178,7 +178,7 @@ func (t *translation) gateways() {
 	gateways := oldestFirst(t.cluster.gateways)
 	for _, g := range gateways {
 		byKey[keyOf(g)] = g
-		for _, n := range t.hostnames(g) {
+		for _, n := range t.reader.hostnames(g) {
 			all = append(all, gatewayName{name: n, of: g, gateways: []*gateway{g}})
 		}
 	}
@@ -244,10 +244,10 @@ func (t *translation) routeNames(r *gatewayRoute, gateways map[objectKey]*gatewa
 			hosts = append(hosts, h) // no Gateway has it, which an Event says below
 		}
 	}
-	names := t.hostnames(r, hosts...)
+	names := t.reader.hostnames(r, hosts...)
 	var ttl uint32
-	if _, value := t.annotation(r, AnnotationTTL); value != "" {
-		ttl = t.ttl(r, names)
+	if _, value := annotation(t.source, r, AnnotationTTL); value != "" {
+		ttl = t.reader.ttl(r, names)
 	}
 	var out []gatewayName
 	for _, n := range names {
@@ -261,7 +261,7 @@ func (t *translation) routeNames(r *gatewayRoute, gateways map[objectKey]*gatewa
 		if len(x.gateways) > 0 {
 			out = append(out, x)
 		} else {
-			t.inform(r, "NotAccepted", "%s is not published: no Gateway that rota reads has accepted the route for this name", n.Short())
+			t.notices.inform(r, "NotAccepted", "%s is not published: no Gateway that rota reads has accepted the route for this name", n.Short())
 		}
 	}
 	return out

@@ -43,54 +43,61 @@ type portAt struct {
 	address netip.Addr
 }
 
-// reservePorts lets Services keep their ports at the addresses that they have: those that rota gave them, and then those in their status.
-func (t *translation) reservePorts(services []*corev1.Service) {
+// portGuard gives each port at an address to one Service.
+type portGuard struct {
+	*input
+	notices *noticeList
+	owner   map[portAt]objectKey
+}
+
+// reserve lets Services keep their ports at the addresses that they have: those that rota gave them, and then those in their status.
+func (g *portGuard) reserve(services []*corev1.Service) {
 	for _, s := range services {
-		if old := t.before[serviceName(t.source, s.Namespace, s.Name)]; old != nil && takes(t.source, s) {
+		if old := g.oldService(s); old != nil && takes(g.source, s) {
 			for i := range old.Endpoints {
-				t.takePorts(s, old.Endpoints[i].Address)
+				g.take(s, old.Endpoints[i].Address)
 			}
 		}
 	}
 	for _, s := range services {
 		for _, a := range statusAddresses(s) {
-			t.takePorts(s, a)
+			g.take(s, a)
 		}
 	}
 }
 
-// takePorts gives a Service all its ports at an address. If another one has one of them, it gives none, and returns that port and false.
-func (t *translation) takePorts(s *corev1.Service, a netip.Addr) (portAt, bool) {
+// take gives a Service all its ports at an address. If another one has one of them, it gives none, and returns that port and false.
+func (g *portGuard) take(s *corev1.Service, a netip.Addr) (portAt, bool) {
 	k := keyOf(s)
 	for _, p := range s.Spec.Ports {
-		if other, taken := t.ports[portAt{portOf(p), a}]; taken && other != k {
+		if other, taken := g.owner[portAt{portOf(p), a}]; taken && other != k {
 			return portAt{portOf(p), a}, false
 		}
 	}
 	for _, p := range s.Spec.Ports {
-		t.ports[portAt{portOf(p), a}] = k
+		g.owner[portAt{portOf(p), a}] = k
 	}
 	return portAt{}, true
 }
 
 // guard removes the addresses that a Service must not get: kube-proxy takes its ports from everybody else there, and reports nothing.
-func (t *translation) guard(s *corev1.Service, endpoints []rota.Endpoint) []rota.Endpoint {
+func (g *portGuard) guard(s *corev1.Service, endpoints []rota.Endpoint) []rota.Endpoint {
 	for _, x := range s.Spec.Ports {
-		if p := portOf(x); slices.Contains(neededByNodes, p) && !slices.Contains(t.source.NodePorts, p.number) {
-			t.notice(s, "PortNeededByNodes", "the Service gets no address, because the nodes need port %d themselves: use another port, or allow this one with `node_ports:` of the source", p.number)
+		if p := portOf(x); slices.Contains(neededByNodes, p) && !slices.Contains(g.source.NodePorts, p.number) {
+			g.notices.warn(s, "PortNeededByNodes", "the Service gets no address, because the nodes need port %d themselves: use another port, or allow this one with `node_ports:` of the source", p.number)
 			return []rota.Endpoint{}
 		}
 	}
 	var taken []string
 	endpoints = slices.DeleteFunc(endpoints, func(e rota.Endpoint) bool {
-		p, ok := t.takePorts(s, e.Address)
+		p, ok := g.take(s, e.Address)
 		if !ok && len(taken) < 5 {
-			taken = append(taken, fmt.Sprintf("port %d/%s at %s belongs to %s", p.number, p.protocol, p.address, t.ports[p]))
+			taken = append(taken, fmt.Sprintf("port %d/%s at %s belongs to %s", p.number, p.protocol, p.address, g.owner[p]))
 		}
 		return !ok
 	})
 	if len(taken) > 0 {
-		t.notice(s, "PortTaken", "the Service does not get the addresses of all its nodes: %s. Use another port, or other nodes with the annotation %s.", strings.Join(taken, ", "), AnnotationNodes)
+		g.notices.warn(s, "PortTaken", "the Service does not get the addresses of all its nodes: %s. Use another port, or other nodes with the annotation %s.", strings.Join(taken, ", "), AnnotationNodes)
 	}
 	return endpoints
 }

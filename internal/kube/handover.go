@@ -70,12 +70,12 @@ func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *ro
 	inStatus, out := statusAddresses(s), slices.Clone(now)
 	local := s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
 	for _, e := range old.Endpoints {
-		n := t.nodeOf(&e)
+		n := t.nodes.nodeOf(&e)
 		if _, stays := slices.BinarySearchFunc(now, e, byAddress); stays || n == nil || !n.ready || !slices.Contains(n.all, e.Address) {
 			continue
 		}
 		successors := slices.DeleteFunc(slices.Clone(now), func(x rota.Endpoint) bool { return x.Address.Is4() != e.Address.Is4() })
-		hasPod, serves := t.podsOn(s, n)
+		hasPod, serves := t.nodes.podsOn(s, n)
 		switch e.Checks = checks; {
 		case len(successors) == 0:
 			continue
@@ -84,7 +84,7 @@ func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *ro
 		case slices.Contains(inStatus, e.Address) && (serves || !local):
 			e.Conditions = rota.Conditions{Draining: e.Conditions.Draining || t.isReplaced(s, e.Address, successors)}
 			t.cluster.waits = t.cluster.waits || !e.Conditions.Draining
-			if byPort := t.clientCheck(s, &e); local && t.cluster.inside && !t.choseChecks(s) && byPort != nil {
+			if byPort := t.checks.clientCheck(s, &e); local && t.cluster.inside && !t.checks.choseChecks(s) && byPort != nil {
 				e.Checks = byPort // the healthCheckNodePort fails while the last pod terminates and still serves
 			}
 		default:
@@ -99,7 +99,7 @@ func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *ro
 // isReplaced reports whether a successor accepts connections, and is up in the answer of each name that has the former address.
 func (t *translation) isReplaced(s *corev1.Service, former netip.Addr, successors []rota.Endpoint) bool {
 	accepting := t.accepting(s)
-	successors = slices.DeleteFunc(successors, func(e rota.Endpoint) bool { return !accepting[e.Address] || t.nodeOf(&e).drained })
+	successors = slices.DeleteFunc(successors, func(e rota.Endpoint) bool { return !accepting[e.Address] || t.nodes.nodeOf(&e).drained })
 	for _, n := range t.cluster.state.NamesOf(serviceName(t.source, s.Namespace, s.Name)) {
 		answer := t.cluster.state.Selection(n)
 		serves := func(a netip.Addr) bool {
@@ -111,18 +111,6 @@ func (t *translation) isReplaced(s *corev1.Service, former netip.Addr, successor
 		}
 	}
 	return len(successors) > 0
-}
-
-// podsOn reports whether a node has a pod of a Service, and whether kube-proxy passes connections to one, which may be terminating.
-func (t *translation) podsOn(s *corev1.Service, n *node) (hasPod, serves bool) {
-	for _, x := range t.slices[keyOf(s)] {
-		for i := range x.Endpoints {
-			if pod := &x.Endpoints[i]; pod.NodeName != nil && *pod.NodeName == n.name {
-				hasPod, serves = true, serves || t.usable(pod, false) || isTerminating(pod)
-			}
-		}
-	}
-	return hasPod, serves
 }
 
 // markPending marks the endpoints of names at which kube-proxy accepts no connections yet.

@@ -22,7 +22,7 @@ func (t *translation) ingress(i *networkingv1.Ingress) {
 	for _, x := range i.Spec.TLS {
 		hosts = append(hosts, x.Hosts...)
 	}
-	names := t.hostnames(i, hosts...)
+	names := t.reader.hostnames(i, hosts...)
 	if len(names) == 0 {
 		return
 	}
@@ -74,17 +74,17 @@ func ingressBackends(i *networkingv1.Ingress, host string) []backend {
 // copies into the status of the object. These addresses only say which Service it is, so that the names change together with the Service and not some
 // seconds later.
 func (t *translation) webClaim(o object, names []rota.Name, status []string, ports []uint16) claim {
-	to, annotated := t.annotatedTargets(o)
+	to, annotated := t.reader.annotatedTargets(o)
 	if !annotated {
-		to = t.statusTargets(status)
+		to = t.reader.statusTargets(status)
 	}
 	var c claim
 	if s := cmp.Or(t.serviceAt(to.addresses, ports), t.serviceAt(to.addresses, webPorts)); s != nil && !annotated {
 		c = t.claimOfService(s)
-	} else if c = t.claimOfTargets(to, t.directChecks(o, names, ports[0])); c.unknown && !annotated {
-		t.inform(o, "NoAddress", "its controller has written no address into its status, so its names stay as they are, and new ones wait")
+	} else if c = t.claimOfTargets(to, t.checks.direct(o, names, ports[0])); c.unknown && !annotated {
+		t.notices.inform(o, "NoAddress", "its controller has written no address into its status, so its names stay as they are, and new ones wait")
 	}
-	c.service.TTL = t.ttl(o, names)
+	c.service.TTL = t.reader.ttl(o, names)
 	return c
 }
 

@@ -18,13 +18,19 @@ import (
 // maxHostnames limits how many names one object may ask for.
 const maxHostnames = 100
 
+// objectReader reads which names, TTL and targets an object asks for, and refuses what it may not have.
+type objectReader struct {
+	*input
+	notices *noticeList
+}
+
 // templateNames returns the names that the configuration gives a Service of type LoadBalancer.
-func (t *translation) templateNames(o object) []rota.Name {
+func (r *objectReader) templateNames(o object) []rota.Name {
 	var out []rota.Name
-	for _, x := range t.source.Names {
+	for _, x := range r.source.Names {
 		n, err := x.For(o.GetName(), o.GetNamespace())
 		if err != nil {
-			t.notice(o, "BadName", "the Service gets no DNS name: %v", err)
+			r.notices.warn(o, "BadName", "the Service gets no DNS name: %v", err)
 		} else if n != "" {
 			out = append(out, n)
 		}
@@ -33,29 +39,29 @@ func (t *translation) templateNames(o object) []rota.Name {
 }
 
 // mayAsk reports whether an object that asks for names passes the filters, and tells it what has no effect.
-func (t *translation) mayAsk(o object) bool {
-	if why := t.filteredOut(o); why != "" {
-		t.inform(o, "NotSelected", "discover %q gives it no names, because %s", t.source.Name, why)
+func (r *objectReader) mayAsk(o object) bool {
+	if why := r.filteredOut(o); why != "" {
+		r.notices.inform(o, "NotSelected", "discover %q gives it no names, because %s", r.source.Name, why)
 		return false
 	}
-	t.noticeIgnored(o)
+	r.noticeIgnored(o)
 	return true
 }
 
 // hostnames returns the names that an object asks for and may have: those of its annotation, and the hosts of its spec. If one of the annotation is
 // refused, the old names of the object stay, because it may replace one of them.
-func (t *translation) hostnames(o object, hosts ...string) []rota.Name {
-	key, value := t.annotation(o, AnnotationHostname)
+func (r *objectReader) hostnames(o object, hosts ...string) []rota.Name {
+	key, value := annotation(r.source, o, AnnotationHostname)
 	hosts = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(hosts))), func(h string) bool { return h == "" })
-	if value == "" && len(hosts) == 0 || !t.mayAsk(o) {
+	if value == "" && len(hosts) == 0 || !r.mayAsk(o) {
 		return nil
 	}
 	from := ""
 	switch o.(type) {
 	case *networkingv1.Ingress:
-		_, from = t.external(o, "ingress-hostname-source")
+		_, from = externalAnnotation(r.source, o, "ingress-hostname-source")
 	case *gatewayRoute:
-		_, from = t.external(o, "gateway-hostname-source")
+		_, from = externalAnnotation(r.source, o, "gateway-hostname-source")
 	}
 	switch strings.ToLower(from) {
 	case "":
@@ -64,13 +70,13 @@ func (t *translation) hostnames(o object, hosts ...string) []rota.Name {
 	case "defined-hosts-only":
 		value = ""
 	default:
-		t.notice(o, "BadHostname", "the hostname source %q is refused: want annotation-only or defined-hosts-only. Names that were published before stay.", short(from))
-		return t.allowedBefore(o)
+		r.notices.warn(o, "BadHostname", "the hostname source %q is refused: want annotation-only or defined-hosts-only. Names that were published before stay.", short(from))
+		return r.allowedBefore(o)
 	}
 	asked := words(value)
 	for _, h := range hosts {
-		if _, err := t.hostname(h, o.GetNamespace()); err != nil { // many have names that others publish
-			t.inform(o, "HostNotAllowed", "%v", err)
+		if _, err := r.hostname(h, o.GetNamespace()); err != nil { // many have names that others publish
+			r.notices.inform(o, "HostNotAllowed", "%v", err)
 		} else {
 			asked = append(asked, h)
 		}
@@ -78,28 +84,28 @@ func (t *translation) hostnames(o object, hosts ...string) []rota.Name {
 	var out []rota.Name
 	refused := false
 	if len(value) > maxAnnotation || len(asked) > maxHostnames {
-		t.notice(o, "BadHostname", "its names are refused: want at most %d, and at most %d bytes in annotation %s", maxHostnames, maxAnnotation, cmp.Or(key, AnnotationHostname))
+		r.notices.warn(o, "BadHostname", "its names are refused: want at most %d, and at most %d bytes in annotation %s", maxHostnames, maxAnnotation, cmp.Or(key, AnnotationHostname))
 		refused, asked = true, nil
 	}
 	for _, s := range asked {
-		n, err := t.hostname(s, o.GetNamespace())
+		n, err := r.hostname(s, o.GetNamespace())
 		if err != nil {
 			refused = true
-			t.notice(o, "BadHostname", "%v. Names that were published before stay.", err)
+			r.notices.warn(o, "BadHostname", "%v. Names that were published before stay.", err)
 			continue
 		}
 		out = append(out, n)
 	}
 	if refused {
-		out = append(out, t.allowedBefore(o)...)
+		out = append(out, r.allowedBefore(o)...)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
 // allowedBefore returns the old names of an object that it may still have.
-func (t *translation) allowedBefore(o object) []rota.Name {
-	return slices.DeleteFunc(slices.Clone(t.oldNames[keyOf(o)]), func(n rota.Name) bool { return !t.allowed(n, o.GetNamespace()) })
+func (r *objectReader) allowedBefore(o object) []rota.Name {
+	return slices.DeleteFunc(slices.Clone(r.oldNames[keyOf(o)]), func(n rota.Name) bool { return !r.allowed(n, o.GetNamespace()) })
 }
 
 func parseHostname(s string) (rota.Name, error) {
@@ -115,25 +121,25 @@ func parseHostname(s string) (rota.Name, error) {
 }
 
 // hostname reads a name that a namespace asks for.
-func (t *translation) hostname(s, namespace string) (rota.Name, error) {
+func (r *objectReader) hostname(s, namespace string) (rota.Name, error) {
 	n, err := parseHostname(s)
 	if err != nil {
 		return "", err
 	}
-	if !t.allowed(n, namespace) {
+	if !r.allowed(n, namespace) {
 		return "", fmt.Errorf("host name %s is refused: namespace %s may not have it; `hostnames:` of the source says who may have which names", short(n.Short()), namespace)
 	}
 	return n, nil
 }
 
 // allowed reports whether the configuration lets a namespace have a name.
-func (t *translation) allowed(n rota.Name, namespace string) bool {
-	return slices.ContainsFunc(t.source.Hostnames, func(g rota.NameGrant) bool { return grants(g, n, namespace) })
+func (r *objectReader) allowed(n rota.Name, namespace string) bool {
+	return slices.ContainsFunc(r.source.Hostnames, func(g rota.NameGrant) bool { return grants(g, n, namespace) })
 }
 
 // isShared reports whether the configuration lets a namespace share a name.
-func (t *translation) isShared(n rota.Name, namespace string) bool {
-	return slices.ContainsFunc(t.source.Hostnames, func(g rota.NameGrant) bool { return g.Shared && grants(g, n, namespace) })
+func (r *objectReader) isShared(n rota.Name, namespace string) bool {
+	return slices.ContainsFunc(r.source.Hostnames, func(g rota.NameGrant) bool { return g.Shared && grants(g, n, namespace) })
 }
 
 func grants(g rota.NameGrant, n rota.Name, namespace string) bool {
@@ -145,10 +151,10 @@ func grants(g rota.NameGrant, n rota.Name, namespace string) bool {
 }
 
 // ttl returns the TTL that an object asks for, in seconds.
-func (t *translation) ttl(o object, names []rota.Name) uint32 {
-	key, value := t.annotation(o, AnnotationTTL)
+func (r *objectReader) ttl(o object, names []rota.Name) uint32 {
+	key, value := annotation(r.source, o, AnnotationTTL)
 	if value == "" {
-		return t.source.Service.TTL
+		return r.source.Service.TTL
 	}
 	seconds, err := strconv.ParseUint(value, 10, 32)
 	if err != nil {
@@ -159,11 +165,11 @@ func (t *translation) ttl(o object, names []rota.Name) uint32 {
 	if err == nil && seconds > 0 && seconds <= math.MaxInt32 {
 		return uint32(seconds)
 	}
-	t.notice(o, "BadTTL", "annotation %s is refused: %q is neither seconds above 0 nor a time such as 1m. The TTL stays.", key, short(value))
+	r.notices.warn(o, "BadTTL", "annotation %s is refused: %q is neither seconds above 0 nor a time such as 1m. The TTL stays.", key, short(value))
 	for _, n := range names {
-		if old := t.before[n]; old != nil {
+		if old := r.before[n]; old != nil {
 			return old.TTL
 		}
 	}
-	return t.source.Service.TTL
+	return r.source.Service.TTL
 }

@@ -23,9 +23,9 @@ type claim struct {
 func (t *translation) claim(o object, n rota.Name, c claim) {
 	switch publish, _ := t.publishers(n); {
 	case n.In(zone(t.source)) || n == t.source.Service.Safety.Fallback:
-		t.notice(o, "BadHostname", "%s is refused: rota needs this name itself", n.Short())
+		t.notices.warn(o, "BadHostname", "%s is refused: rota needs this name itself", n.Short())
 	case len(publish) == 0:
-		t.notice(o, "NotPublished", "%s is published by nobody: it is in no zone of rota's own name server, and `publish:` of the source names no other", n.Short())
+		t.notices.warn(o, "NotPublished", "%s is published by nobody: it is in no zone of rota's own name server, and `publish:` of the source names no other", n.Short())
 	default:
 		c.key, c.object = keyOf(o), o
 		t.claims[n] = append(t.claims[n], c)
@@ -58,7 +58,7 @@ func (t *translation) assignNames() {
 		owners := t.ownersOf(n)
 		if other, taken := t.cluster.taken[n]; taken {
 			for _, c := range owners {
-				t.notice(c.object, "NameTaken", "%s belongs to %s. To share it, both need `shared: true`, and objects need namespaces of the same name.", n.Short(), other)
+				t.notices.warn(c.object, "NameTaken", "%s belongs to %s. To share it, both need `shared: true`, and objects need namespaces of the same name.", n.Short(), other)
 			}
 		}
 		if v, ok := t.serviceOf(n, owners); ok {
@@ -95,13 +95,13 @@ func (t *translation) ownersOf(n rota.Name) []claim {
 		return c.object.GetCreationTimestamp().Time
 	}
 	slices.SortStableFunc(all, func(a, b claim) int { return cmp.Or(rank(a)-rank(b), created(a).Compare(created(b))) })
-	first, shared := all[0], t.isShared(n, all[0].key.namespace)
+	first, shared := all[0], t.reader.isShared(n, all[0].key.namespace)
 	return slices.DeleteFunc(all, func(c claim) bool {
 		if c.key == first.key || shared && c.key.namespace == first.key.namespace {
 			return false
 		}
 		if !c.unknown && !sameEndpoints(&first.service, &c.service) {
-			t.notice(c.object, "NameTaken", "%s belongs to %s", n.Short(), first.key)
+			t.notices.warn(c.object, "NameTaken", "%s belongs to %s", n.Short(), first.key)
 		}
 		return true
 	})
@@ -122,7 +122,7 @@ func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool
 		}
 		known = []claim{c}
 	}
-	shared := t.isShared(n, key.namespace)
+	shared := t.reader.isShared(n, key.namespace)
 	parts := make([]*rota.Service, len(known))
 	for i, c := range known {
 		if parts[i] = &c.service; shared {

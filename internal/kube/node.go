@@ -93,17 +93,27 @@ func short(s string) string {
 	return s
 }
 
-// readNodes finds the addresses of all nodes, and which nodes may be published.
-func (t *translation) readNodes() {
-	for _, o := range t.cluster.nodes {
-		n := &node{name: o.Name, nodeLabels: o.Labels, drained: t.isDrained(o), labels: map[string]string{}}
-		maps.Copy(n.labels, t.source.Endpoint.Labels)
+// nodeSet knows the nodes of the cluster, and finds those that serve a Service.
+type nodeSet struct {
+	*input
+	notices  *noticeList
+	byName   map[string]*node
+	owner    map[netip.Addr]string // the node that has an address
+	anyReady bool                  // apart from a control plane that is not published
+	round    int                   // counts calls of nodesOf
+}
+
+// read finds the addresses of all nodes, and which nodes may be published.
+func (ns *nodeSet) read() {
+	for _, o := range ns.cluster.nodes {
+		n := &node{name: o.Name, nodeLabels: o.Labels, drained: ns.isDrained(o), labels: map[string]string{}}
+		maps.Copy(n.labels, ns.source.Endpoint.Labels)
 		n.labels[nodeLabel] = o.Name
 		for _, c := range o.Status.Conditions {
 			n.ready = n.ready || c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 		}
-		n.barred, n.leaving = t.keptOut(o)
-		t.anyNodeReady = t.anyNodeReady || n.ready && (t.source.ControlPlane || !inControlPlane(o))
+		n.barred, n.leaving = ns.keptOut(o)
+		ns.anyReady = ns.anyReady || n.ready && (ns.source.ControlPlane || !inControlPlane(o))
 		for _, x := range o.Status.Addresses {
 			a, err := parseAddress(x.Address)
 			if err != nil {
@@ -115,35 +125,35 @@ func (t *translation) readNodes() {
 			} else if x.Type == corev1.NodeExternalIP {
 				n.external.add(a)
 			}
-			if t.owner[a] == "" {
-				t.owner[a] = o.Name
+			if ns.owner[a] == "" {
+				ns.owner[a] = o.Name
 			}
 		}
 		n.own = slices.Clone(n.all)
-		t.nodes[o.Name] = n
+		ns.byName[o.Name] = n
 	}
-	old, labels := t.oldNodes()
-	for _, o := range t.cluster.nodes {
-		n := t.nodes[o.Name]
+	old, labels := ns.oldNodes()
+	for _, o := range ns.cluster.nodes {
+		n := ns.byName[o.Name]
 		if maps.Equal(labels[o.Name], n.labels) {
 			n.labels = labels[o.Name] // comparisons of the same map cost nothing
 		}
-		key, given, err := t.annotatedAddresses(o)
+		key, given, err := ns.annotatedAddresses(o)
 		if err != nil {
 			n.addresses = old[o.Name]
-			t.notice(o, "BadAddress", "annotation %s is refused: %v. %s", key, err, kept(n.addresses != families{}, "The node keeps its addresses.", "The node gets no address."))
+			ns.notices.warn(o, "BadAddress", "annotation %s is refused: %v. %s", key, err, kept(n.addresses != families{}, "The node keeps its addresses.", "The node gets no address."))
 			continue
 		}
 		for _, a := range given {
-			if !slices.Contains(n.all, a) && !t.proxy {
-				t.notices = append(t.notices, notice{o, "AddressOfRouter", fmt.Sprintf(
-					"%s from annotation %s is not an address of the node itself. If a router translates it (NAT), clients have to use the nodePorts of Services, because the node does not know their ports at its own address.", a, key), true})
+			if !slices.Contains(n.all, a) && !ns.proxy {
+				ns.notices.inform(o, "AddressOfRouter",
+					"%s from annotation %s is not an address of the node itself. If a router translates it (NAT), clients have to use the nodePorts of Services, because the node does not know their ports at its own address.", a, key)
 			}
 			n.addresses.add(a)
-			t.owner[a] = o.Name
+			ns.owner[a] = o.Name
 			n.all = append(n.all, a)
 		}
-		for _, typ := range t.source.AddressTypes {
+		for _, typ := range ns.source.AddressTypes {
 			for _, x := range o.Status.Addresses {
 				if a, err := parseAddress(x.Address); err == nil && string(x.Type) == typ {
 					n.addresses.add(a)
@@ -162,8 +172,8 @@ func kept(old bool, yes, no string) string {
 }
 
 // annotatedAddresses reads the first annotation with addresses that the node has.
-func (t *translation) annotatedAddresses(o *corev1.Node) (key string, out []netip.Addr, err error) {
-	for _, key = range t.source.AddressAnnotations {
+func (ns *nodeSet) annotatedAddresses(o *corev1.Node) (key string, out []netip.Addr, err error) {
+	for _, key = range ns.source.AddressAnnotations {
 		if o.Annotations[key] != "" {
 			break
 		}
@@ -177,7 +187,7 @@ func (t *translation) annotatedAddresses(o *corev1.Node) (key string, out []neti
 		if err != nil {
 			return key, nil, err
 		}
-		if other := t.owner[a]; other != "" && other != o.Name {
+		if other := ns.owner[a]; other != "" && other != o.Name {
 			return key, nil, fmt.Errorf("%s belongs to node %s", a, other)
 		}
 		out = append(out, a)
@@ -189,9 +199,9 @@ func (t *translation) annotatedAddresses(o *corev1.Node) (key string, out []neti
 }
 
 // oldNodes returns the addresses by which the nodes were published before, and the labels of their endpoints.
-func (t *translation) oldNodes() (map[string]families, map[string]map[string]string) {
+func (ns *nodeSet) oldNodes() (map[string]families, map[string]map[string]string) {
 	addresses, labels := map[string]families{}, map[string]map[string]string{}
-	for _, v := range t.before {
+	for _, v := range ns.before {
 		if v.SameAs != "" {
 			continue
 		}
@@ -210,34 +220,34 @@ func inControlPlane(o *corev1.Node) bool {
 	return labels.Set(o.Labels).Has(controlPlaneLabel) || labels.Set(o.Labels).Has(oldControlPlaneLabel)
 }
 
-func (t *translation) isDrained(o *corev1.Node) bool {
+func (ns *nodeSet) isDrained(o *corev1.Node) bool {
 	value, annotated := o.Annotations[AnnotationDrain]
-	return annotated && !strings.EqualFold(strings.TrimSpace(value), "false") || o.Spec.Unschedulable && t.source.DrainCordoned
+	return annotated && !strings.EqualFold(strings.TrimSpace(value), "false") || o.Spec.Unschedulable && ns.source.DrainCordoned
 }
 
 // nodeOf returns the node whose address an endpoint has, or nil.
-func (t *translation) nodeOf(e *rota.Endpoint) *node {
+func (ns *nodeSet) nodeOf(e *rota.Endpoint) *node {
 	if e.Labels[podLabel] != "" {
 		return nil
 	}
-	return t.nodes[e.Labels[nodeLabel]]
+	return ns.byName[e.Labels[nodeLabel]]
 }
 
 // markNodes gives the endpoints of a Service the conditions of their nodes.
 func (t *translation) markNodes(s *corev1.Service, endpoints []rota.Endpoint) {
 	for i := range endpoints {
 		e := &endpoints[i]
-		if n := t.nodes[e.Labels[nodeLabel]]; n != nil {
+		if n := t.nodes.byName[e.Labels[nodeLabel]]; n != nil {
 			e.Conditions.Draining = e.Conditions.Draining || n.drained
 			if e.Conditions.Lost = !n.ready; e.Conditions.Lost {
-				e.Checks = t.checksOfLost(s, e)
+				e.Checks = t.checks.ofLost(s, e)
 			}
 		}
 	}
 }
 
 // keptOut says why a node must not be published.
-func (t *translation) keptOut(o *corev1.Node) (barred, leaving string) {
+func (ns *nodeSet) keptOut(o *corev1.Node) (barred, leaving string) {
 	exclude, excluded := o.Labels[corev1.LabelNodeExcludeBalancers]
 	if stays, err := strconv.ParseBool(exclude); err == nil && !stays {
 		excluded = false
@@ -249,9 +259,9 @@ func (t *translation) keptOut(o *corev1.Node) (barred, leaving string) {
 	switch {
 	case excluded:
 		barred = "has the label " + corev1.LabelNodeExcludeBalancers
-	case inControlPlane(o) && !t.source.ControlPlane:
+	case inControlPlane(o) && !ns.source.ControlPlane:
 		barred = "belongs to the control plane, which `control_plane: true` allows"
-	case !t.selectors.nodes.Matches(labels.Set(o.Labels)):
+	case !ns.selectors.nodes.Matches(labels.Set(o.Labels)):
 		barred = "does not match the selector of `nodes:`"
 	}
 	switch {
@@ -278,7 +288,7 @@ func sorted(all []serving) []serving {
 
 // at returns the addresses of nodes, sorted, and each once. Vantages in the cluster ask the addresses that are used there. So do others for an address
 // that only an annotation names: it may lead through a router that does not pass it on to them.
-func (t *translation) at(nodes []*node, of []corev1.IPFamily, address func(*node, corev1.IPFamily) netip.Addr) []serving {
+func (ns *nodeSet) at(nodes []*node, of []corev1.IPFamily, address func(*node, corev1.IPFamily) netip.Addr) []serving {
 	out := make([]serving, 0, len(nodes)*len(of))
 	for _, n := range nodes {
 		for _, family := range of {
@@ -287,7 +297,7 @@ func (t *translation) at(nodes []*node, of []corev1.IPFamily, address func(*node
 				continue
 			}
 			s := serving{address: a, labels: n.labels}
-			if m := cmp.Or(n.inside.of(family), n.inside.v4, n.inside.v6); m != a && (t.cluster.inside || t.source.Inside == rota.InsideAuto && !slices.Contains(n.own, a)) {
+			if m := cmp.Or(n.inside.of(family), n.inside.v4, n.inside.v6); m != a && (ns.cluster.inside || ns.source.Inside == rota.InsideAuto && !slices.Contains(n.own, a)) {
 				s.monitor = m
 			}
 			out = append(out, s)

@@ -47,11 +47,11 @@ func (t *translation) managed(s *corev1.Service) bool {
 		return false
 	}
 	if sign := otherController(s); sign != "" {
-		t.notice(s, "OtherController", "rota leaves the status alone, because another controller writes it (%s). If none does any more, remove that.", sign)
+		t.notices.warn(s, "OtherController", "rota leaves the status alone, because another controller writes it (%s). If none does any more, remove that.", sign)
 		return false
 	}
 	if !t.writtenByRota(s) {
-		t.notice(s, "OtherController", "rota leaves the status alone, because another controller wrote addresses there. If it is gone, set the annotation %s to any text.", AnnotationStatusBy)
+		t.notices.warn(s, "OtherController", "rota leaves the status alone, because another controller wrote addresses there. If it is gone, set the annotation %s to any text.", AnnotationStatusBy)
 		return false
 	}
 	return true
@@ -60,8 +60,8 @@ func (t *translation) managed(s *corev1.Service) bool {
 // writtenByRota reports whether all addresses in the status are from rota, or could be: a controller that rota replaces also used the nodes.
 func (t *translation) writtenByRota(s *corev1.Service) bool {
 	return surelyOurs(s) || onlyKnown(s, func(a netip.Addr) bool {
-		old := t.before[serviceName(t.source, s.Namespace, s.Name)]
-		return t.owner[a] != "" || old != nil && slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return e.Address == a })
+		old := t.oldService(s)
+		return t.nodes.owner[a] != "" || old != nil && slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return e.Address == a })
 	})
 }
 

@@ -21,22 +21,22 @@ type namedService struct {
 // service adds the service of a Service, and claims its names.
 func (t *translation) service(s *corev1.Service) {
 	managed := s.Spec.Type == corev1.ServiceTypeLoadBalancer && t.managed(s)
-	names := t.hostnames(s)
+	names := t.reader.hostnames(s)
 	if takes(t.source, s) {
-		names = append(names, t.templateNames(s)...)
+		names = append(names, t.reader.templateNames(s)...)
 	}
 	if !managed && len(names) == 0 {
 		return
 	}
 	if managed && s.Spec.LoadBalancerIP != "" {
-		t.notice(s, "LoadBalancerIPIgnored", "spec.loadBalancerIP has no effect: the Service gets the addresses of nodes. Choose those with the annotation %s.", AnnotationNodes)
+		t.notices.warn(s, "LoadBalancerIPIgnored", "spec.loadBalancerIP has no effect: the Service gets the addresses of nodes. Choose those with the annotation %s.", AnnotationNodes)
 	}
 	to, elsewhere := targets{}, false
 	if len(names) > 0 {
-		to, elsewhere = t.annotatedTargets(s)
+		to, elsewhere = t.reader.annotatedTargets(s)
 	}
 	if !elsewhere && !managed {
-		to = t.targetsOfOthers(s)
+		to = t.reader.targetsOfOthers(s)
 		elsewhere = len(to.hosts) > 0
 	}
 	var c claim
@@ -48,33 +48,12 @@ func (t *translation) service(s *corev1.Service) {
 		c = t.claimOfService(own)
 	}
 	if elsewhere {
-		c = t.claimOfTargets(to, t.checksOf(s, hostOf(names), nil, false))
+		c = t.claimOfTargets(to, t.checks.ofService(s, hostOf(names), nil, false))
 	}
-	c.service.TTL, c.backends = t.ttl(s, names), []backend{{service: keyOf(s)}}
+	c.service.TTL, c.backends = t.reader.ttl(s, names), []backend{{service: keyOf(s)}}
 	for _, n := range names {
 		t.claim(s, n, c)
 	}
-}
-
-// targetsOfOthers returns where another controller serves a Service of type LoadBalancer. As in external-dns, spec.externalIPs come before the status.
-func (t *translation) targetsOfOthers(s *corev1.Service) targets {
-	if s.Spec.Type != corev1.ServiceTypeLoadBalancer {
-		return targets{}
-	}
-	if len(s.Spec.ExternalIPs) > 0 && t.namedForExternalDNS(s) {
-		return t.statusTargets(slices.Clone(s.Spec.ExternalIPs))
-	}
-	var status []string
-	for _, x := range s.Status.LoadBalancer.Ingress {
-		status = append(status, cmp.Or(x.IP, x.Hostname))
-	}
-	return t.statusTargets(status)
-}
-
-// namedForExternalDNS reports whether a Service has its names from an annotation of external-dns.
-func (t *translation) namedForExternalDNS(s *corev1.Service) bool {
-	key, value := t.annotation(s, AnnotationHostname)
-	return key != AnnotationHostname && value != ""
 }
 
 // claimOfService returns a claim for a name with the addresses of a Service.
@@ -93,32 +72,32 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 		v.Publish = t.source.StatusPublish
 	}
 	old := cmp.Or(t.before[v.Name], &rota.Service{})
-	nameChecks := t.checksOf(s, host, t.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
+	nameChecks := t.checks.ofService(s, host, t.checks.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
 	checks := nameChecks
 	if managed && !t.proxy && !t.cluster.inside {
-		if checks = t.withoutStatus(s, nameChecks); !t.choseChecks(s) {
+		if checks = t.checks.withoutStatus(s, nameChecks); !t.checks.choseChecks(s) {
 			nameChecks = checks
 		}
 	}
 	if len(old.Endpoints) > 0 {
 		checks = reuse(old.Endpoints[0].Checks, checks)
 	}
-	told := len(t.notices)
+	told := len(*t.notices)
 	at, ok := t.servingOf(s, managed, len(checks) > 0)
 	if !ok {
 		return nil
 	}
 	own := &namedService{service: s, index: len(t.out), needsStatus: managed && !t.proxy && len(v.Publish) > 0}
 	if v.Endpoints = t.endpoints(at, checks); len(at) == 0 {
-		v.Endpoints = t.keep(s, old, checks)
+		v.Endpoints = t.nodes.keep(s, old, checks)
 	} else if own.needsStatus && old.RemovalDelay > 0 {
 		v.Endpoints = t.withFormer(s, v.Endpoints, old, checks)
 	}
 	if managed && !t.proxy {
-		v.Endpoints = t.guard(s, v.Endpoints)
+		v.Endpoints = t.ports.guard(s, v.Endpoints)
 	}
-	if len(v.Endpoints) == 0 && len(t.notices) == told {
-		t.notice(s, "NoAddress", "the Service has no address, because %s", t.whyNoAddress(s, managed))
+	if len(v.Endpoints) == 0 && len(*t.notices) == told {
+		t.notices.warn(s, "NoAddress", "the Service has no address, because %s", t.nodes.whyNoAddress(s, managed))
 	}
 	t.markNodes(s, v.Endpoints)
 

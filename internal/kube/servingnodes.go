@@ -18,30 +18,30 @@ import (
 func (t *translation) servingOf(s *corev1.Service, managed, checked bool) ([]serving, bool) {
 	switch {
 	case managed, s.Spec.Type == corev1.ServiceTypeNodePort:
-		return t.at(t.nodesOf(s, checked), s.Spec.IPFamilies, t.addressFor(s)), true
+		return t.nodes.at(t.nodes.nodesOf(s, checked), s.Spec.IPFamilies, t.nodes.addressFor(s)), true
 	case s.Spec.Type == corev1.ServiceTypeLoadBalancer:
-		return t.targetsOfOthers(s).addresses, true
+		return t.reader.targetsOfOthers(s).addresses, true
 	case s.Spec.ClusterIP == corev1.ClusterIPNone:
-		if key, _ := t.external(s, "endpoints-type"); key != "" && t.namedForExternalDNS(s) {
-			t.notice(s, "NotPublished", "the Service gets no DNS name: annotation %s asks for the addresses of nodes, and rota would publish those of the pods", key)
+		if key, _ := externalAnnotation(t.source, s, "endpoints-type"); key != "" && namedForExternalDNS(t.source, s) {
+			t.notices.warn(s, "NotPublished", "the Service gets no DNS name: annotation %s asks for the addresses of nodes, and rota would publish those of the pods", key)
 			return nil, false
 		}
-		return t.pods(s, checked), true
+		return t.nodes.pods(s, checked), true
 	}
-	t.notice(s, "NotPublished", "a Service of type %s gets no DNS name: want LoadBalancer, NodePort, or ClusterIP with `clusterIP: None`", s.Spec.Type)
+	t.notices.warn(s, "NotPublished", "a Service of type %s gets no DNS name: want LoadBalancer, NodePort, or ClusterIP with `clusterIP: None`", s.Spec.Type)
 	return nil, false
 }
 
 // addressFor returns which address of a node a Service gets. For the type NodePort, external-dns has the annotation access; without it, that program
 // publishes no private IPv4 address if a node has a public one.
-func (t *translation) addressFor(s *corev1.Service) func(*node, corev1.IPFamily) netip.Addr {
+func (ns *nodeSet) addressFor(s *corev1.Service) func(*node, corev1.IPFamily) netip.Addr {
 	access, onlyPublic := "", false
 	if s.Spec.Type == corev1.ServiceTypeNodePort {
-		_, access = t.external(s, "access")
-		for _, n := range t.nodes {
+		_, access = externalAnnotation(ns.source, s, "access")
+		for _, n := range ns.byName {
 			onlyPublic = onlyPublic || n.external.v4.IsValid() && n.external.v4 == n.addresses.v4
 		}
-		onlyPublic = onlyPublic && t.namedForExternalDNS(s)
+		onlyPublic = onlyPublic && namedForExternalDNS(ns.source, s)
 	}
 	return func(n *node, family corev1.IPFamily) netip.Addr {
 		switch a := n.addresses.of(family); {
@@ -58,20 +58,20 @@ func (t *translation) addressFor(s *corev1.Service) func(*node, corev1.IPFamily)
 }
 
 // whyNoAddress says why a Service has no address, as the end of a sentence.
-func (t *translation) whyNoAddress(s *corev1.Service, managed bool) string {
+func (ns *nodeSet) whyNoAddress(s *corev1.Service, managed bool) string {
 	switch {
 	case !managed && s.Spec.Type == corev1.ServiceTypeLoadBalancer:
 		return "its controller has written none into its status"
 	case s.Spec.ClusterIP == corev1.ClusterIPNone:
 		return "no pod is ready"
-	case len(t.nodesOf(s, false)) > 0:
+	case len(ns.nodesOf(s, false)) > 0:
 		return fmt.Sprintf("its nodes have no usable address for %v", s.Spec.IPFamilies)
 	}
 	return "no node has a ready pod. With `nodes: all-ready` and externalTrafficPolicy Cluster it needs none."
 }
 
 // poolOf returns which nodes a Service allows. If its selector is refused, these are the nodes that it had.
-func (t *translation) poolOf(s *corev1.Service) (allows func(*node) bool, err error) {
+func (ns *nodeSet) poolOf(s *corev1.Service) (allows func(*node) bool, err error) {
 	text := s.Annotations[AnnotationNodes]
 	selector, err := labels.Parse(text)
 	if len(text) > maxAnnotation {
@@ -80,9 +80,9 @@ func (t *translation) poolOf(s *corev1.Service) (allows func(*node) bool, err er
 	if err == nil {
 		return func(n *node) bool { return selector.Matches(n.nodeLabels) }, nil
 	}
-	old := t.before[serviceName(t.source, s.Namespace, s.Name)]
+	old := ns.oldService(s)
 	return func(n *node) bool {
-		return old != nil && slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return t.nodeOf(&e) == n })
+		return old != nil && slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return ns.nodeOf(&e) == n })
 	}, err
 }
 
@@ -92,7 +92,7 @@ func isTerminating(e *discoveryv1.Endpoint) bool {
 
 // usable reports whether an endpoint can get traffic. When a node is silent, Kubernetes declares its pods unready, though they may still serve.
 // Then the checks decide, if there are any.
-func (t *translation) usable(e *discoveryv1.Endpoint, checked bool) bool {
+func (ns *nodeSet) usable(e *discoveryv1.Endpoint, checked bool) bool {
 	if c := e.Conditions; isTerminating(e) {
 		return false
 	} else if c.Ready == nil || *c.Ready {
@@ -101,64 +101,64 @@ func (t *translation) usable(e *discoveryv1.Endpoint, checked bool) bool {
 	if !checked || e.NodeName == nil {
 		return false
 	}
-	n := t.nodes[*e.NodeName]
+	n := ns.byName[*e.NodeName]
 	return n != nil && !n.ready
 }
 
 // nodesOf returns the nodes that serve a Service. Endpoints whose Node does not exist do not count.
-func (t *translation) nodesOf(s *corev1.Service, checked bool) []*node {
-	t.round++
+func (ns *nodeSet) nodesOf(s *corev1.Service, checked bool) []*node {
+	ns.round++
 	var found []*node
 	add := func(n *node) {
-		if n.found != t.round {
-			n.found = t.round
+		if n.found != ns.round {
+			n.found = ns.round
 			found = append(found, n)
 		}
 	}
-	for _, x := range t.slices[keyOf(s)] {
+	for _, x := range ns.slices[keyOf(s)] {
 		for i := range x.Endpoints {
-			if e := &x.Endpoints[i]; e.NodeName != nil && t.nodes[*e.NodeName] != nil && t.usable(e, checked) {
-				add(t.nodes[*e.NodeName])
+			if e := &x.Endpoints[i]; e.NodeName != nil && ns.byName[*e.NodeName] != nil && ns.usable(e, checked) {
+				add(ns.byName[*e.NodeName])
 			}
 		}
 	}
-	if t.source.AllReadyNodes && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
-		if old := t.before[serviceName(t.source, s.Namespace, s.Name)]; old != nil && checked {
+	if ns.source.AllReadyNodes && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
+		if old := ns.oldService(s); old != nil && checked {
 			for _, e := range old.Endpoints { // a node that is silent stays until the checks say more
-				if n := t.nodes[e.Labels[nodeLabel]]; n != nil {
+				if n := ns.byName[e.Labels[nodeLabel]]; n != nil {
 					add(n)
 				}
 			}
 		}
-		for _, n := range t.nodes {
+		for _, n := range ns.byName {
 			if n.ready {
 				add(n)
 			}
 		}
 	}
 	slices.SortFunc(found, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
-	inPool, err := t.poolOf(s)
+	inPool, err := ns.poolOf(s)
 	if err != nil {
-		t.notice(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, rota.CleanReason("%v", err))
+		ns.notices.warn(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, rota.CleanReason("%v", err))
 	}
 	in := slices.DeleteFunc(slices.Clone(found), func(n *node) bool { return n.barred != "" || n.leaving != "" || !inPool(n) })
 	if len(in) == 0 && len(found) > 0 {
-		t.notice(s, "NodesKeptOut", "all nodes with a ready pod are kept out: %s %s", found[0].name, cmp.Or(found[0].barred, found[0].leaving, "does not match annotation "+AnnotationNodes))
+		ns.notices.warn(s, "NodesKeptOut", "all nodes with a ready pod are kept out: %s %s", found[0].name, cmp.Or(found[0].barred, found[0].leaving, "does not match annotation "+AnnotationNodes))
 	}
 	return in
 }
 
 // keep returns the endpoints that a Service had before it lost all of them. An empty name helps nobody, and if the API server has lost all nodes,
 // but clients have not, the pods still serve. Nodes that a person has barred are out all the same.
-func (t *translation) keep(s *corev1.Service, old *rota.Service, checks []rota.Use) []rota.Endpoint {
-	if len(s.Spec.Selector) == 0 && len(t.slices[keyOf(s)]) == 0 {
-		t.notice(s, "NoSelector", "the Service has no selector and no EndpointSlice, so no pod belongs to it")
+func (ns *nodeSet) keep(s *corev1.Service, old *rota.Service, checks []rota.Use) []rota.Endpoint {
+	if len(s.Spec.Selector) == 0 && len(ns.slices[keyOf(s)]) == 0 {
+		ns.notices.warn(s, "NoSelector", "the Service has no selector and no EndpointSlice, so no pod belongs to it")
 	}
 	out := []rota.Endpoint{}
-	inPool, _ := t.poolOf(s)
+	inPool, _ := ns.poolOf(s)
 	allOut := !slices.ContainsFunc(old.Endpoints, func(e rota.Endpoint) bool { return !e.Conditions.Draining && !e.Conditions.Unready })
 	for _, e := range old.Endpoints {
-		if n := t.nodeOf(&e); n == nil || n.barred == "" && inPool(n) {
+		if n := ns.nodeOf(&e); n == nil || n.barred == "" && inPool(n) {
 			if e.Checks = checks; allOut {
 				e.Conditions = rota.Conditions{}
 			}
@@ -166,24 +166,24 @@ func (t *translation) keep(s *corev1.Service, old *rota.Service, checks []rota.U
 		}
 	}
 	if len(out) > 0 {
-		t.notice(s, "NoReadyPod", "no node with a ready pod is left, so the last addresses stay")
+		ns.notices.warn(s, "NoReadyPod", "no node with a ready pod is left, so the last addresses stay")
 	}
 	return out
 }
 
 // pods returns the pods of a headless Service.
-func (t *translation) pods(s *corev1.Service, checked bool) []serving {
+func (ns *nodeSet) pods(s *corev1.Service, checked bool) []serving {
 	var out []serving
-	for _, x := range t.slices[keyOf(s)] {
+	for _, x := range ns.slices[keyOf(s)] {
 		for i := range x.Endpoints {
 			e := &x.Endpoints[i]
-			if !t.usable(e, checked) || len(e.Addresses) == 0 {
+			if !ns.usable(e, checked) || len(e.Addresses) == 0 {
 				continue
 			}
 			labels := map[string]string{}
-			maps.Copy(labels, t.source.Endpoint.Labels)
+			maps.Copy(labels, ns.source.Endpoint.Labels)
 			if e.NodeName != nil {
-				if t.nodes[*e.NodeName] == nil {
+				if ns.byName[*e.NodeName] == nil {
 					continue
 				}
 				labels[nodeLabel] = *e.NodeName
@@ -198,4 +198,16 @@ func (t *translation) pods(s *corev1.Service, checked bool) []serving {
 		}
 	}
 	return sorted(out)
+}
+
+// podsOn reports whether a node has a pod of a Service, and whether kube-proxy passes connections to one, which may be terminating.
+func (ns *nodeSet) podsOn(s *corev1.Service, n *node) (hasPod, serves bool) {
+	for _, x := range ns.slices[keyOf(s)] {
+		for i := range x.Endpoints {
+			if pod := &x.Endpoints[i]; pod.NodeName != nil && *pod.NodeName == n.name {
+				hasPod, serves = true, serves || ns.usable(pod, false) || isTerminating(pod)
+			}
+		}
+	}
+	return hasPod, serves
 }

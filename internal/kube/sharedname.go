@@ -27,8 +27,8 @@ func (t *translation) share(v *rota.Service, unready bool) {
 		for i := range all {
 			e := &all[i]
 			e.Site, e.Priority, e.Weight, e.Conditions.Unready = t.source.Site, t.source.Priority, t.source.Weight, unready || entry != nil && e.Conditions.Unready
-			if entry != nil && t.nodeOf(e) != nil && !t.choseChecks(entry.service) {
-				if checks := t.clientCheck(entry.service, e); checks != nil {
+			if entry != nil && t.nodes.nodeOf(e) != nil && !t.checks.choseChecks(entry.service) {
+				if checks := t.checks.clientCheck(entry.service, e); checks != nil {
 					e.Checks = checks
 				}
 			}
@@ -69,7 +69,7 @@ func (t *translation) hasReadyPod(k objectKey) bool {
 	}
 	for _, x := range t.slices[k] {
 		for i := range x.Endpoints {
-			if s != nil && t.usable(&x.Endpoints[i], !t.anyNodeReady) {
+			if s != nil && t.nodes.usable(&x.Endpoints[i], !t.nodes.anyReady) {
 				return true
 			}
 		}

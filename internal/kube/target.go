@@ -1,9 +1,12 @@
 package kube
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -18,7 +21,7 @@ type targets struct {
 const maxTargets = maxAnnotation / len("1.1.1.1,")
 
 // parseTargets reads addresses and host names. After an error there are none.
-func (t *translation) parseTargets(texts []string) (targets, error) {
+func (r *objectReader) parseTargets(texts []string) (targets, error) {
 	if len(texts) == 0 || len(texts) > maxTargets {
 		return targets{}, fmt.Errorf("want 1 to %d addresses or host names", maxTargets)
 	}
@@ -26,7 +29,7 @@ func (t *translation) parseTargets(texts []string) (targets, error) {
 	for _, s := range texts {
 		a, err := parseAddress(s)
 		if err == nil {
-			out.addresses = append(out.addresses, serving{address: a, labels: t.source.Endpoint.Labels})
+			out.addresses = append(out.addresses, serving{address: a, labels: r.source.Endpoint.Labels})
 			continue
 		}
 		n, bad := parseHostname(s)
@@ -41,25 +44,25 @@ func (t *translation) parseTargets(texts []string) (targets, error) {
 
 // annotatedTargets returns what an object names instead of its own addresses, and whether it names anything. What is refused gives no targets: the
 // annotation may be there to hide the addresses of the nodes.
-func (t *translation) annotatedTargets(o object) (targets, bool) {
-	key, value := t.annotation(o, AnnotationTarget)
+func (r *objectReader) annotatedTargets(o object) (targets, bool) {
+	key, value := annotation(r.source, o, AnnotationTarget)
 	if value == "" {
 		return targets{}, false
 	}
-	out, err := t.parseTargets(words(value))
+	out, err := r.parseTargets(words(value))
 	if len(o.GetAnnotations()[key]) > maxAnnotation {
 		out, err = targets{}, fmt.Errorf("it is longer than %d bytes", maxAnnotation)
 	}
 	if err != nil {
-		t.notice(o, "BadTarget", "annotation %s is refused: %v. The addresses stay as they were.", key, err)
+		r.notices.warn(o, "BadTarget", "annotation %s is refused: %v. The addresses stay as they were.", key, err)
 	}
 	return out, true
 }
 
 // statusTargets returns the usable addresses in a status, or if there are none, its host names.
-func (t *translation) statusTargets(texts []string) targets {
-	out, _ := t.parseTargets(slices.DeleteFunc(texts, func(s string) bool {
-		_, err := t.parseTargets([]string{s})
+func (r *objectReader) statusTargets(texts []string) targets {
+	out, _ := r.parseTargets(slices.DeleteFunc(texts, func(s string) bool {
+		_, err := r.parseTargets([]string{s})
 		return err != nil
 	}))
 	if len(out.addresses) > 0 {
@@ -78,4 +81,19 @@ func (t *translation) claimOfTargets(to targets, checks []rota.Use) claim {
 		c.service.ByName = append(c.service.ByName, e)
 	}
 	return c
+}
+
+// targetsOfOthers returns where another controller serves a Service of type LoadBalancer. As in external-dns, spec.externalIPs come before the status.
+func (r *objectReader) targetsOfOthers(s *corev1.Service) targets {
+	if s.Spec.Type != corev1.ServiceTypeLoadBalancer {
+		return targets{}
+	}
+	if len(s.Spec.ExternalIPs) > 0 && namedForExternalDNS(r.source, s) {
+		return r.statusTargets(slices.Clone(s.Spec.ExternalIPs))
+	}
+	var status []string
+	for _, x := range s.Status.LoadBalancer.Ingress {
+		status = append(status, cmp.Or(x.IP, x.Hostname))
+	}
+	return r.statusTargets(status)
 }

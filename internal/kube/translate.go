@@ -73,44 +73,59 @@ type notice struct {
 	normal bool // nothing is wrong
 }
 
-// translation is one run of translate.
-type translation struct {
-	source     *rota.KubernetesSource
-	parseCheck func(string) (*rota.Check, error)
-	cluster    *cluster
+// noticeList collects the notices of one translation.
+type noticeList []notice
 
-	before    map[rota.Name]*rota.Service // as they were
-	oldNames  map[objectKey][]rota.Name   // DNS names
-	nodes     map[string]*node
-	owner     map[netip.Addr]string                      // the node that has an address
+// input is what all parts of a translation read. It does not change once they have begun.
+type input struct {
+	source    *rota.KubernetesSource
+	selectors selectors
+	proxy     bool // clients use nodePorts, not the ports of Services
+	cluster   *cluster
 	slices    map[objectKey][]*discoveryv1.EndpointSlice // by Service
+	before    map[rota.Name]*rota.Service                // as they were
+	oldNames  map[objectKey][]rota.Name                  // DNS names
+}
+
+// oldService returns the service that stood for a Service before, or nil.
+func (in *input) oldService(s *corev1.Service) *rota.Service {
+	return in.before[serviceName(in.source, s.Namespace, s.Name)]
+}
+
+// translation is one run of translate. It makes the services, and decides which object gets a name.
+type translation struct {
+	*input
+	notices *noticeList
+	reader  *objectReader
+	nodes   *nodeSet
+	checks  *checkMaker
+	ports   *portGuard
+
 	services  map[objectKey]*corev1.Service
-	ports     map[portAt]objectKey // the Service that has it
 	served    map[rota.Name]*namedService
 	byTCPPort map[uint16][]*namedService // of type LoadBalancer
 	claims    map[rota.Name][]claim
-	selectors selectors
-	checks    rota.CheckSet
-	round     int      // counts calls of nodesOf
-	proxy     bool     // clients use nodePorts, not the ports of Services
 	elsewhere []string // the publishers of names without rota's own name server
-
-	anyNodeReady bool // apart from a control plane that is not published
-
-	out     []rota.Service
-	notices []notice
+	out       []rota.Service
 }
 
 // translate decides which services rota has for the objects of a cluster: for each Service its own, such as web.default.kubernetes, and one for
 // each DNS name. before are the services as they were. The result is sorted by name.
 func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Check, error), c *cluster, before []rota.Service) ([]rota.Service, []notice) {
-	t := &translation{
-		source: source, parseCheck: parseCheck, cluster: c,
+	in := &input{
+		source: source, selectors: selectorsOf(source), proxy: ipMode(source, c.ipvs) == rota.IPModeProxy,
+		cluster: c, slices: make(map[objectKey][]*discoveryv1.EndpointSlice, len(c.slices)),
 		before: make(map[rota.Name]*rota.Service, len(before)), oldNames: map[objectKey][]rota.Name{},
-		nodes: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}, slices: make(map[objectKey][]*discoveryv1.EndpointSlice, len(c.slices)),
-		services: make(map[objectKey]*corev1.Service, len(c.services)), ports: map[portAt]objectKey{},
-		served: map[rota.Name]*namedService{}, byTCPPort: map[uint16][]*namedService{}, claims: map[rota.Name][]claim{},
-		selectors: selectorsOf(source), proxy: ipMode(source, c.ipvs) == rota.IPModeProxy,
+	}
+	notices := new(noticeList)
+	t := &translation{
+		input: in, notices: notices,
+		reader:   &objectReader{input: in, notices: notices},
+		nodes:    &nodeSet{input: in, notices: notices, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
+		checks:   &checkMaker{input: in, notices: notices, parseCheck: parseCheck},
+		ports:    &portGuard{input: in, notices: notices, owner: map[portAt]objectKey{}},
+		services: make(map[objectKey]*corev1.Service, len(c.services)),
+		served:   map[rota.Name]*namedService{}, byTCPPort: map[uint16][]*namedService{}, claims: map[rota.Name][]claim{},
 		elsewhere: slices.DeleteFunc(slices.Clone(source.Service.Publish), func(p string) bool { return p == rota.Embedded }),
 	}
 	t.readBefore(rota.Spec{Services: before}.Configured().Services)
@@ -120,9 +135,9 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		t.slices[k] = append(t.slices[k], s)
 	}
 	slices.SortFunc(c.nodes, byName)
-	t.readNodes()
+	t.nodes.read()
 	services := oldestFirst(c.services)
-	t.reservePorts(services)
+	t.ports.reserve(services)
 	for _, s := range services {
 		t.services[keyOf(s)] = s
 		t.service(s)
@@ -136,7 +151,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	}
 	t.assignNames()
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
-	return t.out, t.notices
+	return t.out, *notices
 }
 
 // readBefore notes the services as they were, and keeps those whose objects cannot be read.
@@ -189,14 +204,14 @@ func (t *translation) labels(k objectKey) map[string]string {
 	return out
 }
 
-// notice adds a warning, unless the object is nil.
-func (t *translation) notice(o object, reason, format string, args ...any) {
+// warn adds a warning, unless the object is nil.
+func (l *noticeList) warn(o object, reason, format string, args ...any) {
 	if o != nil {
-		t.notices = append(t.notices, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
+		*l = append(*l, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
 	}
 }
 
 // inform adds a notice of something that may be intended.
-func (t *translation) inform(o object, reason, format string, args ...any) {
-	t.notices = append(t.notices, notice{o, reason, fmt.Sprintf(format, args...), true})
+func (l *noticeList) inform(o object, reason, format string, args ...any) {
+	*l = append(*l, notice{o, reason, fmt.Sprintf(format, args...), true})
 }

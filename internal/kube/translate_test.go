@@ -443,8 +443,8 @@ func TestChecks(t *testing.T) {
 	w.want(t, "configured, inside, with a name", "web.default.kubernetes: 10.0.0.1 https://{}:30080 host web.lb.test by k8s", "web.lb.test: 10.0.0.1 by dns")
 	for _, secret := range []rota.Check{{Auth: rota.Auth{User: "a", Secret: "file:/etc/shadow"}}, {CA: "file:/x"}, {PathFrom: "env:X"}} {
 		secret.Kind = rota.KindHTTPS
-		tr := translation{source: &w.source, parseCheck: func(string) (*rota.Check, error) { return &secret, nil }}
-		if _, err := tr.annotatedCheck("x"); err == nil {
+		checks := checkMaker{parseCheck: func(string) (*rota.Check, error) { return &secret, nil }}
+		if _, err := checks.annotatedCheck("x"); err == nil {
 			t.Errorf("an annotation may use %+v", secret)
 		}
 	}
