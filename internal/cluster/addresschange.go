@@ -11,12 +11,12 @@ import (
 
 // updateAddresses brings the addresses of members up to date on the leader: its own, and those of members that have
 // moved. raft accepts one change at a time.
-func (n *Node) updateAddresses(ctx context.Context, servers []raft.Server) error {
+func (m *Membership) updateAddresses(ctx context.Context, servers []raft.Server) error {
 	now := map[raft.ServerID]raft.ServerAddress{}
 	for _, s := range servers {
-		if s.ID == raft.ServerID(n.id.Node) {
-			now[s.ID] = n.address()
-		} else if at := n.transport.contact(s.ID).address; n.alive(s.ID) && at != "" && n.hasMoved(s, at) {
+		if s.ID == raft.ServerID(m.id.Node) {
+			now[s.ID] = m.address()
+		} else if at := m.consensus.transport.contact(s.ID).address; m.consensus.alive(s.ID) && at != "" && m.hasMoved(s, at) {
 			now[s.ID] = raft.ServerAddress(at)
 		}
 	}
@@ -25,12 +25,12 @@ func (n *Node) updateAddresses(ctx context.Context, servers []raft.Server) error
 		if !more {
 			return nil
 		}
-		err := n.changeMembers(ctx, func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error) {
+		err := m.changeMembers(ctx, func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error) {
 			s, err := findServer(servers, string(id))
 			if err != nil {
 				return nil, err
 			}
-			n.log.Info("the address of a node has changed", "node", n.member(s).Label(), "was", s.Address, "is", to)
+			m.log.Info("the address of a node has changed", "node", m.fsm.member(s).Label(), "was", s.Address, "is", to)
 			if s.Suffrage == raft.Voter {
 				return r.AddVoter(id, to, 0, enqueueTimeout), nil
 			}
@@ -39,18 +39,18 @@ func (n *Node) updateAddresses(ctx context.Context, servers []raft.Server) error
 		if err != nil {
 			return err
 		}
-		servers = n.raft.Load().GetConfiguration().Configuration().Servers
+		servers = m.consensus.servers()
 	}
 }
 
-func (n *Node) hasMoved(s raft.Server, at string) bool {
-	if s.ID == raft.ServerID(n.id.Node) {
-		return n.address() == raft.ServerAddress(at)
+func (m *Membership) hasMoved(s raft.Server, at string) bool {
+	if s.ID == raft.ServerID(m.id.Node) {
+		return m.address() == raft.ServerAddress(at)
 	}
-	if n.net.HasMoved == nil || string(s.Address) == at {
+	if m.net.HasMoved == nil || string(s.Address) == at {
 		return false
 	}
-	yes, _ := n.net.HasMoved(n.member(s), at)
+	yes, _ := m.net.HasMoved(m.fsm.member(s), at)
 	return yes
 }
 
@@ -77,10 +77,10 @@ func nextAddressChange(servers []raft.Server, now map[raft.ServerID]raft.ServerA
 var errAddressChanged = errors.New("this node has moved")
 
 // addressError returns what to do when the cluster knows this node at another address.
-func (n *Node) addressError(me raft.Server) error {
-	if _, led := n.Leader(); led {
-		return fmt.Errorf("%w from %s to %s: run on another node: `rota cluster add %s %s`", errAddressChanged, me.Address, n.address(), n.name, n.address())
+func (m *Membership) addressError(me raft.Server) error {
+	if _, led := m.consensus.leader(); led {
+		return fmt.Errorf("%w from %s to %s: run on another node: `rota cluster add %s %s`", errAddressChanged, me.Address, m.address(), m.name, m.address())
 	}
 	return fmt.Errorf("%w from %s to %s, and no node leads. This node finds the others, and they find it, if cluster.join names their addresses; "+
-		"or run on another node: `rota cluster add %s %s`", errAddressChanged, me.Address, n.address(), n.name, n.address())
+		"or run on another node: `rota cluster add %s %s`", errAddressChanged, me.Address, m.address(), m.name, m.address())
 }

@@ -61,7 +61,7 @@ func TestNextAddressChange(t *testing.T) {
 
 // The leader corrects its own address in the configuration.
 func TestLeaderCorrectsItsOwnAddress(t *testing.T) {
-	n := &Node{id: identity{Node: "a"}, net: &Network{Address: "new"}}
+	n := &Membership{local: &local{id: identity{Node: "a"}, net: &Network{Address: "new"}}}
 	old := raft.Server{ID: "a", Address: "old"}
 	if !n.hasMoved(old, "new") || n.hasMoved(old, "elsewhere") {
 		t.Error("it does not know that it has moved")

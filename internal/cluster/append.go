@@ -4,12 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// appender gives events their time, checks that all members can read them, and brings them into the leader's log.
+type appender struct {
+	*local
+	fsm       *fsm
+	consensus *consensus
+
+	mu    sync.Mutex    // guards the fields below
+	asked time.Time     // the clock at the last call of now
+	ahead time.Duration // the difference between the time of events and the clock
+}
 
 // Append adds an event to the log, on whatever node leads. It returns the event with its index once a majority has
 // stored it and the leader has applied it; the state of this node may not contain it yet. A zero At becomes the current
@@ -20,21 +32,23 @@ import (
 // sent again with the same id, which is applied only once. After ErrNoAnswer, ErrNotLeader, an error of a disk or an
 // error of ctx, the event may have been applied or not: look at the state before you try again.
 func (n *Node) Append(ctx context.Context, e rota.Event) (rota.Event, error) {
-	if n.net.Forward == nil {
-		return n.AppendLocal(ctx, e)
+	return n.appender.append(ctx, e)
+}
+
+func (a *appender) append(ctx context.Context, e rota.Event) (rota.Event, error) {
+	if a.net.Forward == nil {
+		return a.appendLocal(ctx, e)
 	}
 	if e.ID == "" {
-		e.ID = newID()
+		e.ID = NewID()
 	}
-	e = n.withDefaults(e)
-	timeout := 2 * (n.timing.Heartbeat + n.timing.Election)
+	e = a.withDefaults(e)
+	timeout := 2 * (a.timing.Heartbeat + a.timing.Election)
 	begun := time.Now()
-	var retry timer
-	defer retry.stop()
 	delay := minPause
 	var uncertain error // the first error after which the event may still be applied
 	for {
-		out, err := n.appendOnce(ctx, e)
+		out, err := a.appendOnce(ctx, e)
 		if errors.Is(err, ErrNoAnswer) && uncertain == nil {
 			uncertain, begun = err, time.Now() // the next leader gets the full time, too
 		}
@@ -47,12 +61,12 @@ func (n *Node) Append(ctx context.Context, e rota.Event) (rota.Event, error) {
 		default:
 			return out, err
 		}
-		_, elected := n.leader.load()
+		_, elected := a.consensus.leaderID.load()
 		select {
-		case <-retry.after(jitter(delay)):
+		case <-time.After(jitter(delay)):
 			delay = min(2*delay, time.Second)
 		case <-elected:
-		case <-n.closing:
+		case <-a.closing:
 			return e, errors.Join(ErrClosed, err)
 		case <-ctx.Done():
 			return e, errors.Join(ctx.Err(), err)
@@ -60,31 +74,31 @@ func (n *Node) Append(ctx context.Context, e rota.Event) (rota.Event, error) {
 	}
 }
 
-func (n *Node) appendOnce(ctx context.Context, e rota.Event) (rota.Event, error) {
-	if n.leading() {
-		return n.AppendLocal(ctx, e)
+func (a *appender) appendOnce(ctx context.Context, e rota.Event) (rota.Event, error) {
+	if a.consensus.leading() {
+		return a.appendLocal(ctx, e)
 	}
-	leader, ok := n.Leader()
+	leader, ok := a.consensus.leader()
 	if !ok || leader.Self {
 		return e, fmt.Errorf("append %s: %w", e.Kind, ErrNoLeader)
 	}
-	if n.net.Format != nil && n.net.Format(leader.ID) > 0 && n.formatOf(leader) < e.Format() { // it could not even read the event
-		if err := n.checkFormat(e); err != nil {
+	if a.net.Format != nil && a.net.Format(leader.ID) > 0 && a.formatOf(leader) < e.Format() { // it could not even read the event
+		if err := a.checkFormat(e); err != nil {
 			return e, fmt.Errorf("event %q: %w", e.Kind, err)
 		}
 	}
-	if !n.raftCalls.enter() {
+	if !a.consensus.calls.enter() {
 		return e, ErrClosed
 	}
-	defer n.raftCalls.leave()
+	defer a.consensus.calls.leave()
 	wait := enqueueTimeout
 	if e.Spec != nil || e.Edit != nil {
 		wait = forwardConfigTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
-	return n.net.Forward(ctx, leader, e)
+	defer context.AfterFunc(a.ctx, cancel)()
+	return a.net.Forward(ctx, leader, e)
 }
 
 // When the clock of this node is behind the newest event, Now runs ahead of the clock. The difference shrinks by one
@@ -96,52 +110,57 @@ const (
 
 // Now returns the time for a new event. It follows the clock of this node, but is never before the newest event: the
 // clocks of two leaders differ, and the time of events must not go back.
-func (n *Node) Now() time.Time {
-	n.time.mu.Lock()
-	defer n.time.mu.Unlock()
-	t := &n.time
-	now := n.clock()
-	if t.ahead > 0 && t.ahead <= maxClockSlew {
-		t.ahead = max(0, t.ahead-now.Sub(t.asked)/clockSlew)
+func (n *Node) Now() time.Time { return n.appender.now() }
+
+func (a *appender) now() time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.clock()
+	if a.ahead > 0 && a.ahead <= maxClockSlew {
+		a.ahead = max(0, a.ahead-now.Sub(a.asked)/clockSlew)
 	}
-	t.asked = now
-	now = now.Add(t.ahead)
-	if d := n.State().At().Sub(now.Round(0)); d > 0 {
-		t.ahead += d
+	a.asked = now
+	now = now.Add(a.ahead)
+	if d := a.fsm.state().At().Sub(now.Round(0)); d > 0 {
+		a.ahead += d
 		now = now.Add(d)
 	}
 	return now
 }
 
 // withDefaults sets the time and the actor of an event if they are missing. It leaves out what older nodes neither know nor need.
-func (n *Node) withDefaults(e rota.Event) rota.Event {
+func (a *appender) withDefaults(e rota.Event) rota.Event {
 	if e.At.IsZero() {
-		e.At = n.Now()
+		e.At = a.now()
 	}
 	e.At = e.At.UTC().Round(0)
 	if e.Actor == "" {
-		e.Actor = n.name
+		e.Actor = a.name
 	}
-	return n.State().ForAllNodes(e)
+	return a.fsm.state().ForAllNodes(e)
 }
 
 // AppendLocal is Append without forwarding: it returns ErrNotLeader when this node does not lead. It is for events that
 // another node has forwarded, and for those that only the leader may append. An event of an unknown kind is refused. An
 // event whose id was applied before is returned with its index and without an error.
 func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error) {
-	e = n.withDefaults(e)
-	if now := n.Now().UTC().Round(0); e.At.After(now) {
+	return n.appender.appendLocal(ctx, e)
+}
+
+func (a *appender) appendLocal(ctx context.Context, e rota.Event) (rota.Event, error) {
+	e = a.withDefaults(e)
+	if now := a.now().UTC().Round(0); e.At.After(now) {
 		e.At = now // the clock of the sender is ahead
-	} else if at := n.State().At(); e.At.Before(at) {
+	} else if at := a.fsm.state().At(); e.At.Before(at) {
 		e.At = at
 	}
 	if !e.Kind.Known() {
 		return e, fmt.Errorf("event %q: unknown kind; upgrade this node first", e.Kind)
 	}
-	if err := n.checkFormat(e); err != nil {
+	if err := a.checkFormat(e); err != nil {
 		return e, fmt.Errorf("event %q: %w", e.Kind, err)
 	}
-	if at, ok := n.State().AppliedAt(e.ID); ok && n.leading() {
+	if at, ok := a.fsm.state().AppliedAt(e.ID); ok && a.consensus.leading() {
 		e.Index = at
 		return e, nil
 	}
@@ -153,7 +172,7 @@ func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error
 	if err := ctx.Err(); err != nil {
 		return e, err
 	}
-	if !n.raftCalls.enter() {
+	if !a.consensus.calls.enter() {
 		return e, ErrClosed
 	}
 	wait := enqueueTimeout
@@ -165,10 +184,10 @@ func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error
 		err     error
 	}
 	done := make(chan outcome, 1)
-	_, resigned := n.resignedTerm.load()
+	_, resigned := a.consensus.resignedTerm.load()
 	go func() { // ends when raft answers; Close waits for it
-		defer n.raftCalls.leave()
-		f := n.raft.Load().Apply(frame, wait)
+		defer a.consensus.calls.leave()
+		f := a.consensus.raft.Load().Apply(frame, wait)
 		if err := f.Error(); err != nil {
 			done <- outcome{err: err}
 			return
@@ -184,7 +203,7 @@ func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error
 			return e, fmt.Errorf("append %s: %w", e.Kind, raftError(o.err))
 		}
 		if errors.Is(o.applied.err, rota.ErrDuplicate) {
-			if at, ok := n.State().AppliedAt(e.ID); ok {
+			if at, ok := a.fsm.state().AppliedAt(e.ID); ok {
 				o.applied.event.Index = at
 			}
 			return o.applied.event, nil

@@ -19,10 +19,10 @@ type appliedFile struct{ f *os.File }
 // an index, a term and a checksum of both
 const appliedSize = 8 + 8 + 4
 
-func (n *Node) openAppliedFile() (appliedFile, error) {
-	path := filepath.Join(n.dir, appliedPath)
+func (d *dataDir) openAppliedFile() (appliedFile, error) {
+	path := filepath.Join(d.path, appliedPath)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if n.readOnly != nil {
+	if d.readOnly != nil {
 		if f, err = os.Open(path); errors.Is(err, os.ErrNotExist) {
 			f, err = os.Open(os.DevNull)
 		}

@@ -24,8 +24,8 @@ type Backup struct {
 
 // WriteBackup writes the current state of this node in the format of the state file.
 func (n *Node) WriteBackup(w io.Writer) error {
-	v, _ := n.view.load()
-	return n.storedState(v).write(w)
+	v, _ := n.fsm.view.load()
+	return n.fsm.storedState(v).write(w)
 }
 
 // InspectBackup reads a whole backup or state file and describes it.

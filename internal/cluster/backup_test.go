@@ -141,12 +141,12 @@ func TestDigest(t *testing.T) {
 		}
 		mustAppend(t, l, rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: l.State().Targets()[0].ID, Status: rota.Up, Since: time.Now().In(time.FixedZone("", 3600))}}})
 		n := m.start("spare")
-		c := l.raft.Load().ReloadableConfig()
+		c := l.consensus.raft.Load().ReloadableConfig()
 		c.TrailingLogs = 1
-		if err := errors.Join(l.raft.Load().ReloadConfig(c), l.raft.Load().Snapshot().Error()); err != nil {
+		if err := errors.Join(l.consensus.raft.Load().ReloadConfig(c), l.consensus.raft.Load().Snapshot().Error()); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+		if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 			t.Fatal(err)
 		}
 		f := m.follower()
@@ -183,12 +183,12 @@ func TestDigest(t *testing.T) {
 			t.Error("another state, the same sum")
 		}
 		// This node has a different state.
-		v, _ := n.view.load()
+		v, _ := n.fsm.view.load()
 		s, err := v.state.Apply(rota.Event{Index: v.state.Index() + 1, At: v.state.At(), Kind: rota.EventTick})
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.view.store(view{s, v.term})
+		n.fsm.view.store(view{s, v.term})
 		mustAppend(t, l, drainEvent(8, l.State()))
 		time.Sleep(time.Second)
 		_, a, _ := l.Digest(t.Context(), 0)

@@ -105,10 +105,10 @@ func BenchmarkLarge(b *testing.B) {
 	b.Run("save", func(b *testing.B) {
 		n := mustOpen(b, dir)
 		waitForLeader(b, n)
-		v, _ := n.view.load()
+		v, _ := n.fsm.view.load()
 		b.ResetTimer()
 		for range b.N {
-			if err := saveState(b.TempDir(), n.storedState(v), false); err != nil {
+			if err := saveState(b.TempDir(), n.fsm.storedState(v), false); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -16,18 +16,20 @@ type Ability struct {
 }
 
 // Ability tests whether this node could work as leader.
-func (n *Node) Ability(ctx context.Context) Ability {
+func (n *Node) Ability(ctx context.Context) Ability { return n.transfers.ability(ctx) }
+
+func (t *transfers) ability(ctx context.Context) Ability {
 	ctx, cancel := context.WithTimeout(ctx, abilityTimeout)
 	defer cancel()
-	members := n.Members()
+	members := t.consensus.members()
 	answers := make([]bool, len(members))
 	a := Ability{Reaches: []string{}}
 	var tries sync.WaitGroup
-	tries.Go(func() { a.Writes = n.testDisk(ctx) })
+	tries.Go(func() { a.Writes = t.disk.test(ctx, &t.consensus.calls) })
 	for i, m := range members {
-		if !m.Self && n.net.Clock != nil {
+		if !m.Self && t.net.Clock != nil {
 			tries.Go(func() {
-				_, err := n.net.Clock(ctx, m)
+				_, err := t.net.Clock(ctx, m)
 				answers[i] = err == nil
 			})
 		}
@@ -42,20 +44,20 @@ func (n *Node) Ability(ctx context.Context) Ability {
 }
 
 // askAbilities asks members, of which this node is one, and returns their answers by id.
-func (n *Node) askAbilities(ctx context.Context, members []Member) map[string]Ability {
+func (t *transfers) askAbilities(ctx context.Context, members []Member) map[string]Ability {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	answers := map[string]Ability{}
-	var mu sync.Mutex // guards said
+	var mu sync.Mutex // guards answers
 	var requests sync.WaitGroup
 	for _, m := range members {
 		requests.Go(func() {
 			var a Ability
 			var err error
 			if m.Self {
-				a = n.Ability(ctx)
+				a = t.ability(ctx)
 			} else {
-				a, err = n.net.Ability(ctx, m)
+				a, err = t.net.Ability(ctx, m)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -67,26 +69,26 @@ func (n *Node) askAbilities(ctx context.Context, members []Member) map[string]Ab
 	requests.Wait()
 	// A member may answer small requests although raft does not reach it: then it counts as not reached. A member whose
 	// disk does not accept writes never answers raft, so for that one raft's failure says nothing about the network.
-	mine := answers[n.id.Node]
+	mine := answers[t.id.Node]
 	mine.Reaches = slices.DeleteFunc(mine.Reaches, func(id string) bool {
 		a, spoke := answers[id]
-		return !n.alive(raft.ServerID(id)) && (a.Writes || !spoke)
+		return !t.consensus.alive(raft.ServerID(id)) && (a.Writes || !spoke)
 	})
-	answers[n.id.Node] = mine
+	answers[t.id.Node] = mine
 	return answers
 }
 
-// transferToBetter transfers the leadership when another voter can do better, and reports whether it did. When all
+// toBetter transfers the leadership when another voter can do better, and reports whether it did. When all
 // disks are slow or full, the leader stays.
-func (n *Node) transferToBetter(ctx context.Context) bool {
-	if n.net.Ability == nil {
+func (t *transfers) toBetter(ctx context.Context) bool {
+	if t.net.Ability == nil {
 		return false
 	}
-	term := n.raft.Load().CurrentTerm()
-	members := n.Members()
+	term := t.consensus.raft.Load().CurrentTerm()
+	members := t.consensus.members()
 	begun := time.Now()
-	answers := n.askAbilities(ctx, members)
-	id, writes := n.betterLeader(members, answers), answers[n.id.Node].Writes
+	answers := t.askAbilities(ctx, members)
+	id, writes := t.betterLeader(members, answers), answers[t.id.Node].Writes
 	if id != "" && writes { // when a member has just come back, some nodes reach it a moment before others
 		select {
 		case <-time.After(time.Until(begun.Add(stalledAskInterval))):
@@ -95,56 +97,56 @@ func (n *Node) transferToBetter(ctx context.Context) bool {
 		}
 		answering := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { // a dead member would again take askTimeout
 			_, answered := answers[m.ID]
-			return !answered && !n.alive(raft.ServerID(m.ID))
+			return !answered && !t.consensus.alive(raft.ServerID(m.ID))
 		})
-		if n.betterLeader(members, n.askAbilities(ctx, answering)) != id {
+		if t.betterLeader(members, t.askAbilities(ctx, answering)) != id {
 			return false
 		}
 	}
 	i := slices.IndexFunc(members, func(m Member) bool { return m.ID == id })
-	if i < 0 || !n.leading() || n.raft.Load().CurrentTerm() != term {
+	if i < 0 || !t.consensus.leading() || t.consensus.raft.Load().CurrentTerm() != term {
 		return false
 	}
 	next := members[i]
 	if !writes {
-		n.resign(term, next)
+		t.resign(term, next)
 		return false
 	}
-	if !n.MayTransfer() {
+	if !t.allowed() {
 		return false
 	}
-	n.noteTransfer()
-	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Election+time.Second)
+	t.noteTransfer()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	err := n.Transfer(ctx, id)
-	if err != nil && n.disk.hangingSince.Load() != nil { // the disk stopped answering meanwhile; raft transfers nothing while it waits for the disk
-		n.resign(term, next)
+	err := t.to(ctx, id)
+	if err != nil && t.disk.hangingSince.Load() != nil { // the disk stopped answering meanwhile; raft transfers nothing while it waits for the disk
+		t.resign(term, next)
 		return false
 	}
 	if err != nil {
-		n.log.Warn("another node reaches more members, but the transfer of the leadership failed", "node", next.Label(), "err", err)
+		t.log.Warn("another node reaches more members, but the transfer of the leadership failed", "node", next.Label(), "err", err)
 		return false
 	}
-	n.log.Warn("another node leads now, because it reaches more members than this one", "node", next.Label())
+	t.log.Warn("another node leads now, because it reaches more members than this one", "node", next.Label())
 	return true
 }
 
 // resign ends the leadership of this node in a term without raft, which waits for the disk.
-func (n *Node) resign(term uint64, next Member) {
-	n.log.Warn("this node stops leading, because its disk does not store new events, and those of other nodes do", "term", term, "next", next.Label())
-	n.resignedTerm.store(term)
-	n.loops.Go(func() { n.transport.requestElection(raft.ServerID(next.ID), next.Address) })
+func (t *transfers) resign(term uint64, next Member) {
+	t.log.Warn("this node stops leading, because its disk does not store new events, and those of other nodes do", "term", term, "next", next.Label())
+	t.consensus.resignedTerm.store(term)
+	t.loops.Go(func() { t.consensus.transport.requestElection(raft.ServerID(next.ID), next.Address) })
 }
 
 // betterLeader returns the id of a member that should lead instead of this node; empty: none is better.
-func (n *Node) betterLeader(members []Member, answers map[string]Ability) string {
+func (t *transfers) betterLeader(members []Member, answers map[string]Ability) string {
 	var voters []string
 	for _, m := range members {
 		if m.Voter {
 			voters = append(voters, m.ID)
 		}
 	}
-	return fittest(n.id.Node, voters, answers, func(id string) bool { return n.CheckClock(id) == nil })
+	return fittest(t.id.Node, voters, answers, func(id string) bool { return t.clocks.check(id) == nil })
 }
 
 // fittest returns the voter that should lead instead of leader; empty: none is better. A voter whose events a majority

@@ -15,17 +15,15 @@ const catchUpInterval = 50 * time.Millisecond
 
 // watchCatchUp closes caughtUp once the node has caught up for the first time.
 func (n *Node) watchCatchUp(ctx context.Context) {
-	var pause timer
-	defer pause.stop()
 	for {
 		changed := n.Changed()
 		if n.hasCaughtUp() {
-			close(n.caughtUp)
+			close(n.data.caughtUp)
 			return
 		}
 		select {
 		case <-changed:
-		case <-pause.after(catchUpInterval):
+		case <-time.After(catchUpInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -35,16 +33,16 @@ func (n *Node) watchCatchUp(ctx context.Context) {
 // hasCaughtUp reports whether this node leads, or its state contains every event that a leader has said is committed.
 // It is false until such a leader was heard.
 func (n *Node) hasCaughtUp() bool {
-	if r, _ := n.leadership.load(); r != nil {
+	if r, _ := n.role.leadership.load(); r != nil {
 		return true
 	}
-	i := n.raft.Load().AppliedIndex() // raft counts an entry as applied before the state contains it
-	if n.transport.lastUpToDate(i).IsZero() || i < n.transport.committed() {
+	i := n.consensus.raft.Load().AppliedIndex() // raft counts an entry as applied before the state contains it
+	if n.consensus.transport.lastUpToDate(i).IsZero() || i < n.consensus.transport.committed() {
 		return false
 	}
 	for ; i > n.State().Index(); i-- {
 		var l raft.Log
-		switch err := n.disk.GetLog(i, &l); {
+		switch err := n.data.disk.GetLog(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):
 			return true // it is part of a snapshot that the state contains
 		case err != nil || l.Type == raft.LogCommand:
@@ -56,18 +54,18 @@ func (n *Node) hasCaughtUp() bool {
 
 // saveCaughtUp stores in the identity file that the node has joined. From then on an empty log is an error, and the
 // node starts with the state on its disk.
-func (n *Node) saveCaughtUp() error {
-	id := n.id
+func (d *dataDir) saveCaughtUp() error {
+	id := d.id
 	id.Joining = false
-	if err := writeIdentity(n.dir, id); err != nil {
-		n.trouble.set(n.log, troubleIdentity, err)
+	if err := writeIdentity(d.path, id); err != nil {
+		d.trouble.set(d.log, troubleIdentity, err)
 		return fmt.Errorf("identity: %w", err)
 	}
-	n.trouble.clear(n.log, troubleIdentity)
-	n.joining = false
+	d.trouble.clear(d.log, troubleIdentity)
+	d.joining = false
 	return nil
 }
 
 // CaughtUp returns a channel that is closed when State is recent enough to answer from. It is closed at once, except on
 // a node that has just joined: that one first receives the history of the cluster, and its state is outdated meanwhile.
-func (n *Node) CaughtUp() <-chan struct{} { return n.caughtUp }
+func (n *Node) CaughtUp() <-chan struct{} { return n.data.caughtUp }

@@ -20,9 +20,9 @@ func TestNewNode(t *testing.T) {
 		for i := range 300 {
 			mustAppend(t, l, drainEvent(i, l.State()))
 		}
-		c := l.raft.Load().ReloadableConfig()
+		c := l.consensus.raft.Load().ReloadableConfig()
 		c.TrailingLogs = 10
-		if err := errors.Join(l.raft.Load().ReloadConfig(c), l.raft.Load().Snapshot().Error()); err != nil {
+		if err := errors.Join(l.consensus.raft.Load().ReloadConfig(c), l.consensus.raft.Load().Snapshot().Error()); err != nil {
 			t.Fatal(err)
 		}
 		n := m.start("spare")
@@ -32,7 +32,7 @@ func TestNewNode(t *testing.T) {
 		if _, err := n.Append(t.Context(), rota.Event{Kind: rota.EventTick}); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("Append there: %v", err)
 		}
-		if err := l.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+		if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 			t.Fatal(err)
 		}
 		m.settle()
@@ -55,7 +55,7 @@ func TestNewNode(t *testing.T) {
 			}
 			m.settle()
 		}
-		if err := l.Promote(t.Context(), n.id.Node); err != nil {
+		if err := l.Membership.Promote(t.Context(), n.id.Node); err != nil {
 			t.Error(err)
 		}
 		if got := names(m.leader().Members()); got != "a spare" {
@@ -92,7 +92,7 @@ func TestCaughtUp(t *testing.T) {
 			t.Error("it has arrived where nobody took it in")
 		}
 		m.net.SetQuality(200*time.Millisecond, 0)
-		if err := l.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+		if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 			t.Fatal(err)
 		}
 		for n.State().Index() == 0 {
@@ -144,7 +144,7 @@ func TestCaughtUpIsStored(t *testing.T) {
 				if err := os.Mkdir(block, 0o700); err != nil {
 					t.Fatal(err)
 				}
-				if err := l.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+				if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 					t.Fatal(err)
 				}
 				<-n.CaughtUp()

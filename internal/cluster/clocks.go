@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // How nodes compare their clocks.
@@ -77,9 +77,16 @@ type clockReading struct {
 	at                 time.Time
 }
 
+// clocks compares the clock of this node with those of the other members. Only compareClocks writes its fields.
+type clocks struct {
+	*local
+	comparison atomic.Pointer[clockComparison] // nil before the first one
+	logged     string                          // which clocks were wrong at the last report
+}
+
 // Clocks returns the last comparison of the nodes' clocks; nil without Network.Clock.
 func (n *Node) Clocks() []NodeClock {
-	if c := n.clocks.Load(); c != nil {
+	if c := n.clocks.comparison.Load(); c != nil {
 		return c.clocks
 	}
 	return nil
@@ -89,8 +96,10 @@ func (n *Node) Clocks() []NodeClock {
 func (n *Node) Clock() time.Time { return n.clock() }
 
 // CheckClock returns an error if a node should not lead because its clock is far from those of a majority.
-func (n *Node) CheckClock(id string) error {
-	if x := n.clocks.Load().find(id); x.FarOff {
+func (n *Node) CheckClock(id string) error { return n.clocks.check(id) }
+
+func (c *clocks) check(id string) error {
+	if x := c.comparison.Load().find(id); x.FarOff {
 		return fmt.Errorf("its clock is %s those of most nodes: correct it first", describeOffset(x.Offset))
 	}
 	return nil
@@ -108,31 +117,30 @@ func describeOffset(d time.Duration) string {
 // node's clock is far from those of a majority.
 func (n *Node) compareClocks(ctx context.Context) {
 	known := map[string]clockReading{}
-	var pause timer
-	defer pause.stop()
 	for i := 0; ; i++ {
-		_, changed := n.leadership.load()
+		_, changed := n.role.leadership.load()
 		members := n.Members()
-		n.readClocks(ctx, members, known)
-		n.clocks.Store(evaluateClocks(members, known, n.clocks.Load()))
-		n.logClocks()
-		n.transferForClock(ctx)
-		n.announceFormat(ctx)
+		n.clocks.read(ctx, members, known)
+		n.clocks.comparison.Store(evaluateClocks(members, known, n.clocks.comparison.Load()))
+		leading, _ := n.role.leadership.load()
+		n.clocks.report(leading != nil)
+		n.transfers.forClock(ctx)
+		n.role.announceFormat(ctx)
 		wait := clockInterval
 		if i < firstClockRounds {
 			wait = firstClockInterval
 		}
 		select {
 		case <-changed:
-		case <-pause.after(wait):
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// readClocks asks all other members at the same time, and removes old readings and those of removed members.
-func (n *Node) readClocks(ctx context.Context, members []Member, readings map[string]clockReading) {
+// read asks all other members at the same time, and removes old readings and those of removed members.
+func (c *clocks) read(ctx context.Context, members []Member, readings map[string]clockReading) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	answers := make([]clockReading, len(members))
@@ -142,9 +150,9 @@ func (n *Node) readClocks(ctx context.Context, members []Member, readings map[st
 			continue
 		}
 		requests.Go(func() {
-			begun := n.clock()
-			at, err := n.net.Clock(ctx, m)
-			ended := n.clock()
+			begun := c.clock()
+			at, err := c.net.Clock(ctx, m)
+			ended := c.clock()
 			uncertainty := ended.Sub(begun) / 2
 			if err == nil && uncertainty <= clockTimeout {
 				ahead := at.Round(0).Sub(begun.Round(0).Add(uncertainty))
@@ -153,10 +161,7 @@ func (n *Node) readClocks(ctx context.Context, members []Member, readings map[st
 		})
 	}
 	requests.Wait()
-	previous := make(map[string]clockReading, len(readings))
-	for id, r := range readings {
-		previous[id] = r
-	}
+	previous := maps.Clone(readings)
 	clear(readings)
 	for i, m := range members {
 		r := answers[i]
@@ -234,13 +239,12 @@ func majorityClock(votes []clockReading, need int) (at clockReading, ok bool) {
 	return at, ok
 }
 
-// logClocks logs wrong clocks when that changes. A follower logs only its own, the leader all.
-func (n *Node) logClocks() {
-	c := n.clocks.Load()
-	leading, _ := n.leadership.load()
+// report logs wrong clocks when that changes. A follower logs only its own, the leader all.
+func (c *clocks) report(leading bool) {
+	last := c.comparison.Load()
 	var who, what []string
-	for _, x := range c.clocks {
-		if !x.Wrong || !x.Self && leading == nil {
+	for _, x := range last.clocks {
+		if !x.Wrong || !x.Self && !leading {
 			continue
 		}
 		whose := "that of " + x.Name
@@ -249,55 +253,21 @@ func (n *Node) logClocks() {
 		}
 		text := fmt.Sprintf("%s is %s ", whose, describeOffset(x.Offset))
 		switch {
-		case !c.agreed:
+		case !last.agreed:
 			text += "this node's, and no majority agrees on the time: correct the wrong clock with NTP"
 		case x.FarOff:
 			text += "those of most nodes, so it does not lead while others can: correct it with NTP, and restart rota there"
 		default:
 			text += "those of most nodes: correct it with NTP"
 		}
-		who, what = append(who, fmt.Sprint(x.ID, x.FarOff, c.agreed)), append(what, text)
+		who, what = append(who, fmt.Sprint(x.ID, x.FarOff, last.agreed)), append(what, text)
 	}
-	if key := strings.Join(who, " "); key != n.loggedClocks { // only when it changes: the exact difference is a little different each time
-		n.loggedClocks = key
+	if key := strings.Join(who, " "); key != c.logged { // only when it changes: the exact difference is a little different each time
+		c.logged = key
 		if key == "" {
-			n.trouble.clear(n.log, troubleClock)
+			c.trouble.clear(c.log, troubleClock)
 		} else {
-			n.trouble.set(n.log, troubleClock, errors.New(strings.Join(what, "; ")))
+			c.trouble.set(c.log, troubleClock, errors.New(strings.Join(what, "; ")))
 		}
 	}
-}
-
-// transferForClock transfers the leadership to a voter with a right clock when this node's clock is far from those of a
-// majority.
-func (n *Node) transferForClock(ctx context.Context) {
-	c := n.clocks.Load()
-	mine := c.find(n.id.Node)
-	if !mine.FarOff || !n.leading() || !n.MayTransfer() {
-		return
-	}
-	var able []Member
-	for _, m := range n.Members() {
-		if x := c.find(m.ID); m.Voter && !m.Self && x.ID != "" && !x.Wrong && n.alive(raft.ServerID(m.ID)) {
-			able = append(able, m)
-		}
-	}
-	if len(able) == 0 {
-		return
-	}
-	n.noteTransfer()
-	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Election+time.Second)
-	defer cancel()
-	next := n.successor(able)
-	if err := n.Transfer(ctx, next.ID); err != nil {
-		n.log.Warn("the clock of this node is far from those of most nodes, but the transfer of the leadership failed", "off", mine.Offset, "node", next.Label(), "err", err)
-		return
-	}
-	n.log.Warn("another node leads now, because the clock of this one is far from those of most nodes", "off", mine.Offset, "node", next.Label())
-}
-
-// standsForElection reports whether this node may stand for election: not while its clock is far from those of a
-// majority or its disk accepts no log entries, unless there was no leader for maxLeaderless.
-func (n *Node) standsForElection() bool {
-	return !n.clocks.Load().find(n.id.Node).FarOff && !n.trouble.has(troubleLog) || time.Since(n.startedAt)-time.Duration(n.leaderSeen.Load()) > maxLeaderless
 }

@@ -110,7 +110,7 @@ func TestAbsurdClock(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			members := []Member{{ID: "a", Voter: true, Self: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}, {ID: "d", Voter: true}, {ID: "e", Voter: true}}
-			n := &Node{clock: time.Now, net: &Network{Clock: func(_ context.Context, m Member) (time.Time, error) {
+			l := &local{clock: time.Now, net: &Network{Clock: func(_ context.Context, m Member) (time.Time, error) {
 				if m.ID == "e" {
 					return absurd, nil
 				}
@@ -119,7 +119,7 @@ func TestAbsurdClock(t *testing.T) {
 				return at, nil
 			}}}
 			known := map[string]clockReading{}
-			n.readClocks(t.Context(), members, known)
+			(&clocks{local: l}).read(t.Context(), members, known)
 			for _, x := range evaluateClocks(members, known, nil).clocks {
 				if wrong := x.ID == "e"; x.FarOff != wrong || x.Wrong != wrong {
 					t.Errorf("%s: %+v", name, x)

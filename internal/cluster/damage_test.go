@@ -354,7 +354,7 @@ func TestDiskFull(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
 				f := &failingStore{}
-				n, err := open(Options{Dir: dir, Node: "a"}, func(s store) store { f.store = s; return f })
+				n, err := Open(Options{Dir: dir, Node: "a", Disk: func(s store) store { f.store = s; return f }})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -396,7 +396,7 @@ func TestDiskFull(t *testing.T) {
 				if err := n.VerifyLeader(t.Context(), n.Status().Term); !errors.Is(err, ErrNotLeader) {
 					t.Errorf("Confirm without a disk: %v", err)
 				}
-				n.eventsSinceSnapshot.Store(snapshotEvents)
+				n.fsm.eventsSinceSnapshot.Store(snapshotEvents)
 				time.Sleep(time.Minute)
 				mustClose(t, n)
 				if done {
@@ -546,7 +546,7 @@ func TestSnapshots(t *testing.T) {
 		}
 		waitForLeader(t, n)
 		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
-		n.eventsSinceSnapshot.Store(snapshotEvents - 100)
+		n.fsm.eventsSinceSnapshot.Store(snapshotEvents - 100)
 		for i := range 200 {
 			mustAppend(t, n, drainEvent(i, n.State()))
 		}
@@ -555,7 +555,7 @@ func TestSnapshots(t *testing.T) {
 		if s.Snapshot == 0 || !s.Healthy {
 			t.Fatalf("no snapshot: %+v", s)
 		}
-		first, err := n.disk.FirstIndex()
+		first, err := n.data.disk.FirstIndex()
 		if err != nil || first+60 < s.Last || first > s.Last-49 {
 			t.Errorf("log from %d to %d, %v", first, s.Last, err)
 		}

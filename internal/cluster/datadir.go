@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -30,6 +31,41 @@ const (
 	StateFile         = "state.json"
 	PreviousStateFile = "state.json.prev"
 )
+
+// dataDir is the open data directory of a node. It builds the state at the start, and writes the state file afterwards.
+type dataDir struct {
+	*local
+	fsm *fsm
+
+	// Immutable after load.
+	path      string
+	unlock    func() error
+	readOnly  error // why it cannot be written; nil: it can
+	disk      *disk
+	stored    *storedState  // content of the state files; nil after load
+	onlyVoter bool          // no other node has a vote, according to the log
+	caughtUp  chan struct{} // see Node.CaughtUp
+
+	// Used by saveLoop, and after it ended by Close.
+	savedIndex   uint64 // index of the state in the state file
+	savedNodes   int    // nodes in the state file
+	keepPrevious bool   // the state file is good and will be kept as the previous one
+	joining      bool   // the identity file says that the node waits to be added
+}
+
+func newDataDir(o Options) *dataDir {
+	l := newLocal(o)
+	h := &history{limit: cmp.Or(max(o.History, 0), DefaultHistory)}
+	return &dataDir{local: l, fsm: &fsm{local: l, history: h}, path: o.Dir, caughtUp: make(chan struct{})}
+}
+
+// close closes the files that are open, and unlocks the directory.
+func (d *dataDir) close() (err error) {
+	if d.disk != nil {
+		err = d.disk.Close()
+	}
+	return errors.Join(err, d.fsm.appliedFile.f.Close(), d.unlock()) // a file that was not opened returns os.ErrInvalid
+}
 
 // openDir creates the data directory if it is missing, and locks it.
 func openDir(dir string) (unlock func() error, err error) {

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -72,14 +74,15 @@ func (d *disk) testWrite() error {
 	return d.noteWrite(d.countWrite(func() error { return d.store.SetUint64(testKey, uint64(time.Now().Unix())) }))
 }
 
-func (n *Node) openDisk(through func(store) store) (d *disk, err error) {
-	err = n.recoverPanics(n.stored, func() error {
+// openDisk opens the log. through is Options.Disk.
+func (d *dataDir) openDisk(through func(store) store) error {
+	return d.recoverPanics(d.stored, func() error {
 		b, err := raftboltdb.New(raftboltdb.Options{
-			Path: filepath.Join(n.dir, logFile),
+			Path: filepath.Join(d.path, logFile),
 			// FreelistMapType is fast for a freelist of any length. The timeout is for another process that holds the
 			// file. The freelist must be synced: otherwise bbolt reads the whole file in its own goroutine, where we
 			// cannot recover from a panic over a damaged page.
-			BoltOptions: &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, ReadOnly: n.readOnly != nil},
+			BoltOptions: &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, ReadOnly: d.readOnly != nil},
 		})
 		if errors.Is(err, bolterrors.ErrTimeout) {
 			return errors.New("another process holds it")
@@ -87,10 +90,12 @@ func (n *Node) openDisk(through func(store) store) (d *disk, err error) {
 		if err != nil {
 			return err
 		}
-		d = &disk{store: through(b), log: n.log, trouble: &n.trouble, closing: n.closing, testLock: make(chan struct{}, 1)}
+		d.disk = &disk{store: b, log: d.log, trouble: &d.trouble, closing: d.closing, testLock: make(chan struct{}, 1)}
+		if through != nil {
+			d.disk.store = through(b)
+		}
 		return nil
 	})
-	return d, err
 }
 
 func (d *disk) StoreLogs(logs []*raft.Log) error {
@@ -219,5 +224,47 @@ func (d *disk) retry(f func() error) error {
 		case <-d.closing:
 			runtime.Goexit()
 		}
+	}
+}
+
+// reportHanging reports a write that does not end, or clears that.
+func (d *disk) reportHanging(hangs bool, since time.Time, ended uint64) {
+	if !hangs {
+		d.hangingSince.Store(nil)
+		return
+	}
+	d.hangingSince.Store(&since)
+	d.trouble.set(d.log, troubleLog, fmt.Errorf("the disk does not answer: a write to %s began at %s and has not ended", logFile, since.UTC().Format("15:04:05Z")))
+	if _, now := d.writesPending(); now != ended { // the write has ended meanwhile
+		d.hangingSince.Store(nil)
+		d.trouble.clear(d.log, troubleLog)
+	}
+}
+
+// test reports whether the log accepts a write within abilityTimeout. Only one test runs at a time.
+func (d *disk) test(ctx context.Context, calls *runningCalls) bool {
+	ctx, cancel := context.WithTimeout(ctx, abilityTimeout)
+	defer cancel()
+	select {
+	case d.testLock <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	if !calls.enter() {
+		<-d.testLock
+		return false
+	}
+	done := make(chan error, 1)
+	go func() { // ends when the disk answers; Close waits for it
+		defer calls.leave()
+		err := d.testWrite()
+		<-d.testLock
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err == nil && !d.logFull.Load()
+	case <-ctx.Done():
+		return false
 	}
 }

@@ -165,12 +165,12 @@ func TestDamagedLog(t *testing.T) {
 			t.Errorf("a lost log: %v", err) // it would vote a second time in a term
 		}
 		l := m.leader()
-		if err := l.Remove(t.Context(), id); err != nil {
+		if err := l.Membership.Remove(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		m.dirs[f.name] = m.dirs["spare"]
 		n := m.start(f.name)
-		if err := l.AddVoter(t.Context(), Member{ID: n.id.Node, Name: f.name, Address: f.name}); err != nil {
+		if err := l.Membership.AddVoter(t.Context(), Member{ID: n.id.Node, Name: f.name, Address: f.name}); err != nil {
 			t.Fatal(err)
 		}
 		if s := m.settle(); len(s.Nodes()) != 3 {

@@ -6,4 +6,17 @@
 // soon as it starts. An event that Append has returned without an error survives any end of the process.
 //
 // See DESIGN.md for the files and the reasons.
+//
+// # Files
+//
+//   - The node, which connects the parts: node.go, network.go, status.go, trouble.go, latest.go, runningcalls.go
+//   - The state machine: fsm.go, history.go, digest.go
+//   - The data directory: datadir.go, identity.go, readonly.go, disk.go, appliedfile.go, snapshots.go, savestate.go
+//   - Start and recovery: start.go, replay.go, catchup.go, recover.go, backup.go, inherit.go
+//   - Stored formats: eventcodec.go, statefile.go, json*.go
+//   - Raft and its messages: consensus.go, raft*.go, peertransport.go, duplicatenode.go
+//   - Appending events: append.go, eventformat.go
+//   - Members: member*.go, joiningvoter.go, addresschange.go
+//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stalls.go, standstill.go, clocks.go
+//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports.go, verdicts.go
 package cluster

@@ -126,11 +126,11 @@ func TestLeaderStandsStill(t *testing.T) {
 func TestLeadershipMovesAfterStandstill(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		slow := m.leader()
-		slow.afterStandstill(m.Context(), DefaultHeartbeat/2)
+		slow.transfers.afterStandstill(m.Context(), DefaultHeartbeat/2)
 		if m.leader() != slow {
 			m.Error("the leadership moved after a short pause")
 		}
-		slow.afterStandstill(m.Context(), 2*time.Second)
+		slow.transfers.afterStandstill(m.Context(), 2*time.Second)
 		if m.leader() == slow {
 			m.Error("the node that stood still leads")
 		}
@@ -274,10 +274,10 @@ func TestUncommittedEntriesAreNotServed(t *testing.T) {
 			t.Fatal("taken without a majority")
 		}
 		cancel()
-		last := l.raft.Load().LastIndex()
+		last := l.consensus.raft.Load().LastIndex()
 		m.stop(l.name)
 		again := m.start(l.name)
-		if got := again.raft.Load().LastIndex(); got != last || again.State().Index() != before.Index() {
+		if got := again.consensus.raft.Load().LastIndex(); got != last || again.State().Index() != before.Index() {
 			t.Errorf("the log ends at %d (was %d), the state shows event %d, want %d", got, last, again.State().Index(), before.Index())
 		}
 		if s := again.Status(); s.StaleSince.IsZero() || s.Healthy {

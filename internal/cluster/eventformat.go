@@ -16,34 +16,34 @@ var ErrOlderNodes = errors.New("not every node supports this yet")
 
 // commonFormat returns the newest event format that all members know. A member that has not announced its format yet
 // counts as knowing the current one.
-func (n *Node) commonFormat() int {
+func (a *appender) commonFormat() int {
 	f := rota.NewestFormat
-	for _, m := range n.Members() {
+	for _, m := range a.consensus.members() {
 		if !m.Self {
-			f = min(f, n.formatOf(m))
+			f = min(f, a.formatOf(m))
 		}
 	}
 	return f
 }
 
-func (n *Node) formatOf(m Member) int {
-	if n.net.Format == nil {
+func (a *appender) formatOf(m Member) int {
+	if a.net.Format == nil {
 		return rota.NewestFormat
 	}
-	if f := n.net.Format(m.ID); f > 0 {
+	if f := a.net.Format(m.ID); f > 0 {
 		return f
 	}
-	return n.State().Format()
+	return a.fsm.state().Format()
 }
 
 // checkFormat returns an error if a member does not know the format of an event.
-func (n *Node) checkFormat(e rota.Event) error {
-	if e.Format() <= n.State().Format() {
+func (a *appender) checkFormat(e rota.Event) error {
+	if e.Format() <= a.fsm.state().Format() {
 		return nil
 	}
 	var older []string
-	for _, m := range n.Members() {
-		if !m.Self && n.formatOf(m) < e.Format() {
+	for _, m := range a.consensus.members() {
+		if !m.Self && a.formatOf(m) < e.Format() {
 			older = append(older, m.Label())
 		}
 	}
@@ -55,15 +55,15 @@ func (n *Node) checkFormat(e rota.Event) error {
 
 // announceFormat appends the common format when it has changed, on the leader: all nodes were upgraded, or a node of an
 // older version has joined.
-func (n *Node) announceFormat(ctx context.Context) {
-	r, _ := n.leadership.load()
-	f := n.commonFormat()
-	if r == nil || n.raft.Load().State() != raft.Leader || f == n.State().Format() {
+func (l *leaderRole) announceFormat(ctx context.Context) {
+	r, _ := l.leadership.load()
+	f := l.appender.commonFormat()
+	if r == nil || l.consensus.raft.Load().State() != raft.Leader || f == l.fsm.state().Format() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
 	defer cancel()
-	if _, err := n.AppendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: n.name, Term: r.term, Format: f}}); err != nil {
-		n.log.Warn("the common event format could not be stored; trying again", "format", f, "err", err)
+	if _, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: l.name, Term: r.term, Format: f}}); err != nil {
+		l.log.Warn("the common event format could not be stored; trying again", "format", f, "err", err)
 	}
 }

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -11,11 +14,29 @@ import (
 )
 
 // fsm is the state machine that raft calls.
-type fsm Node
+type fsm struct {
+	*local
+	history     *history
+	appliedFile appliedFile
+	recovering  *recovery // set while Recover runs
+
+	// Written by raft's apply goroutine, and before raft runs by replay.
+	view                latest[view]
+	applySteps          atomic.Uint64 // see Node.ApplySteps
+	membersIndex        atomic.Uint64 // log index of the last change of members
+	eventsSinceSnapshot atomic.Int64  // number of events since the last snapshot
+	bytesSinceSnapshot  atomic.Int64  // their size
+}
+
+// view is a state and the term of its last event.
+type view struct {
+	state *rota.State
+	term  uint64 // of the log entry at state.Index()
+}
 
 // ApplySteps returns a number that changes when the state machine begins to apply an event, and when it ends. It is odd between these, when the state
 // machine waits for no disk and no other node. So it is stuck if the number stays odd and the same.
-func (n *Node) ApplySteps() uint64 { return n.applySteps.Load() }
+func (n *Node) ApplySteps() uint64 { return n.fsm.applySteps.Load() }
 
 // applyResult is the response of Apply.
 type applyResult struct {
@@ -24,18 +45,17 @@ type applyResult struct {
 }
 
 // Apply applies a log entry to the state.
-func (m *fsm) Apply(l *raft.Log) any {
-	n := (*Node)(m)
-	n.applySteps.Add(1)
-	defer n.applySteps.Add(1)
-	v, _ := n.view.load()
+func (f *fsm) Apply(l *raft.Log) any {
+	f.applySteps.Add(1)
+	defer f.applySteps.Add(1)
+	v, _ := f.view.load()
 	if l.Index <= v.state.Index() {
 		return applyResult{err: rota.ErrStale} // replay has applied it before raft started
 	}
 	e, size, err := decodeEvent(l.Data)
 	if err != nil {
 		err = fmt.Errorf("entry %d of the log: %w", l.Index, err)
-		n.log.Error("an event could not be read and was ignored", "index", l.Index, "err", err)
+		f.log.Error("an event could not be read and was ignored", "index", l.Index, "err", err)
 		e = rota.Event{At: v.state.At(), Reason: err.Error()}
 	}
 	e.Index = l.Index
@@ -47,18 +67,17 @@ func (m *fsm) Apply(l *raft.Log) any {
 		r.Transitions = rota.Transitions(v.state, next)
 	}
 	r.Compact(next)
-	n.history.add(r, size)
-	n.appliedFile.set(l.Index, l.Term)
-	n.view.store(view{next, l.Term})
-	n.eventsSinceSnapshot.Add(1)
-	n.bytesSinceSnapshot.Add(int64(len(l.Data)))
+	f.history.add(r, size)
+	f.appliedFile.set(l.Index, l.Term)
+	f.view.store(view{next, l.Term})
+	f.eventsSinceSnapshot.Add(1)
+	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	return applyResult{e, errors.Join(err, refused)}
 }
 
 // StoreConfiguration stores the index of the last change of members.
-func (m *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
-	n := (*Node)(m)
-	n.membersIndex.Store(index)
+func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
+	f.membersIndex.Store(index)
 }
 
 // applyEvent calls State.Apply and turns a panic into a refusal of the event, on all nodes alike. Otherwise the panic
@@ -74,28 +93,26 @@ func applyEvent(s *rota.State, e rota.Event) (next *rota.State, err error) {
 }
 
 // Snapshot returns the state; raft then calls Persist.
-func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	n := (*Node)(m)
-	v, _ := n.view.load()
-	if r := n.recovering; r != nil { // called once, when the whole log has been applied
-		n.recovering = nil
-		v.state = v.state.AfterRecovery(n.id.Node, r.otherRecoveries)
-		n.view.store(v)
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	v, _ := f.view.load()
+	if r := f.recovering; r != nil { // called once, when the whole log has been applied
+		f.recovering = nil
+		v.state = v.state.AfterRecovery(f.id.Node, r.otherRecoveries)
+		f.view.store(v)
 	}
-	return (*snapshot)(n.storedState(v)), nil
+	return (*snapshot)(f.storedState(v)), nil
 }
 
 // Restore replaces the state by a snapshot of another node.
-func (m *fsm) Restore(r io.ReadCloser) error {
-	n := (*Node)(m)
+func (f *fsm) Restore(r io.ReadCloser) error {
 	s, err := readSaved(r)
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
-	if s.header.Cluster != n.id.Cluster {
-		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, n.id.Cluster)
+	if s.header.Cluster != f.id.Cluster {
+		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, f.id.Cluster)
 	}
-	n.view.store(view{s.state, s.header.Term})
+	f.view.store(view{s.state, s.header.Term})
 	return nil
 }
 
@@ -104,3 +121,49 @@ type snapshot storedState
 func (s *snapshot) Persist(sink raft.SnapshotSink) error { return (*storedState)(s).write(sink) }
 
 func (s *snapshot) Release() {}
+
+func (f *fsm) member(s raft.Server) Member {
+	m := Member{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Self: string(s.ID) == f.id.Node}
+	nodes := f.state().Nodes()
+	if i, ok := slices.BinarySearchFunc(nodes, m.ID, func(x rota.Node, id string) int { return cmp.Compare(x.ID, id) }); ok {
+		m.Name, m.Site = nodes[i].Name, nodes[i].Site
+	}
+	if m.Self {
+		m.Name, m.Site = f.name, f.net.Site
+	}
+	return m
+}
+
+// isVantage reports whether a vantage is configured.
+func (f *fsm) isVantage(name string) bool {
+	return slices.ContainsFunc(f.state().SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == name })
+}
+
+func (f *fsm) storedState(v view) *storedState {
+	return &storedState{
+		header: header{Cluster: f.id.Cluster, Node: f.id.Node, Index: v.state.Index(), Term: v.term},
+		state:  v.state, notes: f.history.notes(v.state.Index()),
+	}
+}
+
+// State returns the newest state; never nil. All its events are committed.
+func (n *Node) State() *rota.State { return n.fsm.state() }
+
+func (f *fsm) state() *rota.State {
+	v, _ := f.view.load()
+	return v.state
+}
+
+// Changed returns a channel that is closed when the state changes after this call. Call it before State, so that no
+// change is missed.
+func (n *Node) Changed() <-chan struct{} { return n.fsm.changed() }
+
+func (f *fsm) changed() <-chan struct{} {
+	_, changed := f.view.load()
+	return changed
+}
+
+// Records returns the newest events after an index with their effects, oldest first; at most limit of them if limit is
+// above 0. Options.History and maxHistory limit how many are kept, also over a restart. The caller must not change
+// them.
+func (n *Node) Records(after uint64, limit int) []Record { return n.fsm.history.after(after, limit) }

@@ -75,21 +75,21 @@ func RestoreIdentity(dir string, id Identity) (bool, error) {
 }
 
 // rewriteIdentity writes the identity file again if it was missing or damaged.
-func (n *Node) rewriteIdentity() error {
-	if n.id.fileErr == nil {
+func (d *dataDir) rewriteIdentity() error {
+	if d.id.fileErr == nil {
 		return nil
 	}
-	n.log.Warn("the identity file was missing or damaged; it is restored from the state file", "cluster", n.id.Cluster, "node", n.id.Node, "err", n.id.fileErr)
-	n.id.Name, n.id.fileErr = n.name, nil
-	return n.writeIdentity()
+	d.log.Warn("the identity file was missing or damaged; it is restored from the state file", "cluster", d.id.Cluster, "node", d.id.Node, "err", d.id.fileErr)
+	d.id.Name, d.id.fileErr = d.name, nil
+	return d.writeIdentity()
 }
 
 // writeIdentity writes the identity file, except on a read-only disk.
-func (n *Node) writeIdentity() error {
-	if n.readOnly != nil {
+func (d *dataDir) writeIdentity() error {
+	if d.readOnly != nil {
 		return nil
 	}
-	if err := writeIdentity(n.dir, n.id); err != nil {
+	if err := writeIdentity(d.path, d.id); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
 	return nil
@@ -128,7 +128,7 @@ type Identity struct {
 }
 
 // NewID returns a random id for a node or a cluster.
-func NewID() string { return newID() }
+func NewID() string { return strings.ToLower(rand.Text()) }
 
 // ReadIdentity returns the identity of a data directory. The error is fs.ErrNotExist, wrapped or not, if it contains no
 // node.
@@ -167,8 +167,6 @@ func (n *Node) CreatedAt() time.Time { return n.id.CreatedAt }
 // FormerNames returns the former names of the node, oldest first.
 func (n *Node) FormerNames() []string { return n.id.FormerNames }
 
-func newID() string { return strings.ToLower(rand.Text()) }
-
 func readIdentityFile(dir string) (id identity, err error) {
 	path := filepath.Join(dir, identityFile)
 	b, err := os.ReadFile(path)
@@ -194,5 +192,3 @@ func writeIdentity(dir string, id identity) error {
 		return e.Encode(id)
 	})
 }
-
-func (n *Node) identity() Identity { return Identity{n.id.Cluster, n.id.Node, n.id.Name} }

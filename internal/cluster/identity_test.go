@@ -86,9 +86,9 @@ func TestReadOnlyDisk(t *testing.T) {
 		"with a snapshot": func(t *testing.T, dir string) {
 			n := mustOpen(t, dir)
 			waitForLeader(t, n)
-			c := n.raft.Load().ReloadableConfig()
+			c := n.consensus.raft.Load().ReloadableConfig()
 			c.TrailingLogs = 1
-			if err := errors.Join(n.raft.Load().ReloadConfig(c), n.raft.Load().Snapshot().Error()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+			if err := errors.Join(n.consensus.raft.Load().ReloadConfig(c), n.consensus.raft.Load().Snapshot().Error()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 				t.Fatal(err)
 			}
 			mustClose(t, n)

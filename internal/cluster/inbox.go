@@ -63,14 +63,9 @@ type VantageStats = rota.VantageStats
 func NewInbox(n *Node, table func(vantage string) *rota.Table) *Inbox {
 	in := &Inbox{node: n, table: table, isVantage: func(v string) bool { return table(v) != nil }, senders: map[string]*sender{}}
 	if table == nil {
-		in.table, in.isVantage = func(string) *rota.Table { return n.State().Table() }, n.isVantage
+		in.table, in.isVantage = func(string) *rota.Table { return n.State().Table() }, n.fsm.isVantage
 	}
 	return in
-}
-
-// isVantage reports whether a vantage is configured.
-func (n *Node) isVantage(name string) bool {
-	return slices.ContainsFunc(n.State().SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == name })
 }
 
 // Receive accepts a packed report. The caller has checked that it comes from the vantage; from is the sender's address
@@ -104,7 +99,7 @@ func (in *Inbox) Take(r *rota.Report) error {
 }
 
 func (in *Inbox) receive(vantage, from string, age time.Duration, read func(s *sender, at time.Time) (*rota.Report, error)) error {
-	if !in.node.leading() {
+	if !in.node.consensus.leading() {
 		return ErrNotLeader
 	}
 	s := in.sender(vantage, in.isVantage(vantage))
@@ -126,7 +121,7 @@ func (in *Inbox) receive(vantage, from string, age time.Duration, read func(s *s
 			in.node.log.Info("reports are accepted again", "vantage", vantage, "from", from)
 		}
 		s.lastErr, s.stats.LastRefusal, s.stats.From = nil, "", from
-		in.node.addReport(r) // while locked, so that reports stay in order
+		in.node.reports.add(r) // while locked, so that reports stay in order
 		return nil
 	case s.lastErr == nil || refusalKind(s.lastErr) != refusalKind(err):
 		in.node.log.Warn("report refused", "vantage", vantage, "from", from, "before", s.stats.From, "err", err)

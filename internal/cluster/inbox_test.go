@@ -325,7 +325,7 @@ func TestV8_RestartWithEmptyMemory(t *testing.T) {
 func TestV8_NewLeaderWithEmptyMemory(t *testing.T) {
 	runJudge(t, spec(1, 3), func(b *judgeTest) {
 		_, v := threeVantages(b)
-		b.reports.store(nil) // as after a change of leader
+		b.reports.newest.store(nil) // as after a change of leader
 		before := b.State().Index()
 		v[0].hold(rota.Down)
 		v[0].must()
@@ -620,7 +620,7 @@ func TestInboxBounds(t *testing.T) {
 func TestRemovedVantagesFreeSpace(t *testing.T) {
 	runJudge(t, spec(1, 3), func(b *judgeTest) {
 		for i := range maxVantages {
-			b.addReport(&rota.Report{Vantage: fmt.Sprintf("gone%d", i), Seq: 1})
+			b.reports.add(&rota.Report{Vantage: fmt.Sprintf("gone%d", i), Seq: 1})
 		}
 		threeVantages(b)
 		if got := len(b.Reports()); got != maxVantages {

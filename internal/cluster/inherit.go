@@ -51,7 +51,7 @@ func (d Detail) reduce(s *rota.Snapshot) {
 
 // WriteState writes the current state in the format of the state file, for ReadState and Inherit.
 func (n *Node) WriteState(w io.Writer, d Detail) error {
-	v, _ := n.view.load()
+	v, _ := n.fsm.view.load()
 	snap := v.state.Snapshot()
 	d.reduce(&snap)
 	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, rota.LongLists{}, nil)

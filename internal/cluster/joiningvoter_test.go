@@ -18,7 +18,7 @@ func TestNewVoterBesideDeadVoter(t *testing.T) {
 		n := m.start("spare")
 		x := Member{ID: n.id.Node, Name: "spare", Address: "spare"}
 		for range 2 { // it asks again and again
-			if err := l.AddJoiningVoter(t.Context(), x); err != nil {
+			if err := l.Membership.AddJoiningVoter(t.Context(), x); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
@@ -32,7 +32,7 @@ func TestNewVoterBesideDeadVoter(t *testing.T) {
 		m.start("c")
 		l = m.leader()
 		time.Sleep(10 * time.Second)
-		if err := l.AddJoiningVoter(t.Context(), x); err != nil {
+		if err := l.Membership.AddJoiningVoter(t.Context(), x); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second) // it hears of it
@@ -49,7 +49,7 @@ func TestSecondVoterWaits(t *testing.T) {
 		l := m.leader()
 		n := m.start("spare")
 		begun := time.Now()
-		if err := l.AddJoiningVoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+		if err := l.Membership.AddJoiningVoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 			t.Fatal(err)
 		}
 		took := time.Since(begun)
@@ -76,7 +76,7 @@ func TestNewVoterBesideVoterThatJustDied(t *testing.T) {
 				victim = "b"
 			}
 			m.kill(victim)
-			if err := l.AddJoiningVoter(t.Context(), x); err != nil {
+			if err := l.Membership.AddJoiningVoter(t.Context(), x); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
@@ -100,7 +100,7 @@ func TestClusterGrowsWithinSeconds(t *testing.T) {
 		}{{"spare", 0, time.Second}, {"other", minJoinTime, minJoinTime + time.Second}} {
 			n := m.start(c.name)
 			begun := time.Now()
-			if err := m.nodes["a"].AddJoiningVoter(t.Context(), Member{ID: n.id.Node, Name: c.name, Address: c.name}); err != nil {
+			if err := m.nodes["a"].Membership.AddJoiningVoter(t.Context(), Member{ID: n.id.Node, Name: c.name, Address: c.name}); err != nil {
 				t.Fatal(err)
 			}
 			if took := time.Since(begun); took < c.least || took > c.most {

@@ -5,10 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -17,6 +14,18 @@ import (
 type leadership struct {
 	ctx  context.Context
 	term uint64
+}
+
+// leaderRole begins and ends the leaderships of this node, and runs the functions of Lead in them.
+type leaderRole struct {
+	*local
+	fsm       *fsm
+	consensus *consensus
+	appender  *appender
+	transfers *transfers
+
+	leadership latest[*leadership] // written by watchLeadership; nil: this node does not lead
+	calls      runningCalls        // of functions of Lead
 }
 
 // Pauses before a retry: doubled each time up to maxPause, and randomized.
@@ -42,44 +51,40 @@ func randomBelow(n uint64) uint64 {
 }
 
 // watchLeadership begins a leadership when raft elects this node, and ends it when raft or resign does.
-func (n *Node) watchLeadership(ctx context.Context) {
+func (l *leaderRole) watchLeadership(ctx context.Context) {
 	end := func() {}
 	defer func() {
 		end()
-		n.leadership.store(nil)
+		l.leadership.store(nil)
 	}()
-	var retryTimer timer
-	defer retryTimer.stop()
 	var retry <-chan time.Time
-	var usualTimer timer
-	defer usualTimer.stop()
 	var usual <-chan time.Time // when letOthersLead is over
 	pause := minPause
-	r := n.raft.Load()
+	r := l.consensus.raft.Load()
 	for {
 		var leading bool
-		_, resigned := n.resignedTerm.load()
+		_, resigned := l.consensus.resignedTerm.load()
 		select {
 		case <-resigned:
 			end()
 			end = func() {}
-			n.leadership.store(nil)
+			l.leadership.store(nil)
 		case leading = <-r.LeaderCh():
 			// also when it is true: the leadership may have been lost and won again
 			end()
 			end = func() {}
-			n.leadership.store(nil)
+			l.leadership.store(nil)
 			pause = minPause
 			timeouts := time.Duration(1)
-			if !leading && !n.alone {
-				timeouts, usual = timeoutsOfLoser, usualTimer.after(letOthersLead)
+			if !leading && !l.alone {
+				timeouts, usual = timeoutsOfLoser, time.After(letOthersLead)
 			}
-			_ = n.electAfter(timeouts) // fails only while raft ends
+			_ = l.consensus.electAfter(timeouts) // fails only while raft ends
 		case <-usual:
-			_ = n.electAfter(1)
+			_ = l.consensus.electAfter(1)
 			continue
 		case <-retry:
-			leading = n.leading()
+			leading = l.consensus.leading()
 		case <-ctx.Done():
 			return
 		}
@@ -87,31 +92,31 @@ func (n *Node) watchLeadership(ctx context.Context) {
 		if !leading {
 			continue
 		}
-		begun, cancel, err := n.beginLeadership(ctx)
+		begun, cancel, err := l.beginLeadership(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				n.log.Warn("this node was elected, but cannot lead yet", "err", err)
+				l.log.Warn("this node was elected, but cannot lead yet", "err", err)
 			}
-			retry = retryTimer.after(jitter(pause))
+			retry = time.After(jitter(pause))
 			pause = min(2*pause, maxPause)
 			continue
 		}
 		end = cancel
-		n.leadership.store(begun)
+		l.leadership.store(begun)
 	}
 }
 
 // beginLeadership waits until the state contains all earlier events, and appends that this node leads.
-func (n *Node) beginLeadership(ctx context.Context) (*leadership, context.CancelFunc, error) {
-	term := n.raft.Load().CurrentTerm()
-	if _, err := n.Barrier(ctx); err != nil {
+func (l *leaderRole) beginLeadership(ctx context.Context) (*leadership, context.CancelFunc, error) {
+	term := l.consensus.raft.Load().CurrentTerm()
+	if _, err := l.consensus.barrier(ctx); err != nil {
 		return nil, nil, err
 	}
-	e, err := n.AppendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: n.name, Term: term, Format: n.commonFormat()}})
+	e, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: l.name, Term: term, Format: l.appender.commonFormat()}})
 	if err != nil {
 		return nil, nil, err
 	}
-	n.log.Info("leading", "term", term, "index", e.Index)
+	l.log.Info("leading", "term", term, "index", e.Index)
 	ctx, cancel := context.WithCancel(ctx)
 	return &leadership{ctx, term}, cancel, nil
 }
@@ -122,21 +127,23 @@ func (n *Node) beginLeadership(ctx context.Context) (*leadership, context.Cancel
 // ago, this node continues to lead and reports it in its Status. Lead returns nil when ctx ends and ErrClosed when the
 // node closes. Several Leads may run at the same time.
 func (n *Node) Lead(ctx context.Context, f func(ctx context.Context, term uint64) error) error {
-	var retryTimer timer
-	defer retryTimer.stop()
+	return n.role.lead(ctx, f)
+}
+
+func (l *leaderRole) lead(ctx context.Context, f func(ctx context.Context, term uint64) error) error {
 	pause := minPause
 	unfit := time.Duration(0) // how long f ran before it returned ErrUnfit; 0: it did not
-	defer func() { n.trouble.clear(n.log, troubleUnfit) }()
+	defer func() { l.trouble.clear(l.log, troubleUnfit) }()
 	for {
-		r, changed := n.leadership.load()
+		r, changed := l.leadership.load()
 		if r == nil {
-			n.trouble.clear(n.log, troubleUnfit)
+			l.trouble.clear(l.log, troubleUnfit)
 			unfit = 0
 			select {
 			case <-changed:
 				pause = minPause
 				continue
-			case <-n.closing:
+			case <-l.closing:
 				return ErrClosed
 			case <-ctx.Done():
 				return nil
@@ -145,9 +152,9 @@ func (n *Node) Lead(ctx context.Context, f func(ctx context.Context, term uint64
 		begun := time.Now()
 		stopTimer := func() bool { return true }
 		if unfit > 0 { // f counts as fit when it runs much longer than before
-			stopTimer = time.AfterFunc(2*unfit+maxPause, func() { n.trouble.clear(n.log, troubleUnfit) }).Stop
+			stopTimer = time.AfterFunc(2*unfit+maxPause, func() { l.trouble.clear(l.log, troubleUnfit) }).Stop
 		}
-		err := n.runAsLeader(ctx, r, f)
+		err := l.runAsLeader(ctx, r, f)
 		stopTimer()
 		switch {
 		case ctx.Err() != nil:
@@ -156,7 +163,7 @@ func (n *Node) Lead(ctx context.Context, f func(ctx context.Context, term uint64
 			return err
 		case r.ctx.Err() != nil:
 			if err != nil && !errors.Is(err, context.Canceled) {
-				n.log.Warn("the work as leader ended with an error", "term", r.term, "err", err)
+				l.log.Warn("the work as leader ended with an error", "term", r.term, "err", err)
 			}
 		}
 		var wait <-chan time.Time
@@ -166,19 +173,19 @@ func (n *Node) Lead(ctx context.Context, f func(ctx context.Context, term uint64
 			}
 			d := jitter(pause)
 			pause = min(2*pause, maxPause)
-			n.log.Error("the work as leader failed and will be tried again", "term", r.term, "err", err, "in", d)
-			wait = retryTimer.after(d)
+			l.log.Error("the work as leader failed and will be tried again", "term", r.term, "err", err, "in", d)
+			wait = time.After(d)
 			unfit = 0
 			if errors.Is(err, ErrUnfit) {
 				unfit = max(time.Since(begun), 1)
-				n.transferToFit(ctx, r)
+				l.transfers.toFit(ctx, r)
 			}
 		}
 		select {
 		case <-wait:
 		case <-changed:
 			pause = minPause
-		case <-n.closing:
+		case <-l.closing:
 			return ErrClosed
 		case <-ctx.Done():
 			return nil
@@ -186,117 +193,13 @@ func (n *Node) Lead(ctx context.Context, f func(ctx context.Context, term uint64
 	}
 }
 
-func (n *Node) runAsLeader(ctx context.Context, r *leadership, f func(ctx context.Context, term uint64) error) error {
-	if !n.leadCalls.enter() {
+func (l *leaderRole) runAsLeader(ctx context.Context, r *leadership, f func(ctx context.Context, term uint64) error) error {
+	if !l.calls.enter() {
 		return ErrClosed
 	}
-	defer n.leadCalls.leave()
+	defer l.calls.leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	return f(ctx, r.term)
-}
-
-// watchLeader notices changes of the leader.
-func (n *Node) watchLeader(ctx context.Context, seen <-chan raft.Observation) {
-	was := Member{}
-	var pause timer
-	defer pause.stop()
-	for {
-		// also checked once a second: raft may drop observations
-		now, _ := n.Leader()
-		if now.ID != "" {
-			n.leaderSeen.Store(int64(time.Since(n.startedAt)))
-		}
-		if now.ID != was.ID || now.Address != was.Address {
-			if !now.Self && now.ID != "" {
-				n.unfit.mu.Lock()
-				n.unfit.from = now.ID
-				n.unfit.mu.Unlock()
-			}
-			was = now
-			n.leader.store(now.ID)
-		}
-		select {
-		case <-seen:
-		case <-pause.after(time.Second):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// VerifyLeader asks a majority of the voters and returns nil if this node still leads in the term, and ErrNotLeader or
-// ErrClosed otherwise. To lead again in a later term does not count: another leader may have changed the state
-// meanwhile.
-func (n *Node) VerifyLeader(ctx context.Context, term uint64) error {
-	select {
-	case <-n.closing:
-		return ErrClosed
-	default:
-	}
-	asked := n.transport.lastCall()
-	for {
-		if err := n.checkTerm(term); err != nil {
-			return err
-		}
-		done := make(chan error, 1)
-		go func() { done <- n.raft.Load().VerifyLeader().Error() }() // raft may never answer during a shutdown, so Close does not wait for it
-		select {
-		case err := <-done:
-			if err != nil {
-				return raftError(err)
-			}
-			// raft also counts answers to earlier calls. Those do not prove that no other node leads now.
-			if n.hasMajority(term, asked) {
-				return n.checkTerm(term) // terms only grow, so the majority was asked in this term
-			}
-		case <-n.closing:
-			return ErrClosed
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// hasMajority reports whether a majority of the voters has accepted this node as leader of the term in answers to calls
-// after the given one.
-func (n *Node) hasMajority(term, call uint64) bool {
-	all, follow := 0, 0
-	for _, s := range n.raft.Load().GetConfiguration().Configuration().Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		all++
-		if c := n.transport.contact(s.ID); s.ID == raft.ServerID(n.id.Node) || c.term == term && c.call > call {
-			follow++
-		}
-	}
-	return follow >= all/2+1
-}
-
-// checkTerm returns ErrNotLeader unless raft leads in the term, as far as this node knows.
-func (n *Node) checkTerm(term uint64) error {
-	r := n.raft.Load()
-	switch now := r.CurrentTerm(); {
-	case !n.leading():
-		return ErrNotLeader
-	case now != term:
-		return fmt.Errorf("%w in term %d any more: the term is now %d", ErrNotLeader, term, now)
-	}
-	return nil
-}
-
-// leading reports whether raft leads on this node and the node has not resigned in this term.
-func (n *Node) leading() bool {
-	r := n.raft.Load()
-	return r.State() == raft.Leader && !n.hasResigned(r.CurrentTerm())
-}
-
-// hasResigned reports whether this node has resigned in a term. raft cannot stop leading while it waits for its disk.
-// So the node sends nothing more in that term, the others elect a new leader, and raft notices it when the disk
-// answers.
-func (n *Node) hasResigned(term uint64) bool {
-	at, _ := n.resignedTerm.load()
-	return at != 0 && at == term
 }

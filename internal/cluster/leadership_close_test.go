@@ -35,10 +35,10 @@ func TestCloseWhenJustElected(t *testing.T) {
 		m.stop("a")
 		n := m.start("a", func(o *Options) { o.Log = slog.New(log) })
 		waitForLeader(t, n)
-		n.raft.Load().Apply([]byte("no event"), 0) // holds up the state machine
+		n.consensus.raft.Load().Apply([]byte("no event"), 0) // holds up the state machine
 		ctx, cancel := context.WithCancel(t.Context())
 		for range 20 { // the state machine chooses at random between what is queued and its end
-			n.loops.Go(func() { _, _, _ = n.beginLeadership(ctx) })
+			n.loops.Go(func() { _, _, _ = n.role.beginLeadership(ctx) })
 			synctest.Wait()
 		}
 		cancel()

@@ -25,62 +25,89 @@ const (
 // fitnessTimeout is the time to ask all other voters whether they are fit.
 const fitnessTimeout = 3 * time.Second
 
-// MayTransfer reports whether enough time has passed since the last transfer. If not, ErrUnfit only interrupts the
-// function of Lead.
-func (n *Node) MayTransfer() bool {
-	n.unfit.mu.Lock()
-	defer n.unfit.mu.Unlock()
-	past := time.Since(n.unfit.last)
-	if past > 2*n.unfit.stay {
-		n.unfit.stay = 0
-	}
-	return past >= n.unfit.stay
+// transfers gives the leadership to another voter: on request, and when that one can do better.
+type transfers struct {
+	*local
+	fsm       *fsm
+	consensus *consensus
+	clocks    *clocks
+	disk      *disk
+	loops     *sync.WaitGroup // for work in the background; Close waits for it
+
+	mu   sync.Mutex    // guards the fields below
+	from string        // the leader before this node
+	last time.Time     // of the last transfer because this node was unfit
+	stay time.Duration // the minimum time until the next one
 }
 
-// transferToFit transfers the leadership to a voter that is fit, if there is one and MayTransfer is true.
-func (n *Node) transferToFit(ctx context.Context, r *leadership) {
-	due := n.MayTransfer()
-	if n.alone || r.ctx.Err() != nil {
+// noteLeader stores that another node leads, for successor.
+func (t *transfers) noteLeader(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.from = id
+}
+
+// timeout is how long a transfer may take.
+func (t *transfers) timeout() time.Duration { return 2*t.timing.Election + time.Second }
+
+// MayTransfer reports whether enough time has passed since the last transfer. If not, ErrUnfit only interrupts the
+// function of Lead.
+func (n *Node) MayTransfer() bool { return n.transfers.allowed() }
+
+func (t *transfers) allowed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	past := time.Since(t.last)
+	if past > 2*t.stay {
+		t.stay = 0
+	}
+	return past >= t.stay
+}
+
+// toFit transfers the leadership to a voter that is fit, if there is one and MayTransfer is true.
+func (t *transfers) toFit(ctx context.Context, r *leadership) {
+	due := t.allowed()
+	if t.alone || r.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, fitnessTimeout+2*n.timing.Election+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, fitnessTimeout+t.timeout())
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-	able, err := n.fitVoters(ctx)
+	able, err := t.fitVoters(ctx)
 	switch {
 	case r.ctx.Err() != nil:
 		return
 	case len(able) == 0:
-		if !n.trouble.has(troubleUnfit) { // only once: the answers may differ a little each time
-			n.trouble.set(n.log, troubleUnfit, err)
+		if !t.trouble.has(troubleUnfit) { // only once: the answers may differ a little each time
+			t.trouble.set(t.log, troubleUnfit, err)
 		}
 		return
 	}
-	n.trouble.clear(n.log, troubleUnfit)
+	t.trouble.clear(t.log, troubleUnfit)
 	if !due {
 		return
 	}
-	n.noteTransfer()
-	next := n.successor(able)
-	if err := n.Transfer(ctx, next.ID); err != nil {
-		n.log.Warn("the transfer of the leadership failed", "term", r.term, "node", next.Label(), "err", err)
+	t.noteTransfer()
+	next := t.successor(able)
+	if err := t.to(ctx, next.ID); err != nil {
+		t.log.Warn("the transfer of the leadership failed", "term", r.term, "node", next.Label(), "err", err)
 		return
 	}
-	n.log.Warn("another node leads now, because this one is not fit to lead", "term", r.term, "node", next.Label())
+	t.log.Warn("another node leads now, because this one is not fit to lead", "term", r.term, "node", next.Label())
 }
 
 // noteTransfer stores the time of a transfer for MayTransfer.
-func (n *Node) noteTransfer() {
-	n.unfit.mu.Lock()
-	defer n.unfit.mu.Unlock()
-	n.unfit.last, n.unfit.stay = time.Now(), min(max(2*n.unfit.stay, minTransferInterval), maxTransferInterval)
+func (t *transfers) noteTransfer() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.last, t.stay = time.Now(), min(max(2*t.stay, minTransferInterval), maxTransferInterval)
 }
 
 // fitVoters returns the other voters that answer and are fit, or why there is none.
-func (n *Node) fitVoters(ctx context.Context) (able []Member, err error) {
+func (t *transfers) fitVoters(ctx context.Context) (able []Member, err error) {
 	var others []Member
-	for _, m := range n.Members() {
-		if m.Voter && !m.Self && n.alive(raft.ServerID(m.ID)) {
+	for _, m := range t.consensus.members() {
+		if m.Voter && !m.Self && t.consensus.alive(raft.ServerID(m.ID)) {
 			others = append(others, m)
 		}
 	}
@@ -89,12 +116,12 @@ func (n *Node) fitVoters(ctx context.Context) (able []Member, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, fitnessTimeout)
 	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
+	defer context.AfterFunc(t.ctx, cancel)()
 	errs := make([]error, len(others))
 	var requests sync.WaitGroup
 	for i, m := range others {
-		if errs[i] = n.CheckClock(m.ID); errs[i] == nil && n.net.CheckFitness != nil {
-			requests.Go(func() { errs[i] = n.net.CheckFitness(ctx, m) })
+		if errs[i] = t.clocks.check(m.ID); errs[i] == nil && t.net.CheckFitness != nil {
+			requests.Go(func() { errs[i] = t.net.CheckFitness(ctx, m) })
 		}
 	}
 	requests.Wait()
@@ -110,10 +137,10 @@ func (n *Node) fitVoters(ctx context.Context) (able []Member, err error) {
 
 // successor chooses the next leader at random. If possible, it is not the one that led before this node: that may have
 // been unfit, too.
-func (n *Node) successor(able []Member) Member {
-	n.unfit.mu.Lock()
-	defer n.unfit.mu.Unlock()
-	if i := slices.IndexFunc(able, func(m Member) bool { return m.ID == n.unfit.from }); i >= 0 && len(able) > 1 {
+func (t *transfers) successor(able []Member) Member {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if i := slices.IndexFunc(able, func(m Member) bool { return m.ID == t.from }); i >= 0 && len(able) > 1 {
 		able = slices.Delete(able, i, i+1)
 	}
 	return able[randomBelow(uint64(len(able)))]
@@ -121,30 +148,32 @@ func (n *Node) successor(able []Member) Member {
 
 // Transfer transfers the leadership to a node, or to any fit one if id is empty. It returns when this node no longer
 // leads.
-func (n *Node) Transfer(ctx context.Context, id string) error {
-	if n.alone {
+func (n *Node) Transfer(ctx context.Context, id string) error { return n.transfers.to(ctx, id) }
+
+func (t *transfers) to(ctx context.Context, id string) error {
+	if t.alone {
 		return ErrAlone
 	}
-	if !n.raftCalls.enter() {
+	if !t.consensus.calls.enter() {
 		return ErrClosed
 	}
-	defer n.raftCalls.leave()
-	return n.transfer(ctx, id)
+	defer t.consensus.calls.leave()
+	return t.transfer(ctx, id)
 }
 
-func (n *Node) transfer(ctx context.Context, id string) error {
-	r := n.raft.Load()
+func (t *transfers) transfer(ctx context.Context, id string) error {
+	r := t.consensus.raft.Load()
 	term := r.CurrentTerm()
-	if !n.leading() {
+	if !t.consensus.leading() {
 		return ErrNotLeader
 	}
-	servers := r.GetConfiguration().Configuration().Servers
-	if len(voters(servers, "", n.id.Node)) == 0 {
+	servers := t.consensus.servers()
+	if len(voters(servers, "", t.id.Node)) == 0 {
 		return fmt.Errorf("transfer: %w: no other node has a vote", ErrNoMember)
 	}
 	if id == "" {
 		var err error
-		if id, err = n.bestVoter(servers); err != nil {
+		if id, err = t.bestVoter(servers); err != nil {
 			return fmt.Errorf("transfer: %w", err)
 		}
 	}
@@ -157,14 +186,14 @@ func (n *Node) transfer(ctx context.Context, id string) error {
 		case err != nil:
 			return fmt.Errorf("transfer: %w", err)
 		case s.Suffrage != raft.Voter:
-			return fmt.Errorf("transfer: %s has no vote: promote it first", n.member(s).Label())
-		case !n.alive(s.ID):
-			return fmt.Errorf("transfer: %w: %s", ErrUnreachable, n.member(s).Label())
-		case !n.transport.canTransferTo(s.ID, term):
-			return fmt.Errorf("transfer: %w: an earlier transfer to %s failed", ErrBehind, n.member(s).Label())
+			return fmt.Errorf("transfer: %s has no vote: promote it first", t.fsm.member(s).Label())
+		case !t.consensus.alive(s.ID):
+			return fmt.Errorf("transfer: %w: %s", ErrUnreachable, t.fsm.member(s).Label())
+		case !t.consensus.transport.canTransferTo(s.ID, term):
+			return fmt.Errorf("transfer: %w: an earlier transfer to %s failed", ErrBehind, t.fsm.member(s).Label())
 		}
-		if err := n.CheckClock(id); err != nil {
-			return fmt.Errorf("transfer: %s should not lead: %w", n.member(s).Label(), err)
+		if err := t.clocks.check(id); err != nil {
+			return fmt.Errorf("transfer: %s should not lead: %w", t.fsm.member(s).Label(), err)
 		}
 		f = r.LeadershipTransferToServer(s.ID, s.Address)
 	}
@@ -173,29 +202,29 @@ func (n *Node) transfer(ctx context.Context, id string) error {
 	select {
 	case err := <-done:
 		if err != nil && r.State() == raft.Leader {
-			n.transport.noteFailedTransfer(term, r.LastIndex())
+			t.consensus.transport.noteFailedTransfer(term, r.LastIndex())
 			return fmt.Errorf("transfer: %w", raftError(err))
 		}
 		return nil
 	case <-ctx.Done():
-		n.transport.noteFailedTransfer(term, r.LastIndex())
+		t.consensus.transport.noteFailedTransfer(term, r.LastIndex())
 		return fmt.Errorf("transfer: not confirmed yet: %w", ctx.Err())
 	}
 }
 
 // bestVoter returns the voter with the most log entries among those that may lead. Empty: all may, and raft chooses.
-func (n *Node) bestVoter(servers []raft.Server) (string, error) {
+func (t *transfers) bestVoter(servers []raft.Server) (string, error) {
 	best, last := "", uint64(0)
 	var not error
 	for _, s := range servers {
 		switch {
-		case s.Suffrage != raft.Voter || string(s.ID) == n.id.Node || !n.alive(s.ID):
-		case n.CheckClock(string(s.ID)) != nil:
-			not = fmt.Errorf("%s should not lead: %w", n.member(s).Label(), n.CheckClock(string(s.ID)))
-		case !n.transport.canTransferTo(s.ID, n.term()):
-			not = fmt.Errorf("%w: an earlier transfer to %s failed", ErrBehind, n.member(s).Label())
+		case s.Suffrage != raft.Voter || string(s.ID) == t.id.Node || !t.consensus.alive(s.ID):
+		case t.clocks.check(string(s.ID)) != nil:
+			not = fmt.Errorf("%s should not lead: %w", t.fsm.member(s).Label(), t.clocks.check(string(s.ID)))
+		case !t.consensus.transport.canTransferTo(s.ID, t.consensus.raft.Load().CurrentTerm()):
+			not = fmt.Errorf("%w: an earlier transfer to %s failed", ErrBehind, t.fsm.member(s).Label())
 		default:
-			if has := n.transport.contact(s.ID).lastIndex; best == "" || has > last {
+			if has := t.consensus.transport.contact(s.ID).lastIndex; best == "" || has > last {
 				best, last = string(s.ID), has
 			}
 		}
@@ -209,14 +238,42 @@ func (n *Node) bestVoter(servers []raft.Server) (string, error) {
 	return best, nil
 }
 
-// transferBeforeClose transfers the leadership before this node stops, so that the others need not wait for a timeout.
-func (n *Node) transferBeforeClose() {
-	if n.alone || !n.leading() {
+// beforeClose transfers the leadership before this node stops, so that the others need not wait for a timeout.
+func (t *transfers) beforeClose() {
+	if t.alone || !t.consensus.leading() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*n.timing.Election+time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), t.timeout())
 	defer cancel()
-	if err := n.transfer(ctx, ""); err != nil && !errors.Is(err, ErrNoMember) {
-		n.log.Warn("the leadership could not be transferred", "err", err)
+	if err := t.transfer(ctx, ""); err != nil && !errors.Is(err, ErrNoMember) {
+		t.log.Warn("the leadership could not be transferred", "err", err)
 	}
+}
+
+// forClock transfers the leadership to a voter with a right clock when this node's clock is far from those of a
+// majority.
+func (t *transfers) forClock(ctx context.Context) {
+	c := t.clocks.comparison.Load()
+	mine := c.find(t.id.Node)
+	if !mine.FarOff || !t.consensus.leading() || !t.allowed() {
+		return
+	}
+	var able []Member
+	for _, m := range t.consensus.members() {
+		if x := c.find(m.ID); m.Voter && !m.Self && x.ID != "" && !x.Wrong && t.consensus.alive(raft.ServerID(m.ID)) {
+			able = append(able, m)
+		}
+	}
+	if len(able) == 0 {
+		return
+	}
+	t.noteTransfer()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	next := t.successor(able)
+	if err := t.to(ctx, next.ID); err != nil {
+		t.log.Warn("the clock of this node is far from those of most nodes, but the transfer of the leadership failed", "off", mine.Offset, "node", next.Label(), "err", err)
+		return
+	}
+	t.log.Warn("another node leads now, because the clock of this one is far from those of most nodes", "off", mine.Offset, "node", next.Label())
 }

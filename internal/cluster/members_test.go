@@ -31,20 +31,20 @@ func TestChangesOfMembers(t *testing.T) {
 				t.Errorf("%v, want %v", err, want)
 			}
 		}
-		is(m.follower().Remove(ctx, l.id.Node), ErrNotLeader)
-		is(l.Remove(ctx, "nobody"), ErrNoMember)
-		is(l.Promote(ctx, "nobody"), ErrNoMember)
+		is(m.follower().Membership.Remove(ctx, l.id.Node), ErrNotLeader)
+		is(l.Membership.Remove(ctx, "nobody"), ErrNoMember)
+		is(l.Membership.Promote(ctx, "nobody"), ErrNoMember)
 		is(l.Transfer(ctx, "nobody"), ErrNoMember)
-		is(l.AddNonvoter(ctx, Member{ID: id("b"), Name: "x", Address: "elsewhere"}), ErrDuplicateID)
-		if err := l.AddNonvoter(ctx, Member{ID: "fresh", Name: "b", Address: "elsewhere"}); err == nil || !strings.Contains(err.Error(), `"b"`) {
+		is(l.Membership.AddNonvoter(ctx, Member{ID: id("b"), Name: "x", Address: "elsewhere"}), ErrDuplicateID)
+		if err := l.Membership.AddNonvoter(ctx, Member{ID: "fresh", Name: "b", Address: "elsewhere"}); err == nil || !strings.Contains(err.Error(), `"b"`) {
 			t.Errorf("a name that is taken: %v", err)
 		}
-		if err := l.AddNonvoter(ctx, Member{ID: "fresh", Address: "b"}); err == nil || !strings.Contains(err.Error(), "address b") {
+		if err := l.Membership.AddNonvoter(ctx, Member{ID: "fresh", Address: "b"}); err == nil || !strings.Contains(err.Error(), "address b") {
 			t.Errorf("an address that is taken: %v", err)
 		}
 		// A node that does not answer gets no vote and is removed again.
 		short, cancel := context.WithTimeout(ctx, 5*time.Second)
-		is(l.AddVoter(short, Member{ID: "typo", Name: "typo", Address: "typo"}), ErrUnreachable)
+		is(l.Membership.AddVoter(short, Member{ID: "typo", Name: "typo", Address: "typo"}), ErrUnreachable)
 		cancel()
 		time.Sleep(memberInfoInterval)
 		if got := names(l.Members()); got != "a b c" || len(l.State().Nodes()) != 3 {
@@ -63,29 +63,29 @@ func TestChangesOfMembers(t *testing.T) {
 				live = x
 			}
 		}
-		is(l.Remove(ctx, id(live)), ErrNoMajority)
-		is(l.Demote(ctx, id(live)), ErrNoMajority)
+		is(l.Membership.Remove(ctx, id(live)), ErrNoMajority)
+		is(l.Membership.Demote(ctx, id(live)), ErrNoMajority)
 		is(l.Transfer(ctx, f.id.Node), ErrUnreachable)
-		is(l.checkDuplicate(raft.ServerID(f.id.Node), "copy"), ErrDuplicateID)
-		is(l.Remove(ctx, f.id.Node), nil)
+		is(l.consensus.transport.checkDuplicate(raft.ServerID(f.id.Node), "copy"), ErrDuplicateID)
+		is(l.Membership.Remove(ctx, f.id.Node), nil)
 		if !l.State().WasRemoved(f.id.Node) {
 			t.Errorf("removed are %v", l.State().Removed())
 		}
 		if said := strings.Join(l.Status().Trouble, " "); strings.Contains(said, troubleDuplicateID) {
 			t.Errorf("a removed node is still said to have a copy: %s", said)
 		}
-		is(l.AddNonvoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
-		is(l.AddVoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
+		is(l.Membership.AddNonvoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
+		is(l.Membership.AddVoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
 		if _, err := m.nodes[live].Append(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: f.id.Node, Name: f.name}}}); err == nil {
 			t.Error("its own word, late, brought it back")
 		}
-		is(l.Demote(ctx, id(live)), nil)
+		is(l.Membership.Demote(ctx, id(live)), nil)
 		is(l.Transfer(ctx, ""), ErrNoMember)
-		is(l.Remove(ctx, l.id.Node), ErrNoMajority)
-		is(l.Leave(ctx), ErrNoMajority)
-		is(l.CheckRemovable(l.id.Node), ErrNoMajority)
-		is(l.CheckRemovable("nobody"), ErrNoMember)
-		is(l.Promote(ctx, id(live)), nil)
+		is(l.Membership.Remove(ctx, l.id.Node), ErrNoMajority)
+		is(l.Membership.Remove(ctx, l.id.Node), ErrNoMajority)
+		is(l.Membership.CheckRemovable(l.id.Node), ErrNoMajority)
+		is(l.Membership.CheckRemovable("nobody"), ErrNoMember)
+		is(l.Membership.Promote(ctx, id(live)), nil)
 		// A removed node starts again with its data: no node follows it, and it reports that it was removed.
 		term := l.Status().Term
 		n := m.start(f.name)
@@ -99,7 +99,7 @@ func TestChangesOfMembers(t *testing.T) {
 		}
 		mustClose(t, n)
 		// The leader removes itself.
-		is(l.Leave(ctx), nil)
+		is(l.Membership.Remove(ctx, l.id.Node), nil)
 		delete(m.nodes, l.name)
 		if got := names(m.leader().Members()); got != live {
 			t.Errorf("left are %s", got)
@@ -167,7 +167,7 @@ func TestDuplicateID(t *testing.T) {
 		m.stop(l.name)
 		next := m.leader()
 		time.Sleep(time.Minute)
-		if twin.raft.Load().State() == raft.Leader || m.leader() != next {
+		if twin.consensus.raft.Load().State() == raft.Leader || m.leader() != next {
 			t.Error("the copy took part")
 		}
 		named := false
@@ -221,7 +221,7 @@ func TestBootstrap(t *testing.T) {
 		}
 		// A snapshot of another cluster is refused.
 		f := m.follower()
-		stray := f.storedState(view{f.State(), 1})
+		stray := f.fsm.storedState(view{f.State(), 1})
 		stray.header.Cluster = "stray"
 		path := filepath.Join(m.dirs["spare"], "stray")
 		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), replaceFile(path, stray.write)); err != nil {
@@ -231,7 +231,7 @@ func TestBootstrap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (*fsm)(f).Restore(r); !errors.Is(err, ErrOtherCluster) {
+		if err := f.fsm.Restore(r); !errors.Is(err, ErrOtherCluster) {
 			t.Errorf("a snapshot of another cluster: %v", err)
 		}
 		_ = r.Close()
@@ -292,11 +292,11 @@ func TestSingleNodeBecomesCluster(t *testing.T) {
 			t.Errorf("it is no error to have an address for the first time: %s", log.String())
 		}
 		b := m.start("b")
-		if err := a.AddVoter(t.Context(), Member{ID: b.id.Node, Name: "b", Address: "b"}); err != nil {
+		if err := a.Membership.AddVoter(t.Context(), Member{ID: b.id.Node, Name: "b", Address: "b"}); err != nil {
 			t.Fatal(err)
 		}
 		m.settle()
-		if err := a.Remove(t.Context(), b.id.Node); err != nil {
+		if err := a.Membership.Remove(t.Context(), b.id.Node); err != nil {
 			t.Fatal(err)
 		}
 		m.stop("b")
@@ -324,17 +324,17 @@ func TestMembersIndex(t *testing.T) {
 		if at == 0 || b.MembersIndex() != at {
 			m.Fatalf("a knows %d and b %d", at, b.MembersIndex())
 		}
-		if err := a.Demote(WithMembersIndex(m.Context(), at), b.id.Node); err != nil {
+		if err := a.Membership.Demote(WithMembersIndex(m.Context(), at), b.id.Node); err != nil {
 			m.Fatal(err)
 		}
 		if a.MembersIndex() <= at {
 			m.Errorf("after a change: %d, was %d", a.MembersIndex(), at)
 		}
 		voter := Member{ID: b.id.Node, Name: "b", Address: "b"}
-		if err := a.AddVoter(WithMembersIndex(m.Context(), at), voter); err == nil {
+		if err := a.Membership.AddVoter(WithMembersIndex(m.Context(), at), voter); err == nil {
 			m.Error("a vote was given on what is over")
 		}
-		if err := a.AddVoter(WithMembersIndex(m.Context(), a.MembersIndex()), voter); err != nil {
+		if err := a.Membership.AddVoter(WithMembersIndex(m.Context(), a.MembersIndex()), voter); err != nil {
 			m.Error(err)
 		}
 		at = a.MembersIndex()

@@ -101,24 +101,24 @@ func (t Timing) orDefault() Timing {
 
 var _ raft.WithPreVote = (*raftTransport)(nil)
 
-// term returns raft's current term; 0 before it runs.
-func (n *Node) term() uint64 {
-	if r := n.raft.Load(); r != nil {
-		return r.CurrentTerm()
-	}
-	return 0
+func (l *local) address() raft.ServerAddress {
+	return raft.ServerAddress(cmp.Or(l.net.Address, l.id.Node))
 }
 
-// server returns a server of the newest raft configuration.
-func (n *Node) server(id raft.ServerID) (raft.Server, bool) {
-	r := n.raft.Load()
-	if r == nil {
-		return raft.Server{}, false
+// findAddress finds the current address of this node.
+func (l *local) findAddress(servers []raft.Server) {
+	if l.net.FindAddress == nil {
+		return
 	}
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.ID == id {
-			return s, true
+	known, others := "", []string{}
+	for _, s := range servers {
+		if string(s.ID) == l.id.Node {
+			known = string(s.Address)
+		} else {
+			others = append(others, string(s.Address))
 		}
 	}
-	return raft.Server{}, false
+	if known != "" || l.net.Address == "" {
+		l.net.Address = l.net.FindAddress(known, others)
+	}
 }

@@ -59,7 +59,7 @@ func mustClose(t testing.TB, n *Node) {
 func waitForLeader(t testing.TB, n *Node) {
 	t.Helper()
 	for {
-		r, changed := n.leadership.load()
+		r, changed := n.role.leadership.load()
 		if r != nil {
 			return
 		}
@@ -190,11 +190,11 @@ func TestLeaderWithSlowDisk(t *testing.T) {
 			term := n.Status().Term
 			mustClose(t, n)
 			var err error
-			n, err = open(Options{Dir: dir, Node: "a"}, func(s store) store {
+			n, err = Open(Options{Dir: dir, Node: "a", Disk: func(s store) store {
 				slow := &slowStore{store: s}
 				slow.takes.Store(int64(900 * time.Millisecond))
 				return slow
-			})
+			}})
 			if err != nil {
 				t.Fatal(err)
 			}

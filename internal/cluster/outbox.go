@@ -112,8 +112,6 @@ func (o *Outbox) Run(ctx context.Context) error {
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	incarnation, seq := uint64(time.Now().UnixNano()), uint64(0)
 	var p schedule
-	var pause timer
-	defer pause.stop()
 	for {
 		reportChanged, tableChanged, leaderChanged := changedChannel(o.ReportChanged), changedChannel(o.TableChanged), changedChannel(o.LeaderChanged)
 		s := o.next()
@@ -140,7 +138,7 @@ func (o *Outbox) Run(ctx context.Context) error {
 		}
 		var woken <-chan time.Time
 		if !wake.IsZero() {
-			woken = pause.after(wake.Sub(now))
+			woken = time.After(wake.Sub(now))
 		}
 		select {
 		case <-reportChanged:

@@ -8,7 +8,7 @@ import (
 )
 
 // MembersIndex returns the index of the last log entry that changed the members; 0: unknown.
-func (n *Node) MembersIndex() uint64 { return n.membersIndex.Load() }
+func (n *Node) MembersIndex() uint64 { return n.fsm.membersIndex.Load() }
 
 type membersIndexKey struct{}
 
@@ -26,14 +26,16 @@ func expectedIndex(ctx context.Context) uint64 {
 
 // Barrier waits until the leader has applied all earlier entries, and returns the index of the last one. The node must
 // be the leader.
-func (n *Node) Barrier(ctx context.Context) (uint64, error) {
-	err := n.wait(ctx, func(r *raft.Raft) raft.Future { return r.Barrier(enqueueTimeout) })
-	return n.raft.Load().AppliedIndex(), err
+func (n *Node) Barrier(ctx context.Context) (uint64, error) { return n.consensus.barrier(ctx) }
+
+func (c *consensus) barrier(ctx context.Context) (uint64, error) {
+	err := c.wait(ctx, func(r *raft.Raft) raft.Future { return r.Barrier(enqueueTimeout) })
+	return c.raft.Load().AppliedIndex(), err
 }
 
 // Compact takes a snapshot of the state and removes older entries from the log. The node does it regularly by itself.
 func (n *Node) Compact(ctx context.Context) error {
-	err := n.wait(ctx, func(r *raft.Raft) raft.Future { return r.Snapshot() })
+	err := n.consensus.wait(ctx, func(r *raft.Raft) raft.Future { return r.Snapshot() })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
@@ -41,24 +43,4 @@ func (n *Node) Compact(ctx context.Context) error {
 }
 
 // Stats returns raft's statistics.
-func (n *Node) Stats() map[string]string { return n.raft.Load().Stats() }
-
-func (n *Node) wait(ctx context.Context, ask func(*raft.Raft) raft.Future) error {
-	if !n.raftCalls.enter() {
-		return ErrClosed
-	}
-	done := make(chan error, 1)
-	go func() { // ends when raft answers; Close waits for it
-		defer n.raftCalls.leave()
-		done <- ask(n.raft.Load()).Error()
-	}()
-	select {
-	case err := <-done:
-		if err != nil {
-			return raftError(err)
-		}
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func (n *Node) Stats() map[string]string { return n.consensus.raft.Load().Stats() }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,10 +33,18 @@ type contact struct {
 // would both pass, and have two votes.
 type raftTransport struct {
 	raft.Transport
-	node     *Node
+	*local
+	fsm       *fsm
+	consensus *consensus
+	clocks    *clocks
+	disk      *disk
+
 	consumer chan raft.RPC
 	closed   chan struct{}
 	once     sync.Once
+
+	duplicate atomic.Pointer[duplicateNode] // the last node that used another one's id; nil: none lately
+	rejection atomic.Pointer[rejection]     // the last refusal by another node; nil: none
 
 	mu             sync.Mutex // guards the fields below
 	contacts       map[raft.ServerID]contact
@@ -71,9 +80,10 @@ var (
 	errDiskHangs = errors.New("the disk of this node does not answer")
 )
 
-func (n *Node) newRaftTransport(t raft.Transport) *raftTransport {
+func newRaftTransport(t raft.Transport, c *consensus, clocks *clocks, d *disk) *raftTransport {
 	return &raftTransport{
-		Transport: t, node: n, consumer: make(chan raft.RPC), closed: make(chan struct{}),
+		Transport: t, local: c.local, fsm: c.fsm, consensus: c, clocks: clocks, disk: d,
+		consumer: make(chan raft.RPC), closed: make(chan struct{}),
 		contacts: map[raft.ServerID]contact{}, answeredCalls: map[raft.ServerID]uint64{},
 	}
 }
@@ -96,7 +106,7 @@ func (g *raftTransport) run() {
 
 // passToMainLoop waits until raft's main loop takes a message.
 func (g *raftTransport) passToMainLoop(rpc raft.RPC) {
-	if g.node.disk.hangingSince.Load() != nil {
+	if g.disk.hangingSince.Load() != nil {
 		rpc.Respond(nil, errDiskHangs) // raft would handle it only when the disk answers again, and the sender does not wait so long
 		return
 	}
@@ -118,7 +128,7 @@ func (g *raftTransport) SetHeartbeatHandler(f func(raft.RPC)) {
 			rpc.Respond(nil, err)
 			return
 		}
-		r := g.node.raft.Load()
+		r := g.consensus.raft.Load()
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && (r == nil || r.State() != raft.Follower || a.Term > r.CurrentTerm()) {
 			g.passToMainLoop(rpc)
 			return
@@ -144,18 +154,18 @@ func (g *raftTransport) check(rpc raft.RPC) error {
 	if !ok {
 		return fmt.Errorf("a message of type %T", rpc.Command)
 	}
-	if g.node.id.Joining && g.node.net.MeantForThisNode != nil && !g.node.net.MeantForThisNode() {
+	if g.id.Joining && g.net.MeantForThisNode != nil && !g.net.MeantForThisNode() {
 		return errors.New("this node waits to join, and is not the former node of this address")
 	}
 	h := c.GetRPCHeader()
-	if g.node.State().WasRemoved(string(h.ID)) { // together, removed nodes may still be a majority of the members that they know
-		return fmt.Errorf("refused by %s: %w", g.node.name, rota.ErrRemoved)
+	if g.fsm.state().WasRemoved(string(h.ID)) { // together, removed nodes may still be a majority of the members that they know
+		return fmt.Errorf("refused by %s: %w", g.name, rota.ErrRemoved)
 	}
 	if err := checkSender(rpc.Command, h.Addr); err != nil {
 		return err
 	}
-	if !g.node.fromElectedLeader(rpc, raft.ServerID(h.ID)) {
-		if err := g.node.checkDuplicate(raft.ServerID(h.ID), g.DecodePeer(h.Addr)); err != nil {
+	if !g.fromElectedLeader(rpc, raft.ServerID(h.ID)) {
+		if err := g.checkDuplicate(raft.ServerID(h.ID), g.DecodePeer(h.Addr)); err != nil {
 			return err
 		}
 	}
@@ -174,7 +184,7 @@ func (g *raftTransport) check(rpc raft.RPC) error {
 		g.mu.Lock()
 		g.leaderCommit = max(g.leaderCommit, c.LeaderCommitIndex)
 		knows := g.noteLeader(raft.ServerID(h.ID), c)
-		if r := g.node.raft.Load(); r != nil && knows && r.AppliedIndex() >= g.pendingCommit.index {
+		if r := g.consensus.raft.Load(); r != nil && knows && r.AppliedIndex() >= g.pendingCommit.index {
 			g.upToDateAt, g.pendingCommit = g.pendingCommit.at, commitSeen{g.leaderCommit, time.Now()}
 		}
 		g.mu.Unlock()
@@ -259,7 +269,7 @@ func (g *raftTransport) noteFollower(id raft.ServerID, says string, last, term, 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before, now := g.contacts[id], time.Now()
-	if now.Sub(before.at) > 2*g.node.timing.Heartbeat {
+	if now.Sub(before.at) > 2*g.timing.Heartbeat {
 		before.reachableSince = now
 	}
 	g.contacts[id] = contact{now, before.reachableSince, last, says, term, max(call, before.call)}
@@ -274,9 +284,9 @@ func (g *raftTransport) contact(id raft.ServerID) contact {
 // requestElection asks another node to stand for election at once, as raft does for a transfer. Otherwise the others
 // wait until the heartbeats of this node are missing.
 func (g *raftTransport) requestElection(id raft.ServerID, at string) {
-	me := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.id.Node), Addr: g.EncodePeer(raft.ServerID(g.node.id.Node), g.node.address())}
+	me := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.id.Node), Addr: g.EncodePeer(raft.ServerID(g.id.Node), g.address())}
 	if err := g.TimeoutNow(id, raft.ServerAddress(at), &raft.TimeoutNowRequest{RPCHeader: me}, &raft.TimeoutNowResponse{}); err != nil {
-		g.node.log.Info("the next leader did not answer; the other nodes elect one", "node", id, "err", err)
+		g.log.Info("the next leader did not answer; the other nodes elect one", "node", id, "err", err)
 	}
 }
 
@@ -284,7 +294,7 @@ func (g *raftTransport) requestElection(id raft.ServerID, at string) {
 func (g *raftTransport) newerLeader(term uint64) raft.ServerID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leader.term > term && time.Since(g.leader.at) < 2*g.node.timing.Heartbeat {
+	if g.leader.term > term && time.Since(g.leader.at) < 2*g.timing.Heartbeat {
 		return g.leader.id
 	}
 	return ""
@@ -324,7 +334,7 @@ func (g *raftTransport) lastUpToDate(applied uint64) time.Time {
 }
 
 func (g *raftTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	if g.node.hasResigned(a.Term) {
+	if g.consensus.hasResigned(a.Term) {
 		return errResigned
 	}
 	call := g.nextCall()
@@ -348,23 +358,23 @@ func (g *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	return pipeline{p, g.node}, nil
+	return pipeline{p, g.consensus}, nil
 }
 
 type pipeline struct {
 	raft.AppendPipeline
-	node *Node
+	consensus *consensus
 }
 
 func (p pipeline) AppendEntries(a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.node.hasResigned(a.Term) {
+	if p.consensus.hasResigned(a.Term) {
 		return nil, errResigned
 	}
 	return p.AppendPipeline.AppendEntries(a, r)
 }
 
 func (g *raftTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, a *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	if g.node.hasResigned(a.Term) {
+	if g.consensus.hasResigned(a.Term) {
 		return errResigned
 	}
 	call := g.nextCall()
@@ -390,17 +400,17 @@ func (g *raftTransport) noteAnswer(id raft.ServerID, call uint64) {
 // heartbeats. During that time the node would answer queries with an old state. Because the failed call returns only
 // when the node is back, it counts as a single failure.
 func (g *raftTransport) waitForAnswer(id raft.ServerID, term, call uint64) {
-	tick := time.NewTicker(g.node.timing.Heartbeat / 20)
+	tick := time.NewTicker(g.timing.Heartbeat / 20)
 	defer tick.Stop()
 	for {
 		g.mu.Lock()
 		reached := g.answeredCalls[id] > call
 		g.mu.Unlock()
-		r := g.node.raft.Load()
+		r := g.consensus.raft.Load()
 		if reached || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
 			return
 		}
-		if _, member := g.node.server(id); !member {
+		if _, member := g.consensus.server(id); !member {
 			return
 		}
 		select {
@@ -414,16 +424,22 @@ func (g *raftTransport) waitForAnswer(id raft.ServerID, term, call uint64) {
 // RequestPreVote counts as refused while this node should not stand for election. A node that a leader transfers to
 // stands without a pre-vote.
 func (g *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, a *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
-	if !g.node.standsForElection() {
+	if !g.standsForElection() {
 		r.Term = a.Term
 		return nil
 	}
 	if t, ok := g.Transport.(raft.WithPreVote); ok {
 		err := t.RequestPreVote(id, to, a, r)
-		if err != nil && (g.node.net.IsRefusal != nil && g.node.net.IsRefusal(err) || strings.Contains(err.Error(), rota.ErrRemoved.Error())) { // the error of check
-			g.node.noteRejection(err)
+		if err != nil && (g.net.IsRefusal != nil && g.net.IsRefusal(err) || strings.Contains(err.Error(), rota.ErrRemoved.Error())) { // the error of check
+			g.noteRejection(err)
 		}
 		return err
 	}
 	return errors.New("the transport does not support pre-votes")
+}
+
+// standsForElection reports whether this node may stand for election: not while its clock is far from those of a
+// majority or its disk accepts no log entries, unless there was no leader for maxLeaderless.
+func (g *raftTransport) standsForElection() bool {
+	return !g.clocks.comparison.Load().find(g.id.Node).FarOff && !g.trouble.has(troubleLog) || time.Since(g.startedAt)-time.Duration(g.consensus.leaderSeen.Load()) > maxLeaderless
 }

@@ -33,19 +33,19 @@ func lockReadOnly(dir string, why error) (unlock func() error, err error) {
 	return f.Close, nil
 }
 
-// openDir opens the data directory, read-only if it cannot be written.
-func (n *Node) openDir() error {
-	unlock, err := openDir(n.dir)
+// lock opens the data directory, read-only if it cannot be written.
+func (d *dataDir) lock() error {
+	unlock, err := openDir(d.path)
 	if files.IsReadOnly(err) {
-		n.readOnly = fmt.Errorf("%w; make it writable (mount -o remount,rw, chown) and restart rota", err)
-		unlock, err = lockReadOnly(n.dir, err)
+		d.readOnly = fmt.Errorf("%w; make it writable (mount -o remount,rw, chown) and restart rota", err)
+		unlock, err = lockReadOnly(d.path, err)
 	}
 	if err != nil {
 		return err
 	}
-	n.unlock = unlock
-	if n.readOnly != nil {
-		n.trouble.set(n.log, troubleReadOnly, n.readOnly)
+	d.unlock = unlock
+	if d.readOnly != nil {
+		d.trouble.set(d.log, troubleReadOnly, d.readOnly)
 	}
 	return nil
 }

@@ -23,31 +23,31 @@ func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	if o.Network != nil {
 		address = o.Network.Address
 	}
-	n := newNode(o)
-	defer n.cancel()
-	if address == "" && n.net.FindAddress == nil {
+	d := newDataDir(o)
+	defer d.cancel()
+	if address == "" && d.net.FindAddress == nil {
 		return Backup{}, errors.New("recover: the node has no name or no address")
 	}
 	var err error
-	if n.unlock, err = openDir(o.Dir); err != nil {
+	if d.unlock, err = openDir(o.Dir); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	defer n.unlock()
-	base, err := n.loadStateFiles()
+	defer d.unlock()
+	base, err := d.loadStateFiles()
 	if err != nil {
 		return Backup{}, err
 	}
-	if n.id, err = readIdentity(o.Dir); err != nil {
+	if d.id, err = readIdentity(o.Dir); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
 	if has, err := exists(filepath.Join(o.Dir, raftDir)); err != nil || !has {
-		return n.recoverFromState(base, other, err)
+		return d.recoverFromState(base, other, err)
 	}
-	if n.disk, err = n.openDisk(func(s store) store { return s }); err != nil {
+	if err := d.openDisk(nil); err != nil {
 		return Backup{}, err
 	}
-	defer n.disk.Close()
-	snaps, err := n.openSnapshots()
+	defer d.disk.Close()
+	snaps, err := d.openSnapshots()
 	if err != nil {
 		return Backup{}, fmt.Errorf("recover: snapshots: %w", err)
 	}
@@ -56,42 +56,42 @@ func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 		s = &storedState{state: &rota.State{}}
 	}
 	v := view{s.state, s.header.Term}
-	n.view.store(v)
+	d.fsm.view.store(v)
 	var servers []raft.Server
-	err = n.recoverPanics(base.newest, func() (err error) {
-		servers, err = n.lastConfiguration(snaps)
+	err = d.recoverPanics(base.newest, func() (err error) {
+		servers, err = d.lastConfiguration(snaps)
 		return err
 	})
 	if err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	if n.net.FindAddress != nil {
-		n.findAddress(servers)
-		if address = n.net.Address; address == "" {
+	if d.net.FindAddress != nil {
+		d.findAddress(servers)
+		if address = d.net.Address; address == "" {
 			return Backup{}, errors.New("recover: no address of this machine is reachable for other nodes: set cluster.advertise")
 		}
 	}
 	for _, s := range servers {
-		if gone == nil || string(s.ID) == n.id.Node {
+		if gone == nil || string(s.ID) == d.id.Node {
 			continue
 		}
-		if err := gone(n.member(s)); err != nil {
+		if err := gone(d.fsm.member(s)); err != nil {
 			return Backup{}, fmt.Errorf("recover: %w", err)
 		}
 	}
-	err = n.recoverPanics(base.newest, func() error {
+	err = d.recoverPanics(base.newest, func() error {
 		_, transport := raft.NewInmemTransport(raft.ServerAddress(address))
-		alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.id.Node), Address: raft.ServerAddress(address)}}}
-		c := n.raftConfig()
+		alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(d.id.Node), Address: raft.ServerAddress(address)}}}
+		c := d.raftConfig()
 		c.NoSnapshotRestoreOnStart = false
-		n.recovering = &recovery{other}
-		return raft.RecoverCluster(c, (*fsm)(n), n.disk.store, n.disk.store, snaps, transport, alone)
+		d.fsm.recovering = &recovery{other}
+		return raft.RecoverCluster(c, d.fsm, d.disk.store, d.disk.store, snaps, transport, alone)
 	})
 	if err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	v, _ = n.view.load()
-	if err := saveState(n.dir, n.storedState(v), n.keepPrevious); err != nil {
+	v, _ = d.fsm.view.load()
+	if err := saveState(d.path, d.fsm.storedState(v), d.keepPrevious); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
 	// The log is empty now. One entry distinguishes it from a lost log.
@@ -99,10 +99,10 @@ func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	if err != nil || len(last) == 0 {
 		return Backup{}, errors.Join(errors.New("recover: no snapshot was made"), err)
 	}
-	if err := n.disk.store.StoreLog(&raft.Log{Index: last[0].Index + 1, Term: last[0].Term, Type: raft.LogNoop}); err != nil {
+	if err := d.disk.store.StoreLog(&raft.Log{Index: last[0].Index + 1, Term: last[0].Term, Type: raft.LogNoop}); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	return n.storedState(v).backup(), nil
+	return d.fsm.storedState(v).backup(), nil
 }
 
 // recovery contains the arguments of a running Recover.
@@ -111,7 +111,7 @@ type recovery struct {
 }
 
 // lastConfiguration returns the servers of the newest configuration in the log or in a snapshot.
-func (n *Node) lastConfiguration(snaps raft.SnapshotStore) ([]raft.Server, error) {
+func (d *dataDir) lastConfiguration(snaps raft.SnapshotStore) ([]raft.Server, error) {
 	all, err := snaps.List()
 	if err != nil {
 		return nil, err
@@ -120,17 +120,17 @@ func (n *Node) lastConfiguration(snaps raft.SnapshotStore) ([]raft.Server, error
 	if len(all) > 0 {
 		servers = all[0].Configuration.Servers
 	}
-	first, err := n.disk.FirstIndex()
+	first, err := d.disk.FirstIndex()
 	if err != nil {
 		return nil, err
 	}
-	last, err := n.disk.LastIndex()
+	last, err := d.disk.LastIndex()
 	if err != nil {
 		return nil, err
 	}
 	for i := last; i >= max(first, 1); i-- {
 		var l raft.Log
-		if err := n.entry(i, &l); errors.Is(err, raft.ErrLogNotFound) {
+		if err := d.entry(i, &l); errors.Is(err, raft.ErrLogNotFound) {
 			break
 		} else if err != nil {
 			return nil, err
@@ -144,20 +144,20 @@ func (n *Node) lastConfiguration(snaps raft.SnapshotStore) ([]raft.Server, error
 }
 
 // recoverFromState recovers a node without a raft log from its state file. The next start creates a new log.
-func (n *Node) recoverFromState(base stateFiles, other uint64, err error) (Backup, error) {
+func (d *dataDir) recoverFromState(base stateFiles, other uint64, err error) (Backup, error) {
 	if err == nil && base.newest == nil {
 		err = errors.Join(errors.New("there is neither a raft log nor a state file"), base.err)
 	}
 	if err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	base.newest.state = base.newest.state.AfterRecovery(n.id.Node, other)
-	if err := saveState(n.dir, base.newest, n.keepPrevious); err != nil {
+	base.newest.state = base.newest.state.AfterRecovery(d.id.Node, other)
+	if err := saveState(d.path, base.newest, d.keepPrevious); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
-	id := n.id
+	id := d.id
 	id.Initialized, id.Joining = false, false
-	if err := writeIdentity(n.dir, id); err != nil {
+	if err := writeIdentity(d.path, id); err != nil {
 		return Backup{}, fmt.Errorf("recover: %w", err)
 	}
 	return base.newest.backup(), nil

@@ -14,33 +14,33 @@ import (
 // replay builds the state from the newest stored one and the committed log entries after it. If only this node has a
 // vote, all entries are committed. Otherwise only those up to the index in appliedFile are known to be; the leader
 // sends the rest.
-func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
+func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 	s := base
 	if s == nil {
 		s = &storedState{state: &rota.State{}}
 	}
-	if n.keepPrevious {
-		n.savedIndex, n.savedNodes = s.state.Index(), len(s.state.Nodes()) // otherwise the file is missing or damaged, and will be written
+	if d.keepPrevious {
+		d.savedIndex, d.savedNodes = s.state.Index(), len(s.state.Nodes()) // otherwise the file is missing or damaged, and will be written
 	}
-	s, snapshot, err := n.newestState(snaps, s)
+	s, snapshot, err := d.newestState(snaps, s)
 	if err != nil {
 		return err
 	}
 	covered := max(s.state.Index(), s.logIndex)
 	snapshotted := snapshot.Index
 	servers := snapshot.Configuration.Servers
-	n.membersIndex.Store(snapshot.ConfigurationIndex)
+	d.fsm.membersIndex.Store(snapshot.ConfigurationIndex)
 	notes := make(map[uint64]note, len(s.notes))
 	for _, x := range s.notes {
 		notes[x.Index] = x
 	}
 	v := view{s.state, s.header.Term}
-	err = n.recoverPanics(base, func() error {
-		first, err := n.disk.FirstIndex()
+	err = d.recoverPanics(base, func() error {
+		first, err := d.disk.FirstIndex()
 		if err != nil {
 			return err
 		}
-		last, err := n.disk.LastIndex()
+		last, err := d.disk.LastIndex()
 		if err != nil {
 			return err
 		}
@@ -50,38 +50,38 @@ func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
 		if first > covered+1 {
 			return fmt.Errorf("it begins at entry %d, but the newest stored state ends at %d", first, covered)
 		}
-		applied, err := n.appliedFile.read(n.disk)
+		applied, err := d.fsm.appliedFile.read(d.disk)
 		if err != nil {
 			return err
 		}
-		since, settled, err := n.scanLog(first, last, covered, &servers)
+		since, settled, err := d.scanLog(first, last, covered, &servers)
 		if err != nil {
 			return err
 		}
-		n.onlyVoter = soleVoter(servers, n.id.Node)
-		if n.alone && len(servers) > 0 && !(n.onlyVoter && len(servers) == 1) {
+		d.onlyVoter = soleVoter(servers, d.id.Node)
+		if d.alone && len(servers) > 0 && !(d.onlyVoter && len(servers) == 1) {
 			return &membersError{len(servers)}
 		}
 		for i := settled; i <= last; i++ {
 			var l raft.Log
-			if err := n.entry(i, &l); err != nil {
+			if err := d.entry(i, &l); err != nil {
 				return err
 			}
 			if l.Type != raft.LogCommand {
 				continue
 			}
 			if i > snapshotted {
-				n.eventsSinceSnapshot.Add(1)
-				n.bytesSinceSnapshot.Add(int64(len(l.Data)))
+				d.fsm.eventsSinceSnapshot.Add(1)
+				d.fsm.bytesSinceSnapshot.Add(int64(len(l.Data)))
 			}
 			if i <= s.state.Index() && i < since {
 				continue
 			}
-			if i > max(s.state.Index(), applied) && !n.onlyVoter {
+			if i > max(s.state.Index(), applied) && !d.onlyVoter {
 				break // raft will apply it once it is committed
 			}
 			if x := notes[i]; x.Shortened != nil {
-				n.history.add(Record{Event: *x.Shortened, Transitions: x.Transitions, Refused: x.Refused, Omitted: x.Omitted}, jsonSize(x.Shortened))
+				d.fsm.history.add(Record{Event: *x.Shortened, Transitions: x.Transitions, Refused: x.Refused, Omitted: x.Omitted}, jsonSize(x.Shortened))
 				continue
 			}
 			e, size, err := decodeEvent(l.Data)
@@ -102,20 +102,20 @@ func (n *Node) replay(snaps raft.SnapshotStore, base *storedState) error {
 				v = view{next, l.Term}
 			}
 			r.Compact(v.state)
-			n.history.add(r, size)
+			d.fsm.history.add(r, size)
 		}
 		return nil
 	})
-	n.view.store(v)
+	d.fsm.view.store(v)
 	if err == nil {
-		n.findAddress(servers)
+		d.findAddress(servers)
 	}
 	return err
 }
 
 // entry reads a log entry.
-func (n *Node) entry(i uint64, l *raft.Log) error {
-	if err := n.disk.GetLog(i, l); err != nil {
+func (d *dataDir) entry(i uint64, l *raft.Log) error {
+	if err := d.disk.GetLog(i, l); err != nil {
 		return fmt.Errorf("entry %d: %w", i, err)
 	}
 	if l.Index != i {
@@ -127,13 +127,13 @@ func (n *Node) entry(i uint64, l *raft.Log) error {
 // scanLog reads the log backwards. It returns the first event that fits in the history (older ones are not decoded),
 // the first entry after which none is missing, and in servers the newest configuration. Entries can be missing where a
 // snapshot of another node was installed.
-func (n *Node) scanLog(first, last, covered uint64, servers *[]raft.Server) (since, settled uint64, err error) {
+func (d *dataDir) scanLog(first, last, covered uint64, servers *[]raft.Server) (since, settled uint64, err error) {
 	settled = last + 1
 	count, size, known, full := 0, 0, false, false
 	since = settled
 	for i := last; i >= max(first, 1); i-- {
 		var l raft.Log
-		if err := n.entry(i, &l); errors.Is(err, raft.ErrLogNotFound) && i <= covered && !n.alone {
+		if err := d.entry(i, &l); errors.Is(err, raft.ErrLogNotFound) && i <= covered && !d.alone {
 			break
 		} else if err != nil {
 			return 0, 0, err
@@ -155,7 +155,7 @@ func (n *Node) scanLog(first, last, covered uint64, servers *[]raft.Server) (sin
 			if count++; k <= largeRecord {
 				size += k
 			}
-			full = count > n.history.limit || count > 1 && size > maxHistory
+			full = count > d.fsm.history.limit || count > 1 && size > maxHistory
 		}
 		if !full {
 			since = i
@@ -179,7 +179,7 @@ func (e *membersError) Error() string {
 }
 
 // newestState returns the newest stored state and the description of the newest snapshot.
-func (n *Node) newestState(snaps raft.SnapshotStore, s *storedState) (newest *storedState, snapshot raft.SnapshotMeta, err error) {
+func (d *dataDir) newestState(snaps raft.SnapshotStore, s *storedState) (newest *storedState, snapshot raft.SnapshotMeta, err error) {
 	metas, err := snaps.List()
 	if err != nil {
 		return nil, snapshot, fmt.Errorf("snapshots: %w", err)
@@ -193,10 +193,10 @@ func (n *Node) newestState(snaps raft.SnapshotStore, s *storedState) (newest *st
 		}
 		t, err := openSnapshot(snaps, m.ID, s.state.Index())
 		if newer := (*newerVersionError)(nil); errors.As(err, &newer) {
-			return nil, snapshot, &newerVersionError{filepath.Join(n.dir, raftDir, "snapshots", m.ID)}
+			return nil, snapshot, &newerVersionError{filepath.Join(d.path, raftDir, "snapshots", m.ID)}
 		}
 		if err != nil {
-			n.log.Warn("a snapshot is damaged and not used", "file", filepath.Join(n.dir, raftDir, "snapshots", m.ID), "err", err)
+			d.log.Warn("a snapshot is damaged and not used", "file", filepath.Join(d.path, raftDir, "snapshots", m.ID), "err", err)
 			continue
 		}
 		if t.state != nil {

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -10,34 +12,43 @@ import (
 // maxVantages limits the number of vantages whose reports are kept.
 const maxVantages = 1024
 
-// addReport replaces the report of a vantage. r must not be changed afterwards.
-func (n *Node) addReport(r *rota.Report) {
-	n.reportsMu.Lock()
-	defer n.reportsMu.Unlock()
-	old, _ := n.reports.load()
+// reportStore holds the newest report of each vantage.
+type reportStore struct {
+	log *slog.Logger
+	fsm *fsm
+
+	mu     sync.Mutex             // held to write newest
+	newest latest[[]*rota.Report] // sorted by vantage
+}
+
+// add replaces the report of a vantage. r must not be changed afterwards.
+func (s *reportStore) add(r *rota.Report) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old, _ := s.newest.load()
 	next := slices.Clone(old)
 	if i, held := findReport(next, r.Vantage); held {
 		next[i] = r
-		n.reports.store(next)
+		s.newest.store(next)
 		return
 	}
 	if len(next) >= maxVantages {
-		gone := n.removableReport(next)
+		gone := s.removable(next)
 		if gone < 0 {
-			n.log.Warn("too many vantages report; this one is ignored", "vantage", r.Vantage, "limit", maxVantages)
+			s.log.Warn("too many vantages report; this one is ignored", "vantage", r.Vantage, "limit", maxVantages)
 			return
 		}
 		next = slices.Delete(next, gone, gone+1)
 	}
 	i, _ := findReport(next, r.Vantage)
-	n.reports.store(slices.Insert(next, i, r))
+	s.newest.store(slices.Insert(next, i, r))
 }
 
-// removableReport returns the oldest report of a vantage that is no longer configured; -1: none.
-func (n *Node) removableReport(rs []*rota.Report) int {
+// removable returns the oldest report of a vantage that is no longer configured; -1: none.
+func (s *reportStore) removable(rs []*rota.Report) int {
 	gone := -1
 	for i, r := range rs {
-		if r.Vantage != rota.OwnAgent && !n.isVantage(r.Vantage) && (gone < 0 || r.At.Before(rs[gone].At)) {
+		if r.Vantage != rota.OwnAgent && !s.fsm.isVantage(r.Vantage) && (gone < 0 || r.At.Before(rs[gone].At)) {
 			gone = i
 		}
 	}
@@ -46,13 +57,13 @@ func (n *Node) removableReport(rs []*rota.Report) int {
 
 // Reports returns the newest report of each vantage since this node started, sorted. The caller must not change them.
 func (n *Node) Reports() []*rota.Report {
-	rs, _ := n.reports.load()
+	rs, _ := n.reports.newest.load()
 	return slices.Clone(rs)
 }
 
 // ReportsChanged returns a channel that is closed when Reports changes after this call.
 func (n *Node) ReportsChanged() <-chan struct{} {
-	_, changed := n.reports.load()
+	_, changed := n.reports.newest.load()
 	return changed
 }
 

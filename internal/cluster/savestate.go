@@ -27,26 +27,24 @@ const (
 )
 
 // saveLoop writes the state file after changes, and takes snapshots.
-func (n *Node) saveLoop(ctx context.Context) {
-	var pause timer
-	defer pause.stop()
+func (d *dataDir) saveLoop(ctx context.Context, snapshotIfNeeded func()) {
 	failed := false     // the last write did
 	var since time.Time // of the first change after the last write; zero: there is none
 	var synced uint64   // index of the state in appliedFile on the disk
 	for {
-		changed := n.Changed()
-		if index := n.State().Index(); index != n.savedIndex && !failed && n.canWait(index) {
+		changed := d.fsm.changed()
+		if index := d.fsm.state().Index(); index != d.savedIndex && !failed && d.canWait(index) {
 			if since.IsZero() {
 				since = time.Now()
 			}
 			if wait := saveDelay - time.Since(since); wait > 0 {
 				if synced != index {
-					n.appliedFile.sync()
+					d.fsm.appliedFile.sync()
 					synced, changed, wait = index, nil, saveInterval
 				}
 				select {
 				case <-changed:
-				case <-pause.after(wait):
+				case <-time.After(wait):
 				case <-ctx.Done():
 					return
 				}
@@ -54,10 +52,10 @@ func (n *Node) saveLoop(ctx context.Context) {
 			}
 		}
 		since = time.Time{}
-		if n.State().Index() == n.savedIndex {
+		if d.fsm.state().Index() == d.savedIndex {
 			var arrival chan struct{}
-			if n.joining {
-				arrival = n.caughtUp
+			if d.joining {
+				arrival = d.caughtUp
 			}
 			select {
 			case <-changed:
@@ -69,12 +67,12 @@ func (n *Node) saveLoop(ctx context.Context) {
 		}
 		begun := time.Now()
 		rest := saveInterval
-		if failed = n.saveIfChanged() != nil; failed {
+		if failed = d.saveIfChanged() != nil; failed {
 			rest = 10 * saveInterval
 		}
-		n.snapshotIfNeeded()
+		snapshotIfNeeded()
 		select {
-		case <-pause.after(max(rest, savePauseFactor*time.Since(begun))):
+		case <-time.After(max(rest, savePauseFactor*time.Since(begun))):
 		case <-ctx.Done():
 			return
 		}
@@ -83,57 +81,50 @@ func (n *Node) saveLoop(ctx context.Context) {
 
 // canWait reports whether there is a good state file that takes long to write again, and the log has only a few newer events up to index. The file must know all nodes:
 // if the log is lost, it says whether this one may continue alone.
-func (n *Node) canWait(index uint64) bool {
-	if n.joining || !n.keepPrevious || len(n.State().Nodes()) != n.savedNodes || index-n.savedIndex >= saveEvents || n.bytesSinceSnapshot.Load() >= snapshotBytes {
+func (d *dataDir) canWait(index uint64) bool {
+	if d.joining || !d.keepPrevious || len(d.fsm.state().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
 		return false
 	}
-	info, err := os.Stat(filepath.Join(n.dir, stateFile))
+	info, err := os.Stat(filepath.Join(d.path, stateFile))
 	return err == nil && info.Size() >= largeState
 }
 
 // saveIfChanged writes the state file if the state has changed. Once the file contains the state with which a joining
 // node has caught up, it also stores that the node has joined.
-func (n *Node) saveIfChanged() error {
+func (d *dataDir) saveIfChanged() error {
 	arrived := false
-	if n.joining {
+	if d.joining {
 		select {
-		case <-n.caughtUp: // checked before the state is read
+		case <-d.caughtUp: // checked before the state is read
 			arrived = true
 		default:
 		}
 	}
-	v, _ := n.view.load()
-	if v.state.Index() != n.savedIndex {
-		if err := n.saveState(v); err != nil {
+	v, _ := d.fsm.view.load()
+	if v.state.Index() != d.savedIndex {
+		if err := d.saveState(v); err != nil {
 			return err
 		}
 	}
 	if arrived {
-		return n.saveCaughtUp()
+		return d.saveCaughtUp()
 	}
 	return nil
 }
 
-func (n *Node) saveState(v view) error {
-	if n.readOnly != nil { // it was reported at the start
-		n.savedIndex = v.state.Index()
+func (d *dataDir) saveState(v view) error {
+	if d.readOnly != nil { // it was reported at the start
+		d.savedIndex = v.state.Index()
 		return nil
 	}
-	s := n.storedState(v)
-	if err := saveState(n.dir, s, n.keepPrevious); err != nil {
-		n.trouble.set(n.log, troubleState, err)
+	s := d.fsm.storedState(v)
+	if err := saveState(d.path, s, d.keepPrevious); err != nil {
+		d.trouble.set(d.log, troubleState, err)
 		return fmt.Errorf("the state file cannot be written: %w", err)
 	}
-	n.trouble.clear(n.log, troubleState)
-	n.savedIndex, n.savedNodes, n.keepPrevious = v.state.Index(), len(v.state.Nodes()), true
+	d.trouble.clear(d.log, troubleState)
+	d.savedIndex, d.savedNodes, d.keepPrevious = v.state.Index(), len(v.state.Nodes()), true
 	return nil
-}
-
-func (n *Node) storedState(v view) *storedState {
-	return &storedState{
-		header: header{Cluster: n.id.Cluster, Node: n.id.Node, Index: v.state.Index(), Term: v.term},
-		state:  v.state, notes: n.history.notes(v.state.Index()),
-	}
 }
 
 // A snapshot is taken after this many events or bytes.
@@ -143,21 +134,21 @@ const (
 )
 
 // snapshotIfNeeded takes a snapshot when the log has grown enough. Entries that Records returns stay in the log.
-func (n *Node) snapshotIfNeeded() {
-	if n.eventsSinceSnapshot.Load() < snapshotEvents && n.bytesSinceSnapshot.Load() < snapshotBytes {
+func (c *consensus) snapshotIfNeeded() {
+	if c.fsm.eventsSinceSnapshot.Load() < snapshotEvents && c.fsm.bytesSinceSnapshot.Load() < snapshotBytes {
 		return
 	}
-	err := n.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = uint64(max(n.history.len(), 1)) })
+	err := c.reconfigure(func(config *raft.ReloadableConfig) { config.TrailingLogs = uint64(max(c.fsm.history.len(), 1)) })
 	if err == nil {
-		err = n.raft.Load().Snapshot().Error()
+		err = c.raft.Load().Snapshot().Error()
 	}
 	switch {
 	case err == nil:
-		n.trouble.clear(n.log, troubleSnapshot)
-		n.eventsSinceSnapshot.Store(0)
-		n.bytesSinceSnapshot.Store(0)
+		c.trouble.clear(c.log, troubleSnapshot)
+		c.fsm.eventsSinceSnapshot.Store(0)
+		c.fsm.bytesSinceSnapshot.Store(0)
 	case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown):
 	default:
-		n.trouble.set(n.log, troubleSnapshot, fmt.Errorf("no snapshot could be taken: %w", err))
+		c.trouble.set(c.log, troubleSnapshot, fmt.Errorf("no snapshot could be taken: %w", err))
 	}
 }

@@ -74,7 +74,7 @@ func NewSelfReports(n *Node) *SelfReports {
 // State.ReportedTarget, ErrNotLeader, ErrTooManySelfReports, ErrOldSelfReport if the number is not new, and
 // ErrDuplicateSelfReporter if two processes use the same name.
 func (k *SelfReports) Receive(x rota.EndpointReport) (rota.Target, error) {
-	if !k.node.leading() {
+	if !k.node.consensus.leading() {
 		return rota.Target{}, ErrNotLeader
 	}
 	t, err := k.node.State().ReportedTarget(x)
@@ -197,7 +197,7 @@ func (k *SelfReports) publish() {
 	slices.SortFunc(r.Opinions, func(a, b *rota.Opinion) int { return cmp.Compare(a.Target, b.Target) })
 	k.seq++
 	r.Seq = k.seq
-	k.node.addReport(r)
+	k.node.reports.add(r)
 }
 
 // Run expires old reports until ctx ends, and then forgets all: the next leader receives new ones. Run it while this

@@ -27,11 +27,11 @@ const (
 
 const keptSnapshots = 2
 
-func (n *Node) openSnapshots() (raft.SnapshotStore, error) {
-	if n.readOnly != nil {
-		return readOnlySnapshots(filepath.Join(n.dir, snapshotsDir)), nil
+func (d *dataDir) openSnapshots() (raft.SnapshotStore, error) {
+	if d.readOnly != nil {
+		return readOnlySnapshots(filepath.Join(d.path, snapshotsDir)), nil
 	}
-	s, err := raft.NewFileSnapshotStoreWithLogger(filepath.Join(n.dir, raftDir), keptSnapshots, newRaftLogger(n.log))
+	s, err := raft.NewFileSnapshotStoreWithLogger(filepath.Join(d.path, raftDir), keptSnapshots, newRaftLogger(d.log))
 	if err != nil {
 		return nil, err
 	}

@@ -137,7 +137,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 					}()
 				}
 				delete(m.nodes, "a") // leader counts those that it has
-				for a.leading() && time.Since(begun) < time.Minute {
+				for a.consensus.leading() && time.Since(begun) < time.Minute {
 					time.Sleep(time.Second)
 				}
 				b := m.leader()
@@ -197,7 +197,7 @@ func TestAllDisksHang(t *testing.T) {
 					t.Errorf("a says %+v", s)
 				}
 				time.Sleep(time.Minute)
-				if s := a.Status(); s.Term != term || !a.leading() {
+				if s := a.Status(); s.Term != term || !a.consensus.leading() {
 					t.Errorf("leadership moved where nobody could do better: %+v", s)
 				}
 				for _, x := range hang {
@@ -280,7 +280,7 @@ func TestCloseWhileTheDiskHangs(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := &slowStore{free: make(chan struct{})}
-		n, err := open(Options{Dir: dir, Node: "a"}, func(s store) store { d.store = s; return d })
+		n, err := Open(Options{Dir: dir, Node: "a", Disk: func(s store) store { d.store = s; return d }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -342,7 +342,7 @@ func TestStallsAreDetectedWhileOthersAreAsked(t *testing.T) {
 		disks["c"].asked.Store(&silent)
 		m.net.Partition([]string{"c"}, []string{"a", "b"})
 		at := <-begun
-		for a.disk.hangingSince.Load() == nil && time.Since(at) < time.Minute {
+		for a.data.disk.hangingSince.Load() == nil && time.Since(at) < time.Minute {
 			time.Sleep(checkInterval / 10)
 		}
 		if took := time.Since(at); took > (stalledChecks+2)*checkInterval {

@@ -21,13 +21,13 @@ type Status struct {
 
 // Status returns how the node is now.
 func (n *Node) Status() Status {
-	k := n.raft.Load()
+	k := n.consensus.raft.Load()
 	state := k.State()
-	if state == raft.Leader && !n.leading() {
+	if state == raft.Leader && !n.consensus.leading() {
 		state = raft.Follower
 	}
-	r, _ := n.leadership.load()
-	n.clearDuplicate()
+	r, _ := n.role.leadership.load()
+	n.consensus.transport.clearDuplicate()
 	s := Status{Trouble: n.trouble.list()}
 	s.NodeStatus = rota.NodeStatus{
 		Cluster: n.id.Cluster, NodeID: n.id.Node, Node: n.name,
@@ -44,26 +44,23 @@ func (n *Node) Status() Status {
 	case raft.Shutdown:
 		s.Raft = "shutdown"
 	}
-	found, known := false, 0
+	servers := n.consensus.servers()
 	// raft returns it nowhere else
 	s.Snapshot, _ = strconv.ParseUint(k.Stats()["last_snapshot_index"], 10, 64)
-	for _, v := range k.GetConfiguration().Configuration().Servers {
+	for _, v := range servers {
 		if v.Suffrage == raft.Voter {
 			s.Voters++
 		}
 		if string(v.ID) == n.id.Node {
-			s.Voter, found = v.Suffrage == raft.Voter, true
+			s.Voter = v.Suffrage == raft.Voter
 		}
-		known++
 	}
-	s.Removed = known > 0 && !found || n.State().WasRemoved(n.id.Node)
+	s.Removed = n.consensus.removed(servers)
 	if state != raft.Leader {
 		s.LastContact = -1
 		if at := k.LastContact(); !at.IsZero() {
 			s.LastContact = time.Since(at)
 		}
-	}
-	if state != raft.Leader {
 		if m, ok := n.Leader(); ok {
 			s.Leader = m.Label()
 		}
@@ -72,7 +69,7 @@ func (n *Node) Status() Status {
 		s.StaleSince = cmp.Or(k.LastContact(), n.State().At(), n.startedAt)
 	}
 	s.Unwritten = n.trouble.has(troubleLog)
-	s.Stuck = state == raft.Leader && (n.disk.hangingSince.Load() != nil || n.trouble.has(troubleOrder))
+	s.Stuck = state == raft.Leader && (n.data.disk.hangingSince.Load() != nil || n.trouble.has(troubleOrder))
 	s.Healthy = s.Leader != "" && s.StaleSince.IsZero() && len(s.Trouble) == 0
 	return s
 }
@@ -80,11 +77,11 @@ func (n *Node) Status() Status {
 // staleness sets since when the state of a follower may be outdated.
 func (n *Node) staleness(s *Status, k *raft.Raft) {
 	applied := k.AppliedIndex()
-	if c := n.transport.committed(); c > applied {
+	if c := n.consensus.transport.committed(); c > applied {
 		s.Behind = c - applied
 	}
-	at, held := k.LastContact(), n.transport.lastUpToDate(applied)
-	hangs := n.disk.hangingSince.Load()
+	at, held := k.LastContact(), n.consensus.transport.lastUpToDate(applied)
+	hangs := n.data.disk.hangingSince.Load()
 	switch {
 	case hangs != nil: // heartbeats continue, but no entry is stored
 		s.StaleSince = *hangs

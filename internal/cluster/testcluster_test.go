@@ -48,7 +48,7 @@ func runCluster(t *testing.T, f func(m *testCluster), names ...string) {
 		for _, x := range names[1:] {
 			n := m.start(x)
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-			if err := first.AddVoter(ctx, Member{ID: n.id.Node, Name: x, Address: x}); err != nil {
+			if err := first.Membership.AddVoter(ctx, Member{ID: n.id.Node, Name: x, Address: x}); err != nil {
 				t.Fatalf("AddVoter %s: %v", x, err)
 			}
 			cancel()
@@ -94,11 +94,8 @@ func (m *testCluster) open(name string, change ...func(*Options)) (*Node, error)
 	for _, c := range change {
 		c(&o)
 	}
-	through := m.through[name]
-	if through == nil {
-		through = func(s store) store { return s }
-	}
-	return open(o, through)
+	o.Disk = m.through[name]
+	return Open(o)
 }
 
 func (m *testCluster) start(name string, change ...func(*Options)) *Node {
@@ -152,7 +149,7 @@ func (m *testCluster) leader() *Node {
 		var found *Node
 		follow := 0
 		for _, n := range m.nodes {
-			if r, _ := n.leadership.load(); r != nil {
+			if r, _ := n.role.leadership.load(); r != nil {
 				found = n
 			}
 		}

@@ -69,7 +69,7 @@ func TestFollowerOfNewLeaderIsOutdated(t *testing.T) {
 		m.settle()
 		a, n := m.nodes["a"], m.start("spare")
 		m.net.Partition([]string{"spare"}, []string{"a"})
-		if err := a.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+		if err := a.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -149,7 +149,7 @@ func TestLeadsAgainAfterFailedTransfers(t *testing.T) {
 			}
 		}
 		m.net.Partition([]string{"a"}, []string{"b", "c"})
-		for a.leading() {
+		for a.consensus.leading() {
 			time.Sleep(100 * time.Millisecond)
 		}
 		m.net.RepairAll()
@@ -183,10 +183,10 @@ func TestFollowsLeaderWithNewAddress(t *testing.T) {
 		b := m.start("spare", func(o *Options) { o.Node = "b" })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		for a.AddVoter(ctx, Member{ID: b.id.Node, Name: "b", Address: "spare"}) != nil {
+		for a.Membership.AddVoter(ctx, Member{ID: b.id.Node, Name: "b", Address: "spare"}) != nil {
 			time.Sleep(time.Second)
 		}
-		for !b.leading() {
+		for !b.consensus.leading() {
 			_ = a.Transfer(ctx, b.id.Node)
 			time.Sleep(time.Second)
 		}
@@ -208,7 +208,7 @@ func TestAddVoterEndsWithoutMajority(t *testing.T) {
 		t := m.T
 		disks := startOnSlowDisks(m, "a", "b", "c", "d")
 		a, d := m.nodes["a"], m.nodes["d"].id.Node
-		if err := a.Demote(t.Context(), d); err != nil {
+		if err := a.Membership.Demote(t.Context(), d); err != nil {
 			t.Fatal(err)
 		}
 		m.settle()
@@ -218,7 +218,7 @@ func TestAddVoterEndsWithoutMajority(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		done := make(chan error, 1)
-		go func() { done <- a.AddVoter(ctx, Member{ID: d, Address: "d"}) }()
+		go func() { done <- a.Membership.AddVoter(ctx, Member{ID: d, Address: "d"}) }()
 		select {
 		case err := <-done:
 			if err == nil {

@@ -15,16 +15,13 @@ const gatherReports = 5 * time.Millisecond
 // ends, and the error of an Append. Run it inside Lead.
 func (n *Node) Judge(ctx context.Context) error {
 	var leader rota.Leader
-	var pause, gather timer
-	defer pause.stop()
-	defer gather.stop()
 	for {
-		reports, reported := n.reports.load()
+		reports, reported := n.reports.newest.load()
 		changed := n.Changed()
 		state := n.State()
 		events, wake := leader.Next(state, reports, n.clock(), n.Now())
 		for _, e := range events {
-			err := n.appendInParts(ctx, e)
+			err := n.appender.appendInParts(ctx, e)
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -41,12 +38,12 @@ func (n *Node) Judge(ctx context.Context) error {
 		select {
 		case <-reported:
 			select {
-			case <-gather.after(gatherReports):
+			case <-time.After(gatherReports):
 			case <-ctx.Done():
 				return nil
 			}
 		case <-changed:
-		case <-pause.after(max(wake.Sub(n.clock()), 0)):
+		case <-time.After(max(wake.Sub(n.clock()), 0)):
 		case <-ctx.Done():
 			return nil
 		}
@@ -55,13 +52,13 @@ func (n *Node) Judge(ctx context.Context) error {
 
 // appendInParts appends an event. Verdicts should take effect together, so they are split only if one event is too small
 // for them.
-func (n *Node) appendInParts(ctx context.Context, e rota.Event) error {
-	_, err := n.AppendLocal(ctx, e)
+func (a *appender) appendInParts(ctx context.Context, e rota.Event) error {
+	_, err := a.appendLocal(ctx, e)
 	if vs := e.Verdicts; errors.Is(err, ErrTooLarge) && len(vs) > 1 {
-		if err := n.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[:len(vs)/2]}); err != nil {
+		if err := a.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[:len(vs)/2]}); err != nil {
 			return err
 		}
-		return n.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[len(vs)/2:]})
+		return a.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[len(vs)/2:]})
 	}
 	return err
 }

@@ -82,7 +82,7 @@ func (b *judgeTest) says(vantage string, status rota.Status, targets ...rota.Tar
 		}
 		r.Opinions = append(r.Opinions, o)
 	}
-	b.addReport(r)
+	b.reports.add(r)
 }
 
 // settle waits until everything that is due has happened.
@@ -181,7 +181,7 @@ func TestNewConfigurationIsJudged(t *testing.T) {
 			}() {
 				r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: rota.Up})
 			}
-			b.addReport(r)
+			b.reports.add(r)
 		}
 		b.want(0, rota.Up)
 		mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 1)})
@@ -279,7 +279,7 @@ func TestLead(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		f := &failingStore{}
-		n, err := open(Options{Dir: dir, Node: "a"}, func(s store) store { f.store = s; return f })
+		n, err := Open(Options{Dir: dir, Node: "a", Disk: func(s store) store { f.store = s; return f }})
 		if err != nil {
 			t.Fatal(err)
 		}
