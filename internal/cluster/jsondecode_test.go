@@ -111,7 +111,7 @@ func TestDecodeEqualsEncodingJSON(t *testing.T) {
 			if err := decode(jsontext.NewDecoder(&slowReader{bytes.NewReader(text), 1 + len(text)/1000}), streamed.Interface()); err != nil || !reflect.DeepEqual(streamed.Interface(), want.Interface()) {
 				t.Errorf("%T streamed: %v:\n got %+v\nwant %+v", v, err, streamed.Elem(), want.Elem())
 			}
-			for i := 0; i < len(text); i += 1 + len(text)/200 {
+			for i := 0; i < len(text); i += 1 + i/4 { // a late end takes long to reach
 				if err := decodeText(text[:i], got.Interface()); err == nil {
 					t.Fatalf("%T cut off at byte %d is read: %s", v, i, text[:i])
 				}

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -93,6 +95,9 @@ func drainEvent(i int, s *rota.State) rota.Event {
 // wantEqual compares two states by their stored form.
 func wantEqual(t testing.TB, want, got *rota.State) {
 	t.Helper()
+	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
+		return
+	}
 	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(rota.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}
@@ -123,6 +128,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	peers.InMemory()
+	debug.SetGCPercent(400) // the heap is small, and the messages of virtual hours would cause thousands of collections
 	goleak.VerifyTestMain(m)
 }
 

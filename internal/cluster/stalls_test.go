@@ -301,7 +301,7 @@ func TestCloseWhileTheDiskHangs(t *testing.T) {
 
 // A member that answers small requests but no leader changes the leadership at most twice, and then not for an hour.
 func TestUnreachableMemberMovesLeadershipOnce(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
+	runIdleCluster(t, func(m *testCluster) {
 		t := m.T
 		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
 		startOnSlowDisks(m, "a", "b", "c")["c"].small.Store(true)

@@ -28,6 +28,7 @@ type testCluster struct {
 	reach sync.Map // the same nodes, for those who call them
 
 	cluster string
+	timing  Timing
 	through map[string]func(store) store
 	sent    atomic.Int64 // reports that went from one node to another
 	lostFor atomic.Int64 // answers to forwarded events that are to be lost
@@ -35,12 +36,22 @@ type testCluster struct {
 
 // runCluster runs f with a cluster of the named nodes. All are voters; the first one has created the cluster.
 func runCluster(t *testing.T, f func(m *testCluster), names ...string) {
+	runClusterWith(t, Timing{}, f, names...)
+}
+
+// runIdleCluster is runCluster for tests that wait for many minutes. Heartbeats and elections are as usual, but the leader repeats less often what is committed:
+// these messages would take most of the processor time.
+func runIdleCluster(t *testing.T, f func(m *testCluster), names ...string) {
+	runClusterWith(t, Timing{Commit: 500 * time.Millisecond}, f, names...)
+}
+
+func runClusterWith(t *testing.T, timing Timing, f func(m *testCluster), names ...string) {
 	dirs := map[string]string{}
 	for _, x := range append([]string{"spare", "other"}, names...) {
 		dirs[x] = filepath.Join(t.TempDir(), x)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		m := &testCluster{T: t, net: sim.NewNetwork(1), dirs: dirs, nodes: map[string]*Node{}, through: map[string]func(store) store{}}
+		m := &testCluster{T: t, net: sim.NewNetwork(1), timing: timing, dirs: dirs, nodes: map[string]*Node{}, through: map[string]func(store) store{}}
 		defer m.stopAll()
 		first := m.start(names[0], func(o *Options) { o.Network.Bootstrap = true })
 		m.cluster = first.id.Cluster
@@ -60,7 +71,7 @@ func runCluster(t *testing.T, f func(m *testCluster), names ...string) {
 
 func (m *testCluster) options(name string) Options {
 	return Options{Dir: m.dirs[name], Node: name, Log: m.log(name), Network: &Network{
-		Address: name, Cluster: m.cluster, Site: "site-" + name,
+		Address: name, Cluster: m.cluster, Site: "site-" + name, Timing: m.timing,
 		Transport: func(Identity) (raft.Transport, error) { return m.net.Transport(name), nil },
 		Forward: func(ctx context.Context, leader Member, e rota.Event) (out rota.Event, err error) {
 			to := m.at(leader)
