@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,7 +61,7 @@ func mustClose(t testing.TB, n *Node) {
 func waitForLeader(t testing.TB, n *Node) {
 	t.Helper()
 	for {
-		r, changed := n.leadership.load()
+		r, changed := n.role.leadership.load()
 		if r != nil {
 			return
 		}
@@ -93,6 +95,9 @@ func drainEvent(i int, s *rota.State) rota.Event {
 // wantEqual compares two states by their stored form.
 func wantEqual(t testing.TB, want, got *rota.State) {
 	t.Helper()
+	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
+		return
+	}
 	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(rota.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}
@@ -123,6 +128,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	peers.InMemory()
+	debug.SetGCPercent(400) // the heap is small, and the messages of virtual hours would cause thousands of collections
 	goleak.VerifyTestMain(m)
 }
 
@@ -190,11 +196,11 @@ func TestLeaderWithSlowDisk(t *testing.T) {
 			term := n.Status().Term
 			mustClose(t, n)
 			var err error
-			n, err = open(Options{Dir: dir, Node: "a"}, func(s store) store {
+			n, err = Open(Options{Dir: dir, Node: "a", Disk: func(s store) store {
 				slow := &slowStore{store: s}
 				slow.takes.Store(int64(900 * time.Millisecond))
 				return slow
-			})
+			}})
 			if err != nil {
 				t.Fatal(err)
 			}
