@@ -84,16 +84,12 @@ func (s *Server) Admit(a Admission) error {
 		return err
 	}
 	if err = next.tryCertificate(); err != nil {
-		next.certificate = s.admission.Load().certificate
+		next.certificate = s.Auth.admission.Load().certificate
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.admission.Store(next)
-	for l := range s.lasting {
-		if !next.stillAdmits(l) {
-			l.end(errNotAdmitted)
-		}
-	}
+	s.Auth.admission.Store(next)
+	s.Auth.endRequests(func(l *longRequest) bool { return !next.stillAdmits(l) })
 	if s.serving != nil {
 		s.serving.SetKeepAlivesEnabled(false) // closes the idle connections; connState closes those that become idle later, except with HTTP/2
 		s.serving.SetKeepAlivesEnabled(true)
@@ -106,7 +102,7 @@ var errNotAdmitted = errors.New("the caller's token, or its role, is not what it
 
 // connState closes a connection that becomes idle if it was accepted under an Admission that has been replaced since. Connections with HTTP/2 stay open,
 // because they become idle before the end of the last response is sent.
-func (s *Server) connState(c net.Conn, state http.ConnState) {
+func (s *Auth) connState(c net.Conn, state http.ConnState) {
 	clientlimit.ConnState(c, state)
 	switch state {
 	case http.StateNew:
@@ -149,12 +145,12 @@ func (a *admission) stillAdmits(l *longRequest) bool {
 
 // whileAdmitted returns a context that ends with errNotAdmitted when the caller loses a right that it had, or its session
 // is over. The handler calls done at its end.
-func (s *Server) whileAdmitted(r *http.Request) (ctx context.Context, done func()) {
+func (s *Auth) whileAdmitted(r *http.Request) (ctx context.Context, done func()) {
 	ctx, end := context.WithCancelCause(r.Context())
 	l := &longRequest{callerOf(ctx), r.TLS == nil, end}
 	over := func() bool { return true }
 	if x := l.caller.session; x != nil {
-		over = time.AfterFunc(x.ends.Sub(s.o.Now()), func() { end(errNotAdmitted) }).Stop
+		over = time.AfterFunc(x.ends.Sub(s.now()), func() { end(errNotAdmitted) }).Stop
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,14 +167,25 @@ func (s *Server) whileAdmitted(r *http.Request) (ctx context.Context, done func(
 	}
 }
 
+// endRequests ends the long requests for which lost returns true.
+func (s *Auth) endRequests(lost func(*longRequest) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.lasting {
+		if lost(l) {
+			l.end(errNotAdmitted)
+		}
+	}
+}
+
 // tcpListener is the TCP listener, with or without TLS as the current admission says.
 type tcpListener struct {
 	net.Listener
-	s   *Server
-	tls *tls.Config
+	auth *Auth
+	tls  *tls.Config
 }
 
-func (s *Server) front(l net.Listener) net.Listener {
+func (s *Auth) front(l net.Listener) net.Listener {
 	return &tcpListener{l, s, &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -192,7 +199,7 @@ func (s *Server) front(l net.Listener) net.Listener {
 
 func (f *tcpListener) Accept() (net.Conn, error) {
 	c, err := f.Listener.Accept()
-	if err != nil || f.s.admission.Load().certificate == nil {
+	if err != nil || f.auth.admission.Load().certificate == nil {
 		return c, err
 	}
 	return tls.Server(c, f.tls), nil

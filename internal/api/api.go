@@ -97,35 +97,26 @@ type PlanFunc func(ctx context.Context, publisher string) ([]Plan, error)
 // ErrNoLeader means that no leader can append an event now.
 var ErrNoLeader = errors.New("no leader")
 
-// Server serves the API. Call New, then Listen, then Run.
+// Server listens, checks each request, and routes it to one of its parts. Web pages call the parts, too. Call New, then Listen, then Run.
 type Server struct {
+	Auth        *Auth
+	Reader      *Reader
+	Writer      *Writer
+	Hosts       *Hosts
+	Diagnostics *Diagnostics
+	Streams     *Streams
+	admin       *clusterAdmin
+
 	o       Options
 	log     *slog.Logger
 	mux     *http.ServeMux
 	access  map[string]Access // by mux pattern; a pattern without an entry is refused
+	uploads map[string]bool   // mux patterns whose request body is a snapshot
+	pages   map[string]bool   // mux patterns of web pages
 	openapi []byte
 
-	started  atomic.Bool     // Ready has returned nil once
-	panics   atomic.Uint64   // requests that panicked
-	uploads  map[string]bool // mux patterns whose request body is a snapshot
-	pages    map[string]bool // mux patterns of web pages
-	dissents dissentCache
-
-	planning chan struct{} // has a token while a plan is made
-	telling  chan struct{} // has a token while receivers of notifications get test messages
-	asking   chan struct{} // has a token while servers are queried for a name
-	costly   chan struct{} // has a token while the cluster is verified, saved or restored
-	probing  chan struct{} // has a token for each request for probes
-	streams  *clientlimit.Counter
-	closing  chan struct{}     // closed when Run begins to stop, which ends streams
-	hosts    rateLimit[string] // changes of registrations, by host
-	guesses  *guesses
-	sessions *sessions
-	form     string // see FormToken
-	logins   loginCodes
-
-	admission     atomic.Pointer[admission]
-	acceptedUnder sync.Map // *admission by net.Conn
+	started atomic.Bool   // Ready has returned nil once
+	panics  atomic.Uint64 // requests that panicked
 
 	mu        sync.Mutex // guards the fields below
 	listeners []net.Listener
@@ -133,7 +124,6 @@ type Server struct {
 	noSocket  error // why the server does not listen on its unix socket; nil: it does, or none is configured
 	bound     bool  // Listen has succeeded
 	serving   *http.Server
-	lasting   map[*longRequest]struct{}
 }
 
 // New makes a server. It refuses options that contradict each other.
@@ -173,12 +163,21 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{
-		guesses: newGuesses(), sessions: newSessions(), form: rand.Text(), hosts: rateLimit[string]{burst: hostBurst, every: hostEvery},
-		o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, lasting: map[*longRequest]struct{}{},
-		uploads: map[string]bool{}, pages: map[string]bool{}, planning: make(chan struct{}, 1), telling: make(chan struct{}, 1), asking: make(chan struct{}, 1), costly: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), streams: clientlimit.NewCounter(maxStreams), closing: make(chan struct{}),
+	s := &Server{o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, uploads: map[string]bool{}, pages: map[string]bool{}}
+	s.Auth = &Auth{log: o.Log, now: o.Now, guesses: newGuesses(), sessions: newSessions(), form: rand.Text(), lasting: map[*longRequest]struct{}{}}
+	s.Auth.admission.Store(first)
+	s.Reader = &Reader{o: o}
+	s.Writer = &Writer{
+		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.view, frozen: s.Reader.frozen, cluster: o.Cluster,
+		freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
-	s.admission.Store(first)
+	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: rateLimit[string]{burst: hostBurst, every: hostEvery}}
+	s.Diagnostics = &Diagnostics{
+		view: s.Reader.view, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
+		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
+	}
+	s.Streams = &Streams{source: o.Source, records: o.Records, now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{})}
+	s.admin = &clusterAdmin{operator: o.Operator, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	a := s.newAPI()
 	s.routes(a)
 	if s.openapi, err = document(a); err != nil {

@@ -6,14 +6,34 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// Auth finds out who a caller is, and signs browsers in and out.
+type Auth struct {
+	log      *slog.Logger
+	now      func() time.Time
+	guesses  *guesses
+	sessions *sessions
+	form     string // see FormToken
+	logins   loginCodes
+
+	admission     atomic.Pointer[admission]
+	acceptedUnder sync.Map // *admission by net.Conn
+
+	mu      sync.Mutex // guards lasting
+	lasting map[*longRequest]struct{}
+}
 
 // Role says what a caller may do. With the zero value it may only ask whether the server is alive.
 type Role uint8
@@ -197,7 +217,7 @@ type refusal struct {
 }
 
 // identify returns the caller. Over TCP, a wrong token is an error, even where anonymous requests are allowed.
-func (s *Server) identify(g guard, r *http.Request, page bool) (caller, *refusal) {
+func (s *Auth) identify(g guard, r *http.Request, page bool) (caller, *refusal) {
 	if p, ok := r.Context().Value(peerKey{}).(peer); ok {
 		actor := "unix"
 		if p.known {
@@ -254,9 +274,8 @@ func (g guard) origin(r *http.Request, want string, ownCheck bool) *refusal {
 }
 
 // admit returns the caller, and a refusal if it may not use the route.
-func (s *Server) admit(g guard, r *http.Request, pattern string) (caller, *refusal) {
-	a := s.access[pattern]
-	c, bad := s.identify(g, r, s.pages[pattern])
+func (s *Auth) admit(g guard, r *http.Request, a Access, page bool) (caller, *refusal) {
+	c, bad := s.identify(g, r, page)
 	switch {
 	case bad != nil && a == AccessPublic && bad.status == http.StatusUnauthorized:
 		return caller{}, nil // anybody may ask whether the server is alive

@@ -44,33 +44,22 @@ type AuthorityWait struct {
 	Do    string `json:"do,omitempty" doc:"What to do about it, for people; absent: it passes by itself."`
 }
 
-func (s *Server) rotateCA(ctx context.Context, in *struct{ Body AuthorityRequest }) (*AuthorityView, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
+func (s *clusterAdmin) rotateCA(ctx context.Context, in *struct{ Body AuthorityRequest }) (*AuthorityView, error) {
 	r := in.Body
 	r.Author = callerOf(ctx).author(r.Author)
-	out, err := o.RotateCA(ctx, r)
+	out, err := s.operator.RotateCA(ctx, r)
 	s.audit(ctx, "rotate-ca", r.Author, err, "without_agents", r.WithoutAgents)
 	return authorityView(out, err)
 }
 
-func (s *Server) authority(ctx context.Context, _ *noInput) (*AuthorityView, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
-	return authorityView(o.Authority(ctx))
+func (s *clusterAdmin) authority(ctx context.Context, _ *noInput) (*AuthorityView, error) {
+	return authorityView(s.operator.Authority(ctx))
 }
 
 func authorityView(v AuthorityView, err error) (*AuthorityView, error) {
 	if err != nil {
 		return nil, operatorProblem(err)
 	}
-	v.Roots, v.Waits = orNone(v.Roots), orNone(v.Waits)
 	for i := range v.Waits {
 		v.Waits[i].Why = rota.CleanReason("%s", v.Waits[i].Why)
 	}

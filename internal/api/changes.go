@@ -20,7 +20,7 @@ func changes(records []rota.Record) []ChangeView {
 				}
 				x := ChangeView{
 					Event: r.Event.Index, At: r.Event.At, What: "published", Service: c.Key().Name.Short(), Type: c.Key().Type,
-					Publisher: p.Publisher, Zone: shortName(p.Zone), Before: orEmptyStrings(c.Old.Data), After: orEmptyStrings(c.New.Data), Why: []string{},
+					Publisher: p.Publisher, Zone: shortName(p.Zone), Before: c.Old.Data, After: c.New.Data, Why: []string{},
 				}
 				if c.Why != "" {
 					x.Why = append(x.Why, c.Why)
@@ -35,7 +35,7 @@ func changes(records []rota.Record) []ChangeView {
 func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
 	return ChangeView{
 		Event: e.Index, At: e.At, What: "answer", Service: t.Service.Short(), Type: t.Type,
-		Before: orEmptyStrings(t.Before), After: orEmptyStrings(t.After), Mode: t.Mode, Was: t.Was, Why: orEmptyStrings(t.Why),
+		Before: t.Before, After: t.After, Mode: t.Mode, Was: t.Was, Why: t.Why,
 	}
 }
 

@@ -21,7 +21,7 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 			out.Clients = append(out.Clients, data)
 		}
 	}
-	wants := v.WantsOf(svc)
+	wants := v.state.WantsOf(svc)
 	for _, publisher := range svc.Publish {
 		if publisher == rota.Embedded {
 			own := out.Answer
@@ -36,7 +36,7 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 			}
 			continue
 		}
-		z := v.zoneOf(publisher, svc)
+		z := v.publishers.zoneOf(publisher, svc)
 		have := z.recordsOf(svc.Name)
 		state, why := v.obstacle(publisher, z, svc, wants, have)
 		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
@@ -80,9 +80,9 @@ func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, w
 	case !v.hasAllReports:
 		return "standby", "no node leads, so none writes to " + publisher
 	case z == nil:
-		return v.withoutZone(publisher)
+		return v.publishers.withoutZone(publisher)
 	case z.Read.IsZero() && len(z.Records) == 0 && z.State == "failing":
-		return z.State, v.cannotWrite(publisher, z)
+		return z.State, cannotWrite(publisher, z)
 	case z.State == "unread":
 		return z.State, publisher + " has not been read yet"
 	case !slices.ContainsFunc(wants, func(w rota.Want) bool { return differs(w, have) }):
@@ -90,7 +90,7 @@ func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, w
 	case slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name }):
 		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return z.State, v.cannotWrite(publisher, z)
+		return z.State, cannotWrite(publisher, z)
 	case z.State == "frozen":
 		return z.State, fmt.Sprintf("rota is frozen, so it does not write to %s", publisher)
 	case z.State == "dry-run":
@@ -101,20 +101,8 @@ func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, w
 	return "pending", fmt.Sprintf("%s does not have the change yet", publisher)
 }
 
-// withoutZone returns the obstacle of a publisher that has not found the zone of a service.
-func (v *view) withoutZone(publisher string) (state, why string) {
-	for _, p := range v.publishers {
-		for i := range p.Zones {
-			if p.Publisher == publisher && p.Zones[i].State == "failing" {
-				return "failing", v.cannotWrite(publisher, &p.Zones[i])
-			}
-		}
-	}
-	return "unread", publisher + " has not been read yet"
-}
-
 // cannotWrite says in a few words why a publisher fails. The list of problems has the whole text.
-func (v *view) cannotWrite(publisher string, z *PublishedZone) string {
+func cannotWrite(publisher string, z *PublishedZone) string {
 	why, _, _ := strings.Cut(strings.TrimPrefix(z.Error, shortName(z.Zone)+": "), "; ")
 	return rota.CleanText(fmt.Sprintf("rota cannot write to %s: %s", publisher, why))
 }

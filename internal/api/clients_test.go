@@ -45,8 +45,8 @@ func TestClientsAndObstacle(t *testing.T) {
 			}
 			return []PublisherStatus{p}
 		}
-		v := server(t, x.o).view()
-		s := v.service(v.Service(www))
+		v := server(t, x.o).Reader.view()
+		s := v.service(v.state.Service(www))
 		if s.Blocked != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
 			t.Errorf("%s: clients get %v, blocked %q: %q; want %v, %q: %q", c.name, s.Clients, s.Blocked, s.Obstacle, c.have, c.blocked, c.text)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -195,16 +196,26 @@ const (
 	octetStream      = "application/octet-stream"
 )
 
+// clusterAdmin passes requests to the Operator, and logs them.
+type clusterAdmin struct {
+	operator Operator // nil: this node runs alone
+	source   Source
+	now      func() time.Time
+	log      *slog.Logger
+	auth     *Auth
+	costly   chan struct{} // has a token while the cluster is verified, saved or restored
+}
+
 func (s *Server) clusterRoutes(a huma.API) {
 	const base = "/api/v1/cluster/"
 	failures := []int{403, 404, 409, 422, 501, 503}
 	admin := func(method, path, id, summary string) route {
 		return route{method, base + path, id, AccessAdmin, summary, failures}
 	}
-	register(s, a, admin(http.MethodPost, "members", "add-member", "Take a node in, or say that a member has another address"),
+	registerAdmin(s, a, admin(http.MethodPost, "members", "add-member", "Take a node in, or say that a member has another address"),
 		func(ctx context.Context, in *struct{ Body MemberRequest }) (*ClusterChanged, error) {
 			b := in.Body
-			return s.change(ctx, ClusterChange{
+			return s.admin.change(ctx, ClusterChange{
 				Op: OpAdd, Node: b.Node, Address: b.Address, Voter: !b.Nonvoter, Author: b.Author,
 			})
 		})
@@ -218,65 +229,61 @@ func (s *Server) clusterRoutes(a huma.API) {
 		{OpDemote, http.MethodPost, "members/{node}/demote", "Take a node's vote"},
 		{OpRemove, http.MethodDelete, "members/{node}", "Take a node out of the cluster, permanently"},
 	} {
-		register(s, a, admin(x.method, x.path, string(x.op)+"-member", x.summary), func(ctx context.Context, in *nodeInput) (*ClusterChanged, error) {
-			return s.change(ctx, ClusterChange{Op: x.op, Node: in.Node, Author: in.Author})
+		registerAdmin(s, a, admin(x.method, x.path, string(x.op)+"-member", x.summary), func(ctx context.Context, in *nodeInput) (*ClusterChanged, error) {
+			return s.admin.change(ctx, ClusterChange{Op: x.op, Node: in.Node, Author: in.Author})
 		})
 	}
-	register(s, a, admin(http.MethodPost, "transfer", "transfer", "Hand over leadership"),
+	registerAdmin(s, a, admin(http.MethodPost, "transfer", "transfer", "Hand over leadership"),
 		func(ctx context.Context, in *transferInput) (*ClusterChanged, error) {
-			return s.change(ctx, ClusterChange{Op: OpTransfer, Node: in.To, Author: in.Author})
+			return s.admin.change(ctx, ClusterChange{Op: OpTransfer, Node: in.To, Author: in.Author})
 		})
-	register(s, a, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, permanently"),
+	registerAdmin(s, a, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, permanently"),
 		func(ctx context.Context, in *authorInput) (*ClusterChanged, error) {
-			return s.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
+			return s.admin.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
 		})
-	register(s, a, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.makeToken)
-	register(s, a, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.listTokens)
-	register(s, a, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.revokeToken)
-	register(s, a, admin(http.MethodPost, "authority", "rotate-ca", "Replace the cluster's CA"), s.rotateCA)
-	register(s, a, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.authority)
-	register(s, a, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.verify)
+	registerAdmin(s, a, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.admin.makeToken)
+	registerAdmin(s, a, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.admin.listTokens)
+	registerAdmin(s, a, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.admin.revokeToken)
+	registerAdmin(s, a, admin(http.MethodPost, "authority", "rotate-ca", "Replace the cluster's CA"), s.admin.rotateCA)
+	registerAdmin(s, a, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.admin.authority)
+	registerAdmin(s, a, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.admin.verify)
 
 	save := s.operation(admin(http.MethodGet, "snapshot", "save-snapshot", "The state of this node, to be kept and restored"))
 	save.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{octetStream: {Schema: binary()}}}}
-	huma.Register(a, save, s.saveSnapshot)
+	huma.Register(a, save, s.admin.saveSnapshot)
 	load := admin(http.MethodPost, "snapshot", "restore-snapshot", "Make configuration and overrides those of a saved state")
 	load.errors = append(load.errors, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
 	s.uploads[load.method+" "+load.path] = true
 	op := s.operation(load)
 	op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octetStream: {Schema: binary()}}}
-	huma.Register(a, op, func(ctx context.Context, in *restoreInput) (*body[*RestoreReply], error) {
-		out, err := s.restoreSnapshot(ctx, in)
-		if err != nil {
-			return nil, err
-		}
-		return &body[*RestoreReply]{out}, nil
-	})
+	huma.Register(a, op, withBody(s.admin.restoreSnapshot))
 }
 
 func binary() *huma.Schema { return &huma.Schema{Type: huma.TypeString, Format: "binary"} }
 
-// operator returns the Operator, or an error if this node runs alone.
-func (s *Server) operator() (Operator, error) {
-	if s.o.Operator == nil {
-		return nil, problem(http.StatusNotImplemented, "this node runs alone: set cluster.election to raft, and cluster.listen, in its configuration; "+
+// available returns an error if this node runs alone.
+func (s *clusterAdmin) available() error {
+	if s.operator == nil {
+		return problem(http.StatusNotImplemented, "this node runs alone: set cluster.election to raft, and cluster.listen, in its configuration; "+
 			"see `rota cluster bootstrap --help`")
 	}
-	return s.o.Operator, nil
+	return nil
 }
 
-// operatorWithTimeout returns the Operator, and a context that ends before the client stops waiting.
-func (s *Server) operatorWithTimeout(ctx context.Context) (Operator, context.Context, context.CancelFunc, error) {
-	o, err := s.operator()
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
-	return o, ctx, cancel, nil
+// registerAdmin is register for a handler that needs the Operator. Its context ends before the client stops waiting.
+func registerAdmin[I, O any](s *Server, a huma.API, r route, h func(context.Context, *I) (*O, error)) {
+	register(s, a, r, func(ctx context.Context, in *I) (*O, error) {
+		if err := s.admin.available(); err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+		defer cancel()
+		return h(ctx, in)
+	})
 }
 
 // audit logs an operation, its author and its result.
-func (s *Server) audit(ctx context.Context, what, author string, err error, more ...any) {
+func (s *clusterAdmin) audit(ctx context.Context, what, author string, err error, more ...any) {
 	args := append([]any{"what", what, "author", author, "actor", callerOf(ctx).actor}, more...)
 	if err != nil {
 		s.log.Warn("cluster operation failed", append(args, "err", err)...)
@@ -285,30 +292,20 @@ func (s *Server) audit(ctx context.Context, what, author string, err error, more
 	s.log.Info("cluster operation", args...)
 }
 
-func (s *Server) change(ctx context.Context, c ClusterChange) (*ClusterChanged, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
+func (s *clusterAdmin) change(ctx context.Context, c ClusterChange) (*ClusterChanged, error) {
 	c.Author = callerOf(ctx).author(c.Author)
-	out, err := o.Change(ctx, c)
+	out, err := s.operator.Change(ctx, c)
 	s.audit(ctx, string(c.Op), c.Author, err, "node", c.Node, "address", c.Address, "voter", c.Voter)
 	if err != nil {
 		return nil, operatorProblem(err)
 	}
-	out.Members = orNone(out.Members)
 	return &out, nil
 }
 
-func (s *Server) makeToken(ctx context.Context, in *struct{ Body TokenRequest }) (*TokenReply, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
+func (s *clusterAdmin) makeToken(ctx context.Context, in *struct{ Body TokenRequest }) (*TokenReply, error) {
 	r := in.Body
 	if r.For != "" {
+		var err error
 		if r.Life, err = parseLife(r.For); err != nil {
 			return nil, err
 		}
@@ -317,7 +314,7 @@ func (s *Server) makeToken(ctx context.Context, in *struct{ Body TokenRequest })
 		return nil, problem(http.StatusUnprocessableEntity, "name the agent that the token is for")
 	}
 	r.Author = callerOf(ctx).author(r.Author)
-	out, err := o.Token(ctx, r)
+	out, err := s.operator.Token(ctx, r)
 	s.audit(ctx, "token", r.Author, err, "role", r.Role, "name", r.Name, "id", out.ID, "expires", out.Expires)
 	if err != nil {
 		return nil, operatorProblem(err)
@@ -325,32 +322,27 @@ func (s *Server) makeToken(ctx context.Context, in *struct{ Body TokenRequest })
 	return &out, nil
 }
 
-func (s *Server) listTokens(ctx context.Context, _ *noInput) (*List[TokenView], error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
-	v := s.view()
-	out, err := o.Tokens(ctx)
+func (s *clusterAdmin) listTokens(ctx context.Context, _ *noInput) (*List[TokenView], error) {
+	st, now := s.source.State(), s.now()
+	out, err := s.operator.Tokens(ctx)
 	if err != nil {
 		return nil, operatorProblem(err)
 	}
 	for i := range out {
 		t := &out[i]
-		t.Used, t.Note = orNone(t.Used), rota.CleanReason("%s", t.Note)
+		t.Note = rota.CleanReason("%s", t.Note)
 		switch {
 		case t.Revoked:
 			t.State = "revoked"
 		case len(t.Used) >= t.Uses:
 			t.State = "used"
-		case !v.now.Before(t.Expires):
+		case !now.Before(t.Expires):
 			t.State = "expired"
 		default:
 			t.State = "open"
 		}
 	}
-	return list(v, out), nil
+	return list(st, out), nil
 }
 
 // RevokeReply names the token that was revoked.
@@ -358,14 +350,9 @@ type RevokeReply struct {
 	ID string `json:"id"`
 }
 
-func (s *Server) revokeToken(ctx context.Context, in *tokenInput) (*RevokeReply, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
+func (s *clusterAdmin) revokeToken(ctx context.Context, in *tokenInput) (*RevokeReply, error) {
 	author := callerOf(ctx).author(in.Author)
-	err = o.Revoke(ctx, in.ID, author)
+	err := s.operator.Revoke(ctx, in.ID, author)
 	s.audit(ctx, "revoke token", author, err, "id", in.ID)
 	if err != nil {
 		return nil, operatorProblem(err)
@@ -374,7 +361,7 @@ func (s *Server) revokeToken(ctx context.Context, in *tokenInput) (*RevokeReply,
 }
 
 // startCostly allows only one costly operation at a time. The others get an error.
-func (s *Server) startCostly() (done func(), err error) {
+func (s *clusterAdmin) startCostly() (done func(), err error) {
 	select {
 	case s.costly <- struct{}{}:
 		return func() { <-s.costly }, nil
@@ -383,22 +370,16 @@ func (s *Server) startCostly() (done func(), err error) {
 	}
 }
 
-func (s *Server) verify(ctx context.Context, _ *noInput) (*ClusterVerification, error) {
-	o, ctx, cancel, err := s.operatorWithTimeout(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
+func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerification, error) {
 	done, err := s.startCostly()
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	out, err := o.Verify(ctx)
+	out, err := s.operator.Verify(ctx)
 	if err != nil {
 		return nil, operatorProblem(err)
 	}
-	out.Problems, out.Members = orNone(out.Problems), orNone(out.Members)
 	for i := range out.Problems {
 		out.Problems[i] = rota.ReplaceUnsafe(out.Problems[i], "\n")
 	}
@@ -408,9 +389,8 @@ func (s *Server) verify(ctx context.Context, _ *noInput) (*ClusterVerification, 
 	return &out, nil
 }
 
-func (s *Server) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, error) {
-	o, err := s.operator()
-	if err != nil {
+func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, error) {
+	if err := s.available(); err != nil {
 		return nil, err
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
@@ -421,10 +401,10 @@ func (s *Server) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, 
 			return
 		}
 		defer done()
-		ctx, end := s.whileAdmitted(r)
+		ctx, end := s.auth.whileAdmitted(r)
 		defer end()
 		out := &snapshotWriter{ctx: ctx, w: w, rc: http.NewResponseController(w)}
-		err = o.Save(ctx, out)
+		err = s.operator.Save(ctx, out)
 		s.audit(r.Context(), "save snapshot", callerOf(r.Context()).actor, err, "bytes", out.n)
 		switch {
 		case err == nil:
@@ -477,9 +457,8 @@ func (s *snapshotWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func (s *Server) restoreSnapshot(ctx context.Context, in *restoreInput) (*RestoreReply, error) {
-	o, err := s.operator()
-	if err != nil {
+func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*RestoreReply, error) {
+	if err := s.available(); err != nil {
 		return nil, err
 	}
 	if in.request.ContentLength > maxSnapshot {
@@ -491,12 +470,12 @@ func (s *Server) restoreSnapshot(ctx context.Context, in *restoreInput) (*Restor
 	}
 	defer done()
 	author := callerOf(ctx).author(in.Author)
-	ctx, end := s.whileAdmitted(in.request.WithContext(ctx))
+	ctx, end := s.auth.whileAdmitted(in.request.WithContext(ctx))
 	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	from := &snapshotReader{ctx: ctx, r: in.request.Body, rc: http.NewResponseController(in.writer), onEnd: func() { time.AfterFunc(operationTimeout, cancel) }}
-	index, err := o.Restore(ctx, from, in.Foreign, author)
+	index, err := s.operator.Restore(ctx, from, in.Foreign, author)
 	s.audit(ctx, "restore snapshot", author, err, "foreign", in.Foreign, "event", index, "bytes", from.n)
 	if err != nil {
 		return nil, operatorProblem(err)
@@ -562,11 +541,4 @@ func operatorProblem(err error) error {
 		return retryLater(huma.NewError(http.StatusServiceUnavailable, "not confirmed in time ("+text+"); it may still be done: look with `rota cluster status` before trying again"))
 	}
 	return huma.NewError(http.StatusUnprocessableEntity, text)
-}
-
-func orNone[T any](in []T) []T {
-	if in == nil {
-		return []T{}
-	}
-	return in
 }

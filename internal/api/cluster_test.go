@@ -262,14 +262,14 @@ func TestSnapshots(t *testing.T) {
 	}()
 	c.err = nil
 	// Only one runs at a time. Afterwards the next can.
-	s.costly <- struct{}{}
+	s.admin.costly <- struct{}{}
 	for _, p := range []string{"GET snapshot", "POST snapshot", "GET verify"} {
 		method, at, _ := strings.Cut(p, " ")
 		if w := send(s, method, "/api/v1/cluster/"+at, "", ""); w.Code != 503 || w.Header().Get("Retry-After") == "" {
 			t.Errorf("%s while another runs: %d", p, w.Code)
 		}
 	}
-	<-s.costly
+	<-s.admin.costly
 	if b, err := OpenAPI("v1"); err != nil || strings.Count(string(b), `"`+octetStream+`": {`) != 2 {
 		t.Errorf("the document does not say that a snapshot is octets: %v", err)
 	}
@@ -411,7 +411,7 @@ func TestDissentIsRemembered(t *testing.T) {
 	rs := reports(at)
 	var d dissentCache
 	look := func(now time.Time) rota.VantageComparison {
-		return d.get(&view{State: f.State(), now: now, reports: rs, hasAllReports: true})
+		return d.get(&evidence{state: f.State(), now: now, reports: rs, hasAllReports: true})
 	}
 	first := look(at)
 	if first.Vantages[1].Against != 1 {
@@ -476,7 +476,7 @@ func BenchmarkDissent(b *testing.B) {
 			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: rota.Up})
 		}
 	}
-	v := &view{State: f.State(), now: t0, reports: rs, hasAllReports: true}
+	v := &evidence{state: f.State(), now: t0, reports: rs, hasAllReports: true}
 	b.Run("moved", func(b *testing.B) {
 		for b.Loop() {
 			new(dissentCache).get(v)

@@ -30,16 +30,16 @@ type failure struct {
 
 // failure returns why an endpoint fails its checks, whether that counts for the answer or not; or nil. If all vantages that have an opinion agree, it
 // counts instead of the verdict, which may be only remembered.
-func (v *view) failure(e *rota.Endpoint) *failure {
+func (v *evidence) failure(e *rota.Endpoint) *failure {
 	var unjudged *failure
 	for _, u := range e.Checks {
 		if u.Observe {
 			continue
 		}
 		id := e.Target(u).ID
-		f := &failure{Endpoint: e, verdict: v.Verdict(id), check: u.Check}
+		f := &failure{Endpoint: e, verdict: v.state.Verdict(id), check: u.Check}
 		if v.undecided != "" {
-			f.votes = v.Votes(id, v.reports, v.now)
+			f.votes = v.state.Votes(id, v.reports, v.now)
 		} else {
 			f.votes = v.votes(id)
 		}
@@ -62,15 +62,15 @@ func (v *view) failure(e *rota.Endpoint) *failure {
 }
 
 // doubted returns the services with a target that some vantage finds down although its verdict is not. Others need no look at their votes.
-func (v *view) doubted() map[rota.Name]bool {
+func (v *evidence) doubted() map[rota.Name]bool {
 	out := map[rota.Name]bool{}
 	for _, r := range v.reports {
 		if r == nil {
 			continue
 		}
 		for _, o := range r.Opinions {
-			if o.Status == rota.Down && v.Verdict(o.Target).Status != rota.Down {
-				for _, n := range v.ServicesWith(o.Target) {
+			if o.Status == rota.Down && v.state.Verdict(o.Target).Status != rota.Down {
+				for _, n := range v.state.ServicesWith(o.Target) {
 					out[n] = true
 				}
 			}
@@ -152,7 +152,7 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		return nil
 	}
 	for _, e := range others { // by the verdict, because a freeze keeps old health in the selection
-		if verdict, _, ok := v.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up {
+		if verdict, _, ok := v.state.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up {
 			d.healthy = append(d.healthy, e.Address)
 		}
 	}
@@ -176,13 +176,13 @@ func (v *view) outlets(svc *rota.Service) []outlet {
 		o := outlet{publisher: publisher}
 		var data []string
 		if publisher != rota.Embedded {
-			o.zone = v.zoneOf(publisher, svc)
+			o.zone = v.publishers.zoneOf(publisher, svc)
 			o.known = v.hasAllReports && o.zone != nil && (!o.zone.Read.IsZero() || len(o.zone.Records) > 0)
 			for _, s := range o.zone.recordsOf(svc.Name) {
 				data = append(data, s.Data...)
 			}
-		} else if o.known = v.nodeFreeze != nil || v.Selection(svc.Name).WarmingUp(); o.known {
-			state := v.State
+		} else if o.known = v.nodeFreeze != nil || v.state.Selection(svc.Name).WarmingUp(); o.known {
+			state := v.state
 			if v.nodeFreeze != nil {
 				state = v.answered
 			}
@@ -209,8 +209,8 @@ func (o *outlet) gives(m *rota.Candidate) bool {
 
 // keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
 func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota.Panic, m *rota.Candidate, f *failure) (k keeper, passing bool) {
-	o := v.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
-	overridden := v.IsActive(o, v.now)
+	o := v.state.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
+	overridden := v.state.IsActive(o, v.now)
 	switch {
 	case overridden && o.Action == rota.ActionForceUp:
 		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."
@@ -218,11 +218,11 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
 		k.why, k.advice = "the service is disabled", "Checks count again when `disabled` is removed from its configuration."
-	case v.Frozen() != nil && m.Health != rota.Down:
-		k.why, k.advice = cmp.Or(v.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
+	case v.state.Frozen() != nil && m.Health != rota.Down:
+		k.why, k.advice = cmp.Or(v.state.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
 		k.why = cmp.Or(v.undecided, TroubleNoQuorum)
-	case v.OnTrial(svc.Name, f.check):
+	case v.state.OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
@@ -249,7 +249,7 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	held := slices.IndexFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name })
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: v.cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
+		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released":
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
@@ -288,7 +288,7 @@ func (v *view) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selectio
 }
 
 // drainable returns the endpoints of a service that fail their checks, in the address families that have another one to answer with.
-func (v *view) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
+func (v *evidence) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
 	var out []netip.Addr
 	left := map[bool]bool{} // by whether it is IPv4
 	for i := range svc.Endpoints {
@@ -307,9 +307,9 @@ func (v *view) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
 // matchToOverride is State.Match for new overrides, which also knows rota.DeadPrefix.
 func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
-	ids, err := v.Match(pattern)
+	ids, err := v.state.Match(pattern)
 	if err != nil {
-		return nil, v.noMatch(pattern, err)
+		return nil, noMatch(v.state, pattern, err)
 	}
 	if !onlyDead {
 		return ids, nil
@@ -320,7 +320,7 @@ func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 			continue
 		}
 		seen[id.Service] = true
-		if svc, sel := v.Service(id.Service), v.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
+		if svc, sel := v.state.Service(id.Service), v.state.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
 			for _, a := range v.drainable(svc, sel) {
 				dead[rota.EndpointID{Service: id.Service, Address: a}] = true
 			}

@@ -45,7 +45,7 @@ func (x *troubled) inBind(z PublishedZone) {
 }
 
 func (x *troubled) problems() []Problem {
-	l, err := server(x.T, x.o).Problems(x.Context(), nil)
+	l, err := server(x.T, x.o).Reader.Problems(x.Context(), nil)
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestDeadAnswers(t *testing.T) {
 		"no quorum, says the leader": {func(x *troubled) {
 			x.silence(time.Minute, "fra", "nyc")
 			x.fail(2*time.Minute, "192.0.2.20", refused, "ams")
-			said := server(x.T, x.o).LeaderTrouble()
+			said := server(x.T, x.o).Reader.LeaderTrouble()
 			x.cluster(func(c *ClusterStatus) { c.Leader, c.Leading, c.Others = "fra", false, []string{"fra: " + said[0]} })
 		}, "too few vantages vote", drain, true},
 		"no leader": {func(x *troubled) {
@@ -161,13 +161,13 @@ func TestDeadAnswers(t *testing.T) {
 				t.Fatalf("%+v", p)
 			}
 			s := server(t, x.o)
-			if v := s.view(); !slices.Equal(v.service(v.Service(apiName+".")).Dead, p.Dead) {
+			if v := s.Reader.view(); !slices.Equal(v.service(v.state.Service(apiName+".")).Dead, p.Dead) {
 				t.Errorf("the service has other dead addresses than %v", p.Dead)
 			}
 			if c.next != drain {
 				return
 			}
-			if _, err := s.SetOverride(t.Context(), OverrideRequest{Match: strings.Fields(p.Next)[2], Action: "drain", Reason: "down", Author: "ops"}); err != nil {
+			if _, err := s.Writer.SetOverride(t.Context(), OverrideRequest{Match: strings.Fields(p.Next)[2], Action: "drain", Reason: "down", Author: "ops"}); err != nil {
 				t.Fatal(err)
 			}
 			if slices.Contains(x.State().Records(apiName+".").Addresses(), netip.MustParseAddr("192.0.2.20")) ||
@@ -184,11 +184,11 @@ func TestDrainDeadOfAllServices(t *testing.T) {
 	s := server(t, x.o)
 	req := OverrideRequest{Match: "dead:*", Action: "drain", Reason: "down", Author: "ops"}
 	x.failAll(time.Minute, "203.0.113.24", "198.51.100.10")
-	if _, err := s.SetOverride(t.Context(), req); err == nil || !strings.Contains(err.Error(), "names no endpoint now") {
+	if _, err := s.Writer.SetOverride(t.Context(), req); err == nil || !strings.Contains(err.Error(), "names no endpoint now") {
 		t.Error(err)
 	}
 	x.failAll(time.Minute, "192.0.2.21", "192.0.2.22", "192.0.2.23")
-	reply, err := s.SetOverride(t.Context(), req)
+	reply, err := s.Writer.SetOverride(t.Context(), req)
 	if err != nil || len(reply.Set) != 3 || reply.Set[2].Endpoint.String() != "api.example.org/192.0.2.23" {
 		t.Errorf("%+v, %v", reply, err)
 	}
@@ -198,11 +198,11 @@ func TestDrainDeadOfAllServices(t *testing.T) {
 func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	x := newest(t)
 	x.inBind(PublishedZone{State: "failing", Error: "denied"})
-	if said := server(t, x.o).LeaderTrouble(); len(said) > 0 {
+	if said := server(t, x.o).Reader.LeaderTrouble(); len(said) > 0 {
 		t.Fatal(said)
 	}
 	x.failAll(time.Minute, "192.0.2.20")
-	said := server(t, x.o).LeaderTrouble()
+	said := server(t, x.o).Reader.LeaderTrouble()
 	x.o.Publishers = nil
 	x.cluster(func(c *ClusterStatus) { c.Leader, c.Leading, c.Others = "fra", false, []string{"fra: " + said[0]} })
 	want := "dead the leader fra: api.example.org: Clients get 192.0.2.21, 192.0.2.22 and 192.0.2.23 (up), but also 192.0.2.20, which fails its checks, because rota cannot write to bind: denied; on fra, next: `rota get publishers`."
@@ -276,8 +276,8 @@ func TestUnusualAnswers(t *testing.T) {
 			}
 			v4, _ := x.State().Summary(apiName+".", rota.TypeA)
 			v6, _ := x.State().Summary(apiName+".", rota.TypeAAAA)
-			v := server(t, x.o).view()
-			if s := v.service(v.Service(apiName + ".")); !strings.Contains(v4+v6, c.explains) || strings.Contains(v4+v6, "PANIC") || s.Status == "panic" || len(s.Notes) != 1 {
+			v := server(t, x.o).Reader.view()
+			if s := v.service(v.state.Service(apiName + ".")); !strings.Contains(v4+v6, c.explains) || strings.Contains(v4+v6, "PANIC") || s.Status == "panic" || len(s.Notes) != 1 {
 				t.Errorf("%s\n%s\n%s, %q", v4, v6, s.Status, s.Notes)
 			}
 		})

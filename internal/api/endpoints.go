@@ -18,12 +18,12 @@ func (v *view) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	if e.Name != "" {
 		out.Name = e.Name.Short()
 	}
-	if o := v.Override(id); v.IsActive(o, v.now) {
+	if o := v.state.Override(id); v.state.IsActive(o, v.now) {
 		out.Override, out.State = o, string(o.Action)
 	}
 	v.health(svc.Name, e, &out)
 	out.Unprobed = v.notProbedReason(v.votesByCheck(e))
-	sel := v.Selection(svc.Name)
+	sel := v.state.Selection(svc.Name)
 	if sel == nil {
 		return out
 	}
@@ -34,14 +34,14 @@ func (v *view) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	if m := sel.Candidate(e.Address); m != nil {
 		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
 		out.Expected = out.Verdict == rota.Down && svc.Expectation(sel).Down(m)
-		out.Published = v.published(svc, t, *m, sel)
+		out.Published = v.publishers.published(svc, t, *m, sel)
 	}
 	return out
 }
 
 // health sets the fields that depend on the decisive verdict.
 func (v *view) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
-	worst, trial, ok := v.DecidingVerdict(n, e)
+	worst, trial, ok := v.state.DecidingVerdict(n, e)
 	if !ok {
 		return
 	}
@@ -49,7 +49,7 @@ func (v *view) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 	out.Verdict, out.Since = worst.Status, worst.Since
 	votes := v.votes(worst.Target)
 	var q rota.Quorum
-	q, out.Votes.Of = v.QuorumFor(worst.Target)
+	q, out.Votes.Of = v.state.QuorumFor(worst.Target)
 	out.Votes.For = q.Agreeing(votes, worst.Status)
 	out.Votes.Need, _ = q.Needed(out.Votes.Of)
 	for _, vote := range votes {
@@ -88,7 +88,7 @@ func (v *view) passed(e *rota.Endpoint) time.Time {
 }
 
 // published returns for each publisher whether its DNS has the endpoint.
-func (v *view) published(svc *rota.Service, t rota.Type, m rota.Candidate, sel *rota.Selection) []PublishedIn {
+func (pubs publishers) published(svc *rota.Service, t rota.Type, m rota.Candidate, sel *rota.Selection) []PublishedIn {
 	out := []PublishedIn{}
 	family := sel.Family(t)
 	quiet := family.Mode == rota.ModeWarmup || family.Mode == rota.ModeAbsent
@@ -100,7 +100,7 @@ func (v *view) published(svc *rota.Service, t rota.Type, m rota.Candidate, sel *
 			continue
 		}
 		wanted := m.Step == rota.StepKept && !quiet
-		z := v.zoneOf(name, svc)
+		z := pubs.zoneOf(name, svc)
 		switch {
 		case z == nil || z.Read.IsZero():
 			if wanted {
@@ -126,11 +126,11 @@ func (v *view) published(svc *rota.Service, t rota.Type, m rota.Candidate, sel *
 	return out
 }
 
-// why sets the reasons. It explains each address family once for all endpoints.
-func (v *view) why(svc *rota.Service, es []EndpointView) {
+// setReasons sets the reasons. It explains each address family once for all endpoints.
+func setReasons(st *rota.State, svc *rota.Service, es []EndpointView) {
 	why := map[netip.Addr]string{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-		x, ok := v.Explain(svc.Name, t)
+		x, ok := st.Explain(svc.Name, t)
 		if !ok {
 			return
 		}

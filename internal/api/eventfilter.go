@@ -37,35 +37,35 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return now.Add(-d), nil
 }
 
-// eventFilter returns the filter of a request. It calls history only if match names no current service or endpoint.
-func (v *view) eventFilter(since, match string, history func() []rota.Record) (*eventFilter, error) {
+// newEventFilter returns the filter of a request. It calls history only if match names no current service or endpoint.
+func newEventFilter(st *rota.State, now time.Time, since, match string, history func() []rota.Record) (*eventFilter, error) {
 	f := &eventFilter{}
 	if since != "" {
 		var err error
-		if f.since, err = parseSince(since, v.now); err != nil {
+		if f.since, err = parseSince(since, now); err != nil {
 			return nil, err
 		}
 	}
 	if match == "" {
 		return f, nil
 	}
-	ids, err := v.Match(match)
+	ids, err := st.Match(match)
 	if err != nil {
-		if svc, unknown := v.named(match); unknown == nil { // a service without endpoints
+		if svc, unknown := serviceNamed(st, match); unknown == nil { // a service without endpoints
 			return f.onlyService(svc.Name), nil
 		}
 		if n, malformed := rota.ParseName(match); malformed == nil { // a service that was removed
 			records := history()
-			for _, name := range v.NamesFor(n) {
+			for _, name := range st.NamesFor(n) {
 				if only := f.onlyService(name); only.selectsAny(records) {
 					return only, nil
 				}
 			}
 		}
-		return nil, v.noMatch(match, err)
+		return nil, noMatch(st, match, err)
 	}
 	if n, err := rota.ParseName(match); err == nil {
-		if svc := v.ServiceNamed(n); svc != nil {
+		if svc := st.ServiceNamed(n); svc != nil {
 			f.named = svc.Name
 		}
 	}
@@ -74,7 +74,7 @@ func (v *view) eventFilter(since, match string, history func() []rota.Record) (*
 		f.endpoints[id] = true
 	}
 	for _, id := range ids {
-		svc := v.Service(id.Service)
+		svc := st.Service(id.Service)
 		if svc == nil || f.services[id.Service] {
 			continue
 		}

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +18,17 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
+
+// Streams sends events to clients that stay connected.
+type Streams struct {
+	source  Source
+	records func(after uint64, limit int) []rota.Record
+	now     func() time.Time
+	log     *slog.Logger
+	auth    *Auth
+	open    *clientlimit.Counter
+	closing chan struct{} // closed when the server begins to stop
+}
 
 // Timing of an event stream.
 const (
@@ -45,24 +58,24 @@ func (s *Server) registerEvents(a huma.API) {
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "OK",
 		Content: map[string]*huma.MediaType{
-			"application/json":  {Schema: schemas.Schema(typeOf[List[rota.Record]](), true, "")},
-			"text/event-stream": {Schema: schemas.Schema(typeOf[rota.Record](), true, "")},
+			"application/json":  {Schema: schemas.Schema(reflect.TypeFor[List[rota.Record]](), true, "")},
+			"text/event-stream": {Schema: schemas.Schema(reflect.TypeFor[rota.Record](), true, "")},
 		},
 	}}
-	huma.Register(a, op, s.events)
+	huma.Register(a, op, s.Streams.events)
 }
 
-func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
-	v := s.view()
-	filter, err := v.eventFilter(in.Since, in.Match, func() []rota.Record { return s.o.Records(0, 0) })
+func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
+	st := s.source.State()
+	filter, err := newEventFilter(st, s.now(), in.Since, in.Match, func() []rota.Record { return s.records(0, 0) })
 	if err != nil {
 		return nil, err
 	}
 	if !strings.Contains(in.Accept, "text/event-stream") {
-		records := filter.pick(s.o.Records(in.After, 0), in.Limit)
+		records := filter.pick(s.records(in.After, 0), in.Limit)
 		return &huma.StreamResponse{Body: func(c huma.Context) {
 			c.SetHeader("Content-Type", "application/json")
-			_ = json.NewEncoder(c.BodyWriter()).Encode(ForOutput(list(v, records)))
+			_ = json.NewEncoder(c.BodyWriter()).Encode(ForOutput(list(st, records)))
 		}}, nil
 	}
 	after, resume := in.After, in.After > 0
@@ -76,14 +89,14 @@ func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamRespons
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		r, w := humago.Unwrap(c)
 		if !callerOf(r.Context()).unix { // the number of its connections is limited
-			leave := s.streams.Acquire(clientlimit.ParseSource(r.RemoteAddr))
+			leave := s.open.Acquire(clientlimit.ParseSource(r.RemoteAddr))
 			if leave == nil {
 				fail(w, r, problem(http.StatusServiceUnavailable, "%d event streams of one caller are open, or %d of all, which is as many as there may be", maxStreams.PerClient, maxStreams.All))
 				return
 			}
 			defer leave()
 		}
-		ctx, done := s.whileAdmitted(r)
+		ctx, done := s.auth.whileAdmitted(r)
 		defer done()
 		s.stream(ctx, w, after, resume, in, filter)
 		if errors.Is(context.Cause(ctx), errNotAdmitted) {
@@ -94,32 +107,20 @@ func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamRespons
 
 // stream writes events until the client disconnects or the server stops. It has no queue for a slow client: the next
 // event is read from the history after the last one was written.
-func (s *Server) stream(ctx context.Context, w http.ResponseWriter, after uint64, resume bool, in *eventsInput, filter *eventFilter) {
-	rc := http.NewResponseController(w)
-	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no")
-	write := func(text string) bool {
-		if ctx.Err() != nil {
-			return false
-		}
-		_ = rc.SetWriteDeadline(time.Now().Add(beatWrite))
-		if _, err := w.Write([]byte(text)); err != nil {
-			return false
-		}
-		return rc.Flush() == nil
-	}
+func (s *Streams) stream(ctx context.Context, w http.ResponseWriter, after uint64, resume bool, in *eventsInput, filter *eventFilter) {
+	write := beginStream(ctx, w)
 	if !write(fmt.Sprintf("retry: %d\n\n", streamsTry*1000)) {
 		return
 	}
 	pulse := time.NewTicker(beat)
 	defer pulse.Stop()
 	for first := true; ; first = false {
-		changed := s.o.Source.Changed() // before reading, so that no event is missed
+		changed := s.source.Changed() // before reading, so that no event is missed
 		n := 0
 		if first && !resume {
 			n = in.Limit
 		}
-		records := s.o.Records(after, 0)
+		records := s.records(after, 0)
 		if len(records) > 0 {
 			after = records[len(records)-1].Event.Index
 		}
@@ -143,6 +144,77 @@ func (s *Server) stream(ctx context.Context, w http.ResponseWriter, after uint64
 			if !write(": \n\n") {
 				return
 			}
+		case <-ctx.Done():
+			return
+		case <-s.closing:
+			return
+		}
+	}
+}
+
+// beginStream sets the headers of an event stream. write sends a text at once, and reports whether the stream can go on.
+func beginStream(ctx context.Context, w http.ResponseWriter) (write func(string) bool) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no")
+	rc := http.NewResponseController(w)
+	return func(text string) bool {
+		if ctx.Err() != nil {
+			return false
+		}
+		_ = rc.SetWriteDeadline(time.Now().Add(beatWrite))
+		_, err := w.Write([]byte(text))
+		return err == nil && rc.Flush() == nil
+	}
+}
+
+// followEvery is how often Follow looks for a new value while the state does not change.
+const followEvery = time.Second
+
+// Follow sends a value as a server-sent event, and again whenever it has changed, until the client disconnects. value must not contain a line break.
+func (s *Streams) Follow(w http.ResponseWriter, r *http.Request, value func(*http.Request) string) {
+	leave := s.open.Acquire(clientlimit.ParseSource(r.RemoteAddr))
+	if leave == nil {
+		fail(w, r, problem(http.StatusServiceUnavailable, "too many event streams are open"))
+		return
+	}
+	defer leave()
+	ctx, done := s.auth.whileAdmitted(r)
+	defer done()
+	s.follow(ctx, beginStream(ctx, w), func() string { return value(r) })
+	if errors.Is(context.Cause(ctx), errNotAdmitted) {
+		panic(http.ErrAbortHandler) // closes the connection
+	}
+}
+
+func (s *Streams) follow(ctx context.Context, send func(string) bool, value func() string) {
+	if !send("retry: 1000\n\n") {
+		return
+	}
+	look := time.NewTicker(followEvery)
+	defer look.Stop()
+	last, sent := "", time.Now()
+	for {
+		changed := s.source.Changed() // before reading, so that no change is missed
+		if now := value(); now != last {
+			if !send("data: " + now + "\n\n") {
+				return
+			}
+			last, sent = now, time.Now()
+		} else if time.Since(sent) > beat {
+			if !send(": \n\n") { // detects a dead connection
+				return
+			}
+			sent = time.Now()
+		}
+		select {
+		case <-changed:
+			// Several events often follow each other, and one page shows them all.
+			select {
+			case <-time.After(followEvery / 4):
+			case <-ctx.Done():
+				return
+			}
+		case <-look.C:
 		case <-ctx.Done():
 			return
 		case <-s.closing:

@@ -9,12 +9,6 @@ import (
 
 // explained returns an explanation with the current votes and the records of each publisher.
 func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.Record) Explained {
-	if x.Answer == nil {
-		x.Answer = []string{}
-	}
-	if x.Endpoints == nil {
-		x.Endpoints = []rota.EndpointExplanation{}
-	}
 	endpoints := make(map[netip.Addr]*rota.Endpoint, len(svc.Endpoints))
 	for i := range svc.Endpoints {
 		endpoints[svc.Endpoints[i].Address] = &svc.Endpoints[i]
@@ -25,18 +19,12 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 			cause = v.notProbedReason(v.votesByCheck(e))
 		}
 		x.Endpoints[i].Why = withCause(x.Endpoints[i].Why, cause)
-		if x.Endpoints[i].Checks == nil {
-			x.Endpoints[i].Checks = []rota.CheckExplanation{}
-		}
 	}
-	if alias := v.Records(svc.Name).Alias(); alias != "" {
+	if alias := v.state.Records(svc.Name).Alias(); alias != "" {
 		x.Answer = []string{"CNAME " + alias.Short()}
 	}
-	if x.Steps == nil {
-		x.Steps = []rota.StepExplanation{}
-	}
-	out := Explained{Explanation: x, State: v.Index(), At: v.At(), Now: []CheckView{}, Published: []PublisherAnswer{}}
-	spec := v.SpecWithoutServices()
+	out := Explained{Explanation: x, State: v.state.Index(), At: v.state.At(), Now: []CheckView{}, Published: []PublisherAnswer{}}
+	spec := v.state.SpecWithoutServices()
 	out.Voices = spec.Quorum.VotesOf(spec.Vantages)
 	out.Need, _ = spec.Quorum.Needed(out.Voices)
 	if !v.hasAllReports {
@@ -45,9 +33,9 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	seen := map[rota.TargetID]bool{}
 	for _, e := range x.Endpoints {
 		for _, c := range e.Checks {
-			if t, ok := v.Target(c.Target); ok && !seen[c.Target] {
+			if t, ok := v.state.Target(c.Target); ok && !seen[c.Target] {
 				seen[c.Target] = true
-				out.Now = append(out.Now, v.check(t, v.ServicesWith(t.ID)))
+				out.Now = append(out.Now, v.check(t, false))
 			}
 		}
 	}
@@ -62,7 +50,7 @@ func (v *view) publisherAnswer(name string, svc *rota.Service, x rota.Explanatio
 	if name == rota.Embedded {
 		return PublisherAnswer{Publisher: name, Zone: shortName(svc.Zone), State: "in-step", Records: x.Answer, Read: v.now}
 	}
-	z := v.zoneOf(name, svc)
+	z := v.publishers.zoneOf(name, svc)
 	if z == nil {
 		return PublisherAnswer{Publisher: name, State: "unread", Records: []string{}}
 	}

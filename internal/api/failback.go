@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -35,49 +32,43 @@ type FailedBack struct {
 	Text    string   `json:"text" doc:"The same in words for people."`
 }
 
-func (s *Server) failbackRoutes(a huma.API) {
-	register(s, a, route{
-		http.MethodPost, "/api/v1/failback", "failback", AccessOperator, "Let services with manual failback return to their best priority", []int{403, 404, 409, 422, 503},
-	}, fromBody(s.Failback))
-}
-
 // Failback lets services return to their best priority, in the name of the request's caller.
-func (s *Server) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
+func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
 	c, v := callerOf(ctx), s.view()
-	names, err := v.servicesMatching(in.Services)
+	names, err := servicesMatching(v.state, in.Services)
 	if err != nil {
 		return nil, err
 	}
 	out, after := &FailbackReply{}, v
 	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
-	if manual := keep(names, func(n rota.Name) bool { return v.Service(n).Policy.Failback == rota.FailbackManual }); len(manual) > 0 {
+	if manual := keep(names, func(n rota.Name) bool { return v.state.Service(n).Policy.Failback == rota.FailbackManual }); len(manual) > 0 {
 		names = manual
 		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.author(in.Author))
 		e := rota.Event{At: v.now.UTC().Round(0), Kind: rota.EventFailback, Actor: c.actor, Reason: reason, Failback: names}
 		if after, err = v.after(e); err == nil && !in.DryRun {
-			e, err = s.o.Append(ctx, e)
+			e, err = s.append(ctx, e)
 			out.Event = e.Index
 		}
 		if err != nil {
-			return nil, s.appendProblem(err)
+			return nil, appendProblem(err)
 		}
 	}
 	for _, n := range names {
-		out.Services = append(out.Services, v.failedBack(n, after))
+		out.Services = append(out.Services, failedBack(v.state, after.state, n))
 	}
 	return out, nil
 }
 
 // servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.
-func (v *view) servicesMatching(patterns []string) ([]rota.Name, error) {
+func servicesMatching(st *rota.State, patterns []string) ([]rota.Name, error) {
 	var out []rota.Name
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
-		names := v.MatchServices(p)
+		names := st.MatchServices(p)
 		if len(names) == 0 {
-			return nil, v.noMatch(p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
+			return nil, noMatch(st, p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
 		}
 		out = append(out, names...)
 		slices.Sort(out)
@@ -86,18 +77,18 @@ func (v *view) servicesMatching(patterns []string) ([]rota.Name, error) {
 	return out, nil
 }
 
-// failedBack says how a service differs in the view after its failback.
-func (v *view) failedBack(n rota.Name, after *view) FailedBack {
-	out := FailedBack{Service: n.Short(), Result: "nothing", Answer: orEmptyStrings(answerOf(after.Records(n)))}
-	get := after.clientsGetText(n)
-	switch sel := v.Selection(n); {
-	case v.Service(n).Policy.Failback != rota.FailbackManual:
+// failedBack says how a service differs in the state after its failback.
+func failedBack(st, after *rota.State, n rota.Name) FailedBack {
+	out := FailedBack{Service: n.Short(), Result: "nothing", Answer: answerOf(after.Records(n))}
+	get := clientsGetText(after, n)
+	switch sel := st.Selection(n); {
+	case st.Service(n).Policy.Failback != rota.FailbackManual:
 		out.Text = "nothing was waiting, because its failback is automatic"
 	case sel == nil || sel.FailedOverTo() == 0:
 		out.Text = "nothing was waiting; " + get
-	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(v.Records(n))): // it also ends min_hold
+	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(st.Records(n))): // it also ends min_hold
 		out.Result, out.Text = "now", "fails back now; "+get
-	case v.Frozen() != nil:
+	case st.Frozen() != nil:
 		out.Result, out.Text = "later", "fails back after `rota thaw`, as soon as a better priority is up; until then "+get
 	default:
 		out.Result, out.Text = "later", "fails back as soon as a better priority is up; until then "+get

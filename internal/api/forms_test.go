@@ -11,9 +11,9 @@ func TestForms(t *testing.T) {
 	o.LocalRole = RoleOperator
 	s, other := server(t, o), server(t, o)
 	for _, x := range []*Server{s, other} {
-		x.Handle("GET /form", AccessRead, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(x.FormToken(r.Context()))) })
+		x.Handle("GET /form", AccessRead, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(x.Auth.FormToken(r.Context()))) })
 		x.Handle("POST /form", AccessOperator, func(w http.ResponseWriter, r *http.Request) {
-			if err := x.CheckForm(r); err != nil {
+			if err := x.Auth.CheckForm(r); err != nil {
 				say(w, http.StatusForbidden, err.Error())
 			}
 		})

@@ -56,8 +56,8 @@ func network(a netip.Addr) netip.Prefix {
 }
 
 // checkToken returns the token with this secret. All secrets of the API and of the form for signing in are checked here.
-func (s *Server) checkToken(r *http.Request, secret string) (Token, *refusal) {
-	from, g, now := senderOf(r), s.guesses, s.o.Now()
+func (s *Auth) checkToken(r *http.Request, secret string) (Token, *refusal) {
+	from, g, now := senderOf(r), s.guesses, s.now()
 	peer := network(from.peer)
 	client := [2]netip.Prefix{peer, network(from.client)}
 	delayed := g.clients.wait(client, now) > 0 || g.peers.wait(peer, now) > 0
@@ -68,7 +68,7 @@ func (s *Server) checkToken(r *http.Request, secret string) (Token, *refusal) {
 	if ok {
 		return t, nil
 	}
-	now = s.o.Now()
+	now = s.now()
 	if !delayed { // otherwise one client could use up what all of a proxy have
 		g.peers.take(peer, now)
 	}

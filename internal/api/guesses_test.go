@@ -36,7 +36,7 @@ func TestWrongTokensAreSlowedDown(t *testing.T) {
 		}
 		signIn := func(secret string) (bool, time.Duration) {
 			began := time.Now()
-			_, err := s.SignIn(httptest.NewRecorder(), from("[2001:db8::2]", browser("POST", "/login", "")), secret)
+			_, err := s.Auth.SignIn(httptest.NewRecorder(), from("[2001:db8::2]", browser("POST", "/login", "")), secret)
 			return err == nil, time.Since(began)
 		}
 		for range guessBurst / 2 { // the API and the form count together, and so do the addresses of a /64

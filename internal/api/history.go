@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -54,16 +52,9 @@ type historyInput struct {
 	Steps int    `query:"steps" default:"60" minimum:"1" maximum:"1440" doc:"Into how many steps this time is divided. Fewer are allowed for a service with thousands of votes on its endpoints."`
 }
 
-func (s *Server) historyRoutes(a huma.API) {
-	register(s, a, route{
-		method: http.MethodGet, path: "/api/v1/history", id: "get-history", access: AccessRead,
-		summary: "The past states of a service, its endpoints and the votes on them", errors: []int{404},
-	}, s.getHistory)
-}
-
-func (s *Server) getHistory(_ context.Context, in *historyInput) (*HistoryView, error) {
+func (s *Reader) getHistory(_ context.Context, in *historyInput) (*HistoryView, error) {
 	v := s.view()
-	svc, err := v.named(in.Name)
+	svc, err := serviceNamed(v.state, in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -74,15 +65,12 @@ func (s *Server) getHistory(_ context.Context, in *historyInput) (*HistoryView, 
 	if err != nil || length < time.Minute || length > 7*day {
 		return nil, problem(http.StatusUnprocessableEntity, "for %q: want a duration from 1m to 7d, such as 90m, 2h or 3d", in.For)
 	}
-	strips := 1 + len(svc.Endpoints)*(1+len(v.SpecWithoutServices().Vantages))
+	strips := 1 + len(svc.Endpoints)*(1+len(v.state.SpecWithoutServices().Vantages))
 	if most := max(maxPastStates/strips, 1); in.Steps > most {
 		return nil, problem(http.StatusUnprocessableEntity, "steps=%d: this service has so many endpoints that an answer has at most %d steps", in.Steps, most)
 	}
 	step := length / time.Duration(in.Steps)
 	out := &HistoryView{Service: svc.Name.Short(), Step: step, From: v.now.Truncate(step).Add(step - time.Duration(in.Steps)*step).UTC()}
 	out.Strips, out.Days = s.o.History.Strips(svc.Name, true, out.From, step, in.Steps), s.o.History.Days(svc.Name)
-	if out.Days == nil {
-		out.Days = []Day{}
-	}
 	return out, nil
 }

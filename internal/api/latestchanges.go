@@ -18,7 +18,7 @@ type LatestChange struct {
 }
 
 // LatestChanges returns the last changes of the answers of a service, or of all if it is empty; the newest first.
-func (s *Server) LatestChanges(service string, most int) []LatestChange {
+func (s *Reader) LatestChanges(service string, most int) []LatestChange {
 	out := latestChanges(s.o.Source.State(), s.Records(), service, most)
 	for i := range out {
 		slices.Sort(out[i].Services)

@@ -85,7 +85,7 @@ func (s *Server) listen(ctx context.Context) error {
 }
 
 func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
-	if err := s.admission.Load().tryCertificate(); err != nil {
+	if err := s.Auth.admission.Load().tryCertificate(); err != nil {
 		return nil, err
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.o.Listen)
@@ -99,7 +99,7 @@ func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
 	case err != nil:
 		return nil, fmt.Errorf("api.listen: %w", err)
 	}
-	return s.front(clientlimit.NewListener(l, maxConns)), nil
+	return s.Auth.front(clientlimit.NewListener(l, maxConns)), nil
 }
 
 // listenAgain is the time between two attempts to listen on the TCP address.
@@ -180,7 +180,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	g.Go(func() error {
 		<-ctx.Done()
-		close(s.closing)
+		close(s.Streams.closing)
 		stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		if err := srv.Shutdown(stop); err != nil {
@@ -197,7 +197,7 @@ func (s *Server) httpServer() *http.Server {
 	return &http.Server{
 		Handler:           s.Handler(),
 		ConnContext:       keepPeer,
-		ConnState:         s.connState,
+		ConnState:         s.Auth.connState,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),

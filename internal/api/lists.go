@@ -18,15 +18,15 @@ type PageInput struct {
 func (in *PageInput) full(n int) bool { return in.Limit > 0 && n >= in.Limit }
 
 // page returns a part of a list. next names its last item, and is empty if no more follow.
-func page[T any](v *view, items []T, next string) *List[T] {
-	out := list(v, items)
+func page[T any](st *rota.State, items []T, next string) *List[T] {
+	out := list(st, items)
 	out.Next = next
 	return out
 }
 
-func (s *Server) listServices(_ context.Context, in *PageInput) (*List[ServiceView], error) {
+func (s *Reader) listServices(_ context.Context, in *PageInput) (*List[ServiceView], error) {
 	v := s.view()
-	services, keep, err := v.filter(&in.FilterInput)
+	services, keep, err := filterServices(v.state, &in.FilterInput)
 	if err != nil {
 		return nil, err
 	}
@@ -39,17 +39,17 @@ func (s *Server) listServices(_ context.Context, in *PageInput) (*List[ServiceVi
 			continue
 		}
 		if in.full(len(out)) {
-			return page(v, out, out[len(out)-1].Service+"."), nil
+			return page(v.state, out, out[len(out)-1].Service+"."), nil
 		}
 		out = append(out, v.service(svc))
 	}
-	return list(v, out), nil
+	return list(v.state, out), nil
 }
 
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.
-func (s *Server) listEndpoints(_ context.Context, in *PageInput) (*List[EndpointView], error) {
+func (s *Reader) listEndpoints(_ context.Context, in *PageInput) (*List[EndpointView], error) {
 	v := s.view()
-	services, keep, err := v.filter(&in.FilterInput)
+	services, keep, err := filterServices(v.state, &in.FilterInput)
 	if err != nil {
 		return nil, err
 	}
@@ -64,17 +64,17 @@ func (s *Server) listEndpoints(_ context.Context, in *PageInput) (*List[Endpoint
 				continue
 			}
 			if in.full(from) {
-				return page(v, out, out[from-1].Service+"."), nil
+				return page(v.state, out, out[from-1].Service+"."), nil
 			}
 			out = append(out, v.endpoint(svc, &svc.Endpoints[i]))
 		}
 		if len(out) > from {
-			v.why(svc, out[from:])
+			setReasons(v.state, svc, out[from:])
 		}
 	}
-	return list(v, out), nil
+	return list(v.state, out), nil
 }
 
-func (s *Server) listChecks(_ context.Context, in *PageInput) (*List[CheckView], error) {
+func (s *Reader) listChecks(_ context.Context, in *PageInput) (*List[CheckView], error) {
 	return s.checks(in, false)
 }

@@ -11,8 +11,6 @@ import (
 	"os"
 	"sync"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 )
 
 // LoginRequest asks for an address that signs a browser in.
@@ -44,14 +42,7 @@ type WhoAmI struct {
 	Cluster    string `json:"cluster,omitempty" doc:"Id of the cluster; only for callers who may read."`
 }
 
-func (s *Server) loginRoutes(a huma.API) {
-	register(s, a, route{method: http.MethodGet, path: "/api/v1/whoami", id: "whoami", access: AccessPublic, summary: "The caller, its rights, and this node"}, s.whoAmI)
-	register(s, a, route{
-		http.MethodPost, "/api/v1/logins", "login", AccessOperator, "Get an address that signs a browser in", []int{403, 404, 415, 429, 503},
-	}, s.login)
-}
-
-func (s *Server) whoAmI(ctx context.Context, _ *noInput) (*WhoAmI, error) {
+func (s *Reader) whoAmI(ctx context.Context, _ *noInput) (*WhoAmI, error) {
 	c := callerOf(ctx)
 	role := max(c.role, c.sessionRole)
 	out := &WhoAmI{
@@ -122,7 +113,7 @@ func (s *Server) login(ctx context.Context, in *struct{ Body LoginRequest }) (*L
 		return nil, err
 	}
 	x := login{c, c.author(in.Body.Author), now.Add(codeLife)}
-	code := s.logins.add(x, now)
+	code := s.Auth.logins.add(x, now)
 	if code == "" {
 		return nil, problem(http.StatusTooManyRequests, "%d login codes are not used yet: use one, or wait %v", maxCodes, codeLife)
 	}
@@ -151,15 +142,15 @@ func (s *Server) pageAddress() (*url.URL, error) {
 		}
 	}
 	out := &url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
-	if s.admission.Load().certificate != nil {
+	if s.Auth.admission.Load().certificate != nil {
 		out.Scheme = "https"
 	}
 	return out, nil
 }
 
 // SignInByCode is SignIn with a code of `rota login`, as the person who ran it.
-func (s *Server) SignInByCode(w http.ResponseWriter, r *http.Request, code string) (tab string, err error) {
-	x, ok := s.logins.take(code, s.o.Now())
+func (s *Auth) SignInByCode(w http.ResponseWriter, r *http.Request, code string) (tab string, err error) {
+	x, ok := s.logins.take(code, s.now())
 	if !ok {
 		return "", problem(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
 	}

@@ -28,7 +28,7 @@ func TestLoginByCode(t *testing.T) {
 	var tab string
 	use := func(s *Server, code string) (cookie string, err error) {
 		w := httptest.NewRecorder()
-		tab, err = s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code)
+		tab, err = s.Auth.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code)
 		return w.Header().Get("Set-Cookie"), err
 	}
 	one := code()
@@ -88,7 +88,7 @@ func TestLoginByCodeOfToken(t *testing.T) {
 		return code
 	}
 	w := httptest.NewRecorder()
-	if _, err := s.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code()); err != nil {
+	if _, err := s.Auth.SignInByCode(w, httptest.NewRequest("GET", "/login", nil), code()); err != nil {
 		t.Fatal(err)
 	}
 	whoAmI := func() WhoAmI {
@@ -106,7 +106,7 @@ func TestLoginByCodeOfToken(t *testing.T) {
 	if got, want := whoAmI(), (WhoAmI{Name: "anonymous", Role: "none", Version: "v1.2.3"}); got != want {
 		t.Errorf("without the token: %+v, want %+v", got, want)
 	}
-	if _, err := s.SignInByCode(httptest.NewRecorder(), httptest.NewRequest("GET", "/login", nil), late); err == nil {
+	if _, err := s.Auth.SignInByCode(httptest.NewRecorder(), httptest.NewRequest("GET", "/login", nil), late); err == nil {
 		t.Error("a code outlives its token")
 	}
 }

@@ -2,11 +2,8 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -25,16 +22,10 @@ type MaintenanceView struct {
 	Held      []string    `json:"held,omitempty" doc:"Services that would have no serving address left, so that their endpoints stay in use."`
 }
 
-func (s *Server) maintenanceRoutes(a huma.API) {
-	register(s, a, route{
-		method: http.MethodGet, path: "/api/v1/maintenance", id: "list-maintenance", access: AccessRead, summary: "Planned maintenance, as configured",
-	}, s.Maintenance)
-}
-
 // Maintenance returns the planned maintenance: first what runs, then what comes next, and last what is over.
-func (s *Server) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
+func (s *Reader) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
 	v := s.view()
-	out := v.maintenance()
+	out := maintenanceViews(v.state, v.now)
 	slices.SortStableFunc(out, func(a, b MaintenanceView) int {
 		if (a.State == "over") != (b.State == "over") {
 			if a.State == "over" {
@@ -44,16 +35,16 @@ func (s *Server) Maintenance(context.Context, *noInput) (*List[MaintenanceView],
 		}
 		return a.From.Compare(b.From)
 	})
-	return list(v, out), nil
+	return list(v.state, out), nil
 }
 
-func (v *view) maintenance() []MaintenanceView {
-	windows := v.SpecWithoutServices().Maintenance
+func maintenanceViews(st *rota.State, now time.Time) []MaintenanceView {
+	windows := st.SpecWithoutServices().Maintenance
 	out := make([]MaintenanceView, len(windows))
 	for i := range windows {
 		w := &windows[i]
-		absent := v.Absences(w)
-		from, until, ok := w.At(v.now)
+		absent := st.Absences(w)
+		from, until, ok := w.At(now)
 		x := MaintenanceView{Match: w.Pattern(), State: "planned", From: from, Until: until, Action: w.Action, Reason: w.Reason, Endpoints: len(absent)}
 		if w.Every > 0 {
 			x.Every = humanize.Span(w.Every)
@@ -62,11 +53,11 @@ func (v *view) maintenance() []MaintenanceView {
 		switch {
 		case !ok:
 			x.State = "over"
-		case !v.now.Before(from):
-			x.State, at = "running", v.now
+		case !now.Before(from):
+			x.State, at = "running", now
 		}
 		if ok {
-			for _, n := range v.PlannedMaintenance(at).Held {
+			for _, n := range st.PlannedMaintenance(at).Held {
 				if slices.ContainsFunc(absent, func(id rota.EndpointID) bool { return id.Service == n }) {
 					x.Held = append(x.Held, n.Short())
 				}
@@ -81,10 +72,10 @@ func (v *view) maintenance() []MaintenanceView {
 const maintenanceNotice = 24 * time.Hour
 
 // maintenanceProblems returns the windows that cannot take out everything that they match.
-func (v *view) maintenanceProblems() []foundProblem {
+func maintenanceProblems(st *rota.State, now time.Time) []foundProblem {
 	var out []foundProblem
-	for _, w := range v.maintenance() {
-		if len(w.Held) == 0 || w.From.Sub(v.now) > maintenanceNotice {
+	for _, w := range maintenanceViews(st, now) {
+		if len(w.Held) == 0 || w.From.Sub(now) > maintenanceNotice {
 			continue
 		}
 		p := Problem{Kind: problemHeld, Subject: "maintenance of " + w.Match, Services: w.Held, Next: "rota maintenance"}
@@ -93,7 +84,7 @@ func (v *view) maintenanceProblems() []foundProblem {
 			p.Since = w.From
 			p.Text = "It takes no endpoint out of " + why + ". It does when another endpoint can serve."
 		} else {
-			p.Text = "It begins in " + humanize.Span(w.From.Sub(v.now)) + ", and would take no endpoint out of " + why + "."
+			p.Text = "It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + "."
 		}
 		out = append(out, foundProblem{Problem: p})
 	}

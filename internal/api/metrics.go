@@ -154,7 +154,7 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 // Collect computes all metrics from the same state.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	s := c.o.Source.State()
-	v := &view{State: s, now: c.o.Now(), reports: c.o.Reports(), node: c.o.Node}
+	v := &evidence{state: s, now: c.o.Now(), reports: c.o.Reports(), node: c.o.Node}
 	v.readCluster(c.o.Cluster)
 	w := MetricWriter{out}
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
@@ -197,7 +197,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 			disputed[d.Service] = d.Split > 0
 		}
 	}
-	silent := v.unreadableTargets()
+	silent := unreadableTargets(v.reports)
 	if reduced {
 		left := maxServiceMetrics
 		var copies rota.Copies
@@ -229,7 +229,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 
 // vantage sends the metrics of a vantage. Without its report there are none, so that nobody takes a missing report for
 // a fault.
-func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
+func (c *Collector) vantage(v *evidence, x VantageView, w MetricWriter) {
 	if x.State == "unknown" {
 		return
 	}
@@ -258,12 +258,12 @@ func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
 }
 
 // needsAttention reports whether a service is not wholly up, or a person or a check says something about it.
-func (v *view) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
+func (v *evidence) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
 	if sel == nil {
 		return false
 	}
-	health, overridden := v.CountEndpoints(svc, v.now)
-	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.Trials(svc.Name)) > 0 {
+	health, overridden := v.state.CountEndpoints(svc, v.now)
+	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.state.Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {
@@ -278,8 +278,8 @@ func (v *view) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable
 
 // service sends the metrics of a service. disputed: vantages disagree about at least one of its targets. unreadable has
 // the targets whose exporter cannot be read. With endpoints it also sends those of its endpoints.
-func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
-	sel := v.Selection(svc.Name)
+func (c *Collector) service(v *evidence, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
+	sel := v.state.Selection(svc.Name)
 	if sel == nil {
 		return
 	}
@@ -357,7 +357,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	w.Gauge("rota_service_available_endpoints", "Of those expected, the ones that are up, or forced up.", float64(available), "service", name, "policy", policy)
 	w.Gauge("rota_service_missing_endpoints", "Of those expected, the ones that neither are up nor drain by their own word.", float64(missing), "service", name, "policy", policy)
 	w.Gauge("rota_service_draining_endpoints", "Endpoints that say themselves that they drain.", float64(draining), "service", name)
-	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.Trials(svc.Name))), "service", name)
+	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.state.Trials(svc.Name))), "service", name)
 	w.Gauge("rota_service_observed_down_endpoints", "Endpoints that a check finds down which decides nothing, without those of which a person has spoken.", float64(observed), "service", name)
 	w.Gauge("rota_service_unlearnt_endpoints", "Endpoints of which an exporter, an agent or a command does not say how they are.", float64(unlearnt), "service", name)
 	w.Bool("rota_service_disabled", "1 while neither verdicts nor time change its answer.", svc.Disabled, "service", name)
@@ -369,17 +369,17 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 }
 
 // overrideAction returns the action of the override that is in effect for an endpoint, or "".
-func (v *view) overrideAction(service rota.Name, address netip.Addr) rota.Action {
-	if o := v.Override(rota.EndpointID{Service: service, Address: address}); v.IsActive(o, v.now) {
+func (v *evidence) overrideAction(service rota.Name, address netip.Addr) rota.Action {
+	if o := v.state.Override(rota.EndpointID{Service: service, Address: address}); v.state.IsActive(o, v.now) {
 		return o.Action
 	}
 	return ""
 }
 
 // unreadableTargets returns the targets whose exporter a vantage cannot read.
-func (v *view) unreadableTargets() map[rota.TargetID]bool {
+func unreadableTargets(reports []*rota.Report) map[rota.TargetID]bool {
 	out := map[rota.TargetID]bool{}
-	for _, r := range v.reports {
+	for _, r := range reports {
 		for _, o := range r.Opinions {
 			if o.Status == rota.Unknown && o.Class == rota.ClassExporter {
 				out[o.Target] = true
@@ -390,13 +390,13 @@ func (v *view) unreadableTargets() map[rota.TargetID]bool {
 }
 
 // isSplit reports whether an endpoint is up for some vantages and down for others, by the same check.
-func (v *view) isSplit(e *rota.Endpoint) bool {
+func (v *evidence) isSplit(e *rota.Endpoint) bool {
 	for _, u := range e.Checks {
 		if u.Observe {
 			continue
 		}
 		up, down := false, false
-		for _, vote := range v.Votes(e.Target(u).ID, v.reports, v.now) {
+		for _, vote := range v.state.Votes(e.Target(u).ID, v.reports, v.now) {
 			up, down = up || vote.Status == rota.Up, down || vote.Status == rota.Down || vote.Status == rota.Draining
 		}
 		if up && down {

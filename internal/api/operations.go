@@ -52,11 +52,11 @@ func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
 
 // after returns the view with the state as it would be after an event.
 func (v *view) after(e rota.Event) (*view, error) {
-	state, err := stateAfter(v.State, e)
+	state, err := stateAfter(v.state, e)
 	if err != nil {
 		return nil, err
 	}
 	next := *v
-	next.State = state
+	next.state = state
 	return &next, nil
 }

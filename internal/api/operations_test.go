@@ -65,11 +65,11 @@ func TestDryRun(t *testing.T) {
 func TestLimitsOfOperations(t *testing.T) {
 	s := server(t, options(t, night(t)))
 	long := strings.Repeat("*", 301)
-	_, err1 := s.SetOverride(t.Context(), OverrideRequest{Match: long, Action: "drain", Reason: "x"})
-	_, err2 := s.LiftOverride(t.Context(), LiftRequest{Match: long})
-	_, err3 := s.Instruct(t.Context(), InstructionRequest{Names: make([]string, 20_001)})
-	_, err4 := s.Freeze(t.Context(), FreezeRequest{Reason: long})
-	_, err5 := s.Thaw(t.Context(), ThawRequest{Reason: long})
+	_, err1 := s.Writer.SetOverride(t.Context(), OverrideRequest{Match: long, Action: "drain", Reason: "x"})
+	_, err2 := s.Writer.LiftOverride(t.Context(), LiftRequest{Match: long})
+	_, err3 := s.Writer.Instruct(t.Context(), InstructionRequest{Names: make([]string, 20_001)})
+	_, err4 := s.Writer.Freeze(t.Context(), FreezeRequest{Reason: long})
+	_, err5 := s.Writer.Thaw(t.Context(), ThawRequest{Reason: long})
 	for i, err := range []error{err1, err2, err3, err4, err5} {
 		if err == nil || !strings.Contains(err.Error(), "is too long") {
 			t.Errorf("%d: %v", i, err)

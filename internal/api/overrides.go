@@ -16,13 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Overrides returns the overrides that are in effect.
-func (s *Server) Overrides(context.Context, *noInput) (*List[rota.Override], error) {
-	v := s.view()
-	out := slices.DeleteFunc(v.Overrides(), func(o rota.Override) bool { return !v.IsActive(&o, v.now) })
-	return list(v, out), nil
-}
-
 // day is the longest unit of a duration in a request.
 const day = 24 * time.Hour
 
@@ -45,7 +38,7 @@ func parseLife(s string) (time.Duration, error) {
 }
 
 // SetOverride sets overrides in the name of the request's caller.
-func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*OverrideReply, error) {
+func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*OverrideReply, error) {
 	if err := cmp.Or(checkLengths(req), s.takesOrders()); err != nil {
 		return nil, err
 	}
@@ -71,7 +64,7 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 		return nil, problem(http.StatusUnprocessableEntity, "author %q: planned maintenance has this name; choose another", author)
 	}
 	match := ""
-	if v.Format() >= 7 && len(ids) > 1 && !strings.HasPrefix(req.Match, rota.DeadPrefix) { // which would name others later
+	if v.state.Format() >= 7 && len(ids) > 1 && !strings.HasPrefix(req.Match, rota.DeadPrefix) { // which would name others later
 		match = req.Match
 	}
 	overrides := make([]rota.Override, len(ids))
@@ -80,35 +73,35 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 	}
 	e := rota.Event{At: now, Kind: rota.EventOverride, Actor: c.actor, Reason: reason, Overrides: overrides}
 	guarded := action != rota.ActionForceUp && !req.Force
-	if v.keepsEachAuthor() {
+	if keepsEachAuthor(v.state) {
 		e.Author, e.Guarded = author, guarded
 	}
-	if held := v.refusalReason(e, now); guarded && held != "" {
+	if held := refusalReason(v.state, e, now); guarded && held != "" {
 		return nil, huma.NewError(http.StatusConflict, held) // not shortened, whatever its length
 	}
 	reply := func(after *view, event uint64) *OverrideReply {
-		standing := slices.DeleteFunc(after.standing(ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
-		out := &OverrideReply{Event: event, Set: overrides, Replaced: v.replaced(e), Standing: standing, Answers: after.servicesOf(ids)}
+		standing := slices.DeleteFunc(standingOverrides(after.state, after.now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
+		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.state, v.now, e), Standing: standing, Answers: after.servicesOf(ids)}
 		if action != rota.ActionForceUp {
-			out.StillAnswered = after.serving(ids)
+			out.StillAnswered = stillServing(after.state, ids)
 		}
 		return out
 	}
 	if req.DryRun {
 		after, err := v.after(e)
 		if err != nil {
-			return nil, s.appendProblem(err)
+			return nil, appendProblem(err)
 		}
 		return reply(after, 0), nil
 	}
-	e, err = s.o.Append(ctx, e)
+	e, err = s.append(ctx, e)
 	if errors.Is(err, rota.ErrHeld) { // another override was set at the same time
-		return nil, huma.NewError(http.StatusConflict, cmp.Or(s.view().refusalReason(e, now), "held: no address that serves would be left; with --force they are taken out"))
+		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().state, e, now), "held: no address that serves would be left; with --force they are taken out"))
 	}
 	if err != nil {
-		return nil, s.appendProblem(err)
+		return nil, appendProblem(err)
 	}
-	if s.o.Source.State().Index() < e.Index { // this node does not have the event yet, so it does not know the new answers
+	if s.source.State().Index() < e.Index { // this node does not have the event yet, so it does not know the new answers
 		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []ServiceView{}}, nil
 	}
 	return reply(s.view(), e.Index), nil
@@ -116,14 +109,14 @@ func (s *Server) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 
 // keepsEachAuthor reports whether an endpoint can have an override of each author, which needs the new format on all
 // nodes.
-func (v *view) keepsEachAuthor() bool { return v.Format() > 1 }
+func keepsEachAuthor(st *rota.State) bool { return st.Format() > 1 }
 
-// standing returns the overrides of other authors that are in effect for these endpoints.
-func (v *view) standing(ids []rota.EndpointID, author string) []rota.Override {
+// standingOverrides returns the overrides of other authors that are in effect for these endpoints.
+func standingOverrides(st *rota.State, now time.Time, ids []rota.EndpointID, author string) []rota.Override {
 	var out []rota.Override
 	for _, id := range ids {
-		for _, o := range v.OverridesOf(id) {
-			if o.Author != author && v.IsActive(&o, v.now) {
+		for _, o := range st.OverridesOf(id) {
+			if o.Author != author && st.IsActive(&o, now) {
 				out = append(out, o)
 			}
 		}
@@ -131,12 +124,12 @@ func (v *view) standing(ids []rota.EndpointID, author string) []rota.Override {
 	return out
 }
 
-// replaced returns the overrides that an event replaces by different ones.
-func (v *view) replaced(e rota.Event) []rota.Override {
+// replacedOverrides returns the overrides that an event replaces by different ones.
+func replacedOverrides(st *rota.State, now time.Time, e rota.Event) []rota.Override {
 	var out []rota.Override
 	for _, o := range e.Overrides {
-		for _, x := range v.OverridesOf(o.Endpoint) {
-			if v.Replaces(&o, &x, e.Author) && (x.Action != o.Action || x.Reason != o.Reason) && v.IsActive(&x, v.now) {
+		for _, x := range st.OverridesOf(o.Endpoint) {
+			if st.Replaces(&o, &x, e.Author) && (x.Action != o.Action || x.Reason != o.Reason) && st.IsActive(&x, now) {
 				out = append(out, x)
 			}
 		}
@@ -146,8 +139,8 @@ func (v *view) replaced(e rota.Event) []rota.Override {
 
 // refusalReason returns why overrides would be refused: a service would have no endpoint left to answer with. It
 // returns "" if they would not.
-func (v *view) refusalReason(e rota.Event, now time.Time) string {
-	if text := cmp.Or(v.leftEmpty(e.Overrides, e.Author, now), v.leftAllDown(e.Overrides, e.Author, now)); text != "" {
+func refusalReason(st *rota.State, e rota.Event, now time.Time) string {
+	if text := cmp.Or(leftEmpty(st, e.Overrides, e.Author, now), leftAllDown(st, e.Overrides, e.Author, now)); text != "" {
 		return "held: " + text
 	}
 	return ""
@@ -155,14 +148,14 @@ func (v *view) refusalReason(e rota.Event, now time.Time) string {
 
 // leftEmpty returns a text about services of which an address family would have no endpoint left, and what happens if
 // the user forces it; "": there are none.
-func (v *view) leftEmpty(overrides []rota.Override, author string, now time.Time) string {
+func leftEmpty(st *rota.State, overrides []rota.Override, author string, now time.Time) string {
 	var what []string
 	kept, none, fallback := false, false, false
 	for _, family := range []string{"IPv4", "IPv6"} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != (family == "IPv4") })
-		for _, n := range v.AllTakenOut(of, author, now) {
+		for _, n := range st.AllTakenOut(of, author, now) {
 			what = append(what, fmt.Sprintf("no %s address of %s would be left", family, n.Short()))
-			onAllDown := v.Service(n).Safety.OnAllDown
+			onAllDown := st.Service(n).Safety.OnAllDown
 			if fallback = fallback || onAllDown == rota.OnAllDownFallback; onAllDown == rota.OnAllDownNone {
 				none = true
 			} else {
@@ -194,11 +187,11 @@ func (v *view) leftEmpty(overrides []rota.Override, author string, now time.Time
 
 // leftAllDown returns a text about services of which an address family would have only endpoints left that are down;
 // "": there are none.
-func (v *view) leftAllDown(overrides []rota.Override, author string, now time.Time) string {
+func leftAllDown(st *rota.State, overrides []rota.Override, author string, now time.Time) string {
 	var names []string
 	for _, is4 := range []bool{true, false} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != is4 })
-		for _, n := range v.OnlyDownLeft(of, author, now) {
+		for _, n := range st.OnlyDownLeft(of, author, now) {
 			if !slices.Contains(names, n.Short()) {
 				names = append(names, n.Short())
 			}
@@ -214,10 +207,10 @@ func (v *view) leftAllDown(overrides []rota.Override, author string, now time.Ti
 	return "only addresses that are down would be left of " + strings.Join(names, ", ") + "; with --force they are taken out, and on_all_down decides the answer"
 }
 
-// serving returns those of the endpoints that stay in the answer, with or without an override.
-func (v *view) serving(ids []rota.EndpointID) []rota.EndpointID {
+// stillServing returns those of the endpoints that stay in the answer, with or without an override.
+func stillServing(st *rota.State, ids []rota.EndpointID) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
-		sel := v.Selection(id.Service)
+		sel := st.Selection(id.Service)
 		return sel == nil || !configured(sel, id.Address) || !sel.Candidate(id.Address).Serves() || !sel.Candidate(id.Address).Until.IsZero()
 	})
 }
@@ -232,29 +225,29 @@ type LiftRequest struct {
 }
 
 // LiftOverride ends overrides in the name of the request's caller.
-func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideReply, error) {
+func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideReply, error) {
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
 	c, v := callerOf(ctx), s.view()
-	ids, err := v.Match(in.Match)
+	ids, err := v.state.Match(in.Match)
 	if err != nil {
-		if ids = v.overriddenNamed(in.Match); len(ids) == 0 {
-			return nil, v.noMatch(in.Match, err)
+		if ids = overriddenNamed(v.state, in.Match); len(ids) == 0 {
+			return nil, noMatch(v.state, in.Match, err)
 		}
 	}
 	ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool {
-		return !slices.ContainsFunc(v.OverridesOf(id), func(o rota.Override) bool { return v.IsActive(&o, v.now) })
+		return !slices.ContainsFunc(v.state.OverridesOf(id), func(o rota.Override) bool { return v.state.IsActive(&o, v.now) })
 	})
 	if len(ids) == 0 {
 		return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)
 	}
 	author, whose := c.author(in.Author), ""
-	if v.keepsEachAuthor() && !in.Everyone {
+	if keepsEachAuthor(v.state) && !in.Everyone {
 		whose = author
-		others, all := v.standing(ids, author), ids
-		if ids = v.overriddenBy(all, author); len(ids) == 0 { // a person may end planned maintenance, but the end of a deploy does not
-			if planned := v.overriddenBy(all, rota.PlannedAuthor); len(planned) > 0 {
+		others, all := standingOverrides(v.state, v.now, ids, author), ids
+		if ids = overriddenBy(v.state, all, author); len(ids) == 0 { // a person may end planned maintenance, but the end of a deploy does not
+			if planned := overriddenBy(v.state, all, rota.PlannedAuthor); len(planned) > 0 {
 				ids, whose = planned, rota.PlannedAuthor
 			}
 		}
@@ -273,15 +266,15 @@ func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	var after *view
 	if in.DryRun {
 		after, err = v.after(e)
-	} else if e, err = s.o.Append(ctx, e); err == nil {
+	} else if e, err = s.append(ctx, e); err == nil {
 		after = s.view()
 	}
 	if err != nil {
-		return nil, s.appendProblem(err)
+		return nil, appendProblem(err)
 	}
-	out := &OverrideReply{Event: e.Index, Lifted: ids, Standing: after.standing(ids, ""), Answers: after.servicesOf(ids)}
+	out := &OverrideReply{Event: e.Index, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: after.servicesOf(ids)}
 	for _, id := range ids {
-		for _, o := range v.Lifts(id, whose) {
+		for _, o := range v.state.Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)
 		}
 	}
@@ -290,9 +283,9 @@ func (s *Server) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 
 // overriddenNamed returns the endpoints with an override that SERVICE or SERVICE/ADDRESS names, also those that are no longer in the configuration: their
 // overrides stay until they expire, and count again if the endpoint is added again.
-func (v *view) overriddenNamed(match string) []rota.EndpointID {
+func overriddenNamed(st *rota.State, match string) []rota.EndpointID {
 	var ids []rota.EndpointID
-	for _, o := range v.Overrides() {
+	for _, o := range st.Overrides() {
 		if match == o.Endpoint.String() || match == o.Endpoint.Service.Short() {
 			ids = append(ids, o.Endpoint)
 		}
@@ -301,9 +294,9 @@ func (v *view) overriddenNamed(match string) []rota.EndpointID {
 }
 
 // overriddenBy returns the endpoints that have an override of an author.
-func (v *view) overriddenBy(ids []rota.EndpointID, author string) []rota.EndpointID {
+func overriddenBy(st *rota.State, ids []rota.EndpointID, author string) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
-		return !slices.ContainsFunc(v.OverridesOf(id), func(o rota.Override) bool { return o.Author == author })
+		return !slices.ContainsFunc(st.OverridesOf(id), func(o rota.Override) bool { return o.Author == author })
 	})
 }
 
@@ -314,7 +307,7 @@ func (v *view) servicesOf(ids []rota.EndpointID) []ServiceView {
 		if i > 0 && ids[i-1].Service == id.Service {
 			continue
 		}
-		if svc := v.Service(id.Service); svc != nil {
+		if svc := v.state.Service(id.Service); svc != nil {
 			out = append(out, v.service(svc))
 		}
 	}

@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -87,8 +84,12 @@ func (p *Problem) Concerns(service string) bool {
 // maxProblems limits how many problems are returned. The last one says how many more there are.
 const maxProblems = 200
 
-// situation is what the list of problems needs besides a view.
+// situation finds the problems of one moment, and puts them into words.
 type situation struct {
+	state      *rota.State
+	now        time.Time
+	publishers publishers
+	view       *view          // says what vantages see, and what clients get
 	cluster    *ClusterStatus // nil: this node runs alone
 	freeze     FreezeView
 	vantages   VantageList
@@ -119,32 +120,26 @@ func (f *foundProblem) complete() Problem {
 	return f.Problem
 }
 
-func (s *Server) problemRoutes(a huma.API) {
-	register(s, a, route{
-		method: http.MethodGet, path: "/api/v1/problems", id: "list-problems", access: AccessRead, summary: "What is wrong, the worst first",
-	}, s.listProblems)
-}
-
 // ProblemsInput selects problems.
 type ProblemsInput struct {
 	Service string `query:"service" maxLength:"1100" doc:"Of the problems that only concern services, those of this one. The other problems are there, too."`
 }
 
-func (s *Server) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
+func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
 	v := s.view()
 	about := s.situation(v)
 	if in.Service != "" {
-		svc, err := v.named(in.Service)
+		svc, err := serviceNamed(v.state, in.Service)
 		if err != nil {
 			return nil, err
 		}
 		about.only = svc
 	}
-	return list(v, limited(v.problems(about))), nil
+	return list(v.state, limited(about.problems())), nil
 }
 
 // Problems returns what is wrong, the worst first.
-func (s *Server) Problems(ctx context.Context, _ *noInput) (*List[Problem], error) {
+func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[Problem], error) {
 	return s.listProblems(ctx, &ProblemsInput{})
 }
 
@@ -159,9 +154,8 @@ type Finding struct {
 }
 
 // Findings returns all that is wrong, the worst first, for notifications.
-func (s *Server) Findings() []Finding {
-	v := s.view()
-	found := v.problems(s.situation(v))
+func (s *Reader) Findings() []Finding {
+	found := s.situation(s.view()).problems()
 	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
@@ -179,8 +173,11 @@ func (s *Server) Findings() []Finding {
 	return out
 }
 
-func (s *Server) situation(v *view) *situation {
-	in := situation{freeze: *s.frozen(), vantages: v.vantages(nil, nil), history: sync.OnceValue(func() []rota.Record { return s.o.Records(0, 0) })}
+func (s *Reader) situation(v *view) *situation {
+	in := situation{
+		state: v.state, now: v.now, publishers: v.publishers, view: v,
+		freeze: *s.frozen(), vantages: v.vantages(nil, nil), history: sync.OnceValue(s.Records),
+	}
 	in.overridden = sync.OnceValue(func() map[rota.EndpointID]*rota.Override { return lastOverrides(in.history()) })
 	if s.o.Cluster != nil {
 		c := s.o.Cluster()
@@ -194,8 +191,8 @@ func (s *Server) situation(v *view) *situation {
 }
 
 // problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first.
-func (v *view) problems(in *situation) []foundProblem {
-	found := slices.Concat(v.clusterProblems(in), v.freezeProblems(in), v.serviceProblems(in), v.policyProblems(in), v.publisherProblems(in), v.nameServerProblems(in), v.maintenanceProblems(), v.removedProblems(in))
+func (in *situation) problems() []foundProblem {
+	found := slices.Concat(in.clusterProblems(), in.freezeProblems(), in.serviceProblems(), in.policyProblems(), in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems())
 	rank := func(f *foundProblem) int {
 		if f.ClientsFail() {
 			return 0

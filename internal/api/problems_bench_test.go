@@ -60,7 +60,7 @@ func BenchmarkProblems(b *testing.B) {
 		b.Run(fmt.Sprintf("%d of 10000 services", troubled), func(b *testing.B) {
 			s := largeServer(b, troubled)
 			for b.Loop() {
-				if _, err := s.Problems(b.Context(), nil); err != nil {
+				if _, err := s.Reader.Problems(b.Context(), nil); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -70,7 +70,7 @@ func BenchmarkProblems(b *testing.B) {
 
 // In a large outage only some problems are returned, and the last one counts the others.
 func TestProblemsAreLimited(t *testing.T) {
-	l, err := largeServer(t, 1000).Problems(t.Context(), nil)
+	l, err := largeServer(t, 1000).Reader.Problems(t.Context(), nil)
 	if err != nil || len(l.Items) != maxProblems {
 		t.Fatalf("%d problems, %v", len(l.Items), err)
 	}
@@ -83,7 +83,7 @@ func TestProblemsAreLimited(t *testing.T) {
 func TestProblemsOfOneService(t *testing.T) {
 	s := largeServer(t, 1000)
 	for name, kind := range map[string]string{"s999.example.org": problemDegraded, "s1000.example.org": ""} {
-		l, err := s.listProblems(t.Context(), &ProblemsInput{Service: name})
+		l, err := s.Reader.listProblems(t.Context(), &ProblemsInput{Service: name})
 		if err != nil {
 			t.Fatal(err)
 		}

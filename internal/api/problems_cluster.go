@@ -15,13 +15,13 @@ import (
 const electionTime = 15 * time.Second
 
 // clusterProblems returns what is wrong with this node, the other nodes and the vantages.
-func (v *view) clusterProblems(in *situation) []foundProblem {
+func (in *situation) clusterProblems() []foundProblem {
 	var out []foundProblem
 	add := func(p Problem) { out = append(out, foundProblem{Problem: p}) }
-	vantages := v.vantageProblems(in)
+	vantages := in.vantageProblems()
 	if c := in.cluster; c != nil {
 		silent := silentNodes(c)
-		state := nodeState(c, silent, v.now)
+		state := nodeState(c, silent, in.now)
 		if state != nil {
 			add(*state)
 		}
@@ -147,7 +147,7 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 }
 
 // vantageProblems returns the vantages that do not vote; if too few are left for a verdict, one problem about all.
-func (v *view) vantageProblems(in *situation) []Problem {
+func (in *situation) vantageProblems() []Problem {
 	vs := &in.vantages
 	if vs.Voting < 0 || len(vs.Items) == 0 {
 		return nil // only the leader knows
@@ -159,7 +159,7 @@ func (v *view) vantageProblems(in *situation) []Problem {
 		p := Problem{Kind: problemSilent, Subject: x.Vantage, Vantage: x.Vantage, Since: x.Report, Next: "rota get vantages"}
 		switch x.State {
 		case "silent":
-			if v.now.Sub(led) < rota.DefaultMaxAge { // a new leader has not heard everybody yet
+			if in.now.Sub(led) < rota.DefaultMaxAge { // a new leader has not heard everybody yet
 				continue
 			}
 			p.Text, p.Since = "It has sent no report.", led
@@ -201,7 +201,7 @@ func (in *situation) ledSince() time.Time {
 }
 
 // freezeProblems returns the freezes of the cluster and of this node.
-func (v *view) freezeProblems(in *situation) []foundProblem {
+func (in *situation) freezeProblems() []foundProblem {
 	var out []foundProblem
 	add := func(f *rota.Freeze, subject, node, text string) {
 		if f != nil {
@@ -215,6 +215,6 @@ func (v *view) freezeProblems(in *situation) []foundProblem {
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}
-	add(in.freeze.Node, v.node, v.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.")
+	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.")
 	return out
 }

@@ -14,16 +14,16 @@ import (
 
 // publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason
 // are one problem.
-func (v *view) publisherProblems(in *situation) []foundProblem {
+func (in *situation) publisherProblems() []foundProblem {
 	var out []foundProblem
-	for i := range v.publishers {
-		p := &v.publishers[i]
+	for i := range in.publishers {
+		p := &in.publishers[i]
 		var causes []string
 		failing := map[string][]*PublishedZone{}
 		for j := range p.Zones {
 			z := &p.Zones[j]
-			if v.isHeld(z) {
-				out = append(out, v.heldProblem(in, p.Publisher, z))
+			if isHeld(in.now, z) {
+				out = append(out, in.heldProblem(p.Publisher, z))
 			}
 			if z.State != "failing" {
 				if z.Damage != "" {
@@ -41,7 +41,7 @@ func (v *view) publisherProblems(in *situation) []foundProblem {
 			failing[cause] = append(failing[cause], z)
 		}
 		for _, c := range causes {
-			out = append(out, v.failingProblem(p.Publisher, failing[c]))
+			out = append(out, in.failingProblem(p.Publisher, failing[c]))
 		}
 	}
 	return out
@@ -58,11 +58,11 @@ func damageProblem(publisher string, z *PublishedZone) foundProblem {
 const heldAfter = time.Minute
 
 // isHeld reports whether a change waits for too long, or for a person. While a change that was released is written, the state is still held, but nothing is.
-func (v *view) isHeld(z *PublishedZone) bool {
-	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return v.now.Sub(h.Since) > heldAfter })
+func isHeld(now time.Time, z *PublishedZone) bool {
+	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > heldAfter })
 }
 
-func (v *view) failingProblem(publisher string, zones []*PublishedZone) foundProblem {
+func (in *situation) failingProblem(publisher string, zones []*PublishedZone) foundProblem {
 	var names []string
 	p := Problem{Kind: problemFailing, Publisher: publisher, Next: "rota get publishers"}
 	for _, z := range zones {
@@ -88,16 +88,16 @@ func (v *view) failingProblem(publisher string, zones []*PublishedZone) foundPro
 		what, rest = " "+humanize.Names(only, maxNamed), " Other names of the zone are written."
 	}
 	return foundProblem{Problem: p, about: about, cause: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
-		p.Text = "It cannot write" + what + ": " + why + ". " + v.staleRecords(zones) + rest
+		p.Text = "It cannot write" + what + ": " + why + ". " + staleRecords(in.state, zones) + rest
 	}}
 }
 
 // staleRecords says which endpoints that are down are still in the DNS of a publisher.
-func (v *view) staleRecords(zones []*PublishedZone) string {
+func staleRecords(st *rota.State, zones []*PublishedZone) string {
 	var down, of []string
 	for _, z := range zones {
 		for _, s := range z.Records {
-			sel := v.Selection(s.Name)
+			sel := st.Selection(s.Name)
 			if len(z.Names) > 0 && !slices.Contains(z.Names, s.Name) || sel == nil || s.Type != rota.TypeA && s.Type != rota.TypeAAAA {
 				continue
 			}
@@ -128,7 +128,7 @@ func withoutRepeats(all []string) []string {
 }
 
 // heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
-func (v *view) heldProblem(in *situation, publisher string, z *PublishedZone) foundProblem {
+func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProblem {
 	zone := shortName(z.Zone)
 	p := Problem{Kind: problemHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
 	var names []string
@@ -151,15 +151,15 @@ func (v *view) heldProblem(in *situation, publisher string, z *PublishedZone) fo
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
 		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)
 		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == rota.EventSpec {
-			p.By = v.person(r.Event.Actor)
+			p.By = in.person(r.Event.Actor)
 			p.Text += " " + cmp.Or(p.By, "Somebody") + " edited the configuration."
 		}
 	}}
 }
 
 // person returns the actor of an event, or "" if it is a node.
-func (v *view) person(actor string) string {
-	if actor == v.node || slices.ContainsFunc(v.Nodes(), func(n rota.Node) bool { return n.Name == actor }) {
+func (in *situation) person(actor string) string {
+	if in.view.kind(actor) == "node" {
 		return ""
 	}
 	return actor
@@ -181,7 +181,7 @@ func (in *situation) removedBy(c rota.Change) *rota.Record {
 
 // nameServerProblems returns what name servers answer and should not. A server that has the same fault in many zones is one problem, and what
 // follows from a publisher that does not write is none.
-func (v *view) nameServerProblems(in *situation) []foundProblem {
+func (in *situation) nameServerProblems() []foundProblem {
 	if in.proof == nil {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (v *view) nameServerProblems(in *situation) []foundProblem {
 	var order []cause
 	found := map[cause]*seen{}
 	for _, z := range in.proof.Zones {
-		behind := v.writesNot(z.Publisher, z.Zone)
+		behind := in.publishers.writesNot(z.Publisher, z.Zone)
 		for _, f := range z.Findings {
 			if behind && f.Name != "" {
 				continue
@@ -225,7 +225,7 @@ func (v *view) nameServerProblems(in *situation) []foundProblem {
 		}
 		if s.Name != "" {
 			p.Next = "rota propagation " + rota.ShellWord(s.Name)
-			if v.Service(rota.Name(s.Name+".")) != nil {
+			if in.state.Service(rota.Name(s.Name+".")) != nil {
 				p.Subject, p.Service = s.Name, s.Name
 			}
 		}
@@ -244,7 +244,7 @@ func (v *view) nameServerProblems(in *situation) []foundProblem {
 		out = append(out, foundProblem{Problem: p, about: about})
 	}
 	for _, d := range in.proof.Disagreements {
-		if slices.ContainsFunc(d.Publishers, func(p string) bool { return v.writesNot(p, d.Service) }) {
+		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {
 			continue
 		}
 		out = append(out, foundProblem{Problem: Problem{
@@ -256,39 +256,19 @@ func (v *view) nameServerProblems(in *situation) []foundProblem {
 
 // keepsOld reports whether a publisher does not write, and so has other records of a service than wanted. A zone can fail because of other names only, so
 // the records that it had when it was last read decide, if there are any.
-func (v *view) keepsOld(publisher string, t *serviceTrouble) bool {
-	if !v.writesNot(publisher, t.Name.Short()) {
+func (in *situation) keepsOld(publisher string, t *serviceTrouble) bool {
+	if !in.publishers.writesNot(publisher, t.Name.Short()) {
 		return false
 	}
-	wanted := stringsOf(v.Records(t.Name).Addresses())
+	wanted := stringsOf(in.state.Records(t.Name).Addresses())
 	read := false
-	for _, p := range v.publishers {
-		for i := range p.Zones {
-			for _, s := range p.Zones[i].recordsOf(t.Name) {
-				if p.Publisher != publisher || len(s.Data) == 0 {
-					continue
-				}
-				read = true
-				if slices.ContainsFunc(s.Data, func(d string) bool { return !slices.Contains(wanted, d) }) {
-					return true
-				}
-			}
-		}
-	}
-	return !read
-}
-
-// writesNot reports whether a publisher does not write what is wanted to the zone of a name: it fails, or a limit or a person stops it.
-func (v *view) writesNot(publisher, name string) bool {
-	for _, p := range v.publishers {
-		if p.Publisher != publisher {
-			continue
-		}
-		for _, z := range p.Zones {
-			if rota.Name(name+".").In(z.Zone) && (z.State == "failing" || z.State == "frozen" || len(z.Held) > 0) {
+	for _, z := range in.publishers.zonesOf(publisher) {
+		for _, s := range z.recordsOf(t.Name) {
+			read = read || len(s.Data) > 0
+			if slices.ContainsFunc(s.Data, func(d string) bool { return !slices.Contains(wanted, d) }) {
 				return true
 			}
 		}
 	}
-	return false
+	return !read
 }

@@ -111,7 +111,7 @@ func downReason(votes []rota.Vote) string {
 }
 
 // groupProblem returns one problem for services that have the same trouble.
-func (v *view) groupProblem(in *situation, g *troubleGroup) foundProblem {
+func (in *situation) groupProblem(g *troubleGroup) foundProblem {
 	p := Problem{Kind: g.kind, Since: g.since}
 	for i := range g.services {
 		p.Services = append(p.Services, g.services[i].Name.Short())
@@ -135,33 +135,33 @@ func (v *view) groupProblem(in *situation, g *troubleGroup) foundProblem {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return foundProblem{Problem: p, group: g, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { v.writeGroup(in, p, g) }}
+	return foundProblem{Problem: p, group: g, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
-func (v *view) writeGroup(in *situation, p *Problem, g *troubleGroup) {
+func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	first := &g.services[0]
 	switch {
 	case p.Kind == problemWarmup:
-		p.Text = v.waitingText(first)
+		p.Text = in.waitingText(first)
 		if before, _, ok := strings.Cut(p.Text, ". "); ok {
 			p.Text = before + "."
 		}
 		p.Text = "They wait for their first verdicts. " + first.Name.Short() + ": " + p.Text
 	case p.Kind == problemDead:
-		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(v.deadSights(first.dead)) + first.dead.advice
+		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(in.view.deadSights(first.dead)) + first.dead.advice
 	case g.lostSite:
 		p.Text = fmt.Sprintf("No connection to %s: %s down, and clients get the other endpoints. %s", p.Subject,
-			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), sightsText(v.sights(first.Name, first.failing)))
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), sightsText(in.view.sights(first.Name, first.failing)))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
-		p.Text = last.Author + " took out the last endpoint of each" + inQuotes(last.Reason) + ". " + g.answers(v.State)
+		p.Text = last.Author + " took out the last endpoint of each" + inQuotes(last.Reason) + ". " + g.answers(in.state)
 		if len(first.alsoDown) > 0 {
-			p.Text += " The checks fail, too: " + v.sights(first.Name, first.alsoDown)[0].sentence() + "."
+			p.Text += " The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + "."
 		}
 	default:
-		p.Text = sightsText(v.sights(first.Name, first.failing)) + v.groupOutcome(g) + v.expiredText(in, first)
+		p.Text = sightsText(in.view.sights(first.Name, first.failing)) + in.groupOutcome(g) + in.expiredText(first)
 	}
 	if p.Kind == problemDown || p.Kind == problemPanic {
 		first.explainPanic(p, "Their clients get "+g.deadText())
@@ -178,7 +178,7 @@ func areCount(n int) string {
 }
 
 // groupOutcome says what follows for the answers of the services.
-func (v *view) groupOutcome(g *troubleGroup) string {
+func (in *situation) groupOutcome(g *troubleGroup) string {
 	they, them := "It", "it"
 	if len(g.services[0].failing) > 1 {
 		they, them = "They", "them"
@@ -187,20 +187,20 @@ func (v *view) groupOutcome(g *troubleGroup) string {
 	case g.kind == problemDown && first.sel.LostFamily() != "":
 		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
 	case g.kind == problemDown && first.dead != nil: // the first sentence says why
-		return g.answers(v.State)
+		return g.answers(in.state)
 	case g.kind == problemDown:
-		return "No endpoint of these services is up. " + g.answers(v.State)
+		return "No endpoint of these services is up. " + g.answers(in.state)
 	case g.kind == problemPanic:
-		return "Too few of their endpoints are up, so rota ignores the checks. " + g.answers(v.State)
+		return "Too few of their endpoints are up, so rota ignores the checks. " + g.answers(in.state)
 	}
 	var old []string
 	for i := range g.services {
 		t := &g.services[i]
-		if v.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves) {
+		if in.state.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves) {
 			return "A freeze keeps " + them + " in the answers."
 		}
 		for _, publisher := range t.Publish {
-			if !slices.Contains(old, publisher) && v.keepsOld(publisher, t) {
+			if !slices.Contains(old, publisher) && in.keepsOld(publisher, t) {
 				old = append(old, publisher)
 			}
 		}

@@ -33,8 +33,8 @@ type dnsFaults struct {
 	disputed            map[string]bool // services whose publishers disagree
 }
 
-// dnsFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
-func (v *view) dnsFaults(p *Proof) dnsFaults {
+// findDNSFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
+func findDNSFaults(st *rota.State, p *Proof) dnsFaults {
 	out := dnsFaults{disputed: map[string]bool{}}
 	if p == nil {
 		return out
@@ -45,7 +45,7 @@ func (v *view) dnsFaults(p *Proof) dnsFaults {
 			out.unresolvable = append(out.unresolvable, rota.Name(z.Zone+"."))
 		}
 		if slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
-			return f.Code == "stuck-secondary" || v.Service(rota.Name(f.Name+".")) != nil
+			return f.Code == "stuck-secondary" || st.Service(rota.Name(f.Name+".")) != nil
 		}) {
 			out.stale = append(out.stale, rota.Name(z.Zone+"."))
 		}
@@ -82,7 +82,7 @@ func (v *view) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impac
 	return out
 }
 
-// impactOf returns the impact on a service whose name is answered. checked is what view.checked returns; stale means that a name server of its zone has wrong records.
+// impactOf returns the impact on a service whose name is answered. checked is what evidence.checked returns; stale means that a name server of its zone has wrong records.
 func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
 	alive := func(a string) bool { return !slices.Contains(s.Dead, a) }
 	inSync := s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending"
@@ -123,8 +123,8 @@ func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
 }
 
 // checked returns ImpactNone if some vantage votes on each check of the endpoints in the answer. Verdicts do not tell, because they stay when votes end.
-func (v *view) checked(svc *rota.Service) Impact {
-	sel := v.Selection(svc.Name)
+func (v *evidence) checked(svc *rota.Service) Impact {
+	sel := v.state.Selection(svc.Name)
 	if sel == nil || !v.hasAllReports && v.leader == "" {
 		return ImpactUnknown
 	}

@@ -56,7 +56,7 @@ func distinctBy[T any](all []T, key func(*T) string) []T {
 	})
 }
 
-func (v *view) symptom(f *foundProblem) symptom {
+func (in *situation) symptom(f *foundProblem) symptom {
 	if f.group == nil || f.Kind == problemHeld {
 		return symptom{foundProblem: f}
 	}
@@ -64,12 +64,12 @@ func (v *view) symptom(f *foundProblem) symptom {
 	for i := range f.group.services {
 		t := &f.group.services[i]
 		for _, e := range t.failing {
-			d, _, _ := v.DecidingVerdict(t.Name, e)
-			all = append(all, v.sight(e, d, v.votes(d.Target)))
+			d, _, _ := in.state.DecidingVerdict(t.Name, e)
+			all = append(all, in.view.sight(e, d, in.view.votes(d.Target)))
 		}
 		if f.Kind == problemDead {
 			for _, x := range t.dead.failures {
-				all = append(all, v.sight(x.Endpoint, x.verdict, x.votes))
+				all = append(all, in.view.sight(x.Endpoint, x.verdict, x.votes))
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func (f *foundProblem) stoppedPublisher() string {
 }
 
 // byCause groups problems that share a fault or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
-func (v *view) byCause(found []foundProblem) [][]symptom {
+func (in *situation) byCause(found []foundProblem) [][]symptom {
 	type onset struct {
 		*sight
 		problem int
@@ -103,7 +103,7 @@ func (v *view) byCause(found []foundProblem) [][]symptom {
 		}
 	}
 	for i := range found {
-		symptoms[i] = v.symptom(&found[i])
+		symptoms[i] = in.symptom(&found[i])
 		for j := range symptoms[i].seen {
 			s := &symptoms[i].seen[j]
 			share(i, s.fault())
@@ -152,7 +152,7 @@ func (s disjointSets) join(i, j int) {
 }
 
 // incident puts problems with one cause into words. Services whose clients notice the same are one effect.
-func (v *view) incident(in *situation, symptoms []symptom) Incident {
+func (in *situation) incident(symptoms []symptom) Incident {
 	var seen []sight
 	var sites, writeErrors []string
 	var groups []*troubleGroup
@@ -185,7 +185,7 @@ func (v *view) incident(in *situation, symptoms []symptom) Incident {
 	}
 	out := Incident{Cause: rota.CleanText(strings.TrimSpace(cause))}
 	for _, g := range groups {
-		out.Effects = append(out.Effects, v.effect(in, g, len(others) > 0))
+		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
 	}
 	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
 		first := &out.Effects[0]
@@ -209,10 +209,10 @@ func (t *serviceTrouble) outcomeKey(kind string) string {
 }
 
 // effect says what clients of some services get. withPublisher means that another effect says why a publisher does not write.
-func (v *view) effect(in *situation, g *troubleGroup, withPublisher bool) Effect {
+func (in *situation) effect(g *troubleGroup, withPublisher bool) Effect {
 	slices.SortFunc(g.services, func(a, b serviceTrouble) int { return cmp.Compare(a.Name, b.Name) })
 	t, single := &g.services[0], len(g.services) == 1
-	out := Effect{Problem: v.troubleProblem(in, g).Problem}
+	out := Effect{Problem: in.troubleProblem(g).Problem}
 	switch {
 	case t.dead != nil && t.dead.publisher != "" && withPublisher:
 		out.Text = "Clients get " + g.deadText() + "."
@@ -221,28 +221,28 @@ func (v *view) effect(in *situation, g *troubleGroup, withPublisher bool) Effect
 		}
 	case t.dead != nil:
 		out.Text, out.Advice = "Clients get "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
-	case g.kind == problemDegraded && v.handled(g):
+	case g.kind == problemDegraded && in.handled(g):
 		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ", so "
 		if single {
-			out.Text += v.clientsGetText(t.Name) + "."
+			out.Text += clientsGetText(in.state, t.Name) + "."
 		} else {
 			out.Text += "clients get the healthy endpoints."
 		}
 	case single:
-		out.Text = v.outcome(t, &sight{})
+		out.Text = in.outcome(t, &sight{})
 	default:
-		out.Text = v.groupOutcome(g)
+		out.Text = in.groupOutcome(g)
 	}
 	if key := t.PanicKey(t.sel); key != "" {
 		out.Advice += " " + sentence(key)
 	}
-	out.Text, out.Advice = rota.CleanText(out.Text+v.expiredText(in, t)), rota.CleanText(strings.TrimSpace(out.Advice))
+	out.Text, out.Advice = rota.CleanText(out.Text+in.expiredText(t)), rota.CleanText(strings.TrimSpace(out.Advice))
 	return out
 }
 
 // handled reports whether the failing endpoints have left the answers, and no publisher keeps them.
-func (v *view) handled(g *troubleGroup) bool {
+func (in *situation) handled(g *troubleGroup) bool {
 	return !slices.ContainsFunc(g.services, func(t serviceTrouble) bool {
-		return slices.ContainsFunc(t.failing, t.serves) || slices.ContainsFunc(t.Publish, func(p string) bool { return v.keepsOld(p, &t) })
+		return slices.ContainsFunc(t.failing, t.serves) || slices.ContainsFunc(t.Publish, func(p string) bool { return in.keepsOld(p, &t) })
 	})
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
-func (v *view) policyProblems(in *situation) []foundProblem {
-	services := v.ServicesLike(func(svc *rota.Service) bool {
+func (in *situation) policyProblems() []foundProblem {
+	services := in.state.ServicesLike(func(svc *rota.Service) bool {
 		return svc.Policy.Failback == rota.FailbackManual || svc.Policy.ExpectUp > 0
 	})
 	if in.only != nil {
@@ -23,38 +23,38 @@ func (v *view) policyProblems(in *situation) []foundProblem {
 	var waiting []rota.Name
 	var since time.Time
 	for svc := range services {
-		sel := v.Selection(svc.Name)
+		sel := in.state.Selection(svc.Name)
 		if sel == nil || !sel.DisabledSince.IsZero() {
 			continue
 		}
 		if sel.AwaitsFailback() {
-			waiting, since = append(waiting, svc.Name), laterOf(since, v.upSince(svc, sel, rota.CauseAwaitsFailback))
+			waiting, since = append(waiting, svc.Name), laterOf(since, upSince(in.state, svc, sel, rota.CauseAwaitsFailback))
 		}
 		name := svc.Name.Short()
 		p := Problem{Subject: name, Service: name, Next: "rota explain " + rota.ShellWord(name)}
-		switch health, _ := v.CountEndpoints(svc, v.now); {
+		switch health, _ := in.state.CountEndpoints(svc, in.now); {
 		case len(sel.Unexpected()) > 0:
-			p.Kind, p.Since = problemUnexpected, v.upSince(svc, sel, rota.CauseUnexpected)
-			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(v.clientsGetText(svc.Name)) + " If only one may take writes, check all of them now."
+			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, rota.CauseUnexpected)
+			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(clientsGetText(in.state, svc.Name)) + " If only one may take writes, check all of them now."
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
-			p.Text = fmt.Sprintf("It has too few endpoints for expect_up: %d. %s", svc.Policy.ExpectUp, sentence(v.clientsGetText(svc.Name)))
+			p.Text = fmt.Sprintf("It has too few endpoints for expect_up: %d. %s", svc.Policy.ExpectUp, sentence(clientsGetText(in.state, svc.Name)))
 		default:
 			continue
 		}
 		out = append(out, foundProblem{Problem: p})
 	}
 	if len(waiting) > 0 {
-		out = append(out, v.failbackProblem(waiting, since))
+		out = append(out, failbackProblem(in.state, waiting, since))
 	}
 	return out
 }
 
 // upSince returns when the last of the endpoints with this cause came up.
-func (v *view) upSince(svc *rota.Service, sel *rota.Selection, cause rota.Cause) (since time.Time) {
+func upSince(st *rota.State, svc *rota.Service, sel *rota.Selection, cause rota.Cause) (since time.Time) {
 	for i := range svc.Endpoints {
 		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Cause == cause {
-			d, _, _ := v.DecidingVerdict(svc.Name, &svc.Endpoints[i])
+			d, _, _ := st.DecidingVerdict(svc.Name, &svc.Endpoints[i])
 			since = laterOf(since, d.Since)
 		}
 	}
@@ -62,7 +62,7 @@ func (v *view) upSince(svc *rota.Service, sel *rota.Selection, cause rota.Cause)
 }
 
 // failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
-func (v *view) failbackProblem(waiting []rota.Name, since time.Time) foundProblem {
+func failbackProblem(st *rota.State, waiting []rota.Name, since time.Time) foundProblem {
 	names := shortNames(waiting)
 	words := make([]string, min(len(names), maxNamed))
 	for i := range words {
@@ -72,7 +72,7 @@ func (v *view) failbackProblem(waiting []rota.Name, since time.Time) foundProble
 	p.Text = "A better priority is up again, and waits for a manual failback. "
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.Text += fmt.Sprintf("Until then priority %d serves: %s.", v.Selection(waiting[0]).FailedOverTo(), v.clientsGetText(waiting[0]))
+		p.Text += fmt.Sprintf("Until then priority %d serves: %s.", st.Selection(waiting[0]).FailedOverTo(), clientsGetText(st, waiting[0]))
 		return foundProblem{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
@@ -83,8 +83,8 @@ func (v *view) failbackProblem(waiting []rota.Name, since time.Time) foundProble
 	return foundProblem{Problem: p, about: names}
 }
 
-func (v *view) clientsGetText(n rota.Name) string {
-	return "clients get " + cmp.Or(humanize.Names(answerOf(v.Records(n)), maxNamed), "no address")
+func clientsGetText(st *rota.State, n rota.Name) string {
+	return "clients get " + cmp.Or(humanize.Names(answerOf(st.Records(n)), maxNamed), "no address")
 }
 
 // unexpectedNote says which endpoints are up beyond expect_up, or is empty.

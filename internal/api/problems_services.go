@@ -32,18 +32,18 @@ type serviceTrouble struct {
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
 // nothing is left to answer.
-func (v *view) serviceProblems(in *situation) []foundProblem {
+func (in *situation) serviceProblems() []foundProblem {
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
-	services := v.AllServices()
+	services := in.state.AllServices()
 	if in.only != nil {
 		services = slices.Values([]*rota.Service{in.only})
 	}
-	doubted := v.doubted()
+	doubted := in.view.doubted()
 	for svc := range services {
-		t := v.serviceTrouble(svc)
+		t := in.serviceTrouble(svc)
 		if t.sel != nil && (doubted[svc.Name] || t.up < len(svc.Endpoints) || t.hidden) {
-			t.dead = v.deadAnswer(svc, t.sel)
+			t.dead = in.view.deadAnswer(svc, t.sel)
 		}
 		kind, since := t.judge()
 		if kind == "" {
@@ -63,15 +63,15 @@ func (v *view) serviceProblems(in *situation) []foundProblem {
 	}
 	out := make([]foundProblem, 0, len(groups))
 	for _, g := range groups {
-		out = append(out, v.troubleProblem(in, g))
+		out = append(out, in.troubleProblem(g))
 	}
 	return out
 }
 
 // troubleProblem returns the problem of one service or of several.
-func (v *view) troubleProblem(in *situation, g *troubleGroup) foundProblem {
+func (in *situation) troubleProblem(g *troubleGroup) foundProblem {
 	if len(g.services) > 1 || g.lostSite {
-		return v.groupProblem(in, g)
+		return in.groupProblem(g)
 	}
 	t := &g.services[0]
 	name := t.Name.Short()
@@ -82,12 +82,12 @@ func (v *view) troubleProblem(in *situation, g *troubleGroup) foundProblem {
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { v.writeService(in, p, t) }}
+	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
 }
 
 // serviceTrouble counts the endpoints of a service. It must be cheap for a service without trouble.
-func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
-	t := serviceTrouble{Service: svc, sel: v.Selection(svc.Name), hidden: len(v.Trials(svc.Name)) > 0}
+func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
+	t := serviceTrouble{Service: svc, sel: in.state.Selection(svc.Name), hidden: len(in.state.Trials(svc.Name)) > 0}
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t
 	}
@@ -95,14 +95,14 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := t.sel.Candidate(e.Address)
-		o := v.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
+		o := in.state.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
 		switch {
-		case v.IsActive(o, v.now) && o.Action == rota.ActionForceUp:
+		case in.state.IsActive(o, in.now) && o.Action == rota.ActionForceUp:
 			t.up, t.hidden = t.up+1, true
 			continue
-		case v.IsActive(o, v.now):
+		case in.state.IsActive(o, in.now):
 			t.taken = append(t.taken, o)
-			if d, trial, ok := v.DecidingVerdict(svc.Name, e); ok && d.Status == rota.Down && !trial {
+			if d, trial, ok := in.state.DecidingVerdict(svc.Name, e); ok && d.Status == rota.Down && !trial {
 				t.alsoDown = append(t.alsoDown, e)
 			}
 			continue
@@ -111,8 +111,8 @@ func (v *view) serviceTrouble(svc *rota.Service) serviceTrouble {
 		if m != nil {
 			health = m.Health
 		}
-		if health != rota.Up || v.Frozen() != nil {
-			d, trial, ok := v.DecidingVerdict(svc.Name, e)
+		if health != rota.Up || in.state.Frozen() != nil {
+			d, trial, ok := in.state.DecidingVerdict(svc.Name, e)
 			if ok && d.Status != rota.Unknown && !trial { // a freeze keeps the health of its beginning in the selection
 				health = d.Status
 			}
@@ -191,38 +191,38 @@ func shortNames(names []rota.Name) []string {
 const maxReasons = 2
 
 // writeService puts the trouble of a service into words: who sees what, and what clients get.
-func (v *view) writeService(in *situation, p *Problem, t *serviceTrouble) {
+func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	switch {
 	case t.sel == nil:
 		p.Text = "It has no answer yet."
 		return
 	case len(t.Endpoints) == 0:
 		p.Text = "It has no endpoint. "
-		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(v.SourceOf(t.Name)+".")) {
+		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.SourceOf(t.Name)+".")) {
 			p.Text += "`kubectl get events -n " + rota.ShellWord(namespace) + "` says why. "
 		}
-		if names := v.Unresolved(t.Service); len(names) > 0 {
+		if names := in.state.Unresolved(t.Service); len(names) > 0 {
 			p.Text = "No address is known yet of " + humanize.Names(shortNames(names), maxNamed) + ". "
 		}
-		p.Text += sentence(t.answer(v.Records(t.Name)))
+		p.Text += sentence(t.answer(in.state.Records(t.Name)))
 		return
 	case p.Kind == problemWarmup:
-		p.Text = v.waitingText(t)
+		p.Text = in.waitingText(t)
 		return
 	case p.Kind == problemHeld:
-		v.writeReplaced(p, t)
+		in.writeReplaced(p, t)
 		return
 	case p.Kind == problemDead:
-		p.Text = "Clients get " + t.dead.text() + ". " + sightsText(v.deadSights(t.dead)) + t.dead.advice
+		p.Text = "Clients get " + t.dead.text() + ". " + sightsText(in.view.deadSights(t.dead)) + t.dead.advice
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
-		v.writeTakenOut(p, t)
+		in.writeTakenOut(p, t)
 	default:
-		seen := v.sights(t.Name, t.failing)
-		p.Text = sightsText(seen) + v.outcome(t, &seen[0])
+		seen := in.view.sights(t.Name, t.failing)
+		p.Text = sightsText(seen) + in.outcome(t, &seen[0])
 		if len(t.taken) > 0 {
 			p.Text += fmt.Sprintf(" %s out by an override.", areMore(len(t.taken)))
 		}
-		p.Text += v.expiredText(in, t)
+		p.Text += in.expiredText(t)
 	}
 	if p.Kind != problemDead {
 		t.explainPanic(p, "Clients get "+t.dead.given())
@@ -269,11 +269,11 @@ func sightsText(seen []sight) string {
 }
 
 // writeReplaced describes an edit that replaced all addresses by ones that fail.
-func (v *view) writeReplaced(p *Problem, t *serviceTrouble) {
+func (in *situation) writeReplaced(p *Problem, t *serviceTrouble) {
 	var seen []sight
 	for _, e := range slices.Concat(t.failing, t.waiting) {
-		if f := v.failure(e); f != nil {
-			seen = append(seen, v.sight(e, f.verdict, f.votes))
+		if f := in.view.failure(e); f != nil {
+			seen = append(seen, in.view.sight(e, f.verdict, f.votes))
 		}
 	}
 	p.Text = sentence(replacedText(stringsOf(t.sel.Replaced()))) + " " + sightsText(groupSights(seen)) + sentence(useAnywayText(p.Service))
@@ -304,10 +304,10 @@ func sitesText(sites []string) string {
 }
 
 // expiredText says that an override of an endpoint that is down has expired.
-func (v *view) expiredText(in *situation, t *serviceTrouble) string {
+func (in *situation) expiredText(t *serviceTrouble) string {
 	for _, e := range t.failing { // an override that was over when the endpoint failed explains nothing
 		o := in.overridden()[rota.EndpointID{Service: t.Name, Address: e.Address}]
-		if d, _, _ := v.DecidingVerdict(t.Name, e); o != nil && !v.now.Before(o.Expires) && !d.Since.After(o.Expires) {
+		if d, _, _ := in.state.DecidingVerdict(t.Name, e); o != nil && !in.now.Before(o.Expires) && !d.Since.After(o.Expires) {
 			return fmt.Sprintf(" The %s of %s by %s has expired.", o.Action, e.Address, o.Author)
 		}
 	}
@@ -332,7 +332,7 @@ func sentence(text string) string {
 }
 
 // outcome says what follows for the answer.
-func (v *view) outcome(t *serviceTrouble, s *sight) string {
+func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	decides := ""
 	if len(s.against) > 0 {
 		decides = "a quorum votes down, so "
@@ -341,7 +341,7 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 	if len(t.failing) > 1 {
 		they = "they"
 	}
-	records := v.Records(t.Name)
+	records := in.state.Records(t.Name)
 	switch p := t.sel.Panic(); {
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
 		return sentence(t.answer(records))
@@ -355,10 +355,10 @@ func (v *view) outcome(t *serviceTrouble, s *sight) string {
 		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(records), maxNamed) + "."
 	case t.dead != nil:
 		return ""
-	case v.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves):
+	case in.state.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves):
 		return "A freeze keeps " + map[string]string{"it": "it", "they": "them"}[they] + " in the answer."
 	}
-	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !v.keepsOld(p, t) }); len(old) > 0 {
+	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !in.keepsOld(p, t) }); len(old) > 0 {
 		return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
 	}
 	return sentence(decides+they+" left the answer") + " " + sentence(t.answer(records))
@@ -389,7 +389,7 @@ func (t *serviceTrouble) answer(records rota.Records) string {
 }
 
 // writeTakenOut describes a panic because people took the endpoints out, or because these announced to drain.
-func (v *view) writeTakenOut(p *Problem, t *serviceTrouble) {
+func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 	who := "Every endpoint drains"
 	if len(t.taken) > 0 {
 		last := lastTaken(t.taken)
@@ -397,9 +397,9 @@ func (v *view) writeTakenOut(p *Problem, t *serviceTrouble) {
 		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
 		p.Next = "rota ready " + rota.ShellWord(t.Name.Short())
 	}
-	p.Text = who + ", so " + t.answer(v.Records(t.Name)) + "."
+	p.Text = who + ", so " + t.answer(in.state.Records(t.Name)) + "."
 	if len(t.alsoDown) > 0 {
-		p.Text += " The checks fail, too: " + v.sights(t.Name, t.alsoDown)[0].sentence() + "."
+		p.Text += " The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + "."
 	}
 	if len(t.alsoDown) == len(t.Endpoints) { // then the end of the overrides brings none back
 		p.Next = "rota explain " + rota.ShellWord(t.Name.Short())
@@ -407,15 +407,15 @@ func (v *view) writeTakenOut(p *Problem, t *serviceTrouble) {
 }
 
 // waitingText describes endpoints without a verdict.
-func (v *view) waitingText(t *serviceTrouble) string {
+func (in *situation) waitingText(t *serviceTrouble) string {
 	var names []string
 	why := ""
 	for _, e := range t.waiting {
 		names = append(names, e.Address.String())
 		if why == "" {
-			votes := v.votesByCheck(e)
-			if why = v.notProbedReason(votes); why == "" {
-				why = v.noReportReason(votes)
+			votes := in.view.votesByCheck(e)
+			if why = in.view.notProbedReason(votes); why == "" {
+				why = in.view.noReportReason(votes)
 			}
 		}
 	}
@@ -426,7 +426,7 @@ func (v *view) waitingText(t *serviceTrouble) string {
 	if !slices.Contains(t.Publish, rota.Embedded) {
 		return text + ". Until then the DNS keeps the records that it has."
 	}
-	return text + ". " + sentence(t.answer(v.Records(t.Name)))
+	return text + ". " + sentence(t.answer(in.state.Records(t.Name)))
 }
 
 // lastOverrides returns the last override of each endpoint in history that nobody has ended.

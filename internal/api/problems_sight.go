@@ -22,17 +22,17 @@ type sight struct {
 }
 
 // sights groups the failing endpoints of a service by what is seen of them, the largest group first, and of equal ones the newest.
-func (v *view) sights(n rota.Name, failing []*rota.Endpoint) []sight {
+func (v *evidence) sights(n rota.Name, failing []*rota.Endpoint) []sight {
 	all := make([]sight, len(failing))
 	for i, e := range failing {
-		worst, _, _ := v.DecidingVerdict(n, e)
+		worst, _, _ := v.state.DecidingVerdict(n, e)
 		all[i] = v.sight(e, worst, v.votes(worst.Target))
 	}
 	return groupSights(all)
 }
 
 // deadSights is sights for the endpoints that clients get although they fail.
-func (v *view) deadSights(d *deadAnswer) []sight {
+func (v *evidence) deadSights(d *deadAnswer) []sight {
 	all := make([]sight, len(d.failures))
 	for i, f := range d.failures {
 		all[i] = v.sight(f.Endpoint, f.verdict, f.votes)
@@ -59,8 +59,8 @@ func groupSights(all []sight) []sight {
 }
 
 // sight returns what the vantages see of an endpoint that is down: now, or if that has changed already, at the time of the verdict.
-func (v *view) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
-	_, voices := v.QuorumFor(worst.Target)
+func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
+	_, voices := v.state.QuorumFor(worst.Target)
 	s := sight{endpoints: []*rota.Endpoint{e}, voices: voices, since: worst.Since}
 	isDown := func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }
 	if !slices.ContainsFunc(votes, isDown) {

@@ -23,17 +23,17 @@ type Summary struct {
 const maxIncidents = 20
 
 // Summary returns the summary of a service, or of all if name is empty.
-func (s *Server) Summary(name string) (*Summary, error) {
+func (s *Reader) Summary(name string) (*Summary, error) {
 	v := s.view()
-	in, services := s.situation(v), v.AllServices()
+	in, services := s.situation(v), v.state.AllServices()
 	if name != "" {
-		svc, err := v.named(name)
+		svc, err := serviceNamed(v.state, name)
 		if err != nil {
 			return nil, err
 		}
 		in.only, services = svc, slices.Values([]*rota.Service{svc})
 	}
-	found, faults := v.problems(in), v.dnsFaults(in.proof)
+	found, faults := in.problems(), findDNSFaults(v.state, in.proof)
 	if in.only != nil {
 		found = slices.DeleteFunc(found, func(f foundProblem) bool { return !f.affects(in.only) })
 	}
@@ -52,10 +52,10 @@ func (s *Server) Summary(name string) (*Summary, error) {
 			}
 		}
 	}
-	causes := v.byCause(found)
+	causes := in.byCause(found)
 	out.HostsDown, out.Omitted = len(hosts), max(len(causes)-maxIncidents, 0)
 	for _, c := range causes[:len(causes)-out.Omitted] {
-		out.Incidents = append(out.Incidents, v.incident(in, c))
+		out.Incidents = append(out.Incidents, in.incident(c))
 	}
 	return out, nil
 }

@@ -14,7 +14,7 @@ import (
 
 func (x *troubled) summary() *Summary {
 	x.Helper()
-	s, err := server(x.T, x.o).Summary("")
+	s, err := server(x.T, x.o).Reader.Summary("")
 	if err != nil {
 		x.Fatal(err)
 	}

@@ -116,7 +116,7 @@ func (x *troubled) reports(now time.Time) []*rota.Report {
 // list returns the problems as text, one a line.
 func (x *troubled) list() string {
 	x.Helper()
-	l, err := server(x.T, x.o).Problems(x.Context(), nil)
+	l, err := server(x.T, x.o).Reader.Problems(x.Context(), nil)
 	if err != nil {
 		x.Fatal(err)
 	}

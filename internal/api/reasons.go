@@ -16,7 +16,7 @@ type checkVotes struct {
 	votes  []rota.Vote
 }
 
-func (v *view) votesByCheck(e *rota.Endpoint) []checkVotes {
+func (v *evidence) votesByCheck(e *rota.Endpoint) []checkVotes {
 	var out []checkVotes
 	for _, u := range e.Checks {
 		if !u.Observe {
@@ -32,11 +32,11 @@ const OnTrial = "(on trial)"
 
 // downReason returns why an endpoint is down or draining, by the current votes or else by those of the verdict. It
 // returns "" if it is neither, or if it has an override.
-func (v *view) downReason(n rota.Name, e *rota.Endpoint) string {
+func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) string {
 	if v.overrideAction(n, e.Address) != "" {
 		return ""
 	}
-	worst, trial, _ := v.DecidingVerdict(n, e)
+	worst, trial, _ := v.state.DecidingVerdict(n, e)
 	if worst.Status != rota.Down && worst.Status != rota.Draining {
 		return ""
 	}
@@ -62,7 +62,7 @@ func (v *view) downReason(n rota.Name, e *rota.Endpoint) string {
 
 // voteReason returns the reason of a vote for the verdict's status: a current vote, or else one from the time of the
 // verdict.
-func (v *view) voteReason(d *rota.Verdict) string {
+func (v *evidence) voteReason(d *rota.Verdict) string {
 	for _, vote := range slices.Concat(v.votes(d.Target), d.Votes) {
 		if vote.Status == d.Status && vote.Reason != "" {
 			return vote.Reason
@@ -74,7 +74,7 @@ func (v *view) voteReason(d *rota.Verdict) string {
 // undecidedReason returns which vantage finds an endpoint down if there are not enough votes for down nor for up. It
 // returns "" if there are enough, or if this node does not have all reports: the votes of the verdict are too old for
 // this.
-func (v *view) undecidedReason(votes []checkVotes) string {
+func (v *evidence) undecidedReason(votes []checkVotes) string {
 	if !v.hasAllReports {
 		return ""
 	}
@@ -83,8 +83,8 @@ func (v *view) undecidedReason(votes []checkVotes) string {
 		if i < 0 {
 			continue
 		}
-		d := v.Verdict(b.target)
-		q, of := v.QuorumFor(b.target)
+		d := v.state.Verdict(b.target)
+		q, of := v.state.QuorumFor(b.target)
 		need, err := q.Needed(of)
 		if down := q.Agreeing(b.votes, rota.Down); err == nil && d.Status != rota.Down && down < need && q.CountVotes(b.votes, rota.Up) < need {
 			return rota.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", b.votes[i].Vantage, down, need, d.Status, b.votes[i].Reason)
@@ -95,12 +95,12 @@ func (v *view) undecidedReason(votes []checkVotes) string {
 
 // observedReason returns why the endpoint is down by a check with the role observe, which does not affect the answer,
 // or "".
-func (v *view) observedReason(e *rota.Endpoint) string {
+func (v *evidence) observedReason(e *rota.Endpoint) string {
 	for _, u := range e.Checks {
 		if !u.Observe {
 			continue
 		}
-		if d := v.Verdict(e.Target(u).ID); d.Status == rota.Down {
+		if d := v.state.Verdict(e.Target(u).ID); d.Status == rota.Down {
 			return rota.CleanReason("%s, which decides nothing, says down: %s", u.Check.Name, v.voteReason(&d))
 		}
 	}
@@ -109,7 +109,7 @@ func (v *view) observedReason(e *rota.Endpoint) string {
 
 // notProbedReason returns why a vantage cannot probe an endpoint or cannot read its exporter. It returns "" if all can,
 // or if none has tried.
-func (v *view) notProbedReason(votes []checkVotes) string {
+func (v *evidence) notProbedReason(votes []checkVotes) string {
 	for _, b := range votes {
 		for _, vote := range b.votes {
 			who := vote.Vantage
@@ -130,7 +130,7 @@ func (v *view) notProbedReason(votes []checkVotes) string {
 
 // noReportReason returns why the status of an endpoint with a check of type agent is unknown. It returns "" if it is
 // known, or if this node does not have all reports.
-func (v *view) noReportReason(votes []checkVotes) string {
+func (v *evidence) noReportReason(votes []checkVotes) string {
 	if !v.hasAllReports {
 		return ""
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +17,16 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// Hosts takes what hosts say of themselves: their addresses and their health.
+type Hosts struct {
+	source  Source
+	append  func(context.Context, rota.Event) (rota.Event, error)
+	report  func(context.Context, rota.EndpointReport) error
+	now     func() time.Time
+	log     *slog.Logger
+	changes rateLimit[string] // of registrations, by host
+}
 
 // RegisterRequest registers a host.
 type RegisterRequest struct {
@@ -53,20 +65,6 @@ type Registrant struct {
 	From  netip.Addr // source address of its request; invalid: unknown
 }
 
-func (s *Server) registerRoutes(a huma.API) {
-	register(s, a, route{method: http.MethodGet, path: "/api/v1/registrations", id: "list-registrations", access: AccessRead, summary: "Hosts that registered"}, s.listRegistrations)
-	register(s, a, route{
-		http.MethodPost, "/api/v1/registrations", "register", AccessAgent, "Put a host into the DNS, or say that it is still there", []int{403, 409, 415, 429, 503},
-	}, func(ctx context.Context, in *struct{ Body RegisterRequest }) (*RegisterReply, error) {
-		return s.Register(ctx, callerOf(ctx).registrant(), in.Body)
-	})
-	register(s, a, route{
-		http.MethodDelete, "/api/v1/registrations", "deregister", AccessAgent, "Take a host out of the DNS", []int{403, 404, 409, 429, 503},
-	}, func(ctx context.Context, in *deregisterInput) (*DeregisterReply, error) {
-		return s.deregister(ctx, callerOf(ctx).registrant(), in)
-	})
-}
-
 // registrant returns which host the caller may register.
 func (c caller) registrant() Registrant {
 	r := Registrant{Actor: c.actor, From: c.from}
@@ -77,13 +75,13 @@ func (c caller) registrant() Registrant {
 	return r
 }
 
-func (s *Server) listRegistrations(context.Context, *noInput) (*List[rota.Registered], error) {
-	v := s.view()
-	return list(v, v.Registrations()), nil
+func (s *Hosts) listRegistrations(context.Context, *noInput) (*List[rota.Registered], error) {
+	st := s.source.State()
+	return list(st, st.Registrations()), nil
 }
 
 // registrationOf returns the host and the template of a request, if the caller may use them.
-func (s *Server) registrationOf(by Registrant, host, template string) (rota.Registration, error) {
+func (s *Hosts) registrationOf(by Registrant, host, template string) (rota.Registration, error) {
 	label, err := rota.HostLabel(host)
 	if err != nil {
 		return rota.Registration{}, problem(http.StatusUnprocessableEntity, "%v", err)
@@ -91,27 +89,31 @@ func (s *Server) registrationOf(by Registrant, host, template string) (rota.Regi
 	if mine, _ := rota.HostLabel(by.Host); by.Host != "" && mine != label {
 		return rota.Registration{}, problem(http.StatusForbidden, "%s may speak of host %s only, not of %s", by.Actor, by.Host, label)
 	}
-	t, err := rota.TemplateOf(s.o.Source.State().SpecWithoutServices().Registers, template)
+	t, err := rota.TemplateOf(s.source.State().SpecWithoutServices().Registers, template)
 	if err != nil {
 		return rota.Registration{}, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return rota.Registration{Template: t.Name, Host: label}, nil
 }
 
+func (s *Hosts) registerCaller(ctx context.Context, req RegisterRequest) (*RegisterReply, error) {
+	return s.Register(ctx, callerOf(ctx).registrant(), req)
+}
+
 // Register registers a host. Its errors are errors of the API. It appends an event only if something changed.
-func (s *Server) Register(ctx context.Context, who Registrant, req RegisterRequest) (*RegisterReply, error) {
+func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterRequest) (*RegisterReply, error) {
 	r, err := s.registrationOf(who, req.Host, req.Template)
 	if err != nil {
 		return nil, err
 	}
-	st, now := s.o.Source.State(), s.o.Now()
+	st, now := s.source.State(), s.now()
 	if t, err := rota.TemplateOf(st.SpecWithoutServices().Registers, r.Template); err == nil && who.Host != "" && !t.MayRegister(r.Host) {
 		return nil, problem(http.StatusForbidden, "%s may not register itself: `agents` of discover %q does not name it; add it there, or let an operator register it", r.Host, t.Name)
 	}
 	r.Addresses = req.Addresses
 	if was, ok := st.Registration(r.Template, r.Host); ok && !req.Whole {
 		for _, a := range was.Addresses {
-			if !hasFamily(req.Addresses, a) {
+			if !slices.ContainsFunc(req.Addresses, func(b netip.Addr) bool { return b.Is4() == a.Is4() }) {
 				r.Addresses = append(r.Addresses, a)
 			}
 		}
@@ -141,10 +143,10 @@ func (s *Server) Register(ctx context.Context, who Registrant, req RegisterReque
 
 // shared returns notes about other hosts that have the same addresses. A host that registers itself gets an error,
 // except for the address from which it sent the request: that one is now its own.
-func (s *Server) shared(who Registrant, r rota.Registration, taken []rota.TakenAddress) (notes []string, err error) {
+func (s *Hosts) shared(who Registrant, r rota.Registration, taken []rota.TakenAddress) (notes []string, err error) {
 	verb := func(verb, template, host string) string {
 		text := "rota " + verb + " --name " + host
-		if len(s.o.Source.State().SpecWithoutServices().Registers) > 1 {
+		if len(s.source.State().SpecWithoutServices().Registers) > 1 {
 			text += " --discover " + template
 		}
 		return text
@@ -179,11 +181,11 @@ const (
 )
 
 // limitHost returns an error if a host that registers itself does so too often.
-func (s *Server) limitHost(who Registrant, dry bool) error {
+func (s *Hosts) limitHost(who Registrant, dry bool) error {
 	if dry || who.Host == "" {
 		return nil
 	}
-	wait := s.hosts.take(who.Host, s.o.Now())
+	wait := s.changes.take(who.Host, s.now())
 	if wait == 0 {
 		return nil
 	}
@@ -191,41 +193,33 @@ func (s *Server) limitHost(who Registrant, dry bool) error {
 	return huma.ErrorWithHeaders(err, http.Header{"Retry-After": {strconv.Itoa(int(wait/time.Second) + 1)}})
 }
 
-func hasFamily(all []netip.Addr, of netip.Addr) bool {
-	for _, a := range all {
-		if a.Is4() == of.Is4() {
-			return true
-		}
-	}
-	return false
-}
-
 // appendOrTry appends an event, or only applies it to a copy of the state if dry is set. It returns the state after the
 // event, and its index.
-func (s *Server) appendOrTry(ctx context.Context, e rota.Event, dry bool) (*rota.State, uint64, error) {
-	if f := s.o.Source.State().Frozen(); f != nil {
+func (s *Hosts) appendOrTry(ctx context.Context, e rota.Event, dry bool) (*rota.State, uint64, error) {
+	if f := s.source.State().Frozen(); f != nil {
 		return nil, 0, problem(http.StatusConflict, "held: %v; hosts come and go again when it is thawed", f)
 	}
 	if dry {
-		next, err := stateAfter(s.o.Source.State(), e)
+		next, err := stateAfter(s.source.State(), e)
 		if err != nil {
 			return nil, 0, problem(http.StatusUnprocessableEntity, "%v", errors.Unwrap(err))
 		}
 		return next, 0, nil
 	}
-	e, err := s.o.Append(ctx, e)
+	e, err := s.append(ctx, e)
 	if err != nil {
-		return nil, 0, s.appendProblem(err)
+		return nil, 0, appendProblem(err)
 	}
-	return s.o.Source.State(), e.Index, nil
+	return s.source.State(), e.Index, nil
 }
 
-func (s *Server) deregister(ctx context.Context, who Registrant, in *deregisterInput) (*DeregisterReply, error) {
+func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*DeregisterReply, error) {
+	who := callerOf(ctx).registrant()
 	r, err := s.registrationOf(who, in.Host, in.Template)
 	if err != nil {
 		return nil, err
 	}
-	was, ok := s.o.Source.State().Registration(r.Template, r.Host)
+	was, ok := s.source.State().Registration(r.Template, r.Host)
 	if !ok {
 		return nil, problem(http.StatusNotFound, "host %s has not registered by %q; `rota get registrations` lists those that have", r.Host, r.Template)
 	}
@@ -233,7 +227,7 @@ func (s *Server) deregister(ctx context.Context, who Registrant, in *deregisterI
 		return nil, err
 	}
 	st, index, err := s.appendOrTry(ctx, rota.Event{
-		At: s.o.Now().UTC().Round(0), Kind: rota.EventDeregister, Actor: who.Actor, Reason: "deregister " + r.Host, Registrations: []rota.Registration{r},
+		At: s.now().UTC().Round(0), Kind: rota.EventDeregister, Actor: who.Actor, Reason: "deregister " + r.Host, Registrations: []rota.Registration{r},
 	}, in.DryRun)
 	if err != nil {
 		return nil, err
@@ -248,14 +242,14 @@ func (s *Server) deregister(ctx context.Context, who Registrant, in *deregisterI
 }
 
 // claimsAt returns the claims of hosts to a name, by record type.
-func (v *view) claimsAt(name string) map[rota.Type]*rota.Claim {
+func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
 	n, err := rota.ParseName(name)
 	if err != nil {
 		return nil
 	}
 	var out map[rota.Type]*rota.Claim
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypePTR} {
-		if c := v.Claim(rota.Key{Name: n, Type: t}); c != nil {
+		if c := st.Claim(rota.Key{Name: n, Type: t}); c != nil {
 			if out == nil {
 				out = map[rota.Type]*rota.Claim{}
 			}
@@ -280,7 +274,7 @@ func (v *view) explainClaim(claims map[rota.Type]*rota.Claim, asked string) *Exp
 	x := rota.Explanation{Service: other.Set.Name, Type: t, Mode: rota.ModeAbsent, Summary: "no host that registered claims it"}
 	svc := &rota.Service{Name: other.Set.Name}
 	if c != nil {
-		x, _ = v.Explain(c.Set.Name, c.Set.Type)
+		x, _ = v.state.Explain(c.Set.Name, c.Set.Type)
 		svc.Publish, svc.Zone = c.Publish, c.Zone
 	}
 	out := v.explained(svc, x, nil)

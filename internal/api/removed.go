@@ -39,13 +39,13 @@ func (r LeftRecords) String() string {
 	return fmt.Sprintf("%s %s %s", r.Publisher, r.Type, strings.Join(r.Data, ", "))
 }
 
-func (s *Server) removedServices(context.Context, *noInput) (*List[RemovedService], error) {
+func (s *Reader) removedServices(context.Context, *noInput) (*List[RemovedService], error) {
 	v := s.view()
-	return list(v, v.removedServices()), nil
+	return list(v.state, removedServices(v.state, v.publishers)), nil
 }
 
 // removedServices returns the services that were removed and left records, sorted by name.
-func (v *view) removedServices() []RemovedService {
+func removedServices(st *rota.State, pubs publishers) []RemovedService {
 	out, places := []RemovedService{}, map[rota.Name]int{}
 	add := func(l rota.Leftover, state string) {
 		i, known := places[l.Key.Name]
@@ -56,14 +56,14 @@ func (v *view) removedServices() []RemovedService {
 		}
 		out[i].Records = append(out[i].Records, LeftRecords{Publisher: l.Publisher, Type: l.Key.Type, Data: l.Data, State: state})
 	}
-	for _, l := range v.Unmanaged() {
+	for _, l := range st.Unmanaged() {
 		state := LeftKept
-		if !slices.ContainsFunc(v.publishers, func(p PublisherStatus) bool { return p.Publisher == l.Publisher }) {
+		if !pubs.has(l.Publisher) {
 			state = LeftUnreachable
 		}
 		add(l, state)
 	}
-	for _, l := range v.Leftovers() {
+	for _, l := range st.Leftovers() {
 		if l.Host == "" {
 			add(l, LeftRemoving)
 		}
@@ -73,19 +73,19 @@ func (v *view) removedServices() []RemovedService {
 }
 
 // removedProblems returns the services that were removed from the configuration and whose records stay in another DNS: one problem for each edit.
-func (v *view) removedProblems(in *situation) []foundProblem {
+func (in *situation) removedProblems() []foundProblem {
 	edits := map[time.Time][]rota.Leftover{}
-	for _, l := range v.Unmanaged() {
+	for _, l := range in.state.Unmanaged() {
 		edits[l.Since] = append(edits[l.Since], l)
 	}
 	var out []foundProblem
 	for at, left := range edits {
-		out = append(out, v.removedProblem(in, at, left))
+		out = append(out, in.removedProblem(at, left))
 	}
 	return out
 }
 
-func (v *view) removedProblem(in *situation, at time.Time, left []rota.Leftover) foundProblem {
+func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundProblem {
 	var names, publishers, records, gone []string
 	note := func(list *[]string, x string) {
 		if !slices.Contains(*list, x) {
@@ -98,7 +98,7 @@ func (v *view) removedProblem(in *situation, at time.Time, left []rota.Leftover)
 			names, last = append(names, n), n
 		}
 		note(&publishers, l.Publisher)
-		if !slices.ContainsFunc(v.publishers, func(p PublisherStatus) bool { return p.Publisher == l.Publisher }) {
+		if !in.publishers.has(l.Publisher) {
 			note(&gone, l.Publisher)
 		}
 	}
@@ -109,7 +109,7 @@ func (v *view) removedProblem(in *situation, at time.Time, left []rota.Leftover)
 	return foundProblem{Problem: p, about: names, write: func(p *Problem) {
 		for _, r := range in.history() {
 			if r.Event.Kind == rota.EventSpec && r.Event.At.Equal(at) {
-				p.By = v.person(r.Event.Actor)
+				p.By = in.person(r.Event.Actor)
 			}
 		}
 		day := at.UTC().Format(time.DateOnly)

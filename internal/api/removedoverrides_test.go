@@ -14,8 +14,8 @@ func TestLiftOverrideOfRemovedService(t *testing.T) {
 		x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10", "198.51.100.11")
 		x.removeServices("www.example.org")
 		s := server(t, x.o)
-		_, err := s.LiftOverride(t.Context(), LiftRequest{Match: match, Everyone: true})
-		if lifted := 2 - len(s.view().Overrides()); lifted != want || (err != nil) != (want == 0) {
+		_, err := s.Writer.LiftOverride(t.Context(), LiftRequest{Match: match, Everyone: true})
+		if lifted := 2 - len(s.Reader.view().state.Overrides()); lifted != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %d overrides ended, want %d; error %v", match, lifted, want, err)
 		}
 	}

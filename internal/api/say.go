@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -50,15 +48,9 @@ type Said struct {
 	Also    []string      `json:"also,omitempty" doc:"Other endpoints that it counts for too, as SERVICE/ADDRESS: they have the same check at the same address."`
 }
 
-func (s *Server) sayRoutes(a huma.API) {
-	register(s, a, route{
-		http.MethodPost, "/api/v1/opinions", "say", AccessAgent, "Say how an endpoint is, where a check of type agent asks nobody", []int{403, 404, 409, 415, 422, 429, 503},
-	}, s.say)
-}
-
 var sayable = map[string]rota.Status{"up": rota.Up, "down": rota.Down, "drain": rota.Draining}
 
-func (s *Server) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayReply, error) {
+func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayReply, error) {
 	c, req := callerOf(ctx), in.Body
 	name, err := rota.ParseName(req.Service)
 	if err != nil {
@@ -71,7 +63,7 @@ func (s *Server) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRe
 	if c.role == RoleAgent {
 		x.Agent = c.registrant().Host
 	}
-	st := s.o.Source.State()
+	st := s.source.State()
 	all, err := spokenFor(st, x)
 	if err != nil {
 		return nil, s.sayProblem(x, err)
@@ -80,7 +72,7 @@ func (s *Server) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRe
 	for _, x.Address = range all {
 		t, err := st.ReportedTarget(x)
 		if err == nil {
-			err = s.o.Say(ctx, x)
+			err = s.report(ctx, x)
 		}
 		if err != nil {
 			return nil, s.sayProblem(x, err)
@@ -127,7 +119,7 @@ func spokenFor(st *rota.State, x rota.EndpointReport) ([]netip.Addr, error) {
 
 // sayProblem returns the API's error for a refused report. If the caller may not report for the endpoint, this is
 // logged.
-func (s *Server) sayProblem(x rota.EndpointReport, err error) error {
+func (s *Hosts) sayProblem(x rota.EndpointReport, err error) error {
 	for _, k := range []struct {
 		is     error
 		status int
@@ -154,5 +146,5 @@ func (s *Server) sayProblem(x rota.EndpointReport, err error) error {
 		}
 		return p
 	}
-	return s.appendProblem(err)
+	return appendProblem(err)
 }

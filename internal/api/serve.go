@@ -49,8 +49,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	g := s.admission.Load().guard
-	c, bad := s.admit(g, r, pattern)
+	g := s.Auth.admission.Load().guard
+	c, bad := s.Auth.admit(g, r, s.access[pattern], s.pages[pattern])
 	if bad == nil {
 		bad = g.origin(r, s.bodyType(pattern), s.pages[pattern] && (c.hasTab || s.access[pattern] == AccessPublic))
 	}

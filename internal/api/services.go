@@ -13,28 +13,23 @@ func (v *view) service(svc *rota.Service) ServiceView {
 		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown, Zone: shortName(svc.Zone),
 		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},
 	}
-	if out.Publish == nil {
-		out.Publish = []string{}
-	}
-	if v.agreement != nil {
-		a := v.agreement(svc.Name)
-		out.Servers, out.Agreeing = a.Servers, a.Agreeing
-	}
-	sel := v.Selection(svc.Name)
+	a := v.agreement(svc.Name)
+	out.Servers, out.Agreeing = a.Servers, a.Agreeing
+	sel := v.state.Selection(svc.Name)
 	if sel == nil {
 		return out
 	}
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
-	health, held := v.CountEndpoints(svc, v.now)
+	health, held := v.state.CountEndpoints(svc, v.now)
 	out.Held = held
 	waits := func(m rota.Candidate) bool { return m.Cause == rota.CauseHeld } // up again, and not answered until min_hold is over
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
-	out.Answer = answerOf(v.Records(svc.Name))
+	out.Answer = answerOf(v.state.Records(svc.Name))
 	v.setClients(svc, &out)
 	v.setNotes(svc, sel, &out)
 	setPolicy(svc, sel, health, &out)
 	expected := svc.Expectation(sel)
-	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, v.trials(svc)
+	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.state, svc)
 	var unprobed, unsaid, undecided, observed, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
 	for i := range svc.Endpoints {
@@ -47,7 +42,7 @@ func (v *view) service(svc *rota.Service) ServiceView {
 		switch m := sel.Candidate(e.Address); {
 		case !trouble, expected.Down(m):
 		case m != nil && waits(*m):
-			failing.add(e, v.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
+			failing.add(e, v.state.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:
 			failing.add(e, v.downReason(svc.Name, e))
 		}
@@ -94,53 +89,18 @@ func configured(sel *rota.Selection, a netip.Addr) bool {
 	return m != nil && m.Cause != rota.CauseRemoved && m.Cause != rota.CauseReplaced
 }
 
-// trials returns the names of the service's checks that no endpoint has passed yet.
-func (v *view) trials(svc *rota.Service) []string {
-	if len(v.Trials(svc.Name)) == 0 {
+// checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
+func checksOnTrial(st *rota.State, svc *rota.Service) []string {
+	if len(st.Trials(svc.Name)) == 0 {
 		return nil
 	}
 	var out []string
 	for _, e := range svc.Endpoints {
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(out, u.Check.Name) && v.OnTrial(svc.Name, u.Check) {
+			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.OnTrial(svc.Name, u.Check) {
 				out = append(out, u.Check.Name)
 			}
 		}
 	}
 	return out
-}
-
-// nearest returns the service with the most similar name, or "".
-func (v *view) nearest(s string) string {
-	best, least := "", len(s)/2+1
-	for svc := range v.AllServices() {
-		if d := distance(svc.Name.Short(), s); d < least {
-			best, least = svc.Name.Short(), d
-		}
-	}
-	return best
-}
-
-// distance returns how many bytes must be inserted, deleted or replaced to turn a into b (Levenshtein distance).
-func distance(a, b string) int {
-	if len(a) > 255 || len(b) > 255 {
-		return max(len(a), len(b))
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		last := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := last
-			if a[i] != b[j] {
-				cost++
-			}
-			last = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

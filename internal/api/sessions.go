@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -113,10 +114,10 @@ func (g guard) roleOf(x *session) Role {
 }
 
 // signedIn returns the caller of a request without a token. It is anonymous without the cookie of a valid session. A session has its role only on pages.
-func (s *Server) signedIn(g guard, r *http.Request, page bool) caller {
+func (s *Auth) signedIn(g guard, r *http.Request, page bool) caller {
 	c := caller{actor: "anonymous", reach: g.reachOf(r)}
 	c.role = g.anonymous(c.reach)
-	x := s.sessions.of(r, s.o.Now())
+	x := s.sessions.of(r, s.now())
 	if x == nil {
 		return c
 	}
@@ -135,7 +136,7 @@ func (s *Server) signedIn(g guard, r *http.Request, page bool) caller {
 
 // SignIn signs a browser in with a token of api.tokens, by setting a cookie. It returns the value for TabParameter. The error is for people, with a status
 // code as the API has it.
-func (s *Server) SignIn(w http.ResponseWriter, r *http.Request, secret string) (tab string, err error) {
+func (s *Auth) SignIn(w http.ResponseWriter, r *http.Request, secret string) (tab string, err error) {
 	t, bad := s.checkToken(r, secret)
 	switch {
 	case bad != nil:
@@ -146,8 +147,8 @@ func (s *Server) SignIn(w http.ResponseWriter, r *http.Request, secret string) (
 	return s.startSession(w, r, session{name: t.Name, actor: "token:" + t.Name, token: t.hash}), nil
 }
 
-func (s *Server) startSession(w http.ResponseWriter, r *http.Request, x session) (tab string) {
-	now := s.o.Now()
+func (s *Auth) startSession(w http.ResponseWriter, r *http.Request, x session) (tab string) {
+	now := s.now()
 	x.from, x.ends, x.tab, x.form = network(From(r)), now.Add(sessionLife), rand.Text(), rand.Text()
 	if old := s.sessions.of(r, now); old != nil {
 		if old.actor == x.actor && old.token == x.token { // the pages in other tabs go on working
@@ -161,20 +162,35 @@ func (s *Server) startSession(w http.ResponseWriter, r *http.Request, x session)
 }
 
 // SignOut ends the session of a browser, also for all who have a copy of its cookie.
-func (s *Server) SignOut(w http.ResponseWriter, r *http.Request) {
+func (s *Auth) SignOut(w http.ResponseWriter, r *http.Request) {
 	if x := callerOf(r.Context()).session; x != nil {
 		s.endSession(x)
 		s.sessions.setCookie(w, r, "", -time.Second)
 	}
 }
 
-func (s *Server) endSession(x *session) {
+func (s *Auth) endSession(x *session) {
 	s.sessions.remove(x)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for l := range s.lasting {
-		if l.caller.session == x {
-			l.end(errNotAdmitted)
-		}
+	s.endRequests(func(l *longRequest) bool { return l.caller.session == x })
+}
+
+// FormToken returns the value for the field "form" of a form on a page for this caller. Another site cannot know it, so that it cannot send the form in the
+// caller's name. It is random: one for each session, and one for all callers that have no role of a session. See CheckForm.
+func (s *Auth) FormToken(ctx context.Context) string {
+	if c := callerOf(ctx); c.hasTab {
+		return c.session.form
 	}
+	return s.form
+}
+
+// CheckForm reads the form of a request. It returns an error for people if its field "form" is not the FormToken of the caller, for example because the
+// caller has signed in again since the page was loaded.
+func (s *Auth) CheckForm(r *http.Request) error {
+	if err := r.ParseForm(); err != nil {
+		return problem(http.StatusBadRequest, "the form cannot be read: %v", err)
+	}
+	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("form")), []byte(s.FormToken(r.Context()))) != 1 {
+		return problem(http.StatusForbidden, "nothing was changed, because this page was loaded before you signed in, before rota started, or from another node: load it again")
+	}
+	return nil
 }

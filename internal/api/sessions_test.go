@@ -23,7 +23,7 @@ func signIn(t *testing.T, s *Server, secret string) visitor {
 func signInBy(t *testing.T, s *Server, secret string, r *http.Request) visitor {
 	t.Helper()
 	w := httptest.NewRecorder()
-	tab, err := s.SignIn(w, r, secret)
+	tab, err := s.Auth.SignIn(w, r, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestSession(t *testing.T) {
 	now := o.Now()
 	o.Now = func() time.Time { return now }
 	s, other := withPages(t, o), withPages(t, o)
-	s.Handle("POST /logout", AccessPublic, s.SignOut)
+	s.Handle("POST /logout", AccessPublic, s.Auth.SignOut)
 	valid := func(s *Server, v visitor) bool {
 		w := call(s, v.sends(browser("POST", "/cluster", "a=b")))
 		if got := w.Header().Get("Set-Cookie"); got != "" {
@@ -132,14 +132,14 @@ func TestSession(t *testing.T) {
 			t.Errorf("after its token was %s: %d", name, w.Code)
 		}
 	}
-	if _, err := s.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil {
+	if _, err := s.Auth.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil {
 		t.Error("an unknown token signs in")
 	}
 	agent, _ := NewToken("web1", RoleAgent, "agent-0123456789abcdef")
 	if err := s.Admit(Admission{Tokens: []Token{agent}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil || !strings.Contains(err.Error(), "role agent") {
+	if _, err := s.Auth.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil || !strings.Contains(err.Error(), "role agent") {
 		t.Errorf("the token of an agent: %v", err)
 	}
 }
@@ -148,7 +148,7 @@ func TestSession(t *testing.T) {
 func TestCookieAlone(t *testing.T) {
 	s := withPages(t, options(t, night(t)))
 	s.Handle("GET /page", AccessRead, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = w.Write([]byte(CallerOf(r.Context()).Tab + " " + s.FormToken(r.Context())))
+		_, _ = w.Write([]byte(CallerOf(r.Context()).Tab + " " + s.Auth.FormToken(r.Context())))
 	})
 	v := signIn(t, s, adminToken)
 	copied := visitor{cookie: v.cookie}
@@ -200,7 +200,7 @@ func TestSessionsAreLimited(t *testing.T) {
 	status := func(v visitor) int {
 		return call(s, visitor{cookie: v.cookie}.sends(browser("GET", "/api/v1/services", ""))).Code
 	}
-	if n := len(s.sessions.open); n != maxSessions+1 || status(ops) != 200 || status(first) != 401 {
+	if n := len(s.Auth.sessions.open); n != maxSessions+1 || status(ops) != 200 || status(first) != 401 {
 		t.Errorf("%d sessions; that of another token: %d, the oldest: %d", n, status(ops), status(first))
 	}
 }
@@ -217,9 +217,9 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 			o.Now = time.Now
 			s := server(t, o)
 			v := signIn(t, s, viewerToken)
-			s.Handle("POST /logout", AccessPublic, s.SignOut)
+			s.Handle("POST /logout", AccessPublic, s.Auth.SignOut)
 			s.Handle("GET /stream", AccessKnown, func(_ http.ResponseWriter, r *http.Request) {
-				ctx, done := s.whileAdmitted(r)
+				ctx, done := s.Auth.whileAdmitted(r)
 				defer done()
 				<-ctx.Done()
 			})

@@ -2,7 +2,6 @@ package api
 
 import (
 	"net/netip"
-	"reflect"
 	"slices"
 	"time"
 
@@ -362,5 +361,3 @@ type OverrideReply struct {
 
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
 }
-
-func typeOf[T any]() reflect.Type { return reflect.TypeFor[T]() }

@@ -10,10 +10,10 @@ import (
 )
 
 // vantages returns all vantages, and which of them can vote now. Without d it does not compare their opinions.
-func (v *view) vantages(stats []rota.VantageStats, d *dissentCache) VantageList {
-	spec := v.SpecWithoutServices()
+func (v *evidence) vantages(stats []rota.VantageStats, d *dissentCache) VantageList {
+	spec := v.state.SpecWithoutServices()
 	out := VantageList{
-		Index: v.Index(), At: v.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
+		Index: v.state.Index(), At: v.state.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
 	}
 	out.Need, _ = spec.Quorum.Needed(out.Voices)
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
@@ -75,8 +75,8 @@ func (x *VantageView) setCounts(c rota.StatusCounts) {
 }
 
 // kind returns whether a vantage is a node of the cluster or an agent.
-func (v *view) kind(vantage string) string {
-	if vantage == v.node || slices.ContainsFunc(v.Nodes(), func(n rota.Node) bool { return n.Name == vantage }) {
+func (v *evidence) kind(vantage string) string {
+	if vantage == v.node || slices.ContainsFunc(v.state.Nodes(), func(n rota.Node) bool { return n.Name == vantage }) {
 		return "node"
 	}
 	return "agent"
@@ -84,7 +84,7 @@ func (v *view) kind(vantage string) string {
 
 // countPastVotes sets the counts of vantages whose report this node does not have, from their votes at the time of the
 // verdicts.
-func (v *view) countPastVotes(items []VantageView) {
+func (v *evidence) countPastVotes(items []VantageView) {
 	if v.hasAllReports {
 		return
 	}
@@ -94,8 +94,8 @@ func (v *view) countPastVotes(items []VantageView) {
 			votes[x.Vantage] = &rota.StatusCounts{}
 		}
 	}
-	for _, t := range v.Targets() {
-		for _, vote := range v.Verdict(t.ID).Votes {
+	for _, t := range v.state.Targets() {
+		for _, vote := range v.state.Verdict(t.ID).Votes {
 			if c := votes[vote.Vantage]; c != nil {
 				c.Add(vote.Status)
 			}
@@ -129,8 +129,8 @@ type reportInputs struct {
 	opinions         []*rota.Opinion
 }
 
-func (d *dissentCache) get(v *view) rota.VantageComparison {
-	spec := v.SpecWithoutServices()
+func (d *dissentCache) get(v *evidence) rota.VantageComparison {
+	spec := v.state.SpecWithoutServices()
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
 	var voices []reportInputs
 	for _, r := range v.reports {
@@ -140,10 +140,10 @@ func (d *dissentCache) get(v *view) rota.VantageComparison {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.state == nil || !v.SameServices(d.state) || !slices.EqualFunc(d.voices, voices, reportInputs.equal) {
-		d.last = v.CompareVantages(v.reports, v.now)
+	if d.state == nil || !v.state.SameServices(d.state) || !slices.EqualFunc(d.voices, voices, reportInputs.equal) {
+		d.last = v.state.CompareVantages(v.reports, v.now)
 	}
-	if d.state, d.voices = v.OnlyServices(), voices; d.forget == nil {
+	if d.state, d.voices = v.state.OnlyServices(), voices; d.forget == nil {
 		d.forget = time.AfterFunc(dissentKept, func() {
 			d.mu.Lock()
 			defer d.mu.Unlock()

@@ -9,31 +9,35 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// view is the data for one request, all from the same moment.
-type view struct {
-	*rota.State
-	now        time.Time
-	reports    []*rota.Report
-	publishers []PublisherStatus
-	probes     func(rota.TargetID) (TargetProbes, bool)
-	node       string // name of this node
-	traces     bool   // show traces of probes
-	agreement  func(rota.Name) rota.Agreement
+// evidence is what this node knows of the health of endpoints at one moment: the verdicts, and the votes of the vantages.
+type evidence struct {
+	state   *rota.State
+	now     time.Time
+	reports []*rota.Report
+	node    string // name of this node
 
 	hasAllReports bool   // this node receives the reports of all vantages
 	leader        string // the node that does, if it is another one; empty: there is no leader
 	removed       bool   // this node was removed from the cluster
 	undecided     string // why no new verdict reaches this node, after "because"; empty: they do
 	takesNoOrders bool   // with undecided: overrides do not reach it either
+}
+
+// view compares the evidence with what is in the DNS. It is made for one request.
+type view struct {
+	evidence
+	publishers publishers
+	probes     func(rota.TargetID) (TargetProbes, bool)
+	agreement  func(rota.Name) rota.Agreement
 
 	nodeFreeze *rota.Freeze // of this node alone
 	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
 }
 
-func (s *Server) view() *view {
+func (s *Reader) view() *view {
 	v := &view{
-		agreement: s.o.Agreement,
-		State:     s.o.Source.State(), now: s.o.Now(), reports: s.o.Reports(), publishers: s.o.Publishers(), probes: s.o.Probes, node: s.o.Node,
+		evidence:   evidence{state: s.o.Source.State(), now: s.o.Now(), reports: s.o.Reports(), node: s.o.Node},
+		publishers: s.o.Publishers(), probes: s.o.Probes, agreement: s.o.Agreement,
 	}
 	v.readCluster(s.o.Cluster)
 	if s.o.Frozen != nil && s.o.Answered != nil {
@@ -43,7 +47,7 @@ func (s *Server) view() *view {
 }
 
 // readCluster sets whether this node receives the reports of all vantages: it does if it leads, or if it runs alone.
-func (v *view) readCluster(cluster func() ClusterStatus) {
+func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	if cluster == nil {
 		v.hasAllReports = true
 		return
@@ -70,7 +74,7 @@ func (v *view) readCluster(cluster func() ClusterStatus) {
 }
 
 // unknownReason says which node to ask for what this one does not know.
-func (v *view) unknownReason() string {
+func (v *evidence) unknownReason() string {
 	if v.leader == "" {
 		return "there is no leader to ask"
 	}
@@ -79,12 +83,12 @@ func (v *view) unknownReason() string {
 
 // votes returns the vote of each vantage on a target. If this node does not lead, it has only its own report, and
 // returns the other votes as they were at the time of the verdict.
-func (v *view) votes(id rota.TargetID) []rota.Vote {
-	out := v.Votes(id, v.reports, v.now)
+func (v *evidence) votes(id rota.TargetID) []rota.Vote {
+	out := v.state.Votes(id, v.reports, v.now)
 	if v.hasAllReports {
 		return out
 	}
-	then := v.Verdict(id).Votes
+	then := v.state.Verdict(id).Votes
 	for i := range out {
 		if out[i].Vantage == v.node {
 			continue
@@ -98,11 +102,8 @@ func (v *view) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-func list[T any](v *view, items []T) *List[T] {
-	if items == nil {
-		items = []T{}
-	}
-	return &List[T]{Index: v.Index(), At: v.At(), Items: items}
+func list[T any](st *rota.State, items []T) *List[T] {
+	return &List[T]{Index: st.Index(), At: st.At(), Items: items}
 }
 
 func stringsOf[T fmt.Stringer](in []T) []string {
@@ -118,11 +119,4 @@ func shortName(n rota.Name) string {
 		return ""
 	}
 	return n.Short()
-}
-
-func orEmptyStrings(s []string) []string {
-	if s == nil {
-		return []string{}
-	}
-	return s
 }

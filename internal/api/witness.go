@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -28,28 +26,18 @@ type propagationInput struct {
 // ErrUnseen means that this node does not query servers for a name.
 var ErrUnseen = errors.New("not seen from outside")
 
-func (s *Server) witnessRoutes(a huma.API) {
-	register(s, a, route{
-		method: http.MethodGet, path: "/api/v1/proof", id: "get-proof", access: AccessRead, summary: "What the DNS is seen to say from outside",
-	}, s.Proof)
-	register(s, a, route{
-		method: http.MethodGet, path: "/api/v1/propagation", id: "propagation", access: AccessKnown,
-		summary: "What every server says of a name now, and until when caches may hold what left; asks them", errors: []int{404, 503},
-	}, s.propagation)
-}
-
 // Proof returns what the name servers were seen to answer.
-func (s *Server) Proof(context.Context, *noInput) (*Proof, error) {
+func (s *Reader) Proof(context.Context, *noInput) (*Proof, error) {
 	if s.o.Proof == nil {
 		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
 	}
 	v := s.view()
 	out := s.o.Proof()
-	out.Index, out.At = v.Index(), v.At()
+	out.Index, out.At = v.state.Index(), v.state.At()
 	return &out, nil
 }
 
-func (s *Server) propagation(ctx context.Context, in *propagationInput) (*List[rota.Propagation], error) {
+func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*List[rota.Propagation], error) {
 	v := s.view()
 	name, err := rota.ParseName(in.Name)
 	if err != nil {
@@ -63,7 +51,7 @@ func (s *Server) propagation(ctx context.Context, in *propagationInput) (*List[r
 		}
 		gone = at.String()
 	}
-	if s.o.Propagation == nil {
+	if s.queryServers == nil {
 		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
 	}
 	select {
@@ -72,14 +60,14 @@ func (s *Server) propagation(ctx context.Context, in *propagationInput) (*List[r
 	case <-ctx.Done():
 		return nil, problem(http.StatusServiceUnavailable, "the servers are being asked for another name")
 	}
-	out, err := s.o.Propagation(ctx, name, gone)
+	out, err := s.queryServers(ctx, name, gone)
 	switch {
-	case errors.Is(err, ErrUnseen) && v.Service(name) == nil:
-		return nil, v.noMatch(in.Name, err)
+	case errors.Is(err, ErrUnseen) && v.state.Service(name) == nil:
+		return nil, noMatch(v.state, in.Name, err)
 	case errors.Is(err, ErrUnseen):
 		return nil, problem(http.StatusNotFound, "%v", err)
 	case err != nil:
 		return nil, problem(http.StatusServiceUnavailable, "%v", err)
 	}
-	return list(v, out), nil
+	return list(v.state, out), nil
 }

@@ -30,7 +30,7 @@ func TestZoneSerialsAreShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := (&view{State: st}).zones(&NameServer{Zones: []rota.Name{"a.test.", "b.test."}})
+	got := zoneViews(st, nil, &NameServer{Zones: []rota.Name{"a.test.", "b.test."}})
 	if len(got) != 2 || got[0].Serial != got[1].Serial+60 {
 		t.Errorf("%+v", got)
 	}

@@ -45,7 +45,7 @@ type outcome struct {
 
 // changeService does what a form on the page of a service asks for. Nothing is changed before the reader has seen what would follow.
 func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
-	if err := s.api.CheckForm(r); err != nil {
+	if err := s.api.Auth.CheckForm(r); err != nil {
 		s.showService(w, r, &service{Notice: &notice{Bad: true, Text: err.Error()}}, http.StatusForbidden)
 		return
 	}
@@ -58,17 +58,17 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	case "preview":
 		p.Preview, err = s.preview(r, name, p.Asked, request)
 	case "order":
-		if _, err = s.api.SetOverride(r.Context(), request); err == nil {
+		if _, err = s.api.Writer.SetOverride(r.Context(), request); err == nil {
 			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
 	case "ready":
-		if _, err = s.api.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true}); err == nil {
+		if _, err = s.api.Writer.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true}); err == nil {
 			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
 	case "failback":
-		if _, err = s.api.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason}); err == nil {
+		if _, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason}); err == nil {
 			placeOf(r).redirect(w, servicePath(name))
 			return
 		}
@@ -91,11 +91,11 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 		out.Button = orders[i].Button
 	}
 	request.DryRun = true
-	reply, err := s.api.SetOverride(r.Context(), request)
+	reply, err := s.api.Writer.SetOverride(r.Context(), request)
 	if statusOf(err) == http.StatusConflict {
 		refused := err.Error()
 		request.Force = true
-		if reply, err = s.api.SetOverride(r.Context(), request); err != nil {
+		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err
 		}
 		out.Refused, out.Command = true, out.Command+" --force"
@@ -112,7 +112,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 
 // probeNow probes the endpoints of a service from this node. The results are only shown: they change no verdict.
 func (s *Site) probeNow(r *http.Request, name string) *notice {
-	list, err := s.api.ProbeNow(r.Context(), &api.FilterInput{Match: name})
+	list, err := s.api.Diagnostics.ProbeNow(r.Context(), &api.FilterInput{Match: name})
 	if err != nil {
 		return &notice{Bad: true, Text: err.Error()}
 	}

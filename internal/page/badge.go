@@ -14,7 +14,7 @@ import (
 func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimSuffix(r.PathValue("name"), ".svg")
 	word, color, status := "unknown", iconColors["unknown"], http.StatusNotFound
-	if d, err := s.api.Service(r.Context(), &api.NameInput{Name: name}); err == nil {
+	if d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: name}); err == nil {
 		l := serviceLook(d.Service.Status)
 		name, word, color, status = d.Service.Service, l.Word, iconColors[l.Icon], http.StatusOK
 	}

@@ -58,32 +58,32 @@ func (s *Site) cluster(w http.ResponseWriter, r *http.Request) {
 func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, status int) {
 	ctx, f := r.Context(), s.frame(r, "/cluster")
 	p := &cluster{Notice: n}
-	publishers, err := s.api.Publishers(ctx, nil)
+	publishers, err := s.api.Reader.Publishers(ctx, nil)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	vantages, err := s.api.Vantages(ctx, nil)
+	vantages, err := s.api.Reader.Vantages(ctx, nil)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	found, err := s.api.Problems(ctx, nil)
+	found, err := s.api.Reader.Problems(ctx, nil)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	freeze, err := s.api.FreezeState(ctx, nil)
+	freeze, err := s.api.Reader.FreezeState(ctx, nil)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	p.addZones(publishers.Items)
-	if own, err := s.api.Zones(ctx, nil); err == nil {
+	if own, err := s.api.Reader.Zones(ctx, nil); err == nil {
 		p.addOwnZones(own.Items)
 	}
 	p.addVantages(vantages)
-	if c, err := s.api.Cluster(ctx, nil); err == nil { // a node that runs alone is in no cluster
+	if c, err := s.api.Reader.Cluster(ctx, nil); err == nil { // a node that runs alone is in no cluster
 		p.addNodes(c)
 	}
 	p.Frozen = frozenText(freeze)
@@ -262,7 +262,7 @@ func (p *cluster) addNodes(c *api.ClusterStatus) {
 
 // changeCluster does what a form on the page of the cluster asks for.
 func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
-	if err := s.api.CheckForm(r); err != nil {
+	if err := s.api.Auth.CheckForm(r); err != nil {
 		s.showCluster(w, r, &notice{Bad: true, Text: err.Error()}, http.StatusForbidden)
 		return
 	}
@@ -270,11 +270,11 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch r.PostFormValue("do") {
 	case "freeze":
-		_, err = s.api.Freeze(ctx, api.FreezeRequest{Reason: reason})
+		_, err = s.api.Writer.Freeze(ctx, api.FreezeRequest{Reason: reason})
 	case "thaw":
-		_, err = s.api.Thaw(ctx, api.ThawRequest{})
+		_, err = s.api.Writer.Thaw(ctx, api.ThawRequest{})
 	case "release":
-		_, err = s.api.Instruct(ctx, api.InstructionRequest{
+		_, err = s.api.Writer.Instruct(ctx, api.InstructionRequest{
 			Verb: string(rota.VerbApply), Publisher: r.PostFormValue("publisher"), Zone: r.PostFormValue("zone"), Names: r.PostForm["name"], For: "10m", Reason: reason,
 		})
 	default:

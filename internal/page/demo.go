@@ -32,7 +32,7 @@ func (s *Site) demoServers() []DemoServer {
 }
 
 func (s *Site) switchDemo(w http.ResponseWriter, r *http.Request) {
-	err := s.api.CheckForm(r)
+	err := s.api.Auth.CheckForm(r)
 	if err == nil {
 		err = s.demo.Switch(r.PostFormValue("address"))
 	}

@@ -33,7 +33,7 @@ func (s *Site) events(w http.ResponseWriter, r *http.Request) {
 	f.Title = "Events"
 	p := &events{Heading: heading{Title: "What happened"}, Query: r.FormValue("q")}
 	before, _ := strconv.ParseUint(r.FormValue("before"), 10, 64)
-	p.add(s.api.Records(), p.Query, before)
+	p.add(s.api.Reader.Records(), p.Query, before)
 	s.render(w, r, f, eventsPage(f, p))
 }
 

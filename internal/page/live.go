@@ -11,7 +11,7 @@ import (
 
 // live tells a browser when there is something new to show. It sends no data of its own: the browser loads the page again.
 func (s *Site) live(w http.ResponseWriter, r *http.Request) {
-	s.api.Follow(w, r, s.changed.get)
+	s.api.Streams.Follow(w, r, s.changed.get)
 }
 
 // fingerprint is another text whenever a page may have changed in more than its times.
@@ -20,11 +20,11 @@ func (s *Site) fingerprint(r *http.Request) string {
 	enc := json.NewEncoder(h)
 	ctx := r.Context()
 	leads := true
-	if c, err := s.api.Cluster(ctx, nil); err == nil {
+	if c, err := s.api.Reader.Cluster(ctx, nil); err == nil {
 		leads = c.Leading
 		_ = enc.Encode([]any{c.Leader, c.Term, c.Decides, c.Trouble, c.Others, c.StaleSince.IsZero()})
 	}
-	if list, err := s.api.Publishers(ctx, nil); err == nil {
+	if list, err := s.api.Reader.Publishers(ctx, nil); err == nil {
 		for _, x := range list.Items {
 			for _, z := range x.Zones {
 				_ = enc.Encode([]any{x.Publisher, z.Zone, z.State, z.Error, len(z.Held), z.Written})
@@ -32,7 +32,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 		}
 	}
 	if leads { // other nodes hear no vantages, and would count their past votes on all targets
-		list, err := s.api.Vantages(ctx, nil)
+		list, err := s.api.Reader.Vantages(ctx, nil)
 		if err != nil {
 			return ""
 		}
@@ -40,7 +40,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 			_ = enc.Encode([]any{v.Vantage, v.State})
 		}
 	}
-	if x, err := s.api.Proof(ctx, nil); err == nil {
+	if x, err := s.api.Reader.Proof(ctx, nil); err == nil {
 		for _, z := range x.Zones {
 			for _, server := range z.Servers {
 				_ = enc.Encode([]any{z.Publisher, z.Zone, server.Server, server.State})
@@ -54,10 +54,10 @@ func (s *Site) fingerprint(r *http.Request) string {
 			_ = enc.Encode([]any{d.Service, d.Publishers})
 		}
 	}
-	if x, err := s.api.FreezeState(ctx, nil); err == nil {
+	if x, err := s.api.Reader.FreezeState(ctx, nil); err == nil {
 		_ = enc.Encode([]any{x.Node, x.Cluster})
 	}
-	return strconv.FormatUint(s.api.StateIndex(), 10) + "-" + strconv.FormatUint(h.Sum64(), 36)
+	return strconv.FormatUint(s.api.Reader.StateIndex(), 10) + "-" + strconv.FormatUint(h.Sum64(), 36)
 }
 
 // watcher shares one fingerprint between all open pages, so that a hundred of them cost no more than one.

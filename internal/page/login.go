@@ -36,16 +36,16 @@ func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, statu
 // login signs a browser in. It is a POST, also with a code from an address, because programs that only look at an address would use the code up.
 func (s *Site) login(w http.ResponseWriter, r *http.Request) {
 	next, code := api.LocalPath(r.PostFormValue("next")), r.PostFormValue("code")
-	if err := s.api.CheckForm(r); err != nil { // the code is still valid, and the new form can be sent
+	if err := s.api.Auth.CheckForm(r); err != nil { // the code is still valid, and the new form can be sent
 		s.showLogin(w, r, &login{Next: next, Code: code, Notice: &notice{Bad: true, Text: err.Error()}}, statusOf(err))
 		return
 	}
 	to := placeOf(r)
 	var err error
 	if code != "" {
-		to.Tab, err = s.api.SignInByCode(w, r, code)
+		to.Tab, err = s.api.Auth.SignInByCode(w, r, code)
 	} else {
-		to.Tab, err = s.api.SignIn(w, r, strings.TrimSpace(r.PostFormValue("token")))
+		to.Tab, err = s.api.Auth.SignIn(w, r, strings.TrimSpace(r.PostFormValue("token")))
 	}
 	if err != nil {
 		s.showLogin(w, r, &login{Next: next, Notice: &notice{Bad: true, Text: err.Error()}}, statusOf(err))
@@ -55,10 +55,10 @@ func (s *Site) login(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Site) logout(w http.ResponseWriter, r *http.Request) {
-	if err := s.api.CheckForm(r); err != nil {
+	if err := s.api.Auth.CheckForm(r); err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
-	s.api.SignOut(w, r)
+	s.api.Auth.SignOut(w, r)
 	place{Root: api.Root(r)}.redirect(w, "/")
 }

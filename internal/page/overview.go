@@ -57,7 +57,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 		p.Demo = s.demoServers()
 	}
 	after, _ := strconv.Atoi(r.FormValue("after"))
-	summary, err := s.api.Summary("")
+	summary, err := s.api.Reader.Summary("")
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -67,7 +67,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	if !p.First {
 		s.addServices(ctx, p, summary, max(after, 0))
 		if !f.Embed {
-			p.Changes = s.api.LatestChanges("", 8)
+			p.Changes = s.api.Reader.LatestChanges("", 8)
 		}
 	}
 	s.render(w, r, f, overviewPage(f, p))
@@ -93,7 +93,7 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *api.Summar
 		return
 	}
 	if f.site != "" || len(f.labels) > 0 {
-		some, err := s.api.Services(ctx, f.input())
+		some, err := s.api.Reader.Services(ctx, f.input())
 		if err != nil {
 			p.FilterError = err.Error()
 			return
@@ -139,7 +139,7 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 		if _, err := netip.ParseAddr(w); err != nil {
 			continue
 		}
-		list, err := s.api.Services(ctx, &api.FilterInput{Match: w})
+		list, err := s.api.Reader.Services(ctx, &api.FilterInput{Match: w})
 		if err != nil { // no endpoint has it
 			continue
 		}

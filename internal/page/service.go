@@ -118,27 +118,27 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	ctx, name := r.Context(), r.PathValue("name")
 	d := &serviceData{now: s.now(), checksOf: map[netip.Addr][]*api.CheckView{}, strips: map[stripKey]api.Strip{}}
 	var err error
-	if d.detail, err = s.api.Service(ctx, &api.NameInput{Name: name}); err != nil {
+	if d.detail, err = s.api.Reader.Service(ctx, &api.NameInput{Name: name}); err != nil {
 		return nil, err
 	}
 	name = d.detail.Service.Service
-	if d.summary, err = s.api.Summary(name); err != nil {
+	if d.summary, err = s.api.Reader.Summary(name); err != nil {
 		return nil, err
 	}
-	checks, err := s.api.Checks(ctx, &api.FilterInput{Match: name})
+	checks, err := s.api.Reader.Checks(ctx, &api.FilterInput{Match: name})
 	if err == nil { // a service without endpoints has none
 		d.checks = checks.Items
 	}
 	for i, c := range d.checks {
 		d.checksOf[c.Address] = append(d.checksOf[c.Address], &d.checks[i])
 	}
-	if d.vantages, err = s.api.Vantages(ctx, nil); err != nil {
+	if d.vantages, err = s.api.Reader.Vantages(ctx, nil); err != nil {
 		return nil, err
 	}
-	if d.proof, err = s.api.Proof(ctx, nil); err != nil {
+	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
 		d.proof = &api.Proof{} // this node does not watch name servers
 	}
-	d.changes = s.api.LatestChanges(name, 10)
+	d.changes = s.api.Reader.LatestChanges(name, 10)
 	if n, err := rota.ParseName(name); err == nil && s.history != nil {
 		for _, x := range s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60) {
 			d.strips[stripKey{x.Endpoint, x.Vantage}] = x

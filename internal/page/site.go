@@ -83,7 +83,7 @@ func (s *Site) frame(r *http.Request, section string) *frame {
 		f.Name, f.Node, f.Seen = s.node, s.node, s.changed.get(r)
 	}
 	if !f.Embed {
-		f.Operates, f.Form = api.AccessOperator.Allows(f.Caller.Role), s.api.FormToken(r.Context())
+		f.Operates, f.Form = api.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
 	}
 	return f
 }

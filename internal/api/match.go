@@ -1,0 +1,140 @@
+package api
+
+import (
+	"fmt"
+	"iter"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+func (in *FilterInput) all() bool { return in.Match == "" && len(in.Label) == 0 }
+
+// filterServices returns the services that a request may mean, sorted, and whether one of their endpoints matches it.
+func filterServices(st *rota.State, in *FilterInput) (iter.Seq[*rota.Service], func(*rota.Service, *rota.Endpoint) bool, error) {
+	var wanted map[rota.EndpointID]bool
+	services := st.AllServices()
+	if in.Match != "" {
+		ids, err := st.Match(in.Match)
+		if err != nil {
+			return nil, nil, noMatch(st, in.Match, err)
+		}
+		wanted = make(map[rota.EndpointID]bool, len(ids))
+		var named []*rota.Service
+		for i, id := range ids { // sorted by service
+			if wanted[id] = true; i == 0 || ids[i-1].Service != id.Service {
+				named = append(named, st.Service(id.Service))
+			}
+		}
+		services = slices.Values(named)
+	}
+	labels := make([][2]string, len(in.Label))
+	for i, l := range in.Label {
+		k, value, ok := strings.Cut(l, "=")
+		if !ok || k == "" {
+			return nil, nil, problem(http.StatusUnprocessableEntity, "label %q: want KEY=VALUE", l)
+		}
+		labels[i] = [2]string{k, value}
+	}
+	return services, func(svc *rota.Service, e *rota.Endpoint) bool {
+		if wanted != nil && !wanted[rota.EndpointID{Service: svc.Name, Address: e.Address}] {
+			return false
+		}
+		for _, l := range labels {
+			got, ok := e.Labels[l[0]]
+			if !ok {
+				got, ok = svc.Labels[l[0]]
+			}
+			if !ok || got != l[1] {
+				return false
+			}
+		}
+		return true
+	}, nil
+}
+
+// noMatch returns the error for a pattern that matches nothing.
+func noMatch(st *rota.State, pattern string, err error) error {
+	name, _, _ := strings.Cut(pattern, "/")
+	for svc := range st.AllServices() {
+		if full := svc.Name.Short(); strings.HasPrefix(full, name+".") { // the beginning of a name
+			return problem(http.StatusNotFound, "%v (did you mean %s?)", err, full)
+		}
+	}
+	if near := nearestName(st, strings.ToLower(strings.TrimSuffix(name, "."))); near != "" && near != name {
+		return problem(http.StatusNotFound, "%v (did you mean %s?)", err, near)
+	}
+	return problem(http.StatusNotFound, "%v", err)
+}
+
+// serviceNamed returns the service with a name.
+func serviceNamed(st *rota.State, s string) (*rota.Service, error) {
+	n, err := rota.ParseName(s)
+	if err != nil {
+		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+	}
+	svc := st.ServiceNamed(n)
+	if svc == nil {
+		return nil, noMatch(st, s, fmt.Errorf("no service %s; `rota get services` lists them", n.Short()))
+	}
+	return svc, nil
+}
+
+// wantedTargets returns the targets of the endpoints that match a request, sorted.
+func wantedTargets(st *rota.State, in *FilterInput) ([]rota.TargetID, error) {
+	services, keep, err := filterServices(st, in)
+	if err != nil {
+		return nil, err
+	}
+	var wanted []rota.TargetID
+	for svc := range services {
+		for j := range svc.Endpoints {
+			e := &svc.Endpoints[j]
+			if !keep(svc, e) {
+				continue
+			}
+			for _, u := range e.Checks {
+				wanted = append(wanted, e.Target(u).ID)
+			}
+		}
+	}
+	slices.Sort(wanted)
+	return slices.Compact(wanted), nil
+}
+
+// nearestName returns the service with the most similar name, or "".
+func nearestName(st *rota.State, s string) string {
+	best, least := "", len(s)/2+1
+	for svc := range st.AllServices() {
+		if d := distance(svc.Name.Short(), s); d < least {
+			best, least = svc.Name.Short(), d
+		}
+	}
+	return best
+}
+
+// distance returns how many bytes must be inserted, deleted or replaced to turn a into b (Levenshtein distance).
+func distance(a, b string) int {
+	if len(a) > 255 || len(b) > 255 {
+		return max(len(a), len(b))
+	}
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		last := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			cost := last
+			if a[i] != b[j] {
+				cost++
+			}
+			last = row[j+1]
+			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

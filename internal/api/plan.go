@@ -1,0 +1,207 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+type planInput struct {
+	Publisher string `query:"publisher" maxLength:"128" doc:"Only this one; the DNS of others is not asked."`
+	Zone      string `query:"zone" maxLength:"300" doc:"Only this zone."`
+}
+
+type recordsInput struct {
+	Publisher string `query:"publisher" maxLength:"128" doc:"Only this one; the DNS of others is not asked."`
+	Zone      string `query:"zone" maxLength:"300" doc:"Only this zone."`
+	State     string `query:"state" enum:"in-step,pending,held,drift" doc:"Only records of this state."`
+}
+
+// Forced is a name whose held changes may be written because a user forced them.
+type Forced struct {
+	Name   rota.Name `json:"name"`
+	Until  time.Time `json:"until"`
+	Actor  string    `json:"actor"`
+	Reason string    `json:"reason"`
+}
+
+// plans returns what publishers would write now. It reads their DNS.
+func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*view, []Plan, error) {
+	if s.makePlans == nil {
+		return nil, nil, problem(http.StatusNotFound, "no publisher is configured")
+	}
+	var zone rota.Name
+	if in.Zone != "" {
+		var err error
+		if zone, err = rota.ParseName(in.Zone); err != nil {
+			return nil, nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		}
+	}
+	select {
+	case s.planning <- struct{}{}: // one at a time: each reads the DNS of all publishers
+		defer func() { <-s.planning }()
+	case <-ctx.Done():
+		return nil, nil, problem(http.StatusServiceUnavailable, "another plan is being made")
+	}
+	v := s.view()
+	if p := in.Publisher; p != "" && !v.publishers.has(p) {
+		return nil, nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
+	}
+	all, err := s.makePlans(ctx, in.Publisher)
+	if err != nil {
+		return nil, nil, problem(http.StatusBadGateway, "%v", err)
+	}
+	if zone != "" {
+		all = slices.DeleteFunc(all, func(p Plan) bool { return p.Zone != zone && p.Zone != "" })
+		if !slices.ContainsFunc(all, func(p Plan) bool { return p.Zone == zone }) {
+			return nil, nil, problem(http.StatusNotFound, "no publisher keeps anything in %s; `rota get zones` lists them", zone.Short())
+		}
+	}
+	for i := range all {
+		p := &all[i]
+		p.Error, p.Owner, p.Offer = rota.CleanText(p.Error), rota.CleanReason("%s", p.Owner), rota.CleanReason("%s", p.Offer)
+		p.Forced = forcedNames(v.state, v.now, p.Publisher, p.Zone)
+	}
+	return v, all, nil
+}
+
+// forcedNames returns the names of a zone whose held changes may be written now, sorted.
+func forcedNames(st *rota.State, now time.Time, publisher string, zone rota.Name) []Forced {
+	out := []Forced{}
+	for _, x := range slices.Backward(st.Instructions(publisher, zone)) {
+		if x.Verb != rota.VerbApply && x.Verb != rota.VerbRemove || !now.Before(x.Until) {
+			continue
+		}
+		for _, n := range x.Names {
+			out = append(out, Forced{n, x.Until, x.Actor, x.Reason})
+		}
+	}
+	slices.SortStableFunc(out, func(a, b Forced) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(out, func(a, b Forced) bool { return a.Name == b.Name })
+}
+
+func (s *Diagnostics) plan(ctx context.Context, in *planInput) (*List[Plan], error) {
+	v, all, err := s.plans(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return list(v.state, all), nil
+}
+
+// RecordView is an RRset that rota maintains in a DNS, as it is there.
+type RecordView struct {
+	Publisher string    `json:"publisher"`
+	Zone      rota.Name `json:"zone"`
+	Name      rota.Name `json:"name"`
+	Type      rota.Type `json:"type"`
+	State     string    `json:"state" enum:"in-step,pending,held,drift" doc:"in-step: as wanted; pending: about to be written; held: a safety limit keeps it; drift: rota wrote what is wanted, and somebody changed it since."`
+	TTL       uint32    `json:"ttl" doc:"Seconds; of what is there, else of what is wanted."`
+	Data      []string  `json:"data" nullable:"false" doc:"What is there."`
+	Want      []string  `json:"want" nullable:"false" doc:"What should be there."`
+	Why       string    `json:"why,omitempty" doc:"Why it differs, or what holds it."`
+	Written   time.Time `json:"written,omitzero" doc:"When rota last wrote it, as far as history goes."`
+	Event     uint64    `json:"event,omitempty" doc:"Index of the event of that."`
+}
+
+// RecordList is the RRsets that rota maintains, and the zones that could not be read.
+type RecordList struct {
+	Index  uint64       `json:"index"`
+	At     time.Time    `json:"at"`
+	Items  []RecordView `json:"items" nullable:"false"`
+	Unread []Unread     `json:"unread" nullable:"false" doc:"What is not among the items because it could not be read, or cannot be written."`
+}
+
+// Unread is a zone of a publisher that could not be read, or not completely.
+type Unread struct {
+	Publisher string    `json:"publisher"`
+	Zone      rota.Name `json:"zone"`
+	Error     string    `json:"error"`
+}
+
+// recordsOf returns the RRsets of plans.
+func recordsOf(plans []Plan, past []rota.Record) ([]RecordView, []Unread) {
+	type place struct {
+		publisher string
+		zone      rota.Name
+		key       rota.Key
+	}
+	type write struct {
+		at    time.Time
+		event uint64
+		data  []string
+	}
+	last := map[place]write{}
+	for _, r := range past {
+		if p := r.Event.Published; p != nil {
+			for _, c := range p.Changes {
+				last[place{p.Publisher, p.Zone, c.Key()}] = write{r.Event.At, r.Event.Index, c.New.Data}
+			}
+		}
+	}
+	items, unread := []RecordView{}, []Unread{}
+	for _, p := range plans {
+		if p.Error != "" {
+			unread = append(unread, Unread{p.Publisher, p.Zone, p.Error})
+		}
+		at := map[rota.Key]int{}
+		add := func(state string, have, want rota.RRset, why string) {
+			k := want.Key()
+			w := last[place{p.Publisher, p.Zone, k}]
+			if state == "pending" && w.event > 0 && slices.Equal(w.data, want.Data) {
+				state, why = "drift", cmp.Or(why, "it was as wanted when rota wrote it")
+			}
+			x := RecordView{
+				Publisher: p.Publisher, Zone: p.Zone, Name: k.Name, Type: k.Type, State: state, TTL: have.TTL,
+				Data: have.Data, Want: want.Data, Why: why, Written: w.at, Event: w.event,
+			}
+			if len(have.Data) == 0 {
+				x.TTL = want.TTL
+			}
+			at[k] = len(items)
+			items = append(items, x)
+		}
+		for _, s := range p.Unchanged {
+			add("in-step", s, s, "")
+		}
+		for _, c := range p.Changes {
+			add("pending", c.Old, c.New, c.Why)
+		}
+		for _, h := range p.Held {
+			if i, ok := at[h.Change.Key()]; ok { // a part of the change may be written
+				items[i].State, items[i].Want, items[i].Why = "held", h.Change.New.Data, h.Why
+				continue
+			}
+			add("held", h.Change.Old, h.Change.New, h.Why)
+		}
+	}
+	slices.SortStableFunc(items, func(a, b RecordView) int {
+		return cmp.Or(cmp.Compare(a.Publisher, b.Publisher), cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
+	})
+	return items, unread
+}
+
+func (s *Diagnostics) records(ctx context.Context, in *recordsInput) (*RecordList, error) {
+	v, all, err := s.plans(ctx, &planInput{in.Publisher, in.Zone})
+	if err != nil {
+		return nil, err
+	}
+	out := &RecordList{Index: v.state.Index(), At: v.state.At()}
+	out.Items, out.Unread = recordsOf(all, s.history(0, 0))
+	if in.State != "" {
+		out.Items = slices.DeleteFunc(out.Items, func(r RecordView) bool { return r.State != in.State })
+	}
+	return out, nil
+}
+
+func (s *Diagnostics) drift(ctx context.Context, in *recordsInput) (*RecordList, error) {
+	out, err := s.records(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	out.Items = slices.DeleteFunc(out.Items, func(r RecordView) bool { return r.State == "in-step" })
+	return out, nil
+}

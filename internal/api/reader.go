@@ -1,0 +1,207 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
+type Reader struct {
+	o        Options
+	dissents dissentCache
+}
+
+// Services returns services and what they answer.
+func (s *Reader) Services(_ context.Context, in *FilterInput) (*List[ServiceView], error) {
+	return s.listServices(context.Background(), &PageInput{FilterInput: *in})
+}
+
+// Service returns one service with its endpoints.
+func (s *Reader) Service(_ context.Context, in *NameInput) (*ServiceDetail, error) {
+	v := s.view()
+	svc, err := serviceNamed(v.state, in.Name)
+	if err != nil {
+		return nil, err
+	}
+	out := &ServiceDetail{Index: v.state.Index(), At: v.state.At(), Service: v.service(svc), Members: []EndpointView{}}
+	for i := range svc.Endpoints {
+		out.Members = append(out.Members, v.endpoint(svc, &svc.Endpoints[i]))
+	}
+	setReasons(v.state, svc, out.Members)
+	return out, nil
+}
+
+// Checks returns targets, and what each vantage found.
+func (s *Reader) Checks(_ context.Context, in *FilterInput) (*List[CheckView], error) {
+	return s.checks(&PageInput{FilterInput: *in}, false)
+}
+
+// maxTraced limits the checks in an answer with traces: each may have a dozen of some kilobytes.
+const maxTraced = 100
+
+func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[CheckView], error) {
+	return s.checks(&PageInput{FilterInput: *in}, true)
+}
+
+// checks returns the targets that match a request, with or without traces of their probes.
+func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
+	v := s.view()
+	wanted, err := wantedTargets(v.state, &in.FilterInput)
+	if err != nil {
+		return nil, err
+	}
+	if traces && len(wanted) > maxTraced {
+		return nil, problem(http.StatusUnprocessableEntity, "traces of %d checks are too many for one answer: match at most %d", len(wanted), maxTraced)
+	}
+	from, found := slices.BinarySearch(wanted, rota.TargetID(in.After))
+	if found {
+		from++
+	}
+	out, next := []CheckView{}, ""
+	for _, id := range wanted[from:] {
+		if in.full(len(out)) {
+			next = string(out[len(out)-1].Target)
+			break
+		}
+		if t, ok := v.state.Target(id); ok {
+			out = append(out, v.check(t, traces))
+		}
+	}
+	return page(v.state, out, next), nil
+}
+
+// Vantages returns who votes.
+func (s *Reader) Vantages(context.Context, *noInput) (*VantageList, error) {
+	v := s.view()
+	out := v.vantages(s.o.VantageStats(), &s.dissents)
+	v.countPastVotes(out.Items)
+	return &out, nil
+}
+
+func (s *Reader) nameServer() *NameServer {
+	if s.o.NameServer == nil {
+		return nil
+	}
+	ns := s.o.NameServer()
+	return &ns
+}
+
+// Zones returns zones and who has them.
+func (s *Reader) Zones(context.Context, *noInput) (*List[ZoneView], error) {
+	v := s.view()
+	return list(v.state, zoneViews(v.state, v.publishers, s.nameServer())), nil
+}
+
+func (s *Reader) getNameServer(context.Context, *noInput) (*NameServer, error) {
+	ns := s.nameServer()
+	if ns == nil {
+		return nil, problem(http.StatusNotFound, "rota answers no queries itself: dns is not configured")
+	}
+	return ns, nil
+}
+
+// Publishers returns publishers and the state of their DNS.
+func (s *Reader) Publishers(context.Context, *noInput) (*List[PublisherStatus], error) {
+	v := s.view()
+	out := slices.Clone(v.publishers)
+	for i := range out {
+		zones := make([]PublishedZone, len(out[i].Zones))
+		for j, z := range out[i].Zones {
+			z.Error = rota.CleanText(z.Error)
+			zones[j] = z
+		}
+		out[i].Zones = zones
+	}
+	return list(v.state, out), nil
+}
+
+// Changes returns changes of answers and of DNS, oldest first.
+func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[ChangeView], error) {
+	v := s.view()
+	out := changes(s.o.Records(in.After, 0))
+	return list(v.state, out[max(0, len(out)-in.Limit):]), nil
+}
+
+// Cluster returns the state of this node and the cluster.
+func (s *Reader) Cluster(context.Context, *noInput) (*ClusterStatus, error) {
+	if s.o.Cluster == nil {
+		return nil, problem(http.StatusNotFound, "this node is in no cluster")
+	}
+	out := s.o.Cluster()
+	return &out, nil
+}
+
+// Explain returns why a name has its answer.
+func (s *Reader) Explain(_ context.Context, in *ExplainInput) (*Explained, error) {
+	v := s.view()
+	svc, err := serviceNamed(v.state, in.Name)
+	if claimed := claimsAt(v.state, in.Name); err != nil && claimed != nil {
+		return v.explainClaim(claimed, in.Type), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if in.Client != "" {
+		_, e1 := netip.ParseAddr(in.Client)
+		_, e2 := netip.ParsePrefix(in.Client)
+		if e1 != nil && e2 != nil {
+			return nil, problem(http.StatusUnprocessableEntity, "client %q: want an address or a prefix such as 203.0.113.0/24", in.Client)
+		}
+	}
+	t, err := rota.ParseType(in.Type)
+	if err != nil {
+		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+	}
+	x, ok := v.state.Explain(svc.Name, t)
+	if !ok {
+		return nil, problem(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
+	}
+	out := v.explained(svc, x, s.o.Records(0, 0))
+	out.Client = in.Client
+	return &out, nil
+}
+
+type configOutput struct {
+	ContentType string `header:"Content-Type"`
+	Body        []byte
+}
+
+func (s *Reader) getConfig(context.Context, *noInput) (*configOutput, error) {
+	if s.o.Config == nil {
+		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
+	}
+	return &configOutput{"application/yaml", s.o.Config()}, nil
+}
+
+// Records returns the remembered events with their effects, oldest first.
+func (s *Reader) Records() []rota.Record { return s.o.Records(0, 0) }
+
+// StateIndex returns the index of the last event in the state.
+func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
+
+func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
+	v := s.view()
+	return list(v.state, slices.Clone(v.state.Instructed())), nil
+}
+
+func (s *Reader) frozen() *FreezeView {
+	out := &FreezeView{Cluster: s.o.Source.State().Frozen()}
+	if s.o.Frozen != nil {
+		out.Node = s.o.Frozen()
+	}
+	return out
+}
+
+// FreezeState returns what is frozen, and by whom.
+func (s *Reader) FreezeState(context.Context, *noInput) (*FreezeView, error) { return s.frozen(), nil }
+
+// Overrides returns the overrides that are in effect.
+func (s *Reader) Overrides(context.Context, *noInput) (*List[rota.Override], error) {
+	v := s.view()
+	out := slices.DeleteFunc(v.state.Overrides(), func(o rota.Override) bool { return !v.state.IsActive(&o, v.now) })
+	return list(v.state, out), nil
+}
