@@ -221,7 +221,7 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 	case v.state.Frozen() != nil && m.Health != rota.Down:
 		k.why, k.advice = cmp.Or(v.state.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
-		k.why = cmp.Or(v.undecided, TroubleNoQuorum)
+		k.why = cmp.Or(v.undecided, tooFewVotes)
 	case v.state.OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
 	case p != nil && p.Up == 0 && p.Drained > 0:
@@ -254,7 +254,7 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
 		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
-	case held >= 0 && z.Held[held].Releasable():
+	case held >= 0 && z.Held[held].Forceable:
 		why, _, _ := strings.Cut(z.Held[held].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
 	case held >= 0:

@@ -56,7 +56,7 @@ func (x *troubled) problems() []Problem {
 func TestDeadAnswers(t *testing.T) {
 	const drain = "rota drain dead:api.example.org --reason down"
 	held := func(why string) PublishedZone {
-		return PublishedZone{State: "held", Held: []rota.HeldChange{{Why: why, Change: rota.Change{Old: addresses(apiName, "192.0.2.20"), New: addresses(apiName)}}}}
+		return PublishedZone{State: "held", Held: []rota.HeldChange{{Why: why, Forceable: strings.Contains(why, "--force"), Change: rota.Change{Old: addresses(apiName, "192.0.2.20"), New: addresses(apiName)}}}}
 	}
 	noLeader := func(c *ClusterStatus) { c.Leader, c.Leading, c.StaleSince = "", false, t0 }
 	for name, c := range map[string]struct {
@@ -127,7 +127,9 @@ func TestDeadAnswers(t *testing.T) {
 			x.silence(time.Minute, "fra", "nyc")
 			x.fail(2*time.Minute, "192.0.2.20", refused, "ams")
 			said := server(x.T, x.o).Reader.LeaderTrouble()
-			x.cluster(func(c *ClusterStatus) { c.Leader, c.Leading, c.Others = "fra", false, []string{"fra: " + said[0]} })
+			x.cluster(func(c *ClusterStatus) {
+				c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
+			})
 		}, "too few vantages vote", drain, true},
 		"no leader": {func(x *troubled) {
 			x.silence(time.Minute, "fra", "nyc")
@@ -204,7 +206,9 @@ func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	x.failAll(time.Minute, "192.0.2.20")
 	said := server(t, x.o).Reader.LeaderTrouble()
 	x.o.Publishers = nil
-	x.cluster(func(c *ClusterStatus) { c.Leader, c.Leading, c.Others = "fra", false, []string{"fra: " + said[0]} })
+	x.cluster(func(c *ClusterStatus) {
+		c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
+	})
 	want := "dead the leader fra: api.example.org: Clients get 192.0.2.21, 192.0.2.22 and 192.0.2.23 (up), but also 192.0.2.20, which fails its checks, because rota cannot write to bind: denied; on fra, next: `rota get publishers`."
 	if got := x.list(); !strings.HasPrefix(got, want) {
 		t.Error(got)

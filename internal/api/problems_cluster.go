@@ -21,7 +21,7 @@ func (in *situation) clusterProblems() []foundProblem {
 	vantages := in.vantageProblems()
 	if c := in.cluster; c != nil {
 		silent := silentNodes(c)
-		state := nodeState(c, silent, in.now)
+		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
 			add(*state)
 		}
@@ -66,48 +66,38 @@ func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
 	if len(c.Members) < 2 {
 		next = "" // it would say the same
 	}
-	add := func(node, text string) {
-		text = strings.TrimSuffix(text, ".")
-		if strings.Contains(text, rota.TroubleUndecided) || strings.HasPrefix(text, TroubleTwoClusters) || strings.HasPrefix(text, TroubleAbstains) {
-			return
+	for _, t := range c.troubles() {
+		node, text := cmp.Or(t.Node, c.Node), strings.TrimSuffix(t.Text, ".")
+		if t.Kind == rota.TroubleStale {
+			text = "it " + text
 		}
-		if rest, ok := strings.CutPrefix(text, TroubleDead+": "); ok {
-			out = append(out, Problem{Kind: problemDead, Subject: "the leader " + node, Node: node, Text: strings.Replace(rest, "; on this node", "; on "+node, 1) + "."})
-			return
+		switch {
+		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
+		case t.Kind == rota.TroubleDead:
+			out = append(out, deadAtLeader(node, text))
+		default:
+			out = append(out, Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Text: sentence(text), Next: next})
 		}
-		out = append(out, Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Text: sentence(text), Next: next})
-	}
-	for _, text := range c.Trouble {
-		add(c.Node, text)
-	}
-	for _, text := range c.Others {
-		node := ""
-		for _, m := range c.Members {
-			if rest, ok := strings.CutPrefix(text, m.Label()); ok && (strings.HasPrefix(rest, ": ") || strings.HasPrefix(rest, " ")) {
-				node, text = m.Label(), strings.TrimPrefix(rest, ":")
-				break
-			}
-		}
-		if node != "" && slices.Contains(labels(silent), node) {
-			continue
-		}
-		if strings.HasPrefix(text, " has ") {
-			text = "it" + text
-		}
-		add(node, strings.TrimSpace(text))
 	}
 	return out
 }
 
-// nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
-func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Problem {
-	p := Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}
-	undecided := ""
-	for _, text := range slices.Concat(c.Trouble, c.Others) {
-		if strings.Contains(text, rota.TroubleUndecided) && undecided == "" {
-			undecided = sentence(strings.TrimSuffix(text, "."))
+// firstTrouble returns the kind of the first trouble that is wanted, and a sentence about it. Both are empty if there is none.
+func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text string) {
+	for _, t := range c.troubles() {
+		if wanted(t) {
+			return t.Kind, sentence(strings.TrimSuffix(t.String(), "."))
 		}
 	}
+	return "", ""
+}
+
+// nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
+// noQuorum means that only votes are missing.
+func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) (_ *Problem, noQuorum bool) {
+	p := Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}
+	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
+	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
 	const old = "What it shows and answers may be old."
 	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
 	switch {
@@ -115,15 +105,9 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 		p.Kind, p.Text = problemOutdated, "This node is no longer a member of the cluster. "+old+" Use another node."
 	case len(c.YieldsTo) > 0:
 		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.Text = "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use " + humanize.Names(c.YieldsTo, maxNamed) + "."
-		if i := slices.IndexFunc(c.Trouble, func(t string) bool { return strings.HasPrefix(t, TroubleTwoClusters) }); i >= 0 {
-			p.Text = sentence(strings.TrimSuffix(c.Trouble[i], "."))
-		}
+		p.Text = cmp.Or(twoClusters, "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use "+humanize.Names(c.YieldsTo, maxNamed)+".")
 	case c.TwoClusters:
-		p.Kind, p.Subject, p.Text = problemNode, "the cluster", "There are two clusters with the same id."
-		if i := slices.IndexFunc(c.Trouble, func(t string) bool { return strings.HasPrefix(t, TroubleTwoClusters) }); i >= 0 {
-			p.Text = sentence(strings.TrimSuffix(c.Trouble[i], "."))
-		}
+		p.Kind, p.Subject, p.Text = problemNode, "the cluster", cmp.Or(twoClusters, "There are two clusters with the same id.")
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
 		p.Kind = problemOutdated
 		p.Text = fmt.Sprintf("%s reaches no other node: it is cut off, or the others have stopped. Nothing can be decided here. %s", c.Node, old)
@@ -132,7 +116,7 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 		p.Text = fmt.Sprintf("%s receives nothing new from the leader %s. %s", c.Node, c.Leader, old)
 	case undecided != "":
 		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", undecided+" Answers stay as they are."
-		if strings.Contains(undecided, TroubleNoQuorum) {
+		if noQuorum = kind == rota.TroubleNoQuorum; noQuorum {
 			p.Next = "rota get vantages"
 		}
 		if len(silent) > 0 && c.Leader == "" {
@@ -141,9 +125,9 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) *Pr
 	case stale && c.Leader == "":
 		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", "No node leads, so nothing can be decided. Answers stay as they are."
 	default:
-		return nil
+		return nil, false
 	}
-	return &p
+	return &p, noQuorum
 }
 
 // vantageProblems returns the vantages that do not vote; if too few are left for a verdict, one problem about all.
@@ -217,4 +201,38 @@ func (in *situation) freezeProblems() []foundProblem {
 	}
 	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.")
 	return out
+}
+
+// LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, and that another DNS keeps a
+// dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+func (s *Reader) LeaderTrouble() []string {
+	v := s.view()
+	if !v.hasAllReports {
+		return nil
+	}
+	var out []string
+	in := s.situation(v)
+	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
+		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
+	}
+	stopped := func(p PublisherStatus) bool {
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })
+	}
+	if !slices.ContainsFunc(v.publishers, stopped) {
+		return out
+	}
+	for _, f := range in.serviceProblems() {
+		if f.inDNS {
+			p := f.complete()
+			first, _, _ := strings.Cut(p.Text, ". ")
+			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, first, NextText(p.Next, p.Ends)))
+		}
+	}
+	return out
+}
+
+// deadAtLeader returns the problem for a text of LeaderTrouble about a dead address, in words for another node.
+func deadAtLeader(leader, text string) Problem {
+	text = strings.Replace(strings.TrimPrefix(text, rota.TroubleDead+": "), "; on this node", "; on "+leader, 1)
+	return Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader, Text: text + "."}
 }

@@ -276,7 +276,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.must(x.T, rota.Event{At: t0.Add(5 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
 				x.must(x.T, rota.Event{At: t0.Add(5 * time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("203.0.113.25", rota.Up, "")}})
 				x.publisher("bind", PublishedZone{Zone: "example.net.", State: "held", Held: []rota.HeldChange{{
-					Since: t0.Add(5 * time.Minute), Why: "4 of 16 records already left in the last 10m, allowed 30 %: 4; rota apply --force releases it",
+					Since: t0.Add(5 * time.Minute), Why: "4 of 16 records already left in the last 10m, allowed 30 %: 4; rota apply --force releases it", Forceable: true,
 					Change: rota.Change{Old: addresses("cdn.example.net", "203.0.113.24", "203.0.113.25"), New: addresses("cdn.example.net", "203.0.113.25")},
 				}}})
 			},
@@ -330,7 +330,9 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.silence(6*time.Minute, "fra")
 				x.cluster(func(c *ClusterStatus) {
 					c.Members[1].SilentSince = t0.Add(6 * time.Minute)
-					c.Others = []string{"fra does not answer (since 02:20:00Z): if it still runs, its name server may answer with old addresses"}
+					c.Troubles = []rota.Trouble{
+						{Kind: rota.TroubleSilent, Node: "fra", Text: "does not answer (since 02:20:00Z): if it still runs, its name server may answer with old addresses"},
+					}
 				})
 			},
 			`silent fra, for 4m0s: It sends no reports any more. 2 of 3 still vote, and 2 are needed. It does not answer other nodes. If it still runs, its name server may answer with old addresses. [rota get vantages]
@@ -339,7 +341,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 		"another node has a full disk": {
 			func(x *troubled) {
 				x.cluster(func(c *ClusterStatus) {
-					c.Others = []string{"nyc: the event log cannot be written: no space left on device"}
+					c.Troubles = []rota.Trouble{{Node: "nyc", Text: "the event log cannot be written: no space left on device"}}
 				})
 			},
 			`node nyc: The event log cannot be written: no space left on device. [rota cluster status]
@@ -355,8 +357,10 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.cluster(func(c *ClusterStatus) {
 					c.Leader, c.Leading, c.Decides, c.StaleSince = "", false, false, t0.Add(8*time.Minute)
 					c.Members[1].SilentSince, c.Members[2].SilentSince = t0.Add(8*time.Minute), t0.Add(8*time.Minute)
-					c.Others = []string{
-						rota.TroubleUndecided + ": there is no leader", "fra does not answer (since 02:22:00Z): it may run", "nyc does not answer (since 02:22:00Z): it may run",
+					c.Troubles = []rota.Trouble{
+						{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": there is no leader"},
+						{Kind: rota.TroubleSilent, Node: "fra", Text: "does not answer (since 02:22:00Z): it may run"},
+						{Kind: rota.TroubleSilent, Node: "nyc", Text: "does not answer (since 02:22:00Z): it may run"},
 					}
 				})
 			},

@@ -292,14 +292,6 @@ type ClusterStatus struct {
 	ClusterHealth // embedded too, since OpenAPI lists embedded fields after the others
 }
 
-// Beginnings of texts in ClusterHealth.Trouble. The list of problems tells them in another way.
-const (
-	TroubleNoQuorum    = "too few vantages vote" // after rota.TroubleUndecided
-	TroubleDead        = "clients get a dead address"
-	TroubleAbstains    = "this node abstains"
-	TroubleTwoClusters = "there are two clusters with the same id"
-)
-
 // ClusterHealth says what is wrong with this node and the others, and who they are.
 type ClusterHealth struct {
 	Healthy     bool     `json:"healthy" doc:"The state is current, there is a leader and no trouble."`
@@ -311,6 +303,13 @@ type ClusterHealth struct {
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 
 	Members []rota.ClusterMember `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
+
+	Troubles []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
+}
+
+// SetTroubles sets what is wrong with this node and with the others.
+func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
+	h.Trouble, h.Others, h.Troubles = stringsOf(own), stringsOf(others), slices.Concat(own, others)
 }
 
 // Explained says why a name has its current answer, and what each publisher's DNS has.

@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -46,6 +45,9 @@ func (s *Reader) view() *view {
 	return v
 }
 
+// tooFewVotes is a reason why there is no new verdict.
+const tooFewVotes = "too few vantages vote"
+
 // readCluster sets whether this node receives the reports of all vantages: it does if it leads, or if it runs alone.
 func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	if cluster == nil {
@@ -57,13 +59,13 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	if c.Leader != c.Node {
 		v.leader = c.Leader
 	}
-	p := nodeState(&c, nil, v.now)
+	p, noQuorum := nodeState(&c, nil, v.now)
 	if p == nil || !p.StopsVerdicts() {
 		return
 	}
-	switch v.takesNoOrders = !strings.Contains(p.Text, TroubleNoQuorum); {
-	case !v.takesNoOrders:
-		v.undecided = TroubleNoQuorum
+	switch v.takesNoOrders = !noQuorum; {
+	case noQuorum:
+		v.undecided = tooFewVotes
 	case p.Kind == problemOutdated:
 		v.undecided = "this node receives no new decisions"
 	case c.Leader == "":

@@ -24,7 +24,7 @@ const (
 
 // Two problems that other packages recognize by the start of their text in Status.Trouble.
 const (
-	TroubleClock = "the clocks of nodes differ"
+	TroubleClock = rota.TroubleClock
 	TroubleOrder = rota.TroubleUndecided
 )
 

@@ -107,7 +107,7 @@ func (l *limiter) limitName(changes []rota.Change, p *ZonePlan) {
 	if takeover && !released {
 		if why := l.takeover(changes); why != "" {
 			for _, c := range changes {
-				p.Held = append(p.Held, HeldChange{Change: c, Why: why})
+				p.Held = append(p.Held, HeldChange{Change: c, Why: why, Forceable: true})
 			}
 			return
 		}
@@ -128,7 +128,7 @@ func (l *limiter) limitName(changes []rota.Change, p *ZonePlan) {
 				c.New.TTL = c.Old.TTL
 			}
 			wanted.Old = c.New
-			p.Held = append(p.Held, HeldChange{Change: wanted, Why: why})
+			p.Held = append(p.Held, HeldChange{Change: wanted, Why: why, Forceable: true})
 		}
 		if !c.Old.Equal(c.New) {
 			p.Changes = append(p.Changes, c)

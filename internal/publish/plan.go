@@ -165,7 +165,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 			case w.Unproven && !d.instructions.released[name] && (index.answers(name) || slices.ContainsFunc(wants, func(o rota.Want) bool { return !o.Unproven && len(o.Set.Data) > 0 })):
 				if !s.Equal(w.Set) {
 					why := "no configured endpoint was ever up, so the records stay: are the addresses and the check right? rota apply --force releases it"
-					p.Held = append(p.Held, HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why})
+					p.Held = append(p.Held, HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why, Forceable: true})
 					p.Reasons = append(p.Reasons, &Reason{Code: CodeHeld, Name: name, Text: why})
 				}
 				w.Set = s

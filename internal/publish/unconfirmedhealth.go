@@ -48,7 +48,7 @@ func (d desire) keepUnconfirmed(name rota.Name, held, wanted []rota.RRset) (now 
 	}
 	for i := range now {
 		if !slices.Equal(now[i].Data, wanted[i].Data) {
-			waits = append(waits, HeldChange{Change: rota.Change{Old: now[i], New: wanted[i]}, Why: whyUnconfirmed(now[i], wanted[i], unconfirmed)})
+			waits = append(waits, HeldChange{Change: rota.Change{Old: now[i], New: wanted[i]}, Why: whyUnconfirmed(now[i], wanted[i], unconfirmed), Forceable: true})
 		}
 	}
 	return now, waits

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"encoding/json"
 	"strings"
 	"time"
 )
@@ -10,7 +11,14 @@ type HeldChange struct {
 	Why    string    `json:"why"`
 	Change Change    `json:"change"`
 	Since  time.Time `json:"since,omitzero"` // since when something of the RRset is held; zero: not known
+
+	Forceable bool `json:"-"` // `rota apply --force` lets it be written
 }
 
-// Releasable reports whether `rota apply --force` lets the change be written. The reason says so then; nodes of all releases exchange no other sign of it.
-func (h *HeldChange) Releasable() bool { return strings.Contains(h.Why, "rota apply --force") }
+// UnmarshalJSON also sets Forceable. The API of all releases has no other sign of it than the reason.
+func (h *HeldChange) UnmarshalJSON(data []byte) error {
+	type plain HeldChange
+	err := json.Unmarshal(data, (*plain)(h))
+	h.Forceable = strings.Contains(h.Why, "rota apply --force")
+	return err
+}

@@ -1,0 +1,4 @@
+package rota
+
+//go:fix inline
+func (h *HeldChange) Releasable() bool { return h.Forceable }

@@ -1,0 +1,31 @@
+package rota
+
+import (
+	"encoding/json"
+	"testing"
+)
+
+// The texts are those that released versions send.
+func TestParseTrouble(t *testing.T) {
+	for text, kind := range map[string]string{
+		"nothing new can be decided: this node leads, and its disk does not answer":     TroubleUndecided,
+		"nothing new can be decided: too few vantages vote, 1 of the 2 that are needed": TroubleNoQuorum,
+		"clients get a dead address: www.example.org":                                   TroubleDead,
+		"there are two clusters with the same id: nyc is in the other one":              TroubleTwoClusters,
+		"the clocks of nodes differ: by 5s":                                             TroubleClock,
+		"the log file cannot be written":                                                "",
+	} {
+		if got := ParseTrouble("fra", text); got.Kind != kind || got.String() != "fra: "+text {
+			t.Errorf("%q: got %#v, want the kind %q", text, got, kind)
+		}
+	}
+}
+
+func TestHeldChangeFromJSON(t *testing.T) {
+	for why, want := range map[string]bool{"too many; rota apply --force releases it": true, "these are the last records": false} {
+		var h HeldChange
+		if err := json.Unmarshal([]byte(`{"why":"`+why+`"}`), &h); err != nil || h.Why != why || h.Forceable != want {
+			t.Errorf("%q: got %+v, %v", why, h, err)
+		}
+	}
+}
