@@ -131,6 +131,10 @@ func New(o Options) (*Server, error) {
 	if o.Source == nil || o.Append == nil {
 		return nil, errors.New("api: Source and Append are required")
 	}
+	return newServer(o)
+}
+
+func newServer(o Options) (*Server, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -188,20 +192,12 @@ func New(o Options) (*Server, error) {
 
 // OpenAPI returns the OpenAPI 3.1 document of the API as JSON, for a version of rota.
 func OpenAPI(version string) ([]byte, error) {
-	s, err := New(Options{
-		Source: noSource{}, Version: version,
-		Append: func(context.Context, rota.Event) (rota.Event, error) { return rota.Event{}, ErrNoLeader },
-	})
+	s, err := newServer(Options{Version: version})
 	if err != nil {
 		return nil, err
 	}
 	return s.openapi, nil
 }
-
-type noSource struct{}
-
-func (noSource) State() *rota.State       { return &rota.State{} }
-func (noSource) Changed() <-chan struct{} { return nil }
 
 // Panics returns how many requests panicked since the start.
 func (s *Server) Panics() uint64 { return s.panics.Load() }

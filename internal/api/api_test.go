@@ -33,6 +33,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -994,11 +995,7 @@ func TestListenWaitsForItsAddress(t *testing.T) {
 		t.Errorf("it listens on %v and says %v", s.Addr(), err)
 	}
 	taken.Close()
-	for end := time.Now().Add(time.Minute); s.Missing() != nil; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it does not take the address that is free")
-		}
-	}
+	testhelp.Until(t, "it takes the address that is free", func() bool { return s.Missing() == nil })
 	r, err := http.Get("http://" + o.Listen + "/livez")
 	if err != nil {
 		t.Fatal(err)

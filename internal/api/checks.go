@@ -36,8 +36,8 @@ func (v *evidence) voteViews(id rota.TargetID) []VoteView {
 	for i, vote := range votes {
 		vote.Reason = rota.CleanReason("%s", vote.Reason)
 		out[i].Vote = vote
-		if j := slices.IndexFunc(v.reports, func(r *rota.Report) bool { return r != nil && r.Vantage == vote.Vantage }); j >= 0 && vote.Status == rota.Up {
-			_, took := v.reports[j].Find(id)
+		if r := v.reportOf(vote.Vantage); r != nil && vote.Status == rota.Up {
+			_, took := r.Find(id)
 			out[i].Took = took.Milliseconds()
 		}
 	}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,14 +13,6 @@ var blockedOrder = []string{"failing", "held", "frozen", "released", "dry-run", 
 
 // setClients sets what clients of a service get, and what prevents that they get the answer. With several publishers it names the worst obstacle.
 func (v *view) setClients(svc *rota.Service, out *ServiceView) {
-	added := make(map[string]bool, len(out.Answer))
-	add := func(data string) {
-		if !added[data] {
-			added[data] = true
-			out.Clients = append(out.Clients, data)
-		}
-	}
-	wants := v.state.WantsOf(svc)
 	for _, publisher := range svc.Publish {
 		if publisher == rota.Embedded {
 			own := out.Answer
@@ -31,22 +22,23 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 			if !slices.Equal(own, out.Answer) {
 				out.Blocked, out.Obstacle = "frozen", "this node is frozen, so its name server keeps its answers"
 			}
-			for _, a := range own {
-				add(a)
-			}
+			out.Clients = append(out.Clients, own...)
 			continue
 		}
 		z := v.publishers.zoneOf(publisher, svc)
 		have := z.recordsOf(svc.Name)
-		state, why := v.obstacle(publisher, z, svc, wants, have)
+		state, why := v.obstacle(publisher, z, svc, have)
 		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
 			out.Blocked, out.Obstacle = state, why
 		}
 		for _, s := range have {
 			for _, d := range s.Data {
-				add(strings.TrimSuffix(d, "."))
+				out.Clients = append(out.Clients, strings.TrimSuffix(d, "."))
 			}
 		}
+	}
+	if len(svc.Publish) > 1 {
+		out.Clients = withoutRepeats(out.Clients)
 	}
 }
 
@@ -58,22 +50,9 @@ func answerOf(records rota.Records) []string {
 	return stringsOf(records.Addresses())
 }
 
-// recordsOf returns the addresses and aliases of a name that the publisher read last. It searches, because a zone may have 100,000 names.
-func (z *PublishedZone) recordsOf(n rota.Name) []rota.RRset {
-	if z == nil {
-		return nil
-	}
-	from, _ := slices.BinarySearchFunc(z.Records, n, func(s rota.RRset, n rota.Name) int { return cmp.Compare(s.Name, n) })
-	to := from
-	for to < len(z.Records) && z.Records[to].Name == n {
-		to++
-	}
-	return z.Records[from:to]
-}
-
 // obstacle returns why the DNS of a publisher has other records of a service than wanted: a state of the publisher's zone, and a text. Both are empty if
 // it has the wanted ones. z is the zone of the service, or nil, and have is what it has of the service's name.
-func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, wants []rota.Want, have []rota.RRset) (state, why string) {
+func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, have []rota.RRset) (state, why string) {
 	switch {
 	case !v.hasAllReports && v.leader != "":
 		return "standby", fmt.Sprintf("only the leader %s knows what %s has", v.leader, publisher)
@@ -85,9 +64,9 @@ func (v *view) obstacle(publisher string, z *PublishedZone, svc *rota.Service, w
 		return z.State, cannotWrite(publisher, z)
 	case z.State == "unread":
 		return z.State, publisher + " has not been read yet"
-	case !slices.ContainsFunc(wants, func(w rota.Want) bool { return differs(w, have) }):
+	case !slices.ContainsFunc(v.state.WantsOf(svc), func(w rota.Want) bool { return differs(w, have) }):
 		return "", ""
-	case slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name }):
+	case len(z.HeldOf(svc.Name)) > 0:
 		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
 		return z.State, cannotWrite(publisher, z)

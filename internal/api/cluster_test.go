@@ -404,53 +404,7 @@ func TestVantageDetails(t *testing.T) {
 	}
 }
 
-// The comparison of all opinions runs only once until one of its inputs changes.
-func TestDissentIsRemembered(t *testing.T) {
-	f := night(t)
-	at := t0.Add(time.Minute)
-	rs := reports(at)
-	var d dissentCache
-	look := func(now time.Time) rota.VantageComparison {
-		return d.get(&evidence{state: f.State(), now: now, reports: rs, hasAllReports: true})
-	}
-	first := look(at)
-	if first.Vantages[1].Against != 1 {
-		t.Fatalf("got %+v", first)
-	}
-	again := func(what string, now time.Time, want bool) {
-		t.Helper()
-		before := &d.last.Vantages[0]
-		got := look(now)
-		if diff := cmp.Diff(f.State().CompareVantages(rs, now), got); diff != "" {
-			t.Errorf("%s: %s", what, diff)
-		}
-		if fresh := &d.last.Vantages[0] != before; fresh != want {
-			t.Errorf("%s: computed anew %v, want %v", what, fresh, want)
-		}
-	}
-	again("nothing happened", at.Add(time.Second), false)
-	f.must(t, rota.Event{At: at, Kind: rota.EventTick})
-	again("a tick", at.Add(2*time.Second), false)
-	copied := *rs[0]
-	copied.Opinions = slices.Clone(copied.Opinions)
-	rs[0] = &copied
-	again("a new report with the same opinions", at.Add(3*time.Second), false)
-	changed := *rs[1]
-	changed.Opinions = slices.Clone(changed.Opinions)
-	changed.Opinions[0] = &rota.Opinion{Target: changed.Opinions[0].Target, Status: rota.Down}
-	rs[1] = &changed
-	again("an opinion", at.Add(4*time.Second), true)
-	abstains := *rs[2]
-	abstains.Abstain = "cut off"
-	rs[2] = &abstains
-	again("an abstention", at.Add(5*time.Second), true)
-	again("reports that grew old", at.Add(time.Hour), true)
-	f.must(t, rota.Event{At: at.Add(time.Minute), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("one.example.org", "198.51.100.1")}}})
-	again("a configuration", at.Add(time.Hour), true)
-}
-
-// BenchmarkDissent measures the comparison at 100,000 targets and 5 vantages, and a whole scrape without metrics for
-// each endpoint.
+// BenchmarkDissent measures a scrape, which compares the opinions of 5 vantages on 100,000 targets.
 func BenchmarkDissent(b *testing.B) {
 	f := newFold()
 	spec := &rota.Spec{}
@@ -476,34 +430,6 @@ func BenchmarkDissent(b *testing.B) {
 			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: rota.Up})
 		}
 	}
-	v := &evidence{state: f.State(), now: t0, reports: rs, hasAllReports: true}
-	b.Run("moved", func(b *testing.B) {
-		for b.Loop() {
-			new(dissentCache).get(v)
-		}
-	})
-	copies := make([]*rota.Report, len(rs))
-	for i, r := range rs {
-		c := *r
-		c.Opinions = slices.Clone(r.Opinions)
-		copies[i] = &c
-	}
-	var d dissentCache
-	b.Run("repeated", func(b *testing.B) {
-		for i := 0; b.Loop(); i++ {
-			v.reports = rs
-			if i%2 == 1 {
-				v.reports = copies
-			}
-			d.get(v)
-		}
-	})
-	b.Run("same", func(b *testing.B) {
-		v.reports = rs
-		for b.Loop() {
-			d.get(v)
-		}
-	})
 	c := NewCollector(CollectorOptions{Source: f, NoEndpoints: true, Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return t0 }})
 	b.Run("scrape", func(b *testing.B) {
 		for b.Loop() {

@@ -61,24 +61,6 @@ func (v *evidence) failure(e *rota.Endpoint) *failure {
 	return unjudged
 }
 
-// doubted returns the services with a target that some vantage finds down although its verdict is not. Others need no look at their votes.
-func (v *evidence) doubted() map[rota.Name]bool {
-	out := map[rota.Name]bool{}
-	for _, r := range v.reports {
-		if r == nil {
-			continue
-		}
-		for _, o := range r.Opinions {
-			if o.Status == rota.Down && v.state.Verdict(o.Target).Status != rota.Down {
-				for _, n := range v.state.ServicesWith(o.Target) {
-					out[n] = true
-				}
-			}
-		}
-	}
-	return out
-}
-
 // deadAnswer is the endpoints that clients of a service get although they fail their checks.
 type deadAnswer struct {
 	failures []*failure
@@ -246,7 +228,7 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{}, true
 	}
 	place := rota.ShellWord(o.publisher + "/" + z.Zone.Short())
-	held := slices.IndexFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name })
+	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
 		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
@@ -254,11 +236,11 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
 		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
-	case held >= 0 && z.Held[held].Forceable:
-		why, _, _ := strings.Cut(z.Held[held].Why, "; ")
+	case len(held) > 0 && held[0].Forceable:
+		why, _, _ := strings.Cut(held[0].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
-	case held >= 0:
-		return keeper{why: o.publisher + " waits: " + z.Held[held].Why, next: "rota plan"}, true
+	case len(held) > 0:
+		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}
 	return keeper{why: o.publisher + " does not have the change yet", next: "rota get publishers"}, true
 }

@@ -6,4 +6,17 @@
 // permissions say; over TCP a bearer token decides, and what no rule allows is refused.
 //
 // See DESIGN.md beside this file for who may do what and why.
+//
+// # Files
+//
+//   - Server, which listens and routes: api.go, listen.go, spare.go, serve.go, routes.go, operations.go, pages.go
+//   - Auth: auth.go, admission.go, sender.go, peer_*.go, guesses.go, ratelimit.go, sessions.go, logins.go
+//   - JSON: types.go, json.go, output.go
+//   - Reader: reader.go, lists.go, match.go, history.go, maintenance.go, removed.go, witness.go
+//   - The view of one moment: view.go, vantages.go, reasons.go, checks.go, endpoints.go, services.go, explain.go, zones.go, clients.go, deadanswer.go
+//   - Problems: problems*.go
+//   - Writer, Hosts and changes of the cluster: writer.go, overrides.go, failback.go, register.go, say.go, cluster.go, authority.go
+//   - Diagnostics: diagnostics.go, plan.go
+//   - Streams and past events: event*.go, changes.go, latestchanges.go
+//   - Metrics: metric*.go
 package api

@@ -107,10 +107,8 @@ func (pubs publishers) published(svc *rota.Service, t rota.Type, m rota.Candidat
 				out = append(out, PublishedIn{name, "unread"})
 			}
 		default:
-			there := z.holds(rota.Key{Name: svc.Name, Type: t}, m.Address.String())
-			held := slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool {
-				return h.Change.Key() == rota.Key{Name: svc.Name, Type: t}
-			})
+			there := slices.ContainsFunc(z.recordsOf(svc.Name), func(s rota.RRset) bool { return s.Type == t && slices.Contains(s.Data, m.Address.String()) })
+			held := slices.ContainsFunc(z.HeldOf(svc.Name), func(h rota.HeldChange) bool { return h.Change.Key().Type == t })
 			switch {
 			case held && wanted != there:
 				out = append(out, PublishedIn{name, "held"})

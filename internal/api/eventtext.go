@@ -223,11 +223,7 @@ func InstructionText(x rota.Instruction) string {
 	if x.To != "" {
 		text += " to " + x.To
 	}
-	names := make([]string, len(x.Names))
-	for i, n := range x.Names {
-		names[i] = n.Short()
-	}
-	if len(names) > 0 {
+	if names := shortNames(x.Names); len(names) > 0 {
 		text += ": " + humanize.Few(names, " ")
 	}
 	return text

@@ -57,8 +57,8 @@ func (v *view) publisherAnswer(name string, svc *rota.Service, x rota.Explanatio
 	out := PublisherAnswer{
 		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read, Error: rota.CleanText(z.Error),
 	}
-	for _, s := range z.Records {
-		if s.Name == svc.Name && (s.Type == x.Type || s.Type == rota.TypeCNAME) {
+	for _, s := range z.recordsOf(svc.Name) {
+		if s.Type == x.Type || s.Type == rota.TypeCNAME {
 			for _, d := range s.Data {
 				if s.Type == rota.TypeCNAME {
 					d = "CNAME " + strings.TrimSuffix(d, ".")

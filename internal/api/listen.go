@@ -107,15 +107,13 @@ const listenAgain = time.Second
 
 // waitForAddress returns a listener as soon as the TCP address is available, or nil when ctx ends.
 func (s *Server) waitForAddress(ctx context.Context) net.Listener {
-	for t := time.NewTicker(listenAgain); ; {
+	for {
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return nil
-		case <-t.C:
+		case <-time.After(listenAgain):
 		}
 		if l, err := s.listenTCP(ctx); err == nil {
-			t.Stop()
 			s.mu.Lock()
 			s.listeners, s.missing = append(s.listeners, l), nil
 			s.mu.Unlock()

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -19,13 +21,77 @@ func (in *PageInput) full(n int) bool { return in.Limit > 0 && n >= in.Limit }
 
 // page returns a part of a list. next names its last item, and is empty if no more follow.
 func page[T any](st *rota.State, items []T, next string) *List[T] {
-	out := list(st, items)
-	out.Next = next
+	return &List[T]{Index: st.Index(), At: st.At(), Items: items, Next: next}
+}
+
+type servicesInput struct {
+	PageInput
+	Brief bool `query:"brief" doc:"Of similar services that are wholly up, list only the first 20, and count the others in similar. Not with other parameters."`
+}
+
+// BriefListed is how many similar services a brief list has.
+const BriefListed = 20
+
+// briefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
+func (v *view) briefServices(unusual map[rota.Name]bool, problems []Problem) []ServiceView {
+	named := map[string]bool{}
+	var zones []rota.Name
+	for _, p := range problems {
+		named[p.Service] = true
+		for _, name := range p.Services {
+			named[name] = true
+		}
+		if p.Zone != "" {
+			zones = append(zones, rota.Name(p.Zone+"."))
+		}
+	}
+	slices.SortFunc(zones, func(a, b rota.Name) int { return len(b) - len(a) }) // the closest one first
+	type group struct {
+		endpoints, zone       int
+		publish, blocked      string
+		getAnswer, getNothing bool
+	}
+	var out []ServiceView
+	listed := map[group][]int{} // positions in out
+	compare := v.nodeFreeze != nil || v.hasAllReports && !v.publishers.inStep()
+	for svc := range v.state.AllServices() {
+		if !unusual[svc.Name] && !named[svc.Name.Short()] {
+			g := group{endpoints: len(svc.Endpoints), zone: slices.IndexFunc(zones, svc.Name.In), publish: strings.Join(svc.Publish, " ")}
+			if compare {
+				x := ServiceView{Answer: answerOf(v.state.Records(svc.Name))}
+				v.setClients(svc, &x)
+				slices.Sort(x.Answer)
+				slices.Sort(x.Clients)
+				g.blocked, g.getAnswer, g.getNothing = x.Blocked, slices.Equal(x.Clients, x.Answer), len(x.Clients) == 0
+			}
+			if at := listed[g]; len(at) == BriefListed {
+				out[at[BriefListed-1]].Similar++
+				continue
+			}
+			listed[g] = append(listed[g], len(out))
+		}
+		out = append(out, v.service(svc))
+	}
 	return out
 }
 
-func (s *Reader) listServices(_ context.Context, in *PageInput) (*List[ServiceView], error) {
+// CountServices counts services, with those that a brief list leaves out.
+func CountServices(all []ServiceView) (n int) {
+	for i := range all {
+		n += 1 + all[i].Similar
+	}
+	return n
+}
+
+func (s *Reader) listServices(_ context.Context, in *servicesInput) (*List[ServiceView], error) {
 	v := s.view()
+	if in.Brief {
+		if !in.all() || in.Limit > 0 || in.After != "" {
+			return nil, problem(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
+		}
+		unusual := v.unusual()
+		return list(v.state, v.briefServices(unusual, limited(s.situation(v).problems(unusual)))), nil
+	}
 	services, keep, err := filterServices(v.state, &in.FilterInput)
 	if err != nil {
 		return nil, err

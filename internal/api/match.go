@@ -84,6 +84,9 @@ func serviceNamed(st *rota.State, s string) (*rota.Service, error) {
 
 // wantedTargets returns the targets of the endpoints that match a request, sorted.
 func wantedTargets(st *rota.State, in *FilterInput) ([]rota.TargetID, error) {
+	if in.all() {
+		return rota.TargetIDs(st), nil
+	}
 	services, keep, err := filterServices(st, in)
 	if err != nil {
 		return nil, err

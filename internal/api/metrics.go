@@ -44,8 +44,6 @@ type Collector struct {
 	after       uint64     // index of the last event that was counted
 	transitions map[rota.EndpointID]uint64
 	ordered     map[rota.EndpointID]uint64 // of the transitions, those after an override or an edit
-
-	dissents dissentCache
 }
 
 // NewCollector makes a collector that counts transitions from now on.
@@ -174,7 +172,8 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		w.Gauge("rota_overrides", "Endpoints under an override.", float64(n), "action", string(a))
 	}
 
-	vs := v.vantages(c.o.VantageStats(), &c.dissents)
+	vs := v.vantages(c.o.VantageStats())
+	disagreements := v.countOpinions(vs.Items)
 	if v.hasAllReports {
 		w.Gauge("rota_vantage_voting", "Votes that count now.", float64(vs.Voting))
 	}
@@ -192,19 +191,18 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	w.Gauge("rota_endpoints", "Endpoints of all services.", float64(endpoints))
 	w.Bool("rota_metrics_reduced", "1 while there are so many endpoints that they have no series of their own, and services only while not all of their endpoints are up.", reduced)
 	disputed := map[rota.Name]bool{}
-	if v.hasAllReports {
-		for _, d := range c.dissents.get(v).Services {
-			disputed[d.Service] = d.Split > 0
-		}
+	for _, d := range disagreements {
+		disputed[d.Service] = d.Split > 0
 	}
 	silent := unreadableTargets(v.reports)
 	if reduced {
 		left := maxServiceMetrics
-		var copies rota.Copies
-		for svc := range s.ScanServices() {
-			if left > 0 && (disputed[svc.Name] || v.needsAttention(svc, copies.Selection(s, svc.Name), silent)) {
-				left--
+		for svc := range servicesAmong(s, v.unusual()) {
+			if disputed[svc.Name] || v.needsAttention(svc, s.Selection(svc.Name), silent) {
 				c.service(v, svc, disputed[svc.Name], silent, false, w)
+				if left--; left == 0 {
+					break
+				}
 			}
 		}
 		return

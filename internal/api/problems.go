@@ -96,7 +96,6 @@ type situation struct {
 	proof      *Proof // nil: this node does not query the name servers
 	history    func() []rota.Record
 	overridden func() map[rota.EndpointID]*rota.Override // see lastOverrides
-	only       *rota.Service                             // problems of other services are left out; nil: none are
 }
 
 // foundProblem is a problem whose text is not complete yet. Texts cost much more than finding, so only those that are shown are written.
@@ -127,15 +126,14 @@ type ProblemsInput struct {
 
 func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
 	v := s.view()
-	about := s.situation(v)
-	if in.Service != "" {
-		svc, err := serviceNamed(v.state, in.Service)
-		if err != nil {
-			return nil, err
-		}
-		about.only = svc
+	if in.Service == "" {
+		return list(v.state, limited(s.situation(v).problems(v.unusual()))), nil
 	}
-	return list(v.state, limited(about.problems())), nil
+	svc, err := serviceNamed(v.state, in.Service)
+	if err != nil {
+		return nil, err
+	}
+	return list(v.state, limited(s.situation(v).problems(map[rota.Name]bool{svc.Name: true}))), nil
 }
 
 // Problems returns what is wrong, the worst first.
@@ -155,7 +153,8 @@ type Finding struct {
 
 // Findings returns all that is wrong, the worst first, for notifications.
 func (s *Reader) Findings() []Finding {
-	found := s.situation(s.view()).problems()
+	v := s.view()
+	found := s.situation(v).problems(v.unusual())
 	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
@@ -176,7 +175,7 @@ func (s *Reader) Findings() []Finding {
 func (s *Reader) situation(v *view) *situation {
 	in := situation{
 		state: v.state, now: v.now, publishers: v.publishers, view: v,
-		freeze: *s.frozen(), vantages: v.vantages(nil, nil), history: sync.OnceValue(s.Records),
+		freeze: *s.frozen(), vantages: v.vantages(nil), history: sync.OnceValue(s.Records),
 	}
 	in.overridden = sync.OnceValue(func() map[rota.EndpointID]*rota.Override { return lastOverrides(in.history()) })
 	if s.o.Cluster != nil {
@@ -190,9 +189,11 @@ func (s *Reader) situation(v *view) *situation {
 	return &in
 }
 
-// problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first.
-func (in *situation) problems() []foundProblem {
-	found := slices.Concat(in.clusterProblems(), in.freezeProblems(), in.serviceProblems(), in.policyProblems(), in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems())
+// problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first. Of the problems
+// that only concern services, it has those of the given ones.
+func (in *situation) problems(of map[rota.Name]bool) []foundProblem {
+	services := servicesAmong(in.state, of)
+	found := slices.Concat(in.clusterProblems(), in.freezeProblems(), in.serviceProblems(services), in.policyProblems(services), in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems())
 	rank := func(f *foundProblem) int {
 		if f.ClientsFail() {
 			return 0

@@ -221,7 +221,7 @@ func (s *Reader) LeaderTrouble() []string {
 	if !slices.ContainsFunc(v.publishers, stopped) {
 		return out
 	}
-	for _, f := range in.serviceProblems() {
+	for _, f := range in.serviceProblems(servicesAmong(v.state, v.unusual())) {
 		if f.inDNS {
 			p := f.complete()
 			first, _, _ := strings.Cut(p.Text, ". ")

@@ -31,10 +31,7 @@ func (in *situation) publisherProblems() []foundProblem {
 				}
 				continue
 			}
-			cause := z.Code
-			if cause == "" {
-				cause = z.Error
-			}
+			cause := cmp.Or(z.Code, z.Error)
 			if failing[cause] == nil {
 				causes = append(causes, cause)
 			}
@@ -211,9 +208,7 @@ func (in *situation) nameServerProblems() []foundProblem {
 			if !slices.Contains(s.zones, z.Zone) {
 				s.zones = append(s.zones, z.Zone)
 			}
-			if f.Since.After(s.Since) {
-				s.Since = f.Since
-			}
+			s.Since = laterOf(f.Since, s.Since)
 		}
 	}
 	var out []foundProblem

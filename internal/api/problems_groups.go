@@ -28,7 +28,7 @@ func (t *serviceTrouble) cause(kind string) string {
 	case kind == problemDead:
 		return fmt.Sprint(kind, t.dead.keeper)
 	case kind == problemDegraded && t.onlySitesLost():
-		return lostSitesCause + strings.Join(t.LostSitesOf(t.sel), " ")
+		return "sites " + strings.Join(t.LostSitesOf(t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
 		cause := kind + " " + t.PanicKey(t.sel) + strings.Join(t.seen, ", ")
@@ -45,9 +45,6 @@ func (t *serviceTrouble) cause(kind string) string {
 	}
 	return ""
 }
-
-// lostSitesCause begins the cause of services whose endpoints are down with their sites.
-const lostSitesCause = "sites "
 
 // onlySitesLost reports whether all failing endpoints are down with their sites.
 func (t *serviceTrouble) onlySitesLost() bool {
@@ -77,16 +74,11 @@ func (g *troubleGroup) deadText() string {
 
 // distinct returns each text of the services once.
 func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
-	var out []string
-	seen := map[string]bool{}
+	var all []string
 	for i := range g.services {
-		for _, a := range texts(&g.services[i]) {
-			if !seen[a] {
-				seen[a], out = true, append(out, a)
-			}
-		}
+		all = append(all, texts(&g.services[i])...)
 	}
-	return out
+	return withoutRepeats(all)
 }
 
 func (t *serviceTrouble) failingAddresses() []string {

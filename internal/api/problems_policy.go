@@ -3,7 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"slices"
+	"iter"
 	"strings"
 	"time"
 
@@ -12,17 +12,14 @@ import (
 )
 
 // policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
-func (in *situation) policyProblems() []foundProblem {
-	services := in.state.ServicesLike(func(svc *rota.Service) bool {
-		return svc.Policy.Failback == rota.FailbackManual || svc.Policy.ExpectUp > 0
-	})
-	if in.only != nil {
-		services = slices.Values([]*rota.Service{in.only})
-	}
+func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundProblem {
 	var out []foundProblem
 	var waiting []rota.Name
 	var since time.Time
 	for svc := range services {
+		if svc.Policy.Failback != rota.FailbackManual && svc.Policy.ExpectUp == 0 {
+			continue
+		}
 		sel := in.state.Selection(svc.Name)
 		if sel == nil || !sel.DisabledSince.IsZero() {
 			continue

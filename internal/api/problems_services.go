@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +24,6 @@ type serviceTrouble struct {
 	taken    []*rota.Override // of the endpoints that a person has taken out
 	alsoDown []*rota.Endpoint // of these: those that fail their checks, too
 	up       int
-	hidden   bool      // an endpoint counts as up although a verdict may be down: it is forced up, or a check is on trial
 	since    time.Time // when the last of the failing ones failed
 	seen     []string  // of each failing endpoint: the address that is probed, and the reason of the verdict
 
@@ -32,17 +32,12 @@ type serviceTrouble struct {
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
 // nothing is left to answer.
-func (in *situation) serviceProblems() []foundProblem {
+func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundProblem {
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
-	services := in.state.AllServices()
-	if in.only != nil {
-		services = slices.Values([]*rota.Service{in.only})
-	}
-	doubted := in.view.doubted()
 	for svc := range services {
 		t := in.serviceTrouble(svc)
-		if t.sel != nil && (doubted[svc.Name] || t.up < len(svc.Endpoints) || t.hidden) {
+		if t.sel != nil {
 			t.dead = in.view.deadAnswer(svc, t.sel)
 		}
 		kind, since := t.judge()
@@ -52,7 +47,7 @@ func (in *situation) serviceProblems() []foundProblem {
 		cause := t.cause(kind)
 		g := byCause[cause]
 		if g == nil {
-			g = &troubleGroup{kind: kind, lostSite: strings.HasPrefix(cause, lostSitesCause)}
+			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost()}
 			groups = append(groups, g)
 		}
 		if cause != "" {
@@ -85,9 +80,9 @@ func (in *situation) troubleProblem(g *troubleGroup) foundProblem {
 	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
 }
 
-// serviceTrouble counts the endpoints of a service. It must be cheap for a service without trouble.
+// serviceTrouble counts the endpoints of a service.
 func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
-	t := serviceTrouble{Service: svc, sel: in.state.Selection(svc.Name), hidden: len(in.state.Trials(svc.Name)) > 0}
+	t := serviceTrouble{Service: svc, sel: in.state.Selection(svc.Name)}
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t
 	}
@@ -98,7 +93,7 @@ func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
 		o := in.state.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
 		switch {
 		case in.state.IsActive(o, in.now) && o.Action == rota.ActionForceUp:
-			t.up, t.hidden = t.up+1, true
+			t.up++
 			continue
 		case in.state.IsActive(o, in.now):
 			t.taken = append(t.taken, o)

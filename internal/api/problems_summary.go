@@ -26,17 +26,18 @@ const maxIncidents = 20
 func (s *Reader) Summary(name string) (*Summary, error) {
 	v := s.view()
 	in, services := s.situation(v), v.state.AllServices()
-	if name != "" {
+	var found []foundProblem
+	if name == "" {
+		found = in.problems(v.unusual())
+	} else {
 		svc, err := serviceNamed(v.state, name)
 		if err != nil {
 			return nil, err
 		}
-		in.only, services = svc, slices.Values([]*rota.Service{svc})
+		services = slices.Values([]*rota.Service{svc})
+		found = slices.DeleteFunc(in.problems(map[rota.Name]bool{svc.Name: true}), func(f foundProblem) bool { return !f.affects(svc) })
 	}
-	found, faults := in.problems(), findDNSFaults(v.state, in.proof)
-	if in.only != nil {
-		found = slices.DeleteFunc(found, func(f foundProblem) bool { return !f.affects(in.only) })
-	}
+	faults := findDNSFaults(v.state, in.proof)
 	out := &Summary{Impacts: map[string]Impact{}}
 	for svc := range services {
 		x := v.service(svc)
@@ -84,9 +85,9 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 	count := map[string]int{}
 	total, up, down, expected, overridden := 0, 0, 0, 0, 0
 	for i := range all {
-		s := &all[i]
-		count[s.Status]++
-		total, up, down, expected, overridden = total+s.Endpoints, up+s.Up, down+s.Down, expected+s.ExpectedDown, overridden+s.Held
+		s, n := &all[i], 1+all[i].Similar
+		count[s.Status] += n
+		total, up, down, expected, overridden = total+n*s.Endpoints, up+n*s.Up, down+s.Down, expected+s.ExpectedDown, overridden+s.Held
 	}
 	type state struct {
 		n    int
@@ -101,7 +102,7 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 		}
 		return strings.Join(out, ", ")
 	}
-	services = Total{humanize.Count(len(all), "service"), list(count["up"], []state{
+	services = Total{humanize.Count(CountServices(all), "service"), list(count["up"], []state{
 		{count["degraded"], "degraded"},
 		{count["panic"], "in panic"},
 		{count["down"], "down"},

@@ -11,13 +11,12 @@ import (
 
 // Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
 type Reader struct {
-	o        Options
-	dissents dissentCache
+	o Options
 }
 
 // Services returns services and what they answer.
 func (s *Reader) Services(_ context.Context, in *FilterInput) (*List[ServiceView], error) {
-	return s.listServices(context.Background(), &PageInput{FilterInput: *in})
+	return s.listServices(context.Background(), &servicesInput{PageInput: PageInput{FilterInput: *in}})
 }
 
 // Service returns one service with its endpoints.
@@ -74,10 +73,14 @@ func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
 	return page(v.state, out, next), nil
 }
 
+// Voters is Vantages without the counts, which take a look at every target.
+func (s *Reader) Voters() *VantageList { return new(s.view().vantages(nil)) }
+
 // Vantages returns who votes.
 func (s *Reader) Vantages(context.Context, *noInput) (*VantageList, error) {
 	v := s.view()
-	out := v.vantages(s.o.VantageStats(), &s.dissents)
+	out := v.vantages(s.o.VantageStats())
+	v.countOpinions(out.Items)
 	v.countPastVotes(out.Items)
 	return &out, nil
 }
@@ -104,17 +107,23 @@ func (s *Reader) getNameServer(context.Context, *noInput) (*NameServer, error) {
 	return ns, nil
 }
 
+type publishersInput struct {
+	Brief bool `query:"brief" doc:"Leave out the records."`
+}
+
 // Publishers returns publishers and the state of their DNS.
-func (s *Reader) Publishers(context.Context, *noInput) (*List[PublisherStatus], error) {
+func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[PublisherStatus], error) {
 	v := s.view()
 	out := slices.Clone(v.publishers)
 	for i := range out {
-		zones := make([]PublishedZone, len(out[i].Zones))
-		for j, z := range out[i].Zones {
+		out[i].Zones = slices.Clone(out[i].Zones)
+		for j := range out[i].Zones {
+			z := &out[i].Zones[j]
 			z.Error = rota.CleanText(z.Error)
-			zones[j] = z
+			if in != nil && in.Brief {
+				z.Records = nil
+			}
 		}
-		out[i].Zones = zones
 	}
 	return list(v.state, out), nil
 }

@@ -86,22 +86,12 @@ func (in *situation) removedProblems() []foundProblem {
 }
 
 func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundProblem {
-	var names, publishers, records, gone []string
-	note := func(list *[]string, x string) {
-		if !slices.Contains(*list, x) {
-			*list = append(*list, x)
-		}
-	}
-	last := ""
+	var names, publishers, records []string
 	for _, l := range left { // sorted by name
-		if n := l.Key.Name.Short(); n != last {
-			names, last = append(names, n), n
-		}
-		note(&publishers, l.Publisher)
-		if !in.publishers.has(l.Publisher) {
-			note(&gone, l.Publisher)
-		}
+		names, publishers = append(names, l.Key.Name.Short()), append(publishers, l.Publisher)
 	}
+	names, publishers = slices.Compact(names), withoutRepeats(publishers)
+	gone := slices.DeleteFunc(slices.Clone(publishers), in.publishers.has)
 	p := Problem{Kind: problemRemoved, Subject: humanize.Names(names, maxNamed), Since: at, Next: "rota get removed-services"}
 	if len(publishers) == 1 {
 		p.Publisher = publishers[0]

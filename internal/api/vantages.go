@@ -3,14 +3,12 @@ package api
 import (
 	"cmp"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// vantages returns all vantages, and which of them can vote now. Without d it does not compare their opinions.
-func (v *evidence) vantages(stats []rota.VantageStats, d *dissentCache) VantageList {
+// vantages returns all vantages, and which of them can vote now. It does not read their opinions.
+func (v *evidence) vantages(stats []rota.VantageStats) VantageList {
 	spec := v.state.SpecWithoutServices()
 	out := VantageList{
 		Index: v.state.Index(), At: v.state.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
@@ -24,18 +22,8 @@ func (v *evidence) vantages(stats []rota.VantageStats, d *dissentCache) VantageL
 			x.State, x.Reason = "unknown", v.unknownReason()
 		}
 		vote := rota.Vote{Vantage: c.Name, Site: c.Site}
-		if i := slices.IndexFunc(v.reports, func(r *rota.Report) bool { return r != nil && r.Vantage == c.Name }); i >= 0 {
-			r := v.reports[i]
+		if r := v.reportOf(c.Name); r != nil {
 			x.Report, x.Seq, x.Checks, x.State, x.Reason = r.At, r.Seq, len(r.Opinions), "voting", ""
-			var held rota.StatusCounts
-			for _, o := range r.Opinions {
-				held.Add(o.Status)
-				if o.Status == rota.Up && o.Class != rota.ClassOK && o.Class != rota.ClassNone {
-					x.Failing++
-				}
-			}
-			x.setCounts(held)
-			x.Noisy = rota.NoisyVantage(x.Failing, x.Up)
 			switch {
 			case v.now.Sub(r.At) > maxAge:
 				x.State, x.Reason = "stale", "its report is older than "+maxAge.String()
@@ -59,15 +47,39 @@ func (v *evidence) vantages(stats []rota.VantageStats, d *dissentCache) VantageL
 		return out
 	}
 	out.Voting = spec.Quorum.CountVotes(voting, rota.Up)
-	if d == nil {
-		return out
-	}
-	for _, x := range d.get(v).Vantages {
-		if i := slices.IndexFunc(out.Items, func(i VantageView) bool { return i.Vantage == x.Vantage }); i >= 0 {
-			out.Items[i].Compared, out.Items[i].Against, out.Items[i].Outlier = x.Claims, x.Against, x.Outlier()
-		}
-	}
 	return out
+}
+
+// countOpinions sets what the vantages hold, and how often they contradict each other. It returns the services on which they do.
+func (v *evidence) countOpinions(items []VantageView) []rota.ServiceDisagreement {
+	var compared rota.VantageComparison
+	if v.hasAllReports && len(items) > 1 {
+		compared = v.state.CompareVantages(v.reports, v.now)
+	}
+	for i, d := range compared.Vantages { // both are sorted by name
+		items[i].Compared, items[i].Against, items[i].Outlier = d.Claims, d.Against, d.Outlier()
+	}
+	for i := range items {
+		x := &items[i]
+		var held rota.StatusCounts
+		for _, o := range cmp.Or(v.reportOf(x.Vantage), &rota.Report{}).Opinions {
+			held.Add(o.Status)
+			if o.Status == rota.Up && o.Class != rota.ClassOK && o.Class != rota.ClassNone {
+				x.Failing++
+			}
+		}
+		x.setCounts(held)
+		x.Noisy = rota.NoisyVantage(x.Failing, x.Up)
+	}
+	return compared.Services
+}
+
+// reportOf returns the report of a vantage, or nil.
+func (v *evidence) reportOf(vantage string) *rota.Report {
+	if i := slices.IndexFunc(v.reports, func(r *rota.Report) bool { return r != nil && r.Vantage == vantage }); i >= 0 {
+		return v.reports[i]
+	}
+	return nil
 }
 
 func (x *VantageView) setCounts(c rota.StatusCounts) {
@@ -94,8 +106,8 @@ func (v *evidence) countPastVotes(items []VantageView) {
 			votes[x.Vantage] = &rota.StatusCounts{}
 		}
 	}
-	for _, t := range v.state.Targets() {
-		for _, vote := range v.state.Verdict(t.ID).Votes {
+	for _, id := range rota.TargetIDs(v.state) {
+		for _, vote := range v.state.Verdict(id).Votes {
 			if c := votes[vote.Vantage]; c != nil {
 				c.Add(vote.Status)
 			}
@@ -108,55 +120,3 @@ func (v *evidence) countPastVotes(items []VantageView) {
 		}
 	}
 }
-
-// dissentCache has the last result of State.CompareVantages, which compares all opinions of all vantages. It is computed again
-// only when one of its inputs changed.
-type dissentCache struct {
-	mu     sync.Mutex  // guards the fields below
-	state  *rota.State // nil: there is no result
-	voices []reportInputs
-	last   rota.VantageComparison
-	forget *time.Timer // nil: nothing was compared yet
-}
-
-// dissentKept is how long the inputs are kept after the last question. With 100,000 services, old ones take tens of megabytes.
-const dissentKept = 20 * time.Second
-
-// reportInputs is the part of a report on which the result depends. It is immutable.
-type reportInputs struct {
-	vantage, abstain string
-	stale            bool
-	opinions         []*rota.Opinion
-}
-
-func (d *dissentCache) get(v *evidence) rota.VantageComparison {
-	spec := v.state.SpecWithoutServices()
-	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
-	var voices []reportInputs
-	for _, r := range v.reports {
-		if r != nil {
-			voices = append(voices, reportInputs{r.Vantage, r.Abstain, v.now.Sub(r.At) > maxAge, r.Opinions})
-		}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.state == nil || !v.state.SameServices(d.state) || !slices.EqualFunc(d.voices, voices, reportInputs.equal) {
-		d.last = v.state.CompareVantages(v.reports, v.now)
-	}
-	if d.state, d.voices = v.state.OnlyServices(), voices; d.forget == nil {
-		d.forget = time.AfterFunc(dissentKept, func() {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.state, d.voices = nil, nil
-		})
-	}
-	d.forget.Reset(dissentKept)
-	return d.last
-}
-
-func (a reportInputs) equal(b reportInputs) bool {
-	return a.vantage == b.vantage && a.abstain == b.abstain && a.stale == b.stale && (sameSlice(a.opinions, b.opinions) || slices.Equal(a.opinions, b.opinions))
-}
-
-// sameSlice reports whether a and b are the same slice. Neither may be modified.
-func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }

@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -104,9 +106,37 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-func list[T any](st *rota.State, items []T) *List[T] {
-	return &List[T]{Index: st.Index(), At: st.At(), Items: items}
+// unusual returns the services that may have a problem: rota.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
+// read an exporter. It may also have names of removed services.
+func (v *evidence) unusual() map[rota.Name]bool {
+	out := rota.UnusualServices(v.state)
+	for _, r := range v.reports {
+		if r == nil {
+			continue
+		}
+		for _, o := range r.Opinions {
+			if o.Status == rota.Down || o.Status == rota.Draining || o.Status == rota.Unknown && o.Class == rota.ClassExporter {
+				for _, n := range v.state.ServicesWith(o.Target) {
+					out[n] = true
+				}
+			}
+		}
+	}
+	return out
 }
+
+// servicesAmong yields the services with these names, sorted.
+func servicesAmong(st *rota.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
+	return func(yield func(*rota.Service) bool) {
+		for _, n := range slices.Sorted(maps.Keys(names)) {
+			if svc := st.Service(n); svc != nil && !yield(svc) {
+				return
+			}
+		}
+	}
+}
+
+func list[T any](st *rota.State, items []T) *List[T] { return page(st, items, "") }
 
 func stringsOf[T fmt.Stringer](in []T) []string {
 	out := make([]string, len(in))

@@ -9,30 +9,28 @@ import (
 
 // zoneViews returns the zones of rota's own name server and of each publisher.
 func zoneViews(st *rota.State, pubs publishers, ns *NameServer) []ZoneView {
+	own, published := map[rota.Name]int{}, map[*PublishedZone]int{}
+	for svc := range st.AllServices() {
+		for _, p := range svc.Publish {
+			if p == rota.Embedded {
+				own[svc.Zone]++
+			} else {
+				published[pubs.zoneOf(p, svc)]++
+			}
+		}
+	}
 	var out []ZoneView
 	if ns != nil {
 		for _, z := range ns.Zones {
-			n := 0
-			for s := range st.AllServices() {
-				if s.Zone == z && slices.Contains(s.Publish, rota.Embedded) {
-					n++
-				}
-			}
 			out = append(out, ZoneView{
-				Zone: z.Short(), Publisher: rota.Embedded, Services: n, Serial: st.ZoneSerial(z), Servers: ns.Addresses, State: "serving",
+				Zone: z.Short(), Publisher: rota.Embedded, Services: own[z], Serial: st.ZoneSerial(z), Servers: ns.Addresses, State: "serving",
 			})
 		}
 	}
 	for _, p := range pubs {
-		for _, z := range p.Zones {
-			n := 0
-			for s := range st.AllServices() {
-				if best := pubs.zoneOf(p.Publisher, s); slices.Contains(s.Publish, p.Publisher) && best != nil && best.Zone == z.Zone {
-					n++
-				}
-			}
+		for i, z := range p.Zones {
 			out = append(out, ZoneView{
-				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: n, State: z.State, Written: z.Written,
+				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: z.State, Written: z.Written,
 				Error: rota.CleanText(z.Error),
 			})
 		}
@@ -43,15 +41,18 @@ func zoneViews(st *rota.State, pubs publishers, ns *NameServer) []ZoneView {
 	return out
 }
 
-func (z *PublishedZone) holds(k rota.Key, data string) bool {
-	return slices.ContainsFunc(z.Records, func(s rota.RRset) bool { return s.Key() == k && slices.Contains(s.Data, data) })
-}
-
 // publishers is the status of all publishers, sorted by name.
 type publishers []PublisherStatus
 
 func (pubs publishers) has(name string) bool {
 	return slices.ContainsFunc(pubs, func(p PublisherStatus) bool { return p.Publisher == name })
+}
+
+// inStep reports whether each publisher has found the wanted records in its last round.
+func (pubs publishers) inStep() bool {
+	return !slices.ContainsFunc(pubs, func(p PublisherStatus) bool {
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.State != "in-step" })
+	})
 }
 
 // zonesOf returns the zones of a publisher.
@@ -90,4 +91,27 @@ func (pubs publishers) writesNot(publisher, name string) bool {
 	return slices.ContainsFunc(pubs.zonesOf(publisher), func(z PublishedZone) bool {
 		return rota.Name(name+".").In(z.Zone) && (z.State == "failing" || z.State == "frozen" || len(z.Held) > 0)
 	})
+}
+
+// recordsOf returns the addresses and aliases of a name that the publisher read last.
+func (z *PublishedZone) recordsOf(n rota.Name) []rota.RRset {
+	if z == nil {
+		return nil
+	}
+	return withName(z.Records, n, func(s rota.RRset) rota.Name { return s.Name })
+}
+
+// HeldOf returns the held changes of a name.
+func (z *PublishedZone) HeldOf(n rota.Name) []rota.HeldChange {
+	return withName(z.Held, n, func(h rota.HeldChange) rota.Name { return h.Change.Key().Name })
+}
+
+// withName returns the items with a name, from a list that is sorted by name. A zone may have 100,000 names.
+func withName[T any](sorted []T, n rota.Name, name func(T) rota.Name) []T {
+	from, _ := slices.BinarySearchFunc(sorted, n, func(x T, n rota.Name) int { return cmp.Compare(name(x), n) })
+	to := from
+	for to < len(sorted) && name(sorted[to]) == n {
+		to++
+	}
+	return sorted[from:to]
 }

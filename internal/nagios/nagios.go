@@ -191,7 +191,6 @@ func judgePublisher(s *api.ServiceDetail, p api.PublisherStatus, found func(Code
 	if zone == nil {
 		return
 	}
-	held := slices.ContainsFunc(zone.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == name })
 	switch {
 	case zone.State == "failing" || zone.Code == string(publish.CodeConflict):
 		code := Warning
@@ -199,7 +198,7 @@ func judgePublisher(s *api.ServiceDetail, p api.PublisherStatus, found func(Code
 			code = Critical
 		}
 		found(code, "publisher %s: %s", p.Publisher, zone.Error)
-	case held:
+	case len(zone.HeldOf(name)) > 0:
 		found(Warning, "publisher %s: a safety limit holds a change, see `rota plan`", p.Publisher)
 	case zone.State == "dry-run" || zone.State == "released":
 		found(OK, "publisher %s: %s, so that nothing is written", p.Publisher, zone.State)

@@ -19,9 +19,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 	h := fnv.New64a()
 	enc := json.NewEncoder(h)
 	ctx := r.Context()
-	leads := true
 	if c, err := s.api.Reader.Cluster(ctx, nil); err == nil {
-		leads = c.Leading
 		_ = enc.Encode([]any{c.Leader, c.Term, c.Decides, c.Trouble, c.Others, c.StaleSince.IsZero()})
 	}
 	if list, err := s.api.Reader.Publishers(ctx, nil); err == nil {
@@ -31,14 +29,8 @@ func (s *Site) fingerprint(r *http.Request) string {
 			}
 		}
 	}
-	if leads { // other nodes hear no vantages, and would count their past votes on all targets
-		list, err := s.api.Reader.Vantages(ctx, nil)
-		if err != nil {
-			return ""
-		}
-		for _, v := range list.Items {
-			_ = enc.Encode([]any{v.Vantage, v.State})
-		}
+	for _, v := range s.api.Reader.Voters().Items {
+		_ = enc.Encode([]any{v.Vantage, v.State})
 	}
 	if x, err := s.api.Reader.Proof(ctx, nil); err == nil {
 		for _, z := range x.Zones {

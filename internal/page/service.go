@@ -132,9 +132,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	for i, c := range d.checks {
 		d.checksOf[c.Address] = append(d.checksOf[c.Address], &d.checks[i])
 	}
-	if d.vantages, err = s.api.Reader.Vantages(ctx, nil); err != nil {
-		return nil, err
-	}
+	d.vantages = s.api.Reader.Voters()
 	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
 		d.proof = &api.Proof{} // this node does not watch name servers
 	}

@@ -1,5 +1,3 @@
-// Package page serves rota's web pages: what is wrong and why, one service, the cluster, and events. Everything is in the binary. All pages can be
-// read, and all forms sent, without script.
 package page
 
 import (

@@ -548,7 +548,7 @@ type ZoneStatus struct {
 	FailingSince time.Time     `json:"failing_since,omitzero"` // while the DNS has a fault: since when
 	Reasons      []*Reason     `json:"reasons"`                // of the last round; those of the whole zone come first
 	Records      []rota.RRset  `json:"records"`                // the records that rota writes, as last read, sorted; do not change them
-	Held         []HeldChange  `json:"held"`                   // changes that a safety limit delayed in the last round; do not change them
+	Held         []HeldChange  `json:"held"`                   // changes that a safety limit delayed in the last round, sorted by name; do not change them
 	Drift        int           `json:"drift"`                  // number of RRsets that were not as wanted in the last read
 	Repairs      uint64        `json:"repairs"`                // writes that undid changes of somebody else
 	Damage       *Reason       `json:"damage,omitempty"`       // the last write that has damaged a name, for some minutes; the name may be right again

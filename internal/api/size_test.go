@@ -1,0 +1,198 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"path"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
+)
+
+var benchServices = flag.Int("services", 10_000, "services in BenchmarkOrdinary")
+
+// ordinary returns a node whose services have two endpoints, a label, and an HTTP check that sends their name. Each host is in 20 services. The first
+// hosts of one site are dead. The publisher's zone has the given state; unless that is in-step, it still has the dead addresses.
+func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server {
+	f, spec, dead := newFold(), &rota.Spec{Vantages: vantages}, map[netip.Addr]bool{}
+	apply := func(e rota.Event) {
+		e.At = t0
+		if _, err := f.Append(tb.Context(), e); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	for i := range services {
+		svc, host := service(fmt.Sprintf("s%d.example.org", i)), i%(services/20)
+		svc.Labels = map[string]string{"customer": fmt.Sprint("c", i)}
+		web := &rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Timing: rota.DefaultTiming()}
+		web.Host, web.Path = svc.Name.Short(), "/health"
+		for j, site := range []string{"ams", "fra"} {
+			a := netip.AddrFrom4([4]byte{10, byte(j), byte(host >> 8), byte(host)})
+			svc.Endpoints = append(svc.Endpoints, rota.Endpoint{Address: a, Weight: 1, Site: site, Checks: []rota.Use{{Check: web}}})
+			dead[a] = j == 0 && host < deadHosts
+		}
+		spec.Services = append(spec.Services, svc)
+	}
+	apply(rota.Event{Kind: rota.EventSpec, Spec: spec})
+	now := t0.Add(time.Minute)
+	var rs []*rota.Report
+	for _, v := range vantages {
+		rs = append(rs, &rota.Report{Vantage: v.Name, Seq: 1, At: now})
+	}
+	var up, down []rota.Verdict
+	for _, t := range f.State().Targets() {
+		d := rota.Verdict{Target: t.ID, Status: rota.Up, Since: t0}
+		if up = append(up, d); dead[t.Address] {
+			d.Status = rota.Down
+			down = append(down, d)
+		}
+		for _, r := range rs {
+			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: d.Status, Since: t0})
+		}
+	}
+	apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: up})
+	written := f.State()
+	apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: down})
+	if zoneState == "in-step" {
+		written = f.State()
+	}
+	z := PublishedZone{Zone: "example.org.", State: zoneState, Read: now}
+	for svc := range written.AllServices() {
+		c := rota.Change{Old: written.WantsOf(svc)[0].Set, New: f.State().WantsOf(svc)[0].Set}
+		if z.Records = append(z.Records, c.Old); zoneState == "held" && !c.Old.Equal(c.New) {
+			z.Held = append(z.Held, rota.HeldChange{Why: "too many", Change: c, Forceable: true})
+		}
+	}
+	f.records = nil // a node shortens large events
+	registry := prometheus.NewRegistry()
+	o := Options{
+		Source: f, Append: f.Append, Registry: registry, Admission: Admission{AnonymousRead: true},
+		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return now },
+		Publishers: func() []PublisherStatus { return []PublisherStatus{{Publisher: "cf", Zones: []PublishedZone{z}}} },
+	}
+	registry.MustRegister(NewCollector(CollectorOptions{Source: f, Reports: o.Reports, Now: o.Now}))
+	s, err := New(o)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return s
+}
+
+// fetch returns the body of an answer that must have a status.
+func fetch(tb testing.TB, s *Server, status int, target string) []byte {
+	w := httptest.NewRecorder()
+	s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path.Join("/api/v1", target), nil))
+	if w.Code != status {
+		tb.Fatalf("%s: %d %s", target, w.Code, w.Body)
+	}
+	return w.Body.Bytes()
+}
+
+func BenchmarkOrdinary(b *testing.B) {
+	const name = "s0.example.org"
+	for _, c := range []struct {
+		name, zone string
+		dead       int
+	}{{"up", "in-step", 0}, {"dead host", "in-step", 1}, {"held", "held", 500}} {
+		b.Run(c.name, func(b *testing.B) {
+			s := ordinary(b, *benchServices, c.dead, c.zone)
+			for _, requests := range [][]string{
+				{"status", "services?limit=1", "services?brief=true", "vantages", "publishers?brief=true", "overrides", "freeze", "problems", "maintenance"},
+				{"first pages", "services?limit=100", "endpoints?limit=100", "checks?limit=100"},
+				{"one name", "services/" + name, "endpoints?match=" + name, "explain?name=" + name, "problems?service=" + name},
+				{"metrics", "../../metrics"},
+			} {
+				b.Run(requests[0], func(b *testing.B) {
+					for b.Loop() {
+						for _, target := range requests[1:] {
+							fetch(b, s, http.StatusOK, target)
+						}
+					}
+				})
+			}
+			b.Run("findings", func(b *testing.B) {
+				for b.Loop() {
+					s.Reader.Findings()
+				}
+			})
+			b.Run("summary", func(b *testing.B) {
+				for b.Loop() {
+					if _, err := s.Reader.Summary(""); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A brief list has the totals of the whole one, all services that are not up, and the first of the others.
+func TestBriefLists(t *testing.T) {
+	for _, zone := range []string{"in-step", "held", "failing"} {
+		s := ordinary(t, 200, 2, zone)
+		var whole, brief List[ServiceView]
+		if err := errors.Join(json.Unmarshal(fetch(t, s, 200, "services"), &whole), json.Unmarshal(fetch(t, s, 200, "services?brief=true"), &brief)); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := fmt.Sprint(Totals(brief.Items)), fmt.Sprint(Totals(whole.Items)); got != want {
+			t.Errorf("%s: got %s, want %s", zone, got, want)
+		}
+		var want []ServiceView
+		up := 0
+		for _, x := range whole.Items {
+			if x.Status == "up" {
+				if up++; up == BriefListed {
+					x.Similar = 160 - BriefListed
+				} else if up > BriefListed {
+					continue
+				}
+			}
+			want = append(want, x)
+		}
+		if diff := cmp.Diff(want, brief.Items); diff != "" {
+			t.Errorf("%s: %s", zone, diff)
+		}
+		for target, want := range map[string]bool{"publishers?brief=true": true, "publishers": false} {
+			if got := bytes.Contains(fetch(t, s, 200, target), []byte(`"records":[]`)); got != want {
+				t.Errorf("%s: without records: %v", target, got)
+			}
+		}
+		fetch(t, s, http.StatusUnprocessableEntity, "services?brief=true&limit=1")
+	}
+}
+
+// Problems, metrics and brief lists do not look at other services than the unusual ones.
+func TestUsualServicesHaveNoProblem(t *testing.T) {
+	f := newFold()
+	r := server(t, Options{Source: f, Append: f.Append, Now: func() time.Time { return f.state.At() }}).Reader
+	rapid.Check(t, func(t *rapid.T) {
+		randomstate.Walk(t, func(st *rota.State) {
+			f.state = st
+			v := r.view()
+			in, unusual := r.situation(v), v.unusual()
+			for svc := range st.AllServices() {
+				if unusual[svc.Name] {
+					continue
+				}
+				only := slices.Values([]*rota.Service{svc})
+				x, found := v.service(svc), append(in.serviceProblems(only), in.policyProblems(only)...)
+				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.needsAttention(svc, st.Selection(svc.Name), nil) {
+					t.Fatalf("%+v has the problems %+v", x, found)
+				}
+			}
+		})
+	})
+}

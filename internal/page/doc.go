@@ -1,0 +1,11 @@
+// Package page serves rota's web pages: what is wrong and why, one service, the cluster, and events. Everything is in the binary. All pages can be
+// read, and all forms sent, without script.
+//
+// # Files
+//
+//   - Routes, and what all pages have: site.go, frame.go, links.go, live.go
+//   - Pages: overview.go, filter.go, service.go, cluster.go, events.go, badge.go
+//   - Forms: actions.go, login.go, demo.go
+//   - Words: headline.go, problems.go, states.go, text.go, times.go
+//   - Pictures: icons.go, pictures.go, strip.go
+package page
