@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -419,15 +420,11 @@ func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResp
 // fail answers with an error where huma does not do it.
 func fail(w http.ResponseWriter, r *http.Request, err error) {
 	status := http.StatusInternalServerError
-	var s huma.StatusError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[huma.StatusError](err); ok {
 		status = s.GetStatus()
 	}
-	var more huma.HeadersError
-	if errors.As(err, &more) {
-		for k, v := range more.GetHeaders() {
-			w.Header()[k] = v
-		}
+	if more, ok := errors.AsType[huma.HeadersError](err); ok {
+		maps.Copy(w.Header(), more.GetHeaders())
 	}
 	refuse(w, r, &refusal{status, err.Error()})
 }

@@ -81,18 +81,12 @@ type keeper struct {
 	publisher string // that fails, or has the limit
 }
 
-type keeperOfOutlet struct {
-	keeper
-	passing bool
-}
-
 // deadAnswer returns what clients of a service get although it fails its checks, or nil.
 func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
 	var others []*rota.Endpoint
 	outlets, panicked := v.outlets(svc), sel.Panic()
-	inDNS := make([]*keeperOfOutlet, len(outlets)) // the same for all endpoints
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := sel.Candidate(e.Address)
@@ -110,14 +104,10 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		}
 		var k keeper
 		var passing bool
-		switch {
-		case m.Serves():
+		if m.Serves() {
 			k, passing = v.keeperInSelection(svc, sel, panicked, m, f)
-		case inDNS[at] == nil:
+		} else {
 			k, passing = v.keeperInDNS(svc, &outlets[at])
-			inDNS[at] = &keeperOfOutlet{k, passing}
-		default:
-			k, passing = inDNS[at].keeper, inDNS[at].passing
 		}
 		if passing && v.now.Sub(laterOf(f.since, sel.At)) < passingFor {
 			continue

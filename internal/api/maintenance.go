@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,15 +27,8 @@ type MaintenanceView struct {
 func (s *Reader) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
 	v := s.view()
 	out := maintenanceViews(v.state, v.now)
-	slices.SortStableFunc(out, func(a, b MaintenanceView) int {
-		if (a.State == "over") != (b.State == "over") {
-			if a.State == "over" {
-				return 1
-			}
-			return -1
-		}
-		return a.From.Compare(b.From)
-	})
+	rank := map[string]int{"over": 1}
+	slices.SortStableFunc(out, func(a, b MaintenanceView) int { return cmp.Or(rank[a.State]-rank[b.State], a.From.Compare(b.From)) })
 	return list(v.state, out), nil
 }
 

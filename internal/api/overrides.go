@@ -191,13 +191,9 @@ func leftAllDown(st *rota.State, overrides []rota.Override, author string, now t
 	var names []string
 	for _, is4 := range []bool{true, false} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != is4 })
-		for _, n := range st.OnlyDownLeft(of, author, now) {
-			if !slices.Contains(names, n.Short()) {
-				names = append(names, n.Short())
-			}
-		}
+		names = append(names, shortNames(st.OnlyDownLeft(of, author, now))...)
 	}
-	if len(names) == 0 {
+	if names = withoutRepeats(names); len(names) == 0 {
 		return ""
 	}
 	const most = 4
@@ -258,10 +254,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 				author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, rota.ShellWord(in.Match))))
 		}
 	}
-	reason := rota.CleanReason("%s", strings.TrimSpace(in.Reason))
-	if reason == "" {
-		reason = "lifted by " + author
-	}
+	reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
 	e := rota.Event{At: v.now.UTC().Round(0), Kind: rota.EventLift, Actor: c.actor, Reason: reason, Lift: ids, Author: whose}
 	var after *view
 	if in.DryRun {

@@ -81,9 +81,11 @@ func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
 	return withoutRepeats(all)
 }
 
-func (t *serviceTrouble) failingAddresses() []string {
-	out := make([]string, len(t.failing))
-	for i, e := range t.failing {
+func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.failing) }
+
+func addressesOf(endpoints []*rota.Endpoint) []string {
+	out := make([]string, len(endpoints))
+	for i, e := range endpoints {
 		out[i] = e.Address.String()
 	}
 	return out

@@ -403,18 +403,14 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 
 // waitingText describes endpoints without a verdict.
 func (in *situation) waitingText(t *serviceTrouble) string {
-	var names []string
 	why := ""
 	for _, e := range t.waiting {
-		names = append(names, e.Address.String())
-		if why == "" {
-			votes := in.view.votesByCheck(e)
-			if why = in.view.notProbedReason(votes); why == "" {
-				why = in.view.noReportReason(votes)
-			}
+		votes := in.view.votesByCheck(e)
+		if why = cmp.Or(in.view.notProbedReason(votes), in.view.noReportReason(votes)); why != "" {
+			break
 		}
 	}
-	text := "There is no verdict yet on " + humanize.Names(names, maxNamed)
+	text := "There is no verdict yet on " + humanize.Names(addressesOf(t.waiting), maxNamed)
 	if why != "" {
 		text += ": " + why
 	}

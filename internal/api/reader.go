@@ -148,7 +148,7 @@ func (s *Reader) Cluster(context.Context, *noInput) (*ClusterStatus, error) {
 func (s *Reader) Explain(_ context.Context, in *ExplainInput) (*Explained, error) {
 	v := s.view()
 	svc, err := serviceNamed(v.state, in.Name)
-	if claimed := claimsAt(v.state, in.Name); err != nil && claimed != nil {
+	if claimed := claimsAt(v.state, in.Name); err != nil && len(claimed) > 0 {
 		return v.explainClaim(claimed, in.Type), nil
 	}
 	if err != nil {

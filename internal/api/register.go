@@ -232,13 +232,8 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	if err != nil {
 		return nil, err
 	}
-	out := &DeregisterReply{Registered: was, Event: index, Leftovers: []rota.Leftover{}}
-	for _, l := range st.Leftovers() {
-		if l.Host == r.Host {
-			out.Leftovers = append(out.Leftovers, l)
-		}
-	}
-	return out, nil
+	left := keep(st.Leftovers(), func(l rota.Leftover) bool { return l.Host == r.Host })
+	return &DeregisterReply{Registered: was, Event: index, Leftovers: left}, nil
 }
 
 // claimsAt returns the claims of hosts to a name, by record type.
@@ -247,12 +242,9 @@ func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
 	if err != nil {
 		return nil
 	}
-	var out map[rota.Type]*rota.Claim
+	out := map[rota.Type]*rota.Claim{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypePTR} {
 		if c := st.Claim(rota.Key{Name: n, Type: t}); c != nil {
-			if out == nil {
-				out = map[rota.Type]*rota.Claim{}
-			}
 			out[t] = c
 		}
 	}
@@ -263,14 +255,8 @@ func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
 // ask by type.
 func (v *view) explainClaim(claims map[rota.Type]*rota.Claim, asked string) *Explained {
 	t, _ := rota.ParseType(asked)
-	c := claims[t]
-	if c == nil {
-		c = claims[rota.TypePTR]
-	}
-	var other *rota.Claim
-	for _, other = range claims {
-		break
-	}
+	c := cmp.Or(claims[t], claims[rota.TypePTR])
+	other := cmp.Or(c, claims[rota.TypeA], claims[rota.TypeAAAA])
 	x := rota.Explanation{Service: other.Set.Name, Type: t, Mode: rota.ModeAbsent, Summary: "no host that registered claims it"}
 	svc := &rota.Service{Name: other.Set.Name}
 	if c != nil {
