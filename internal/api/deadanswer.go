@@ -30,16 +30,16 @@ type failure struct {
 
 // failure returns why an endpoint fails its checks, whether that counts for the answer or not; or nil. If all vantages that have an opinion agree, it
 // counts instead of the verdict, which may be only remembered.
-func (v *view) failure(e *rota.Endpoint) *failure {
+func (v *evidence) failure(e *rota.Endpoint) *failure {
 	var unjudged *failure
 	for _, u := range e.Checks {
 		if u.Observe {
 			continue
 		}
 		id := e.Target(u).ID
-		f := &failure{Endpoint: e, verdict: v.Verdict(id), check: u.Check}
+		f := &failure{Endpoint: e, verdict: v.state.Verdict(id), check: u.Check}
 		if v.undecided != "" {
-			f.votes = v.Votes(id, v.reports, v.now)
+			f.votes = v.state.Votes(id, v.reports, v.now)
 		} else {
 			f.votes = v.votes(id)
 		}
@@ -59,24 +59,6 @@ func (v *view) failure(e *rota.Endpoint) *failure {
 		}
 	}
 	return unjudged
-}
-
-// doubted returns the services with a target that some vantage finds down although its verdict is not. Others need no look at their votes.
-func (v *view) doubted() map[rota.Name]bool {
-	out := map[rota.Name]bool{}
-	for _, r := range v.reports {
-		if r == nil {
-			continue
-		}
-		for _, o := range r.Opinions {
-			if o.Status == rota.Down && v.Verdict(o.Target).Status != rota.Down {
-				for _, n := range v.ServicesWith(o.Target) {
-					out[n] = true
-				}
-			}
-		}
-	}
-	return out
 }
 
 // deadAnswer is the endpoints that clients of a service get although they fail their checks.
@@ -99,18 +81,12 @@ type keeper struct {
 	publisher string // that fails, or has the limit
 }
 
-type keeperOfOutlet struct {
-	keeper
-	passing bool
-}
-
 // deadAnswer returns what clients of a service get although it fails its checks, or nil.
 func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
 	var others []*rota.Endpoint
 	outlets, panicked := v.outlets(svc), sel.Panic()
-	inDNS := make([]*keeperOfOutlet, len(outlets)) // the same for all endpoints
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := sel.Candidate(e.Address)
@@ -128,14 +104,10 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		}
 		var k keeper
 		var passing bool
-		switch {
-		case m.Serves():
+		if m.Serves() {
 			k, passing = v.keeperInSelection(svc, sel, panicked, m, f)
-		case inDNS[at] == nil:
+		} else {
 			k, passing = v.keeperInDNS(svc, &outlets[at])
-			inDNS[at] = &keeperOfOutlet{k, passing}
-		default:
-			k, passing = inDNS[at].keeper, inDNS[at].passing
 		}
 		if passing && v.now.Sub(laterOf(f.since, sel.At)) < passingFor {
 			continue
@@ -152,7 +124,7 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 		return nil
 	}
 	for _, e := range others { // by the verdict, because a freeze keeps old health in the selection
-		if verdict, _, ok := v.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up {
+		if verdict, _, ok := v.state.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up {
 			d.healthy = append(d.healthy, e.Address)
 		}
 	}
@@ -176,13 +148,13 @@ func (v *view) outlets(svc *rota.Service) []outlet {
 		o := outlet{publisher: publisher}
 		var data []string
 		if publisher != rota.Embedded {
-			o.zone = v.zoneOf(publisher, svc)
+			o.zone = v.publishers.zoneOf(publisher, svc)
 			o.known = v.hasAllReports && o.zone != nil && (!o.zone.Read.IsZero() || len(o.zone.Records) > 0)
 			for _, s := range o.zone.recordsOf(svc.Name) {
 				data = append(data, s.Data...)
 			}
-		} else if o.known = v.nodeFreeze != nil || v.Selection(svc.Name).WarmingUp(); o.known {
-			state := v.State
+		} else if o.known = v.nodeFreeze != nil || v.state.Selection(svc.Name).WarmingUp(); o.known {
+			state := v.state
 			if v.nodeFreeze != nil {
 				state = v.answered
 			}
@@ -209,8 +181,8 @@ func (o *outlet) gives(m *rota.Candidate) bool {
 
 // keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
 func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota.Panic, m *rota.Candidate, f *failure) (k keeper, passing bool) {
-	o := v.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
-	overridden := v.IsActive(o, v.now)
+	o := v.state.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
+	overridden := v.state.IsActive(o, v.now)
 	switch {
 	case overridden && o.Action == rota.ActionForceUp:
 		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."
@@ -218,11 +190,11 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
 		k.why, k.advice = "the service is disabled", "Checks count again when `disabled` is removed from its configuration."
-	case v.Frozen() != nil && m.Health != rota.Down:
-		k.why, k.advice = cmp.Or(v.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
+	case v.state.Frozen() != nil && m.Health != rota.Down:
+		k.why, k.advice = cmp.Or(v.state.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
-		k.why = cmp.Or(v.undecided, TroubleNoQuorum)
-	case v.OnTrial(svc.Name, f.check):
+		k.why = cmp.Or(v.undecided, tooFewVotes)
+	case v.state.OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
@@ -246,19 +218,19 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{}, true
 	}
 	place := rota.ShellWord(o.publisher + "/" + z.Zone.Short())
-	held := slices.IndexFunc(z.Held, func(h rota.HeldChange) bool { return h.Change.Key().Name == svc.Name })
+	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: v.cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
+		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released":
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
 		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
-	case held >= 0 && z.Held[held].Releasable():
-		why, _, _ := strings.Cut(z.Held[held].Why, "; ")
+	case len(held) > 0 && held[0].Forceable:
+		why, _, _ := strings.Cut(held[0].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
-	case held >= 0:
-		return keeper{why: o.publisher + " waits: " + z.Held[held].Why, next: "rota plan"}, true
+	case len(held) > 0:
+		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}
 	return keeper{why: o.publisher + " does not have the change yet", next: "rota get publishers"}, true
 }
@@ -288,7 +260,7 @@ func (v *view) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selectio
 }
 
 // drainable returns the endpoints of a service that fail their checks, in the address families that have another one to answer with.
-func (v *view) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
+func (v *evidence) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
 	var out []netip.Addr
 	left := map[bool]bool{} // by whether it is IPv4
 	for i := range svc.Endpoints {
@@ -307,9 +279,9 @@ func (v *view) drainable(svc *rota.Service, sel *rota.Selection) []netip.Addr {
 // matchToOverride is State.Match for new overrides, which also knows rota.DeadPrefix.
 func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
-	ids, err := v.Match(pattern)
+	ids, err := v.state.Match(pattern)
 	if err != nil {
-		return nil, v.noMatch(pattern, err)
+		return nil, noMatch(v.state, pattern, err)
 	}
 	if !onlyDead {
 		return ids, nil
@@ -320,7 +292,7 @@ func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 			continue
 		}
 		seen[id.Service] = true
-		if svc, sel := v.Service(id.Service), v.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
+		if svc, sel := v.state.Service(id.Service), v.state.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
 			for _, a := range v.drainable(svc, sel) {
 				dead[rota.EndpointID{Service: id.Service, Address: a}] = true
 			}

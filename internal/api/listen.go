@@ -85,7 +85,7 @@ func (s *Server) listen(ctx context.Context) error {
 }
 
 func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
-	if err := s.admission.Load().tryCertificate(); err != nil {
+	if err := s.Auth.admission.Load().tryCertificate(); err != nil {
 		return nil, err
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.o.Listen)
@@ -99,7 +99,7 @@ func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
 	case err != nil:
 		return nil, fmt.Errorf("api.listen: %w", err)
 	}
-	return s.front(clientlimit.NewListener(l, maxConns)), nil
+	return s.Auth.front(clientlimit.NewListener(l, maxConns)), nil
 }
 
 // listenAgain is the time between two attempts to listen on the TCP address.
@@ -107,15 +107,13 @@ const listenAgain = time.Second
 
 // waitForAddress returns a listener as soon as the TCP address is available, or nil when ctx ends.
 func (s *Server) waitForAddress(ctx context.Context) net.Listener {
-	for t := time.NewTicker(listenAgain); ; {
+	for {
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return nil
-		case <-t.C:
+		case <-time.After(listenAgain):
 		}
 		if l, err := s.listenTCP(ctx); err == nil {
-			t.Stop()
 			s.mu.Lock()
 			s.listeners, s.missing = append(s.listeners, l), nil
 			s.mu.Unlock()
@@ -180,7 +178,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	g.Go(func() error {
 		<-ctx.Done()
-		close(s.closing)
+		close(s.Streams.closing)
 		stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		if err := srv.Shutdown(stop); err != nil {
@@ -197,7 +195,7 @@ func (s *Server) httpServer() *http.Server {
 	return &http.Server{
 		Handler:           s.Handler(),
 		ConnContext:       keepPeer,
-		ConnState:         s.connState,
+		ConnState:         s.Auth.connState,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),

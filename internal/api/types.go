@@ -2,7 +2,6 @@ package api
 
 import (
 	"net/netip"
-	"reflect"
 	"slices"
 	"time"
 
@@ -53,6 +52,7 @@ type ServiceView struct {
 	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
 	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
+	Similar   int               `json:"similar,omitempty" doc:"With brief: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers."`
 
 	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
 	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
@@ -293,14 +293,6 @@ type ClusterStatus struct {
 	ClusterHealth // embedded too, since OpenAPI lists embedded fields after the others
 }
 
-// Beginnings of texts in ClusterHealth.Trouble. The list of problems tells them in another way.
-const (
-	TroubleNoQuorum    = "too few vantages vote" // after rota.TroubleUndecided
-	TroubleDead        = "clients get a dead address"
-	TroubleAbstains    = "this node abstains"
-	TroubleTwoClusters = "there are two clusters with the same id"
-)
-
 // ClusterHealth says what is wrong with this node and the others, and who they are.
 type ClusterHealth struct {
 	Healthy     bool     `json:"healthy" doc:"The state is current, there is a leader and no trouble."`
@@ -312,6 +304,13 @@ type ClusterHealth struct {
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 
 	Members []rota.ClusterMember `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
+
+	Troubles []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
+}
+
+// SetTroubles sets what is wrong with this node and with the others.
+func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
+	h.Trouble, h.Others, h.Troubles = stringsOf(own), stringsOf(others), slices.Concat(own, others)
 }
 
 // Explained says why a name has its current answer, and what each publisher's DNS has.
@@ -362,5 +361,3 @@ type OverrideReply struct {
 
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
 }
-
-func typeOf[T any]() reflect.Type { return reflect.TypeFor[T]() }

@@ -1,5 +1,3 @@
-// Package page serves rota's web pages: what is wrong and why, one service, the cluster, and events. Everything is in the binary. All pages can be
-// read, and all forms sent, without script.
 package page
 
 import (
@@ -83,7 +81,7 @@ func (s *Site) frame(r *http.Request, section string) *frame {
 		f.Name, f.Node, f.Seen = s.node, s.node, s.changed.get(r)
 	}
 	if !f.Embed {
-		f.Operates, f.Form = api.AccessOperator.Allows(f.Caller.Role), s.api.FormToken(r.Context())
+		f.Operates, f.Form = api.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
 	}
 	return f
 }
