@@ -449,9 +449,8 @@ var lookupFunctions = map[string]bool{
 
 // allowedLookups lists exceptions that never look up a name.
 var allowedLookups = map[string]string{
-	"internal/node/findname.go dns.Client":             "the address of a resolver",
-	"internal/node/serversetup.go dns.Client":          "the address is one that internal/util/resolve found",
-	"internal/node/agent.go http.Client":               "it is replaced by a copy of the client for nodes",
+	"internal/node/direct/findname.go dns.Client":      "the address of a resolver, or one that internal/util/resolve found",
+	"internal/node/agent/agent.go http.Client":         "it is replaced by a copy of the client for nodes",
 	"internal/publish/route53.go http.Transport":       "it is told how to connect",
 	"internal/probe/dns.go net.Dialer":                 "a check asks an address",
 	"internal/probe/classify.go net.Dialer":            "a check asks an address",

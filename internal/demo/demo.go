@@ -22,6 +22,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -97,7 +98,7 @@ services:
     check: {type: http, port: %d, path: /, interval: 1s, timeout: 500ms, fast_interval: 200ms, fall: 2, rise: 2, ok: 2}
     safety: {min_hold: 1s}
 `, dir, pages, listen, Name, port)
-	c, err := config.Parse("demo.yaml", []byte(text), node.WithKinds(config.Options{}))
+	c, err := config.Parse("demo.yaml", []byte(text), build.WithKinds(config.Options{}))
 	if err == nil {
 		c.API.AnonymousActs = true // who opens the demo's page may try its buttons; it listens only on loopback
 	}

@@ -41,7 +41,7 @@ func TestAbstention(t *testing.T) {
 		return strings.HasPrefix(heard(), "cut off: 1 of its 1 uplink checks fail, and 1 must succeed: tcp://127.")
 	})
 	_ = target.Close()
-	f.await("it sees the target down", func() bool { o := m.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
+	f.await("it sees the target down", func() bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
 	f.await("it has said so", func() bool {
 		for _, r := range m.raft.Reports() {
 			return r.Abstain != "" && r.Opinion(id).Status == rota.Down
@@ -77,10 +77,10 @@ func TestCutOffAndBack(t *testing.T) {
 	})
 	m := f.members[0]
 	id := m.raft.State().Targets()[0].ID
-	sees := func(s rota.Status) bool { o := m.ownReport().Opinion(id); return o != nil && o.Status == s }
+	sees := func(s rota.Status) bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == s }
 	f.await("the target is up", func() bool { return m.raft.State().Verdict(id).Status == rota.Up })
 	_ = up.Close()
-	f.await("it abstains", func() bool { return m.ownReport().Abstain != "" })
+	f.await("it abstains", func() bool { return m.reporting.ownReport().Abstain != "" })
 	_ = target.Close()
 	f.await("it sees the target down", func() bool { return sees(rota.Down) })
 	up, target = listen(up.Addr().String()), listen(target.Addr().String())
@@ -89,6 +89,6 @@ func TestCutOffAndBack(t *testing.T) {
 		if v := m.raft.State().Verdict(id); v.Status != rota.Up {
 			t.Fatalf("the target is %v by votes that are left over: %+v", v.Status, v.Votes)
 		}
-		return sees(rota.Up) && m.ownReport().Abstain == ""
+		return sees(rota.Up) && m.reporting.ownReport().Abstain == ""
 	})
 }

@@ -2,18 +2,20 @@ package node
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 )
 
 // agentJoins joins an agent with a new token of a node, and returns its files.
 func agentJoins(t *testing.T, by *member, name string) link.Files {
 	t.Helper()
-	made, err := operator{by.Node}.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
+	made, err := by.members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,9 +38,9 @@ func agentJoins(t *testing.T, by *member, name string) link.Files {
 func renews(t *testing.T, files link.Files, by *member) error {
 	t.Helper()
 	d := dialerAs(t, link.CredentialOptions{Files: files})
-	defer func() { _ = d.Run(endedContext) }()
+	defer func() { _ = d.Run(lifecycle.Ended) }()
 	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
-		return link.RequestRenewal(ctx, d.Client(), "https://"+by.net.address+renewPath, csr)
+		return link.RequestRenewal(ctx, d.Client(), "https://"+by.net.Address+membership.RenewPath, csr)
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +53,7 @@ func renews(t *testing.T, files link.Files, by *member) error {
 func TestStolenCertificateOfAgent(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
-	f.await("every voter has the key", func() bool { _, err := f.members[1].net.signingCA(); return err == nil })
+	f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].net.Files); return err == nil })
 	before := issueCertificate(t, f.members[0], link.Agent, "near", "near") // by a version that does not record joins
 	stolen := agentJoins(t, f.members[0], "far")
 	works := func(files link.Files, who string) {
@@ -78,13 +80,13 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = d.Run(endedContext) }()
-		c, err := d.Dial(t.Context(), link.ProtocolPeer, m.net.address)
+		defer func() { _ = d.Run(lifecycle.Ended) }()
+		c, err := d.Dial(t.Context(), link.ProtocolPeer, m.net.Address)
 		if err != nil {
 			t.Fatal(err)
 		}
 		// The body never comes, and the node waits a minute for it.
-		if _, err := c.Write([]byte("POST " + renewPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")); err != nil {
+		if _, err := c.Write([]byte("POST " + membership.RenewPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")); err != nil {
 			t.Fatal(err)
 		}
 		open = append(open, c)
@@ -100,8 +102,8 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		for _, m := range f.members {
 			f.await(m.name+" refuses the stolen certificate", func() bool {
 				err := dialPort(t, link.CredentialOptions{Files: stolen}, link.ProtocolPeer, m)
-				return err != nil && strings.Contains(err.Error(), "agent far joined anew on") &&
-					strings.HasPrefix(adviceTransport{anew: "let it join"}.addAdvice(err).Error(), "if you want to keep this agent and not the other one, let it join: ")
+				no, ok := errors.AsType[*link.Refusal](err)
+				return ok && no.Reason == link.NotAllowed && membership.IsReplaced(no) && strings.Contains(err.Error(), "agent far joined anew on")
 			})
 			if err := renews(t, stolen, m); err == nil {
 				t.Errorf("%s renews the stolen certificate", m.name)
@@ -129,21 +131,4 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 	f.await("a new join ends a certificate that says none", func() bool {
 		return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, f.members[0]) != nil
 	})
-}
-
-// Agents can join while a node of an older version is in the cluster, although the join cannot be recorded.
-func TestAgentJoinsBesideOldNodes(t *testing.T) {
-	a := startFirstNode(t)
-	lead := a.raft.State().Lead()
-	lead.Format = 1
-	if _, err := a.raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventLead, Lead: &lead}); err != nil {
-		t.Fatal(err)
-	}
-	far := link.Newcomer{Identity: link.Identity{Role: link.Agent, ID: "far", Name: "far", Join: "1"}}
-	if err := a.net.recordAgentJoin(t.Context(), far); err != nil {
-		t.Errorf("it is kept out: %v", err)
-	}
-	if _, known := a.raft.State().JoinOf("far"); known && a.raft.State().Format() == 1 {
-		t.Error("the state has what an older node would leave out")
-	}
 }

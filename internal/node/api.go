@@ -2,11 +2,17 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -17,57 +23,54 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Source:       n.raft,
 		Append:       n.order,
 		Records:      n.raft.Records,
-		Reports:      n.knownReports,
+		Reports:      n.reporting.knownReports,
 		Now:          n.raft.Now,
-		Say:          n.sendSelfReport,
-		VantageStats: n.vantageStats,
-		Publishers:   n.publisherStatus,
-		Plan:         n.plan,
-		Proof:        n.proof,
+		Say:          n.reporting.sendSelfReport,
+		VantageStats: n.reporting.vantageStats,
+		Publishers:   n.publishing.status,
+		Plan:         n.publishing.plan,
+		Proof:        n.dnsWatch.proof,
 		Agreement:    n.dnsWatch.Agreement,
-		Propagation:  n.propagation,
+		Propagation:  n.dnsWatch.propagation,
 		Cluster:      n.clusterStatus,
 		Probes:       n.probes,
-		ProbeOnce:    func(ctx context.Context, t rota.Target) api.Probe { return apiProbe(n.prober.Once(ctx, t)) },
-		History:      pastStates{n.history},
-		Config:       func() []byte { return n.current.Load().cfg.Effective() },
+		ProbeOnce:    func(ctx context.Context, t rota.Target) api.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
+		History:      pastStates{n.history.Store},
+		Config:       func() []byte { return n.current.config().Effective() },
 		Reload: func(ctx context.Context) error {
 			done := make(chan error, 1)
 			go func() { done <- n.reload(ctx, "requested over the API") }() // continues until its event is ordered or refused, even if the client is gone
 			select {
 			case err := <-done:
-				return apiError(err)
+				return membership.APIError(err)
 			case <-time.After(reloadTimeout):
 				return context.DeadlineExceeded
 			}
 		},
 		Ready:         n.ready,
-		Frozen:        n.nodeFreeze,
-		Answered:      n.answeredState,
-		Freeze:        n.freezeNode,
-		Thaw:          n.thawNode,
+		Frozen:        n.freeze.current,
+		Answered:      n.freeze.answeredState,
+		Freeze:        n.freeze.freeze,
+		Thaw:          n.freeze.thaw,
 		Registry:      n.registry(),
-		TestReceivers: n.testReceivers,
+		TestReceivers: n.notifier.testReceivers,
 		MetricsPath:   cfg.Metrics.Path,
 		Socket:        n.Socket(),
 		Listen:        cfg.API.Listen,
 		Node:          cfg.Node.Name,
-		Version:       Version(),
+		Version:       build.Version(),
 		Log:           n.log.With("component", "api"),
 	}
 	var err error
 	o.Admission, err = n.admissionOf(cfg.API)
 	if n.net != nil {
-		o.Operator = operator{n}
+		o.Operator = n.members
 	}
 	if n.dns != nil {
 		o.NameServer = func() api.NameServer {
-			ns := api.NameServer{}
+			ns := api.NameServer{Zones: zoneNames(n.current.config().DNS)}
 			for _, at := range n.dns.Addrs() {
 				ns.Addresses = append(ns.Addresses, at.String())
-			}
-			for _, z := range n.current.Load().cfg.DNS.Zones {
-				ns.Zones = append(ns.Zones, z.Name)
 			}
 			return ns
 		}
@@ -83,24 +86,11 @@ func (n *Node) PageAddress() string {
 	return ""
 }
 
-// admissionOf returns who may use the API.
+// build.AdmissionOf returns who may use the API.
 func (n *Node) admissionOf(c config.API) (api.Admission, error) {
-	a, err := admissionOf(c)
+	a, err := build.AdmissionOf(c)
 	if c.AutoTLS {
 		a.Certificate = n.apiCertificate.Get
-	}
-	return a, err
-}
-
-// admissionOf returns who may use the API, without a certificate that rota makes.
-func admissionOf(c config.API) (api.Admission, error) {
-	tokens, err := tokensOf(c)
-	a := api.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens}
-	switch {
-	case c.AnonymousActs:
-		a.LocalRole = api.RoleOperator
-	case c.AnonymousLocal:
-		a.LocalRole = api.RoleAnonymous
 	}
 	return a, err
 }
@@ -108,23 +98,6 @@ func admissionOf(c config.API) (api.Admission, error) {
 // applyTimeout limits how long a request waits until an ordered event is in this node's state. The answer then shows
 // the change.
 const applyTimeout = 5 * time.Second
-
-// awaitApplied waits until the event with an index is in this node's state, at most applyTimeout.
-func (n *Node) awaitApplied(ctx context.Context, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-	defer cancel()
-	for {
-		changed := n.raft.Changed()
-		if n.raft.State().Index() >= index {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
-	}
-}
 
 // How long a request to the API waits until an event or a new configuration is stored. After that the answer says that
 // it is not confirmed yet. Commands wait for half a minute, and a new leader is usually elected earlier.
@@ -136,25 +109,102 @@ const (
 // order appends an event for a client that waits. It returns an error as soon as it is known that no majority can store
 // the event.
 func (n *Node) order(ctx context.Context, e rota.Event) (rota.Event, error) {
-	if why := n.whyOrderFails(); why != "" {
+	if why := n.members.WhyOrderFails(); why != "" {
 		return e, fmt.Errorf("%w: %s", api.ErrNoLeader, why)
 	}
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	go func() { // ends with ctx
-		for n.whyOrderFails() == "" && clock.Pause(ctx, time.Second, nil) == nil {
+		for n.members.WhyOrderFails() == "" && clock.Pause(ctx, time.Second, nil) == nil {
 		}
 		cancel()
 	}()
 	e, err := n.raft.Append(ctx, e)
 	if err == nil {
-		n.awaitApplied(ctx, e.Index)
+		applying, end := context.WithTimeout(ctx, applyTimeout)
+		defer end()
+		lifecycle.AwaitState(applying, n.raft, func(st *rota.State) bool { return st.Index() >= e.Index })
 		if n.dns != nil {
 			n.dns.Refresh() // so that who asks next gets the answer that was ordered
 		}
-		if isPersonsOrder(e.Kind) {
-			err = n.awaitOrderStored(ctx)
+		if membership.IsPersonsOrder(e.Kind) {
+			if err := n.environment.lease.awaitStored(ctx, n.raft.State().Index()); err != nil {
+				return e, fmt.Errorf("this was done, but the next leader may not know it: it could not be stored: %v", err) //nolint:errorlint // the API would say that nothing was done
+			}
 		}
 	}
-	return e, apiError(err)
+	return e, membership.APIError(err)
+}
+
+// How often the certificate of the API is checked, when it is tried again after an error, and how long other nodes may
+// take to sign.
+const (
+	apiCertificateEvery   = time.Minute
+	apiCertificateAgain   = 5 * time.Second
+	apiCertificateTimeout = 5 * time.Second
+)
+
+// keepAPICertificate renews the certificate of the API until ctx ends. It reloads the configuration if that waits for
+// the first certificate.
+func (n *Node) keepAPICertificate(ctx context.Context) error {
+	said := ""
+	for {
+		var trusts <-chan struct{} // closed when the trusted CAs may have changed
+		if n.net != nil {
+			trusts = n.net.Credentials.Changed()
+		}
+		wait := apiCertificateAgain
+		if due := n.certificateDue.Load(); due || n.current.config().API.AutoTLS {
+			within, cancel := context.WithTimeout(ctx, apiCertificateTimeout)
+			err := n.apiCertificate.RenewIfDue(within)
+			cancel()
+			text := ""
+			if err != nil && ctx.Err() == nil {
+				text = err.Error()
+			}
+			if text != "" && text != said {
+				n.log.Warn("the API could not get a new certificate; the node tries again", "err", err)
+			}
+			said = text
+			switch _, none := n.apiCertificate.Get(); {
+			case none != nil:
+			case due:
+				_ = n.reload(ctx, "the API has got its certificate") // reload logs its own errors
+			default:
+				wait = apiCertificateEvery
+			}
+		}
+		if clock.Pause(ctx, wait, trusts) != nil {
+			return nil
+		}
+	}
+}
+
+// serveRegister registers the host of an agent, under the agent's name.
+func (n *Node) serveRegister(rw http.ResponseWriter, r *http.Request) {
+	from, ok := link.PeerOf(r.Context())
+	if !ok || from.Role != link.Agent || !membership.IsAcceptedAgent(n.raft.State(), from.Name) {
+		membership.WriteAnswer(rw, http.StatusForbidden, nil, errors.New("only accepted agents (vantage.agents.accept) can register their hosts here"))
+		return
+	}
+	var req api.RegisterRequest
+	if status, err := membership.ReadRequest(rw, r, membership.MaxRequest, &req); err != nil {
+		membership.WriteAnswer(rw, status, nil, err)
+		return
+	}
+	out, err := n.api.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: api.From(r)}, req)
+	membership.WriteAnswer(rw, http.StatusUnprocessableEntity, out, err)
+}
+
+// probes returns the last probes of a target.
+func (n *Node) probes(id rota.TargetID) (api.TargetProbes, bool) {
+	last, ok := n.prober.LastProbes(id)
+	if !ok {
+		return api.TargetProbes{}, false
+	}
+	out := api.TargetProbes{Streak: last.Streak, Recent: make([]api.Probe, 0, len(last.Traces))}
+	for _, t := range last.Traces {
+		out.Recent = append(out.Recent, build.APIProbe(t))
+	}
+	return out, true
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -64,7 +65,7 @@ func TestAPICertificateOfANodeAlone(t *testing.T) {
 		}
 		return err
 	}
-	ca := link.FilesIn(filepath.Join(dir, linkDir)).CA
+	ca := membership.CertificateFiles(dir).CA
 	if err := ask(ca); err != nil {
 		t.Error(err)
 	}
@@ -75,7 +76,7 @@ func TestAPICertificateOfANodeAlone(t *testing.T) {
 	if err := n.raft.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if begun, err := Bootstrap(ctx, parsed(t, `{node: {name: a, data_dir: %q}, cluster: {election: raft, advertise: "127.0.0.1:1"}}`, dir), quiet); err != nil || !begun {
+	if begun, err := membership.Bootstrap(ctx, parsed(t, `{node: {name: a, data_dir: %q}, cluster: {election: raft, advertise: "127.0.0.1:1"}}`, dir), quiet); err != nil || !begun {
 		t.Fatal(begun, err)
 	}
 	if after, err := os.ReadFile(ca); err != nil || string(after) != string(before) {
@@ -102,12 +103,12 @@ func TestAPICertificateIsSignedElsewhere(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	a, b := f.members[0], f.members[1]
-	f.await("the newcomer asks for a vote no more", func() bool { h, err := b.net.pendingJoin(); return err == nil && !h.AwaitsVote })
-	if _, err := (operator{a.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.name}); err != nil {
+	f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
+	if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.name}); err != nil {
 		t.Fatal(err)
 	}
-	f.await("without a vote it has no key", func() bool { _, err := os.Stat(b.net.files.CAKey); return err != nil })
-	cert, err := b.signAPICertificate(t.Context(), request(t), []string{"www.example.org"})
+	f.await("without a vote it has no key", func() bool { _, err := os.Stat(b.net.Files.CAKey); return err != nil })
+	cert, err := b.apiCertificate.Sign(t.Context(), request(t), []string{"www.example.org"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,13 +172,13 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	}
 	defer n.raft.Close()
 	signs := false
-	n.apiCertificate = link.NewServerCertificate(link.ServerCertificateOptions{
-		File: filepath.Join(n.dir, "api.pem"), Roots: filepath.Join(n.dir, linkDir, "ca.crt"), Hosts: n.ownHosts,
+	n.apiCertificate.ServerCertificate = link.NewServerCertificate(link.ServerCertificateOptions{
+		File: filepath.Join(n.dir, "api.pem"), Roots: filepath.Join(n.dir, linkDir, "ca.crt"), Hosts: func() []string { return []string{"127.0.0.1"} },
 		Sign: func(ctx context.Context, csr []byte, hosts []string) ([]byte, error) {
 			if !signs {
 				return nil, errors.New("nobody signs")
 			}
-			return n.signAPICertificate(ctx, csr, hosts)
+			return n.apiCertificate.Sign(ctx, csr, hosts)
 		},
 	})
 	n.Load = func() (*config.Config, error) {
@@ -211,7 +212,7 @@ func TestAPICertificateFollowsTheAuthority(t *testing.T) {
 			return false
 		}
 		roots := x509.NewCertPool()
-		for _, r := range m.net.creds.Roots() {
+		for _, r := range m.net.Credentials.Roots() {
 			root, err := x509.ParseCertificate(r)
 			if err != nil {
 				t.Fatal(err)

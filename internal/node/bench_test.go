@@ -102,9 +102,9 @@ func (m *member) startLoose(b *testing.B) {
 	port, cut := context.WithCancel(context.Background())
 	m.cut = cut
 	var before, after sync.WaitGroup
-	after.Go(func() { _ = n.net.run(port) })
+	after.Go(func() { _ = n.net.Run(port) })
 	for _, run := range []func(context.Context) error{
-		n.runNameServer, n.api.Run, n.requestMembership, n.applyEditedFile, n.prober.Run, n.followState, n.runSelfCheck, n.sendReports, n.lead,
+		n.answerer.run, n.api.Run, n.applyEditedFile, n.prober.Run, n.reporting.followState, n.reporting.runSelfCheck, n.reporting.sendReports, n.lead,
 	} {
 		before.Go(func() { _ = run(ctx) })
 	}

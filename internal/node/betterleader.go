@@ -7,10 +7,12 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -24,15 +26,24 @@ const (
 	tryDNSTimeout    = 8 * time.Second  // for a node to try its DNS servers
 )
 
-// dnsReach is a node's answer to dnsReachPath.
+// handover finds nodes that reach the DNS better than this one.
+type handover struct {
+	raft    *cluster.Node
+	net     *membership.Network // nil: the node runs alone
+	current *currentConfig
+
+	betterLeaders atomic.Pointer[betterLeaders]
+}
+
+// dnsReach is a node's answer to membership.DNSReachPath.
 type dnsReach struct {
 	Unreachable []string `json:"unreachable"` // publishers that cannot reach their DNS from that node
 }
 
 // unreachablePublishers returns the publishers that cannot reach the DNS of any of their zones.
-func (n *Node) unreachablePublishers() []string {
+func (h *handover) unreachablePublishers() []string {
 	var out []string
-	for _, p := range n.current.Load().publishers {
+	for _, p := range h.current.Load().publishers {
 		if s := p.Status(); reachesNoZone(s) {
 			out = append(out, p.Name())
 		}
@@ -56,8 +67,8 @@ func isUnreachable(rs []*publish.Reason) bool {
 
 // watchDNSReach returns cluster.ErrUnfit if this leader cannot reach a DNS for a while, another voter reaches more than
 // this node, and leadership may be handed over now.
-func (n *Node) watchDNSReach(ctx context.Context) error {
-	if n.net == nil {
+func (h *handover) watchDNSReach(ctx context.Context) error {
+	if h.net == nil {
 		return nil
 	}
 	since := time.Time{}
@@ -65,7 +76,7 @@ func (n *Node) watchDNSReach(ctx context.Context) error {
 		if err := clock.Pause(ctx, time.Second, nil); err != nil {
 			return nil
 		}
-		lost := n.unreachablePublishers()
+		lost := h.unreachablePublishers()
 		switch {
 		case len(lost) == 0:
 			since = time.Time{}
@@ -73,11 +84,11 @@ func (n *Node) watchDNSReach(ctx context.Context) error {
 		case since.IsZero():
 			since = time.Now()
 		}
-		if time.Since(since) < dnsLostAfter || !n.raft.MayTransfer() {
+		if time.Since(since) < dnsLostAfter || !h.raft.MayTransfer() {
 			continue
 		}
-		if ms := n.findBetterLeaders(ctx, lost); len(ms) > 0 {
-			n.betterLeaders.Store(&betterLeaders{time.Now(), ms})
+		if ms := h.findBetterLeaders(ctx, lost); len(ms) > 0 {
+			h.betterLeaders.Store(&betterLeaders{time.Now(), ms})
 			return fmt.Errorf("%w: the publishers %v cannot reach their DNS from this node, and %s can reach more of them", cluster.ErrUnfit, lost, ms[0].Label())
 		}
 		since = time.Now().Add(askBetterEvery - dnsLostAfter)
@@ -94,12 +105,12 @@ type betterLeaders struct {
 const betterLeadersFor = 30 * time.Second
 
 // findBetterLeaders returns the voters that reach every DNS that this node reaches, and at least one more.
-func (n *Node) findBetterLeaders(ctx context.Context, lost []string) (out []cluster.Member) {
+func (h *handover) findBetterLeaders(ctx context.Context, lost []string) (out []cluster.Member) {
 	ctx, cancel := context.WithTimeout(ctx, askBetterTimeout)
 	defer cancel()
 	var asked []cluster.Member
-	for _, m := range n.raft.Members() {
-		if m.Voter && !m.Self && n.raft.CheckClock(m.ID) == nil {
+	for _, m := range h.raft.Members() {
+		if m.Voter && !m.Self && h.raft.CheckClock(m.ID) == nil {
 			asked = append(asked, m)
 		}
 	}
@@ -108,7 +119,7 @@ func (n *Node) findBetterLeaders(ctx context.Context, lost []string) (out []clus
 	for i, m := range asked {
 		wg.Go(func() {
 			var f dnsReach
-			fits[i] = n.net.call(ctx, m.ID, http.MethodGet, dnsReachPath, nil, &f) == nil && rota.ReachesMore(f.Unreachable, lost)
+			fits[i] = h.net.Call(ctx, m.ID, http.MethodGet, membership.DNSReachPath, nil, &f) == nil && rota.ReachesMore(f.Unreachable, lost)
 		})
 	}
 	wg.Wait()
@@ -121,8 +132,8 @@ func (n *Node) findBetterLeaders(ctx context.Context, lost []string) (out []clus
 }
 
 // checkBetterLeader returns an error unless a voter is known to reach the DNS better than this node.
-func (n *Node) checkBetterLeader(_ context.Context, m cluster.Member) error {
-	a := n.betterLeaders.Load()
+func (h *handover) checkBetterLeader(_ context.Context, m cluster.Member) error {
+	a := h.betterLeaders.Load()
 	if a == nil || time.Since(a.at) > betterLeadersFor || !slices.ContainsFunc(a.members, func(x cluster.Member) bool { return x.ID == m.ID }) {
 		return errors.New("it does not reach the DNS better than this node")
 	}
@@ -130,10 +141,10 @@ func (n *Node) checkBetterLeader(_ context.Context, m cluster.Member) error {
 }
 
 // tryDNS checks which publishers reach their DNS from this node. It only reads.
-func (n *Node) tryDNS(ctx context.Context, _ link.Identity, _ struct{}) (dnsReach, error) {
+func (h *handover) tryDNS(ctx context.Context, _ link.Identity, _ struct{}) (dnsReach, error) {
 	ctx, cancel := context.WithTimeout(ctx, tryDNSTimeout)
 	defer cancel()
-	publishers := n.current.Load().publishers
+	publishers := h.current.Load().publishers
 	blind := make([]bool, len(publishers))
 	var wg sync.WaitGroup
 	for i, p := range publishers {

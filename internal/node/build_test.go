@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 )
@@ -150,11 +151,11 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg, err := config.Parse("rota.json", text, WithKinds(config.Options{}))
+		cfg, err := config.Parse("rota.json", text, build.WithKinds(config.Options{}))
 		if err != nil {
 			return nil, err
 		}
-		_, err = BuildForReading(cfg)
+		_, err = build.ForReading(cfg)
 		return cfg, err
 	}
 	first, err := parse(base(filepath.Join(dir, "running")))

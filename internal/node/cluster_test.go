@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -57,7 +58,7 @@ func TestThreeNodes(t *testing.T) {
 			return true
 		})
 		for _, m := range f.members {
-			if m.isAgent("n1") || !m.isAgent("berlin") {
+			if membership.IsAcceptedAgent(m.State(), "n1") || !membership.IsAcceptedAgent(m.State(), "berlin") {
 				t.Error("an agent with the name of a node has a vote")
 			}
 		}
@@ -109,16 +110,16 @@ func TestThreeNodes(t *testing.T) {
 			{agent, "POST", commandPath, `{"op":"remove","id":"n1"}`, 403, "only nodes"},
 			{agent, "POST", joinPath, `{"id":"berlin","name":"berlin","address":"127.0.0.1:1"}`, 403, "only nodes"},
 			{agent, "GET", nodePath, "", 403, "only nodes"},
-			{agent, "GET", dnsReachPath, "", 403, "only nodes"},
-			{agent, "POST", dnsReachPath, "", 405, ""},
+			{agent, "GET", membership.DNSReachPath, "", 403, "only nodes"},
+			{agent, "POST", membership.DNSReachPath, "", 405, ""},
 			{agent, "GET", "/v1/targets", "", 200, "targets"},
 			{stranger, "POST", appendPath, `{"kind":"lift"}`, 403, "not a member of the cluster"},
 			{stranger, "POST", commandPath, `{"op":"remove","id":"n1"}`, 403, "not a member of the cluster"},
-			{stranger, "GET", dnsReachPath, "", 403, "not a member of the cluster"},
+			{stranger, "GET", membership.DNSReachPath, "", 403, "not a member of the cluster"},
 			{stranger, "POST", "/v1/report", "x", 403, "not a member of the cluster"},
 			{stranger, "POST", joinPath, `{"id":"n9","name":"n9","address":"127.0.0.1:1"}`, 422, "may not add another"},
 			{stranger, "POST", joinPath, `{"id":"stranger"}`, 422, "has no id, name or address"},
-			{stranger, "POST", joinPath, strings.Repeat(" ", maxRequest) + "{}", 413, "more than"},
+			{stranger, "POST", joinPath, strings.Repeat(" ", membership.MaxRequest) + "{}", 413, "more than"},
 			{stranger, "POST", joinPath, `{"id":"stranger","sudo":true}`, 400, "cannot read the request"},
 			{stranger, "POST", joinPath, `{} {}`, 400, "cannot read the request"},
 			{stranger, "GET", nodePath, "", 200, "digest"},
@@ -150,18 +151,18 @@ func TestThreeNodes(t *testing.T) {
 		to, _ := m.raft.Leader()
 		twice := drainOf(2)
 		twice.ID = "once"
-		first, err := m.net.forward(t.Context(), to, twice)
+		first, err := m.net.Options().Forward(t.Context(), to, twice)
 		if err != nil {
 			t.Fatal(err)
 		}
 		last, term := leader.raft.State().Index(), leader.raft.Status().Term
 		still := func() bool { return leader.raft.State().Index() == last || leader.raft.Status().Term != term }
-		again, err := m.net.forward(t.Context(), to, twice)
+		again, err := m.net.Options().Forward(t.Context(), to, twice)
 		if err != nil || again.Index != first.Index || !still() {
 			t.Errorf("counted twice: %d, then %d, %v", first.Index, again.Index, err)
 		}
 		for _, k := range []rota.EventKind{rota.EventVerdicts, rota.EventTick, rota.EventLead, rota.EventPublished, rota.EventVantages, "nonsense"} {
-			if _, err := m.net.forward(t.Context(), to, rota.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
+			if _, err := m.net.Options().Forward(t.Context(), to, rota.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
 				t.Errorf("%s: %v", k, err)
 			}
 		}
@@ -169,14 +170,14 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("what was refused is event %d", leader.raft.State().Index())
 		}
 		// A request with unknown keys is refused before anything is ordered.
-		err = m.net.call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
+		err = m.net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
 		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
 			t.Error(err)
 		}
-		if _, err := leader.net.forward(t.Context(), cluster.Member{ID: m.raft.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
+		if _, err := leader.net.Options().Forward(t.Context(), cluster.Member{ID: m.raft.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
 			t.Errorf("a follower orders: %v", err)
 		}
-		if _, err := m.net.forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
+		if _, err := m.net.Options().Forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
 			t.Errorf("nobody answers: %v", err)
 		}
 	})
@@ -209,7 +210,7 @@ func TestThreeNodes(t *testing.T) {
 	step("commands from any node", func(t *testing.T) {
 		leader := f.leader()
 		for _, m := range f.members {
-			o := operator{m.Node}
+			o := m.members
 			victim := f.members[(leader.index+1)%3].name
 			for _, op := range []api.ClusterOp{api.OpDemote, api.OpPromote} {
 				var done api.ClusterChanged
@@ -230,7 +231,7 @@ func TestThreeNodes(t *testing.T) {
 			if !errors.Is(err, api.ErrBusy) || errors.Is(err, context.DeadlineExceeded) || len(m.raft.Members()) != 3 {
 				t.Errorf("%s: %v", m.name, err)
 			}
-			_, err = o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "stranger", Address: f.members[(leader.index+1)%3].net.address})
+			_, err = o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "stranger", Address: f.members[(leader.index+1)%3].net.Address})
 			if !errors.Is(err, api.ErrConflict) {
 				t.Errorf("%s: %v", m.name, err)
 			}
@@ -241,11 +242,11 @@ func TestThreeNodes(t *testing.T) {
 		var v api.ClusterVerification
 		f.await("all are well and the same", func() bool {
 			var err error
-			v, err = operator{f.follower().Node}.Verify(t.Context())
+			v, err = f.follower().members.Verify(t.Context())
 			return err == nil && v.OK && !slices.ContainsFunc(v.Members, func(m api.MemberVerification) bool { return !m.Same })
 		})
 		for _, m := range v.Members {
-			if !m.Answers || m.Compared == 0 || m.Version == "" || m.Offset.Abs() > clockBound || time.Until(m.Expires) < 300*24*time.Hour {
+			if !m.Answers || m.Compared == 0 || m.Version == "" || m.Offset.Abs() > 2*time.Second || time.Until(m.Expires) < 300*24*time.Hour {
 				t.Errorf("%+v", m)
 			}
 		}
@@ -297,8 +298,8 @@ func TestThreeNodes(t *testing.T) {
 			}
 		}
 		agreed(3)
-		if m.whyConfigDiffers() != "" || !strings.Contains(leader.whyConfigDiffers(), "differs") {
-			t.Errorf("%q, %q", m.whyConfigDiffers(), leader.whyConfigDiffers())
+		if m.file.whyDiffers() != "" || !strings.Contains(leader.file.whyDiffers(), "differs") {
+			t.Errorf("%q, %q", m.file.whyDiffers(), leader.file.whyDiffers())
 		}
 		if vs := vantagesIn(leader.Node); vs != "berlin@site2! n0@s0 n1@s1 n2@s2 rome@south!" {
 			t.Error(vs)
@@ -307,7 +308,7 @@ func TestThreeNodes(t *testing.T) {
 		for range 2 {
 			was := f.leader()
 			term := was.leadingTerm.Load()
-			if _, err := (operator{was.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpTransfer}); err != nil {
+			if _, err := was.members.Change(t.Context(), api.ClusterChange{Op: api.OpTransfer}); err != nil {
 				t.Fatal(err)
 			}
 			f.await("a new term begins", func() bool { return f.leader().leadingTerm.Load() > term }) // the old leader may be elected again
@@ -332,7 +333,7 @@ func TestThreeNodes(t *testing.T) {
 		writes(m.index, of(4))
 		m.start()
 		agreed(4)
-		if had, err := m.recordedFile(); err != nil || had == (rota.ConfigHashes{}) {
+		if had, err := m.file.recorded(); err != nil || had == (rota.ConfigHashes{}) {
 			t.Error(had, err)
 		}
 	})
@@ -341,11 +342,11 @@ func TestThreeNodes(t *testing.T) {
 		m := f.follower()
 		m.end()
 		writes(m.index, of(1))
-		if err := os.WriteFile(filepath.Join(m.dir, configMarkFile), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(m.dir, membership.ConfigMarkFile), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		m.start()
-		f.await("the note is whole again", func() bool { _, err := m.recordedFile(); return err == nil })
+		f.await("the note is whole again", func() bool { _, err := m.file.recorded(); return err == nil })
 		agreed(4)
 	})
 
@@ -354,7 +355,7 @@ func TestThreeNodes(t *testing.T) {
 		m := f.grow()
 		agreed(4)
 		f.await("it votes", func() bool { return strings.Contains(vantagesIn(f.leader().Node), "n3@s3") })
-		if m.whyConfigDiffers() == "" {
+		if m.file.whyDiffers() == "" {
 			t.Error("it does not say that its file is another one")
 		}
 	})
@@ -362,27 +363,27 @@ func TestThreeNodes(t *testing.T) {
 	step("who was removed stays out", func(t *testing.T) {
 		gone, leader := f.members[3], f.leader()
 		for ; gone == leader; leader = f.leader() { // it may be elected again
-			if _, err := (operator{gone.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpTransfer}); err != nil {
+			if _, err := gone.members.Change(t.Context(), api.ClusterChange{Op: api.OpTransfer}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		who := gone.net.creds.Identity()
-		if err := leader.net.allowed(who); err != nil {
+		who := gone.net.Credentials.Identity()
+		if err := leader.net.Allowed(who); err != nil {
 			t.Error(err)
 		}
-		if _, err := (operator{f.members[1].Node}).Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n3"}); err != nil {
+		if _, err := f.members[1].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n3"}); err != nil {
 			t.Fatal(err)
 		}
 		f.await("everybody knows, and its vote is gone", func() bool {
 			return !slices.ContainsFunc(f.members[:3], func(m *member) bool {
-				return m.net.allowed(who) == nil || strings.Contains(vantagesIn(m.Node), "n3")
+				return m.net.Allowed(who) == nil || strings.Contains(vantagesIn(m.Node), "n3")
 			})
 		})
-		if code, text := rawCall(t, gone.net.files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
+		if code, text := rawCall(t, gone.net.Files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
 			t.Error(code, text)
 		}
 		newcomer := func(role link.Role, id, name, at string) error {
-			return leader.net.admit(t.Context(), link.Newcomer{
+			return leader.net.Admit(t.Context(), link.Newcomer{
 				Identity: link.Identity{Cluster: who.Cluster, Role: role, ID: id, Name: name}, Address: at,
 			})
 		}
@@ -394,14 +395,14 @@ func TestThreeNodes(t *testing.T) {
 			{newcomer(link.Node, who.ID, "n3", "127.0.0.1:1"), "was removed"},
 			{newcomer(link.Node, "new", "n3", "127.0.0.1:1"), ""},
 			{newcomer(link.Node, "new", "n1", "127.0.0.1:1"), "the cluster already has a node named n1"},
-			{newcomer(link.Node, "new", "other", n1.net.address), "the address of node n1 is also " + n1.net.address},
-			{newcomer(link.Node, n1.raft.Status().NodeID, "n1", n1.net.address), ""},
+			{newcomer(link.Node, "new", "other", n1.net.Address), "the address of node n1 is also " + n1.net.Address},
+			{newcomer(link.Node, n1.raft.Status().NodeID, "n1", n1.net.Address), ""},
 			{newcomer(link.Agent, "berlin", "berlin", ""), ""},
 			{newcomer(link.Agent, "n1", "n1", ""), "not accepted"},
 			{newcomer(link.Agent, "paris", "paris", ""), "not accepted"},
-			{leader.net.allowed(link.Identity{Role: link.Node, ID: "waits", Name: "waits"}), ""},
-			{leader.net.allowed(link.Identity{Role: link.Agent, ID: "paris", Name: "paris"}), "not accepted"},
-			{leader.net.allowed(link.Identity{Role: link.Agent, ID: "rome", Name: "rome"}), ""},
+			{leader.net.Allowed(link.Identity{Role: link.Node, ID: "waits", Name: "waits"}), ""},
+			{leader.net.Allowed(link.Identity{Role: link.Agent, ID: "paris", Name: "paris"}), "not accepted"},
+			{leader.net.Allowed(link.Identity{Role: link.Agent, ID: "rome", Name: "rome"}), ""},
 		} {
 			if (c.err == nil) != (c.want == "") || c.err != nil && !strings.Contains(c.err.Error(), c.want) {
 				t.Errorf("%v, want %q", c.err, c.want)
@@ -419,12 +420,12 @@ func TestThreeNodes(t *testing.T) {
 				break
 			}
 		}
-		v, err := operator{leader.Node}.Verify(t.Context())
+		v, err := leader.members.Verify(t.Context())
 		if err != nil || v.OK || !slices.ContainsFunc(v.Problems, func(p string) bool { return strings.Contains(p, "does not answer") }) {
 			t.Errorf("%+v, %v", v, err)
 		}
 		// Their files counted before.
-		if leader.isAlone() {
+		if leader.members.IsAlone() {
 			t.Error("it counts as alone")
 		}
 	})
@@ -436,24 +437,24 @@ func TestOneNode(t *testing.T) {
 	text := oneService
 	f := newFleet(t, 1, func(int) string { return text })
 	m := f.members[0]
-	if !m.isAlone() {
+	if !m.members.IsAlone() {
 		t.Error("it is not alone")
 	}
-	testhelp.Until(t, "its file is noted", func() bool { _, err := m.recordedFile(); return err == nil })
-	same, err := m.wasEdited(m.config())
+	testhelp.Until(t, "its file is noted", func() bool { _, err := m.file.recorded(); return err == nil })
+	same, err := m.file.wasEdited(m.config())
 	if err != nil || same {
 		t.Errorf("edited: %v, %v", same, err)
 	}
 	text += "# a remark\n"
-	if e, err := m.wasEdited(m.config()); err != nil || e {
+	if e, err := m.file.wasEdited(m.config()); err != nil || e {
 		t.Errorf("a remark is an edit: %v, %v", e, err)
 	}
 	text = "services: {www.example.test: {endpoints: [192.0.2.1]}}\n"
-	if e, err := m.wasEdited(m.config()); err != nil || !e {
+	if e, err := m.file.wasEdited(m.config()); err != nil || !e {
 		t.Errorf("an edit is none: %v, %v", e, err)
 	}
 	// The same with the hash that an earlier version stored for the first text.
-	mark, path := rota.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, configMarkFile)
+	mark, path := rota.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, membership.ConfigMarkFile)
 	present, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -462,10 +463,10 @@ func TestOneNode(t *testing.T) {
 	if err := os.WriteFile(path, earlier, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if e, err := m.wasEdited(m.current.Load().cfg); err != nil || e {
+	if e, err := m.file.wasEdited(m.current.Load().cfg); err != nil || e {
 		t.Errorf("an upgrade with a new comment is an edit: %v, %v", e, err)
 	}
-	if e, err := m.wasEdited(m.config()); err != nil || !e {
+	if e, err := m.file.wasEdited(m.config()); err != nil || !e {
 		t.Errorf("an edit during an upgrade is none: %v, %v", e, err)
 	}
 	if err := os.WriteFile(path, present, 0o600); err != nil {
@@ -474,7 +475,7 @@ func TestOneNode(t *testing.T) {
 	// Another version may understand the same file differently.
 	cfg := *m.current.Load().cfg
 	cfg.Spec.Static = "other"
-	if e, err := m.wasEdited(&cfg); err != nil || e {
+	if e, err := m.file.wasEdited(&cfg); err != nil || e {
 		t.Errorf("an upgrade is an edit: %v, %v", e, err)
 	}
 	m.end()
@@ -482,7 +483,7 @@ func TestOneNode(t *testing.T) {
 	f.await("its file is in force", func() bool { return endpointsOf(m.Node) == 1 })
 	// A file that cannot be written is no reason to stop.
 	testhelp.Until(t, "the note's place is taken", func() bool {
-		path := filepath.Join(m.dir, configMarkFile)
+		path := filepath.Join(m.dir, membership.ConfigMarkFile)
 		_ = os.Remove(path)
 		return os.Mkdir(path, 0o700) == nil
 	})
@@ -495,14 +496,14 @@ func TestOneNode(t *testing.T) {
 	f.await("it leads", func() bool { return m.leadingTerm.Load() != 0 })
 	// The only voter cannot leave or be removed.
 	for _, op := range []api.ClusterOp{api.OpLeave, api.OpRemove, api.OpDemote} {
-		if _, err := (operator{m.Node}).Change(t.Context(), api.ClusterChange{Op: op, Node: "n0"}); !errors.Is(err, api.ErrConflict) {
+		if _, err := m.members.Change(t.Context(), api.ClusterChange{Op: op, Node: "n0"}); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("%s: %v", op, err)
 		}
 	}
 	if m.raft.State().WasRemoved(m.raft.Status().NodeID) {
 		t.Error("it counts as removed")
 	}
-	v, err := operator{m.Node}.Verify(t.Context())
+	v, err := m.members.Verify(t.Context())
 	if err != nil || !v.OK || v.Members[0].Same {
 		t.Errorf("%+v, %v", v, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -117,7 +118,7 @@ type pastSource struct {
 	past    *pastState
 	seen    confirmations
 	heard   []*rota.Report
-	changed notifier
+	changed lifecycle.Signal
 }
 
 func (s *pastSource) State() *rota.State {
@@ -133,13 +134,13 @@ func (s *pastSource) unconfirmed(n rota.Name) []netip.Addr {
 	return s.seen.unconfirmed(s.past.State, n)
 }
 
-func (s *pastSource) Changed() <-chan struct{} { return s.changed.wait() }
+func (s *pastSource) Changed() <-chan struct{} { return s.changed.Wait() }
 
 func (s *pastSource) set(change func()) {
 	s.mu.Lock()
 	change()
 	s.mu.Unlock()
-	s.changed.fire()
+	s.changed.Fire()
 }
 
 // An endpoint went down while rota was stopped, and somebody removed it from the DNS. After the start rota finds it

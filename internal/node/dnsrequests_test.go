@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -75,14 +76,14 @@ func TestNodeAtRest(t *testing.T) {
 				}
 				dns := &countedDNS{reads: map[rota.Name][]time.Time{}}
 				now := *n.current.Load()
-				built, err := buildWith(cfg, func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
-					dns.Backend, err = BackendOf(p, nil)
+				built, err := build.After(new(rota.State), cfg, func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
+					dns.Backend, err = build.BackendOf(p, nil)
 					return dns, err
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
-				now.publishers = n.newPublishers(built)
+				now.publishers = n.publishing.newPublishers(built)
 				n.current.Store(&now)
 
 				ctx, cancel := context.WithCancel(t.Context())
@@ -92,7 +93,7 @@ func TestNodeAtRest(t *testing.T) {
 					parts.Wait()
 					n.raft.Close()
 				}()
-				parts.Go(func() { _ = n.followState(ctx) })
+				parts.Go(func() { _ = n.reporting.followState(ctx) })
 				parts.Go(func() { _ = n.lead(ctx) })
 				time.Sleep(5 * time.Second)
 				var all []rota.Vantage
@@ -107,7 +108,7 @@ func TestNodeAtRest(t *testing.T) {
 					parts.Go(func() {
 						_ = (&cluster.Outbox{
 							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-							Format: n.reportFormat, Send: func(_ context.Context, b []byte) error { return n.inbox.Receive(v, "", 0, b) },
+							Format: n.reporting.reportFormat, Send: func(_ context.Context, b []byte) error { return n.reporting.inbox.Receive(v, "", 0, b) },
 						}).Run(ctx)
 					})
 				}

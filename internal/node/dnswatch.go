@@ -1,23 +1,38 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 // dnsWatch compares what the authoritative servers answer with what was decided.
 type dnsWatch struct {
 	*witness.Witness
-	comparison    witness.PublisherComparison
-	disagreements atomic.Pointer[[]rota.Disagreement]
+	log     *slog.Logger
+	raft    *cluster.Node
+	dns     *nameserver.Server // nil: none
+	current *currentConfig
+	leads   func() bool
+
+	comparison witness.PublisherComparison
+	differing  atomic.Pointer[[]rota.Disagreement]
 }
 
 // How often the witness gets the expected answers, and how often publishers are compared. Changes of answers are passed on at once.
@@ -32,11 +47,11 @@ const (
 // remembered of a change needs a kilobyte.
 const maxFollowedAnswers = 1000
 
-// runDNSWatch tells the witness which answers to expect, and compares the publishers, until ctx ends.
-func (n *Node) runDNSWatch(ctx context.Context) error {
-	f := &dnsExpectations{n: n, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
+// expect tells the witness which answers to expect, and compares the publishers, until ctx ends.
+func (w *dnsWatch) expect(ctx context.Context) error {
+	f := &dnsExpectations{watch: w, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
 	index := uint64(0)
-	for _, r := range n.raft.Records(0, 0) {
+	for _, r := range w.raft.Records(0, 0) {
 		index = r.Event.Index
 		f.changes(r.Event, nil) // events from before this process: it is not known how long these changes took
 	}
@@ -47,34 +62,34 @@ func (n *Node) runDNSWatch(ctx context.Context) error {
 	var at time.Time
 	var took time.Duration
 	for {
-		changed, now := n.raft.Changed(), n.current.Load()
-		st := n.raft.State()
+		changed, now := w.raft.Changed(), w.current.Load()
+		st := w.raft.State()
 		var later <-chan time.Time
 		wait := expectShare*took - time.Since(at)
 		if last != nil && st.SameServices(last) {
 			wait = max(wait, expectEvery-time.Since(at))
 		}
 		switch {
-		case now.cfg != cfgOf(in) || last == nil || wait <= 0 && st != last:
+		case last == nil || now.cfg != in.cfg || wait <= 0 && st != last:
 			at = time.Now()
-			n.dnsWatch.Set(f.subjects(st, now))
+			w.Set(f.subjects(st, now))
 			last, in, took = st, now, time.Since(at)
 		case st != last:
 			later = time.After(wait)
 		}
 		var fresh []witness.Change
-		for _, r := range n.raft.Records(index, 0) {
+		for _, r := range w.raft.Records(index, 0) {
 			index = r.Event.Index
 			fresh = append(fresh, f.changes(r.Event, r.Transitions)...)
 			f.someNotFollowed = f.someNotFollowed || r.Omitted.Transitions > 0
 		}
 		// Changes that are not followed only matter if the services are others: then correct answers would seem to be wrong.
-		if newest := n.raft.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
-			n.dnsWatch.Set(f.subjects(newest, now))
+		if newest := w.raft.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
+			w.Set(f.subjects(newest, now))
 			last = newest
 		}
 		f.someNotFollowed = false
-		n.dnsWatch.Follow(fresh)
+		w.Follow(fresh)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -82,16 +97,9 @@ func (n *Node) runDNSWatch(ctx context.Context) error {
 		case <-now.replaced:
 		case <-later:
 		case <-compare.C:
-			n.comparePublishers()
+			w.comparePublishers()
 		}
 	}
-}
-
-func cfgOf(in *activeConfig) *config.Config {
-	if in == nil {
-		return nil
-	}
-	return in.cfg
 }
 
 // publishedKey identifies an RRset of one publisher.
@@ -102,7 +110,7 @@ type publishedKey struct {
 
 // dnsExpectations turns events into the answers that the witness should find.
 type dnsExpectations struct {
-	n               *Node
+	watch           *dnsWatch
 	last            map[publishedKey]rota.RRset // as last published
 	zones           map[string][]rota.Name      // by publisher
 	zonesAdded      bool                        // since subjects was called last
@@ -142,7 +150,7 @@ func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.
 				continue
 			}
 			out = append(out, witness.Subject{
-				Publisher: p.Name, Zone: zone, Servers: p.Proof.Servers, Origins: origins(p), Resolvers: p.Proof.Resolvers,
+				Publisher: p.Name, Zone: zone, Servers: p.Proof.Servers, Origins: build.Origins(p), Resolvers: p.Proof.Resolvers,
 				Within: p.Proof.Within, Every: p.Proof.Every, Expects: byZone[zone],
 			})
 		}
@@ -175,17 +183,6 @@ func (f *dnsExpectations) addZone(publisher string, zone rota.Name) {
 	}
 }
 
-// origins returns the name servers that a publisher writes to by DNS.
-func origins(p config.Publisher) []string {
-	switch s := p.Settings.(type) {
-	case *publish.RFC2136Options:
-		return s.Servers
-	case *publish.NSUpdateOptions:
-		return s.Servers.Servers
-	}
-	return nil
-}
-
 // possibleAnswers returns all data that may correctly be in the answers for a service: its endpoints and its fallback.
 func possibleAnswers(v *rota.Service) []string {
 	if v == nil {
@@ -204,7 +201,7 @@ func possibleAnswers(v *rota.Service) []string {
 // changes returns the changes that an event makes in the DNS: what a publisher wrote and read back, and what this
 // node's own name server answers from now on.
 func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witness.Change {
-	st, cfg := f.n.raft.State(), f.n.current.Load().cfg
+	st, cfg := f.watch.raft.State(), f.watch.current.config()
 	var out []witness.Change
 	if p := e.Published; p != nil {
 		f.addZone(p.Publisher, p.Zone)
@@ -237,7 +234,7 @@ func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witne
 			out = append(out, x)
 		}
 	}
-	if f.n.dns == nil {
+	if f.watch.dns == nil {
 		return out
 	}
 	if len(moved) > maxFollowedAnswers {
@@ -248,7 +245,7 @@ func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witne
 		if v == nil || !slices.Contains(v.Publish, rota.Embedded) || slices.Equal(t.Before, t.After) || st.Records(t.Service).Alias() != "" {
 			continue
 		}
-		zone, ok := embeddedZone(cfg, v.Name)
+		zone, ok := rota.LongestZone(v.Name, zoneNames(cfg.DNS))
 		if !ok {
 			continue
 		}
@@ -265,27 +262,27 @@ func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witne
 }
 
 // comparePublishers checks whether all publishers of a service have the same records. Only the leader reads them.
-func (n *Node) comparePublishers() {
+func (w *dnsWatch) comparePublishers() {
 	var found []rota.Disagreement
-	if n.leadingTerm.Load() != 0 {
-		found = n.dnsWatch.comparison.Compare(publishedRecords(n.raft.State(), n.current.Load()), time.Now(), equalPatience)
+	if w.leads() {
+		found = w.comparison.Compare(publishedRecords(w.raft.State(), w.current.Load()), time.Now(), equalPatience)
 	}
-	was := n.disagreements()
-	n.dnsWatch.disagreements.Store(&found)
+	was := w.disagreements()
+	w.differing.Store(&found)
 	for _, d := range found {
 		if !slices.ContainsFunc(was, func(o rota.Disagreement) bool { return o.Service == d.Service && o.Text == d.Text }) {
-			n.log.Warn("the publishers of a service have different records", "service", d.Service, "since", d.Since, "what", d.Text)
+			w.log.Warn("the publishers of a service have different records", "service", d.Service, "since", d.Since, "what", d.Text)
 		}
 	}
 	for _, o := range was {
 		if !slices.ContainsFunc(found, func(d rota.Disagreement) bool { return o.Service == d.Service }) {
-			n.log.Info("the publishers of a service have the same records again", "service", o.Service)
+			w.log.Info("the publishers of a service have the same records again", "service", o.Service)
 		}
 	}
 }
 
-func (n *Node) disagreements() []rota.Disagreement {
-	if d := n.dnsWatch.disagreements.Load(); d != nil {
+func (w *dnsWatch) disagreements() []rota.Disagreement {
+	if d := w.differing.Load(); d != nil {
 		return *d
 	}
 	return nil
@@ -295,13 +292,10 @@ func (n *Node) disagreements() []rota.Disagreement {
 // not count, since it writes nothing.
 func publishedRecords(st *rota.State, now *activeConfig) []witness.Holding {
 	var out []witness.Holding
-	tries := func(name string) bool {
-		return slices.ContainsFunc(now.cfg.Publishers, func(p config.Publisher) bool { return p.Name == name && p.DryRun })
-	}
 	status := map[string]publish.Status{}
 	sets := map[string]map[rota.Name][]rota.RRset{}
 	writers := func(v *rota.Service) []string {
-		return slices.DeleteFunc(slices.Clone(v.Publish), func(name string) bool { return name == rota.Embedded || tries(name) })
+		return slices.DeleteFunc(slices.Clone(v.Publish), func(name string) bool { return name == rota.Embedded || publisherNamed(now.cfg, name).DryRun })
 	}
 	for v := range st.ServicesLike(func(v *rota.Service) bool { return len(writers(v)) > 1 }) {
 		if len(status) == 0 {
@@ -330,4 +324,96 @@ func wasRead(s publish.Status, name rota.Name) bool {
 	}
 	zone, ok := rota.LongestZone(name, zones)
 	return ok && slices.ContainsFunc(s.Zones, func(z publish.ZoneStatus) bool { return z.Zone == zone && z.Records != nil })
+}
+
+// proof returns what the witness found, for the API.
+func (w *dnsWatch) proof() api.Proof {
+	out := api.Proof{Disagreements: w.disagreements()}
+	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.raft.State().ServicesLike(mayBeEmptied)) })
+	for _, z := range w.Status() {
+		if keepsDenialLong(z) {
+			z.Notes = append(z.Notes, negativeTTLWarning(mayEmpty(), z)...)
+		}
+		out.Zones = append(out.Zones, z.ProofZone)
+	}
+	return out
+}
+
+// propagation asks every name server for a name now.
+func (w *dnsWatch) propagation(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
+	out, err := w.Ask(ctx, name, gone)
+	if errors.Is(err, witness.ErrUnwatched) {
+		return nil, fmt.Errorf("%w: %w (it has no publisher with propagation checks, or its zone is not known yet)", api.ErrUnseen, err)
+	}
+	return out, err
+}
+
+func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []rota.Disagreement) {
+	for _, z := range zones {
+		labels := []string{"publisher", z.Publisher, "zone", z.Zone}
+		m.Histogram("rota_visible_seconds", "From the decision until every server showed the change.", z.Visible, labels...)
+		m.Gauge("rota_proof_pending_changes", "Changes that not every server shows yet.", float64(z.Pending), labels...)
+		oldest := 0.0
+		if !z.Oldest.IsZero() {
+			oldest = time.Since(z.Oldest).Seconds()
+		}
+		m.Gauge("rota_proof_oldest_pending_seconds", "For how long the oldest of them is waited for.", oldest, labels...)
+		m.Gauge("rota_proof_blind", "1 while something of the zone cannot be seen from here.", min(1, float64(len(z.Blind))), labels...)
+		states, codes := map[string]int{}, map[string]int{}
+		for _, s := range z.Servers {
+			states[s.State]++
+		}
+		for _, f := range z.Findings {
+			codes[f.Code]++
+		}
+		for _, s := range witness.States() {
+			m.Gauge("rota_proof_servers", "Authoritative addresses by how they answer.", float64(states[s]), append(labels, "state", s)...)
+		}
+		for _, c := range witness.Codes() {
+			m.Gauge("rota_proof_findings", "What is wrong, as seen from outside.", float64(codes[c]), append(labels, "code", c)...)
+		}
+	}
+	for _, d := range differ {
+		m.Gauge("rota_publishers_disagree", "1 for a service whose publishers do not hold the same.", 1, "service", d.Service)
+	}
+}
+
+// OldestFirst sorts findings by their age.
+func OldestFirst(all []rota.ProofFinding) []rota.ProofFinding {
+	return slices.SortedStableFunc(slices.Values(all), func(a, b rota.ProofFinding) int { return cmp.Compare(a.Since.UnixNano(), b.Since.UnixNano()) })
+}
+
+// ShortNegativeTTL is the longest time that resolvers may keep the answer that a name does not exist without a warning
+// (RFC 2308).
+const ShortNegativeTTL = time.Minute
+
+// hadAlias reports whether the changes remove an alias from a name. Then the name existed before.
+func hadAlias(changes []rota.Change, name rota.Name) bool {
+	return slices.ContainsFunc(changes, func(c rota.Change) bool {
+		return c.Key() == rota.Key{Name: name, Type: rota.TypeCNAME} && len(c.Old.Data) > 0
+	})
+}
+
+// mayBeEmptied reports whether a service has no records while all its endpoints are down.
+func mayBeEmptied(v *rota.Service) bool { return v.Safety.OnAllDown == rota.OnAllDownNone }
+
+// keepsDenialLong reports whether resolvers may keep for long that a name in the zone does not exist.
+func keepsDenialLong(z witness.ZoneStatus) bool {
+	return time.Duration(z.Denial)*time.Second > ShortNegativeTTL
+}
+
+// negativeTTLWarning warns of such services if the zone's SOA lets resolvers keep for long that a name does not exist.
+func negativeTTLWarning(emptied []*rota.Service, z witness.ZoneStatus) []string {
+	var names []string
+	keep := time.Duration(z.Denial) * time.Second
+	for _, v := range emptied {
+		if keepsDenialLong(z) && z.Denial > v.TTL && v.Name.In(z.Name) && slices.Contains(v.Publish, z.Publisher) {
+			names = append(names, v.Name.Short())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: with on_all_down: none the name has no records during an outage, and resolvers cache this for %s (the minimum in the zone's SOA record). After an outage "+
+		"clients may get no address for this time: lower the minimum to 60, or choose on_all_down: keep", humanize.Few(names, ", "), humanize.Span(keep))}
 }

@@ -62,7 +62,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 	}
 	apply(rota.Event{Kind: rota.EventSpec, Spec: &spec})
 	apply(rota.Event{Kind: rota.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "x1-db-prod", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.77")}}}})
-	f := &dnsExpectations{n: n, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
+	f := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
 	f.addZone("bind", "example.test.")
 	shown := func() map[string]witness.Expect {
 		out := map[string]witness.Expect{}
@@ -112,7 +112,7 @@ func TestChangesOfManyAnswers(t *testing.T) {
 		return text
 	})
 	n := f.members[0].Node
-	e := &dnsExpectations{n: n, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}}
+	e := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}}
 	followed := 0
 	for _, r := range n.raft.Records(0, 0) {
 		if len(r.Transitions) == services {

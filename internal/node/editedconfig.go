@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -10,16 +9,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Each node of a cluster has a configuration file, but only one configuration is in force: that of the file that was
@@ -27,8 +30,18 @@ import (
 // So neither a new leader nor the loss of all other nodes brings an older file back. The file of a node that never had
 // others always counts.
 
-// configMarkFile has the hash of the configuration file that this node had last.
-const configMarkFile = "spoken.json"
+// configFile knows whether a node's file was edited, and whether it is in force.
+type configFile struct {
+	log       *slog.Logger
+	dir       string // the data directory
+	raft      *cluster.Node
+	current   *currentConfig
+	clustered bool // the node has a cluster port
+	alone     func() bool
+
+	marked           atomic.Pointer[markedConfig]
+	configDifference atomic.Pointer[configDifference]
+}
 
 // markedConfig is a configuration with its hashes. It is never changed.
 type markedConfig struct {
@@ -56,8 +69,8 @@ func earlierMeaning(cfg *config.Config) (string, error) {
 }
 
 // configMark returns the hashes of a configuration. Those of the last one are kept: the first hash of 100,000 services takes a second.
-func (n *Node) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
-	last := cmp.Or(n.marked.Load(), &markedConfig{})
+func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
+	last := cmp.Or(c.marked.Load(), &markedConfig{})
 	if last.cfg == cfg {
 		return last.mark, nil
 	}
@@ -85,42 +98,31 @@ func (n *Node) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 	}
 	sum, marks := sha256.Sum256(b), sha256.Sum256(append(templates, services.Marks[:]...))
 	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
-	n.marked.Store(&markedConfig{cfg, mark, services})
+	c.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
 }
 
-// isAlone reports whether there is no other node and never was one.
-func (n *Node) isAlone() bool {
-	if n.net == nil {
-		return true
-	}
-	return n.raft.State().NeverHadOtherNodes(len(n.raft.Members()))
-}
-
-// recordFile records which file the node has. If that fails, the file counts as edited at the next start.
-func (n *Node) recordFile(cfg *config.Config) {
-	if n.net == nil {
+// record records which file the node has. If that fails, the file counts as edited at the next start.
+func (c *configFile) record(cfg *config.Config) {
+	if !c.clustered {
 		return
 	}
-	path := filepath.Join(n.dir, configMarkFile)
-	now, err := n.configMark(cfg)
+	path := filepath.Join(c.dir, membership.ConfigMarkFile)
+	now, err := c.configMark(cfg)
 	if err == nil {
-		if had, err := n.recordedFile(); err == nil && had == now {
+		if had, err := c.recorded(); err == nil && had == now {
 			return
 		}
-		var b []byte
-		if b, err = json.Marshal(now); err == nil {
-			_, err = files.Write(path, bytes.NewReader(append(b, '\n')))
-		}
+		err = lifecycle.WriteJSON(path, now)
 	}
 	if err != nil {
-		n.log.Error("the hash of the configuration file could not be stored; at the next start this node treats the file as edited", "file", path, "err", err)
+		c.log.Error("the hash of the configuration file could not be stored; at the next start this node treats the file as edited", "file", path, "err", err)
 	}
 }
 
-// recordedFile returns what recordFile wrote last.
-func (n *Node) recordedFile() (f rota.ConfigHashes, err error) {
-	path := filepath.Join(n.dir, configMarkFile)
+// recorded returns what record wrote last.
+func (c *configFile) recorded() (f rota.ConfigHashes, err error) {
+	path := filepath.Join(c.dir, membership.ConfigMarkFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return f, err
@@ -133,26 +135,26 @@ func (n *Node) recordedFile() (f rota.ConfigHashes, err error) {
 
 // wasEdited reports whether the file differs from the one that this node had last. The file of a node that has just
 // joined does not count as edited.
-func (n *Node) wasEdited(cfg *config.Config) (bool, error) {
-	had, err := n.recordedFile()
+func (c *configFile) wasEdited(cfg *config.Config) (bool, error) {
+	had, err := c.recorded()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	now, err := n.configMark(cfg)
+	now, err := c.configMark(cfg)
 	if err == nil && now.Files != had.Files && !strings.HasPrefix(had.Meaning, meaningPrefix) {
 		now.Meaning, err = earlierMeaning(cfg)
 	}
 	return now.EditedSince(had), err
 }
 
-// shouldApplyFile reports whether the file is put in force when it is read again. If it is not known whether it was edited,
+// shouldApply reports whether the file is put in force when it is read again. If it is not known whether it was edited,
 // it counts, since somebody asked for the reload.
-func (n *Node) shouldApplyFile(cfg *config.Config) bool {
-	edited, err := n.wasEdited(cfg)
-	return edited || err != nil || n.isAlone()
+func (c *configFile) shouldApply(cfg *config.Config) bool {
+	edited, err := c.wasEdited(cfg)
+	return edited || err != nil || c.alone()
 }
 
 // configDifference is the last comparison of a configuration with the one in force. It is never changed.
@@ -169,14 +171,14 @@ func (d *configDifference) isOf(st *rota.State) bool {
 	return d.lacks == st.LacksMarks() && d.services.Same(st.ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
 }
 
-// whyConfigDiffers returns a text if this node's file differs from the configuration in force, or "".
-func (n *Node) whyConfigDiffers() string {
-	cfg, st := n.current.Load().cfg, n.raft.State()
+// whyDiffers returns a text if this node's file differs from the configuration in force, or "".
+func (c *configFile) whyDiffers() string {
+	cfg, st := c.current.config(), c.raft.State()
 	in := st.SpecWithoutServices()
-	if n.net == nil || st.ConfiguredServices().Len() == 0 {
+	if !c.clustered || st.ConfiguredServices().Len() == 0 {
 		return ""
 	}
-	if d := n.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
+	if d := c.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
 		return d.text
 	}
 	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices(), lacks: st.LacksMarks()}
@@ -189,7 +191,7 @@ func (n *Node) whyConfigDiffers() string {
 		d.text = "the configuration file of this node differs from the configuration in force, which was edited on another node, restored, or read by another version of rota: " +
 			"copy that file to this node, or edit this file to put it in force"
 	}
-	n.configDifference.Store(d)
+	c.configDifference.Store(d)
 	return d.text
 }
 
@@ -200,7 +202,7 @@ const applyAgainAfter = 2 * time.Second
 func (n *Node) applyEditedFile(ctx context.Context) error {
 	n.reloading.Lock()
 	cfg := n.packActiveConfig()
-	edited, err := n.wasEdited(cfg)
+	edited, err := n.file.wasEdited(cfg)
 	switch {
 	case err != nil:
 		// It is not known which file the node had. To put an old file in force would be worse than to wait for the next
@@ -208,15 +210,15 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 		n.log.Error("it is unknown whether the configuration file was edited while this node was stopped, so the node does not apply it; if it was edited, run `rota reload`", "err", err)
 		fallthrough
 	case !edited:
-		n.recordFile(cfg)
+		n.file.record(cfg)
 	}
 	n.reloading.Unlock()
 	for edited {
 		n.reloading.Lock()
-		now := n.current.Load().cfg
+		now := n.current.config()
 		err := n.appendSpec(ctx, now)
 		if err == nil {
-			n.recordFile(n.packActiveConfig())
+			n.file.record(n.packActiveConfig())
 		}
 		n.reloading.Unlock()
 		if err == nil {
@@ -239,4 +241,46 @@ func specOf(cfg *config.Config) (rest rota.Spec, services rota.ServiceList, err 
 		rest.Static = cfg.DNS.Fingerprint()
 	}
 	return rest, services, err
+}
+
+// followersMarkAfter is how long other nodes leave it to the leader to add the marks of written keys. Of several such events all but one would be refused.
+const followersMarkAfter = 3 * time.Second
+
+// markWrittenKeys tells the cluster which keys a person wrote in this node's file, as soon as all nodes know such marks. It does so only if the file is the
+// configuration in force, and not after a later edit: that may have removed a key.
+func (n *Node) markWrittenKeys(ctx context.Context) error {
+	due := func(st *rota.State) bool { return st.LacksMarks() && st.Frozen() == nil }
+	for lifecycle.AwaitState(ctx, n.raft, due) {
+		if !n.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
+			break
+		}
+		if err := n.appendMarks(ctx); err != nil && ctx.Err() == nil {
+			n.log.Warn("fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
+			_ = clock.Pause(ctx, applyAgainAfter, nil) // lifecycle.AwaitState sees the end of ctx
+			continue
+		}
+		lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return !due(st) })
+	}
+	return nil
+}
+
+func (n *Node) appendMarks(ctx context.Context) error {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	st := n.raft.State()
+	rest, services, err := specOf(n.current.config())
+	if err != nil {
+		return err
+	}
+	rest.Vantages = st.SpecWithoutServices().Vantages
+	e, err := st.EventForMarks(rest, services)
+	if err != nil || e == nil {
+		return err
+	}
+	e.Reason = "all nodes are upgraded, so all keys count as they are written"
+	if _, err := n.raft.Append(ctx, *e); err != nil {
+		return err
+	}
+	n.packActiveConfig()
+	return nil
 }

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -18,9 +15,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The rule of editedconfig.go also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
@@ -53,15 +50,15 @@ type editedSources struct {
 const kubernetesBlock = "kubernetes"
 
 // noteBlocks notes the discover blocks of the configuration, and whether it was edited.
-func (n *Node) noteBlocks() error {
-	if n.net == nil {
+func (ds *discovery) noteBlocks() error {
+	if !ds.clustered {
 		return nil
 	}
-	s := &n.editedSources
+	s := &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cfg := n.current.Load().cfg
-	mark, err := n.configMark(cfg)
+	cfg := ds.current.config()
+	mark, err := ds.configMark(cfg)
 	if err != nil {
 		return err
 	}
@@ -74,10 +71,10 @@ func (n *Node) noteBlocks() error {
 			return err
 		}
 	}
-	now := lastEdit{fmt.Sprint(mark.Meaning, " ", blocks), n.raft.State().Index()}
+	now := lastEdit{fmt.Sprint(mark.Meaning, " ", blocks), ds.raft.State().Index()}
 	if s.blocks == nil {
 		s.files, s.unedited = map[string][]rota.SourceInput{}, map[string]bool{}
-		if !n.readSourceEdits() {
+		if !ds.readSourceEdits() {
 			now.Index = 0
 			for name := range blocks {
 				s.unedited[name] = true
@@ -89,25 +86,25 @@ func (n *Node) noteBlocks() error {
 	if now.Hash != s.stored.Config.Hash {
 		s.stored.Config = now
 		maps.DeleteFunc(s.stored.Files, func(name string, _ map[string]lastEdit) bool { return blocks[name] == "" })
-		n.writeSourceEdits()
+		ds.writeSourceEdits()
 	}
 	return nil
 }
 
 // noteFiles notes which files of a source were edited, and returns their versions. One that cannot be used keeps its last version, so it is no edit if
 // it comes back the same.
-func (n *Node) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.SourceInput {
-	if n.net == nil {
+func (ds *discovery) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.SourceInput {
+	if !ds.clustered {
 		return nil
 	}
 	own := discover.Inputs(from, read)
-	s := &n.editedSources
+	s := &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stored.Files[from.Name] == nil {
 		s.stored.Files[from.Name] = map[string]lastEdit{}
 	}
-	had, index, edited := s.stored.Files[from.Name], n.raft.State().Index(), false
+	had, index, edited := s.stored.Files[from.Name], ds.raft.State().Index(), false
 	if s.unedited[from.Name] {
 		index = 0
 	}
@@ -118,21 +115,18 @@ func (n *Node) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.S
 		own[i].Index = had[x.File].Index
 	}
 	if edited {
-		n.writeSourceEdits()
+		ds.writeSourceEdits()
 	}
 	s.files[from.Name], s.unedited[from.Name] = own, false
 	return own
 }
 
 // readSourceEdits reports whether earlier edits are known. The caller holds the lock.
-func (n *Node) readSourceEdits() bool {
-	path, stored := filepath.Join(n.dir, sourceEditsFile), &n.editedSources.stored
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, stored)
-	}
+func (ds *discovery) readSourceEdits() bool {
+	path, stored := filepath.Join(ds.dir, sourceEditsFile), &ds.editedSources.stored
+	err := lifecycle.ReadJSON(path, stored)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Error("it is unknown whether discover blocks or files with targets were edited while this node was stopped, so they count as not edited", "file", path, "err", err)
+		ds.log.Error("it is unknown whether discover blocks or files with targets were edited while this node was stopped, so they count as not edited", "file", path, "err", err)
 	}
 	if err != nil || stored.Files == nil {
 		stored.Config, stored.Files = lastEdit{}, map[string]map[string]lastEdit{}
@@ -142,14 +136,10 @@ func (n *Node) readSourceEdits() bool {
 }
 
 // writeSourceEdits stores the edits. The caller holds the lock.
-func (n *Node) writeSourceEdits() {
-	path := filepath.Join(n.dir, sourceEditsFile)
-	text, err := json.Marshal(n.editedSources.stored)
-	if err == nil {
-		_, err = files.Write(path, bytes.NewReader(append(text, '\n')))
-	}
-	if err != nil {
-		n.log.Error("the hashes of discover blocks and files with targets could not be stored; at the next start this node may treat them as edited", "file", path, "err", err)
+func (ds *discovery) writeSourceEdits() {
+	path := filepath.Join(ds.dir, sourceEditsFile)
+	if err := lifecycle.WriteJSON(path, ds.editedSources.stored); err != nil {
+		ds.log.Error("the hashes of discover blocks and files with targets could not be stored; at the next start this node may treat them as edited", "file", path, "err", err)
 	}
 }
 
@@ -161,8 +151,8 @@ func (s *editedSources) block(source string) rota.SourceInput {
 }
 
 // hasOlderBlock reports whether a source was added, changed or removed on another node after the configuration of this one was edited.
-func (n *Node) hasOlderBlock(source string) bool {
-	return n.net != nil && n.raft.State().HasNewerInput(n.editedSources.block(source))
+func (ds *discovery) hasOlderBlock(source string) bool {
+	return ds.clustered && ds.raft.State().HasNewerInput(ds.editedSources.block(source))
 }
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
@@ -182,14 +172,14 @@ func newInputs(st *rota.State, own ...rota.SourceInput) []rota.SourceInput {
 
 // watchSourceEdits notes edits until ctx ends, also while the node does not lead. It begins when the node has the cluster's events: what was edited while it
 // was stopped counts as edited at its start.
-func (n *Node) watchSourceEdits(ctx context.Context) error {
-	for s := n.raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = n.raft.Status() {
-		if clock.Pause(ctx, readFilesEvery, n.raft.Changed()) != nil {
+func (ds *discovery) watchSourceEdits(ctx context.Context) error {
+	for s := ds.raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = ds.raft.Status() {
+		if clock.Pause(ctx, readFilesEvery, ds.raft.Changed()) != nil {
 			return nil
 		}
 	}
-	return n.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
-		if err := n.noteBlocks(); err != nil {
+	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		if err := ds.noteBlocks(); err != nil {
 			g.Go(func() error { return err })
 			return
 		}
@@ -197,7 +187,7 @@ func (n *Node) watchSourceEdits(ctx context.Context) error {
 			g.Go(func() error {
 				for ctx.Err() == nil {
 					read, sources, _ := config.ReadTargets(from.Paths, config.Options{}) // the leader reports what cannot be read
-					n.noteFiles(&from, read)
+					ds.noteFiles(&from, read)
 					awaitFiles(ctx, sources)
 				}
 				return nil
@@ -210,8 +200,8 @@ func (n *Node) watchSourceEdits(ctx context.Context) error {
 const differsAfter = 5 * readFilesEvery
 
 // sourceDifferences says which blocks and files of this node are not those in force.
-func (n *Node) sourceDifferences() []string {
-	st, s := n.raft.State(), &n.editedSources
+func (ds *discovery) sourceDifferences() []string {
+	st, s := ds.raft.State(), &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []string
@@ -224,13 +214,13 @@ func (n *Node) sourceDifferences() []string {
 		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
 		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
 			older := st.HasNewerInput(x)
-			if st.InputInForce(x).Hash == x.Hash || !older && (n.Leads() || st.Frozen() != nil) {
+			if st.InputInForce(x).Hash == x.Hash || !older && (ds.leads() || st.Frozen() != nil) {
 				continue
 			}
 			if differs[x] = s.differs[x]; differs[x].IsZero() {
 				differs[x] = time.Now()
 			}
-			if n.Leads() || time.Since(differs[x]) >= differsAfter {
+			if ds.leads() || time.Since(differs[x]) >= differsAfter {
 				texts = append(texts, describeDifference(x, older))
 			}
 			if x.File == "" { // its files may be quite others

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -58,11 +59,11 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			for range 2 { // as other nodes ask again and again
 				time.Sleep(15 * time.Second)
 				for _, m := range cluster.nodes {
-					m.running.Load().sourceDifferences()
+					m.running.Load().discovery.sourceDifferences()
 				}
 			}
 			var got []string
-			for _, v := range servicesOf(a.running.Load().State(), "file") {
+			for _, v := range build.ServicesOf(a.running.Load().State(), "file") {
 				got = append(got, strings.TrimSuffix(v.Name.Short(), ".example.test"), strings.TrimPrefix(v.Endpoints[0].Address.String(), "192.0.2."))
 			}
 			if strings.Join(got, " ") != want {
@@ -70,7 +71,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			}
 			for i, m := range cluster.nodes {
 				n := m.running.Load()
-				if text := strings.Join(n.trouble(n.raft.Status()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
+				if text := strings.Join(n.Trouble(n.raft.Status()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
 					t.Errorf("%s: node %s says %q, want %q", when, m.name, text, says[i])
 				}
 			}
@@ -122,7 +123,7 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 		c.advance(time.Minute)
 		n := c.leader().running.Load()
 		records := func() (out []rota.RRset) {
-			for _, p := range n.publisherStatus() {
+			for _, p := range n.publishing.status() {
 				for _, z := range p.Zones {
 					out = append(out, z.Records...)
 				}

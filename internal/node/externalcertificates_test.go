@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 )
 
 // externalCertificates makes a CA outside rota, and certificates for nodes with these names.
@@ -82,13 +83,13 @@ func TestExternalCertificates(t *testing.T) {
 	}}
 	a, b := f.add(), f.add()
 	b.start() // it waits to become a member
-	if begun, err := Bootstrap(t.Context(), a.config(), quiet); err != nil || !begun {
+	if begun, err := membership.Bootstrap(t.Context(), a.config(), quiet); err != nil || !begun {
 		t.Fatalf("a node that waits is taken for a cluster: %v, %v", begun, err)
 	}
 	a.start()
 	f.await("both vote", func() bool { return b.raft.Status().Voter && vantagesIn(a.Node) == "n0@s0 n1@s1" })
 	for _, m := range f.members {
-		if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
 			t.Errorf("it is one of a cluster: %v, %v", begun, err)
 		}
 	}
@@ -96,14 +97,14 @@ func TestExternalCertificates(t *testing.T) {
 	if err := os.RemoveAll(b.dir); err != nil { // and an operator starts it without data
 		t.Fatal(err)
 	}
-	if begun, err := Bootstrap(t.Context(), b.config(), quiet); err == nil || begun || !strings.Contains(err.Error(), "is already a member of cluster") {
+	if begun, err := membership.Bootstrap(t.Context(), b.config(), quiet); err == nil || begun || !strings.Contains(err.Error(), "is already a member of cluster") {
 		t.Errorf("a second cluster began: %v, %v", begun, err)
 	}
 	// No node can join in place of another.
 	waits := link.Identity{Role: link.Node, Name: "n1"}
 	me := a.raft.Status().NodeID
-	for _, c := range []command{{ID: me, Name: "n0", Address: "127.0.0.1:1"}, {ID: me, Name: "n1", Address: "127.0.0.1:1"}, {ID: "new", Name: "n0", Address: "127.0.0.1:1"}} {
-		if _, err := a.serveJoin(t.Context(), waits, c); err == nil || !strings.Contains(err.Error(), "may not add another") {
+	for _, c := range [][2]string{{me, "n0"}, {me, "n1"}, {"new", "n0"}} {
+		if err := a.postAs(waits, joinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -3,13 +3,17 @@ package node
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +23,9 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -75,15 +82,15 @@ func (f *fleet) grow() *member {
 	f.t.Helper()
 	m := f.add()
 	if m.index == 0 {
-		if begun, err := Bootstrap(f.t.Context(), m.config(), quiet); err != nil || !begun {
+		if begun, err := membership.Bootstrap(f.t.Context(), m.config(), quiet); err != nil || !begun {
 			f.t.Fatal(begun, err)
 		}
 	} else {
-		token, err := operator{f.members[0].Node}.Token(f.t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+		token, err := f.members[0].members.Token(f.t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if _, joined, err := Join(f.t.Context(), m.config(), token.Token, false); err != nil || !joined {
+		if _, joined, err := membership.Join(f.t.Context(), m.config(), token.Token, false); err != nil || !joined {
 			f.t.Fatal(joined, err)
 		}
 	}
@@ -104,7 +111,7 @@ func (m *member) config() *config.Config {
 	if !strings.Contains(text, "publish: {") {
 		text += "\ndns: {listen: \"127.0.0.1:0\", zones: {example.test: {ns: [ns.example.net]}}}\n"
 	}
-	c, err := config.Parse("rota.yaml", []byte(text), WithKinds(config.Options{}))
+	c, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{}))
 	if err != nil {
 		m.fleet.t.Fatal(err)
 	}
@@ -230,15 +237,14 @@ func rawCall(t *testing.T, files link.Files, m *member, method, path string, hea
 // issueCertificate makes a certificate with the CA of a node.
 func issueCertificate(t *testing.T, m *member, role link.Role, id, name string) link.Files {
 	t.Helper()
-	ca, err := link.LoadCA(m.net.files)
-	for begun := time.Now(); err != nil && time.Since(begun) < time.Minute; ca, err = link.LoadCA(m.net.files) { // a new voter gets the CA's key soon
-		time.Sleep(50 * time.Millisecond)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	var ca *link.CA
+	testhelp.Until(t, "the node has the CA's key", func() bool {
+		var err error
+		ca, err = link.LoadCA(m.net.Files)
+		return err == nil
+	})
 	files := link.FilesIn(t.TempDir())
-	if err := ca.Issue(files, link.Identity{Cluster: m.net.creds.Identity().Cluster, Role: role, ID: id, Name: name}); err != nil {
+	if err := ca.Issue(files, link.Identity{Cluster: m.net.Credentials.Identity().Cluster, Role: role, ID: id, Name: name}); err != nil {
 		t.Fatal(err)
 	}
 	return files
@@ -274,7 +280,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}
 func startFirstNode(t *testing.T) *Node {
 	t.Helper()
 	cfg := clusterConfig(t, "a")
-	if made, err := Bootstrap(t.Context(), cfg, slog.New(slog.DiscardHandler)); err != nil || !made {
+	if made, err := membership.Bootstrap(t.Context(), cfg, slog.New(slog.DiscardHandler)); err != nil || !made {
 		t.Fatal(made, err)
 	}
 	n := startNode(t, cfg)
@@ -307,13 +313,55 @@ func startNode(t *testing.T, cfg *config.Config) *Node {
 // joinNode joins a node with a token and does not start it.
 func joinNode(t *testing.T, first *Node, name string) *config.Config {
 	t.Helper()
-	token, err := operator{first}.Token(t.Context(), api.TokenRequest{Role: "node"})
+	token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := clusterConfig(t, name)
-	if _, joined, err := Join(t.Context(), cfg, token.Token, false); err != nil || !joined {
+	if _, joined, err := membership.Join(t.Context(), cfg, token.Token, false); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	return cfg
+}
+
+// postAs gives a request to the node as if it came from a peer, and returns the text of a refusal.
+func (m *member) postAs(from link.Identity, path string, in any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	rw := httptest.NewRecorder()
+	m.net.ServeHTTP(rw, httptest.NewRequestWithContext(link.WithPeer(m.fleet.t.Context(), from), http.MethodPost, path, bytes.NewReader(body)))
+	if rw.Code == http.StatusOK {
+		return nil
+	}
+	var refusal membership.RequestError
+	err = json.Unmarshal(rw.Body.Bytes(), &refusal)
+	return errors.Join(errors.New(refusal.Text), err)
+}
+
+// awaitsVote reports whether a node that has joined may still ask for a vote.
+func (m *member) awaitsVote() bool {
+	var stored map[string]any
+	return lifecycle.ReadJSON(filepath.Join(m.dir, linkDir, joinFile), &stored) != nil || stored["awaits_vote"] == true
+}
+
+// Names that nodes of all versions use, on the cluster port and on disk.
+const (
+	appendPath         = "/v1/append"
+	commandPath        = "/v1/cluster"
+	joinPath           = "/v1/join"
+	nodePath           = "/v1/node"
+	apiCertificatePath = "/v1/api-certificate"
+	caKeyPath          = "/v1/authority/key"
+	tokenPath          = "/v1/token"
+	linkDir            = "link"
+	joinFile           = "join.json"
+)
+
+// checkOwnFiles returns an error if a node has no valid certificate, or no CA.
+func checkOwnFiles(files link.Files) error {
+	_, err := link.LoadCredentials(link.CredentialOptions{Files: files})
+	_, caErr := link.LoadCA(files)
+	return errors.Join(err, caErr)
 }

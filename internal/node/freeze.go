@@ -7,10 +7,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -110,44 +114,52 @@ func RemoveFreeze(dir string) error {
 	return err
 }
 
-// readFreezeFile freezes or thaws the node, as its file says.
-func (n *Node) readFreezeFile() {
-	n.freezing.Lock()
-	defer n.freezing.Unlock()
-	was, now := n.frozen.Load(), ReadFreeze(n.dir)
-	st := n.raft.State()
+// freezer follows the file that freezes a node.
+type freezer struct {
+	log     *slog.Logger
+	dir     string // the data directory
+	raft    *cluster.Node
+	changed func() // called after each change
+
+	freezing sync.Mutex // held while the file is read
+	frozen   atomic.Pointer[frozenNode]
+}
+
+// readFile freezes or thaws the node, as its file says.
+func (z *freezer) readFile() {
+	z.freezing.Lock()
+	defer z.freezing.Unlock()
+	was, now := z.frozen.Load(), ReadFreeze(z.dir)
+	st := z.raft.State()
 	if now != nil && !now.Here && st.Frozen() != nil {
-		if err := RemoveFreeze(n.dir); err != nil {
-			n.log.Error("the cluster is frozen, and the file that freezes only this node cannot be removed", "file", filepath.Join(n.dir, FreezeFile), "err", err)
+		if err := RemoveFreeze(z.dir); err != nil {
+			z.log.Error("the cluster is frozen, and the file that freezes only this node cannot be removed", "file", filepath.Join(z.dir, FreezeFile), "err", err)
 		} else {
 			now = nil
 		}
 	}
 	switch {
 	case now == nil && was != nil:
-		n.frozen.Store(nil)
-		n.log.Warn("this node is no longer frozen by its file", "cluster_frozen", st.Frozen() != nil)
+		z.frozen.Store(nil)
+		z.log.Warn("this node is no longer frozen by its file", "cluster_frozen", st.Frozen() != nil)
 	case now != nil && was == nil:
-		n.frozen.Store(&frozenNode{*now, st})
-		n.log.Warn("this node is FROZEN: it writes to no DNS, and the answers of its name server do not change", "by", now.Actor, "since", now.At, "reason", now.Reason)
+		z.frozen.Store(&frozenNode{*now, st})
+		z.log.Warn("this node is FROZEN: it writes to no DNS, and the answers of its name server do not change", "by", now.Actor, "since", now.At, "reason", now.Reason)
 	case now != nil && was.NodeFreeze != *now:
-		n.frozen.Store(&frozenNode{*now, was.answers})
+		z.frozen.Store(&frozenNode{*now, was.answers})
 	default:
 		return
 	}
-	if n.dns != nil {
-		n.dns.Refresh()
-	}
-	n.decisionsChanged.fire() // wakes the publishers
+	z.changed()
 }
 
-func (n *Node) watchFreezeFile(ctx context.Context) error {
+func (z *freezer) watchFile(ctx context.Context) error {
 	t := time.NewTicker(freezeEvery)
 	defer t.Stop()
 	for {
-		changed := n.raft.Changed()
-		n.readFreezeFile()
-		if n.frozen.Load() == nil {
+		changed := z.raft.Changed()
+		z.readFile()
+		if z.frozen.Load() == nil {
 			changed = nil // a change of the state can only end a freeze
 		}
 		select {
@@ -161,46 +173,35 @@ func (n *Node) watchFreezeFile(ctx context.Context) error {
 
 // answeredState returns the state that the name server answers from. A node that was frozen before it had any services
 // uses the current state: otherwise it would say that names do not exist, and resolvers would keep that.
-func (n *Node) answeredState() *rota.State {
-	if f := n.frozen.Load(); f != nil && f.answers.CountServices() > 0 {
+func (z *freezer) answeredState() *rota.State {
+	if f := z.frozen.Load(); f != nil && f.answers.CountServices() > 0 {
 		return f.answers
 	}
-	return n.raft.State()
+	return z.raft.State()
 }
 
-// whyFrozen returns why this node may publish nothing, or "".
-func (n *Node) whyFrozen() string {
-	if f := n.frozen.Load(); f != nil {
-		return "this node is " + f.String()
-	}
-	if r := n.otherCluster.Load(); r != nil && r.Yields {
-		return "another cluster with the same id has " + r.String() + ": `rota cluster status` shows how this node can join it"
-	}
-	return ""
-}
-
-// freezeNode, thawNode and nodeFreeze are for the API: they freeze this node alone.
-func (n *Node) freezeNode(f rota.Freeze, here bool) error {
-	if err := WriteFreeze(n.dir, NodeFreeze{f, here}); err != nil {
+// freeze, thaw and current are for the API: they freeze this node alone.
+func (z *freezer) freeze(f rota.Freeze, here bool) error {
+	if err := WriteFreeze(z.dir, NodeFreeze{f, here}); err != nil {
 		return fmt.Errorf("the file that freezes this node cannot be written: %w", err)
 	}
-	n.readFreezeFile()
+	z.readFile()
 	return nil
 }
 
-func (n *Node) thawNode(actor string) error {
-	if n.frozen.Load() != nil {
-		n.log.Warn("thawed", "by", actor)
+func (z *freezer) thaw(actor string) error {
+	if z.frozen.Load() != nil {
+		z.log.Warn("thawed", "by", actor)
 	}
-	if err := RemoveFreeze(n.dir); err != nil {
+	if err := RemoveFreeze(z.dir); err != nil {
 		return fmt.Errorf("the file that freezes this node cannot be removed: %w", err)
 	}
-	n.readFreezeFile()
+	z.readFile()
 	return nil
 }
 
-func (n *Node) nodeFreeze() *rota.Freeze {
-	if f := n.frozen.Load(); f != nil {
+func (z *freezer) current() *rota.Freeze {
+	if f := z.frozen.Load(); f != nil {
 		return &f.Freeze
 	}
 	return nil

@@ -91,11 +91,11 @@ func TestFrozenNode(t *testing.T) {
 		}
 	})
 	wg.Go(func() {
-		if err := n.watchFreezeFile(ctx); err != nil {
+		if err := n.freeze.watchFile(ctx); err != nil {
 			t.Error(err)
 		}
 	})
-	wg.Go(func() { _ = n.refreshAnswers(ctx) })
+	wg.Go(func() { _ = n.answerer.refreshAnswers(ctx) })
 	n.dns.Refresh()
 	defer wg.Wait()
 	defer cancel()
@@ -110,33 +110,33 @@ func TestFrozenNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := query(); got != 3 || n.whyFrozen() != "" {
+	if got := query(); got != 3 || n.publishing.whyFrozen() != "" {
 		t.Fatalf("%d answers before anything", got)
 	}
 	if err := os.WriteFile(filepath.Join(n.dir, FreezeFile), []byte("stop"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	testhelp.Until(t, "the node is frozen", func() bool { return n.whyFrozen() != "" })
+	testhelp.Until(t, "the node is frozen", func() bool { return n.publishing.whyFrozen() != "" })
 	drain(0)
 	if got := query(); got != 3 {
 		t.Errorf("%d answers although frozen", got)
 	}
-	if err := n.thawNode("alice"); err != nil {
+	if err := n.freeze.thaw("alice"); err != nil {
 		t.Fatal(err)
 	}
-	if got := query(); got != 2 || n.nodeFreeze() != nil {
+	if got := query(); got != 2 || n.freeze.current() != nil {
 		t.Errorf("%d answers after the thaw", got)
 	}
 	// When the cluster is frozen the file is removed, unless only this node was meant.
 	for _, here := range []bool{false, true} {
-		if err := n.freezeNode(rota.Freeze{At: time.Now(), Actor: "alice", Reason: "why not"}, here); err != nil {
+		if err := n.freeze.freeze(rota.Freeze{At: time.Now(), Actor: "alice", Reason: "why not"}, here); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventFreeze, Actor: "alice", Reason: "why not"}); err != nil {
 			t.Fatal(err)
 		}
-		n.readFreezeFile()
-		if still := n.nodeFreeze() != nil; still != here || (ReadFreeze(n.dir) != nil) != here {
+		n.freeze.readFile()
+		if still := n.freeze.current() != nil; still != here || (ReadFreeze(n.dir) != nil) != here {
 			t.Errorf("here %v: frozen by itself %v", here, still)
 		}
 	}
@@ -144,11 +144,11 @@ func TestFrozenNode(t *testing.T) {
 	if got := query(); got != 2 {
 		t.Errorf("%d answers of a node that is meant to stand", got)
 	}
-	if f := n.nodeFreeze(); f.At.IsZero() || f.Actor != "alice" {
+	if f := n.freeze.current(); f.At.IsZero() || f.Actor != "alice" {
 		t.Errorf("frozen: %v", f)
 	}
 	if v := publishedZone(publish.Status{Leading: true}, publish.ZoneStatus{Reasons: []*publish.Reason{
-		{Code: publish.CodeFrozen, Text: n.whyFrozen()}, {Code: publish.CodeUnreachable, Text: "no way there"},
+		{Code: publish.CodeFrozen, Text: n.publishing.whyFrozen()}, {Code: publish.CodeUnreachable, Text: "no way there"},
 	}}); v.State != "failing" || v.Error != "no way there" {
 		t.Errorf("what fails is hidden by a freeze: %+v", v)
 	}
@@ -162,7 +162,7 @@ func TestFrozenNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.raft.Close()
-	if again.nodeFreeze() == nil || again.raft.State().Frozen() == nil || again.answeredState() != again.frozen.Load().answers {
+	if again.freeze.current() == nil || again.raft.State().Frozen() == nil || again.freeze.answeredState() != again.freeze.frozen.Load().answers {
 		t.Error("thawed by a restart")
 	}
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -10,7 +12,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -28,21 +32,33 @@ const (
 	historyOutdated  = 15 * time.Second // when this node has had no contact with the cluster for so long, it no longer knows the states
 )
 
-// keepHistory reads the file, records, and writes the file when something has changed, and when ctx ends.
-func (n *Node) keepHistory(ctx context.Context) error {
-	path := filepath.Join(n.dir, historyFile)
-	if err := n.history.Load(path); err != nil {
-		n.log.Warn("the history of services begins anew", "err", err)
+// historyKeeper fills the history of a node, and keeps it in its file.
+type historyKeeper struct {
+	*history.Store
+	log              *slog.Logger
+	name             string // of the node
+	dir              string // the data directory
+	raft             *cluster.Node
+	leads            func() bool
+	decisionsChanged *lifecycle.Signal
+	reports          func() []*rota.Report
+}
+
+// run reads the file, records, and writes the file when something has changed, and when ctx ends.
+func (k *historyKeeper) run(ctx context.Context) error {
+	path := filepath.Join(k.dir, historyFile)
+	if err := k.Load(path); err != nil {
+		k.log.Warn("the history of services begins anew", "err", err)
 	}
 	var recorder sync.WaitGroup
-	recorder.Go(func() { n.recordHistory(ctx) })
-	saved, at, took, failed := n.history.Edition(), time.Now(), time.Duration(0), false
+	recorder.Go(func() { k.record(ctx) })
+	saved, at, took, failed := k.Edition(), time.Now(), time.Duration(0), false
 	for ended := false; !ended; {
 		if ended = clock.Pause(ctx, historySaveEvery, nil) != nil; ended {
 			recorder.Wait()
 		}
-		n.history.Trim()
-		edition, wait := n.history.Edition(), historyAtLeast
+		k.Trim()
+		edition, wait := k.Edition(), historyAtLeast
 		if edition != saved {
 			wait = min(wait, historySaveShare*took)
 		}
@@ -50,10 +66,10 @@ func (n *Node) keepHistory(ctx context.Context) error {
 			continue
 		}
 		saved, at = edition, time.Now()
-		err := n.history.Save(path)
+		err := k.Save(path)
 		took = time.Since(at)
 		if err != nil && !failed {
-			n.log.Warn("the history of services cannot be written, so a restart will lose it", "err", err)
+			k.log.Warn("the history of services cannot be written, so a restart will lose it", "err", err)
 		}
 		failed = err != nil
 	}
@@ -68,28 +84,26 @@ type historyRecorder struct {
 	reports map[string]*rota.Report // by vantage, that were recorded last
 	leads   time.Time               // since when this node leads; zero: it does not
 
-	copies rota.Copies
-
 	incomplete map[rota.Name]bool // new services that are not recorded yet, because an endpoint has no verdict
 	since      time.Time          // when the first of them was found
 }
 
-// recordHistory records until ctx ends.
-func (n *Node) recordHistory(ctx context.Context) {
-	r := &historyRecorder{node: n.name, store: n.history, state: &rota.State{}, reports: map[string]*rota.Report{}}
-	defer n.history.Pause()
-	for _, name := range n.history.Services() { // those that were removed while rota did not run
-		if !n.raft.State().HasService(name) {
-			n.history.SetService(name, history.None, false, nil)
+// record records until ctx ends.
+func (k *historyKeeper) record(ctx context.Context) {
+	r := &historyRecorder{node: k.name, store: k.Store, state: &rota.State{}, reports: map[string]*rota.Report{}}
+	defer k.Pause()
+	for _, name := range k.Services() { // those that were removed while rota did not run
+		if !k.raft.State().HasService(name) {
+			k.SetService(name, history.None, false, nil)
 		}
 	}
 	var looked time.Time
 	for {
-		changed, began := n.decisionsChanged.wait(), time.Now()
-		r.record(n.raft.State(), n.knownReports(), n.leadingTerm.Load() != 0, n.raft.Now())
+		changed, began := k.decisionsChanged.Wait(), time.Now()
+		r.record(k.raft.State(), k.reports(), k.leads(), k.raft.Now())
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
-			n.pauseIfOutdated()
+			k.pauseIfOutdated()
 		}
 		busy := min(historyLookShare*time.Since(began), historyLookEvery)
 		if clock.Pause(ctx, busy, nil) != nil || clock.Pause(ctx, historyLookEvery, changed) != nil {
@@ -99,11 +113,11 @@ func (n *Node) recordHistory(ctx context.Context) {
 }
 
 // pauseIfOutdated stops recording while this node's state may be outdated.
-func (n *Node) pauseIfOutdated() {
-	if since := n.raft.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated {
-		n.history.Pause()
+func (k *historyKeeper) pauseIfOutdated() {
+	if since := k.raft.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated {
+		k.Pause()
 	} else {
-		n.history.Resume()
+		k.Resume()
 	}
 }
 
@@ -172,7 +186,7 @@ func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading
 // isIncomplete reports whether a service is new, an endpoint has no verdict yet, and none has failed. At the first start of very many services this saves two of three
 // records, and each would take much longer than this function.
 func (r *historyRecorder) isIncomplete(st *rota.State, name rota.Name, now time.Time) bool {
-	svc := r.copies.Service(st, name)
+	svc := st.Service(name)
 	if svc == nil {
 		return false
 	}
@@ -204,7 +218,7 @@ func (r *historyRecorder) vantages(configured []rota.Vantage, heard map[string]*
 
 // service records a service with its endpoints and the votes on them. Votes that are not in a report are those of the time of the verdict.
 func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []string, heard map[string]*rota.Report, now time.Time) {
-	svc := r.copies.Service(st, name)
+	svc := st.Service(name)
 	if svc == nil {
 		r.store.SetService(name, history.None, false, nil)
 		return
@@ -217,7 +231,7 @@ func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []str
 		}
 		endpoints[i] = history.Endpoint{Address: e.Address, State: pastStatus[status]}
 	}
-	state, up := pastServiceState(st, svc, r.copies.Selection(st, name), now)
+	state, up := pastServiceState(st, svc, st.Selection(name), now)
 	r.store.SetService(name, state, up, endpoints)
 	for i, e := range svc.Endpoints {
 		for _, v := range vantages {
@@ -230,7 +244,10 @@ func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []str
 				if report == nil {
 					votes := st.Verdict(id).Votes
 					j := slices.IndexFunc(votes, func(x rota.Vote) bool { return x.Vantage == v })
-					return votesStatus(votes, j), j >= 0
+					if j < 0 {
+						return rota.Unknown, false
+					}
+					return votes[j].Status, true
 				}
 				o, took := report.Find(id)
 				if o == nil || o.NotProbed() {
@@ -249,13 +266,6 @@ func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []str
 // reportsItself reports whether an endpoint has a check that waits for what the endpoint reports.
 func reportsItself(e *rota.Endpoint) bool {
 	return slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return u.Check.Kind == rota.KindAgent })
-}
-
-func votesStatus(votes []rota.Vote, i int) rota.Status {
-	if i < 0 {
-		return rota.Unknown
-	}
-	return votes[i].Status
 }
 
 var pastStatus = [...]history.State{rota.Unknown: history.Unknown, rota.Up: history.Up, rota.Down: history.Down, rota.Draining: history.Draining}
@@ -303,4 +313,55 @@ func (p pastStates) Days(service rota.Name) []api.Day {
 		out = append(out, api.Day(x))
 	}
 	return out
+}
+
+// maxLoggedAnswers is how many changed answers of one event have a line each. More have one cause, such as the first start, an edit or a failed network, and
+// with 100,000 services their lines would take seconds and push everything else out of the log.
+const maxLoggedAnswers = 100
+
+// logAnswers logs the changes of answers, with the reasons.
+func (n *Node) logAnswers(ctx context.Context) error {
+	seen := n.raft.State().Index()
+	lifecycle.FollowState(ctx, n.raft, func() {
+		for _, r := range n.raft.Records(seen, 0) {
+			seen = r.Event.Index
+			logAnswersOf(ctx, n.log, r)
+		}
+	})
+	return nil
+}
+
+// logAnswersOf logs the answers that an event has changed.
+func logAnswersOf(ctx context.Context, log *slog.Logger, r rota.Record) {
+	listed := r.Transitions[:min(len(r.Transitions), maxLoggedAnswers)]
+	for _, t := range listed {
+		log.Log(ctx, answerLevel(t), "answer", "service", t.Service.Short(), "type", t.Type.String(), "before", shortList(t.Before),
+			"after", shortList(t.After), "mode", t.Mode.String(), "why", shortList(t.Why), "event", r.Event.Index)
+	}
+	more := r.Transitions[len(listed):]
+	if len(more) == 0 {
+		return
+	}
+	panics, level := 0, slog.LevelInfo
+	for _, t := range more {
+		if t.Mode.Panic() {
+			panics, level = panics+1, slog.LevelWarn
+		}
+	}
+	log.Log(ctx, level, "the same event changed more answers; `rota events NAME` shows those of a service", "answers", len(more), "in_panic", panics, "event", r.Event.Index)
+}
+
+// shortList cuts a list with more entries than an answer can have addresses, since it would make a line of megabytes. `rota events` has all of it.
+func shortList(list []string) []string {
+	if len(list) <= rota.MaxAnswer {
+		return list
+	}
+	return append(slices.Clone(list[:rota.MaxAnswer]), fmt.Sprintf("and %d more", len(list)-rota.MaxAnswer))
+}
+
+func answerLevel(t rota.Transition) slog.Level {
+	if t.Mode.Panic() {
+		return slog.LevelWarn
+	}
+	return slog.LevelInfo
 }

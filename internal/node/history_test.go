@@ -272,7 +272,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 	m := f.members[0]
 	past := func(state string) func() bool { // the service, its endpoint and the vote all had this state
 		return func() bool {
-			all := pastStates{m.history}.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
+			all := pastStates{m.history.Store}.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
 			return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
 		}
 	}
@@ -282,7 +282,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 	m.end()
 	m.start()
 	f.await("the file was read", past("down"))
-	if d := (pastStates{m.history}).Days("www.example.test."); len(d) != history.KeptDays {
+	if d := (pastStates{m.history.Store}).Days("www.example.test."); len(d) != history.KeptDays {
 		t.Errorf("%d days", len(d))
 	}
 }

@@ -35,8 +35,8 @@ func TestHostNamesInACluster(t *testing.T) {
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q, want %q", when, m.name, got, want)
 				}
-				if troubled := strings.Contains(strings.Join(n.hostNameTrouble(), ""), "web.example.net: server misbehaving"); troubled != (m == c.leader() && c.hosts["web.example.net."] == "") {
-					t.Errorf("%s: node %s reports %q", when, m.name, n.hostNameTrouble())
+				if troubled := strings.Contains(strings.Join(n.discovery.hostNameTrouble(), ""), "web.example.net: server misbehaving"); troubled != (m == c.leader() && c.hosts["web.example.net."] == "") {
+					t.Errorf("%s: node %s reports %q", when, m.name, n.discovery.hostNameTrouble())
 				}
 				if m != c.leader() && c.asked[m.name] > 0 {
 					t.Errorf("%s: node %s does not lead and has looked up names", when, m.name)
@@ -59,8 +59,8 @@ func TestHostNamesInACluster(t *testing.T) {
 		c.advance(2 * time.Minute)
 		expect("an edit", "192.0.2.11 192.0.2.12")
 		for _, m := range c.nodes {
-			if n := m.running.Load(); n.whyConfigDiffers() != "" {
-				t.Errorf("node %s: %s", m.name, n.whyConfigDiffers())
+			if n := m.running.Load(); n.file.whyDiffers() != "" {
+				t.Errorf("node %s: %s", m.name, n.file.whyDiffers())
 			}
 		}
 		set("192.0.2.13")

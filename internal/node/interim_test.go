@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -49,7 +50,7 @@ func TestInterimAnswers(t *testing.T) {
 	}
 	run := func(interim *nameserver.Interim, want string) {
 		t.Helper()
-		cfg, err := config.Load(path, WithKinds(config.Options{}))
+		cfg, err := config.Load(path, build.WithKinds(config.Options{}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,42 +118,6 @@ func TestInterimAnswers(t *testing.T) {
 	}
 }
 
-// TestFirstInterim: at its first start a node with many services answers before it has a state, and later it does not use its configuration for that.
-func TestFirstInterim(t *testing.T) {
-	dir, listen := t.TempDir(), freeDNSPort(t)
-	configured := func(services int) *config.Config {
-		var b strings.Builder
-		for i := range services {
-			fmt.Fprintf(&b, "  s%d.example.org: {endpoints: [127.0.0.2]}\n", i)
-		}
-		return parsed(t, "node: {name: a, data_dir: %q}\napi: {listen: \"\"}\ndns: {listen: %q, zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n%s", dir, listen, &b)
-	}
-	if StartFirstInterim(configured(1)) != nil {
-		t.Error("queries need not wait in the socket until one service is decided")
-	}
-	cfg := configured(manyServices)
-	interim := StartFirstInterim(cfg)
-	if interim == nil {
-		t.Fatal("no answers at the first start")
-	}
-	defer interim.Stop()
-	answered := func() bool {
-		m, _, err := (&dns.Client{Timeout: time.Second}).Exchange(new(dns.Msg).SetQuestion("s7.example.org.", dns.TypeA), listen)
-		return err == nil && len(m.Answer) == 1
-	}
-	testhelp.Until(t, "a service is answered before the node exists", answered)
-	n, err := NewAfter(interim, cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.raft.Close()
-	defer n.closeSockets()
-	testhelp.Until(t, "and while it begins", answered)
-	if StartFirstInterim(cfg) != nil {
-		t.Error("a node with a state answers from its configuration alone")
-	}
-}
-
 // TestStoredAnswersAreNewest: the stored answers are those of the newest state, even if the name server does not have it yet, or the node was frozen.
 func TestStoredAnswersAreNewest(t *testing.T) {
 	n := newServingNode(t, 2)
@@ -168,15 +133,15 @@ func TestStoredAnswersAreNewest(t *testing.T) {
 		_, answers, _ := strings.Cut(string(text), "\n")
 		return answers[:len(answers)-crc32.Size]
 	}
-	n.storeAnswers(ended)
+	n.answerer.storeAnswers(ended)
 	got := stored()
 	n.dns.Refresh()
-	n.storeAnswers(ended)
+	n.answerer.storeAnswers(ended)
 	if want := stored(); got != want {
 		t.Error("the answers of an earlier state were stored")
 	}
 
-	n.frozen.Store(&frozenNode{answers: n.raft.State()})
+	n.freeze.frozen.Store(&frozenNode{answers: n.raft.State()})
 	drainFirst(t, n)
 	n.dns.Refresh()
 	if err := os.Remove(filepath.Join(n.dir, answersFile)); err != nil {
@@ -186,13 +151,13 @@ func TestStoredAnswersAreNewest(t *testing.T) {
 	ending := make(chan struct{})
 	go func() {
 		defer close(ending)
-		n.storeAnswers(ctx)
+		n.answerer.storeAnswers(ctx)
 	}()
 	testhelp.Until(t, "the answers of the frozen node are stored", func() bool { return stored() != "" })
 	if stored() != got {
 		t.Error("the stored answers of a frozen node have changed")
 	}
-	n.frozen.Store(nil)
+	n.freeze.frozen.Store(nil)
 	n.dns.Refresh()
 	end()
 	<-ending
@@ -212,7 +177,7 @@ func TestAnswersAreStoredAfterReload(t *testing.T) {
 	}
 	ctx, end := context.WithCancel(t.Context())
 	var storing sync.WaitGroup
-	storing.Go(func() { n.storeAnswers(ctx) })
+	storing.Go(func() { n.answerer.storeAnswers(ctx) })
 	testhelp.Until(t, "the answers are stored", func() bool { return stored() != "" })
 	next := *n.current.Load()
 	next.cfg = serviceOf(t, n.dir, 3) // its event came before
@@ -242,7 +207,7 @@ func TestAnswersCannotBeStored(t *testing.T) {
 	if err := os.Mkdir(path, 0o700); err != nil { // no file can replace a directory
 		t.Fatal(err)
 	}
-	if err := n.writeAnswers(answersHeader{}); err == nil {
+	if err := n.answerer.writeAnswers(answersHeader{}); err == nil {
 		t.Error("no error")
 	}
 	if _, err := os.Stat(path); !os.IsNotExist(err) {

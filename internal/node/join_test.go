@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 )
 
 // A bootstrap or a join that was interrupted anywhere can be repeated.
@@ -20,7 +21,7 @@ func TestInterruptedJoin(t *testing.T) {
 	f := newFleet(t, 1, func(int) string { return oneService })
 	first := f.members[0]
 	issue := func() string {
-		token, err := operator{first.Node}.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +29,7 @@ func TestInterruptedJoin(t *testing.T) {
 	}
 	t.Run("join", func(t *testing.T) {
 		m := f.add()
-		if _, _, err := Join(t.Context(), m.config(), issue(), false); err != nil {
+		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err != nil {
 			t.Fatal(err)
 		}
 		before, err := cluster.ReadIdentity(m.dir)
@@ -41,7 +42,7 @@ func TestInterruptedJoin(t *testing.T) {
 		if _, err := New(m.config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster join") {
 			t.Errorf("credentials without identity: %v", err)
 		}
-		id, joined, err := Join(t.Context(), m.config(), "the token was used", false)
+		id, joined, err := membership.Join(t.Context(), m.config(), "the token was used", false)
 		if err != nil || !joined || id != before {
 			t.Errorf("%+v, %v, %v, want %+v", id, joined, err, before)
 		}
@@ -51,39 +52,39 @@ func TestInterruptedJoin(t *testing.T) {
 		if _, err := New(m.config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster bootstrap") {
 			t.Errorf("nothing at all: %v", err)
 		}
-		if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
 			t.Fatal(begun, err)
 		}
 		before, _ := cluster.ReadIdentity(m.dir)
-		files := link.FilesIn(filepath.Join(m.dir, linkDir))
+		files := membership.CertificateFiles(m.dir)
 		for _, gone := range [][]string{nil, {files.Cert}, {files.Cert, files.Key, files.CA, files.CAKey}} {
 			for _, path := range gone {
 				if err := os.Remove(path); err != nil {
 					t.Fatal(err)
 				}
 			}
-			begun, err := Bootstrap(t.Context(), m.config(), quiet)
+			begun, err := membership.Bootstrap(t.Context(), m.config(), quiet)
 			if err != nil || begun != (gone != nil) {
 				t.Fatalf("without %v: %v, %v", gone, begun, err)
 			}
-			w, err := newNetwork(m.config(), quiet)
+			w, err := membership.NewNetwork(m.config(), quiet)
 			if err != nil {
 				t.Fatalf("without %v: %v", gone, err)
 			}
-			if me := w.creds.Identity(); me.ID != before.Node || me.Cluster != before.Cluster {
+			if me := w.Credentials.Identity(); me.ID != before.Node || me.Cluster != before.Cluster {
 				t.Errorf("%+v, want %+v", me, before)
 			}
-			if err := w.close(); err != nil {
+			if err := w.Close(); err != nil {
 				t.Error(err)
 			}
 		}
-		if _, _, err := Join(t.Context(), m.config(), issue(), false); err != nil {
+		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err != nil {
 			t.Errorf("a node of a cluster is left as it is: %v", err)
 		}
 		if err := os.Remove(files.Cert); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := Join(t.Context(), m.config(), issue(), false); err == nil || !strings.Contains(err.Error(), "empty data directory") {
+		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err == nil || !strings.Contains(err.Error(), "empty data directory") {
 			t.Errorf("what it decided would be lost: %v", err)
 		}
 	})
@@ -92,18 +93,18 @@ func TestInterruptedJoin(t *testing.T) {
 			if i == 0 {
 				return oneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", f.members[i].port, first.net.address)
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", f.members[i].port, first.net.Address)
 		}
 		m := f.add()
-		_, err := Bootstrap(t.Context(), m.config(), quiet)
-		if err == nil || !strings.Contains(err.Error(), first.net.creds.Identity().Cluster) {
+		_, err := membership.Bootstrap(t.Context(), m.config(), quiet)
+		if err == nil || !strings.Contains(err.Error(), first.net.Credentials.Identity().Cluster) {
 			t.Errorf("a second cluster began: %v", err)
 		}
 		if _, err := cluster.ReadIdentity(m.dir); err == nil {
 			t.Error("something was left behind")
 		}
 		first.end()
-		if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
 			t.Errorf("nobody is there: %v, %v", begun, err)
 		}
 	})
@@ -115,10 +116,10 @@ func TestBootstrapKeepsTheAuthority(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	again := func() link.Pin {
 		t.Helper()
-		if made, err := Bootstrap(t.Context(), cfg, quiet); err != nil || !made {
+		if made, err := membership.Bootstrap(t.Context(), cfg, quiet); err != nil || !made {
 			t.Fatal(made, err)
 		}
-		files := link.FilesIn(filepath.Join(cfg.Node.DataDir, linkDir))
+		files := membership.CertificateFiles(cfg.Node.DataDir)
 		ca, err := link.LoadCA(files)
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +130,7 @@ func TestBootstrapKeepsTheAuthority(t *testing.T) {
 		return ca.Pin()
 	}
 	pin := again()
-	files := link.FilesIn(filepath.Join(cfg.Node.DataDir, linkDir))
+	files := membership.CertificateFiles(cfg.Node.DataDir)
 	for _, lost := range [][]string{{files.Cert}, {files.Cert, files.Key}} {
 		for _, path := range lost {
 			if err := os.Remove(path); err != nil {
@@ -151,7 +152,7 @@ func TestBootstrapKeepsTheAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Bootstrap(t.Context(), cfg, quiet); err == nil || !strings.Contains(err.Error(), "mixed") {
+	if _, err := membership.Bootstrap(t.Context(), cfg, quiet); err == nil || !strings.Contains(err.Error(), "mixed") {
 		t.Errorf("with the authority of another cluster: %v", err)
 	}
 }

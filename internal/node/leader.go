@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -20,31 +22,31 @@ func (n *Node) lead(ctx context.Context) error {
 		defer context.AfterFunc(u.leadership, end)()
 	}
 	return n.raft.Lead(ctx, func(ctx context.Context, term uint64) error {
-		n.confirmations.reset()
+		n.publishing.confirmations.reset()
 		n.leadingTerm.Store(term)
-		n.decisionsChanged.fire()
-		n.agentsChanged.fire()
+		n.decisionsChanged.Fire()
+		n.reporting.agentsChanged.Fire()
 		defer func() {
 			n.leadingTerm.Store(0)
-			n.decisionsChanged.fire()
-			n.agentsChanged.fire()
+			n.decisionsChanged.Fire()
+			n.reporting.agentsChanged.Fire()
 		}()
 		if err := n.orderActiveConfig(ctx); err != nil {
 			return err
 		}
-		if err := n.awaitStored(ctx); err != nil { // the next leader has to use a higher term than this one
+		if err := n.environment.lease.awaitStored(ctx, n.raft.State().Index()); err != nil { // the next leader has to use a higher term than this one
 			return err
 		}
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return n.raft.Judge(ctx) })
-		g.Go(func() error { n.selfReports.Run(ctx); return nil })
-		g.Go(func() error { return n.runPublishers(ctx, term) })
-		g.Go(func() error { return n.runSources(ctx) })
-		g.Go(func() error { n.hostNames.Run(ctx); return nil })
-		g.Go(func() error { return n.keepVantages(ctx) })
+		g.Go(func() error { n.reporting.selfReports.Run(ctx); return nil })
+		g.Go(func() error { return n.publishing.run(ctx, term) })
+		g.Go(func() error { return n.discovery.run(ctx) })
+		g.Go(func() error { n.discovery.hostNames.Run(ctx); return nil })
+		g.Go(func() error { return n.vantages.keep(ctx) })
 		g.Go(func() error { return n.runMaintenance(ctx) })
-		g.Go(func() error { return n.watchDNSReach(ctx) })
-		g.Go(func() error { return runDetached(ctx, func() { n.runCAChange(ctx) }) })
+		g.Go(func() error { return n.handover.watchDNSReach(ctx) })
+		g.Go(func() error { return lifecycle.RunDetached(ctx, func() { n.members.CA.RunChange(ctx) }) })
 		return g.Wait()
 	})
 }
@@ -54,67 +56,97 @@ func (n *Node) lead(ctx context.Context) error {
 func (n *Node) orderActiveConfig(ctx context.Context) error {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	if !n.isAlone() && n.raft.State().ConfiguredServices().Len() > 0 {
+	if !n.members.IsAlone() && n.raft.State().ConfiguredServices().Len() > 0 {
 		return nil
 	}
-	if err := n.appendSpec(ctx, n.current.Load().cfg); err != nil {
+	if err := n.appendSpec(ctx, n.current.config()); err != nil {
 		return err
 	}
-	n.recordFile(n.packActiveConfig())
+	n.file.record(n.packActiveConfig())
 	return nil
 }
 
-// errReplaced stops the publishers of a configuration that is no longer in force.
-var errReplaced = errors.New("another configuration is in force")
+// leaderTroubleEvery is how often the leader looks for what it has to tell the other nodes.
+const leaderTroubleEvery = 3 * time.Second
 
-// runPublishers runs the publishers of the configuration in force.
-func (n *Node) runPublishers(ctx context.Context, term uint64) error {
-	return n.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
-		for _, p := range now.publishers {
-			g.Go(func() error { return n.runPublisher(ctx, p, term) })
+// watchLeaderTrouble keeps what api.Server.LeaderTrouble returns, for the health of this node. Other nodes ask for that together with its clock, so
+// the answer must not wait for a look at all services.
+func (n *Node) watchLeaderTrouble(ctx context.Context) error {
+	for wait := leaderTroubleEvery; clock.Pause(ctx, wait, nil) == nil; {
+		var found []string
+		began := time.Now()
+		if n.Leads() && n.net != nil {
+			found = n.api.LeaderTrouble()
 		}
-	})
+		n.leaderTrouble.Store(&found)
+		wait = max(leaderTroubleEvery, 20*time.Since(began)) // with very many services, it takes a small part of the time
+	}
+	return nil
 }
 
-// whileInForce calls start with the configuration in force, and after each reload with the new one, when everything that it started before
-// has ended.
-func (n *Node) whileInForce(ctx context.Context, start func(context.Context, *errgroup.Group, *activeConfig)) error {
+// LeaderTrouble returns what is wrong that only the leader can know, if this node leads.
+func (n *Node) LeaderTrouble() []string {
+	if found := n.leaderTrouble.Load(); found != nil && n.Leads() {
+		return *found
+	}
+	return nil
+}
+
+// maintenanceAgainAfter is how long the leader waits after an override of planned maintenance was refused or not stored.
+const maintenanceAgainAfter = 2 * time.Second
+
+// runMaintenance orders the overrides of planned maintenance while this node leads.
+func (n *Node) runMaintenance(ctx context.Context) error {
+	var held []rota.Name
 	for {
-		now := n.current.Load()
-		g, gctx := errgroup.WithContext(ctx)
-		g.Go(func() error {
-			select {
-			case <-gctx.Done():
+		changed := n.raft.Changed() // before reading, so that no change is missed
+		st, now := n.raft.State(), n.raft.Now()
+		if n.freeze.current() != nil { // the file of a freeze can go without a change of the state
+			if err := clock.Pause(ctx, maintenanceAgainAfter, nil); err != nil {
 				return nil
-			case <-now.replaced:
-				return errReplaced
 			}
-		})
-		start(gctx, g, now)
-		err := g.Wait()
-		if ctx.Err() != nil {
-			return nil
+			continue
 		}
-		if !errors.Is(err, errReplaced) {
-			return err
+		plan := st.PlannedMaintenance(now)
+		for _, name := range plan.Held {
+			if !slices.Contains(held, name) {
+				n.log.Warn("planned maintenance takes no endpoint out of a service, because no serving address would be left", "service", name.Short())
+			}
+		}
+		held = plan.Held
+		wait, wake := time.Hour, changed
+		if !plan.Next.IsZero() {
+			wait = min(wait, plan.Next.Sub(now))
+		}
+		if len(plan.Set)+len(plan.Lift) > 0 {
+			if err := n.orderMaintenance(ctx, &plan); err != nil {
+				if ctx.Err() != nil {
+					return nil
+				}
+				n.log.Warn("planned maintenance could not be applied", "again_in", maintenanceAgainAfter, "err", err)
+				wait, wake = maintenanceAgainAfter, nil
+			}
+		}
+		if err := clock.Pause(ctx, wait, wake); err != nil {
+			return nil
 		}
 	}
 }
 
-// runPublisher runs one publisher, and starts it again after an error. Only publish.ErrFenced ends the leader's other
-// tasks: then another node may lead.
-func (n *Node) runPublisher(ctx context.Context, p *publish.Publisher, term uint64) error {
-	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
-		err := p.Run(ctx, term)
-		if ctx.Err() != nil {
-			return nil
-		}
-		if errors.Is(err, publish.ErrFenced) {
-			return err
-		}
-		n.log.Error("a publisher stopped with an error and is started again", "publisher", p.Name(), "again_in", wait, "err", err)
-		if err := clock.Pause(ctx, wait, nil); err != nil {
-			return nil
-		}
+// orderMaintenance appends the events of a plan.
+func (n *Node) orderMaintenance(ctx context.Context, plan *rota.PlannedChange) error {
+	var errs []error
+	if len(plan.Set) > 0 {
+		_, err := n.raft.Append(ctx, rota.Event{
+			Kind: rota.EventOverride, Actor: n.name, Author: rota.PlannedAuthor, Reason: plan.Set[0].Reason, Guarded: true, Overrides: plan.Set,
+		})
+		errs = append(errs, err)
 	}
+	if len(plan.Lift) > 0 {
+		_, err := n.raft.Append(ctx, rota.Event{
+			Kind: rota.EventLift, Actor: n.name, Author: rota.PlannedAuthor, Reason: "the configuration plans no maintenance of it now", Planned: true, Lift: plan.Lift,
+		})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +17,9 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // underLease is what a node has that leads under a Lease: it runs as if it were alone, and stores its state for the next leader.
@@ -29,8 +30,8 @@ type underLease struct {
 	dns        *nameserver.Server // of the replica; nil: none
 	earlier    []rota.Event       // what earlier leaders published lately
 
-	urgent   chan struct{} // has a token while somebody waits for the state to be stored
-	progress notifier      // fired after each try
+	urgent   chan struct{}    // has a token while somebody waits for the state to be stored
+	progress lifecycle.Signal // fired after each try
 
 	mu     sync.Mutex     // guards the fields below
 	stored uint64         // index of the newest event that is stored
@@ -116,7 +117,7 @@ func (u *underLease) keepStored(ctx context.Context, raft *cluster.Node) error {
 			select {
 			case <-changed:
 			case <-u.urgent:
-				u.progress.fire()
+				u.progress.Fire()
 			case <-ctx.Done():
 				return nil
 			}
@@ -138,13 +139,7 @@ func (u *underLease) pause(ctx context.Context, wait time.Duration, failed bool)
 	if failed {
 		urgent, wait = nil, min(wait, storeRetry)
 	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-urgent:
-	case <-ctx.Done():
-	}
+	_ = clock.Pause(ctx, wait, urgent) // the caller sees the end of ctx
 }
 
 func (u *underLease) storedIndex() uint64 {
@@ -185,7 +180,7 @@ func (u *underLease) store(ctx context.Context, raft *cluster.Node) (size int, e
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	defer u.progress.fire()
+	defer u.progress.Fire()
 	if err != nil {
 		if u.err == nil {
 			u.log.Error("the state cannot be stored for the next leader", "err", err)
@@ -225,34 +220,15 @@ func (u *underLease) trouble() []string {
 	return nil
 }
 
-// isPersonsOrder reports whether an event is an order that is confirmed only after it is stored for the next leader.
-func isPersonsOrder(k rota.EventKind) bool {
-	switch k {
-	case rota.EventOverride, rota.EventLift, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventRestore, rota.EventFailback:
-		return true
-	}
-	return false
-}
-
-// awaitOrderStored is awaitStored for an order that is already in force here.
-func (n *Node) awaitOrderStored(ctx context.Context) error {
-	if err := n.awaitStored(ctx); err != nil {
-		return fmt.Errorf("this was done, but the next leader may not know it: it could not be stored: %v", err) //nolint:errorlint // the API would say that nothing was done
-	}
-	return nil
-}
-
-// awaitStored waits until the next leader would know everything that this node's state has now. Without a Lease the data directory has it.
-func (n *Node) awaitStored(ctx context.Context) error {
-	u := n.environment.lease
+// awaitStored waits until the next leader would know the events up to an index. Without a Lease the data directory has them.
+func (u *underLease) awaitStored(ctx context.Context, index uint64) error {
 	if u == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	index := n.raft.State().Index()
 	for {
-		progress := u.progress.wait()
+		progress := u.progress.Wait()
 		if u.storedIndex() >= index {
 			return nil
 		}
@@ -270,23 +246,4 @@ func (n *Node) awaitStored(ctx context.Context) error {
 			return cmp.Or(u.err, ctx.Err())
 		}
 	}
-}
-
-// confirmLeader returns nil only if this node still leads in a term, and no other replica can lead.
-func (n *Node) confirmLeader(ctx context.Context, term uint64) error {
-	if u := n.environment.lease; u != nil {
-		if err := u.leadership.Confirm(ctx); err != nil {
-			return err
-		}
-	}
-	return n.raft.VerifyLeader(ctx, term)
-}
-
-// countLongStops is selfCheck.countLongStops. Its result also differs when the Lease was not renewed in time, so that publishers ask
-// confirmLeader.
-func (n *Node) countLongStops() uint64 {
-	if u := n.environment.lease; u != nil && u.leadership.Held() != nil {
-		return math.MaxUint64
-	}
-	return n.selfCheck.countLongStops()
 }

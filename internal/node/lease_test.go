@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -9,8 +10,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -189,5 +194,34 @@ func TestStandbyHasPages(t *testing.T) {
 		if s.Handler().ServeHTTP(w, ask); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "shown by a") {
 			t.Errorf("%s: %d %.300s", path, w.Code, w.Body)
 		}
+	}
+}
+
+// A standby may lead next, so it refuses a configuration whose included directory is gone, as a node does.
+func TestStandbyNoticesLostInclude(t *testing.T) {
+	dir := t.TempDir()
+	path, included := filepath.Join(dir, "rota.yaml"), filepath.Join(dir, "teams", "web", "services")
+	const text = "include: [teams/*/services/*.yaml]\ndns: {zones: {example.test: {ns: [ns.example.net]}}}\n"
+	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(oneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	r := &replica{log: quiet, environment: realEnvironment}
+	r.Load = func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }
+	cfg, err := r.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.current.Store(&activeConfig{cfg: cfg})
+	hangups := make(chan os.Signal, 1)
+	hangups <- syscall.SIGHUP
+	r.Hangups = hangups
+	if err := r.watchConfig(t.Context(), quiet, &r.current, r.reload); !errors.Is(err, errReplaced) {
+		t.Fatalf("a reload does not start the API anew: %v", err)
+	}
+	if err := os.RemoveAll(included); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.reload(t.Context(), "a test"); !errors.As(err, new(*missingIncludeError)) || r.current.config().CountServices() != 1 {
+		t.Errorf("%d services after %v", r.current.config().CountServices(), err)
 	}
 }

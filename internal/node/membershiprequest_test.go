@@ -14,40 +14,27 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
-
-// A member starts although the file for joining is damaged.
-func TestDamagedFileOfNewcomer(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return oneService })
-	m := f.leader()
-	if err := os.WriteFile(filepath.Join(m.dir, linkDir, joinFile), nil, 0o600); err != nil { // as after a power failure
-		t.Fatal(err)
-	}
-	ended, end := context.WithCancel(t.Context())
-	end()
-	if err := m.requestMembership(ended); err != nil {
-		t.Errorf("the node would stop: %v", err)
-	}
-}
 
 // A node with a certificate asks until it is a member, even if the others start later. Then it stops asking.
 func TestRequestMembership(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1, func(int) string { return oneService })
 	first := f.members[0]
-	token, err := operator{first.Node}.Token(t.Context(), api.TokenRequest{Role: "node"})
+	token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := f.add()
-	if _, joined, err := Join(t.Context(), m.config(), token.Token, true); err != nil || !joined {
+	if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, true); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	first.end()
 	m.start()
-	if _, err := (operator{m.Node}).Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
+	if _, err := m.members.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
 		t.Error("nonsense was restored")
 	}
 	first.start()
@@ -57,11 +44,13 @@ func TestRequestMembership(t *testing.T) {
 			t.Error("it should not have got a vote")
 		}
 	}
-	f.await("it probes", func() bool { return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.isVantage(m.raft.State()) })
-	if _, joined, err := Join(t.Context(), m.config(), token.Token, true); err != nil || joined {
+	f.await("it probes", func() bool {
+		return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.reporting.isVantage(m.raft.State())
+	})
+	if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, true); err != nil || joined {
 		t.Errorf("joined again: %v, %v", joined, err)
 	}
-	if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
+	if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
 		t.Errorf("it began a cluster: %v, %v", begun, err)
 	}
 }
@@ -121,7 +110,7 @@ func TestVoteAfterRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writePendingJoin(path, pendingJoin{Addresses: []string{"127.0.0.1:1"}}); err != nil {
+	if err := lifecycle.WriteJSON(path, map[string][]string{"addresses": {"127.0.0.1:1"}}); err != nil {
 		t.Fatal(err)
 	}
 	said := make(chan string, 100)
@@ -144,7 +133,7 @@ func TestVoteAfterRefusals(t *testing.T) {
 		}
 	}
 	me := b.raft.Status()
-	if err := a.raft.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: "b", Address: b.net.address}); err != nil {
+	if err := a.raft.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: "b", Address: b.net.Address}); err != nil {
 		t.Fatal(err)
 	}
 	testhelp.Until(t, "it is in", func() bool { return len(b.raft.Members()) == 2 })

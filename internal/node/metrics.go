@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/probe"
@@ -38,20 +37,22 @@ func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	r.probes(m, r.n.prober.Stats())
 	now := r.n.current.Load()
 	for _, p := range now.publishers {
-		publisherMetrics(m, p.Status(), readEvery(now.cfg, p.Name()))
+		publisherMetrics(m, p.Status(), publisherNamed(now.cfg, p.Name()).ReadEvery)
 	}
-	now.kubernetes.metrics(m)
-	r.n.hostNameMetrics(m)
+	for _, s := range now.kubernetes.All() {
+		kubernetesMetrics(m, s.Status())
+	}
+	r.n.discovery.hostNameMetrics(m)
 	if r.n.dns != nil {
 		nameserverMetrics(m, r.n.dns.Stats())
 	}
-	dnsWatchMetrics(m, r.n.dnsWatch.Status(), r.n.disagreements())
+	dnsWatchMetrics(m, r.n.dnsWatch.Status(), r.n.dnsWatch.disagreements())
 	notifyMetrics(m, r.n.notifier.Status())
 	r.cluster(m)
 	if r.n.net != nil {
-		portMetrics(m, r.n.net.port.Stats(), r.n.net.creds.Expires(), r.n.net.creds.RenewAt())
+		portMetrics(m, r.n.net.Port.Stats(), r.n.net.Credentials.Expires(), r.n.net.Credentials.RenewAt())
 	}
-	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", r.n.frozen.Load() != nil, "scope", "node")
+	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", r.n.freeze.frozen.Load() != nil, "scope", "node")
 	frozen := r.n.raft.State().Frozen() != nil && !r.n.raft.Status().Removed
 	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", frozen, "scope", "cluster")
 	m.Bool("rota_config_last_reload_successful", "1 while the newest configuration is in force.", now.failed == nil)
@@ -141,15 +142,6 @@ func lastRight(s publish.Status, z publish.ZoneStatus) time.Time {
 	return z.LastRight
 }
 
-// readEvery returns how often a publisher reads a zone that does not change.
-func readEvery(cfg *config.Config, publisher string) time.Duration {
-	i := slices.IndexFunc(cfg.Publishers, func(p config.Publisher) bool { return p.Name == publisher })
-	if i < 0 {
-		return 0
-	}
-	return cfg.Publishers[i].ReadEvery
-}
-
 func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	for _, q := range s.Queries {
 		m.Counter("rota_dns_responses_total", "Answers of rota's own name server.", q.Count,
@@ -179,7 +171,7 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 }
 
 func (r nodeMetrics) cluster(m api.MetricWriter) {
-	said, _ := r.n.selfReports.Stats()
+	said, _ := r.n.reporting.selfReports.Stats()
 	for _, kind := range cluster.SelfReportRefusals {
 		m.Counter("rota_said_refused_total", "What was said of endpoints and refused, by kind.", said[kind], "result", kind)
 	}
@@ -199,23 +191,23 @@ func (r nodeMetrics) cluster(m api.MetricWriter) {
 		m.Gauge("rota_raft_healthy_voters", "Voters that are heard; only who leads knows.", float64(healthy))
 	}
 	m.Bool("rota_raft_has_leader", "1 while a node leads, as far as this one knows.", s.Leader != "")
-	m.Bool("rota_raft_decides", "1 while what is to be decided can be, as far as this node knows.", r.n.whyUndecided(s) == "")
+	m.Bool("rota_raft_decides", "1 while what is to be decided can be, as far as this node knows.", r.n.members.WhyUndecided(s) == "")
 	m.Gauge("rota_raft_behind_entries", "Entries that are known to be ordered and are not in this node's state yet.", float64(s.Behind))
 	stale := 0.0
 	if !s.StaleSince.IsZero() {
 		stale = r.n.clock.Now().Sub(s.StaleSince).Seconds()
 	}
 	m.Gauge("rota_state_stale_seconds", "How long this node's state may have been older than the cluster's; 0: it is current.", stale)
-	why := r.n.selfCheck.abstention().Cause
+	why := r.n.selfCheck.Abstention().Cause
 	for _, c := range rota.AbstainCauses {
 		m.Bool("rota_vantage_self_abstains", "1 while this node abstains, for this reason.", c == why, "reason", string(c))
 	}
-	clocks := r.n.selfCheck.clockState()
-	m.Counter("rota_process_stops_total", "Times this process did not run for long, or its machine was asleep, and then looked at everything again.", clocks.stops)
-	m.Counter("rota_clock_steps_total", "Times the wall clock was set by a second or more.", clocks.steps)
+	clocks := r.n.selfCheck.ClockState()
+	m.Counter("rota_process_stops_total", "Times this process did not run for long, or its machine was asleep, and then looked at everything again.", clocks.Stops)
+	m.Counter("rota_clock_steps_total", "Times the wall clock was set by a second or more.", clocks.Steps)
 	m.Gauge("rota_clock_offset_seconds", "How far the wall clock is ahead of the time that decisions are made by.", clocks.Ahead.Seconds())
 	clockMetrics(m, r.n.raft.Clocks())
-	m.Bool("rota_api_tokens_in_clear", "1 while tokens of the API cross the network without TLS.", r.n.current.Load().cfg.API.TokensInClear())
+	m.Bool("rota_api_tokens_in_clear", "1 while tokens of the API cross the network without TLS.", r.n.current.config().API.TokensInClear())
 	m.Gauge("rota_node_troubles", "What is wrong although the node serves.", float64(len(s.Trouble)))
 }
 

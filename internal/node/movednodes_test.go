@@ -2,8 +2,6 @@ package node
 
 import (
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,43 +98,8 @@ func TestReportMove(t *testing.T) {
 	f.await("it says what to type", func() bool {
 		return strings.Contains(strings.Join(first.raft.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
 	})
-	if _, err := (operator{second.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
+	if _, err := second.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
 		t.Fatal(err)
 	}
 	f.leader()
-}
-
-func TestCurrentAddress(t *testing.T) {
-	for _, c := range []struct {
-		name, machine, known string
-		others               bool
-		source, want         string
-	}{
-		{"one address", "192.0.2.1/24", "192.0.2.1:7", true, "", "192.0.2.1:7"},
-		{"a bridge and a VPN came", "172.17.0.1/16 192.0.2.1/24 10.8.0.2/24", "192.0.2.1:7", true, "10.8.0.2", "192.0.2.1:7"},
-		{"another port", "192.0.2.1/24", "192.0.2.1:6", true, "", "192.0.2.1:7"},
-		{"moved", "192.0.2.9/24", "192.0.2.1:7", true, "192.0.2.9", "192.0.2.9:7"},
-		{"moved, with a bridge", "172.17.0.1/16 192.0.2.9/24", "192.0.2.1:7", true, "192.0.2.9", "192.0.2.9:7"},
-		{"the network is still to come", "172.17.0.1/16", "192.0.2.1:7", true, "", "192.0.2.1:7"},
-		{"no address at all yet", "127.0.0.1/8", "192.0.2.1:7", false, "", "192.0.2.1:7"},
-		{"the only node moved", "192.0.2.9/24", "192.0.2.1:7", false, "", "192.0.2.9:7"},
-		{"IPv6", "2001:db8::1/64 2001:db8::2/64 192.0.2.1/24", "[2001:db8::1]:7", true, "192.0.2.1", "[2001:db8::1]:7"},
-		{"known at no address", "192.0.2.1/24 192.0.2.2/24", "", false, "", "192.0.2.1:7"},
-	} {
-		var sources []netip.Addr
-		if c.source != "" {
-			sources = append(sources, netip.MustParseAddr(c.source))
-		}
-		var machine []net.Addr
-		for _, a := range strings.Fields(c.machine) {
-			ip, n, err := net.ParseCIDR(a)
-			if err != nil {
-				t.Fatal(err)
-			}
-			machine = append(machine, &net.IPNet{IP: ip, Mask: n.Mask})
-		}
-		if got := currentAddress(machine, "7", c.known, c.others, func() []netip.Addr { return sources }); got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
-		}
-	}
 }

@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 )
 
 // allTrouble returns the trouble in the node's status.
@@ -20,7 +20,7 @@ func TestLostCredentials(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	a, b := f.members[0], f.members[1]
-	files := func(m *member) link.Files { return link.FilesIn(filepath.Join(m.dir, linkDir)) }
+	files := func(m *member) link.Files { return membership.CertificateFiles(m.dir) }
 	f.await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
 	for name, c := range map[string]struct {
 		lost    func(f link.Files) []string
@@ -42,25 +42,25 @@ func TestLostCredentials(t *testing.T) {
 		id := b.raft.Status().NodeID
 		b.start()
 		f.await(name+": it answers", func() bool { return len(b.raft.State().Services()) == 1 && b.ready() == nil })
-		if text := b.net.trouble(); strings.Contains(text, "\n") {
+		if text := b.net.Trouble(); strings.Contains(text, "\n") {
 			t.Errorf("%s: several lines: %q", name, text)
 		}
 		if c.command {
 			f.await(name+": the command is named", func() bool {
 				return strings.Contains(b.allTrouble(), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
 			})
-			token, err := operator{a.Node}.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+			token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, joined, err := Join(t.Context(), b.config(), token.Token, false); err != nil || !joined || got.Node != id {
+			if got, joined, err := membership.Join(t.Context(), b.config(), token.Token, false); err != nil || !joined || got.Node != id {
 				t.Fatalf("%s: %+v, %v, %v; it was %s", name, got, joined, err, id)
 			}
 		}
 		f.await(name+": it is whole", func() bool {
-			return checkOwnFiles(files(b)) == nil && b.net.trouble() == "" && b.raft.Status().Voter && b.raft.Status().Leader != ""
+			return checkOwnFiles(files(b)) == nil && b.net.Trouble() == "" && b.raft.Status().Voter && b.raft.Status().Leader != ""
 		})
-		if _, joined, err := Join(t.Context(), b.config(), "no token at all", false); err != nil || joined {
+		if _, joined, err := membership.Join(t.Context(), b.config(), "no token at all", false); err != nil || joined {
 			t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
 		}
 	}
@@ -80,42 +80,13 @@ func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 		m.start()
 		if lost != "link/node.crt" {
 			f.await(lost+": the command is named", func() bool { return strings.Contains(m.allTrouble(), "`rota cluster bootstrap` here") })
-			if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+			if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
 				t.Fatalf("%s: %v, %v", lost, begun, err)
 			}
 		}
-		f.await(lost+": it is whole", func() bool { return m.net.trouble() == "" && m.leadingTerm.Load() != 0 })
+		f.await(lost+": it is whole", func() bool { return m.net.Trouble() == "" && m.leadingTerm.Load() != 0 })
 	}
 	f.grow() // other nodes can join
-}
-
-// A certificate ends soon when little of its lifetime is left.
-func TestCertificateEnds(t *testing.T) {
-	now := time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
-	const day = 24 * time.Hour
-	for _, c := range []struct {
-		life, left time.Duration // life 0: not known, as with older versions
-		want       string
-	}{
-		{day, 8 * time.Hour, ""},
-		{day, time.Hour, "the certificate of a expires in 1h0m0s and was not renewed"},
-		{365 * day, 31 * day, ""},
-		{365 * day, 29 * day, "the certificate of a expires in 696h0m0s and was not renewed"},
-		{0, 31 * day, ""},
-		{0, 29 * day, "the certificate of a expires in 696h0m0s and was not renewed"},
-		{day, -time.Hour, "the certificate of a expired on 2026-05-31 23:00:00"},
-	} {
-		d := description{Name: "a", Expires: now.Add(c.left)}
-		if c.life != 0 {
-			d.Valid = d.Expires.Add(-c.life)
-		}
-		if got := d.certificateEnds(now); got != c.want {
-			t.Errorf("%v left of %v: %q, want %q", c.left, c.life, got, c.want)
-		}
-	}
-	if got := (description{Name: "a"}).certificateEnds(now); got != "a has no valid certificate" {
-		t.Error(got)
-	}
 }
 
 // A node that lost its raft log does not start, since it no longer knows its votes. With the steps in the error it
@@ -136,17 +107,17 @@ func TestLostLog(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
 			t.Fatalf("without %v: %v", lost, err)
 		}
-		if _, err := (operator{f.leader().Node}).Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
+		if _, err := f.leader().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.RemoveAll(m.dir); err != nil {
 			t.Fatal(err)
 		}
-		token, err := operator{f.members[0].Node}.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+		token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, joined, err := Join(t.Context(), m.config(), token.Token, false); err != nil || !joined {
+		if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, false); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
 		m.start()
@@ -173,7 +144,7 @@ func TestLostIdentityAndState(t *testing.T) {
 	for _, first := range []string{"rota run", "rota cluster join"} {
 		lose("identity.json", "state.json", "state.json.prev")
 		if first == "rota cluster join" {
-			if got, joined, err := Join(t.Context(), m.config(), "no token at all", false); err != nil || joined || got.Node != id {
+			if got, joined, err := membership.Join(t.Context(), m.config(), "no token at all", false); err != nil || joined || got.Node != id {
 				t.Fatalf("%+v, %v, %v", got, joined, err)
 			}
 		}
@@ -182,7 +153,7 @@ func TestLostIdentityAndState(t *testing.T) {
 	}
 	lose("identity.json", "state.json", "state.json.prev", "raft")
 	_, run := New(m.config(), quiet)
-	_, _, again := Join(t.Context(), m.config(), "no token at all", false)
+	_, _, again := membership.Join(t.Context(), m.config(), "no token at all", false)
 	for what, err := range map[string]error{"rota run": run, "rota cluster join": again} {
 		if err == nil || !strings.Contains(err.Error(), "`rota cluster remove "+id+"`") {
 			t.Errorf("%s: %v", what, err)

@@ -6,18 +6,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
-	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, and the dead addresses that stay in its answers. What receivers
@@ -29,49 +32,22 @@ const toldFile = "told.json"
 // maxToldFile limits how much of the file is read, in bytes.
 const maxToldFile = config.MaxReceivers * rota.MaxToldMemory
 
-// Limits for the commands of receivers.
-const (
-	notifyCommandsAtOnce = 8
-	notifyCommandTimeout = 25 * time.Second
-)
+// notifications gives a Notifier what is wrong, and stores what receivers know.
+type notifications struct {
+	*notify.Notifier
+	log         *slog.Logger
+	name        string // of the node
+	dir         string // the data directory
+	raft        *cluster.Node
+	current     *currentConfig
+	leadingTerm *atomic.Uint64
+	findings    func() []api.Finding
 
-// receiversOf returns the receivers of a configuration. It opens no connection.
-func receiversOf(cfg *config.Config, senderOf func(*config.Receiver) notify.Sender) []notify.Receiver {
-	var out []notify.Receiver
-	for i := range cfg.Receivers {
-		c := &cfg.Receivers[i]
-		out = append(out, notify.Receiver{
-			Name: c.Name, Type: c.Type, Kinds: c.Kinds(), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat}, Sender: senderOf(c),
-		})
-	}
-	return out
+	telling sync.Mutex // held while toldFile is changed
 }
 
-func senderOf(c *config.Receiver) notify.Sender {
-	switch c.Type {
-	case config.ReceiverWebhook, config.ReceiverSlack:
-		return notify.NewWebhook(c.URL, c.Format, c.Token, c.Secret)
-	case config.ReceiverEmail:
-		return &notify.Email{Server: c.Server, TLS: c.TLS, User: c.User, Password: c.Password, From: c.From, To: c.To}
-	}
-	return notify.CommandSender{Argv: c.Command, Run: notifyRunner(c.CommandUser)}
-}
-
-// notifyRunner runs the commands of receivers as a user.
-func notifyRunner(user string) notify.Run {
-	r := process.New(notifyCommandsAtOnce, commandGrace)
-	return func(ctx context.Context, c notify.Command) (int, []byte, error) {
-		argv, err := commandOf(c.Argv)
-		if err != nil {
-			return -1, nil, err
-		}
-		out, err := r.Run(ctx, process.Command{Argv: argv, Env: c.Env, User: user, Stdin: c.Stdin, Timeout: notifyCommandTimeout})
-		return out.Code, out.Stderr, err
-	}
-}
-
-// notifyView returns what this node may tell now.
-func (n *Node) notifyView() notify.View {
+// view returns what this node may tell now.
+func (n *notifications) view() notify.View {
 	now := n.current.Load()
 	v := notify.View{Now: n.raft.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
 	if len(v.Receivers) == 0 {
@@ -95,9 +71,9 @@ func (n *Node) notifyView() notify.View {
 	return v
 }
 
-func (n *Node) problemsToTell() []notify.Problem {
+func (n *notifications) problemsToTell() []notify.Problem {
 	var out []notify.Problem
-	for _, f := range n.api.Findings() {
+	for _, f := range n.findings() {
 		out = append(out, notify.Problem{
 			Kind: f.Kind, Subject: f.Subject, About: f.About, Services: f.Services, LostSite: f.LostSite,
 			Detail: func() notify.Detail { return notify.Detail(f.Complete()) },
@@ -107,7 +83,7 @@ func (n *Node) problemsToTell() []notify.Problem {
 }
 
 // servicesThatMatch returns the services that one of the patterns names.
-func (n *Node) servicesThatMatch(patterns []string) map[string]bool {
+func (n *notifications) servicesThatMatch(patterns []string) map[string]bool {
 	st, out := n.raft.State(), map[string]bool{}
 	for _, p := range patterns {
 		for _, name := range st.MatchServices(p) {
@@ -118,13 +94,13 @@ func (n *Node) servicesThatMatch(patterns []string) map[string]bool {
 }
 
 // storeTold stores what a receiver knows in the state of the cluster.
-func (n *Node) storeTold(ctx context.Context, receiver, memory, title string) error {
+func (n *notifications) storeTold(ctx context.Context, receiver, memory, title string) error {
 	_, err := n.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventTold, Actor: n.name, Reason: title, Told: &rota.Told{Receiver: receiver, Memory: memory}})
 	return err
 }
 
 // toldHere returns what a receiver knows from this node alone.
-func (n *Node) toldHere(receiver string) string {
+func (n *notifications) toldHere(receiver string) string {
 	all, err := n.readTold()
 	if err != nil {
 		n.log.Warn("the file with what receivers of notifications know cannot be read, so they may be notified again", "err", err)
@@ -133,7 +109,7 @@ func (n *Node) toldHere(receiver string) string {
 }
 
 // readTold reads the file with what receivers know from this node alone.
-func (n *Node) readTold() (map[string]string, error) {
+func (n *notifications) readTold() (map[string]string, error) {
 	all := map[string]string{}
 	path := filepath.Join(n.dir, toldFile)
 	info, err := os.Stat(path)
@@ -146,15 +122,12 @@ func (n *Node) readTold() (map[string]string, error) {
 	if err != nil {
 		return all, err
 	}
-	b, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(b, &all)
-	}
+	err = lifecycle.ReadJSON(path, &all)
 	return all, err
 }
 
 // storeToldHere stores what a receiver knows from this node alone.
-func (n *Node) storeToldHere(_ context.Context, receiver, memory, _ string) error {
+func (n *notifications) storeToldHere(_ context.Context, receiver, memory, _ string) error {
 	n.telling.Lock()
 	defer n.telling.Unlock()
 	all, _ := n.readTold()
@@ -168,9 +141,9 @@ func (n *Node) storeToldHere(_ context.Context, receiver, memory, _ string) erro
 }
 
 // testReceivers sends test messages for the API.
-func (n *Node) testReceivers(ctx context.Context, name, by string) []api.ReceiverTest {
+func (n *notifications) testReceivers(ctx context.Context, name, by string) []api.ReceiverTest {
 	var out []api.ReceiverTest
-	for _, r := range n.notifier.Test(ctx, name, by) {
+	for _, r := range n.Test(ctx, name, by) {
 		out = append(out, api.ReceiverTest{Receiver: r.Name, Type: r.Type, Took: r.Took, Error: r.Error, Warning: r.Warning})
 	}
 	return out

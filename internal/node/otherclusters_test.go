@@ -8,31 +8,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
-
-// Of two clusters exactly one gives way, whichever node decides.
-func TestYields(t *testing.T) {
-	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	for _, c := range []struct {
-		name       string
-		gives, has clusterRank
-	}{
-		{"recovered less often", clusterRank{Members: []string{"a", "b"}, Voters: 2}, clusterRank{Members: []string{"c"}, Voters: 1, Made: at(1), Recoveries: 1}},
-		{"fewer voters", clusterRank{Members: []string{"a"}, Voters: 1, Made: at(1)}, clusterRank{Members: []string{"b", "c", "d"}, Voters: 3}},
-		{"younger", clusterRank{Members: []string{"a"}, Voters: 1, Made: at(2)}, clusterRank{Members: []string{"b"}, Voters: 1, Made: at(1)}},
-		{"the other is of a release that noted no time", clusterRank{Members: []string{"a"}, Voters: 1, Made: at(2)}, clusterRank{Members: []string{"b"}, Voters: 1}},
-		{"all alike", clusterRank{Members: []string{"b"}, Voters: 1}, clusterRank{Members: []string{"a"}, Voters: 1}},
-	} {
-		if !yields(&c.gives, &c.has) || yields(&c.has, &c.gives) {
-			t.Errorf("%s: %v and %v", c.name, yields(&c.gives, &c.has), yields(&c.has, &c.gives))
-		}
-	}
-}
 
 // Two nodes that begin a cluster before they reach each other make two clusters with one id. The younger one reports
 // it, stops writing, and joins the other with the steps that it shows. A node whose disk is not mounted begins no third
@@ -54,7 +35,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	}}
 	old, young := f.add(), f.add()
 	for _, m := range f.members {
-		if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
 			t.Fatal(begun, err)
 		}
 	}
@@ -62,19 +43,21 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	first = fmt.Sprintf("%q, ", dead.Addr())
 	young.start()
 	first = ""
-	f.await("the younger yields", func() bool { return young.whyYields() != "" && young.whyFrozen() != "" && young.ready() != nil })
-	f.await("the older knows", func() bool { return old.otherCluster.Load() != nil })
-	if old.whyYields() != "" || old.whyFrozen() != "" || old.writesAlone() {
-		t.Errorf("the older one says %q", old.whyYields())
+	f.await("the younger yields", func() bool {
+		return young.members.Others.WhyYields() != "" && young.publishing.whyFrozen() != "" && young.ready() != nil
+	})
+	f.await("the older knows", func() bool { return old.members.Others.Trouble() != "" })
+	if old.members.Others.WhyYields() != "" || old.publishing.whyFrozen() != "" || old.members.WritesAlone() {
+		t.Errorf("the older one says %q", old.members.Others.WhyYields())
 	}
 	old.end()
-	if young.findOtherClusters(t.Context()); young.whyYields() == "" {
+	if young.members.Others.Find(t.Context()); young.members.Others.WhyYields() == "" {
 		t.Error("the younger writes again as soon as the older does not answer")
 	}
 	old.start()
-	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(strings.Join(young.trouble(young.raft.Status()), " "))
+	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(strings.Join(young.Trouble(young.raft.Status()), " "))
 	if said == nil {
-		t.Fatalf("it names no command: %v", young.trouble(young.raft.Status()))
+		t.Fatalf("it names no command: %v", young.Trouble(young.raft.Status()))
 	}
 	again := func(lose func() error) {
 		t.Helper()
@@ -85,31 +68,31 @@ func TestTwoClustersWithOneID(t *testing.T) {
 		if err := os.MkdirAll(young.dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := BecomeMember(t.Context(), young.config(), quiet, BecomeMemberOptions{Bootstrap: true}); err == nil || !strings.Contains(err.Error(), "without --bootstrap") {
+		if err := membership.BecomeMember(t.Context(), young.config(), quiet, membership.BecomeMemberOptions{Bootstrap: true}); err == nil || !strings.Contains(err.Error(), "without --bootstrap") {
 			t.Errorf("rota run --bootstrap beside a cluster: %v", err)
 		}
 		young.start()
 	}
 	again(func() error { return os.Rename(said[1], said[2]) })
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
-	f.await("it is of the older cluster, and has a vote", func() bool { return young.raft.Status().Voter && old.otherCluster.Load() == nil })
+	f.await("it is of the older cluster, and has a vote", func() bool { return young.raft.Status().Voter && old.members.Others.Trouble() == "" })
 
 	// With two voters nothing can be ordered without the other, so it loses its vote before its disk is removed.
-	if _, err := (operator{old.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
+	if _, err := old.members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	again(func() error { return os.RemoveAll(young.dir) })
 	f.await("it says that its disk is missing", func() bool {
-		return strings.Contains(strings.Join(young.trouble(young.raft.Status()), " "), "`rota cluster remove n1`")
+		return strings.Contains(strings.Join(young.Trouble(young.raft.Status()), " "), "`rota cluster remove n1`")
 	})
 	if young.raft.State().Index() != 0 {
 		t.Error("it was fed what was meant for the one before")
 	}
-	if _, err := (operator{old.Node}).Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n1"}); err != nil {
+	if _, err := old.members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	f.await("it says which certificate is to be replaced", func() bool {
-		return strings.Contains(strings.Join(young.trouble(young.raft.Status()), " "), filepath.Join(certs, "n1.crt"))
+		return strings.Contains(strings.Join(young.Trouble(young.raft.Status()), " "), filepath.Join(certs, "n1.crt"))
 	})
 	replaceCertificate(t, certs, "n1")
 	f.await("it is taken in anew", func() bool { return young.raft.Status().Voter })
@@ -120,7 +103,7 @@ func TestCalledAsMember(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	lost := f.members[1]
-	if _, err := (operator{f.members[0].Node}).Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
+	if _, err := f.members[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	lost.end()
@@ -128,12 +111,12 @@ func TestCalledAsMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin := func(c *config.Config, anew bool) error {
-		return BecomeMember(t.Context(), c, quiet, BecomeMemberOptions{Bootstrap: true, Anew: anew})
+		return membership.BecomeMember(t.Context(), c, quiet, membership.BecomeMemberOptions{Bootstrap: true, Anew: anew})
 	}
 	if err := begin(lost.config(), false); err == nil || !strings.Contains(err.Error(), "`rota cluster remove n1`") {
 		t.Errorf("%v", err)
 	}
-	if _, err := FindEarlierCluster(t.Context(), lost.config(), func(c *config.Config) *config.Config { return c }); err == nil || !strings.Contains(err.Error(), "`rota cluster bootstrap --anew`") {
+	if _, err := membership.FindEarlierCluster(t.Context(), lost.config(), func(c *config.Config) *config.Config { return c }); err == nil || !strings.Contains(err.Error(), "`rota cluster bootstrap --anew`") {
 		t.Errorf("who types it is told %v", err)
 	}
 	if _, err := os.Stat(lost.dir); err == nil {
@@ -148,25 +131,5 @@ func TestCalledAsMember(t *testing.T) {
 	}
 	if err := begin(lost.config(), false); err != nil {
 		t.Errorf("where nobody calls: %v", err)
-	}
-}
-
-// A node does not take itself for another cluster if cluster.join has its host name.
-func TestJoinBesideMembers(t *testing.T) {
-	t.Parallel()
-	var f *fleet
-	f = &fleet{t: t, more: func(i int) string {
-		port := f.members[i].port
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"localhost:%d\", \"127.0.0.1:%d\", \"127.0.0.1:1\"]}\n", port, port, port)
-	}}
-	m := f.add()
-	if _, err := Bootstrap(t.Context(), m.config(), quiet); err != nil {
-		t.Fatal(err)
-	}
-	m.start()
-	for _, at := range m.unknownJoinAddresses(t.Context()) {
-		if strings.HasSuffix(at, fmt.Sprint(":", m.port)) && !strings.HasPrefix(at, "[::1]") {
-			t.Errorf("it would ask itself at %s", at)
-		}
 	}
 }

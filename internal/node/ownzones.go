@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,21 +13,18 @@ import (
 
 // embedded returns the zones of this node's own name server, with the answers that it gives now.
 func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness.Subject {
-	if f.n.dns == nil {
+	if f.watch.dns == nil {
 		return nil
 	}
 	var servers []string
-	for _, a := range f.n.dns.Local() {
+	for _, a := range f.watch.dns.Local() {
 		servers = append(servers, a.String())
 	}
-	var zones []rota.Name
-	for _, z := range cfg.DNS.Zones {
-		zones = append(zones, z.Name)
-	}
+	zones := zoneNames(cfg.DNS)
 	hosts := map[rota.Name][]witness.Expect{}
 	for _, c := range st.Claims() {
 		zone, ok := rota.LongestZone(c.Set.Name, zones)
-		if ok && slices.Contains(c.Publish, rota.Embedded) && !f.n.dns.StaticPointerStays(c.Set.Name) { // these are answered without changes
+		if ok && slices.Contains(c.Publish, rota.Embedded) && !f.watch.dns.StaticPointerStays(c.Set.Name) { // these are answered without changes
 			hosts[zone] = append(hosts[zone], witness.Expect{Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data})
 		}
 	}
@@ -38,7 +36,7 @@ func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness
 			others = append(others, "the name server of node "+x.Name)
 		}
 	}
-	listens := f.n.dns.Addrs()
+	listens := f.watch.dns.Addrs()
 	reachable := slices.ContainsFunc(listens, func(a netip.AddrPort) bool { return !a.Addr().IsLoopback() })
 	// A delegation always leads to port 53. Another program may forward queries to this port, which cannot be seen from
 	// here.
@@ -61,12 +59,12 @@ func ownAnswer(st *rota.State, k rota.Key) witness.Expect {
 	return witness.Expect{Key: k, TTL: set.TTL, Data: set.Data(), Drop: set.Former, Some: len(set.RRs) > 0, Known: possibleAnswers(st.Service(k.Name))}
 }
 
-func embeddedZone(cfg *config.Config, name rota.Name) (rota.Name, bool) {
+func zoneNames(d *config.DNS) []rota.Name {
 	var zones []rota.Name
-	for _, z := range cfg.DNS.Zones {
+	for _, z := range d.Zones {
 		zones = append(zones, z.Name)
 	}
-	return rota.LongestZone(name, zones)
+	return zones
 }
 
 // toBeDelegated reports whether the parent zone must delegate a zone to rota's name servers. It need not if the
@@ -90,4 +88,81 @@ func neverDelegated(zone rota.Name) bool {
 		return len(last) == 2 && last >= "16" && last <= "31"
 	}
 	return slices.ContainsFunc(private, func(n string) bool { return zone.In(rota.Name(n + ".")) })
+}
+
+// ownKeys are the RRsets of services that this node's own name server answers. For the next state it looks only at the services that have changed.
+type ownKeys struct {
+	state  *rota.State // nil: none yet
+	zones  []rota.Name
+	byZone map[rota.Name][]rota.Key // sorted by name and type; the lists are never changed, only replaced
+}
+
+// update returns the RRsets of each zone in a state.
+func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota.Key {
+	was := o.state
+	o.state = st
+	if was == nil || !slices.Equal(o.zones, zones) {
+		o.zones, o.byZone = zones, map[rota.Name][]rota.Key{}
+		for v := range st.ScanServices() {
+			if zone, ok := rota.LongestZone(v.Name, zones); ok {
+				o.byZone[zone] = append(o.byZone[zone], answeredKeys(st, v)...)
+			}
+		}
+		return o.byZone
+	}
+	changed := map[rota.Name][]rota.Name{} // by zone
+	for name := range rota.ChangedServices(was, st) {
+		if zone, ok := rota.LongestZone(name, zones); ok {
+			changed[zone] = append(changed[zone], name)
+		}
+	}
+	for zone, names := range changed {
+		slices.Sort(names)
+		o.byZone[zone] = replaceKeys(o.byZone[zone], names, func(n rota.Name) []rota.Key { return answeredKeys(st, st.Service(n)) })
+	}
+	return o.byZone
+}
+
+// answeredKeys returns the RRsets with which this node's own name server answers for the endpoints of a service.
+func answeredKeys(st *rota.State, v *rota.Service) []rota.Key {
+	if v == nil || !slices.Contains(v.Publish, rota.Embedded) {
+		return nil
+	}
+	records := st.Records(v.Name)
+	if records.Alias() != "" {
+		return nil // it replaces the addresses
+	}
+	var out []rota.Key
+	for _, set := range records {
+		if set.Type != rota.TypeCNAME && set.Basis != rota.BasisWarmup {
+			out = append(out, set.Key)
+		}
+	}
+	return out
+}
+
+// replaceKeys returns a list in which some names have other keys. If nothing differs, it is the same list. keys and names are sorted.
+func replaceKeys(keys []rota.Key, names []rota.Name, of func(rota.Name) []rota.Key) []rota.Key {
+	var out []rota.Key
+	rest, differs := keys, false
+	for _, name := range names {
+		first, _ := slices.BinarySearchFunc(rest, name, func(k rota.Key, n rota.Name) int { return cmp.Compare(k.Name, n) })
+		end := first
+		for end < len(rest) && rest[end].Name == name {
+			end++
+		}
+		next := of(name)
+		if slices.Equal(rest[first:end], next) {
+			continue
+		}
+		if !differs {
+			out, differs = make([]rota.Key, 0, len(keys)+len(names)), true
+		}
+		out = append(append(out, rest[:first]...), next...)
+		rest = rest[end:]
+	}
+	if !differs {
+		return keys
+	}
+	return append(out, rest...)
 }

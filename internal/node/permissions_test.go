@@ -15,34 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// A node can forward only events about itself. It can neither remove nor rename another node.
-func TestNodesReportOnlyThemselves(t *testing.T) {
-	a := startFirstNode(t)
-	me := a.raft.State().Nodes()[0]
-	other := link.Identity{Cluster: a.raft.Status().Cluster, Role: link.Node, ID: "other", Name: "b"}
-	outside := link.Identity{Role: link.Node, Name: "c"} // with a certificate without an id
-	for _, c := range []struct {
-		from link.Identity
-		n    rota.Node
-		ok   bool
-	}{
-		{other, rota.Node{ID: me.ID, Gone: true}, false},
-		{other, rota.Node{ID: me.ID, Name: "x"}, false},
-		{other, rota.Node{ID: "other", Gone: true, Unmet: true}, false},
-		{outside, rota.Node{ID: me.ID, Name: "x"}, false},
-		{other, rota.Node{ID: "other", Name: "b"}, true},
-		{outside, rota.Node{ID: "third", Name: "c"}, true},
-	} {
-		_, err := a.serveAppend(t.Context(), c.from, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{c.n}})
-		if (err == nil) != c.ok {
-			t.Errorf("%v of %+v: %v", c.from, c.n, err)
-		}
-	}
-	if st := a.raft.State(); st.WasRemoved(me.ID) || !slices.Contains(st.Nodes(), me) {
-		t.Error(st.Nodes(), st.Removed())
-	}
-}
-
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	a := startFirstNode(t)
@@ -56,12 +28,12 @@ func TestAgentWithTheNameOfANode(t *testing.T) {
 		r.Header.Set("Content-Type", agent.ReportType)
 		r = r.WithContext(link.WithPeer(r.Context(), link.Identity{Role: link.Agent, ID: name, Name: name}))
 		rw := httptest.NewRecorder()
-		(*a.net.handler.Load()).ServeHTTP(rw, r)
+		a.net.ServeHTTP(rw, r)
 		if ok := rw.Code == 204; ok != want {
 			t.Errorf("%s: %d %s", name, rw.Code, rw.Body)
 		}
 	}
-	if _, err := a.command(t.Context(), command{Op: api.OpAdd, Address: "127.0.0.1:1", ID: "x"}); err == nil {
+	if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
 		t.Error("who does not answer was added")
 	}
 	err := a.raft.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
@@ -74,15 +46,15 @@ func TestAgentWithTheNameOfANode(t *testing.T) {
 func TestAgentsSleepWhileOthersReport(t *testing.T) {
 	a := startFirstNode(t)
 	for seq := uint64(1); ; seq++ {
-		st, told := a.raft.State(), a.agentsChange()
+		st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
 		heard := a.raft.ReportsChanged()
 		r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-		if err := a.inbox.Receive("far", "", 0, st.Table().Pack(r, rota.ReportCompact)); err != nil {
+		if err := a.reporting.inbox.Receive("far", "", 0, st.Table().Pack(r, rota.ReportCompact)); err != nil {
 			t.Fatal(err)
 		}
 		<-heard
-		news := a.decisionsChanged.wait()
-		a.selfCheck.changed.fire() // followState runs again
+		news := a.decisionsChanged.Wait()
+		a.selfCheck.Changed.Fire() // followState runs again
 		<-news
 		select {
 		case <-told:
@@ -103,7 +75,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 // A join token for an agent works only for the agent that it names, and the list of tokens shows the name.
 func TestTokenIsForOneAgent(t *testing.T) {
 	a := startFirstNode(t)
-	o := operator{a}
+	o := a.members
 	if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a token for nobody: %v", err)
 	}

@@ -3,38 +3,66 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"net/netip"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
+// publishing makes and runs the publishers, and tells them whether and as whom they may write.
+type publishing struct {
+	log              *slog.Logger
+	raft             *cluster.Node
+	current          *currentConfig
+	members          *membership.Members
+	clustered        bool        // the node has a cluster port
+	lease            *underLease // nil: none
+	freeze           *freezer
+	clock            *clock.Clock
+	selfCheck        *selfcheck.Check
+	leads            func() bool
+	decisionsChanged *lifecycle.Signal
+	previousNames    []string // under which the node published before
+
+	confirmations confirmations // verdicts that were confirmed in this term
+	writtenFences publish.WrittenFences
+}
+
 // newPublishers makes the publishers of a configuration, sorted by name. They do not run yet.
-func (n *Node) newPublishers(b *Built) []*publish.Publisher {
+func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 	var out []*publish.Publisher
 	cfg := b.Config
-	if b.kubernetes != nil {
-		b.kubernetes.node.Store(n)
-	}
 	for i, p := range cfg.Publishers {
 		out = append(out, publish.New(publish.Options{
-			Name: p.Name, Backend: b.Backends[i], Source: source{n}, UnconfirmedEndpoints: n.unconfirmed,
-			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: registryOf(cfg.Ownership),
-			Owner: func() string { return n.owner(cfg) }, ID: n.installationID, FormerOwners: func() []string { return n.previousOwners(cfg) },
-			Successor:  n.noteOwner,
-			OnlyWriter: n.writesAlone, WrittenFences: &n.writtenFences,
+			Name: p.Name, Backend: b.Backends[i], Source: pb, UnconfirmedEndpoints: pb.unconfirmed,
+			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: build.RegistryOf(cfg.Ownership),
+			Owner: func() string { return pb.owner(cfg) }, ID: pb.installationID, FormerOwners: func() []string { return pb.previousOwners(cfg) },
+			Successor:  pb.members.Others.NoteOwner,
+			OnlyWriter: pb.members.WritesAlone, WrittenFences: &pb.writtenFences,
 			Record: func(ctx context.Context, done rota.Published) error {
-				_, err := n.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventPublished, Actor: cfg.Node.Name, Published: &done})
+				_, err := pb.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventPublished, Actor: cfg.Node.Name, Published: &done})
 				return err
 			},
-			Recent:  func(zone rota.Name) []publish.PastWrite { return n.recentChanges(p.Name, zone) },
-			Confirm: n.confirmLeader, CountLongStops: n.countLongStops, Now: n.raft.Now, Frozen: n.whyFrozen,
-			Log: n.log.With("component", "publish"),
+			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
+			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen,
+			Log: pb.log.With("component", "publish"),
 		}))
 	}
 	return out
@@ -42,10 +70,10 @@ func (n *Node) newPublishers(b *Built) []*publish.Publisher {
 
 // recentChanges returns what a publisher wrote to a zone, by any leader, in the longest time that a limit of changes
 // can have. The oldest comes first.
-func (n *Node) recentChanges(publisher string, zone rota.Name) []publish.PastWrite {
+func (pb *publishing) recentChanges(publisher string, zone rota.Name) []publish.PastWrite {
 	var out []publish.PastWrite
-	since := n.raft.Now().Add(-rota.MaxChangePer)
-	for _, e := range n.environment.lease.writes(n.raft) {
+	since := pb.raft.Now().Add(-rota.MaxChangePer)
+	for _, e := range pb.lease.writes(pb.raft) {
 		if p := e.Published; p.Publisher == publisher && p.Zone == zone && e.At.After(since) {
 			out = append(out, publish.PastWrite{At: e.At, Published: *p})
 		}
@@ -53,32 +81,21 @@ func (n *Node) recentChanges(publisher string, zone rota.Name) []publish.PastWri
 	return out
 }
 
-// registryOf returns the registry of ownership that is configured, or nil.
-func registryOf(o config.Ownership) *publish.Registry {
-	if o.Registry != config.RegistryTXT {
-		return nil
-	}
-	return &publish.Registry{Prefix: o.Prefix}
-}
-
-// source gives the state to publishers.
-type source struct{ n *Node }
-
 // State returns the newest state. Before, it takes in the reports that confirm it.
-func (s source) State() *rota.State {
-	st := s.n.raft.State()
-	s.n.confirmations.update(st, s.n.raft.Reports(), s.n.clock.Now())
+func (pb *publishing) State() *rota.State {
+	st := pb.raft.State()
+	pb.confirmations.update(st, pb.raft.Reports(), pb.clock.Now())
 	return st
 }
 
-func (s source) Changed() <-chan struct{} { return s.n.decisionsChanged.wait() }
+func (pb *publishing) Changed() <-chan struct{} { return pb.decisionsChanged.Wait() }
 
-func (n *Node) publisherStatus() []api.PublisherStatus {
-	now := n.current.Load()
+func (pb *publishing) status() []api.PublisherStatus {
+	now := pb.current.Load()
 	var out []api.PublisherStatus
 	for _, p := range now.publishers {
 		s := p.Status()
-		view := api.PublisherStatus{Publisher: s.Publisher, Type: publisherType(now.cfg, s.Publisher), Zones: []api.PublishedZone{}}
+		view := api.PublisherStatus{Publisher: s.Publisher, Type: publisherNamed(now.cfg, s.Publisher).Type, Zones: []api.PublishedZone{}}
 		for _, z := range s.Zones {
 			view.Zones = append(view.Zones, publishedZone(s, z))
 		}
@@ -90,12 +107,13 @@ func (n *Node) publisherStatus() []api.PublisherStatus {
 	return out
 }
 
-func publisherType(cfg *config.Config, name string) string {
+// publisherNamed returns the settings of a publisher, which are zero if there is none.
+func publisherNamed(cfg *config.Config, name string) config.Publisher {
 	i := slices.IndexFunc(cfg.Publishers, func(p config.Publisher) bool { return p.Name == name })
 	if i < 0 {
-		return ""
+		return config.Publisher{}
 	}
-	return cfg.Publishers[i].Type
+	return cfg.Publishers[i]
 }
 
 // failingNames returns the names that cannot be written, or nil if the whole zone cannot.
@@ -156,9 +174,9 @@ func reasonState(r *publish.Reason) string {
 }
 
 // plan asks all publishers, or one, what they would write now. They are asked at the same time.
-func (n *Node) plan(ctx context.Context, publisher string) ([]api.Plan, error) {
+func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, error) {
 	var asked []*publish.Publisher
-	for _, p := range n.current.Load().publishers {
+	for _, p := range pb.current.Load().publishers {
 		if publisher == "" || p.Name() == publisher {
 			asked = append(asked, p)
 		}
@@ -193,4 +211,137 @@ func (n *Node) plan(ctx context.Context, publisher string) ([]api.Plan, error) {
 		return cmp.Or(cmp.Compare(x.Publisher, y.Publisher), cmp.Compare(x.Zone, y.Zone))
 	})
 	return out, nil
+}
+
+// run runs the publishers of the configuration in force.
+func (pb *publishing) run(ctx context.Context, term uint64) error {
+	return pb.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		for _, p := range now.publishers {
+			g.Go(func() error { return pb.runPublisher(ctx, p, term) })
+		}
+	})
+}
+
+// runPublisher runs one publisher, and starts it again after an error. Only publish.ErrFenced ends the leader's other
+// tasks: then another node may lead.
+func (pb *publishing) runPublisher(ctx context.Context, p *publish.Publisher, term uint64) error {
+	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
+		err := p.Run(ctx, term)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, publish.ErrFenced) {
+			return err
+		}
+		pb.log.Error("a publisher stopped with an error and is started again", "publisher", p.Name(), "again_in", wait, "err", err)
+		if err := clock.Pause(ctx, wait, nil); err != nil {
+			return nil
+		}
+	}
+}
+
+// confirmLeader returns nil only if this node still leads in a term, and no other replica can lead.
+func (pb *publishing) confirmLeader(ctx context.Context, term uint64) error {
+	if u := pb.lease; u != nil {
+		if err := u.leadership.Confirm(ctx); err != nil {
+			return err
+		}
+	}
+	return pb.raft.VerifyLeader(ctx, term)
+}
+
+// countLongStops is selfcheck.Check.CountLongStops. Its result also differs when the Lease was not renewed in time, so that publishers ask
+// confirmLeader.
+func (pb *publishing) countLongStops() uint64 {
+	if u := pb.lease; u != nil && u.leadership.Held() != nil {
+		return math.MaxUint64
+	}
+	return pb.selfCheck.CountLongStops()
+}
+
+// whyFrozen returns why this node may publish nothing, or "".
+func (pb *publishing) whyFrozen() string {
+	if f := pb.freeze.frozen.Load(); f != nil {
+		return "this node is " + f.String()
+	}
+	return pb.members.Others.WhyNoWrites()
+}
+
+// confirmations lets all publishers use the rota.Confirmations of the term.
+type confirmations struct {
+	mu     sync.Mutex // guards ofTerm
+	ofTerm rota.Confirmations
+}
+
+// reset clears everything at the beginning of a term.
+func (e *confirmations) reset() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ofTerm = rota.Confirmations{}
+}
+
+func (e *confirmations) update(st *rota.State, reports []*rota.Report, now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ofTerm.Update(st, reports, now)
+}
+
+func (e *confirmations) unconfirmed(st *rota.State, name rota.Name) []netip.Addr {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.ofTerm.Unconfirmed(st, name)
+}
+
+// unconfirmed returns the endpoints of a service whose records must not change. Only the leader gets the reports that
+// confirm them.
+func (pb *publishing) unconfirmed(name rota.Name) []netip.Addr {
+	if !pb.leads() {
+		return nil
+	}
+	return pb.confirmations.unconfirmed(pb.raft.State(), name)
+}
+
+// owner returns the name of this installation in the DNS. It is the same on all nodes: the configured one, or the
+// cluster's id. After `rota cluster recover` it gets a new suffix, so that the nodes that were given up cannot take
+// back a zone.
+func (pb *publishing) owner(cfg *config.Config) string {
+	return membership.OwnerAfterRecoveries(pb.ownerWithoutRecoveries(cfg), pb.raft.State().Recoveries())
+}
+
+func (pb *publishing) ownerWithoutRecoveries(cfg *config.Config) string {
+	return cmp.Or(cfg.Ownership.Owner, pb.raft.Cluster())
+}
+
+// installationID returns the id of this installation. It was made with the data directory, and differs from that of any
+// other installation with the same name.
+func (pb *publishing) installationID() string {
+	return membership.OwnerAfterRecoveries(pb.raft.Cluster(), pb.raft.State().Recoveries())
+}
+
+// previousOwners returns the owners from which this installation takes over zones: itself before each recovery and,
+// without a configured owner, the names of its nodes. Older versions used the name of a node that ran alone.
+func (pb *publishing) previousOwners(cfg *config.Config) []string {
+	st := pb.raft.State()
+	var names []string
+	for i := range st.Recoveries() {
+		names = append(names, membership.OwnerAfterRecoveries(pb.ownerWithoutRecoveries(cfg), i), membership.OwnerAfterRecoveries(pb.raft.Cluster(), i))
+	}
+	if cfg.Ownership.Owner == "" || !pb.clustered && cfg.Ownership.Owner == cfg.Node.Name {
+		names = append(names, pb.previousNames...)
+		for _, x := range st.Nodes() {
+			names = append(names, x.Name)
+		}
+	}
+	return names
+}
+
+// previousNodeNames returns all names under which this data directory has published.
+func previousNodeNames(raft *cluster.Node) []string {
+	names := slices.Clone(raft.FormerNames())
+	for _, r := range raft.Records(0, 0) {
+		if r.Event.Published != nil && !slices.Contains(names, r.Event.Actor) {
+			names = append(names, r.Event.Actor)
+		}
+	}
+	return names
 }

@@ -33,7 +33,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [a, b]
 	var e witness.PublisherComparison
 	disagree := func() int { return len(e.Compare(publishedRecords(n.raft.State(), n.current.Load()), time.Now(), 0)) }
 	written := func() bool {
-		for _, s := range n.publisherStatus() {
+		for _, s := range n.publishing.status() {
 			if len(s.Zones) != 1 || len(s.Zones[0].Records) == 0 {
 				return false
 			}

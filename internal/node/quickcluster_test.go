@@ -24,6 +24,9 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -47,7 +50,7 @@ type quickCluster struct {
 	text    string     // the part of the configuration that all nodes share
 	servers map[string]*madeUpServer
 	ill     map[string]rota.Status // results of checks that are not up: by endpoint, or by node and endpoint
-	looked  notifier
+	looked  lifecycle.Signal
 	hosts   map[string]string // addresses of host names
 	asked   map[string]int    // lookups by node
 	told    []string          // messages to the receivers of notifications, with the node that sent them
@@ -168,7 +171,7 @@ publish:
   bind: {type: rfc2136, servers: 192.0.2.53, zone: %[4]s, proof: {servers: 192.0.2.53}}
   slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
   trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
-%[5]s`, m.name, m.dir, m.address, quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), WithKinds(config.Options{}))
+%[5]s`, m.name, m.dir, m.address, quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), build.WithKinds(config.Options{}))
 }
 
 // bootstrap makes a cluster of the nodes and starts them.
@@ -179,14 +182,14 @@ func (c *quickCluster) bootstrap() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if _, err := Bootstrap(c.t.Context(), cfg, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := membership.Bootstrap(c.t.Context(), cfg, slog.New(slog.DiscardHandler)); err != nil {
 		c.t.Fatal(err)
 	}
 	id, err := cluster.ReadIdentity(first.dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	ca, err := link.LoadCA(link.FilesIn(filepath.Join(first.dir, linkDir)))
+	ca, err := link.LoadCA(membership.CertificateFiles(first.dir))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -196,7 +199,7 @@ func (c *quickCluster) bootstrap() {
 	}
 	for _, m := range c.nodes[1:] {
 		who := link.Identity{Cluster: id.Cluster, Role: link.Node, ID: cluster.NewID(), Name: m.name}
-		files := link.FilesIn(filepath.Join(m.dir, linkDir))
+		files := membership.CertificateFiles(m.dir)
 		if err := errors.Join(os.MkdirAll(filepath.Join(m.dir, linkDir), 0o700), ca.Save(files), ca.Issue(files, who),
 			cluster.Join(m.dir, cluster.Identity{Cluster: id.Cluster, Node: who.ID, Name: m.name})); err != nil {
 			c.t.Fatal(err)
@@ -225,8 +228,8 @@ func (m *quickNode) call(ctx context.Context, address string, f func(context.Con
 
 func (m *quickNode) surroundings() environment {
 	return environment{
-		nodes: func(w *network) *cluster.Network {
-			o := w.options()
+		nodes: func(w *membership.Network) *cluster.Network {
+			o := w.Options()
 			o.Transport = func(cluster.Identity) (raft.Transport, error) {
 				return m.c.net.Transport(m.address), nil
 			}
@@ -351,21 +354,21 @@ func (m *quickNode) start() {
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
 	reports := &cluster.Outbox{
-		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.wait, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-		Format: n.reportFormat, Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
+		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.Wait, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
+		Format: n.reporting.reportFormat, Leader: n.reporting.reportTarget, LeaderChanged: n.decisionsChanged.Wait,
 		Send: func(ctx context.Context, b []byte) error {
 			leader, ok := n.raft.Leader()
 			switch {
 			case !ok:
 				return cluster.ErrNoLeader
 			case leader.Self:
-				return n.inbox.Receive(n.name, "this node", 0, b)
+				return n.reporting.inbox.Receive(n.name, "this node", 0, b)
 			}
-			return m.call(ctx, leader.Address, func(_ context.Context, to *Node) error { return to.inbox.Receive(n.name, m.address, 0, b) })
+			return m.call(ctx, leader.Address, func(_ context.Context, to *Node) error { return to.reporting.inbox.Receive(n.name, m.address, 0, b) })
 		},
 	}
 	for _, part := range []func(context.Context) error{
-		n.watchFreezeFile, n.collector.Run, n.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.runDNSWatch, n.applyEditedFile, n.watchSourceEdits, n.lead, n.notifier.Run,
+		n.freeze.watchFile, n.collector.Run, n.reporting.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.dnsWatch.expect, n.applyEditedFile, n.discovery.watchSourceEdits, n.lead, n.notifier.Run,
 	} {
 		m.parts.Go(func() { _ = part(ctx) }) // returns only when ctx ends
 	}
@@ -430,7 +433,7 @@ func (c *quickCluster) setStatus(status rota.Status, endpoints ...string) {
 		c.ill[e] = status
 	}
 	c.mu.Unlock()
-	c.looked.fire()
+	c.looked.Fire()
 }
 
 // probeResults returns the results of the node's checks.
@@ -453,7 +456,7 @@ func (m *quickNode) probeResults(n *Node) *rota.Report {
 // readClocksRegularly reads the clocks as often as a real node does.
 func readClocksRegularly(ctx context.Context, n *Node) error {
 	for clock.Pause(ctx, time.Second, nil) == nil {
-		n.selfCheck.update(rota.Abstention{})
+		n.selfCheck.Update(rota.Abstention{})
 	}
 	return nil
 }

@@ -1,24 +1,23 @@
 package node
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 )
 
 // externalFleet is a cluster of n0, n1 and n2 whose certificates were not made by rota and have only names.
@@ -31,7 +30,7 @@ func externalFleet(t *testing.T) (f *fleet, certificates string) {
 	for i := range 3 {
 		m := f.add()
 		if i == 0 {
-			if begun, err := Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+			if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
 				t.Fatal(begun, err)
 			}
 		}
@@ -62,8 +61,8 @@ func replaceCertificate(t *testing.T, dir, name string) link.CredentialOptions {
 func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *member) error {
 	t.Helper()
 	d := dialerAs(t, o)
-	defer func() { _ = d.Run(endedContext) }()
-	c, err := d.Dial(t.Context(), protocol, to.net.address)
+	defer func() { _ = d.Run(lifecycle.Ended) }()
+	c, err := d.Dial(t.Context(), protocol, to.net.Address)
 	if err == nil {
 		_ = c.Close()
 	}
@@ -83,8 +82,8 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			f, certificates := make(t)
 			gone := f.follower()
 			rest := slices.DeleteFunc(slices.Clone(f.members), func(m *member) bool { return m == gone })
-			who, id := gone.net.creds.Identity(), gone.raft.Status().NodeID
-			credentials := link.CredentialOptions{Files: gone.net.files}
+			who, id := gone.net.Credentials.Identity(), gone.raft.Status().NodeID
+			credentials := link.CredentialOptions{Files: gone.net.Files}
 			if certificates != "" {
 				credentials.External = &link.Mapping{Cluster: who.Cluster}
 				f.await("everybody knows its key", func() bool {
@@ -92,16 +91,16 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 				})
 			}
 			caller := dialerAs(t, credentials)
-			defer func() { _ = caller.Run(endedContext) }()
+			defer func() { _ = caller.Run(lifecycle.Ended) }()
 			var connections []net.Conn
 			for _, m := range rest {
-				c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.net.address)
+				c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.net.Address)
 				if err != nil {
 					t.Fatalf("a member is not let in: %v", err)
 				}
 				connections = append(connections, c)
 			}
-			if _, err := (operator{rest[0].Node}).Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+			if _, err := rest[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
 				t.Fatal(err)
 			}
 			for i, m := range rest {
@@ -135,8 +134,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			}
 			gone.start()
 			f.await("it says which files to replace", func() bool {
-				w := gone.joinProblem.Load()
-				return w != nil && strings.Contains(*w, who.Name+".crt")
+				return strings.Contains(gone.members.JoinTrouble(), who.Name+".crt")
 			})
 			gone.end()
 			anew := replaceCertificate(t, certificates, who.Name)
@@ -150,56 +148,6 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 				t.Error("who has the old key is taken for the new node")
 			}
 		})
-	}
-}
-
-// A node that was offline when another joined learns from the others that the new one leads, even if they have the
-// released version.
-func TestUnknownLeader(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 3, func(int) string { return oneService })
-	away := f.members[2]
-	away.end()
-	leader := f.leader()
-	next := f.add()
-	token, err := operator{leader.Node}.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, joined, err := Join(t.Context(), next.config(), token.Token, false); err != nil || !joined {
-		t.Fatal(joined, err)
-	}
-	next.start()
-	f.await("it is in", func() bool { return len(next.raft.Members()) == 4 })
-	f.await("it leads", func() bool {
-		l := f.leader()
-		if l == next {
-			return true
-		}
-		_ = l.raft.Promote(t.Context(), next.raft.Status().NodeID)
-		_ = l.raft.Transfer(t.Context(), next.raft.Status().NodeID)
-		return false
-	})
-	for _, m := range f.members[:2] {
-		h := *m.net.handler.Load()
-		var released http.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == membersPath {
-				http.NotFound(rw, r)
-				return
-			}
-			h.ServeHTTP(rw, r)
-		})
-		m.net.handler.Store(&released)
-	}
-	away.start()
-	f.await("it follows", func() bool { return f.leader() == next && len(away.raft.Members()) == 4 })
-	// A node with a valid certificate that is no member may only ask to join.
-	waits := link.CredentialOptions{Files: issueCertificate(t, next, link.Node, "waits", "waits")}
-	if err := dialPort(t, waits, link.ProtocolRaft, away); err == nil || !strings.Contains(err.Error(), "not a member of the cluster") {
-		t.Errorf("a node that was never taken in: %v", err)
-	}
-	if err := dialPort(t, waits, link.ProtocolPeer, away); err != nil {
-		t.Error(err)
 	}
 }
 
@@ -217,7 +165,7 @@ func TestAllOthersWereReplaced(t *testing.T) {
 	change := func(on *member, op api.ClusterOp, name string) {
 		t.Helper()
 		f.await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
-			_, err := (operator{on.Node}).Change(t.Context(), api.ClusterChange{Op: op, Node: name})
+			_, err := on.members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
 			return err == nil
 		})
 	}
@@ -229,74 +177,4 @@ func TestAllOthersWereReplaced(t *testing.T) {
 	first.end()
 	away.start()
 	f.await("it follows who leads", func() bool { return f.leader() == next && len(away.raft.Members()) == 3 })
-}
-
-// What other nodes said about a caller counts until one says otherwise. Without an answer nothing changes.
-func TestUnknownCallers(t *testing.T) {
-	member, said := true, true
-	var asked atomic.Int32
-	s := unknownCallers{ask: func(context.Context, link.Identity) (bool, bool) { asked.Add(1); return member, said }}
-	who := link.Identity{Role: link.Node, ID: "x", Name: "x"}
-	again := func() {
-		s.asking.Wait()
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, x := range s.known {
-			x.asked = time.Time{}
-		}
-	}
-	if s.isMember(endedContext, who) {
-		t.Error("a member before anybody was asked")
-	}
-	s.asking.Wait()
-	for _, c := range []struct{ member, said, want bool }{{true, true, true}, {false, false, true}, {false, true, false}, {true, false, false}, {true, true, true}} {
-		member, said = c.member, c.said
-		again()
-		s.isMember(t.Context(), who)
-		s.asking.Wait()
-		if got := s.isMember(endedContext, who); got != c.want {
-			t.Errorf("%+v: %v", c, got)
-		}
-	}
-	before := asked.Load()
-	for range 100 {
-		s.isMember(t.Context(), who)
-	}
-	if asked.Load() != before {
-		t.Errorf("others were asked %d times at once", asked.Load()-before)
-	}
-	for i := range 3 * maxUnknownCallers {
-		s.isMember(endedContext, link.Identity{ID: fmt.Sprint(i)})
-	}
-	s.asking.Wait()
-	if len(s.known) > maxUnknownCallers {
-		t.Errorf("%d strangers are remembered", len(s.known))
-	}
-}
-
-// No node can send messages in the name of another.
-func TestCallerAs(t *testing.T) {
-	a := startFirstNode(t)
-	me := a.raft.Status().NodeID
-	for _, c := range []struct {
-		own  bool
-		who  link.Identity
-		id   string
-		want bool
-	}{
-		{true, link.Identity{ID: "x", Name: "x"}, "x", true},
-		{true, link.Identity{ID: "x", Name: "a"}, me, false},
-		{true, link.Identity{ID: "x", Name: "x"}, "", false},
-		{false, link.Identity{Name: "x"}, "x1", true}, // it joined after the last event here
-		{false, link.Identity{Name: "x"}, me, false},
-		{false, link.Identity{Name: "x"}, "", false},
-		{false, link.Identity{ID: "old", Name: "a"}, me, true}, // another node had this name when the connection was opened
-	} {
-		w := &network{ownCA: c.own, moved: a.net.moved}
-		w.node.Store(a.raft)
-		got, err := w.callerAs(c.who, c.id)
-		if (err == nil) != c.want || err == nil && got.ID != c.id {
-			t.Errorf("%+v: %+v, %v", c, got, err)
-		}
-	}
 }

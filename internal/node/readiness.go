@@ -10,6 +10,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -18,26 +22,22 @@ import (
 // answers. What fails later for all alike, such as the API server of Kubernetes, a majority or a DNS provider, leaves it ready: the last good
 // answers are better than none.
 
-var errStateIncomplete = errors.New("the cluster's state is not whole here yet")
-
 // ready returns why this node should not get queries, or nil.
 func (n *Node) ready() error {
-	select {
-	case <-n.raft.CaughtUp():
-	default:
-		return errStateIncomplete
+	if !lifecycle.CaughtUp(n.raft) {
+		return membership.ErrStateIncomplete
 	}
-	if text := n.whyYields(); text != "" {
+	if text := n.members.Others.WhyYields(); text != "" {
 		return errors.New(text)
 	}
 	st, now := n.raft.State(), n.current.Load()
 	if err := whyNoAnswers(st, now.cfg, n.environment.access); err != nil {
 		return err
 	}
-	if source := now.kubernetes.unread(st); source != "" {
+	if source := n.discovery.unread(now.kubernetes, st); source != "" {
 		return errUnread(source)
 	}
-	return n.whyBehind()
+	return n.members.WhyBehind()
 }
 
 // ready returns why a replica that does not lead should not get queries, or nil.
@@ -57,7 +57,7 @@ func (r *replica) ready() error {
 			return errors.New("no leader has stored a state yet")
 		}
 	}
-	err := whyNoAnswers(f.state, r.current.Load().cfg, r.environment.access)
+	err := whyNoAnswers(f.state, r.current.config(), r.environment.access)
 	if err == nil {
 		r.wasReady.Store(true)
 	}
@@ -73,11 +73,10 @@ func (r *replica) readyInAnyRole() error {
 }
 
 // readinessParts returns the parts that a process runs for its readiness.
-func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *rota.State, current func() *config.Config) []part {
-	return []part{
-		{"access to Kubernetes", func(ctx context.Context) error { return access.check(ctx, state, current) }},
-		{"readiness", func(ctx context.Context) error { return logReadiness(ctx, log, ready) }},
-	}
+func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *rota.State, current func() *config.Config) (parts lifecycle.Parts) {
+	parts.Add("access to Kubernetes", func(ctx context.Context) error { return access.check(ctx, state, current) })
+	parts.Add("readiness", func(ctx context.Context) error { return logReadiness(ctx, log, ready) })
+	return parts
 }
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
@@ -107,16 +106,16 @@ const accessRetry = 2 * time.Second
 // check asks the clusters of which the state has no services, until all have answered. Then it waits until ctx ends.
 func (a *kubernetesAccess) check(ctx context.Context, state func() *rota.State, current func() *config.Config) error {
 	var of *config.Config
-	var k *kubernetesSources
+	var k *build.Kubernetes
 	for {
 		var err error
 		if cfg := current(); cfg != of {
-			if k, err = newKubernetesSources(cfg); err == nil {
+			if k, err = build.NewKubernetes(cfg); err == nil {
 				of = cfg
 			}
 		}
 		if err == nil {
-			err = k.checkAccess(ctx, state())
+			err = k.CheckAccess(ctx, state())
 		}
 		if err == nil {
 			break
@@ -159,4 +158,42 @@ func logReadiness(ctx context.Context, log *slog.Logger, ready func() error) err
 		}
 	}
 	return nil
+}
+
+// notifyWhenReady tells systemd when the node is ready, and that it is alive as long as its loops are not stuck.
+func (n *Node) notifyWhenReady(ctx context.Context) error {
+	n.awaitReady(ctx)
+	return lifecycle.NotifySystemd(ctx, n.log, n.loops)
+}
+
+// loops returns the loops without which the node decides or writes nothing.
+func (n *Node) loops() []publish.Loop {
+	out := []publish.Loop{{Name: "state machine", Steps: n.raft.ApplySteps()}}
+	for _, p := range n.current.Load().publishers {
+		out = append(out, p.Loops()...)
+	}
+	return out
+}
+
+// awaitReady waits until every service has an answer, for 20 seconds at most. Then the node answers with what it has.
+func (n *Node) awaitReady(ctx context.Context) {
+	enough := time.NewTimer(20 * time.Second)
+	defer enough.Stop()
+	arrived := n.raft.CaughtUp()
+	for {
+		changed := n.raft.Changed()
+		if n.ready() == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-enough.C:
+			return
+		case <-arrived:
+			arrived = nil
+		case <-changed:
+		case <-time.After(time.Second): // a Kubernetes cluster without Services changes no state
+		}
+	}
 }

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -23,7 +22,7 @@ func (m *member) recover() error {
 	if err != nil {
 		m.fleet.t.Fatal(err)
 	}
-	_, err = Recover(m.fleet.t.Context(), m.config(), id)
+	_, err = membership.Recover(m.fleet.t.Context(), m.config(), id)
 	return err
 }
 
@@ -44,29 +43,29 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	kept.start()
 	old.start()
 	f.await("the one that was given up leaves the DNS to the other", func() bool {
-		return strings.Contains(old.troubleText(), "`rota cluster recover`") && old.ready() != nil && old.whyFrozen() != ""
+		return strings.Contains(old.troubleText(), "`rota cluster recover`") && old.ready() != nil && old.publishing.whyFrozen() != ""
 	})
 	f.await("the one that went on says that the other runs", func() bool { return strings.Contains(kept.troubleText(), "there are two clusters") })
-	if kept.whyFrozen() != "" || kept.ready() != nil {
-		t.Errorf("the one that went on: %q, %v", kept.whyFrozen(), kept.ready())
+	if kept.publishing.whyFrozen() != "" || kept.ready() != nil {
+		t.Errorf("the one that went on: %q, %v", kept.publishing.whyFrozen(), kept.ready())
 	}
-	if kept.noteOwner(old.installationID()) != "" {
+	if kept.members.Others.NoteOwner(old.publishing.installationID()) != "" {
 		t.Error("it would yield to a fence record of the one that was given up")
 	}
-	if kept.noteOwner(ownerAfterRecoveries(kept.raft.Cluster(), 1<<40)) != "" {
+	if kept.members.Others.NoteOwner(membership.OwnerAfterRecoveries(kept.raft.Cluster(), 1<<40)) != "" {
 		t.Fatal("it yields to a fence record with a number of recoveries that no cluster has")
 	}
-	if v, err := (operator{kept.Node}).Verify(t.Context()); err != nil || v.OK {
+	if v, err := kept.members.Verify(t.Context()); err != nil || v.OK {
 		t.Errorf("rota cluster verify: %+v, %v", v, err)
 	}
 
 	old.end()
 	kept.end()
 	old.start()
-	if old.whyYields() == "" {
+	if old.members.Others.WhyYields() == "" {
 		t.Error("after a restart it would write to the DNS")
 	}
-	if old.findOtherClusters(t.Context()); old.whyYields() == "" {
+	if old.members.Others.Find(t.Context()); old.members.Others.WhyYields() == "" {
 		t.Error("it would write to the DNS as soon as the other one does not answer")
 	}
 	old.end()
@@ -80,13 +79,15 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	}
 	old.start()
 	kept.start()
-	f.await("who was recovered last has the DNS", func() bool { return kept.whyYields() != "" && old.whyYields() == "" && old.leadingTerm.Load() != 0 })
+	f.await("who was recovered last has the DNS", func() bool {
+		return kept.members.Others.WhyYields() != "" && old.members.Others.WhyYields() == "" && old.leadingTerm.Load() != 0
+	})
 
 	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(kept.troubleText())
 	if said == nil {
 		t.Fatalf("it names no command: %s", kept.troubleText())
 	}
-	token, err := operator{old.Node}.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+	token, err := old.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,12 +96,12 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
-	if _, joined, err := Join(t.Context(), kept.config(), token.Token, false); err != nil || !joined {
+	if _, joined, err := membership.Join(t.Context(), kept.config(), token.Token, false); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	kept.start()
 	f.await("they are one cluster", func() bool {
-		return kept.raft.Status().Voter && old.otherCluster.Load() == nil && kept.otherCluster.Load() == nil
+		return kept.raft.Status().Voter && old.members.Others.Trouble() == "" && kept.members.Others.Trouble() == ""
 	})
 }
 
@@ -122,9 +123,9 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 	}
 	kept.start()
 	f.await("the recovered node has the zone", func() bool {
-		return slices.ContainsFunc(kept.publisherStatus()[0].Zones, func(z api.PublishedZone) bool { return z.State == "in-step" })
+		return slices.ContainsFunc(kept.publishing.status()[0].Zones, func(z api.PublishedZone) bool { return z.State == "in-step" })
 	})
-	successor := kept.installationID()
+	successor := kept.publishing.installationID()
 	kept.end()
 	for _, m := range old {
 		m.start()
@@ -134,7 +135,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 			err := m.ready()
 			return err != nil && strings.Contains(err.Error(), successor) && len(m.clusterStatus().YieldsTo) > 0
 		})
-		if _, err := m.serveAppend(t.Context(), link.Identity{}, rota.Event{Kind: rota.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
+		if err := m.postAs(m.net.Credentials.Identity(), appendPath, rota.Event{Kind: rota.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
 			t.Errorf("an order that another node forwards to %s: %v", m.name, err)
 		}
 	}
@@ -146,46 +147,4 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 	}
 	old[0].start()
 	f.await("it is ready after its own recovery", func() bool { return old[0].ready() == nil })
-}
-
-// If one node knows another cluster that has precedence, all nodes of its cluster stop writing: any of them may lead
-// next.
-func TestAllNodesKnowTheOtherCluster(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	if err := f.members[0].net.otherClusters.keep([]otherCluster{{At: "127.0.0.1:1", ID: "other", Name: "other", Yields: true}}); err != nil {
-		t.Fatal(err)
-	}
-	f.await("the other node knows it", func() bool { return f.members[1].whyYields() != "" })
-}
-
-// Which nodes belong to another cluster with the same id.
-func TestIsOtherCluster(t *testing.T) {
-	me := description{ID: "me", Standing: &clusterRank{Members: []string{"me", "friend"}, Voters: 2, Recoveries: 1}}
-	st, err := new(rota.State).Apply(rota.Event{Kind: rota.EventNodes, Index: 1, At: time.Unix(1, 0), Nodes: []rota.Node{
-		{ID: "me", Name: "me"}, {ID: "gone", Name: "gone"}, {ID: "removed", Gone: true},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	st = st.AfterRecovery("me", 0)
-	for name, c := range map[string]struct {
-		other   description
-		leading bool
-		want    bool
-	}{
-		"a member":                              {description{ID: "friend", Standing: me.Standing}, false, false},
-		"one that waits":                        {description{ID: "new", Standing: &clusterRank{}}, false, false},
-		"of a release that does not say":        {description{ID: "new"}, false, false},
-		"neither knows the other":               {description{ID: "x", Standing: &clusterRank{Members: []string{"x"}, Voters: 1, Recoveries: 1}}, true, true},
-		"given up, and knows this one":          {description{ID: "gone", Standing: &clusterRank{Members: []string{"gone", "me"}, Voters: 2}}, false, true},
-		"removed, and has not heard of it":      {description{ID: "gone", Standing: &clusterRank{Members: []string{"friend", "gone"}, Voters: 2, Recoveries: 1}}, false, false},
-		"removed, whatever it says":             {description{ID: "removed", Standing: &clusterRank{Members: []string{"removed"}, Voters: 9, Recoveries: 99}}, true, false},
-		"given up, and recovered by itself too": {description{ID: "gone", Standing: &clusterRank{Members: []string{"gone"}, Voters: 1, Recoveries: 1}}, true, true},
-	} {
-		c.other.Status.Leading = c.leading
-		if got := isOtherCluster(me, c.other, st); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
 }

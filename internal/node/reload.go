@@ -9,24 +9,85 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// watchConfig reloads on SIGHUP and when the content of the configuration changes.
-func (n *Node) watchConfig(ctx context.Context) error {
+// activeConfig is a configuration in force, with its publishers.
+type activeConfig struct {
+	cfg        *config.Config
+	publishers []*publish.Publisher
+	kubernetes *build.Kubernetes // nil: none
+	receivers  []notify.Receiver // who is told what is wrong
+	failed     error             // why the newest file is not in force; nil: it is
+	since      time.Time         // when cfg was read
+	replaced   chan struct{}     // closed when another configuration is in force
+}
+
+// currentConfig has the configuration in force. Each reload replaces it. Any goroutine may read it.
+type currentConfig struct{ atomic.Pointer[activeConfig] }
+
+func (c *currentConfig) config() *config.Config { return c.Load().cfg }
+
+// refuse notes and logs why the newest file is not in force.
+func (c *currentConfig) refuse(log *slog.Logger, err error, args ...any) {
+	failed := *c.Load()
+	failed.failed = err
+	c.Store(&failed)
+	text := "reload refused; the configuration in force stays"
+	if errors.As(err, new(*partialError)) {
+		text = "the configuration is in force, except for a part of it"
+	}
+	logProblems(log, text, err, args...)
+}
+
+// errReplaced stops the publishers of a configuration that is no longer in force.
+var errReplaced = errors.New("another configuration is in force")
+
+// whileInForce calls start with the configuration in force, and after each reload with the new one, when everything that it started before
+// has ended.
+func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Context, *errgroup.Group, *activeConfig)) error {
+	for {
+		now := c.Load()
+		g, gctx := errgroup.WithContext(ctx)
+		g.Go(func() error {
+			select {
+			case <-gctx.Done():
+				return nil
+			case <-now.replaced:
+				return errReplaced
+			}
+		})
+		start(gctx, g, now)
+		err := g.Wait()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !errors.Is(err, errReplaced) {
+			return err
+		}
+	}
+}
+
+// watchConfig calls reload on SIGHUP, when the content of the configuration changes, and some time after errPassing. It ends with ctx, or when reload
+// returns errReplaced.
+func (p *Process) watchConfig(ctx context.Context, log *slog.Logger, current *currentConfig, reload func(ctx context.Context, why string) error) error {
 	edited := make(chan struct{}, 1)
 	g, ctx := errgroup.WithContext(ctx)
-	if n.Load != nil {
+	if p.Load != nil {
 		g.Go(func() error {
-			return config.Watch(ctx, ReloadEvery, func() (config.Sources, bool) { return n.current.Load().sources() }, func() {
+			return config.Watch(ctx, ReloadEvery, func() (config.Sources, bool) { return current.Load().sources() }, func() {
 				select {
 				case edited <- struct{}{}:
 				default: // a reload is due already
@@ -37,24 +98,44 @@ func (n *Node) watchConfig(ctx context.Context) error {
 	g.Go(func() error {
 		var again <-chan time.Time
 		for {
+			var err error
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-n.Hangups:
-				if n.ReopenLog != nil {
-					if err := n.ReopenLog(); err != nil {
-						n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
+			case <-p.Hangups:
+				if p.ReopenLog != nil {
+					if err := p.ReopenLog(); err != nil {
+						log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
 					}
 				}
-				again = n.retry(n.reload(ctx, "SIGHUP"))
+				err = reload(ctx, "SIGHUP")
 			case <-edited:
-				again = n.retry(n.reload(ctx, "the file changed"))
+				err = reload(ctx, "the file changed")
 			case <-again:
-				again = n.retry(n.reload(ctx, "the last reload failed because the event was not stored"))
+				err = reload(ctx, "the last reload failed because the event was not stored")
 			}
+			if errors.Is(err, errReplaced) {
+				return err
+			}
+			again = retry(err)
 		}
 	})
 	return g.Wait()
+}
+
+// readAgain reads the configuration that is to replace old.
+func (p *Process) readAgain(old *config.Config) (*config.Config, error) {
+	if p.Load == nil {
+		return nil, errors.New("this configuration has no file to read again")
+	}
+	next, err := p.Load()
+	if err != nil {
+		return nil, err
+	}
+	if err := old.Sources.Lost(next.Sources); err != nil {
+		return nil, &missingIncludeError{err}
+	}
+	return next, nil
 }
 
 // sources returns the files that config.Watch checks for changes. After a refused edit these are the files of the refused configuration, which may name a
@@ -70,22 +151,12 @@ func (f *activeConfig) sources() (s config.Sources, refused bool) {
 func (n *Node) reload(ctx context.Context, why string) error {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	sdNotify(daemon.SdNotifyReloading + "\n" + monotonicUsec())
-	defer sdNotify(daemon.SdNotifyReady)
-	err := n.tryReload(ctx)
-	now := n.current.Load()
-	if err != nil {
-		failed := *now
-		failed.failed = err
-		n.current.Store(&failed)
-		text := "reload refused; the configuration in force stays"
-		if errors.As(err, new(*partialError)) {
-			text = "the configuration is in force, except for a part of it"
-		}
-		logProblems(n.log, text, err, "because", why)
+	defer lifecycle.NotifyReloading()()
+	if err := n.tryReload(ctx); err != nil {
+		n.current.refuse(n.log, err, "because", why)
 		return err
 	}
-	n.log.Info("configuration in force", "because", why, "services", now.cfg.CountServices())
+	n.log.Info("configuration in force", "because", why, "services", n.current.config().CountServices())
 	return nil
 }
 
@@ -93,7 +164,7 @@ func (n *Node) reload(ctx context.Context, why string) error {
 var errPassing = errors.New("the cluster could not store the configuration now; the node tries again")
 
 // retry returns a channel for the time of the next try after a reload, or nil if another try would not help.
-func (n *Node) retry(err error) <-chan time.Time {
+func retry(err error) <-chan time.Time {
 	if errors.Is(err, errPassing) {
 		return time.After(ReloadEvery)
 	}
@@ -104,21 +175,15 @@ func (n *Node) retry(err error) <-chan time.Time {
 // are in force before, so that a revoked token is refused at once. Until the event is in the log, the name server has the static records of both
 // configurations, so that a name that moves between static records and services always exists.
 func (n *Node) tryReload(ctx context.Context) error {
-	if n.Load == nil {
-		return errors.New("this configuration has no file to read again")
-	}
-	next, err := n.Load()
+	old := n.current.Load()
+	next, err := n.readAgain(old.cfg)
 	if err != nil {
 		return err
 	}
-	built, wrong := buildAfter(n.raft.State(), next, n.environment.backend)
-	old := n.current.Load()
-	if err := old.cfg.Sources.Lost(next.Sources); err != nil {
-		return &missingIncludeError{err}
-	}
+	built, wrong := build.After(n.raft.State(), next, n.environment.backend)
 	next, held, later := untilRestart(old.cfg, next)
 	if !held {
-		later = errors.Join(later, needsRestart(n.Limits, next))
+		later = errors.Join(later, build.NeedsRestart(n.Limits, next))
 	}
 	old, err = n.applyAccessRules(old, next)
 	switch {
@@ -131,15 +196,15 @@ func (n *Node) tryReload(ctx context.Context) error {
 	if held {
 		return &restartError{later}
 	}
-	if err := n.checkAgentNames(next); err != nil {
+	if err := checkAgentNames(n.raft.State(), next); err != nil {
 		return err
 	}
 	if n.dns != nil {
 		n.dns.SetZones(mergeZones(nameserverZones(old.cfg.DNS), nameserverZones(next.DNS)))
 	}
 	// The event must be stored or refused even if the client disconnects. Otherwise only a part of the configuration could be in force.
-	if !n.shouldApplyFile(next) {
-		if text := n.whyConfigDiffers(); text != "" {
+	if !n.file.shouldApply(next) {
+		if text := n.file.whyDiffers(); text != "" {
 			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", text)
 		}
 	} else if err := n.appendSpec(context.WithoutCancel(ctx), next); err != nil {
@@ -153,13 +218,11 @@ func (n *Node) tryReload(ctx context.Context) error {
 		n.dns.SetGuards(nameserverGuards(next.DNS))
 	}
 	logWarnings(n.log, next)
-	warnOfLimitedPrograms(n.Limits, next, n.log)
+	build.WarnOfLimitedPrograms(n.Limits, next, n.log)
 	next = n.packConfig(next)
-	n.recordFile(next)
+	n.file.record(next)
 	built.Config = next
-	n.current.Store(&activeConfig{
-		cfg: next, publishers: n.newPublishers(built), kubernetes: built.kubernetes, receivers: receiversOf(next, n.environment.sender), since: time.Now(), replaced: make(chan struct{}),
-	})
+	n.putInForce(built)
 	close(old.replaced)
 	if err == nil && later != nil {
 		return &partialError{later}
@@ -167,10 +230,18 @@ func (n *Node) tryReload(ctx context.Context) error {
 	return err
 }
 
+// putInForce makes the publishers and receivers of a configuration, and gives it to all parts.
+func (n *Node) putInForce(b *build.Built) {
+	b.Kubernetes.Connect(n.raft)
+	n.current.Store(&activeConfig{
+		cfg: b.Config, publishers: n.publishing.newPublishers(b), kubernetes: b.Kubernetes, receivers: build.ReceiversOf(b.Config, n.environment.sender), since: time.Now(), replaced: make(chan struct{}),
+	})
+}
+
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
-func (n *Node) checkAgentNames(next *config.Config) error {
+func checkAgentNames(st *rota.State, next *config.Config) error {
 	var errs []error
-	for _, x := range n.raft.State().Nodes() {
+	for _, x := range st.Nodes() {
 		if slices.ContainsFunc(next.Agents, func(a config.Agent) bool { return a.Name == x.Name }) {
 			errs = append(errs, fmt.Errorf("vantage.agents.accept: agent %q has the same name as a node of the cluster: rename one of them", x.Name))
 		}
@@ -185,7 +256,7 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	if err != nil {
 		return err
 	}
-	rest.Vantages = n.vantagesOf(st, cfg)
+	rest.Vantages = n.vantages.of(st, cfg)
 	e, err := st.EventFor(rest, services)
 	if err != nil || e == nil {
 		return err
@@ -200,7 +271,7 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	if err != nil {
 		return err
 	}
-	n.warnAboutRemoved(st.ConfiguredServices(), services)
+	warnAboutRemoved(n.log, st.ConfiguredServices(), services)
 	return nil
 }
 
@@ -229,7 +300,7 @@ func (n *Node) packActiveConfig() *config.Config {
 }
 
 // warnAboutRemoved logs the services that were removed from the configuration, because rota leaves their records in the DNS.
-func (n *Node) warnAboutRemoved(old, now rota.ServiceList) {
+func warnAboutRemoved(log *slog.Logger, old, now rota.ServiceList) {
 	for v, stays := range old.Changes(now) {
 		if stays != nil {
 			continue
@@ -238,7 +309,7 @@ func (n *Node) warnAboutRemoved(old, now rota.ServiceList) {
 		if len(elsewhere) == 0 {
 			continue
 		}
-		n.log.Warn("a service was removed from the configuration, but its records stay in the DNS: see `rota get removed-services`, or remove them there",
+		log.Warn("a service was removed from the configuration, but its records stay in the DNS: see `rota get removed-services`, or remove them there",
 			"service", v.Name.Short(), "publishers", elsewhere)
 	}
 }
@@ -351,7 +422,7 @@ func (n *Node) applyAccessRules(old *activeConfig, next *config.Config) (*active
 				return old, err
 			}
 			within, cancel := context.WithTimeout(context.Background(), apiCertificateTimeout)
-			_ = n.renewAPICertificate(within) // without a certificate, admit returns the reason below
+			_ = n.apiCertificate.RenewIfDue(within) // without a certificate, admit returns the reason below
 			cancel()
 		}
 		err := admit(next.API)

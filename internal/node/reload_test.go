@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -158,7 +159,7 @@ func TestRevokedTokenCountsAtOnce(t *testing.T) {
 
 // The configuration accepts exactly those names of agents and nodes that certificates can have.
 func TestNamesFitIntoCertificates(t *testing.T) {
-	o := WithKinds(config.Options{HostName: "host", Env: func(string) (string, bool) { return "", false }})
+	o := build.WithKinds(config.Options{HostName: "host", Env: func(string) (string, bool) { return "", false }})
 	for _, name := range []string{
 		"a", "A.b_c-9", "_", "9", strings.Repeat("a", 64), "", strings.Repeat("a", 65), ".a", "-a", "a.", "a-", "a b", "a/b", "a:b", "ä", "a\u202eb", "a\tb", "a*",
 	} {

@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -38,7 +40,7 @@ services: {www.example.test: {endpoints: [`, dir)
 	for i := range count {
 		text += fmt.Sprintf("192.0.2.%d,", i+1)
 	}
-	c, err := config.Parse("rota.yaml", []byte(text+"]}}\n"), WithKinds(config.Options{}))
+	c, err := config.Parse("rota.yaml", []byte(text+"]}}\n"), build.WithKinds(config.Options{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +76,9 @@ func TestReloadWithoutItsClient(t *testing.T) {
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
 	n.Load = func() (*config.Config, error) { return next, nil }
 	err := n.reload(cancelledContext{t.Context()}, "a test")
-	time.Sleep(200 * time.Millisecond) // enough time for the reload to finish
+	if _, err := n.raft.Barrier(t.Context()); err != nil { // an event that is still on its way is applied first
+		t.Fatal(err)
+	}
 	if inForce := len(n.current.Load().cfg.Unpack().Spec.Services[0].Endpoints); inForce != endpointsOf(n) {
 		t.Errorf("the configuration in force has %d endpoints, the state %d (%v)", inForce, endpointsOf(n), err)
 	}
@@ -159,26 +163,28 @@ func TestReloadWhenMissingFileComes(t *testing.T) {
 		}
 	}
 	write(path, "keys: {k: {file: k.key}}\n")
-	_, err := config.Load(path, WithKinds(config.Options{}))
+	_, err := config.Load(path, build.WithKinds(config.Options{}))
 	if err == nil {
 		t.Fatal("it has a key that is not there, and is not refused")
 	}
 	now := &activeConfig{cfg: &config.Config{}, failed: err}
-	ctx, cancel := context.WithCancel(t.Context())
-	changed, done := make(chan struct{}, 100), make(chan error, 1)
-	go func() { done <- config.Watch(ctx, 5*time.Millisecond, now.sources, func() { changed <- struct{}{} }) }()
-	time.Sleep(100 * time.Millisecond)
-	if len(changed) > 0 {
-		t.Error("it is read again though nothing changed")
-	}
-	write(filepath.Join(filepath.Dir(path), "k.key"), "k")
-	select {
-	case <-changed:
-	case <-time.After(10 * time.Second):
-		t.Error("nobody notices that the key is there")
-	}
-	cancel()
-	<-done
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		changed, done := make(chan struct{}, 100), make(chan error, 1)
+		go func() { done <- config.Watch(ctx, 5*time.Millisecond, now.sources, func() { changed <- struct{}{} }) }()
+		time.Sleep(100 * time.Millisecond)
+		if len(changed) > 0 {
+			t.Error("it is read again though nothing changed")
+		}
+		write(filepath.Join(filepath.Dir(path), "k.key"), "k")
+		select {
+		case <-changed:
+		case <-time.After(10 * time.Second):
+			t.Error("nobody notices that the key is there")
+		}
+		cancel()
+		<-done
+	})
 }
 
 // A refused reload changes nothing, and the status reports it.
@@ -244,7 +250,7 @@ func TestQueriesWaitAtFirstStart(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- n.runNameServer(ctx) }()
+	go func() { done <- n.answerer.run(ctx) }()
 	answer := make(chan *dns.Msg, 1)
 	go func() {
 		q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA)

@@ -19,6 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -35,12 +37,12 @@ type replica struct {
 	object      *kube.StateObject
 	dns         *nameserver.Server // answers in both roles; nil: none
 
-	current  atomic.Pointer[activeConfig]      // without publishers
+	current  currentConfig                     // without publishers
 	leading  atomic.Pointer[Node]              // nil: this replica does not lead
 	followed atomic.Pointer[followed]          // what the leader stored last, or this replica knew when it led last; nil: nothing was read yet
 	stored   atomic.Pointer[map[string][]byte] // content of the object, as it was seen last; nil: not yet
 	taking   sync.Mutex                        // held while followed is replaced
-	changed  notifier                          // fired when leading or followed was replaced
+	changed  lifecycle.Signal                  // fired when leading or followed was replaced
 	problem  atomic.Pointer[error]             // why this replica could not lead; nil: it could, or did not try
 	wasReady atomic.Bool                       // it has been ready, or has had answers as the leader
 }
@@ -61,12 +63,12 @@ func RunReplica(ctx context.Context, cfg *config.Config, log *slog.Logger, p Pro
 	if err != nil {
 		return err
 	}
-	r.Limits = EnterSandbox(cfg, log)
+	r.Limits = build.EnterSandbox(cfg, log)
 	return r.run(ctx)
 }
 
 func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Process) (*replica, error) {
-	if _, err := buildWith(cfg, around.backend); err != nil {
+	if _, err := build.After(new(rota.State), cfg, around.backend); err != nil {
 		return nil, err
 	}
 	around.access = new(kubernetesAccess)
@@ -84,12 +86,7 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 		return nil, err
 	}
 	if cfg.DNS != nil {
-		if r.dns, err = nameserver.New(nameserver.Options{
-			Listen: cfg.DNS.Listen, Zones: nameserverZones(cfg.DNS), Guards: nameserverGuards(cfg.DNS), State: r.State, Log: log.With("component", "nameserver"),
-		}); err != nil {
-			return nil, err
-		}
-		if err := r.dns.Listen(); err != nil {
+		if r.dns, err = openNameServer(cfg.DNS, r.State, nil, log); err != nil {
 			return nil, err
 		}
 	}
@@ -97,20 +94,21 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 }
 
 func (r *replica) run(ctx context.Context) error {
-	var parts []part
+	var parts lifecycle.Parts
 	if r.dns != nil {
-		parts = append(parts, part{"name server", r.runNameServer})
+		parts.Add("name server", r.runNameServer)
 	}
-	parts = append(parts, part{"stored state", r.follow}, part{"election", r.takeTurns})
-	parts = append(parts, readinessParts(r.log, r.readyInAnyRole, r.environment.access, r.State, func() *config.Config { return r.current.Load().cfg })...)
-	r.log.Info("rota waits for its Lease", "version", Version(), "node", r.current.Load().cfg.Node.Name, "lease", r.election.Lease())
-	return runParts(ctx, r.log, parts)
+	parts.Add("stored state", r.follow)
+	parts.Add("election", r.takeTurns)
+	parts = append(parts, readinessParts(r.log, r.readyInAnyRole, r.environment.access, r.State, r.current.config)...)
+	r.log.Info("rota waits for its Lease", "version", build.Version(), "node", r.current.config().Node.Name, "lease", r.election.Lease())
+	return lifecycle.Run(ctx, r.log, parts)
 }
 
 // State returns the state that the name server answers from.
 func (r *replica) State() *rota.State {
 	if n := r.leading.Load(); n != nil {
-		if st := n.answeredState(); st.CountServices() > 0 {
+		if st := n.freeze.answeredState(); st.CountServices() > 0 {
 			return st
 		}
 	}
@@ -125,15 +123,15 @@ func (r *replica) stateChanged() {
 	if r.dns != nil {
 		r.dns.Refresh()
 	}
-	r.changed.fire()
+	r.changed.Fire()
 }
 
 // Changed returns a channel that is closed when a standby has a newer state or another role.
-func (r *replica) Changed() <-chan struct{} { return r.changed.wait() }
+func (r *replica) Changed() <-chan struct{} { return r.changed.Wait() }
 
 // runNameServer answers queries as soon as there is a state. Before that, resolvers would learn that names do not exist.
 func (r *replica) runNameServer(ctx context.Context) error {
-	for r.State().CountServices() == 0 && (r.followed.Load() == nil || r.current.Load().cfg.CountServices() > 0) {
+	for r.State().CountServices() == 0 && (r.followed.Load() == nil || r.current.config().CountServices() > 0) {
 		if err := clock.Pause(ctx, 100*time.Millisecond, r.Changed()); err != nil {
 			break
 		}
@@ -237,7 +235,7 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	if err != nil {
 		return err
 	}
-	cfg := r.current.Load().cfg
+	cfg := r.current.config()
 	if b := data[storedState]; len(b) > 0 {
 		in, err := unpack(b)
 		if err == nil {
@@ -274,7 +272,7 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	now.publishers, now.kubernetes = nil, nil // they keep the whole node in memory
 	r.current.Store(&now)
 	r.taking.Lock()
-	r.followed.Store(&followed{state: n.answeredState()})
+	r.followed.Store(&followed{state: n.freeze.answeredState()})
 	r.leading.Store(nil)
 	if n.raft.State().CountServices() > 0 {
 		r.wasReady.Store(true)
@@ -300,7 +298,7 @@ func (r *replica) serveStandby(ctx context.Context) {
 			}
 			return s.Run(phase)
 		})
-		g.Go(func() error { return r.awaitEdit(phase) })
+		g.Go(func() error { return r.watchConfig(phase, r.log, &r.current, r.reload) })
 		if err := g.Wait(); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 			r.log.Error("the API of this replica failed and is started again", "err", err, "again_in", ReloadEvery)
 			_ = clock.Pause(ctx, ReloadEvery, nil)
@@ -308,56 +306,15 @@ func (r *replica) serveStandby(ctx context.Context) {
 	}
 }
 
-// awaitEdit returns errReplaced when another configuration is in force.
-func (r *replica) awaitEdit(ctx context.Context) error {
-	edited := make(chan struct{}, 1)
-	g, ctx := errgroup.WithContext(ctx)
-	if r.Load != nil {
-		g.Go(func() error {
-			return config.Watch(ctx, ReloadEvery, func() (config.Sources, bool) { return r.current.Load().sources() }, func() {
-				select {
-				case edited <- struct{}{}:
-				default:
-				}
-			})
-		})
-	}
-	g.Go(func() error {
-		for {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-r.Hangups:
-				if r.ReopenLog != nil {
-					if err := r.ReopenLog(); err != nil {
-						r.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
-					}
-				}
-			case <-edited:
-			}
-			if r.reload() == nil {
-				return errReplaced
-			}
-		}
-	})
-	return g.Wait()
-}
-
-// reload reads the configuration again, as far as a standby uses it.
-func (r *replica) reload() error {
+// reload reads the configuration again, as far as a standby uses it. It returns errReplaced if the new one is in force.
+func (r *replica) reload(context.Context, string) error {
 	old := r.current.Load()
-	if r.Load == nil {
-		return errors.New("this configuration has no file to read again")
-	}
-	next, err := r.Load()
+	next, err := r.readAgain(old.cfg)
 	if err == nil {
-		_, err = buildWith(next, r.environment.backend)
+		_, err = build.After(new(rota.State), next, r.environment.backend)
 	}
 	if err != nil {
-		failed := *old
-		failed.failed = err
-		r.current.Store(&failed)
-		logProblems(r.log, "reload refused; the configuration in force stays", err)
+		r.current.refuse(r.log, err)
 		return err
 	}
 	next, _, later := untilRestart(old.cfg, next)
@@ -371,24 +328,24 @@ func (r *replica) reload() error {
 	}
 	r.current.Store(&activeConfig{cfg: next, failed: later, since: time.Now()})
 	r.log.Info("configuration in force", "services", next.CountServices())
-	return nil
+	return errReplaced
 }
 
 // standbyAPI returns the options of the API of a replica that does not lead. It reads, but takes no orders.
 func (r *replica) standbyAPI() (*api.Server, error) {
-	cfg := r.current.Load().cfg
-	admission, _ := admissionOf(cfg.API) // buildWith has checked it
+	cfg := r.current.config()
+	admission, _ := build.AdmissionOf(cfg.API) // build.After has checked it
 	status := r.status
-	collector := api.NewCollector(api.CollectorOptions{Source: r, Cluster: status, Node: cfg.Node.Name, Version: Version()})
+	collector := api.NewCollector(api.CollectorOptions{Source: r, Cluster: status, Node: cfg.Node.Name, Version: build.Version()})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector)
 	o := api.Options{
 		Source: r, Cluster: status, Ready: r.ready, Admission: admission, Registry: registry, MetricsPath: cfg.Metrics.Path,
 		Append: func(context.Context, rota.Event) (rota.Event, error) { return rota.Event{}, r.notLeading() },
 		Say:    func(context.Context, rota.EndpointReport) error { return r.notLeading() },
-		Config: func() []byte { return r.current.Load().cfg.Effective() },
+		Config: func() []byte { return r.current.config().Effective() },
 		Reload: func(context.Context) error { return r.notLeading() },
-		Socket: filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: Version(), Log: r.log.With("component", "api"),
+		Socket: filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: build.Version(), Log: r.log.With("component", "api"),
 	}
 	s, err := api.New(o)
 	if err == nil {
@@ -408,7 +365,7 @@ func (r *replica) notLeading() error {
 
 // status describes a replica that does not lead.
 func (r *replica) status() api.ClusterStatus {
-	name, st := r.current.Load().cfg.Node.Name, r.State()
+	name, st := r.current.config().Node.Name, r.State()
 	s := api.ClusterStatus{NodeStatus: rota.NodeStatus{
 		Node: name, Raft: "follower", Leader: r.election.Leader(), Term: st.Lead().Term, Last: st.Index(), Commit: st.Index(), Applied: st.Index(), LastContact: -1,
 	}}
@@ -423,7 +380,7 @@ func (r *replica) status() api.ClusterStatus {
 	if err := r.problem.Load(); err != nil {
 		s.Trouble = append(s.Trouble, "this replica could not lead: "+(*err).Error())
 	}
-	if err := r.environment.access.missing(st, r.current.Load().cfg); err != nil {
+	if err := r.environment.access.missing(st, r.current.config()); err != nil {
 		s.Trouble = append(s.Trouble, err.Error())
 	}
 	s.Decides = s.Leader != ""

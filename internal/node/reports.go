@@ -5,89 +5,120 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/rota-dns/rota/internal/agent"
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
+	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
+
+// reporting gives targets to the prober and to agents, and takes their reports to the leader.
+type reporting struct {
+	log              *slog.Logger
+	name             string // of the node
+	raft             *cluster.Node
+	net              *membership.Network // nil: the node runs alone
+	members          *membership.Members
+	current          *currentConfig
+	clock            *clock.Clock
+	prober           *probe.Prober
+	selfCheck        *selfcheck.Check
+	leadingTerm      *atomic.Uint64
+	decisionsChanged *lifecycle.Signal
+	sites            *sites
+
+	inbox         *cluster.Inbox
+	selfReports   *cluster.SelfReports
+	listedTargets listedTargets    // for agents
+	agentsChanged lifecycle.Signal // fired when the state or the leader may have changed; apart from decisionsChanged, since many agents may wait for it
+	reportChanged lifecycle.Signal // fired when this vantage's report may have changed
+}
 
 // leadershipID identifies the current leader and, on this node, its term, so that it changes with every change of
 // leader. It is empty if no leader is known.
-func (n *Node) leadershipID() string {
-	if term := n.leadingTerm.Load(); term != 0 {
+func (rp *reporting) leadershipID() string {
+	if term := rp.leadingTerm.Load(); term != 0 {
 		return "here:" + strconv.FormatUint(term, 10)
 	}
-	if m, ok := n.raft.Leader(); ok && !m.Self {
+	if m, ok := rp.raft.Leader(); ok && !m.Self {
 		return m.ID
 	}
 	return ""
 }
 
-// agentsChange returns a channel that is closed when the state or the leader may have changed.
-func (n *Node) agentsChange() <-chan struct{} { return n.agentsChanged.wait() }
-
 // sendReports sends this vantage's reports to the leader.
-func (n *Node) sendReports(ctx context.Context) error {
+func (rp *reporting) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
-		Vantage: n.name, Report: n.ownReport, ReportChanged: n.reportChanged.wait,
-		Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
-		Format: n.reportFormat, Leader: n.reportTarget, LeaderChanged: n.decisionsChanged.wait,
-		Send: func(ctx context.Context, b []byte) error { return n.sendReport(ctx, "", "", 0, b) },
+		Vantage: rp.name, Report: rp.ownReport, ReportChanged: rp.reportChanged.Wait,
+		Table: func() *rota.Table { return rp.raft.State().Table() }, TableChanged: rp.raft.Changed,
+		Format: rp.reportFormat, Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
+		Send: func(ctx context.Context, b []byte) error { return rp.sendReport(ctx, "", "", 0, b) },
 		Local: func() *cluster.Inbox {
-			if n.leadingTerm.Load() == 0 {
+			if rp.leadingTerm.Load() == 0 {
 				return nil
 			}
-			return n.inbox
+			return rp.inbox
 		},
-		Log: n.log.With("component", "vantage"),
+		Log: rp.log.With("component", "vantage"),
 	}
 	return o.Run(ctx)
 }
 
 // reportFormat returns the newest format of reports that all nodes read.
-func (n *Node) reportFormat() rota.ReportFormat { return n.raft.State().ReportFormat() }
+func (rp *reporting) reportFormat() rota.ReportFormat { return rp.raft.State().ReportFormat() }
 
 // reportTarget returns the leadershipID, or "" while this node is no vantage: it has just joined, or was removed.
-func (n *Node) reportTarget() string {
-	if !n.isVantage(n.raft.State()) {
+func (rp *reporting) reportTarget() string {
+	if !rp.isVantage(rp.raft.State()) {
 		return ""
 	}
-	return n.leadershipID()
+	return rp.leadershipID()
 }
 
 // isVantage reports whether this node is one of the vantages.
-func (n *Node) isVantage(st *rota.State) bool {
-	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == n.name && !v.Agent })
+func (rp *reporting) isVantage(st *rota.State) bool {
+	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == rp.name && !v.Agent })
 }
 
 // knownReports returns the reports that this node has: all on the leader, its own elsewhere.
-func (n *Node) knownReports() []*rota.Report {
-	if n.leadingTerm.Load() != 0 {
-		return n.raft.Reports()
+func (rp *reporting) knownReports() []*rota.Report {
+	if rp.leadingTerm.Load() != 0 {
+		return rp.raft.Reports()
 	}
-	r := n.ownReport()
-	r.At = n.clock.Now()
+	r := rp.ownReport()
+	r.At = rp.clock.Now()
 	return []*rota.Report{r}
 }
 
 // ownReport returns the results of this node's probes, and why it abstains if it does.
-func (n *Node) ownReport() *rota.Report {
-	r := *n.prober.Report()
-	r.Vantage = n.name
-	r.Abstain = n.selfCheck.abstention().Text
+func (rp *reporting) ownReport() *rota.Report {
+	r := *rp.prober.Report()
+	r.Vantage = rp.name
+	r.Abstain = rp.selfCheck.Abstention().Text
 	return &r
 }
 
 // sendReport sends a packed report to the leader: this node's own, or that of an agent.
-func (n *Node) sendReport(ctx context.Context, vantage, site string, age time.Duration, b []byte) error {
-	leader, ok := n.raft.Leader()
+func (rp *reporting) sendReport(ctx context.Context, vantage, site string, age time.Duration, b []byte) error {
+	leader, ok := rp.raft.Leader()
 	switch {
-	case n.net == nil || !ok:
+	case rp.net == nil || !ok:
 		return cluster.ErrNoLeader
 	case leader.Self:
 		return cluster.ErrNotLeader // this node has not begun to lead, or has just stopped
@@ -98,11 +129,11 @@ func (n *Node) sendReport(ctx context.Context, vantage, site string, age time.Du
 		h.Set(agent.AgeHeader, agent.FormatAge(age))
 		h.Set(agent.SiteHeader, site)
 	}
-	return agent.PostReport(ctx, n.net.port.Client(), "https://"+leader.ID, h, b)
+	return agent.PostReport(ctx, rp.net.Port.Client(), "https://"+leader.ID, h, b)
 }
 
-// reports handles the reports that other nodes and agents send.
-func (n *Node) reports(agents http.Handler) http.HandlerFunc {
+// serveReports handles the reports that other nodes and agents send.
+func (rp *reporting) serveReports(agents http.Handler) http.HandlerFunc {
 	return func(rw http.ResponseWriter, r *http.Request) {
 		who, ok := link.PeerOf(r.Context())
 		if !ok || who.Role != link.Node {
@@ -113,7 +144,7 @@ func (n *Node) reports(agents http.Handler) http.HandlerFunc {
 		if err != nil {
 			err = &agent.Refusal{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf("the report is incomplete, or has more than %d bytes", rota.MaxPacked)}
 		} else {
-			err = n.takeFromNode(who, r, b)
+			err = rp.takeFromNode(who, r, b)
 		}
 		if err != nil {
 			agent.RefusalOf(err).Answer(rw)
@@ -124,45 +155,45 @@ func (n *Node) reports(agents http.Handler) http.HandlerFunc {
 }
 
 // takeFromNode takes a report from another node: its own, or that of an agent.
-func (n *Node) takeFromNode(who link.Identity, r *http.Request, b []byte) error {
+func (rp *reporting) takeFromNode(who link.Identity, r *http.Request, b []byte) error {
 	vantage := r.Header.Get(agent.VantageHeader)
-	name, ok := n.nameOf(who)
+	name, ok := nameOf(rp.raft.State(), who)
 	if !ok {
 		return reportRefusal(fmt.Errorf("%s is not a member of the cluster yet: %w", who, cluster.ErrUnknownVantage))
 	}
 	if vantage == "" {
-		if err := n.inbox.Receive(name, r.RemoteAddr, 0, b); err != nil {
+		if err := rp.inbox.Receive(name, r.RemoteAddr, 0, b); err != nil {
 			return reportRefusal(err)
 		}
 		return nil
 	}
-	if !n.isAgent(vantage) {
+	if !membership.IsAcceptedAgent(rp.raft.State(), vantage) {
 		return reportRefusal(fmt.Errorf("%s sent a report of %s, which is not an accepted agent: %w", who, rota.CleanReason("%s", vantage), cluster.ErrUnknownVantage))
 	}
 	age, err := agent.ParseAge(r.Header.Get(agent.AgeHeader))
 	if err != nil {
 		return &agent.Refusal{Status: http.StatusBadRequest, Text: err.Error()}
 	}
-	if err := n.inbox.Receive(vantage, r.RemoteAddr+" by "+who.Name, age, b); err != nil {
+	if err := rp.inbox.Receive(vantage, r.RemoteAddr+" by "+who.Name, age, b); err != nil {
 		return reportRefusal(err)
 	}
-	n.sites.set(vantage, r.Header.Get(agent.SiteHeader))
+	rp.sites.set(vantage, r.Header.Get(agent.SiteHeader))
 	return nil
 }
 
 // takeReport takes the report of an agent, or sends it on to the leader.
-func (n *Node) takeReport(ctx context.Context, name, site, from string, b []byte) error {
-	if n.leadingTerm.Load() != 0 {
-		if !n.isAgent(name) { // the name may be a node's by now, or the agent is no longer accepted
+func (rp *reporting) takeReport(ctx context.Context, name, site, from string, b []byte) error {
+	if rp.leadingTerm.Load() != 0 {
+		if !membership.IsAcceptedAgent(rp.raft.State(), name) { // the name may be a node's by now, or the agent is no longer accepted
 			return reportRefusal(fmt.Errorf("%s is not an accepted agent: %w", name, cluster.ErrUnknownVantage))
 		}
-		if err := n.inbox.Receive(name, from, 0, b); err != nil {
+		if err := rp.inbox.Receive(name, from, 0, b); err != nil {
 			return reportRefusal(err)
 		}
-		n.sites.set(name, site)
+		rp.sites.set(name, site)
 		return nil
 	}
-	if err := n.sendReport(ctx, name, site, 0, b); err != nil {
+	if err := rp.sendReport(ctx, name, site, 0, b); err != nil {
 		return reportRefusal(err)
 	}
 	return nil
@@ -193,4 +224,201 @@ func reportRefusal(err error) *agent.Refusal {
 		}
 	}
 	return &r
+}
+
+// agentTargets returns the targets for agents. It is nil while there is no configuration, and empty if there are no
+// checks.
+func (rp *reporting) agentTargets() []rota.Target {
+	st := rp.raft.State()
+	if ts := rp.listedTargets.get(st.TargetSet()); len(ts) > 0 || st.CountServices() == 0 {
+		return ts
+	}
+	return []rota.Target{}
+}
+
+// agentName returns the name of the agent that sent a request, or why it must ask another node.
+func (rp *reporting) agentName(r *http.Request) (string, error) {
+	who, ok := link.PeerOf(r.Context())
+	if !ok || who.Role != link.Agent {
+		return "", errors.New("only agents may send this request")
+	}
+	return who.Name, rp.members.RefusesAgents()
+}
+
+// vantageStats returns the counters of the vantages that report to this node.
+func (rp *reporting) vantageStats() []rota.VantageStats {
+	stats, _ := rp.inbox.Stats()
+	return stats
+}
+
+// followState gives the current targets to the prober, and wakes all who wait for changes.
+func (rp *reporting) followState(ctx context.Context) error {
+	var probed rota.TargetSet
+	var last *rota.State
+	leadership := ""
+	for {
+		state, reports, opinions, abstention, leader := rp.raft.Changed(), rp.raft.ReportsChanged(), rp.prober.Changed(), rp.selfCheck.Changed.Wait(), rp.raft.LeaderChanged()
+		st := rp.raft.State()
+		var ts rota.TargetSet
+		if rp.isVantage(st) {
+			ts = st.TargetSet()
+		}
+		rp.prober.Edit(ts.Since(probed))
+		probed = ts // also if the same: the next comparison is then fast, and an old configuration is freed
+		if now := rp.leadershipID(); st != last || now != leadership {
+			last, leadership = st, now
+			rp.agentsChanged.Fire()
+		}
+		rp.reportChanged.Fire()
+		rp.decisionsChanged.Fire()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-state:
+		case <-reports:
+		case <-opinions:
+		case <-abstention:
+		case <-leader:
+		}
+	}
+}
+
+// nameOf returns the name that the cluster has for a node.
+func nameOf(st *rota.State, who link.Identity) (string, bool) {
+	for _, x := range st.Nodes() {
+		if x.ID == who.ID && who.ID != "" || who.ID == "" && x.Name == who.Name {
+			return x.Name, true
+		}
+	}
+	return "", false
+}
+
+// listedTargets is the last list of targets that an agent asked for. Without agents there is none, which saves memory.
+type listedTargets struct {
+	mu   sync.Mutex // guards the fields below
+	of   rota.TargetSet
+	list []rota.Target
+}
+
+// get returns the same slice until the targets change, by which the servers for agents see that nothing is new.
+func (l *listedTargets) get(set rota.TargetSet) []rota.Target {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.list == nil || !set.Same(l.of) {
+		l.list = set.Targets()
+	}
+	l.of = set
+	return l.list
+}
+
+// selfReportTimeout limits how long a self-report waits for a leader. Elections take less.
+const selfReportTimeout = 5 * time.Second
+
+// sendSelfReport sends what an endpoint reports about itself, or a person about it, to the leader. Without a leader it
+// tries again until selfReportTimeout.
+func (rp *reporting) sendSelfReport(ctx context.Context, x rota.EndpointReport) error {
+	ctx, cancel := context.WithTimeout(ctx, selfReportTimeout)
+	defer cancel()
+	for unsure := false; ; {
+		changes := rp.decisionsChanged.Wait()
+		leader, ok := rp.raft.Leader()
+		var err error
+		switch {
+		case !ok:
+			err = cluster.ErrNoLeader
+		case leader.Self:
+			_, err = rp.takeSelfReport(ctx, link.Identity{}, x)
+		default:
+			err = rp.net.Call(ctx, leader.ID, http.MethodPost, membership.SelfReportPath, x, nil)
+		}
+		lost := errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrNoLeader) || errors.Is(err, cluster.ErrNoAnswer)
+		switch {
+		case unsure && errors.Is(err, api.ErrSaidBefore):
+			return nil // the first attempt worked, and its answer was lost
+		case !lost:
+			return err
+		}
+		unsure = unsure || errors.Is(err, cluster.ErrNoAnswer)
+		if clock.Pause(ctx, 300*time.Millisecond, changes) != nil {
+			return fmt.Errorf("%w: %w", api.ErrNoLeader, err)
+		}
+	}
+}
+
+// takeSelfReport takes such a report on the leader.
+func (rp *reporting) takeSelfReport(_ context.Context, _ link.Identity, x rota.EndpointReport) (struct{}, error) {
+	_, err := rp.selfReports.Receive(x)
+	switch {
+	case errors.Is(err, cluster.ErrOldSelfReport), errors.Is(err, cluster.ErrDuplicateSelfReporter):
+		err = fmt.Errorf("%w: %w", api.ErrSaidBefore, err)
+	case errors.Is(err, cluster.ErrTooManySelfReports):
+		err = fmt.Errorf("%w: %w", api.ErrSaidOften, err)
+	}
+	return struct{}{}, err
+}
+
+// healthagents passes the reports of NectGmbH's healthagents on to the leader.
+func (n *Node) healthagents(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return n.healthd.Run(ctx) })
+	g.Go(func() error {
+		return n.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
+			b := n.raft.State().Table().Pack(r, n.reporting.reportFormat())
+			if n.net != nil {
+				n.net.NoteHealthagent(vantage)
+			}
+			if n.Leads() {
+				return n.reporting.inbox.Receive(vantage, "healthagent", age, b)
+			}
+			return n.reporting.sendReport(ctx, vantage, "", age, b)
+		})
+	})
+	return g.Wait()
+}
+
+func healthagentFiles(h *config.Healthagent) agent.TLSFiles {
+	return agent.TLSFiles{Cert: h.CertFile, Key: h.KeyFile, CA: h.ClientCAFile}
+}
+
+// openHealthd opens the listener for NectGmbH's healthagents if it is configured.
+func (n *Node) openHealthd(cfg *config.Config) error {
+	h := cfg.Healthagent
+	if h == nil {
+		return nil
+	}
+	accept := func() []string {
+		var names []string
+		for _, v := range n.raft.State().SpecWithoutServices().Vantages {
+			if v.Agent {
+				names = append(names, v.Name)
+			}
+		}
+		return names
+	}
+	var err error
+	if n.relay, err = agent.NewRelay(agent.RelayOptions{
+		Accept: accept, LeaderChanged: n.raft.LeaderChanged, Log: n.log.With("component", "healthagent"),
+	}); err != nil {
+		return err
+	}
+	n.healthd, err = agent.NewHealthd(agent.HealthdOptions{
+		Listen: h.Listen, TLS: healthagentFiles(h),
+		Accept: accept,
+		Nodes: func() []string {
+			names := []string{n.name}
+			for _, x := range n.raft.State().Nodes() {
+				names = append(names, x.Name)
+			}
+			return names
+		},
+		Targets: func() []rota.Target { return n.reporting.listedTargets.get(n.raft.State().TargetSet()) },
+		Report:  n.relay.Offer,
+		Log:     n.log.With("component", "healthagent"),
+	})
+	if err != nil { // a bad certificate: the node runs without healthagents
+		n.healthd, n.relay, n.healthdError = nil, nil, fmt.Errorf("rota accepts no reports of healthagents until it is restarted: %w", err)
+		n.log.Error(n.healthdError.Error())
+		return nil
+	}
+	return n.healthd.Listen(context.Background())
 }

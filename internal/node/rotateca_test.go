@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
+	nodeagent "github.com/rota-dns/rota/internal/node/agent"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -25,7 +26,7 @@ func (f *fleet) rotated(m *member, r api.AuthorityRequest) {
 	f.t.Helper()
 	r.Author = "test"
 	before := m.raft.State().Authority()
-	if v, err := (operator{m.Node}).RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
+	if v, err := m.members.RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
 		f.t.Fatalf("%+v, %v", v, err)
 	}
 	f.awaitStep(m, api.AuthorityDone)
@@ -40,7 +41,7 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 		}
 	}()
 	f.await("the change of the authority is at "+string(step), func() bool {
-		v, err := operator{m.Node}.Authority(f.t.Context())
+		v, err := m.members.Authority(f.t.Context())
 		last = v
 		return err == nil && v.Step == step
 	})
@@ -51,14 +52,14 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 func TestRotateCA(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
-	token, err := operator{f.members[0].Node}.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
+	token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agentDir := t.TempDir()
-	agentLog, _, _ := startAgent(t, AgentOptions{Join: token.Token, DataDir: agentDir, Name: "berlin"})
+	agentLog, _, _ := startAgent(t, nodeagent.Options{Join: token.Token, DataDir: agentDir, Name: "berlin"})
 	reports := func() uint64 { // of the agent, accepted by all leaders
-		for _, s := range f.leader().vantageStats() {
+		for _, s := range f.leader().reporting.vantageStats() {
 			if s.Vantage == "berlin" {
 				return s.Accepted
 			}
@@ -66,14 +67,14 @@ func TestRotateCA(t *testing.T) {
 		return 0
 	}
 	f.await("the agent reports", func() bool { return reports() > 0 })
-	old, err := operator{f.members[0].Node}.Token(t.Context(), api.TokenRequest{Role: "node"})
+	old, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	stolen := filepath.Join(t.TempDir(), "link")
 	gone := f.members[3]
-	f.await("every voter has the key", func() bool { _, err := gone.net.signingCA(); return err == nil })
+	f.await("every voter has the key", func() bool { _, err := link.LoadCA(gone.net.Files); return err == nil })
 	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.dir, linkDir))); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func TestRotateCA(t *testing.T) {
 		return files
 	}
 	asNew, asAgent := forged(link.Node, "new"), forged(link.Agent, "berlin")
-	if _, err := (operator{f.members[0].Node}).Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+	if _, err := f.members[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
 		t.Fatal(err)
 	}
 	gone.end()
@@ -102,11 +103,11 @@ func TestRotateCA(t *testing.T) {
 	away.end()
 	third := f.members[slices.IndexFunc(f.members, func(m *member) bool { return m != away && m != leader })]
 	answers, stopAsking := third.answersAlways()
-	if _, err := (operator{leader.Node}).RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+	if _, err := leader.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	f.await("who is away is named, with what to do", func() bool {
-		v, err := operator{leader.Node}.Authority(t.Context())
+		v, err := leader.members.Authority(t.Context())
 		return err == nil && v.Step == api.AuthorityTrust && len(v.Waits) == 1 && v.Waits[0].Name == away.name &&
 			strings.Contains(v.Waits[0].Do, "`rota cluster remove "+away.name+"`") && strings.Contains(leader.allTrouble(), "anyone with the old CA's key can still make valid certificates")
 	})
@@ -117,12 +118,12 @@ func TestRotateCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted, err := json.Marshal(caKeyRequest{next, opener.Public()})
+	wanted, err := json.Marshal(map[string]any{"authority": next, "seal": opener.Public()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	asVoter := forged(link.Node, third.raft.Status().NodeID)
-	for path, body := range map[string][]byte{caKeyPath: wanted, renewPath: []byte("a request"), tokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
+	for path, body := range map[string][]byte{caKeyPath: wanted, membership.RenewPath: []byte("a request"), tokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
 		if code, text := rawCall(t, asVoter, leader, http.MethodPost, path, nil, body); code < 400 || !strings.Contains(text, "has not sent this request") {
 			t.Errorf("%s for somebody who made himself a certificate of a voter: %d %s", path, code, text)
 		}
@@ -165,7 +166,7 @@ func TestRotateCA(t *testing.T) {
 			f.refusesRaft(files, m)
 		}
 	}
-	if _, _, err := Join(t.Context(), f.add().config(), old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
+	if _, _, err := membership.Join(t.Context(), f.add().config(), old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
 		t.Errorf("a token of before: %v", err)
 	}
 	f.members = f.members[:3]
@@ -217,7 +218,7 @@ func (f *fleet) refusesRaft(files link.Files, m *member) {
 	ended, end := context.WithCancel(context.Background())
 	end()
 	defer func() { _ = d.Run(ended) }()
-	if c, err := d.Dial(f.t.Context(), link.ProtocolRaft, m.net.address); err == nil {
+	if c, err := d.Dial(f.t.Context(), link.ProtocolRaft, m.net.Address); err == nil {
 		_ = c.Close()
 		f.t.Errorf("raft of %s takes a certificate of the old authority", m.name)
 	}
@@ -229,51 +230,51 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
 	a, b := f.members[0], f.members[1]
-	hasKey := func(m *member) bool { _, err := os.Stat(m.net.files.CAKey); return err == nil }
+	hasKey := func(m *member) bool { _, err := os.Stat(m.net.Files.CAKey); return err == nil }
 	change := func(op api.ClusterOp, who *member) {
 		t.Helper()
-		if _, err := (operator{a.Node}).Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
+		if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	f.await("both voters have it", func() bool { return hasKey(a) && hasKey(b) })
-	f.await("the newcomer asks for a vote no more", func() bool { h, err := b.net.pendingJoin(); return err == nil && !h.AwaitsVote })
+	f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
 	change(api.OpDemote, b)
 	f.await("who lost the vote has it no more", func() bool { return !hasKey(b) })
 
-	token, err := operator{b.Node}.Token(t.Context(), api.TokenRequest{Role: "node"})
+	token, err := b.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := f.add()
-	if _, joined, err := Join(t.Context(), c.config(), token.Token, true); err != nil || !joined {
+	if _, joined, err := membership.Join(t.Context(), c.config(), token.Token, true); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	c.start()
 	f.await("it is in, without a vote", func() bool { return len(c.raft.State().Services()) > 0 && len(a.raft.Members()) == 3 })
-	if err := c.net.creds.Renew(t.Context()); err != nil {
+	if err := c.net.Credentials.Renew(t.Context()); err != nil {
 		t.Error("a voter renews it: ", err)
 	}
 	said := func(step api.AuthorityStep, command string) func() bool { // the agent never ran
 		return func() bool {
-			v, err := operator{c.Node}.Authority(t.Context())
+			v, err := c.members.Authority(t.Context())
 			return err == nil && v.Step == step && len(v.Waits) == 1 && v.Waits[0].Name == "rome" && v.Waits[0].Agent && strings.Contains(v.Waits[0].Do, command)
 		}
 	}
-	if _, err := (operator{c.Node}).RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+	if _, err := c.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	f.await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
 	f.rotated(c, api.AuthorityRequest{WithoutAgents: true})
 	f.await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
-	if err := c.net.creds.Renew(t.Context()); err != nil || c.net.creds.Pin() != a.net.creds.Pin() {
+	if err := c.net.Credentials.Renew(t.Context()); err != nil || c.net.Credentials.Pin() != a.net.Credentials.Pin() {
 		t.Error("and by the new authority: ", err)
 	}
 	if hasKey(b) || hasKey(c) || b.allTrouble() != "" {
 		t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), b.allTrouble())
 	}
 	change(api.OpPromote, c)
-	f.await("who gets a vote gets it", func() bool { _, err := c.net.signingCA(); return err == nil })
+	f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.net.Files); return err == nil })
 }
 
 // If the key of the next CA is lost with the node that made it, another CA is made. A node that missed a complete
@@ -283,8 +284,8 @@ func TestRotateCAAfterLosses(t *testing.T) {
 	f := newFleet(t, 2, func(int) string { return oneService })
 	a, b := f.members[0], f.members[1]
 	backup := t.TempDir()
-	f.await("both have the key", func() bool { return checkOwnFiles(a.net.files) == nil && checkOwnFiles(b.net.files) == nil })
-	for _, path := range []string{b.net.files.CA, b.net.files.CAKey, b.net.files.Cert, b.net.files.Key} {
+	f.await("both have the key", func() bool { return checkOwnFiles(a.net.Files) == nil && checkOwnFiles(b.net.Files) == nil })
+	for _, path := range []string{b.net.Files.CA, b.net.Files.CAKey, b.net.Files.Cert, b.net.Files.Key} {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -297,14 +298,18 @@ func TestRotateCAAfterLosses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	rootOf := func(cert []byte) rota.Root { return rota.Root{ID: link.PinOf(cert).String(), Cert: cert} }
 	var was []rota.Root
-	for _, r := range a.net.creds.Roots() {
+	for _, r := range a.net.Credentials.Roots() {
 		was = append(was, rootOf(r))
 	}
-	x := (*rota.Authority)(nil).Begin(was, a.net.creds.Pin().String(), rootOf(lost.Certificate()))
-	f.await("the event is ordered", func() bool { return f.leader().appendCAChange(t.Context(), x) == nil })
+	x := (*rota.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
+	f.await("the event is ordered", func() bool {
+		_, err := f.leader().raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventAuthority, Actor: "test", Authority: &x})
+		return err == nil
+	})
 	f.awaitStep(a, api.AuthorityDone)
-	if a.net.creds.Pin() == lost.Pin() || a.net.creds.Pin().String() == x.Signs {
+	if a.net.Credentials.Pin() == lost.Pin() || a.net.Credentials.Pin().String() == x.Signs {
 		t.Error("it is none that was made anew")
 	}
 
@@ -324,22 +329,14 @@ func TestRotateCAAfterLosses(t *testing.T) {
 	f.await("it answers, and names the command", func() bool {
 		return len(b.raft.State().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
 	})
-	token, err := operator{a.Node}.Token(t.Context(), api.TokenRequest{Role: "node"})
+	token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, joined, err := Join(t.Context(), b.config(), token.Token, false); err != nil || !joined {
+	if _, joined, err := membership.Join(t.Context(), b.config(), token.Token, false); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	f.await("it is whole again", func() bool {
-		return b.allTrouble() == "" && b.raft.Status().Leader != "" && checkOwnFiles(b.net.files) == nil
+		return b.allTrouble() == "" && b.raft.Status().Leader != "" && checkOwnFiles(b.net.Files) == nil
 	})
-}
-
-// If rota did not make the certificates, it says which files to replace, and in which order.
-func TestRotateExternalCA(t *testing.T) {
-	_, err := operator{&Node{net: &network{}}}.RotateCA(t.Context(), api.AuthorityRequest{})
-	if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "add the new CA to the file cluster.tls.ca") {
-		t.Error(err)
-	}
 }

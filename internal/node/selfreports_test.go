@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -89,7 +90,7 @@ func TestSelfReports(t *testing.T) {
 	// Nodes forward self-reports, and agents cannot send them.
 	leader := f.leader()
 	agent := issueCertificate(t, leader, link.Agent, "web1", "web1")
-	if code, text := rawCall(t, agent, leader, http.MethodPost, selfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
+	if code, text := rawCall(t, agent, leader, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
 		t.Errorf("an agent speaks as a node: %d %s", code, text)
 	}
 	index := leader.raft.State().Index()

@@ -17,12 +17,13 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func parsed(t *testing.T, format string, args ...any) *config.Config {
 	t.Helper()
-	c, err := config.Parse("rota.yaml", fmt.Appendf(nil, format, args...), WithKinds(config.Options{}))
+	c, err := config.Parse("rota.yaml", fmt.Appendf(nil, format, args...), build.WithKinds(config.Options{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +166,7 @@ func TestReloadThatCannotBeOrdered(t *testing.T) {
 	before := n.current.Load().cfg
 	n.Load = func() (*config.Config, error) { return parsed(t, frame, dir, "post 5 IN A 192.0.2.2", "api"), nil }
 	err = n.reload(t.Context(), "a test")
-	if err == nil || n.retry(err) == nil {
+	if err == nil || retry(err) == nil {
 		t.Errorf("got %v, want an error after which it is tried again", err)
 	}
 	if n.current.Load().cfg != before {

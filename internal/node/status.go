@@ -10,6 +10,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -19,69 +21,49 @@ const electedWithin = 15 * time.Second
 
 func (n *Node) clusterStatus() api.ClusterStatus {
 	s := n.raft.Status()
-	trouble := n.trouble(s)
-	if w := n.selfCheck.abstention(); w.Cause != "" {
+	trouble := n.Trouble(s)
+	if w := n.selfCheck.Abstention(); w.Cause != "" {
 		trouble = append(trouble, api.TroubleAbstains+", so its votes do not count: "+w.Text)
 	}
-	others, undecided := n.otherNodesTrouble(trouble), n.whyUndecided(s)
+	others, undecided := n.members.OtherNodesTrouble(trouble), n.members.WhyUndecided(s)
 	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
-	if undecided != "" && (s.Leader != "" || lost) && !mentionsUndecided(trouble) && !mentionsUndecided(others) {
+	if undecided != "" && (s.Leader != "" || lost) && !membership.MentionsUndecided(trouble) && !membership.MentionsUndecided(others) {
 		others = append([]string{cluster.TroubleOrder + ": " + undecided}, others...)
 	}
 	return api.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: api.ClusterHealth{
-		Healthy: s.Healthy, Trouble: trouble, Others: others, Advice: n.advice(), Decides: undecided == "", Members: n.apiMembers(),
-		TwoClusters: n.otherCluster.Load() != nil, YieldsTo: n.yieldsTo(),
+		Healthy: s.Healthy, Trouble: trouble, Others: others, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(),
+		TwoClusters: n.members.Others.Trouble() != "", YieldsTo: n.members.Others.YieldsTo(),
 	}}
 }
 
-// trouble returns what is wrong although the node works.
-func (n *Node) trouble(s cluster.Status) []string {
+// Trouble returns what is wrong although the node works.
+func (n *Node) Trouble(s cluster.Status) []string {
 	out := slices.Clone(s.Trouble)
 	if n.net != nil {
-		if text := n.whyConfigDiffers(); text != "" {
-			out = append(out, text)
-		}
-		if text := n.missingEvents(s); text != "" {
-			out = append(out, text)
-		}
-		if text := n.net.trouble(); text != "" {
-			out = append(out, text)
-		}
-		if text := n.caChangeTrouble(); text != "" {
-			out = append(out, text)
-		}
+		out = append(out, n.file.whyDiffers(), n.members.MissingEvents(s), n.net.Trouble(), n.members.CA.Trouble())
 	}
 	if now := n.current.Load(); n.Leads() {
-		out = append(out, now.kubernetes.trouble(n.raft.State())...)
+		out = append(out, kubernetesTrouble(now.kubernetes, n.raft.State())...)
 	} else if err := n.environment.access.missing(n.raft.State(), now.cfg); err != nil {
 		out = append(out, err.Error())
 	}
-	out = append(out, n.hostNameTrouble()...)
-	out = append(out, n.fileTrouble()...)
-	out = append(out, n.sourceDifferences()...)
+	out = append(out, n.discovery.hostNameTrouble()...)
+	out = append(out, n.discovery.fileTrouble()...)
+	out = append(out, n.discovery.sourceDifferences()...)
 	if u := n.environment.lease; u != nil {
 		out = append(out, u.trouble()...)
 	}
 	if n.healthdError != nil {
 		out = append(out, n.healthdError.Error())
 	}
-	if r := n.otherCluster.Load(); r != nil {
-		out = append(out, n.otherClusterText(*r))
-	}
-	if text := n.joinProblem.Load(); text != nil {
-		out = append(out, *text)
-	}
-	if _, text := n.selfReports.Stats(); text != "" {
-		out = append(out, text)
-	}
+	_, selfReports := n.reporting.selfReports.Stats()
+	out = append(out, n.members.Others.Trouble(), n.members.JoinTrouble(), selfReports)
 	out = append(out, n.notifier.Trouble()...)
 	if n.LogTrouble != nil {
-		if text := n.LogTrouble(); text != "" {
-			out = append(out, text)
-		}
+		out = append(out, n.LogTrouble())
 	}
-	if c := n.selfCheck.clockState(); c.Ignored {
-		out = append(out, describeClock(c.WallClock))
+	if c := n.selfCheck.ClockState(); c.Ignored {
+		out = append(out, selfcheck.DescribeClock(c.WallClock))
 	}
 	if n.dns != nil {
 		for _, a := range n.dns.Absent() {
@@ -92,7 +74,7 @@ func (n *Node) trouble(s cluster.Status) []string {
 		if err := n.api.Missing(); err != nil {
 			out = append(out, err.Error())
 		}
-		if err := n.apiCertificate.RenewalError(); err != nil && n.current.Load().cfg.API.AutoTLS {
+		if err := n.apiCertificate.RenewalError(); err != nil && n.current.config().API.AutoTLS {
 			out = append(out, err.Error())
 		}
 	}
@@ -107,13 +89,13 @@ func (n *Node) trouble(s cluster.Status) []string {
 	default:
 		out = append(out, "the newest configuration file is not in force, and with it this node would not start: "+firstError(err))
 	}
-	return out
+	return slices.DeleteFunc(out, func(text string) bool { return text == "" })
 }
 
-// failingPublishers returns the zones that cannot be written, if this node leads.
-func (n *Node) failingPublishers() []string {
+// FailingPublishers returns the zones that cannot be written, if this node leads.
+func (n *Node) FailingPublishers() []string {
 	var out []string
-	for _, p := range n.publisherStatus() {
+	for _, p := range n.publishing.status() {
 		for _, z := range p.Zones {
 			if z.State == "failing" {
 				out = append(out, fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, cmp.Or(z.Zone.Short(), "?"), z.Error))
@@ -123,21 +105,30 @@ func (n *Node) failingPublishers() []string {
 	return out
 }
 
-// vantageStats returns the counters of the vantages that report to this node.
-func (n *Node) vantageStats() []rota.VantageStats {
-	stats, _ := n.inbox.Stats()
-	return stats
-}
-
 // firstError returns an error of a configuration on one line: the first problem, and the number of others.
 func firstError(err error) string {
 	all, ok := errors.AsType[*config.Errors](err)
 	if !ok || len(all.Problems) == 0 {
-		return oneLine(err)
+		return membership.OneLine(err)
 	}
 	text := all.Problems[0].Error()
 	if n := len(all.Problems) + all.More - 1; n > 0 {
 		text += "; and " + humanize.Count(n, "more error")
 	}
 	return rota.CleanReason("%s", text+"; `rota validate` shows it")
+}
+
+// Frozen returns the freeze of this node alone, or nil.
+func (n *Node) Frozen() *rota.Freeze { return n.freeze.current() }
+
+// advice returns what could be better about this node although nothing is wrong.
+func advice(c *config.Config) []string {
+	if !c.API.TokensInClear() {
+		return nil
+	}
+	how := "write `api: {tls: auto}` into the configuration, then `rota reload`"
+	if c.Cluster.CertFile != "" {
+		how = "write a certificate into `api.tls` in the configuration, then `rota reload`"
+	}
+	return []string{fmt.Sprintf("API tokens are sent without encryption, because the API listens on %s without TLS: %s", cmp.Or(c.API.Listen, "?"), how)}
 }

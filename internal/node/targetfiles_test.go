@@ -46,7 +46,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 						t.Errorf("%s: endpoint %s is from %q", when, e.Address, e.File)
 					}
 				}
-				text := strings.Join(n.fileTrouble(), "\n")
+				text := strings.Join(n.discovery.fileTrouble(), "\n")
 				if m != c.leader() && text != "" || m == c.leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
 					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.name, text, trouble)
 				}

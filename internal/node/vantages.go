@@ -8,34 +8,31 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
+	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// nameOf returns the name that the cluster has for a node.
-func (n *Node) nameOf(who link.Identity) (string, bool) {
-	for _, x := range n.raft.State().Nodes() {
-		if x.ID == who.ID && who.ID != "" || who.ID == "" && x.Name == who.Name {
-			return x.Name, true
-		}
-	}
-	return "", false
+// vantageList says who votes.
+type vantageList struct {
+	name             string // of the node
+	raft             *cluster.Node
+	members          *membership.Members
+	current          *currentConfig
+	decisionsChanged *lifecycle.Signal
+
+	sites sites // that agents reported
 }
 
-// isAgent reports whether an agent with this name is accepted.
-func (n *Node) isAgent(name string) bool {
-	return isAcceptedAgent(n.raft.State(), name)
-}
-
-func isAcceptedAgent(st *rota.State, agent string) bool {
-	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Agent && v.Name == agent })
-}
-
-// vantagesOf returns the vantages: the nodes of the cluster and the accepted agents, sorted by name. A node that runs
+// of returns the vantages: the nodes of the cluster and the accepted agents, sorted by name. A node that runs
 // alone has the name in the file.
-func (n *Node) vantagesOf(st *rota.State, cfg *config.Config) []rota.Vantage {
+func (l *vantageList) of(st *rota.State, cfg *config.Config) []rota.Vantage {
 	var nodes, out []rota.Vantage
 	for _, x := range st.Nodes() {
 		nodes = append(nodes, rota.Vantage{Name: x.Name, Site: x.Site})
@@ -52,7 +49,7 @@ func (n *Node) vantagesOf(st *rota.State, cfg *config.Config) []rota.Vantage {
 		}
 		v := rota.Vantage{Name: a.Name, Site: a.Site, Agent: true}
 		if v.Site == "" {
-			v.Site, v.OwnSite = n.siteOf(st, a.Name), true
+			v.Site, v.OwnSite = l.siteOf(st, a.Name), true
 		}
 		out = append(out, v)
 	}
@@ -61,9 +58,9 @@ func (n *Node) vantagesOf(st *rota.State, cfg *config.Config) []rota.Vantage {
 }
 
 // siteOf returns the site that an agent reported last, or the one in the state.
-func (n *Node) siteOf(st *rota.State, name string) string {
-	if site := n.sites.get(name); site != "" {
-		return site
+func (l *vantageList) siteOf(st *rota.State, name string) string {
+	if site, ok := l.sites.byAgent.Load(name); ok {
+		return site.(string)
 	}
 	for _, v := range st.SpecWithoutServices().Vantages {
 		if v.OwnSite && v.Name == name {
@@ -77,16 +74,16 @@ func (n *Node) siteOf(st *rota.State, name string) string {
 // change decides all services again, and an agent could report another site each time.
 const vantagesEvery = 5 * time.Second
 
-// keepVantages updates the list of vantages when nodes or accepted agents change. It runs on the leader.
-func (n *Node) keepVantages(ctx context.Context) error {
+// keep updates the list of vantages when nodes or accepted agents change. It runs on the leader.
+func (l *vantageList) keep(ctx context.Context) error {
 	for {
-		changed := n.decisionsChanged.wait()
-		st := n.raft.State()
+		changed := l.decisionsChanged.Wait()
+		st := l.raft.State()
 		spec := st.SpecWithoutServices()
-		want := n.newcomers.exclude(n.vantagesWanted(st), st, n.raft.Members(), len(n.raft.UnreachableVoters("")) > 0)
+		want := l.members.WithoutNewcomers(l.wanted(st), st)
 		if st.ConfiguredServices().Len()+len(spec.Vantages) > 0 && len(want) > 0 && !slices.Equal(spec.Vantages, want) {
-			if _, err := n.raft.AppendLocal(ctx, rota.Event{
-				Kind: rota.EventVantages, Actor: n.name, Reason: "who votes: " + vantageNames(want), Vantages: want,
+			if _, err := l.raft.AppendLocal(ctx, rota.Event{
+				Kind: rota.EventVantages, Actor: l.name, Reason: "who votes: " + vantageNames(want), Vantages: want,
 			}); err != nil {
 				return err
 			}
@@ -102,10 +99,10 @@ func (n *Node) keepVantages(ctx context.Context) error {
 	}
 }
 
-// vantagesWanted is vantagesOf with the agents in the state instead of those in this node's file, which may not be in
+// wanted is of with the agents in the state instead of those in this node's file, which may not be in
 // force.
-func (n *Node) vantagesWanted(st *rota.State) []rota.Vantage {
-	cfg := *n.current.Load().cfg
+func (l *vantageList) wanted(st *rota.State) []rota.Vantage {
+	cfg := *l.current.config()
 	cfg.Agents, cfg.NodesVote = nil, false
 	for _, v := range st.SpecWithoutServices().Vantages {
 		switch {
@@ -117,7 +114,7 @@ func (n *Node) vantagesWanted(st *rota.State) []rota.Vantage {
 			cfg.NodesVote = true
 		}
 	}
-	return n.vantagesOf(st, &cfg)
+	return l.of(st, &cfg)
 }
 
 // maxVantageNames limits how many names are in the reason of an event.
@@ -139,24 +136,61 @@ const maxSite = 64
 
 // sites has the sites that agents reported. Only accepted agents can report, so it cannot grow without limit.
 type sites struct {
-	mu    sync.Mutex // guards sites
-	sites map[string]string
+	byAgent sync.Map // of strings
 }
 
 func (s *sites) set(agent, site string) {
 	if site == "" || len(site) > maxSite || rota.CleanReason("%s", site) != site {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sites == nil {
-		s.sites = map[string]string{}
-	}
-	s.sites[agent] = site
+	s.byAgent.Store(agent, site)
 }
 
-func (s *sites) get(agent string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.sites[agent]
+// runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
+// While it abstains its report says why, and the log has the begin and the end.
+func (rp *reporting) runSelfCheck(ctx context.Context) error {
+	uplink := probe.New(probe.Options{Vantage: rp.name, Log: rp.log.With("component", "uplink")})
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { _ = uplink.Run(ctx) }) // returns only when ctx ends
+	tick := time.NewTicker(selfcheck.Every)
+	defer tick.Stop()
+	var given *config.Uplink
+	for {
+		if now := rp.current.config().Uplink; now != given {
+			given = now
+			uplink.Set(uplinkTargets(now))
+		}
+		other := uplinkAbstention(given, uplink.Report())
+		if other.Cause == "" {
+			other = rp.selfCheck.VisibilityAbstention(rp.prober.VisibilityLoss())
+		}
+		rp.selfCheck.Update(other)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+func uplinkTargets(u *config.Uplink) []rota.Target {
+	if u == nil {
+		return nil
+	}
+	return u.Checks
+}
+
+// uplinkAbstention returns a reason to abstain if too many uplink checks fail.
+func uplinkAbstention(u *config.Uplink, r *rota.Report) rota.Abstention {
+	if u == nil {
+		return rota.Abstention{}
+	}
+	var down []string
+	for _, o := range r.Opinions {
+		if o.Status == rota.Down {
+			down = append(down, o.Target.Question())
+		}
+	}
+	return rota.CutOff(len(down), len(u.Checks), u.Need, humanize.Few(down, ", "))
 }

@@ -1,0 +1,202 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/process"
+)
+
+// BackendOf returns the backend of a publisher. It sends nothing yet.
+func BackendOf(p config.Publisher, services publish.ServiceStatuses) (publish.Backend, error) {
+	return publish.Open(p.Settings, commonOf(p, services))
+}
+
+// BackendForReading returns a backend that only reads.
+func BackendForReading(p config.Publisher, services publish.ServiceStatuses) (publish.Backend, error) {
+	c := commonOf(p, services)
+	c.OnlyReads = true
+	return publish.Open(p.Settings, c)
+}
+
+// LibDNSProviders are the providers of the libdns project that are compiled in. main sets them before anything runs.
+var LibDNSProviders map[string]publish.LibDNSMaker
+
+// commonOf returns the options that all types of backends have.
+func commonOf(p config.Publisher, services publish.ServiceStatuses) publish.Common {
+	c := publish.Common{
+		Kubernetes: services,
+		Publisher:  p.Name, Zones: p.Zones, Run: commandRunner(p.User), Find: commandOf, LibDNS: LibDNSProviders,
+	}
+	for _, k := range p.Keys {
+		// The configuration refuses weak algorithms, unless they are chosen explicitly.
+		c.Keys = append(c.Keys, publish.Key{Name: k.Name.String(), Algorithm: k.Algorithm, Secret: k.Secret.Reveal(), Weak: true})
+	}
+	return c
+}
+
+// Limits for the commands of a publisher.
+const (
+	commandsAtOnce = 8               // how many run at once
+	commandGrace   = 2 * time.Second // from SIGTERM to SIGKILL
+)
+
+// commandRunner runs the commands of one publisher as a user. Each publisher has its own limits, so that hanging commands do not delay those of others.
+func commandRunner(user string) publish.Run {
+	r := process.New(commandsAtOnce, commandGrace)
+	return func(ctx context.Context, c publish.Command) (publish.Output, error) {
+		out, err := r.Run(ctx, process.Command{Argv: c.Argv, Env: c.Env, User: user, Stdin: c.Stdin, Keep: c.Keep, Timeout: c.Timeout})
+		return publish.Output{Started: out.Started, Code: out.Code, Stdout: out.Stdout, Stderr: out.Stderr, Cut: out.Truncated, Took: out.Took}, err
+	}
+}
+
+// programDirs are the directories in which a program without a path is searched. They are also the PATH of commands.
+var programDirs = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
+
+// commandOf returns argv with the full path of the program.
+func commandOf(argv []string) ([]string, error) {
+	if len(argv) == 0 || filepath.IsAbs(argv[0]) {
+		return argv, nil
+	}
+	for _, dir := range programDirs {
+		path := filepath.Join(dir, argv[0])
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			return append([]string{path}, argv[1:]...), nil
+		}
+	}
+	return nil, fmt.Errorf("there is no program %s in %s: install it, or write its path", argv[0], strings.Join(programDirs, ", "))
+}
+
+// FindProgram returns an error if a program cannot be run on this machine.
+func FindProgram(name string) error {
+	if !filepath.IsAbs(name) {
+		_, err := commandOf([]string{name})
+		return err
+	}
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("there is no program %s on this machine: install it; until then the results of its checks are unknown", name)
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is not a program", name)
+	case info.Mode()&0o111 == 0:
+		return fmt.Errorf("%s is not executable: chmod +x %s", name, name)
+	}
+	return nil
+}
+
+// UserExists returns an error if there is no such user on this machine.
+func UserExists(name string) error {
+	if err := process.CheckUser(name); !errors.Is(err, process.ErrCannotSwitchUser) {
+		return err
+	}
+	return nil
+}
+
+// DescribeCapabilities describes the guarantees and limits of a DNS.
+func DescribeCapabilities(c publish.Capabilities) string {
+	var out []string
+	switch c.Fence {
+	case publish.FenceServer:
+		out = append(out, "the DNS refuses outdated writes")
+	case publish.FenceCompare:
+		out = append(out, "rota reads before it writes, and corrects outdated writes afterwards")
+	}
+	switch {
+	case c.Atomic:
+		out = append(out, "each write is atomic")
+	case c.Unordered:
+		out = append(out, "the receiver decides in which order records change")
+	default:
+		out = append(out, "records are added before others are removed")
+	}
+	if c.Batch > 0 {
+		out = append(out, fmt.Sprintf("at most %s in one write", humanize.Count(c.Batch, "change")))
+	}
+	if c.MinTTL > 0 {
+		out = append(out, fmt.Sprintf("no TTL below %ds", c.MinTTL))
+	}
+	if c.Types != nil {
+		var types []string
+		for _, t := range c.Types {
+			types = append(types, dns.Type(t).String())
+		}
+		out = append(out, "only "+strings.Join(types, ", "))
+	}
+	return strings.Join(out, "; ")
+}
+
+// RegistryOf returns the registry of ownership that is configured, or nil.
+func RegistryOf(o config.Ownership) *publish.Registry {
+	if o.Registry != config.RegistryTXT {
+		return nil
+	}
+	return &publish.Registry{Prefix: o.Prefix}
+}
+
+// Limits for the commands of receivers.
+const (
+	notifyCommandsAtOnce = 8
+	notifyCommandTimeout = 25 * time.Second
+)
+
+// ReceiversOf returns the receivers of a configuration. It opens no connection.
+func ReceiversOf(cfg *config.Config, senderOf func(*config.Receiver) notify.Sender) []notify.Receiver {
+	var out []notify.Receiver
+	for i := range cfg.Receivers {
+		c := &cfg.Receivers[i]
+		out = append(out, notify.Receiver{
+			Name: c.Name, Type: c.Type, Kinds: c.Kinds(), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat}, Sender: senderOf(c),
+		})
+	}
+	return out
+}
+
+// SenderOf returns what sends messages to a receiver.
+func SenderOf(c *config.Receiver) notify.Sender {
+	switch c.Type {
+	case config.ReceiverWebhook, config.ReceiverSlack:
+		return notify.NewWebhook(c.URL, c.Format, c.Token, c.Secret)
+	case config.ReceiverEmail:
+		return &notify.Email{Server: c.Server, TLS: c.TLS, User: c.User, Password: c.Password, From: c.From, To: c.To}
+	}
+	return notify.CommandSender{Argv: c.Command, Run: notifyRunner(c.CommandUser)}
+}
+
+// notifyRunner runs the commands of receivers as a user.
+func notifyRunner(user string) notify.Run {
+	r := process.New(notifyCommandsAtOnce, commandGrace)
+	return func(ctx context.Context, c notify.Command) (int, []byte, error) {
+		argv, err := commandOf(c.Argv)
+		if err != nil {
+			return -1, nil, err
+		}
+		out, err := r.Run(ctx, process.Command{Argv: argv, Env: c.Env, User: user, Stdin: c.Stdin, Timeout: notifyCommandTimeout})
+		return out.Code, out.Stderr, err
+	}
+}
+
+// Origins returns the name servers that a publisher writes to by DNS.
+func Origins(p config.Publisher) []string {
+	switch s := p.Settings.(type) {
+	case *publish.RFC2136Options:
+		return s.Servers
+	case *publish.NSUpdateOptions:
+		return s.Servers.Servers
+	}
+	return nil
+}

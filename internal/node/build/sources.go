@@ -1,0 +1,248 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Kubernetes are the Kubernetes clusters of a configuration. A node that leads runs them.
+type Kubernetes struct {
+	sources []*kube.Source
+	node    string                       // name of this node
+	raft    atomic.Pointer[cluster.Node] // nil until the configuration is in force
+}
+
+// NewKubernetes returns the sources of a configuration, or nil if there are none. It opens no connection.
+func NewKubernetes(cfg *config.Config) (*Kubernetes, error) {
+	if len(cfg.Kubernetes) == 0 {
+		return nil, nil
+	}
+	k := &Kubernetes{node: cfg.Node.Name}
+	for _, from := range cfg.Kubernetes {
+		s, err := kube.New(kube.Options{
+			Source:     from,
+			Before:     func() []rota.Service { return k.before(&from) },
+			Apply:      k.apply,
+			State:      func() *rota.State { return k.raft.Load().State() },
+			ParseCheck: func(text string) (*rota.Check, error) { return parseAnnotatedCheck(text, from.Timing) },
+		})
+		if err != nil {
+			return nil, fmt.Errorf("discover %q: %w", from.Name, err)
+		}
+		k.sources = append(k.sources, s)
+	}
+	return k, nil
+}
+
+// Connect lets the sources read the state and order events. k may be nil.
+func (k *Kubernetes) Connect(raft *cluster.Node) {
+	if k != nil {
+		k.raft.Store(raft)
+	}
+}
+
+// All returns the sources in the order of the configuration. k may be nil.
+func (k *Kubernetes) All() []*kube.Source {
+	if k == nil {
+		return nil
+	}
+	return k.sources
+}
+
+// parseAnnotatedCheck reads a check as in the configuration. It asks for rota.NameOfService.
+func parseAnnotatedCheck(pattern string, t rota.Timing) (*rota.Check, error) {
+	c, err := CheckOfURL(pattern)
+	if err != nil {
+		return nil, err
+	}
+	c = c.WithHost(Placeholder, rota.NameOfService)
+	c.Name, c.Timing = c.Describe(), t
+	return c, nil
+}
+
+// before returns the services of a source that the state has.
+func (k *Kubernetes) before(from *rota.KubernetesSource) []rota.Service {
+	raft := k.raft.Load()
+	if raft == nil {
+		return nil
+	}
+	st := raft.State()
+	return st.AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+}
+
+// apply orders the changes of a source.
+func (k *Kubernetes) apply(ctx context.Context, d rota.Discovered) error {
+	_, err := k.raft.Load().Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: k.node, Discovered: &d})
+	return err
+}
+
+// CheckAccess returns an error if a cluster of which the state has no services cannot be read.
+func (k *Kubernetes) CheckAccess(ctx context.Context, st *rota.State) error {
+	for _, s := range k.All() {
+		if name := s.Status().Source; !slices.Contains(st.Sources(), name) {
+			if err := s.CheckAccess(ctx); err != nil {
+				return fmt.Errorf("the Kubernetes cluster %q cannot be read: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// serviceStatuses connects publishers with the Kubernetes clusters of a configuration, by zone.
+type serviceStatuses map[rota.Name]*kube.Statuses
+
+// Statuses returns what publishers write the status of Services through, or nil if the configuration has no cluster.
+func (k *Kubernetes) Statuses(namespace string) publish.ServiceStatuses {
+	if k == nil {
+		return nil
+	}
+	out := serviceStatuses{}
+	for _, s := range k.sources {
+		x := kube.NewStatuses(s, namespace)
+		out[x.Zone()] = x
+	}
+	return out
+}
+
+func (s serviceStatuses) Sources() []rota.Name {
+	return slices.Collect(maps.Keys(s))
+}
+
+func (s serviceStatuses) Read(ctx context.Context, source rota.Name, services []rota.Name) ([]rota.KubernetesStatus, error) {
+	of, err := s.of(source)
+	if err != nil {
+		return nil, err
+	}
+	out, err := of.Read(ctx, services)
+	return out, reasonOfRequest(source, err)
+}
+
+func (s serviceStatuses) Write(ctx context.Context, source rota.Name, old, next rota.KubernetesStatus) error {
+	of, err := s.of(source)
+	if err != nil {
+		return err
+	}
+	return reasonOfRequest(source, of.Write(ctx, old, next))
+}
+
+func (s serviceStatuses) Fence(ctx context.Context, source rota.Name) (string, error) {
+	of, err := s.of(source)
+	if err != nil {
+		return "", err
+	}
+	text, err := of.Fence(ctx)
+	return text, reasonOfRequest(source, err)
+}
+
+func (s serviceStatuses) SetFence(ctx context.Context, source rota.Name, old, next string) error {
+	of, err := s.of(source)
+	if err != nil {
+		return err
+	}
+	return reasonOfRequest(source, of.SetFence(ctx, old, next))
+}
+
+func (s serviceStatuses) of(source rota.Name) (*kube.Statuses, error) {
+	if x := s[source]; x != nil {
+		return x, nil
+	}
+	return nil, &publish.Reason{Code: publish.CodeNoZone, Zone: source, Text: "is no Kubernetes cluster of the configuration", Advice: "see discover in the configuration"}
+}
+
+// reasonOfRequest returns the error of a request to an API server as publishers know it.
+func reasonOfRequest(source rota.Name, err error) error {
+	if errors.Is(err, kube.ErrChanged) {
+		return publish.ErrChanged
+	}
+	e, ok := errors.AsType[*kube.RequestError](err)
+	if !ok {
+		return err
+	}
+	code := publish.CodeRefused
+	switch {
+	case e.Denied:
+		code = publish.CodeDenied
+	case e.Status == http.StatusTooManyRequests:
+		code = publish.CodeRateLimited
+	case e.Status == 0 && e.Transient:
+		code = publish.CodeUnreachable
+	case e.Status >= 500:
+		code = publish.CodeServfail
+	}
+	return &publish.Reason{Code: code, Transient: e.Transient, InDoubt: e.InDoubt, After: e.After, Zone: source, Server: "the API server", Text: e.Text, Advice: e.Advice}
+}
+
+// ChangesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
+// other nodes may have had newer ones.
+func ChangesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, []string) {
+	before := st.AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
+	changes := rota.Differences(from.Name, before, now)
+	for i := range changes {
+		changes[i].Leave = true // whoever removes a service from a configuration keeps its records, too
+	}
+	return changes, troubles
+}
+
+// UnusedTargets says which services of files are not in use, since another part of the configuration has the same.
+func UnusedTargets(st *rota.State, files []rota.FileSource) []string {
+	if len(files) == 0 {
+		return nil
+	}
+	var out []string
+	for _, d := range st.Discovered() {
+		first := st.SourceOf(d.Service.Name)
+		switch {
+		case !slices.ContainsFunc(files, func(f rota.FileSource) bool { return f.Name == d.Source }):
+		case st.IsConfigured(d.Service.Name):
+			out = append(out, d.Service.Name.Short()+" is also configured under services")
+		case first != d.Source:
+			out = append(out, fmt.Sprintf("%s is also a service of discover %q", d.Service.Name.Short(), first))
+		}
+	}
+	return out
+}
+
+// WithTargetFiles returns a state with what the files of a configuration name, and what is wrong with them. missing are the patterns that find no file. It is
+// for commands that work without a node.
+func WithTargetFiles(cfg *config.Config, st *rota.State) (next *rota.State, missing, troubles []string, err error) {
+	for i := range cfg.TargetFiles {
+		files, _, none := config.ReadTargets(cfg.TargetFiles[i].Paths, config.Options{})
+		if none != nil {
+			missing = append(missing, strings.Split(none.Error(), "\n")...)
+		}
+		changes, wrong := ChangesOf(st, &cfg.TargetFiles[i], files, nil)
+		troubles = append(troubles, wrong...)
+		for j := range changes {
+			if st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventDiscover, Discovered: &changes[j]}); err != nil {
+				return nil, nil, nil, fmt.Errorf("discover %q: %w", cfg.TargetFiles[i].Name, err)
+			}
+		}
+	}
+	return st, missing, append(troubles, UnusedTargets(st, cfg.TargetFiles)...), nil
+}
+
+// ServicesOf returns the services that a source has in a state.
+func ServicesOf(st *rota.State, source string) []rota.Service {
+	var out []rota.Service
+	for _, d := range st.Discovered() {
+		if d.Source == source {
+			out = append(out, d.Service)
+		}
+	}
+	return out
+}

@@ -1,0 +1,8 @@
+// Package direct does what commands do without a running node: it asks name servers, providers, endpoints and this machine.
+//
+// # Files
+//
+//   - `rota init` and `rota doctor`: findname.go, doctor.go
+//   - Reading and writing a DNS: provider.go, register.go
+//   - `rota check`: probes.go
+package direct

@@ -1,0 +1,370 @@
+package direct
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
+)
+
+// Doctor finds what would keep a configuration from working on this machine. With write it also writes a record into each zone and removes it at once.
+func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, write bool) ([]firststeps.Finding, error) {
+	state, names, err := WithAddresses(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	out := append(portFindings(cfg), names...)
+	out = append(out, firststeps.DataDir(cfg.Node.DataDir, checkWritable(cfg.Node.DataDir))...)
+	if len(cfg.Publishers) == 0 && cfg.DNS == nil {
+		out = append(out, firststeps.Finding{About: "configuration", Text: "it publishes no name", Cure: "`rota init NAME` writes one that does"})
+	}
+	out = append(out, unitFindings(cfg)...)
+	out = append(out, secretFindings(cfg)...)
+	targets := state.Targets()
+	out = append(out, firststeps.OpenFiles(probe.DescriptorLimit(), len(targets))...)
+	out = append(out, pingFindings(ctx, targets)...)
+	if err := probe.CheckIOUring(); err != nil {
+		out = append(out, firststeps.Finding{About: "io_uring", Text: "not available (" + rota.CleanReason("%v", err) + "), so checks need more processor time"})
+	}
+	for _, p := range cfg.Publishers {
+		found := publisherFindings(ctx, cfg, p, resolver, write)
+		if firststeps.Faulty(found) {
+			found = append(found, setupFindings(ctx, cfg, p)...)
+		}
+		out = append(out, found...)
+		if p.DryRun {
+			out = append(out, firststeps.Finding{About: "publisher " + p.Name, Text: "this is a dry run, so rota writes nothing", Cure: "set dry_run to false to end it"})
+		}
+	}
+	if cfg.DNS != nil {
+		for _, z := range cfg.DNS.Zones {
+			if !z.Undelegated {
+				servers, err := resolver.nameServers(ctx, z.Name)
+				out = append(out, firststeps.Delegation(z.Name, servers, z.NS, err)...)
+			}
+		}
+	}
+	return out, nil
+}
+
+// portFindings tries to listen on all configured addresses.
+func portFindings(cfg *config.Config) []firststeps.Finding {
+	var out []firststeps.Finding
+	try := func(key, network, address string) {
+		if address == "" {
+			return
+		}
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			return // the configuration was checked
+		}
+		at := address
+		if host == "" {
+			at = "0.0.0.0:" + port
+		}
+		var c interface{ Close() error }
+		if network == "udp" {
+			c, err = net.ListenPacket(network, at)
+		} else {
+			c, err = net.Listen(network, at)
+		}
+		if err == nil {
+			_ = c.Close()
+			return
+		}
+		out = append(out, firststeps.Port(key, address+"/"+network, err, portHolder(network, host, port))...)
+	}
+	if cfg.DNS != nil {
+		for _, l := range cfg.DNS.Listen {
+			try("dns.listen", "udp", l)
+			try("dns.listen", "tcp", l)
+		}
+	}
+	try("api.listen", "tcp", cfg.API.Listen)
+	if cfg.Cluster.Election == config.Raft {
+		try("cluster.listen", "tcp", cfg.Cluster.Listen)
+	}
+	return out
+}
+
+// portHolder returns the program that has a port of this machine. Its name is empty if it cannot be found, as on systems without /proc, or for programs of
+// other users.
+func portHolder(network, host, port string) firststeps.Process {
+	inodes := map[string]bool{}
+	for _, table := range []string{network, network + "6"} {
+		text, _ := os.ReadFile("/proc/net/" + table)
+		for line := range strings.Lines(string(text)) {
+			f := strings.Fields(line) // number, local address, remote address, state, …, inode
+			if len(f) < 10 {
+				continue
+			}
+			bound, hex, _ := strings.Cut(f[1], ":")
+			const listening, unconnected = "0A", "07"
+			if hex == fmt.Sprintf("%04X", portNumber(port)) && overlaps(host, bound) && (f[3] == listening || f[3] == unconnected) {
+				inodes["socket:["+f[9]+"]"] = true
+			}
+		}
+	}
+	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*")
+	for _, d := range descriptors {
+		if link, err := os.Readlink(d); err != nil || !inodes[link] {
+			continue
+		}
+		dir := filepath.Dir(filepath.Dir(d))
+		name, _ := os.ReadFile(filepath.Join(dir, "comm"))
+		p := firststeps.Process{Name: strings.TrimSpace(string(name))}
+		_, _ = fmt.Sscan(filepath.Base(dir), &p.PID)
+		return p
+	}
+	return firststeps.Process{}
+}
+
+// overlaps reports whether listening on host needs an address of /proc/net, which has 32-bit words in the byte order of the machine.
+func overlaps(host, listed string) bool {
+	var raw []byte
+	for digits := range slices.Chunk([]byte(listed), 8) {
+		word, _ := strconv.ParseUint(string(digits), 16, 32)
+		raw = binary.NativeEndian.AppendUint32(raw, uint32(word))
+	}
+	bound, _ := netip.AddrFromSlice(raw)
+	want, err := netip.ParseAddr(host)
+	return err != nil || want.IsUnspecified() || bound.IsUnspecified() || bound.Unmap() == want.WithZone("")
+}
+
+func portNumber(port string) int {
+	n, _ := net.LookupPort("tcp", port)
+	return n
+}
+
+// checkWritable reports why no file can be created in a directory, or in the nearest one above that exists.
+func checkWritable(dir string) error {
+	for {
+		f, err := os.CreateTemp(dir, ".rota-doctor-*")
+		if err == nil {
+			return errors.Join(f.Close(), os.Remove(f.Name()))
+		}
+		if up := filepath.Dir(dir); errors.Is(err, os.ErrNotExist) && up != dir {
+			dir = up
+			continue
+		}
+		return err
+	}
+}
+
+func unitInstalled() bool {
+	units, _ := filepath.Glob("/*/systemd/system/rota.service")
+	more, _ := filepath.Glob("/usr/*/systemd/system/rota.service")
+	return len(units)+len(more) > 0
+}
+
+// UnitUnconfigured reports whether the systemd unit is installed, and still has the empty configuration of the package.
+func UnitUnconfigured() bool {
+	text, err := os.ReadFile(firststeps.UnitConfig)
+	return err == nil && firststeps.Unconfigured(string(text)) && unitInstalled()
+}
+
+// unitFindings looks at the drop-ins of the systemd unit, if it is installed.
+func unitFindings(cfg *config.Config) []firststeps.Finding {
+	if !unitInstalled() {
+		return nil
+	}
+	var written []string
+	if cfg.Log.File != "" {
+		written = append(written, cfg.Log.File)
+	}
+	for _, p := range cfg.Publishers {
+		if z, ok := p.Settings.(*publish.ZoneFileOptions); ok && !p.DryRun {
+			written = append(written, z.Path)
+		}
+	}
+	dropIns, _ := filepath.Glob("/etc/systemd/system/rota.service.d/*.conf")
+	var text strings.Builder
+	for _, path := range dropIns {
+		t, _ := os.ReadFile(path)
+		text.Write(append(t, '\n'))
+	}
+	return firststeps.UnitWrites(written, text.String())
+}
+
+// secretFindings looks at the permissions of files with keys and tokens.
+func secretFindings(cfg *config.Config) []firststeps.Finding {
+	var sources []string
+	for _, k := range cfg.Keys {
+		sources = append(sources, k.Secret.Source())
+	}
+	for _, p := range slices.Concat(cfg.Publishers, cfg.Idle) {
+		for _, k := range p.Keys {
+			sources = append(sources, k.Secret.Source())
+		}
+	}
+	for _, t := range cfg.API.Tokens {
+		sources = append(sources, t.Token.Source())
+	}
+	slices.Sort(sources)
+	var out []firststeps.Finding
+	for _, s := range slices.Compact(sources) {
+		path, ok := strings.CutPrefix(s, "file:")
+		if !ok {
+			continue
+		}
+		if info, err := os.Stat(path); err == nil {
+			out = append(out, firststeps.KeyFile(path, files.ExcessPermissions(info))...)
+		}
+	}
+	return out
+}
+
+// pingFindings pings this machine if a check needs ICMP, to see whether it is permitted.
+func pingFindings(ctx context.Context, targets []rota.Target) []firststeps.Finding {
+	if !slices.ContainsFunc(targets, func(t rota.Target) bool {
+		return t.Check.Kind == rota.KindICMP || t.Check.Kind == rota.KindNodeExporter && !t.Check.NoPing
+	}) {
+		return nil
+	}
+	p := ProbeOnce(ctx, nil, rota.NewTarget(netip.MustParseAddr("127.0.0.1"), rota.Check{Kind: rota.KindICMP, Timing: rota.DefaultTiming()}))
+	if p.Status != rota.Unknown {
+		return nil
+	}
+	return []firststeps.Finding{{Fault: true, About: "ICMP", Text: p.Reason}}
+}
+
+// updater is a backend that can say what this client may do.
+type updater interface {
+	CheckRight(ctx context.Context, zone rota.Name, k rota.Key) error
+	ClockDifference(ctx context.Context, zone rota.Name) (time.Duration, bool, error)
+	Swap(ctx context.Context, zone rota.Name, require []rota.RRset, changes []rota.Change) error
+}
+
+// publisherFindings reads the zones of a publisher and tries its rights.
+func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publisher, resolver *ResolverClient, write bool) []firststeps.Finding {
+	fault := func(err error) firststeps.Finding {
+		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: rota.CleanText(err.Error())}
+	}
+	provider, err := ProviderFor(cfg, p)
+	if err != nil {
+		return []firststeps.Finding{fault(err)}
+	}
+	zones, err := provider.Zones(ctx)
+	if err != nil {
+		return []firststeps.Finding{fault(err)}
+	}
+	var out []firststeps.Finding
+	ttls := map[rota.Name]uint32{}
+	for _, v := range cfg.Unpack().Spec.Services {
+		ttls[v.Name] = max(v.TTL, p.MinTTL)
+	}
+	for _, z := range zones {
+		if len(z.Names) == 0 {
+			continue // the account also has other zones
+		}
+		if provider.Read(ctx, z); z.Error != "" {
+			out = append(out, fault(errors.New(z.Error)))
+			continue
+		}
+		out = append(out, firststeps.TTLs(z.Sets, ttls)...)
+		servers, err := resolver.nameServers(ctx, z.Zone)
+		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
+		if u, ok := provider.Backend.(updater); ok {
+			out = append(out, rightFindings(ctx, u, z, build.RegistryOf(cfg.Ownership), write)...)
+		} else {
+			out = append(out, firststeps.Finding{About: "zone " + z.Zone.Short(), Text: "the right to write was not tried: a publisher of type " + p.Type + " can only try it by a real change"})
+		}
+	}
+	return out
+}
+
+// maxTriedNames limits the names for which the right to update is tried: each takes a request.
+const maxTriedNames = 50
+
+// rightFindings compares the clocks, and finds out whether the zone's server accepts updates.
+func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, write bool) []firststeps.Finding {
+	about := "zone " + z.Zone.Short()
+	fault := func(err error) []firststeps.Finding {
+		return []firststeps.Finding{{Fault: true, About: about, Text: rota.CleanText(err.Error())}}
+	}
+	ahead, signed, err := u.ClockDifference(ctx, z.Zone)
+	if err != nil {
+		return fault(err)
+	}
+	var out []firststeps.Finding
+	if signed {
+		out = firststeps.Clock(z.Zone.Short(), ahead)
+	}
+	keys := []rota.Key{publish.FenceKey(z.Zone)}
+	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
+		keys = append(keys, keysToTry(n, registry.Names(z.Zone, n))...)
+	}
+	for _, k := range keys {
+		if err := u.CheckRight(ctx, z.Zone, k); err != nil {
+			return append(out, fault(fmt.Errorf("the key may not change %s %v: %w", k.Name.Short(), k.Type, err))...)
+		}
+	}
+	if !write {
+		return append(out, firststeps.Finding{About: about, Text: "the server accepts the key; a real change was not tried", Cure: "use --write to add a record and remove it at once"})
+	}
+	return append(out, scratchFindings(ctx, u, z.Zone)...)
+}
+
+// scratchFindings adds a TXT record below the name of the fence record, and removes it at once.
+func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststeps.Finding {
+	name := rota.Name("doctor-"+strings.ToLower(rand.Text()[:8])+".") + publish.FenceKey(zone).Name
+	none := rota.RRset{Name: name, Type: rota.TypeTXT}
+	scratch := rota.RRset{Name: name, Type: rota.TypeTXT, TTL: 1, Data: []string{`"written by rota doctor"`}}
+	f := firststeps.Finding{Fault: true, About: "zone " + zone.Short()}
+	err := u.Swap(ctx, zone, nil, []rota.Change{{Old: none, New: scratch}})
+	switch r := publish.ReasonOf(err); {
+	case err == nil:
+	case r.Code == publish.CodeRefused, r.Code == publish.CodeBadKey, r.Code == publish.CodeNotAuth:
+		f.Fault, f.Text = false, "a real change was not possible: the key may change what rota needs, but not "+name.Short()
+		return []firststeps.Finding{f}
+	case !r.InDoubt:
+		f.Text = "a new record was not accepted: " + rota.CleanReason("%v", err)
+		return []firststeps.Finding{f}
+	}
+	// After an interruption the record must go, too.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	if err := u.Swap(ctx, zone, nil, []rota.Change{{Old: scratch, New: none}}); err != nil && !errors.Is(err, publish.ErrChanged) {
+		f.Text, f.Cure = "the record "+name.Short()+" TXT may still exist: "+rota.CleanReason("%v", err), "remove it by hand"
+		return []firststeps.Finding{f}
+	}
+	if err != nil {
+		f.Text = "a new record was not accepted: " + rota.CleanReason("%v", err)
+		return []firststeps.Finding{f}
+	}
+	return nil
+}
+
+// nameServers returns the name servers of a zone, as resolvers find them.
+func (r *ResolverClient) nameServers(ctx context.Context, zone rota.Name) ([]string, error) {
+	answer, err := r.ask(ctx, zone, dns.TypeNS)
+	if err != nil {
+		return nil, err
+	}
+	var out []string
+	for _, rr := range slices.Concat(answer.Answer, answer.Ns) { // the server of the zone above answers with a referral
+		if ns, ok := rr.(*dns.NS); ok && strings.EqualFold(ns.Hdr.Name, zone.String()) {
+			out = append(out, strings.TrimSuffix(ns.Ns, "."))
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,383 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/resolve"
+)
+
+// ResolverClient asks resolvers, one after another until one answers. It ignores /etc/hosts, because clients do not see it.
+type ResolverClient struct{ servers []string }
+
+// NewResolverClient returns a client of one resolver, HOST or HOST:PORT, or of those in /etc/resolv.conf if it is empty.
+func NewResolverClient(ctx context.Context, resolver string) (*ResolverClient, error) {
+	if resolver == "" {
+		c, err := dns.ClientConfigFromFile("/etc/resolv.conf")
+		if err != nil || len(c.Servers) == 0 {
+			return nil, errors.New("/etc/resolv.conf names no resolver: name one with --resolver HOST")
+		}
+		out := &ResolverClient{}
+		for _, s := range c.Servers {
+			out.servers = append(out.servers, net.JoinHostPort(s, c.Port))
+		}
+		return out, nil
+	}
+	host, port, err := net.SplitHostPort(resolver)
+	if err != nil {
+		host, port = strings.Trim(resolver, "[]"), "53"
+	}
+	addrs, err := new(resolve.Hosts).Addresses(ctx, host)
+	if err != nil {
+		return nil, fmt.Errorf("--resolver %s: %s", resolver, humanize.NetworkError(err))
+	}
+	return &ResolverClient{servers: []string{net.JoinHostPort(addrs[0].String(), port)}}, nil
+}
+
+func (r *ResolverClient) ask(ctx context.Context, name rota.Name, t uint16) (*dns.Msg, error) {
+	q := new(dns.Msg)
+	q.SetQuestion(name.String(), t)
+	q.SetEdns0(1232, false)
+	var last error
+	for _, s := range r.servers {
+		for _, network := range []string{"udp", "tcp"} {
+			c := &dns.Client{Net: network, Timeout: 3 * time.Second, UDPSize: 1232}
+			answer, _, err := c.ExchangeContext(ctx, q, s)
+			switch {
+			case err != nil:
+				last = fmt.Errorf("the resolver %s does not answer: %s", s, humanize.NetworkError(err))
+			case answer.Truncated && network == "udp":
+				continue
+			case answer.Rcode != dns.RcodeSuccess && answer.Rcode != dns.RcodeNameError:
+				last = fmt.Errorf("the resolver %s answers %s for %s", s, cmp.Or(dns.RcodeToString[answer.Rcode], fmt.Sprint(answer.Rcode)), name.Short())
+			default:
+				return answer, nil
+			}
+			break
+		}
+	}
+	return nil, last
+}
+
+// NameInDNS is what the DNS has for a name.
+type NameInDNS struct {
+	Addresses []netip.Addr // sorted
+	TTL       uint32       // of the addresses, as far as the resolver knows
+	Alias     rota.Name    // target of a CNAME record; empty: none
+	Zone      rota.Name
+	Servers   []string // name servers of Zone, the primary first
+}
+
+// Find returns what the DNS has for a name. It is an error if the name has no address.
+func (r *ResolverClient) Find(ctx context.Context, name rota.Name) (*NameInDNS, error) {
+	out := &NameInDNS{}
+	for _, t := range []uint16{dns.TypeA, dns.TypeAAAA} {
+		answer, err := r.ask(ctx, name, t)
+		if err != nil {
+			return nil, err
+		}
+		for _, rr := range answer.Answer {
+			owner, err := rota.ParseName(rr.Header().Name)
+			if err != nil {
+				continue
+			}
+			switch rr := rr.(type) {
+			case *dns.CNAME:
+				if target, err := rota.ParseName(rr.Target); err == nil && owner == name {
+					out.Alias = target
+				}
+			case *dns.A:
+				out.add(rr.A, rr.Hdr.Ttl)
+			case *dns.AAAA:
+				out.add(rr.AAAA, rr.Hdr.Ttl)
+			}
+		}
+	}
+	if len(out.Addresses) == 0 {
+		return nil, fmt.Errorf("%s has no address in the DNS: add an A or AAAA record for each of its servers first, or write the configuration by hand", name.Short())
+	}
+	slices.SortFunc(out.Addresses, netip.Addr.Compare)
+	return out, r.findZone(ctx, name, out)
+}
+
+// TTLAt returns the TTL of a name's addresses at its name server; a resolver only knows the time that is left in its cache. It returns false without an answer.
+func TTLAt(ctx context.Context, server string, name rota.Name) (uint32, bool) {
+	r, err := NewResolverClient(ctx, server)
+	if err != nil {
+		return 0, false
+	}
+	found, err := r.Find(ctx, name)
+	if err != nil {
+		return 0, false
+	}
+	return found.TTL, true
+}
+
+func (n *NameInDNS) add(ip []byte, ttl uint32) {
+	if a, ok := netip.AddrFromSlice(ip); ok && !slices.Contains(n.Addresses, a.Unmap()) {
+		n.Addresses, n.TTL = append(n.Addresses, a.Unmap()), max(n.TTL, ttl)
+	}
+}
+
+// findZone finds the zone that has a name, and its name servers.
+func (r *ResolverClient) findZone(ctx context.Context, name rota.Name, out *NameInDNS) error {
+	at := name
+	if out.Alias != "" {
+		at = name.Parent() // the SOA record in an answer for name would be that of the target
+	}
+	answer, err := r.ask(ctx, at, dns.TypeSOA)
+	if err != nil {
+		return err
+	}
+	for _, rr := range slices.Concat(answer.Answer, answer.Ns) {
+		soa, ok := rr.(*dns.SOA)
+		if !ok {
+			continue
+		}
+		zone, err := rota.ParseName(soa.Hdr.Name)
+		if err != nil || !name.In(zone) {
+			continue
+		}
+		out.Zone, out.Servers = zone, []string{strings.TrimSuffix(soa.Ns, ".")}
+		if answer, err = r.ask(ctx, zone, dns.TypeNS); err != nil {
+			return err
+		}
+		for _, rr := range answer.Answer {
+			if ns, ok := rr.(*dns.NS); ok && !slices.ContainsFunc(out.Servers, func(s string) bool { return strings.EqualFold(s+".", ns.Ns) }) {
+				out.Servers = append(out.Servers, strings.TrimSuffix(ns.Ns, "."))
+			}
+		}
+		return nil
+	}
+	return fmt.Errorf("the resolver knows no SOA record for the zone of %s", name.Short())
+}
+
+// UpdateRight is what a name server says about updates.
+type UpdateRight int
+
+// The answers to CheckUpdateRight.
+const (
+	UpdatesAllowed     UpdateRight = iota
+	UpdatesNeedKey                 // an update without a key was refused
+	UpdatesRefused                 // the key is wrong, or may not change these records
+	UpdatesBadTime                 // the clocks are too far apart for signatures
+	UpdatesUnsupported             // the server does not know updates, or does not answer
+)
+
+// CheckUpdateRight asks a name server whether it accepts updates of the addresses of a name and of the fence record. It changes nothing. key may be nil. The
+// error explains every answer but UpdatesAllowed.
+func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone, name rota.Name, registry ...rota.Name) (UpdateRight, error) {
+	o := publish.RFC2136Options{Servers: []string{server}, Zones: []rota.Name{zone}}
+	if key != nil {
+		o.Key = &publish.Key{Name: key.Name.String(), Algorithm: key.Algorithm, Secret: key.Secret.Reveal()}
+	}
+	b, err := publish.NewRFC2136(o)
+	if err != nil {
+		return UpdatesUnsupported, err
+	}
+	for _, k := range append(keysToTry(name, registry), publish.FenceKey(zone)) {
+		err := b.CheckRight(ctx, zone, k)
+		if err == nil {
+			continue
+		}
+		err = fmt.Errorf("%s %v: %w", k.Name.Short(), k.Type, err)
+		switch publish.ReasonOf(err).Code {
+		case publish.CodeBadTime:
+			return UpdatesBadTime, err
+		case publish.CodeRefused, publish.CodeNotAuth, publish.CodeBadKey, publish.CodeBadSig, publish.CodeForged:
+			if key == nil {
+				return UpdatesNeedKey, err
+			}
+			return UpdatesRefused, err
+		}
+		return UpdatesUnsupported, err
+	}
+	return UpdatesAllowed, nil
+}
+
+// keysToTry returns the RRsets by which the right to update a name is tried: its A records, and their registry record, which is the first.
+func keysToTry(name rota.Name, registry []rota.Name) []rota.Key {
+	keys := []rota.Key{{Name: name, Type: rota.TypeA}}
+	if len(registry) > 0 {
+		keys = append(keys, rota.Key{Name: registry[0], Type: rota.TypeTXT})
+	}
+	return keys
+}
+
+// TryCheck probes all addresses of a service once with a check, a URL with {}. once is ProbeOnce, or replaces it in tests.
+func TryCheck(ctx context.Context, name rota.Name, addresses []netip.Addr, check string, once func(context.Context, *config.Config, rota.Target) api.Probe) (firststeps.Trial, error) {
+	text := firststeps.Configuration([]firststeps.Service{{Name: name, Addresses: addresses, Check: check, Zone: name.Parent()}})
+	cfg, err := config.Parse("--check", []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
+	if err != nil {
+		return firststeps.Trial{}, exitcode.Usagef("--check %s: %w", check, err)
+	}
+	out := firststeps.Trial{Check: check, Answers: make([]firststeps.Answer, len(addresses))}
+	for i, e := range cfg.Spec.Services[0].Endpoints {
+		a := firststeps.Answer{Address: e.Address}
+		for _, u := range e.Checks {
+			p := once(ctx, nil, e.Target(u))
+			a.Up, a.Reason, a.Redirect = p.Status == rota.Up, p.Reason, redirectIn(p.Received)
+		}
+		out.Answers[i] = a
+	}
+	return out, nil
+}
+
+// redirectIn returns where the head of an HTTP answer redirects to, or "".
+func redirectIn(head string) string {
+	status, fields, _ := strings.Cut(head, "\n")
+	if _, code, _ := strings.Cut(status, " "); !strings.HasPrefix(status, "HTTP/") || !strings.HasPrefix(code, "3") {
+		return ""
+	}
+	for line := range strings.Lines(fields) {
+		if key, value, ok := strings.Cut(line, ":"); ok && strings.EqualFold(key, "Location") {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}
+
+// ServerSteps says how to make the name servers of some services accept updates with a key.
+func ServerSteps(ctx context.Context, services []firststeps.Service, key firststeps.Key) string {
+	var b strings.Builder
+	for _, s := range firststeps.ServerSetups(services, key, func(zone rota.Name) rota.Name { return publish.FenceKey(zone).Name }) {
+		s.Version = serverVersion(ctx, s.Server)
+		b.WriteString(s.Steps())
+	}
+	return b.String()
+}
+
+// DescribeKey returns name and algorithm of a key as name servers write them.
+func DescribeKey(k config.Key) firststeps.Key {
+	algorithm, _, _ := strings.Cut(k.Algorithm, ".")
+	return firststeps.Key{Name: k.Name.Short(), Algorithm: algorithm}
+}
+
+// serverVersion returns what a name server says of its software (RFC 4892 §2), or "".
+func serverVersion(ctx context.Context, server string) string {
+	r, err := NewResolverClient(ctx, server)
+	if err != nil {
+		return ""
+	}
+	q := new(dns.Msg).SetQuestion("version.bind.", dns.TypeTXT)
+	q.Question[0].Qclass = dns.ClassCHAOS
+	answer, _, err := (&dns.Client{Net: "tcp"}).ExchangeContext(ctx, q, r.servers[0]) // over UDP, BIND limits the rate of these answers
+	if err != nil {
+		return ""
+	}
+	for _, rr := range answer.Answer {
+		if txt, ok := rr.(*dns.TXT); ok {
+			return strings.Join(txt.Txt, "")
+		}
+	}
+	return ""
+}
+
+// updatedServices returns the names that a publisher changes by DNS UPDATE, if its server has their zones. It asks without the key, which may be the fault.
+func updatedServices(ctx context.Context, cfg *config.Config, p config.Publisher) []firststeps.Service {
+	o, ok := p.Settings.(*publish.RFC2136Options)
+	if !ok {
+		return nil
+	}
+	p.Keys = nil
+	provider, err := ProviderFor(cfg, p)
+	if err != nil {
+		return nil
+	}
+	zones, _ := provider.Zones(ctx) // publisherFindings reports errors
+	var out []firststeps.Service
+	for _, z := range zones {
+		if provider.Read(ctx, z); z.Error != "" {
+			continue
+		}
+		for _, name := range z.Names {
+			out = append(out, firststeps.Service{Name: name, Zone: z.Zone, Server: o.Servers[0], Registry: build.RegistryOf(cfg.Ownership).Names(z.Zone, name)})
+		}
+	}
+	return out
+}
+
+// setupFindings says how to set up the server of a publisher, if it refuses the updates.
+func setupFindings(ctx context.Context, cfg *config.Config, p config.Publisher) []firststeps.Finding {
+	f := firststeps.Finding{About: "publisher " + p.Name, Text: "its name server must allow the updates"}
+	var signing *config.Key
+	key := firststeps.NewKey(firststeps.UnitKey)
+	if len(p.Keys) > 0 {
+		signing, key = &p.Keys[0], DescribeKey(p.Keys[0])
+	} else {
+		f.Cure = "make a key, and add it to the publisher"
+	}
+	services := updatedServices(ctx, cfg, p)
+	if !slices.ContainsFunc(services[:min(len(services), maxTriedNames)], func(s firststeps.Service) bool {
+		right, _ := CheckUpdateRight(ctx, s.Server, signing, s.Zone, s.Name, s.Registry...)
+		return right == UpdatesNeedKey || right == UpdatesRefused
+	}) {
+		return nil
+	}
+	f.Steps = ServerSteps(ctx, services, key)
+	return []firststeps.Finding{f}
+}
+
+// MissingKeySteps says how to make the TSIG keys whose files do not exist. cfg was read without secrets.
+func MissingKeySteps(ctx context.Context, cfg *config.Config) string {
+	var keys []firststeps.Key
+	services := map[firststeps.Key][]firststeps.Service{}
+	for _, p := range cfg.Publishers {
+		if len(p.Keys) == 0 {
+			continue
+		}
+		key, missing := missingKey(p.Keys[0])
+		if !missing {
+			continue
+		}
+		if !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+		services[key] = append(services[key], updatedServices(ctx, cfg, p)...)
+	}
+	var b strings.Builder
+	for _, key := range keys {
+		b.WriteString(ServerSteps(ctx, services[key], key))
+	}
+	return b.String()
+}
+
+// missingKey returns the key to make, and true, if the file of a configured key does not exist.
+func missingKey(k config.Key) (firststeps.Key, bool) {
+	form, path, _ := strings.Cut(k.Secret.Source(), ":")
+	switch form {
+	case "file":
+		path, _ = filepath.Abs(path)
+	case "credential":
+		path = filepath.Join(filepath.Dir(firststeps.UnitKey), path)
+	default:
+		return firststeps.Key{}, false
+	}
+	key, configured := firststeps.NewKey(path), DescribeKey(k)
+	key.Algorithm = configured.Algorithm
+	if !k.Guessed.Name {
+		key.Name = configured.Name
+	}
+	_, err := os.Stat(path)
+	return key, errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,126 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Provider reads a publisher's DNS for commands.
+type Provider struct {
+	config.Publisher
+	Backend publish.Backend
+	names   []rota.Name // of services, sorted
+}
+
+// ProviderFor connects to the DNS of a publisher.
+func ProviderFor(cfg *config.Config, p config.Publisher) (*Provider, error) {
+	clusters, err := build.NewKubernetes(cfg)
+	if err != nil {
+		return nil, err
+	}
+	backend, err := build.BackendForReading(p, clusters.Statuses(cfg.Cluster.Lease.Namespace))
+	if err != nil {
+		return nil, fmt.Errorf("publish.%s: %w", p.Name, err)
+	}
+	out := &Provider{Publisher: p, Backend: backend}
+	for _, v := range cfg.Unpack().Spec.Services {
+		if slices.Contains(v.Publish, p.Name) {
+			out.names = append(out.names, v.Name)
+		}
+	}
+	return out, nil
+}
+
+// ProviderZone is the content of a zone, as far as it was read.
+type ProviderZone struct {
+	Zone  rota.Name   `json:"zone,omitempty"` // empty: the zone of these names was not found
+	Names []rota.Name `json:"names"`          // that should be in the zone
+	Owner string      `json:"owner,omitempty"`
+	Epoch uint64      `json:"epoch,omitempty"`
+	Error string      `json:"error,omitempty"`
+	Notes []string    `json:"notes,omitempty"` // what else is to be known of it
+
+	Sets []rota.RRset `json:"-"`
+}
+
+// Zones returns the zones that a publisher reaches and those of its services' names.
+func (p *Provider) Zones(ctx context.Context) ([]*ProviderZone, error) {
+	found := map[rota.Name]*ProviderZone{}
+	in := func(zone rota.Name) *ProviderZone {
+		if found[zone] == nil {
+			found[zone] = &ProviderZone{Zone: zone, Names: []rota.Name{}}
+		}
+		return found[zone]
+	}
+	if l, ok := p.Backend.(interface {
+		Zones(context.Context) ([]rota.Name, error)
+	}); ok {
+		zones, err := l.Zones(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, z := range zones {
+			in(z)
+		}
+	}
+	for _, name := range p.names {
+		zone, err := p.Backend.Zone(ctx, name)
+		z := in(zone)
+		if z.Names = append(z.Names, name); err != nil {
+			z.Error = err.Error()
+		}
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("the zones of all names were not found within %v: %w", ProviderTimeout, ctx.Err())
+		}
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("publisher %s has no services, and its DNS cannot list zones: add `zones: [NAME]` to it", p.Name)
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b *ProviderZone) int { return cmp.Compare(a.Zone, b.Zone) }), nil
+}
+
+// Read reads the records of the names in a zone, and its owner.
+func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
+	if z.Zone == "" {
+		return
+	}
+	fence := publish.FenceKey(z.Zone)
+	keys := []rota.Key{fence}
+	for _, n := range z.Names {
+		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+			keys = append(keys, rota.Key{Name: n, Type: t})
+		}
+	}
+	have, err := p.Backend.Read(ctx, z.Zone, keys)
+	z.Notes = publish.NotesOf(p.Backend, z.Zone)
+	if err != nil {
+		z.Error = err.Error()
+		return
+	}
+	for _, n := range slices.Sorted(maps.Keys(have.Blocked)) {
+		z.Error = have.Blocked[n].Error()
+	}
+	z.Sets = have.Sets
+	for _, s := range have.Sets {
+		if s.Key() != fence {
+			continue
+		}
+		f, err := publish.ParseFence(s)
+		if err != nil {
+			z.Error = err.Error()
+		}
+		z.Owner, z.Epoch = f.Owner, f.Epoch
+	}
+}
+
+// ProviderTimeout limits how long a command waits for a DNS.
+const ProviderTimeout = 2 * time.Minute

@@ -1,0 +1,370 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// discovery finds services and addresses in files with targets, in Kubernetes clusters and by host names. Only the leader applies them.
+type discovery struct {
+	log              *slog.Logger
+	name             string // of the node
+	dir              string // the data directory
+	raft             *cluster.Node
+	current          *currentConfig
+	clustered        bool // the node has a cluster port
+	leads            func() bool
+	decisionsChanged *lifecycle.Signal
+	configMark       func(*config.Config) (rota.ConfigHashes, error)
+
+	hostNames     *discover.Names
+	fileTroubles  fileTroubles
+	editedSources editedSources
+}
+
+// run runs the sources of the configuration in force. Services of sources that it no longer has are forgotten, but not before the files were read: they
+// may name the same services, as when a block gets another name. A source of which another node has had a newer block is left alone.
+func (ds *discovery) run(ctx context.Context) error {
+	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		marks := ds.raft.State().KnowsMarks()
+		g.Go(func() error { return ds.untilMarksChange(ctx, marks) })
+		if err := ds.noteBlocks(); err != nil {
+			g.Go(func() error { return err })
+			return
+		}
+		var read sync.WaitGroup
+		for _, f := range now.cfg.TargetFiles {
+			if !ds.hasOlderBlock(f.Name) {
+				read.Add(1)
+				g.Go(func() error { ds.readTargetFiles(ctx, f, sync.OnceFunc(read.Done)); return nil })
+			}
+		}
+		for _, name := range sourcesIn(ds.raft.State()) {
+			if !slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == name }) &&
+				!slices.ContainsFunc(now.cfg.TargetFiles, func(f rota.FileSource) bool { return f.Name == name }) && !ds.hasOlderBlock(name) {
+				g.Go(func() error {
+					read.Wait()
+					ds.orderSource(ctx, "it is no longer configured", rota.Discovered{Source: name, Ended: true})
+					return nil
+				})
+			}
+		}
+		for i, s := range now.kubernetes.All() {
+			if name := now.cfg.Kubernetes[i].Name; !ds.hasOlderBlock(name) {
+				g.Go(func() error { return s.Run(ctx, ds.log.With("component", "kubernetes")) })
+				g.Go(func() error { ds.writeKubernetesEvents(ctx, s, name); return nil })
+				if inputs := newInputs(ds.raft.State(), ds.editedSources.block(name)); len(inputs) > 0 {
+					g.Go(func() error {
+						ds.orderSource(ctx, "it is configured", rota.Discovered{Source: name, Inputs: inputs})
+						return nil
+					})
+				}
+			}
+		}
+	})
+}
+
+// untilMarksChange returns errReplaced when it changes whether all nodes know the marks of written keys. Sources then send their services again.
+func (ds *discovery) untilMarksChange(ctx context.Context, known bool) error {
+	if lifecycle.AwaitState(ctx, ds.raft, func(st *rota.State) bool { return st.KnowsMarks() != known }) {
+		return errReplaced
+	}
+	return nil
+}
+
+// sourcesIn returns the sources that have services or a block in force.
+func sourcesIn(st *rota.State) []string {
+	out := slices.Clone(st.Sources())
+	for _, x := range st.SourceInputs() {
+		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
+			out = append(out, x.Source)
+		}
+	}
+	return out
+}
+
+// orderSource appends that a source was added to the configuration, or removed from it. During a freeze it waits.
+func (ds *discovery) orderSource(ctx context.Context, reason string, d rota.Discovered) {
+	for {
+		_, err := ds.raft.Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: ds.name, Reason: reason, Discovered: &d})
+		if err == nil || clock.Pause(ctx, 10*time.Second, nil) != nil {
+			return
+		}
+		ds.log.Warn("a change of the discover blocks is not in force yet", "source", d.Source, "because", reason, "err", err)
+	}
+}
+
+// orderAddresses appends the addresses that host names have now.
+func (ds *discovery) orderAddresses(ctx context.Context, found []rota.ResolvedName) error {
+	_, err := ds.raft.Append(ctx, rota.Event{Kind: rota.EventResolve, Actor: ds.name, Resolved: found})
+	return err
+}
+
+// maxTroubles is how many host names or files a message lists.
+const maxTroubles = 3
+
+// hostNameTrouble says which host names of endpoints the leader cannot look up.
+func (ds *discovery) hostNameTrouble() []string {
+	var failed, refused []string
+	for _, t := range ds.hostNames.Troubles() {
+		text := t.Name.Short() + ": " + t.Text
+		if t.Failed {
+			failed = append(failed, text)
+		} else {
+			refused = append(refused, text)
+		}
+	}
+	var out []string
+	if len(failed) > 0 {
+		out = append(out, fmt.Sprintf("%s cannot be looked up, so the known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
+	}
+	if len(refused) > 0 {
+		out = append(out, fmt.Sprintf("%s with addresses that cannot be used: %s", humanize.Count(len(refused), "host name"), listed(refused)))
+	}
+	return out
+}
+
+// listed joins the first texts and the number of the others.
+func listed(texts []string) string {
+	out := strings.Join(texts[:min(len(texts), maxTroubles)], "; ")
+	if more := len(texts) - maxTroubles; more > 0 {
+		out += fmt.Sprintf("; and %d more", more)
+	}
+	return out
+}
+
+func (ds *discovery) hostNameMetrics(m api.MetricWriter) {
+	failed := 0
+	for _, t := range ds.hostNames.Troubles() {
+		if t.Failed {
+			failed++
+		}
+	}
+	m.Gauge("rota_host_names_failing", "Host names of endpoints that the leader cannot look up, so that their known addresses stay.", float64(failed))
+}
+
+// readFilesEvery is how often files with targets are looked at. A change counts when two looks have seen the same, so that half of a file is not used.
+const readFilesEvery = 2 * time.Second
+
+// fileTroubles has what is wrong with the files of each source, while this node leads and reads them.
+type fileTroubles struct {
+	mu   sync.Mutex // guards text
+	text map[string]string
+}
+
+func (f *fileTroubles) set(source, text string) (changed bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	changed = f.text[source] != text
+	if f.text == nil {
+		f.text = map[string]string{}
+	}
+	f.text[source] = text
+	return changed
+}
+
+// all returns the texts, sorted by source.
+func (f *fileTroubles) all() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var out []string
+	for _, source := range slices.Sorted(maps.Keys(f.text)) {
+		if text := f.text[source]; text != "" {
+			out = append(out, fmt.Sprintf("discover %q: %s", source, text))
+		}
+	}
+	return out
+}
+
+// readTargetFiles applies the targets in the files of a source, and again after each change of the files. It calls applied after the first time, and at the end.
+func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
+	defer applied()
+	defer ds.fileTroubles.set(from.Name, "")
+	block := ds.editedSources.block(from.Name)
+	for ctx.Err() == nil {
+		files, sources, missing := config.ReadTargets(from.Paths, config.Options{})
+		own := ds.noteFiles(&from, files)
+		st := ds.raft.State()
+		changes, troubles := build.ChangesOf(st, &from, files, own)
+		if inputs := newInputs(st, append([]rota.SourceInput{block}, own...)...); len(inputs) > 0 {
+			if len(changes) == 0 {
+				changes = []rota.Discovered{{Source: from.Name}}
+			}
+			changes[len(changes)-1].Inputs = inputs // in force when all changes are
+		}
+		if missing != nil {
+			troubles = append(strings.Split(missing.Error(), "\n"), troubles...)
+		}
+		var err error
+		for i := 0; i < len(changes) && err == nil; i++ {
+			_, err = ds.raft.Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: ds.name, Discovered: &changes[i]})
+		}
+		if err != nil && !errors.Is(err, rota.ErrFrozen) {
+			troubles = append(troubles, "not applied yet: "+err.Error())
+		}
+		if text := listed(troubles); ds.fileTroubles.set(from.Name, text) && ctx.Err() == nil {
+			if text == "" {
+				ds.log.Info("all files with targets can be used", "source", from.Name)
+			} else {
+				ds.log.Warn("files with targets cannot be used as they are", "source", from.Name, "err", text)
+			}
+		}
+		if err != nil {
+			if clock.Pause(ctx, 10*time.Second, nil) != nil {
+				return
+			}
+			continue
+		}
+		applied()
+		awaitFiles(ctx, sources)
+	}
+}
+
+// awaitFiles returns when files have changed, or when ctx ends.
+func awaitFiles(ctx context.Context, sources config.Sources) {
+	looking, changed := context.WithCancel(ctx)
+	defer changed()
+	_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, false }, changed) // only the error of looking
+}
+
+// fileTrouble says what is wrong with the files that the leader reads.
+func (ds *discovery) fileTrouble() []string {
+	if !ds.leads() {
+		return nil
+	}
+	out := ds.fileTroubles.all()
+	if unused := build.UnusedTargets(ds.raft.State(), ds.current.config().TargetFiles); len(unused) > 0 {
+		out = append(out, "endpoints in files are not used: "+listed(unused))
+	}
+	return out
+}
+
+// unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". Of several nodes
+// only the leader reads clusters.
+func (ds *discovery) unread(k *build.Kubernetes, st *rota.State) string {
+	if ds.clustered && !ds.leads() {
+		return ""
+	}
+	for _, s := range k.All() {
+		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
+			return now.Source
+		}
+	}
+	return ""
+}
+
+// kubernetesTrouble says which clusters the leader cannot read, and which names they do not get.
+func kubernetesTrouble(k *build.Kubernetes, state *rota.State) []string {
+	var out, taken []string
+	for _, s := range k.All() {
+		if st := s.Status(); !st.Connected && st.Error != "" {
+			out = append(out, fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error))
+		}
+		source := s.Status().Source
+		for name, owner := range state.TakenNames(source) {
+			taken = append(taken, fmt.Sprintf("%s of cluster %s belongs to %s", name.Short(), source, owner))
+		}
+	}
+	if slices.Sort(taken); len(taken) > 0 {
+		out = append(out, "Kubernetes objects do not get their names: "+listed(taken)+"; rename them, or use shared: true and namespaces of the same name")
+	}
+	return out
+}
+
+func kubernetesMetrics(m api.MetricWriter, st kube.Status) {
+	m.Bool("rota_kubernetes_connected", "1 while everything in the Kubernetes cluster is watched; only the leader does.", st.Connected, "source", st.Source)
+	m.Counter("rota_kubernetes_errors_total", "Failed requests to the API server.", st.Errors, "source", st.Source)
+	m.Gauge("rota_kubernetes_services", "Services that have addresses or names from rota.", float64(st.Services), "source", st.Source)
+	m.Gauge("rota_kubernetes_notices", "What rota cannot do as the cluster asks; each has an Event.", float64(st.Notices), "source", st.Source)
+}
+
+// lookAtHeld is how often writeKubernetesEvents asks the publishers what they hold back.
+const lookAtHeld = 10 * time.Second
+
+// writeKubernetesEvents writes a Kubernetes Event for each change of the addresses of a Service, and for each change that a publisher holds back.
+func (ds *discovery) writeKubernetesEvents(ctx context.Context, s *kube.Source, source string) {
+	last := ds.raft.State().Index()
+	held, reasons := map[rota.Name]string{}, map[rota.Name]string{} // reasons: for the present answers
+	for {
+		changed := ds.decisionsChanged.Wait()
+		for _, r := range ds.raft.Records(last, 0) {
+			last = max(last, r.Event.Index)
+			for _, t := range r.Transitions {
+				if ds.raft.State().SourceOf(t.Service) == source {
+					reasons[t.Service] = strings.Join(t.Why, "; ")
+				} else {
+					delete(reasons, t.Service)
+				}
+			}
+			if p := r.Event.Published; p != nil && p.Zone == rota.Name(source+".") {
+				for _, c := range p.Changes {
+					s.Event(c.Key().Name, "AddressesChanged", describeAddresses(c.New.Data, reasons[c.Key().Name]))
+				}
+			}
+		}
+		now := ds.heldServices(source)
+		for service, why := range now {
+			if held[service] != why {
+				s.Event(service, "ChangeHeld", why+"; `rota plan` shows the change, and `rota apply` makes it")
+			}
+		}
+		held = now
+		if clock.Pause(ctx, lookAtHeld, changed) != nil { // a publisher holds a change back some time after the decision
+			return
+		}
+	}
+}
+
+func describeAddresses(addresses []string, why string) string {
+	text := "no address"
+	if len(addresses) > 0 {
+		text = strings.Join(addresses, ", ")
+	}
+	if why != "" {
+		text += ": " + why
+	}
+	return rota.CleanText(text)
+}
+
+// heldServices returns the Services of a source whose changes are held back, with the reasons.
+func (ds *discovery) heldServices(source string) map[rota.Name]string {
+	out := map[rota.Name]string{}
+	for _, p := range ds.current.Load().publishers {
+		addHeld(out, p.Status().Zones, func(name rota.Name) bool {
+			return name.In(rota.Name(source+".")) || ds.raft.State().SourceOf(name) == source
+		})
+	}
+	return out
+}
+
+// addHeld adds the names whose changes are held back, with the reasons.
+func addHeld(out map[rota.Name]string, zones []publish.ZoneStatus, ofSource func(rota.Name) bool) {
+	for _, z := range zones {
+		for _, h := range z.Held {
+			if name := h.Change.Key().Name; ofSource(name) {
+				out[name] = h.Why
+			}
+		}
+	}
+}

@@ -1,0 +1,14 @@
+// Package node runs a node of rota. It connects the other packages, which do not know each other, starts and stops them, reloads the
+// configuration, runs the tasks of the leader, and reports the status. The commands are in cmd/rota. DESIGN.md lists the parts.
+//
+// # Files
+//
+//   - Start, stop, and the tasks of the leader: node.go, leader.go
+//   - The configuration in force: reload.go, editedconfig.go
+//   - Services from files, Kubernetes and host names: discovery.go, editedsources.go
+//   - Votes: reports.go, vantages.go
+//   - Answers: publishers.go, betterleader.go, nameserver.go, freeze.go
+//   - What name servers really answer: dnswatch.go, ownzones.go
+//   - What people see: api.go, status.go, readiness.go, metrics.go, history.go, notify.go
+//   - Election by a Lease: replica.go, lease.go
+package node

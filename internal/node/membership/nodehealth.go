@@ -1,0 +1,468 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Each node asks all others every few seconds for their time and their health, so that every node can report the
+// trouble of all.
+
+// health is what a node tells others about itself.
+type health struct {
+	Leader    string         `json:"leader,omitempty"`    // name of the leader that it knows; empty: none
+	Stale     time.Duration  `json:"stale_ns,omitempty"`  // how long its state may have been older than the cluster's; 0: it is current
+	Stuck     bool           `json:"stuck,omitempty"`     // it leads, and its orders are not stored
+	Unwritten bool           `json:"unwritten,omitempty"` // its event log cannot store anything new
+	Event     uint64         `json:"event,omitempty"`     // index of the newest event in its state
+	Trouble   []string       `json:"trouble,omitempty"`   // what is wrong although the node works
+	LeftTo    []otherCluster `json:"left_to,omitempty"`   // nodes of another cluster that may write to the DNS instead of this one
+}
+
+// health returns the health of this node.
+func (ms *Members) health() *health {
+	s := ms.raft.Status()
+	h := health{Leader: s.Leader, Stuck: s.Stuck, Unwritten: s.Unwritten, Event: s.Applied, Trouble: ms.node.Trouble(s)}
+	h.Trouble = append(h.Trouble, ms.node.LeaderTrouble()...)
+	if !s.StaleSince.IsZero() {
+		h.Stale = max(time.Since(s.StaleSince), 1)
+	}
+	h.LeftTo = slices.DeleteFunc(slices.Clone(ms.net.otherClusters.all()), func(r otherCluster) bool { return !r.Yields })
+	return &h
+}
+
+// How long a node may be silent or have an old state before it is reported. At each start this is normal.
+const (
+	silentAfter = 8 * time.Second
+	staleAfter  = 3 * time.Second
+)
+
+// otherNodes has the last answers of the other nodes.
+type otherNodes struct {
+	mu   sync.Mutex // guards byID
+	byID map[string]*otherNode
+}
+
+// otherNode is what is known about another node.
+type otherNode struct {
+	health      health
+	staleSince  time.Time // since when it reports an old state; zero: its state is current
+	oldSince    time.Time // since when its state may be old
+	silentSince time.Time // since when it does not answer; zero: it answers
+	refuses     bool      // it says that this node is no member
+
+	lastEvent    uint64    // newest event in its state at lastEventAt
+	lastEventAt  time.Time // when that was
+	earlierEvent uint64    // the newest event that it had at least staleAfter before its last answer
+}
+
+// record stores the answer of a node, or that it did not answer.
+func (o *otherNodes) record(ctx context.Context, id string, said *health, err error) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.byID == nil {
+		o.byID = map[string]*otherNode{}
+	}
+	x := o.byID[id]
+	if x == nil {
+		x = &otherNode{}
+		o.byID[id] = x
+	}
+	now := time.Now()
+	x.refuses = isRefusal(err)
+	if err != nil {
+		if x.silentSince.IsZero() {
+			x.silentSince = now
+		}
+		return
+	}
+	x.silentSince, x.health = time.Time{}, health{}
+	if said != nil {
+		x.health = *said
+	}
+	if now.Sub(x.lastEventAt) >= staleAfter {
+		x.lastEvent, x.lastEventAt, x.earlierEvent = x.health.Event, now, x.lastEvent
+	}
+	x.oldSince = now.Add(-x.health.Stale)
+	switch {
+	case x.health.Stale == 0:
+		x.staleSince = time.Time{}
+	case x.staleSince.IsZero():
+		x.staleSince = now
+	}
+}
+
+// get returns what is known about a node. The result is zero if it was not asked yet.
+func (o *otherNodes) get(id string) otherNode {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if x := o.byID[id]; x != nil {
+		return *x
+	}
+	return otherNode{}
+}
+
+// isRefused reports whether another node says that this one is no member.
+func (o *otherNodes) isRefused() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, x := range o.byID {
+		if x.refuses {
+			return true
+		}
+	}
+	return false
+}
+
+// wasRemoved reports whether this node was removed, as far as it knows or others say.
+func (ms *Members) wasRemoved(s cluster.Status) bool {
+	return s.Removed || s.Leader == "" && ms.net != nil && ms.net.otherNodes.isRefused()
+}
+
+// OtherNodesTrouble returns what is wrong with the other nodes. Trouble with clocks that this node reports itself is
+// not repeated.
+func (ms *Members) OtherNodesTrouble(own []string) []string {
+	if ms.net == nil {
+		return nil
+	}
+	other := ms.Others.otherCluster.Load()
+	members := slices.DeleteFunc(ms.raft.Members(), func(m cluster.Member) bool { return other != nil && other.ID == m.ID })
+	return ms.net.otherNodes.trouble(members, own)
+}
+
+func (o *otherNodes) trouble(members []cluster.Member, own []string) []string {
+	clocks := slices.ContainsFunc(own, isClockTrouble)
+	var out []string
+	for _, m := range members {
+		x := o.get(m.ID)
+		switch {
+		case m.Self, x.refuses: // this node reports the reason as its own trouble
+		case !x.silentSince.IsZero():
+			if time.Since(x.silentSince) > silentAfter {
+				out = append(out, fmt.Sprintf("%s does not answer (since %s): if it still runs, its name server may answer with old addresses", m.Label(), clockTime(x.silentSince)))
+			}
+		default:
+			if !x.staleSince.IsZero() && !x.health.Unwritten && time.Since(x.staleSince) > staleAfter {
+				out = append(out, m.Label()+" "+describeOldAnswers(x.oldSince))
+			}
+			for _, t := range x.health.Trouble {
+				if !clocks || !isClockTrouble(t) {
+					out = append(out, m.Label()+": "+t)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// describeOldAnswers says that a node does not get new events and may give old answers.
+func describeOldAnswers(since time.Time) string {
+	return fmt.Sprintf("has received no new events since %s, so its name server may answer with old addresses: check its network to the leader, and its disk", clockTime(since))
+}
+
+func clockTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }
+
+func isClockTrouble(trouble string) bool { return strings.HasPrefix(trouble, cluster.TroubleClock) }
+
+// MentionsUndecided reports whether a text says already that nothing can be decided.
+func MentionsUndecided(trouble []string) bool {
+	return slices.ContainsFunc(trouble, func(t string) bool { return strings.Contains(t, cluster.TroubleOrder) })
+}
+
+// WhyUndecided returns why nothing can be decided now, as far as this node knows, or "".
+func (ms *Members) WhyUndecided(s cluster.Status) string {
+	switch {
+	case ms.wasRemoved(s):
+		return "this node was removed from the cluster: use another node"
+	case s.Leader == "" && ms.net != nil && ms.net.Credentials.CertificateError() != nil:
+		return "other nodes refuse connections of this node: use another node"
+	case s.Leader == "":
+		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost, run `rota cluster recover` on a remaining node"
+	}
+	members := ms.raft.Members()
+	if why := ms.whyLogsFull(s, members); why != "" {
+		return why
+	}
+	for _, m := range members {
+		if stuck := m.Self && s.Stuck || !m.Self && ms.net.otherNodes.get(m.ID).isStuck(); m.Leader && stuck {
+			return m.Label() + " is the leader, but its events are not stored"
+		}
+	}
+	return ""
+}
+
+func (x otherNode) isStuck() bool { return x.silentSince.IsZero() && x.health.Stuck }
+
+func (ms *Members) whyLogsFull(s cluster.Status, members []cluster.Member) string {
+	if ms.net == nil {
+		return new(otherNodes).whyLogsFull(s, members)
+	}
+	return ms.net.otherNodes.whyLogsFull(s, members)
+}
+
+// whyLogsFull returns a text if so many voters cannot store events that there is no majority for an order, or "".
+func (o *otherNodes) whyLogsFull(s cluster.Status, members []cluster.Member) string {
+	var full []string
+	voters := 0
+	for _, m := range members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if x := o.get(m.ID); m.Self && s.Unwritten || !m.Self && x.silentSince.IsZero() && x.health.Unwritten {
+			full = append(full, m.Label())
+		}
+	}
+	if voters-len(full) < voters/2+1 {
+		return "no majority of the voters can store new events: the event log cannot be written on " + strings.Join(full, ", ")
+	}
+	return ""
+}
+
+// WhyOrderFails returns why no majority can store an order, if this is known in advance, or "". Without a leader, or if
+// only the leader's disk hangs, another node may lead soon. The only voter learns from each order whether its disk
+// works.
+func (ms *Members) WhyOrderFails() string {
+	switch s := ms.raft.Status(); {
+	case ms.wasRemoved(s):
+		return ms.WhyUndecided(s)
+	case s.Leader != "" && s.Voters > 1:
+		return ms.whyLogsFull(s, ms.raft.Members())
+	}
+	return ""
+}
+
+// MissingEvents returns a text if other nodes have had newer events for a while although this node hears the leader, or
+// "". This happens if only small packets pass the network.
+func (ms *Members) MissingEvents(s cluster.Status) string {
+	if ms.net == nil {
+		return ""
+	}
+	return ms.net.otherNodes.missingEvents(s, ms.raft.Members())
+}
+
+func (o *otherNodes) missingEvents(than cluster.Status, members []cluster.Member) string {
+	if !than.StaleSince.IsZero() || than.Removed {
+		return ""
+	}
+	for _, m := range members {
+		if x := o.get(m.ID); !m.Self && x.silentSince.IsZero() && x.earlierEvent > than.Applied {
+			why := "check its network to the leader, also with large packets"
+			if than.Unwritten {
+				why = "its event log cannot be written"
+			}
+			return fmt.Sprintf("this node lacks events that %s has, so its name server may answer with old addresses: %s", m.Label(), why)
+		}
+	}
+	return ""
+}
+
+// WhyBehind returns an error if this node's state is old while another node has a leader and a current state.
+func (ms *Members) WhyBehind() error {
+	s := ms.raft.Status()
+	if text := ms.MissingEvents(s); text != "" {
+		return errors.New(text)
+	}
+	if ms.net == nil || s.StaleSince.IsZero() || time.Since(s.StaleSince) < staleAfter || ms.WhyUndecided(s) != "" && s.Leader != "" {
+		return nil
+	}
+	for _, m := range ms.raft.Members() {
+		if x := ms.net.otherNodes.get(m.ID); !m.Self && x.silentSince.IsZero() && x.health.Leader != "" && x.health.Stale == 0 && !x.health.Stuck {
+			return fmt.Errorf("%s receives new events, but this node has received none since %s", m.Label(), clockTime(s.StaleSince))
+		}
+	}
+	return nil
+}
+
+// ErrStateIncomplete says that a node has just joined, and still lacks events.
+var ErrStateIncomplete = errors.New("the cluster's state is not whole here yet")
+
+// RefusesAgents returns why agents must ask another node, or nil. If this node knows no leader, that is no reason:
+// there may be none, and otherwise the agent finds it when it reports.
+func (ms *Members) RefusesAgents() error {
+	if ms.wasRemoved(ms.raft.Status()) {
+		return errors.New("this node was removed from the cluster: use another node")
+	}
+	if text := ms.Others.WhyYields(); text != "" {
+		return errors.New(text)
+	}
+	if !lifecycle.CaughtUp(ms.raft) {
+		return ErrStateIncomplete
+	}
+	return nil
+}
+
+// verifyTimeout limits how long to wait for a node.
+const verifyTimeout = 10 * time.Second
+
+// describeAll asks all members for their description at the same time.
+func (ms *Members) describeAll(ctx context.Context) (members []cluster.Member, said []description, errs []error) {
+	members = ms.raft.Members()
+	said, errs = make([]description, len(members)), make([]error, len(members))
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() {
+			begun := time.Now()
+			if m.Self {
+				said[i], errs[i] = ms.describe(ctx, link.Identity{}, struct{}{})
+			} else {
+				errs[i] = ms.net.Call(ctx, m.ID, http.MethodGet, nodePath, nil, &said[i])
+			}
+			said[i].Offset = said[i].Now.Sub(begun.Add(time.Since(begun) / 2))
+		})
+	}
+	wg.Wait()
+	return members, said, errs
+}
+
+// clockBound is how far clocks may differ.
+const clockBound = 2 * time.Second
+
+// Verify asks every member for its health and compares their states.
+func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) {
+	members, said, errs := ms.describeAll(ctx)
+	if other := ms.Others.otherCluster.Load(); other != nil {
+		if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == other.ID }); i >= 0 {
+			errs[i] = errors.New("it is now in another cluster")
+		}
+	}
+	v := api.ClusterVerification{Problems: []string{}, Members: []api.MemberVerification{}}
+	problem := func(format string, args ...any) { v.Problems = append(v.Problems, fmt.Sprintf(format, args...)) }
+	type place struct {
+		index  uint64
+		format int // nodes of an older version may store less of the same events
+	}
+	digests := map[place]map[string][]string{} // by place and digest: names of the nodes
+	newest := uint64(0)
+	for i := range members {
+		if d := said[i]; errs[i] == nil {
+			newest = max(newest, d.Status.Applied)
+			at := place{d.Index, d.Format}
+			if digests[at] == nil {
+				digests[at] = map[string][]string{}
+			}
+			digests[at][d.Digest] = append(digests[at][d.Digest], members[i].Label())
+		}
+	}
+	leaders := map[string]bool{}
+	shut := ms.wasRemoved(ms.raft.Status()) || ms.net.Credentials.CertificateError() != nil // then no node answers this one, which is reported once
+	right, agreed := rightTime(members, said, errs)
+	for i, m := range members {
+		d := said[i]
+		x := api.MemberVerification{ID: m.ID, Name: m.Name, Voter: m.Voter, Answers: errs[i] == nil}
+		if errs[i] != nil {
+			x.Error = errs[i].Error()
+			if !shut {
+				problem("%s does not answer: %v", m.Label(), errs[i])
+			}
+			v.Members = append(v.Members, x)
+			continue
+		}
+		at := digests[place{d.Index, d.Format}]
+		together := 0
+		for _, who := range at {
+			together += len(who)
+		}
+		x.Index, x.Behind, x.Expires, x.Version = d.Status.Applied, newest-d.Status.Applied, d.Expires, d.Version
+		if !m.Self {
+			x.Offset = d.Offset
+		}
+		if together > 1 {
+			x.Compared, x.Same = d.Index, 2*len(at[d.Digest]) > together // the state of most nodes is the right one
+			if !x.Same {
+				problem("the state of %s at event %d differs from that of other nodes: remove the node, and let it join again with an empty data directory", m.Label(), d.Index)
+			}
+		}
+		switch {
+		case d.ID != m.ID:
+			problem("at the address of %s answers another node, %s", m.Label(), d.ID)
+		case d.Status.Removed:
+			problem("%s answers that it was removed from the cluster", m.Label())
+		}
+		switch off := x.Offset - right; {
+		case off.Abs() <= clockBound:
+		case agreed:
+			problem("the clock of %s differs by %v from those of most nodes: correct it with NTP", m.Label(), off.Round(time.Millisecond))
+		default:
+			problem("the clock of %s differs by %v from this node's, and no majority agrees on the time: correct the wrong clock with NTP", m.Label(), off.Round(time.Millisecond))
+		}
+		if !d.Status.StaleSince.IsZero() && !d.Status.Removed && !d.Status.Unwritten {
+			problem("%s %s", m.Label(), describeOldAnswers(d.Status.StaleSince.Add(-x.Offset)))
+		}
+		if text := d.certificateEnds(time.Now()); text != "" {
+			problem("%s", text)
+		}
+		for _, t := range d.Status.Trouble {
+			problem("%s: %s", m.Label(), t)
+		}
+		for _, t := range d.Failing {
+			problem("%s", t)
+		}
+		if d.Status.Leading {
+			leaders[m.Label()] = true
+		}
+		v.Members = append(v.Members, x)
+	}
+	if why := ms.WhyUndecided(ms.raft.Status()); why != "" && !MentionsUndecided(v.Problems) {
+		problem("%s: %s", cluster.TroubleOrder, why)
+	}
+	switch len(leaders) {
+	case 0:
+		problem("none of the nodes that answer is the leader")
+	case 1:
+	default:
+		problem("more than one node answers that it is the leader: check again in some seconds, after the old leader has noticed the election")
+	}
+	if missing := namedButMissing(ms.net.cfg.Nodes, members); missing != "" {
+		problem("%s", missing)
+	}
+	v.OK = len(v.Problems) == 0
+	return v, nil
+}
+
+// namedButMissing returns a text if cluster.nodes names several nodes and only one is in the cluster, or "". So it was with nodes that all started with --bootstrap: the
+// first one created the cluster, and the others ended.
+func namedButMissing(named []string, members []cluster.Member) string {
+	if len(members) != 1 || len(named) < 2 {
+		return ""
+	}
+	others := slices.DeleteFunc(slices.Clone(named), func(name string) bool { return name == members[0].Name })
+	return fmt.Sprintf("%s is the only node of this cluster, but cluster.nodes names %s, too: start rota there without --bootstrap", members[0].Label(), humanize.Names(others, 10))
+}
+
+// rightTime returns how far the clocks of a majority of the voters are ahead of this node's, or false if no majority
+// agrees.
+func rightTime(members []cluster.Member, said []description, errs []error) (time.Duration, bool) {
+	var offsets []time.Duration
+	voters := 0
+	for i, m := range members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		switch {
+		case m.Self:
+			offsets = append(offsets, 0)
+		case errs[i] == nil:
+			offsets = append(offsets, said[i].Offset)
+		}
+	}
+	return cluster.MajorityTime(offsets, voters)
+}
