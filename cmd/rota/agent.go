@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
-func (a *app) agentCommand() *cobra.Command {
+func newAgentCommand(ui *console, g *globals) *cobra.Command {
 	var o node.AgentOptions
 	keeps := ""
 	c := &cobra.Command{
@@ -49,7 +49,7 @@ With --healthd the agent works for an existing healthd of NectGmbH instead, as a
 				return exitcode.Usagef("--sandbox %q: want auto or off", keeps)
 			}
 			o.Sandbox = keeps == "auto"
-			return a.agent(c.Context(), o)
+			return runAgent(c.Context(), ui, g, o)
 		},
 	}
 	f := c.Flags()
@@ -77,8 +77,8 @@ With --healthd the agent works for an existing healthd of NectGmbH instead, as a
 	return c
 }
 
-// agent runs an agent until ctx ends.
-func (a *app) agent(ctx context.Context, o node.AgentOptions) error {
+// runAgent runs an agent until ctx ends.
+func runAgent(ctx context.Context, ui *console, g *globals, o node.AgentOptions) error {
 	if err := checkAgentFlags(o); err != nil {
 		return err
 	}
@@ -86,15 +86,15 @@ func (a *app) agent(ctx context.Context, o node.AgentOptions) error {
 	if err := level.UnmarshalText([]byte(o.LogLevel)); err != nil {
 		return exitcode.Usagef("--log-level %q: want debug, info, warn or error", o.LogLevel)
 	}
-	log, logs, err := logging.New(level, o.LogFormat, o.LogFile, a.err)
+	log, logs, err := logging.New(level, o.LogFormat, o.LogFile, ui.err)
 	if err != nil {
 		return err
 	}
 	defer logs.Close()
 	defer logs.StartQueue()()
 	node.WarnTokenInArguments(log, o.Join)
-	o.Join = cmp.Or(o.Join, a.getenv(node.JoinTokenEnv))
-	o.DataDir = cmp.Or(o.DataDir, strings.Split(a.getenv("STATE_DIRECTORY"), ":")[0], "rota-agent-data")
+	o.Join = cmp.Or(o.Join, g.Getenv(node.JoinTokenEnv))
+	o.DataDir = cmp.Or(o.DataDir, strings.Split(g.Getenv("STATE_DIRECTORY"), ":")[0], "rota-agent-data")
 	return node.RunAgent(ctx, o, log, logs)
 }
 

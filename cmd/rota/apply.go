@@ -2,9 +2,8 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"slices"
+	"net/url"
 	"strings"
 	"time"
 
@@ -12,75 +11,59 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// instructionFlags are the flags that apply, refresh, import and release share.
-type instructionFlags struct {
+func newPlanCommand(ui *console, g *globals) *cobra.Command {
+	var detailed bool
+	c := &cobra.Command{
+		Use: "plan [PUBLISHER[/ZONE]]", Short: "Show what publishers would write now", Args: cobra.MaximumNArgs(1),
+		Long: "Read the DNS of every publisher, and show what rota would write now, or why it does not write.\n\n" +
+			"The exit code is 4 if a safety limit holds changes back.",
+	}
+	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are changes")
+	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
+		cl, err := g.client()
+		if err != nil {
+			return err
+		}
+		where, err := cl.Place(cmd.Context(), args)
+		if err != nil {
+			return duringOutage(err)
+		}
+		var l api.List[api.Plan]
+		if err := ui.get(cmd.Context(), cl, f, "/api/v1/plan", where, &l, func(b *strings.Builder) {
+			if len(args) == 0 {
+				first := view.ReadHeadline(cmd.Context(), cl, "", "rota plan")
+				first.Plans = l.Items
+				first.Write(b, ui.hints())
+			}
+			view.WritePlans(b, l.Items)
+		}); err != nil {
+			return duringOutage(err)
+		}
+		return view.PlanCode(l.Items, detailed)
+	})
+	return c
+}
+
+// instructionOptions are what apply, refresh, import, release and remove share.
+type instructionOptions struct {
+	ui *console
+	g  *globals
+
 	reason, publisher string
 	dryRun, yes       bool
 	wait              time.Duration
 }
 
-func (q *instructionFlags) flags(c *cobra.Command, dry string) {
-	c.Flags().BoolVar(&q.dryRun, "dry-run", false, dry)
-}
-
 // defaultWait is how long the commands wait by default until the DNS has the wanted records.
 const defaultWait = time.Minute
 
-// heldNames returns the names with changes that a safety limit holds back, sorted.
-func heldNames(p api.Plan) []string {
-	var out []string
-	for _, h := range p.Held {
-		out = append(out, h.Change.Key().Name.Short())
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
-// reportPlans prints the zones that are up to date, and returns an error for the others.
-func (a *app) reportPlans(plans []api.Plan) error {
-	var open, held, fine []string
-	for _, p := range plans {
-		where := planPlace(p)
-		person := slices.IndexFunc(p.Reasons, func(r api.PlanReason) bool { return r.Code == "frozen" || r.Code == "dry-run" })
-		switch {
-		case person >= 0 && len(p.Changes) > 0:
-			held = append(held, withPlace(p, p.Reasons[person].Text))
-		case p.Error != "":
-			open = append(open, withPlace(p, p.Error))
-		case len(p.Changes) > 0:
-			open = append(open, fmt.Sprintf("%s: %s not written yet", where, humanize.Count(len(p.Changes), "change")))
-		case client.HasReason(p, "released"):
-			fine = append(fine, where+": released, so rota writes nothing there")
-		case len(p.Held) > 0:
-			held = append(held, fmt.Sprintf("%s: %s held back: %s", where, humanize.Count(len(p.Held), "change"), p.Held[0].Why))
-		default:
-			fine = append(fine, where+": in sync")
-		}
-	}
-	for _, line := range fine {
-		if err := a.printf("%s\n", line); err != nil {
-			return err
-		}
-	}
-	switch {
-	case len(open) > 0:
-		return exitcode.With(exitcode.Failed, errors.New("not in sync: "+strings.Join(append(open, held...), "\n")))
-	case len(held) > 0:
-		return exitcode.With(exitcode.Held, errors.New(strings.Join(held, "\n")))
-	}
-	return nil
-}
-
-// maxNames is the largest number of names in one request.
-const maxNames = 5000
-
-func (a *app) applyCommand() *cobra.Command {
-	var q instructionFlags
+func newApplyCommand(ui *console, g *globals) *cobra.Command {
+	q := instructionOptions{ui: ui, g: g}
 	var force bool
 	var life string
 	c := &cobra.Command{
@@ -95,12 +78,12 @@ func (a *app) applyCommand() *cobra.Command {
 	c.Flags().StringVar(&life, "for", "10m", "with --force: how long rota may write these names, at most 24h")
 	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
-	q.flags(c, "show the instructions to the publishers, and do not send them")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the instructions to the publishers, and do not send them")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if force && strings.TrimSpace(q.reason) == "" {
-			return exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
+			return errNoReason
 		}
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
@@ -112,23 +95,13 @@ func (a *app) applyCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.print(func(b *strings.Builder) { writePlans(b, plans) }); err != nil {
+		if err := ui.print(func(b *strings.Builder) { view.WritePlans(b, plans) }); err != nil {
 			return err
 		}
-		var asks []api.InstructionRequest
-		names := 0
-		for _, p := range plans {
-			held := heldNames(p)
-			names += len(held)
-			for part := range slices.Chunk(held, maxNames) {
-				asks = append(asks, api.InstructionRequest{
-					Verb: string(rota.VerbApply), Publisher: p.Publisher, Zone: p.Zone.Short(), Names: part, For: life, Reason: q.reason,
-				})
-			}
-		}
+		asks, names := client.ReleaseHeld(plans, life, q.reason)
 		switch {
 		case force && len(asks) == 0:
-			if _, err := fmt.Fprintln(a.out, "Nothing is held back."); err != nil {
+			if err := ui.println("Nothing is held back."); err != nil {
 				return err
 			}
 			fallthrough
@@ -137,12 +110,12 @@ func (a *app) applyCommand() *cobra.Command {
 				Verb: string(rota.VerbApply), Publisher: where.Get("publisher"), Zone: where.Get("zone"), Reason: cmp.Or(q.reason, "look now"),
 			}}
 		case !q.yes && !q.dryRun:
-			if err := a.confirm(fmt.Sprintf("For %s rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
+			if err := ui.confirm(fmt.Sprintf("For %s rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
 				return err
 			}
 		}
 		if q.dryRun {
-			return a.showDryRun(asks)
+			return q.showDryRun(asks)
 		}
 		for _, in := range asks {
 			if _, err := cl.Instruct(cmd.Context(), in); err != nil {
@@ -152,13 +125,13 @@ func (a *app) applyCommand() *cobra.Command {
 		if plans, err = cl.Settle(cmd.Context(), where, q.wait); err != nil {
 			return err
 		}
-		return a.reportPlans(plans)
+		return q.reportPlans(plans)
 	}
 	return c
 }
 
 // showDryRun prints instructions that are not sent.
-func (a *app) showDryRun(asks []api.InstructionRequest) error {
+func (q *instructionOptions) showDryRun(asks []api.InstructionRequest) error {
 	for _, in := range asks {
 		of := strings.Trim(in.Publisher+"/"+in.Zone, "/")
 		text := "would send: " + in.Verb + " " + cmp.Or(of, "every publisher")
@@ -167,9 +140,49 @@ func (a *app) showDryRun(asks []api.InstructionRequest) error {
 				text += " " + x.word + " " + x.value
 			}
 		}
-		if _, err := fmt.Fprintln(a.out, printable(text)); err != nil {
+		if err := q.ui.println(text); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// reportPlans prints the zones that are up to date, and returns an error for the others.
+func (q *instructionOptions) reportPlans(plans []api.Plan) error {
+	fine, err := view.Outcome(plans)
+	return cmp.Or(q.ui.printf("%s", fine), err)
+}
+
+func newRefreshCommand(ui *console, g *globals) *cobra.Command {
+	q := instructionOptions{ui: ui, g: g}
+	c := &cobra.Command{
+		Use: "refresh NAME", Short: "Write the wanted records of a name now", Args: cobra.ExactArgs(1),
+		Long: "Correct the records of a name now.\n\n" +
+			"Publishers add the missing records, read them back, and then delete the wrong ones.",
+	}
+	c.Flags().StringVar(&q.reason, "reason", "", "why")
+	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher (default: all)")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the instruction to the publishers, and do not send it")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, err := g.client()
+		if err != nil {
+			return err
+		}
+		var d api.ServiceDetail
+		if err := cl.Get(cmd.Context(), "/api/v1/services/"+url.PathEscape(args[0]), nil, &d); err != nil {
+			return err
+		}
+		in := api.InstructionRequest{
+			Verb: string(rota.VerbRefresh), Publisher: q.publisher, Names: []string{d.Service.Service}, Reason: cmp.Or(q.reason, "refresh"),
+		}
+		if q.dryRun {
+			return q.showDryRun([]api.InstructionRequest{in})
+		}
+		done, err := cl.Instruct(cmd.Context(), in)
+		if err != nil {
+			return err
+		}
+		return ui.printf("sent, event %d: publishers add the missing records of %s, and then delete the wrong ones\n", done.Event, d.Service.Service)
+	}
+	return c
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"maps"
 	"net"
 	"net/http"
@@ -145,7 +144,7 @@ func TestNoWriteInADryRun(t *testing.T) {
 		"drain www.example.org/192.0.2.10 --dry-run": 0, "maint www.example.org/192.0.2.10 --reason x --dry-run": 0, "ready www.example.org --dry-run": 0,
 		"force up www.example.org --dry-run": 0, "remove www.example.org --dry-run": 1, "get removed-services": 0, "failback www.example.org --dry-run": 0,
 	}
-	for _, c := range a.root().Commands() {
+	for _, c := range a.root(a.parts()).Commands() {
 		here := func(line string) bool {
 			return strings.HasPrefix(line, c.Name()+" ") && strings.Contains(line, "--dry-run")
 		}
@@ -232,30 +231,6 @@ func TestFreezeWithoutANode(t *testing.T) {
 	}
 }
 
-// `rota status` begins with freezes.
-func TestStatusBeginsWithFreezes(t *testing.T) {
-	var o overview
-	if err := json.Unmarshal([]byte(`{"freeze": {"node": {"actor": "a", "reason": "r"}, "cluster": {"actor": "b", "reason": "q"}}}`), &o); err != nil {
-		t.Fatal(err)
-	}
-	var b strings.Builder
-	o.write(&b, t0)
-	if lines := strings.Split(b.String(), "\n"); !strings.HasPrefix(lines[0], "FROZEN by b since") || !strings.HasPrefix(lines[2], "only this node: FROZEN by a since") {
-		t.Errorf("%s", b.String())
-	}
-}
-
-// If another cluster writes to the DNS, `rota status` does not name a leader that writes.
-func TestStatusOfClusterThatWritesNothing(t *testing.T) {
-	o := overview{Cluster: &api.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "sto", Leader: "fra"}, ClusterHealth: api.ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}}
-	o.Publishers.Items = []api.PublisherStatus{{Publisher: "bind"}}
-	var b strings.Builder
-	o.write(&b, t0)
-	if !strings.Contains(b.String(), "publishers: this cluster writes to no DNS") || strings.Contains(b.String(), "fra writes") {
-		t.Errorf("%s", b.String())
-	}
-}
-
 // cobra uses a quoted text in the help of a flag as the name of its value, so that must be one word.
 func TestFlagsHaveNames(t *testing.T) {
 	words := regexp.MustCompile(`(?m)^ +(-., )?--[\w-]+ \S+ \S.*$`)
@@ -268,26 +243,8 @@ func TestFlagsHaveNames(t *testing.T) {
 			look(sub)
 		}
 	}
-	look((&app{}).root())
-}
-
-// Below each service, `rota status` lists the endpoints that are down with the reason, results of checks that decide nothing, and endpoints without a
-// result.
-func TestStatusShowsReasons(t *testing.T) {
-	var o overview
-	if err := json.Unmarshal([]byte(`{"services": {"items": [{"service": "a.example.org", "status": "up",
-		"failing": ["192.0.2.3: down, a", "192.0.2.4: down, b", "192.0.2.5: down, c", "192.0.2.6: down, d", "192.0.2.7: down, e"],
-		"unprobed": ["192.0.2.1: this node cannot probe it"], "unsaid": ["192.0.2.2: nobody has said for 45s how it is"],
-		"undecided": ["192.0.2.9: down for ams"], "observed": ["192.0.2.8: cert, which decides nothing, says down: it ends"]}]}}`), &o); err != nil {
-		t.Fatal(err)
-	}
-	var b strings.Builder
-	o.write(&b, t0)
-	if want := "\n  192.0.2.3: down, a\n  192.0.2.4: down, b\n  192.0.2.5: down, c\n  2 more reasons: see `rota explain a.example.org`\n" +
-		"  192.0.2.9: down for ams\n  192.0.2.8: cert, which decides nothing, says down: it ends\n" +
-		"  192.0.2.1: this node cannot probe it\n  192.0.2.2: nobody has said for 45s how it is\n"; !strings.HasSuffix(b.String(), want) {
-		t.Errorf("%s", b.String())
-	}
+	var a app
+	look(a.root(a.parts()))
 }
 
 // If another cluster writes to the DNS, `rota freeze` fails and freezes nothing. A node that was already frozen stays frozen.

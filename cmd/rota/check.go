@@ -3,9 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/probe"
@@ -38,7 +39,15 @@ type checked struct {
 	Note    string        `json:"note,omitempty"` // why there is none
 }
 
-func (a *app) checkCommand() *cobra.Command {
+type checkOptions struct {
+	ui      *console
+	g       *globals
+	once    onceFunc
+	verbose func() bool
+}
+
+func newCheckCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
+	o := checkOptions{ui: ui, g: g, once: once}
 	var last bool
 	c := &cobra.Command{
 		Use: "check URL|SERVICE[/ADDRESS] [CHECK]", Short: "Probe endpoints once, and show the results", Args: cobra.RangeArgs(1, 2),
@@ -58,29 +67,23 @@ keeps longer. With thousands of targets it may have only the result of the last 
 			"  rota check www.example.org/192.0.2.10 web\n  rota check www.example.org/192.0.2.10 --last",
 	}
 	c.Flags().BoolVar(&last, "last", false, "do not probe: show the last probes of the running rota")
-	verbose := a.verboseFlag(c, "phases, certificates, the request and the response")
+	o.verbose = ui.verboseFlag(c, "phases, certificates, the request and the response")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		name := ""
-		if len(args) > 1 {
-			name = args[1]
-		}
+		name := strings.Join(args[1:], "")
 		if last && strings.Contains(args[0], "://") {
 			return exitcode.Usagef("%q: --last needs SERVICE[/ADDRESS] or ADDRESS, not a URL", args[0])
 		}
 		if last {
-			return a.lastProbes(cmd.Context(), args[0], name, f, verbose())
+			return o.lastProbes(cmd.Context(), args[0], name, f)
 		}
-		if a.once == nil {
-			return errors.New("this build cannot probe")
-		}
-		cfg, targets, err := a.targets(args[0])
+		cfg, targets, err := targetsOf(g, args[0])
 		if err != nil {
 			return err
 		}
 		if targets, err = checksNamed(targets, args[0], name, func(t rota.Target) string { return t.Check.Name }); err != nil {
 			return err
 		}
-		return a.checkNow(cmd.Context(), cfg, targets, f, verbose())
+		return o.checkNow(cmd.Context(), cfg, targets, f)
 	})
 	return c
 }
@@ -106,7 +109,7 @@ func checksNamed[T any](all []T, of, name string, nameOf func(T) string) ([]T, e
 }
 
 // checkNow probes targets one after another and shows each as it ends.
-func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.Target, f format, verbose bool) error {
+func (o *checkOptions) checkNow(ctx context.Context, cfg *config.Config, targets []rota.Target, f format) error {
 	up, asked, width := true, false, 0
 	for _, t := range targets {
 		width = max(width, utf8.RuneCountInString(checkTitle(t.Address, t.Check.Name)))
@@ -115,46 +118,39 @@ func (a *app) checkNow(ctx context.Context, cfg *config.Config, targets []rota.T
 	for _, t := range targets {
 		c := checked{Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Probes: []api.Probe{}}
 		if t.Check.Kind == rota.KindAgent {
-			c.Note = "not probed: the endpoint reports its own status; `rota explain` shows the last report"
+			c.Note = view.NotProbed
 		} else {
-			p := a.once(ctx, cfg, t)
+			p := o.once(ctx, cfg, t)
 			c.Probes = append(c.Probes, p)
 			up, asked = up && p.Status == rota.Up, true
 		}
 		if f == formatTable {
 			var b strings.Builder
-			if verbose {
+			if o.verbose() {
 				c.write(&b, "", func(p api.Probe) { writeProbe(&b, "  ", p); b.WriteString(observationLine(p.Observation) + "\n") })
 			} else {
 				fmt.Fprintf(&b, "%-*s  %s\n", width, checkTitle(c.Address, c.Check), c.result())
 			}
-			if _, err := fmt.Fprint(a.out, printable(b.String())); err != nil {
+			if err := o.ui.write(b.String()); err != nil {
 				return err
 			}
 		}
 		all = append(all, c)
 	}
-	if err := a.show(f, all, func(b *strings.Builder) { // the results were shown probe by probe
-		if !up && !verbose {
+	if err := o.ui.show(f, all, func(b *strings.Builder) { // the results were shown probe by probe
+		if !up && !o.verbose() {
 			b.WriteString("Add -v for the details of each probe.\n")
 		}
 	}); err != nil {
 		return err
 	}
-	if !up || !asked {
-		return &exitcode.Error{Code: exitcode.Failed}
-	}
-	return nil
+	return exitIf(!up || !asked, exitcode.Failed)
 }
 
 // lastProbes shows what the running rota remembers.
-func (a *app) lastProbes(ctx context.Context, match, name string, f format, verbose bool) error {
-	cl, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *checkOptions) lastProbes(ctx context.Context, match, name string, f format) error {
 	var l api.List[api.CheckView]
-	if err := cl.Get(ctx, "/api/v1/traces", url.Values{"match": {match}}, &l); err != nil {
+	if err := o.g.ask(ctx, http.MethodGet, "/api/v1/traces", url.Values{"match": {match}}, nil, &l); err != nil {
 		return err
 	}
 	views, err := checksNamed(l.Items, match, name, func(c api.CheckView) string { return c.Check })
@@ -164,34 +160,19 @@ func (a *app) lastProbes(ctx context.Context, match, name string, f format, verb
 	var out strings.Builder
 	var all []checked
 	for _, v := range views {
-		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []api.Probe{}, Note: missingProbeNote(v, match)}
+		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []api.Probe{}, Note: view.MissingProbeNote(v, match)}
 		if v.Probes != nil {
 			c.Probes = v.Probes.Recent
 		}
 		c.write(&out, "  ", func(p api.Probe) {
 			out.WriteString(p.At.UTC().Format("  2006-01-02T15:04:05Z ") + observationLine(p.Observation) + "\n")
-			if verbose {
+			if o.verbose() {
 				writeProbe(&out, "    ", p)
 			}
 		})
 		all = append(all, c)
 	}
-	return a.show(f, all, func(b *strings.Builder) { b.WriteString(out.String()) })
-}
-
-// missingProbeNote says why the last probe of a target cannot be shown in full, or returns "" if it can. match is what the user asked for.
-func missingProbeNote(v api.CheckView, match string) string {
-	switch {
-	case v.Probes == nil && v.Kind == rota.KindAgent:
-		return "not probed: the endpoint reports its own status; `rota explain` shows the last report"
-	case v.Probes == nil:
-		return "this node has not probed it"
-	case hasLastProbe(v.Probes):
-		return ""
-	}
-	last := v.Probes.Streak.Last
-	return fmt.Sprintf("last probe: %s %s; with so many targets, rota does not keep the details of each probe; `rota check %s` probes it now",
-		last.At.UTC().Format(time.RFC3339), resultText(last), rota.ShellWord(match))
+	return o.ui.show(f, all, func(b *strings.Builder) { b.WriteString(out.String()) })
 }
 
 // result returns the result of the newest probe, or why there is none.
@@ -220,7 +201,7 @@ func writeProbe(b *strings.Builder, indent string, p api.Probe) {
 		width = max(width, utf8.RuneCountInString(s.Name))
 	}
 	for _, s := range p.Steps {
-		line := fmt.Sprintf("%-*s  %6s at %6s  %s", width, s.Name, cmp.Or(durationText(s.Took), "0ms"), cmp.Or(durationText(s.At), "0ms"), s.Note)
+		line := fmt.Sprintf("%-*s  %6s at %6s  %s", width, s.Name, cmp.Or(view.DurationText(s.Took), "0ms"), cmp.Or(view.DurationText(s.At), "0ms"), s.Note)
 		b.WriteString(indent + strings.TrimRight(line, " ") + "\n")
 	}
 	if f := p.TLS; f != nil {
@@ -255,7 +236,7 @@ func phases(steps []rota.ProbeStep) string {
 	const most = 8
 	var out []string
 	for _, s := range steps[:min(len(steps), most)] {
-		out = append(out, s.Name+" "+cmp.Or(durationText(s.Took), "0ms"))
+		out = append(out, s.Name+" "+cmp.Or(view.DurationText(s.Took), "0ms"))
 	}
 	if len(steps) > most {
 		out = append(out, fmt.Sprintf("… (%d)", len(steps)))
@@ -272,19 +253,19 @@ func observationLine(o rota.Observation) string {
 	if o.Weight != 0 {
 		s += fmt.Sprintf(", weight %d %%", o.Weight)
 	}
-	if t := durationText(o.Took); t != "" {
+	if t := view.DurationText(o.Took); t != "" {
 		s += " (" + t + ")"
 	}
 	return s
 }
 
-// targets returns what `rota check` probes: the targets of a URL, or those of a service with the configuration that has it.
-func (a *app) targets(arg string) (*config.Config, []rota.Target, error) {
+// targetsOf returns what `rota check` probes: the targets of a URL, or those of a service with the configuration that has it.
+func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 	if strings.Contains(arg, "://") {
 		targets, err := node.URLTargets(arg)
 		return nil, targets, err
 	}
-	c, err := a.load(config.Options{NoSecrets: true})
+	c, err := g.load(config.Options{NoSecrets: true})
 	if err != nil {
 		if isAddress(arg) {
 			return nil, nil, exitcode.Usagef("%s is an address, which does not tell rota how to check it; write a URL such as %s", arg, exampleURLs(arg))
@@ -292,7 +273,7 @@ func (a *app) targets(arg string) (*config.Config, []rota.Target, error) {
 		return nil, nil, err
 	}
 	if len(c.Commands)+len(c.Places) > 0 { // programs to run as this user, and files to read and send
-		if err := a.clientOptions().CheckConfigOwner(a.configPath()); err != nil {
+		if err := g.CheckConfigOwner(g.ConfigPath()); err != nil {
 			return nil, nil, exitcode.With(exitcode.Denied, err)
 		}
 	}
@@ -306,7 +287,7 @@ func (a *app) targets(arg string) (*config.Config, []rota.Target, error) {
 			return nil, nil, fmt.Errorf("%w; %s: %s", err, unresolved[0].About, unresolved[0].Text)
 		}
 		if isAddress(arg) {
-			return nil, nil, exitcode.Usagef("no service of %s has the endpoint %s; to probe another address, write a URL such as %s", a.configPath(), arg, exampleURLs(arg))
+			return nil, nil, exitcode.Usagef("no service of %s has the endpoint %s; to probe another address, write a URL such as %s", g.ConfigPath(), arg, exampleURLs(arg))
 		}
 		return nil, nil, err
 	}

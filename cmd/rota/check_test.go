@@ -23,6 +23,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/probe"
@@ -372,34 +373,18 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: {type: exec, command
 `), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	a := &app{getenv: func(string) string { return "" }}
-	if _, targets, err := a.targets("www.example.org"); len(targets) != 1 || err != nil {
+	g := &globals{client.Options{Getenv: func(string) string { return "" }}}
+	if _, targets, err := targetsOf(g, "www.example.org"); len(targets) != 1 || err != nil {
 		t.Errorf("one's own: %v, %v", targets, err)
 	}
 	if err := os.Chown("rota.yaml", 12345, 12345); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := a.targets("www.example.org"); err == nil || !strings.Contains(err.Error(), "belongs to user 12345; if it is meant, name it by --config rota.yaml") {
+	if _, _, err := targetsOf(g, "www.example.org"); err == nil || !strings.Contains(err.Error(), "belongs to user 12345; if it is meant, name it by --config rota.yaml") {
 		t.Errorf("a stranger's: %v", err)
 	}
-	a.config = "rota.yaml"
-	if _, targets, err := a.targets("www.example.org"); len(targets) != 1 || err != nil {
+	g.Config = "rota.yaml"
+	if _, targets, err := targetsOf(g, "www.example.org"); len(targets) != 1 || err != nil {
 		t.Errorf("named: %v, %v", targets, err)
-	}
-}
-
-// If the details of the last probe are gone, --last still shows its result, so that an older probe does not look like the last one.
-func TestMissingProbeNote(t *testing.T) {
-	last := rota.Observation{Status: rota.Down, Reason: "connect: refused", At: t0}
-	older := api.Probe{Observation: rota.Observation{Status: rota.Up, At: t0.Add(-time.Hour)}}
-	for _, c := range []struct {
-		recent  []api.Probe
-		missing bool
-	}{{nil, true}, {[]api.Probe{older}, true}, {[]api.Probe{older, {Observation: last}}, false}} {
-		got := missingProbeNote(api.CheckView{Probes: &api.TargetProbes{Streak: rota.Streak{Last: last}, Recent: c.recent}}, "www.example.org")
-		complete := strings.Contains(got, "DOWN, connect: refused") && strings.Contains(got, "`rota check www.example.org`")
-		if c.missing && !complete || !c.missing && got != "" {
-			t.Errorf("with %d probes: %q", len(c.recent), got)
-		}
 	}
 }

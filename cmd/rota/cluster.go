@@ -2,12 +2,9 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -22,36 +20,34 @@ import (
 
 const clusterPath = "/api/v1/cluster"
 
-func (a *app) clusterCommand() *cobra.Command {
+func newClusterCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "cluster", Short: "Show and change the members of the cluster", Args: cobra.NoArgs,
 		Long: "Show and change the members of the cluster. These commands work on any node.",
-		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usagef("a command is missing: `rota cluster --help` lists them")
-		},
+		RunE: usageError("a command is missing: `rota cluster --help` lists them"),
 	}
 	c.AddCommand(
-		a.clusterStatusCommand(), a.verifyCommand(),
-		a.bootstrapCommand(), a.tokenCommand(), a.tokensCommand(), a.joinCommand(), a.addCommand(),
-		a.memberCommand(api.OpPromote, "promote NODE", "Give a node a vote",
+		newClusterStatusCommand(ui, g), newVerifyCommand(ui, g),
+		newBootstrapCommand(ui, g), newTokenCommand(ui, g), newTokensCommand(ui, g), newJoinCommand(ui, g), newAddCommand(ui, g),
+		newMemberCommand(ui, g, api.OpPromote, "promote NODE", "Give a node a vote",
 			"Make a node a voter. The node must answer and have all events."),
-		a.memberCommand(api.OpDemote, "demote NODE", "Remove a node's vote",
+		newMemberCommand(ui, g, api.OpDemote, "demote NODE", "Remove a node's vote",
 			"Make a node a nonvoter. The node still gets all events, probes and answers queries.\n"+
 				"The command is refused if the cluster would lose its quorum."),
-		a.memberCommand(api.OpRemove, "remove NODE", "Remove a node from the cluster permanently",
+		newMemberCommand(ui, g, api.OpRemove, "remove NODE", "Remove a node from the cluster permanently",
 			"Remove a node from the cluster. The node can join again only as a new node, with an empty data directory.\n"+
 				"The command is refused if the cluster would lose its quorum."),
-		a.memberCommand(api.OpTransfer, "transfer [NODE]", "Make another node the leader",
+		newMemberCommand(ui, g, api.OpTransfer, "transfer [NODE]", "Make another node the leader",
 			"Make NODE the leader, or without NODE any other node that is able to lead."),
-		a.memberCommand(api.OpLeave, "leave", "Remove this node from the cluster permanently",
+		newMemberCommand(ui, g, api.OpLeave, "leave", "Remove this node from the cluster permanently",
 			"Remove the node on this machine, or the node of --addr, from the cluster. The node can join again only as a new node, with an\n"+
 				"empty data directory."),
-		a.rotateCACommand(), a.snapshotCommand(), a.recoverCommand(),
+		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g),
 	)
 	return c
 }
 
-func (a *app) clusterStatusCommand() *cobra.Command {
+func newClusterStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes of the cluster and the leader", Args: cobra.NoArgs,
 		Long: "Show the nodes and the leader. Only the leader knows each node's last contact (CONTACT) and missing events\n" +
@@ -59,17 +55,14 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 			"The exit code is 5 if there is no leader.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
 		cl.Stale = nil // writeCluster shows this
 		var s api.ClusterStatus
-		err = a.get(cmd.Context(), cl, f, clusterPath, nil, &s, func(b *strings.Builder) { writeCluster(b, &s, f == formatWide, a.now()) })
-		if err == nil && s.Leader == "" {
-			err = &exitcode.Error{Code: exitcode.NoLeader}
-		}
-		return err
+		err = ui.get(cmd.Context(), cl, f, clusterPath, nil, &s, func(b *strings.Builder) { writeCluster(b, &s, f == formatWide, ui.now()) })
+		return cmp.Or(err, exitIf(s.Leader == "", exitcode.NoLeader))
 	}, formatTable, formatWide, formatJSON, formatYAML)
 	return c
 }
@@ -83,43 +76,27 @@ func writeCluster(b *strings.Builder, s *api.ClusterStatus, wide bool, now time.
 	if !s.StaleSince.IsZero() {
 		fmt.Fprintf(b, "STALE: %s\n", client.StaleText(s.StaleSince, now))
 	}
-	writeWarnings(b, s)
+	view.WriteWarnings(b, s)
 	if len(s.Members) > 0 {
 		b.WriteByte('\n')
-		memberTable(s.Members).write(b, wide, true)
+		memberTable(s.Members).Write(b, wide, true)
 	}
 }
 
-// writeWarnings writes what is wrong with a node.
-func writeWarnings(b *strings.Builder, s *api.ClusterStatus) {
-	if s.Removed {
-		b.WriteString("REMOVED: this node is no longer a member of the cluster\n")
-	}
-	if s.Behind > 0 {
-		fmt.Fprintf(b, "BEHIND: the state of this node still lacks %d entries of the cluster's log\n", s.Behind)
-	}
-	for _, t := range slices.Concat(s.Trouble, s.Others) {
-		fmt.Fprintf(b, "TROUBLE: %s\n", t)
-	}
-	for _, t := range s.Advice {
-		fmt.Fprintf(b, "ADVICE: %s\n", t)
-	}
-}
-
-func memberTable(members []rota.ClusterMember) *table {
-	t := &table{head: []string{"NODE", "SITE", "ADDRESS", "ROLE", "CONTACT", "TRAILING", "ID"}, wide: 6}
+func memberTable(members []rota.ClusterMember) *view.Table {
+	t := &view.Table{Head: []string{"NODE", "SITE", "ADDRESS", "ROLE", "CONTACT", "TRAILING", "ID"}, Wide: 6}
 	for _, m := range members {
 		contact, trailing := "", ""
 		switch {
 		case m.Self:
 			contact = "self"
 		case m.LastContact >= 0:
-			contact = durationText(max(m.LastContact, 1))
+			contact = view.DurationText(max(m.LastContact, 1))
 		}
 		if m.LastContact >= 0 {
 			trailing = fmt.Sprint(m.Trailing)
 		}
-		t.add(m.Label(), m.Site, m.Address, memberRole(m), contact, trailing, m.ID)
+		t.Add(m.Label(), m.Site, m.Address, memberRole(m), contact, trailing, m.ID)
 	}
 	return t
 }
@@ -132,15 +109,6 @@ func memberRole(m rota.ClusterMember) string {
 		return "voter"
 	}
 	return "nonvoter"
-}
-
-// changeMembers sends a change of the members to the API, and shows the result.
-func (a *app) changeMembers(ctx context.Context, f format, method, path string, q url.Values, in any) error {
-	var r api.ClusterChanged
-	if err := a.ask(ctx, method, clusterPath+path, q, in, &r); err != nil {
-		return err
-	}
-	return a.show(f, r, func(b *strings.Builder) { writeChange(b, r) })
 }
 
 func writeChange(b *strings.Builder, r api.ClusterChanged) {
@@ -171,7 +139,7 @@ func writeChange(b *strings.Builder, r api.ClusterChanged) {
 	}
 }
 
-func (a *app) addCommand() *cobra.Command {
+func newAddCommand(ui *console, g *globals) *cobra.Command {
 	var req api.MemberRequest
 	c := &cobra.Command{
 		Use: "add NAME|ID ADDRESS", Short: "Add a node that waits to join", Args: cobra.ExactArgs(2),
@@ -183,13 +151,17 @@ func (a *app) addCommand() *cobra.Command {
 	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it as a nonvoter; it still gets all events, probes and answers queries")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Node, req.Address, req.Author = args[0], args[1], client.Author()
-		return a.changeMembers(cmd.Context(), f, http.MethodPost, "/members", nil, req)
+		var r api.ClusterChanged
+		if err := g.ask(cmd.Context(), http.MethodPost, clusterPath+"/members", nil, req, &r); err != nil {
+			return err
+		}
+		return ui.show(f, r, func(b *strings.Builder) { writeChange(b, r) })
 	})
 	return c
 }
 
-// memberCommand returns a command that changes one member and has no flags.
-func (a *app) memberCommand(op api.ClusterOp, use, short, long string) *cobra.Command {
+// newMemberCommand returns a command that changes one member and has no flags.
+func newMemberCommand(ui *console, g *globals, op api.ClusterOp, use, short, long string) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.ExactArgs(1)}
 	switch op {
 	case api.OpTransfer:
@@ -207,12 +179,16 @@ func (a *app) memberCommand(op api.ClusterOp, use, short, long string) *cobra.Co
 		case op == api.OpPromote, op == api.OpDemote:
 			path = "/members/" + url.PathEscape(args[0]) + path
 		}
-		return a.changeMembers(cmd.Context(), f, method, path, q, nil)
+		var r api.ClusterChanged
+		if err := g.ask(cmd.Context(), method, clusterPath+path, q, nil, &r); err != nil {
+			return err
+		}
+		return ui.show(f, r, func(b *strings.Builder) { writeChange(b, r) })
 	})
 	return c
 }
 
-func (a *app) verifyCommand() *cobra.Command {
+func newVerifyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Check every node of the cluster", Args: cobra.NoArgs,
 		Long: "Check that every node answers, is in sync, and has a correct clock and a valid certificate. The exit code is 1 if\n" +
@@ -220,28 +196,22 @@ func (a *app) verifyCommand() *cobra.Command {
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		var v api.ClusterVerification
-		if err := a.ask(cmd.Context(), http.MethodGet, clusterPath+"/verify", nil, nil, &v); err != nil {
+		if err := g.ask(cmd.Context(), http.MethodGet, clusterPath+"/verify", nil, nil, &v); err != nil {
 			return err
 		}
-		err := a.show(f, v, func(b *strings.Builder) { writeVerification(b, v) })
-		if err == nil && !v.OK {
-			err = &exitcode.Error{Code: exitcode.Failed}
-		}
-		return err
+		err := ui.show(f, v, func(b *strings.Builder) { writeVerification(b, v) })
+		return cmp.Or(err, exitIf(!v.OK, exitcode.Failed))
 	})
 	return c
 }
 
 func writeVerification(b *strings.Builder, v api.ClusterVerification) {
-	t := &table{head: []string{"NODE", "ROLE", "ANSWERS", "BEHIND", "STATE", "CLOCK", "CERTIFICATE", "VERSION"}}
+	t := &view.Table{Head: []string{"NODE", "ROLE", "ANSWERS", "BEHIND", "STATE", "CLOCK", "CERTIFICATE", "VERSION"}}
 	for _, m := range v.Members {
-		role := "nonvoter"
-		if m.Voter {
-			role = "voter"
-		}
+		role := memberRole(rota.ClusterMember{Voter: m.Voter})
 		if !m.Answers {
-			t.add(cmp.Or(m.Name, m.ID), role, "NO", "", "", "", "", "")
-			t.note(cmp.Or(m.Error, "the node does not answer"))
+			t.Add(cmp.Or(m.Name, m.ID), role, "NO", "", "", "", "", "")
+			t.Note(cmp.Or(m.Error, "the node does not answer"))
 			continue
 		}
 		state, certificate := "", ""
@@ -255,31 +225,15 @@ func writeVerification(b *strings.Builder, v api.ClusterVerification) {
 		if !m.Expires.IsZero() {
 			certificate = "until " + m.Expires.UTC().Format("2006-01-02 15:04Z")
 		}
-		t.add(cmp.Or(m.Name, m.ID), role, "yes", fmt.Sprint(m.Behind), state, m.Offset.Round(time.Millisecond).String(), certificate, m.Version)
+		t.Add(cmp.Or(m.Name, m.ID), role, "yes", fmt.Sprint(m.Behind), state, m.Offset.Round(time.Millisecond).String(), certificate, m.Version)
 	}
-	t.write(b, true, true)
+	t.Write(b, true, true)
 	for _, p := range v.Problems {
 		fmt.Fprintf(b, "PROBLEM: %s\n", p)
 	}
 	if v.OK {
 		b.WriteString("no problems found\n")
 	}
-}
-
-// confirm asks the user to type a word. It returns an error if the answer is another word, or if there is no terminal.
-func (a *app) confirm(question, word string) error {
-	if a.in == nil {
-		return exitcode.Usagef("%s This needs a confirmation, and there is no terminal: use --yes to confirm", question)
-	}
-	if _, err := fmt.Fprint(a.err, printable(fmt.Sprintf("%s\nType %s to continue: ", question, word))); err != nil {
-		return err
-	}
-	answer := ""
-	// Fscanln reads only one line, so the next question gets its own answer. It fails if the line has more than one word.
-	if _, err := fmt.Fscanln(io.LimitReader(a.in, 1000), &answer); err != nil || answer != word {
-		return fmt.Errorf("nothing was changed: the answer was %q, not %q", answer, word)
-	}
-	return nil
 }
 
 // refuseDataDirFlag returns an error if --data-dir was given to a command that works on the data directory of the configuration.
@@ -292,16 +246,16 @@ func refuseDataDirFlag(c *cobra.Command) error {
 
 // clusterConfig reads the configuration of a node that is or will be a member of a cluster. It reads no secrets: the commands do not need them, and
 // systemd gives credentials only to the service.
-func (a *app) clusterConfig(c *cobra.Command) (*config.Config, error) {
+func (g *globals) clusterConfig(c *cobra.Command) (*config.Config, error) {
 	if err := refuseDataDirFlag(c); err != nil {
 		return nil, err
 	}
-	cfg, err := a.load(config.Options{NoSecrets: true})
+	cfg, err := g.load(config.Options{NoSecrets: true})
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Cluster.Election != config.Raft {
-		return nil, exitcode.Usagef("%s: this node is not configured for a cluster: add `cluster: {election: raft}`", a.configPath())
+		return nil, exitcode.Usagef("%s: this node is not configured for a cluster: add `cluster: {election: raft}`", g.ConfigPath())
 	}
 	return cfg, nil
 }

@@ -327,6 +327,7 @@ func TestClusterIsForAdmins(t *testing.T) {
 
 // `rota cluster rotate-ca` shows each step once, and the nodes and agents that delay it, with advice.
 func TestRotateCACommand(t *testing.T) {
+	t.Parallel()
 	c := &crew{}
 	rota := answering(t, api.Options{Operator: c})
 	const begins = "The cluster's CA is being replaced. Until this is done, anyone with the old CA's key can still make valid certificates.\n" +

@@ -18,14 +18,14 @@ import (
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) configCommand() *cobra.Command {
+func newConfigCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "config show", Short: "Show the configuration", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usagef("a command is missing: `rota config show` or `rota config show --effective`")
-		},
+		RunE: usageError("a command is missing: `rota config show` or `rota config show --effective`"),
 	}
 	var effective, running bool
 	show := &cobra.Command{
@@ -39,27 +39,19 @@ func (a *app) configCommand() *cobra.Command {
 			if len(args) > 0 {
 				return exitcode.Usagef("--running takes no FILE")
 			}
-			cl, err := a.client()
+			b, err := g.raw(cmd.Context(), "/api/v1/config", nil)
 			if err != nil {
 				return err
 			}
-			b, err := cl.Raw(cmd.Context(), "/api/v1/config", nil)
-			if err != nil {
-				return err
-			}
-			_, err = io.WriteString(a.out, printable(string(b)))
-			return err
+			return ui.write(string(b))
 		}
-		path := a.configPath()
-		if len(args) == 1 {
-			path = args[0]
-		}
+		path := g.fileOrConfig(args)
 		if !effective {
 			b, err := readOnce(path)
 			if err != nil {
 				return err
 			}
-			_, err = a.out.Write(b)
+			_, err = ui.out.Write(b)
 			return err
 		}
 		out, err := effectiveText(path, config.Options{NoSecrets: true, KeyNames: true})
@@ -67,21 +59,16 @@ func (a *app) configCommand() *cobra.Command {
 			return err
 		}
 		if bytes.Contains(out, []byte(rota.Hidden)) {
-			if _, err := fmt.Fprintf(a.err, "warning: %s stands for a secret that the configuration has in itself: before you use this output as a configuration, "+
+			if _, err := fmt.Fprintf(ui.err, "warning: %s stands for a secret that the configuration has in itself: before you use this output as a configuration, "+
 				"write {file: PATH}, {env: NAME} or {credential: NAME} there\n", rota.Hidden); err != nil {
 				return err
 			}
 		}
-		_, err = a.out.Write(out)
+		_, err = ui.out.Write(out)
 		return err
 	}
 	c.AddCommand(show)
 	return c
-}
-
-// load reads the configuration that the command line names.
-func (a *app) load(o config.Options) (*config.Config, error) {
-	return loadOnce(a.configPath(), o)
 }
 
 // effectiveText returns the effective configuration. Its paths are absolute, so that it means the same wherever it is saved; those in errors are as they
@@ -179,7 +166,7 @@ func readPipe(path string) ([]byte, error) {
 
 // explainMissingConfig returns err, or an error with advice if there is no configuration at path.
 func explainMissingConfig(path string, err error) error {
-	if path == "-" || isPipe(path) {
+	if isPipe(path) {
 		return errors.New("a running rota reads its configuration again and again, so standard input and pipes cannot be used: write it to a file")
 	}
 	if _, missing := os.Stat(path); errors.Is(missing, fs.ErrNotExist) {
@@ -187,4 +174,48 @@ func explainMissingConfig(path string, err error) error {
 			"`rota demo` needs no configuration", path)
 	}
 	return err
+}
+
+func newFmtCommand(ui *console, g *globals) *cobra.Command {
+	var diff, write bool
+	c := &cobra.Command{
+		Use: "fmt [FILE]", Short: "Format a configuration file", Args: cobra.MaximumNArgs(1),
+		Long: "Print a configuration with standard spacing. Comments, quotes, line breaks and the order of keys stay.",
+	}
+	c.Flags().BoolVar(&diff, "diff", false, "show the lines that would change, and exit with 1 if there are any")
+	c.Flags().BoolVarP(&write, "write", "w", false, "write the file")
+	c.MarkFlagsMutuallyExclusive("diff", "write")
+	c.RunE = func(_ *cobra.Command, args []string) error {
+		path := g.fileOrConfig(args)
+		if write && path == "-" {
+			return exitcode.Usagef("--write needs a file, not standard input")
+		}
+		old, err := readOnce(path)
+		if err != nil {
+			return err
+		}
+		text, err := config.Format(path, old)
+		if err != nil {
+			return err
+		}
+		switch {
+		case diff:
+			d := humanize.LineDiff(string(old), string(text))
+			if d == "" {
+				return nil
+			}
+			if err := ui.write("--- " + path + "\n+++ " + path + " (formatted)\n" + d); err != nil {
+				return err
+			}
+			return &exitcode.Error{Code: exitcode.Failed}
+		case write:
+			if bytes.Equal(old, text) {
+				return nil
+			}
+			return files.Replace(path, text)
+		}
+		_, err = ui.out.Write(text)
+		return err
+	}
+	return c
 }

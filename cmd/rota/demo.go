@@ -11,7 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-func (a *app) demoCommand() *cobra.Command {
+func newDemoCommand(ui *console, g *globals) *cobra.Command {
 	var o demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
@@ -22,10 +22,9 @@ func (a *app) demoCommand() *cobra.Command {
 			"server, starts it again, and prints the answers.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			o.Out, o.In = a.out, c.InOrStdin()
+			o.Out, o.In = ui.out, c.InOrStdin()
 			o.Explain = func(ctx context.Context, w io.Writer, socket string) error {
-				asks := *a
-				asks.out, asks.err = w, w
+				asks := app{out: w, err: w, terminal: ui.terminal, getenv: g.Getenv, now: ui.now}
 				if code := asks.main(ctx, []string{"--addr", "unix://" + socket, "explain", demo.Name}); code != exitcode.OK {
 					return fmt.Errorf("rota explain ended with exit code %d", code)
 				}

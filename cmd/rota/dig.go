@@ -19,7 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
-func (a *app) digCommand() *cobra.Command {
+func newDigCommand(ui *console, g *globals) *cobra.Command {
 	var subnet string
 	var tcp bool
 	c := &cobra.Command{
@@ -34,11 +34,11 @@ func (a *app) digCommand() *cobra.Command {
 			return err
 		}
 		if server == "" {
-			if server, err = a.ownNameServer(cmd.Context()); err != nil {
+			if server, err = ownNameServer(cmd.Context(), g); err != nil {
 				return err
 			}
 		}
-		return a.dig(cmd.Context(), q, server, tcp)
+		return dig(cmd.Context(), ui, q, server, tcp)
 	}
 	return c
 }
@@ -90,8 +90,8 @@ func digQuestion(args []string, subnet string) (q *dns.Msg, server string, err e
 }
 
 // ownNameServer asks the API where the node's name server listens.
-func (a *app) ownNameServer(ctx context.Context) (string, error) {
-	cl, err := a.client()
+func ownNameServer(ctx context.Context, g *globals) (string, error) {
+	cl, err := g.client()
 	if err != nil {
 		return "", err
 	}
@@ -119,7 +119,7 @@ func dialAddress(addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (a *app) dig(ctx context.Context, q *dns.Msg, server string, tcp bool) error {
+func dig(ctx context.Context, ui *console, q *dns.Msg, server string, tcp bool) error {
 	host, port, err := net.SplitHostPort(server)
 	if err != nil {
 		return err
@@ -144,14 +144,11 @@ func (a *app) dig(ctx context.Context, q *dns.Msg, server string, tcp bool) erro
 	if len(r.Question) != 1 || !strings.EqualFold(r.Question[0].Name, q.Question[0].Name) || r.Question[0].Qtype != q.Question[0].Qtype {
 		return fmt.Errorf("the answer of %s is for another question", server)
 	}
-	if _, err := fmt.Fprintln(a.out, printable(strings.ReplaceAll(r.String(), "\t", " "))); err != nil {
+	if err := ui.println(strings.ReplaceAll(r.String(), "\t", " ")); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(a.out, ";; from %s in %dms over %s\n", server, took.Milliseconds(), cmp.Or(c.Net, "udp")); err != nil {
+	if _, err := fmt.Fprintf(ui.out, ";; from %s in %dms over %s\n", server, took.Milliseconds(), cmp.Or(c.Net, "udp")); err != nil {
 		return err
 	}
-	if r.Rcode != dns.RcodeSuccess {
-		return &exitcode.Error{Code: exitcode.Failed}
-	}
-	return nil
+	return exitIf(r.Rcode != dns.RcodeSuccess, exitcode.Failed)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -13,7 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-func (a *app) doctorCommand() *cobra.Command {
+func newDoctorCommand(ui *console, g *globals) *cobra.Command {
 	var write bool
 	var resolver string
 	c := &cobra.Command{
@@ -28,9 +29,9 @@ Nothing is written to the DNS without --write. The exit code is 3 if there is a 
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), node.ProviderTimeout)
 		defer cancel()
-		cfg, err := a.load(config.Options{})
+		cfg, err := g.load(config.Options{})
 		if err != nil {
-			return a.withKeySteps(ctx, err)
+			return withKeySteps(ctx, g, err)
 		}
 		r, err := node.NewResolverClient(ctx, resolver)
 		if err != nil {
@@ -41,7 +42,7 @@ Nothing is written to the DNS without --write. The exit code is 3 if there is a 
 			return err
 		}
 		faulty := firststeps.Faulty(findings)
-		err = a.show(f, append([]firststeps.Finding{}, findings...), func(b *strings.Builder) {
+		err = ui.show(f, append([]firststeps.Finding{}, findings...), func(b *strings.Builder) {
 			for _, f := range findings {
 				b.WriteString(f.String() + "\n" + f.Steps)
 			}
@@ -49,20 +50,17 @@ Nothing is written to the DNS without --write. The exit code is 3 if there is a 
 				b.WriteString("no problems found\n")
 			}
 		})
-		if err == nil && faulty {
-			err = &exitcode.Error{Code: exitcode.Found}
-		}
-		return err
+		return cmp.Or(err, exitIf(faulty, exitcode.Found))
 	})
 	return c
 }
 
 // withKeySteps adds to the error of a configuration how to make the TSIG keys that it lacks.
-func (a *app) withKeySteps(ctx context.Context, invalid error) error {
-	if isPipe(a.configPath()) { // it cannot be read again
+func withKeySteps(ctx context.Context, g *globals, invalid error) error {
+	if isPipe(g.ConfigPath()) { // it cannot be read again
 		return invalid
 	}
-	cfg, err := a.load(config.Options{NoSecrets: true})
+	cfg, err := g.load(config.Options{NoSecrets: true})
 	if err != nil {
 		return invalid
 	}

@@ -1,182 +1,179 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
-	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) drainCommand() *cobra.Command {
-	c := a.overrideCommand("drain", "Send no new clients to endpoints", rota.ActionDrain)
-	var wait bool
-	var timeout time.Duration
-	c.Flags().BoolVar(&wait, "wait", false, "wait until no name server answers with them any more, and caches have expired")
-	c.Flags().DurationVar(&timeout, "timeout", 0, "with --wait: stop waiting after this time (default: never)")
+// waitFlags are the flags with which drain and ready wait for their effect.
+type waitFlags struct {
+	wait    bool
+	timeout time.Duration
+}
+
+func (w *waitFlags) add(c *cobra.Command, usage string) {
+	c.Flags().BoolVar(&w.wait, "wait", false, usage)
+	c.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: stop waiting after this time (default: never)")
+}
+
+// check returns an error for flags that contradict each other. other is a command that has the same data as JSON.
+func (w *waitFlags) check(c *cobra.Command, dryRun bool, other string) error {
+	switch {
+	case w.wait && c.Flag("output").Value.String() != string(formatTable):
+		return exitcode.Usagef("--wait prints text and cannot be used with -o; `%s -o json` shows the same data", other)
+	case w.timeout != 0 && !w.wait:
+		return exitcode.Usagef("--timeout can only be used with --wait")
+	case w.wait && dryRun:
+		return exitcode.Usagef("--dry-run changes nothing, so --wait cannot be used with it")
+	}
+	return nil
+}
+
+func (w *waitFlags) context(ctx context.Context) (context.Context, context.CancelFunc) {
+	if w.timeout > 0 {
+		return context.WithTimeout(ctx, w.timeout)
+	}
+	return context.WithCancel(ctx)
+}
+
+func newDrainCommand(ui *console, g *globals) *cobra.Command {
+	c := newOverrideCommand(ui, g, "drain", "Send no new clients to endpoints", rota.ActionDrain)
+	var w waitFlags
+	w.add(c, "wait until no name server answers with them any more, and caches have expired")
 	c.Long += "\n\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
 		"caches has expired. Then it prints DRAINED. Resolvers that ignore TTLs can still answer with the address."
 	set := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if f := cmd.Flags().Lookup("output").Value.String(); wait && f != string(formatTable) {
-			return exitcode.Usagef("--wait prints text and cannot be used with -o; `rota propagation NAME -o json` shows the same data")
+		if err := w.check(cmd, cmd.Flags().Changed("dry-run"), "rota propagation NAME"); err != nil {
+			return err
 		}
-		if timeout != 0 && !wait {
-			return exitcode.Usagef("--timeout can only be used with --wait")
-		}
-		if wait && cmd.Flags().Changed("dry-run") {
-			return exitcode.Usagef("--dry-run changes nothing, so --wait cannot be used with it")
-		}
-		if !wait {
+		if !w.wait {
 			return set(cmd, args)
 		}
-		ctx := cmd.Context()
-		if timeout > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, timeout)
-			defer cancel()
-		}
+		ctx, cancel := w.context(cmd.Context())
+		defer cancel()
 		if err := client.OrderThroughRestart(ctx, func() error { return set(cmd, args) }); err != nil {
 			return err
 		}
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
-		err = awaitDrained(ctx, cl, args[0], func(line string) { _, _ = io.WriteString(a.out, printable(line)+"\n") })
+		err = await.Drained(ctx, cl, args[0], func(line string) { _ = ui.println(line) })
 		if ctx.Err() != nil && cmd.Context().Err() == nil {
-			return fmt.Errorf("not drained within %v, as far as rota can see; the override stays", timeout)
+			return fmt.Errorf("not drained within %v, as far as rota can see; the override stays", w.timeout)
 		}
 		return err
 	}
 	return c
 }
 
-// awaitDrained waits until all endpoints that match are drained, and reports each step once.
-func awaitDrained(ctx context.Context, c *client.Client, match string, tell func(string)) error {
-	last, said := map[string]string{}, map[string]bool{}
-	for {
-		var endpoints api.List[api.EndpointView]
-		if err := c.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {match}}, &endpoints); err != nil {
+func newReadyCommand(ui *console, g *globals) *cobra.Command {
+	var reason, by string
+	var everyone, dryRun bool
+	var w waitFlags
+	c := &cobra.Command{
+		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
+		Long: "End your override (drain, maint or force), or else a planned maintenance. If you drained an endpoint during your\n" +
+			"own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
+			"Overrides of other authors stay. Give scripts their own --author: then they never end yours." + matchHelp,
+	}
+	c.Flags().StringVar(&by, "author", "", authorHelp)
+	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
+	w.add(c, "wait until new checks find the endpoints up, and the DNS of every publisher has them")
+	c.Flags().StringVar(&reason, "reason", "", "why")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
+	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
+		if err := w.check(cmd, dryRun, "rota get endpoints"); err != nil {
 			return err
 		}
-		all, left := true, maps.Clone(last)
-		for _, e := range endpoints.Items {
-			who := e.Service + "/" + e.Endpoint.String()
-			delete(left, who)
-			taken := e.Override != nil && e.Override.Action != rota.ActionForceUp
-			if said[who] && !taken {
-				return fmt.Errorf("%s is no longer set to drain: somebody ended the override, or it expired", who)
-			}
-			said[who] = taken
-			if last[who] == stepDrained {
-				continue
-			}
-			step, detail, err := drainStep(ctx, c, e)
-			if err != nil {
+		q := url.Values{"match": {args[0]}, "author": {cmp.Or(by, client.Author())}}
+		if reason != "" {
+			q.Set("reason", cleanReason(reason))
+		}
+		if everyone {
+			q.Set("everyone", "true")
+		}
+		if dryRun {
+			q.Set("dry_run", "true")
+		}
+		end := func() error { return endOverrides(cmd.Context(), ui, g, f, q) }
+		if !w.wait {
+			err := end()
+			if !client.NotFound(err) {
 				return err
 			}
-			if step != last[who] {
-				tell(who + ": " + step + detail)
-				last[who] = step
+			if endpoints := matching(cmd.Context(), g, args[0]); len(endpoints) > 0 {
+				return ui.show(f, api.OverrideReply{}, func(b *strings.Builder) { writeNothingToEnd(b, args[0], endpoints) })
 			}
-			all = all && step == stepDrained
-		}
-		maps.DeleteFunc(left, func(_, step string) bool { return step == stepDrained })
-		switch {
-		case len(left) > 0: // rota no longer checks the DNS for them
-			return fmt.Errorf("cannot check whether it is drained: %s is no longer an endpoint", humanize.Few(slices.Sorted(maps.Keys(left)), ", "))
-		case len(last) == 0:
-			return fmt.Errorf("cannot check whether it is drained: %s is no longer an endpoint", match)
-		case all:
-			return nil
-		}
-		if err := clock.Pause(ctx, watchInterval, nil); err != nil {
 			return err
 		}
-	}
+		ctx, cancel := w.context(cmd.Context())
+		defer cancel()
+		err := client.OrderThroughRestart(ctx, end)
+		if err != nil && !client.NotFound(err) { // a second run finds no override, and also has to wait
+			return err
+		}
+		cl, err := g.client()
+		if err != nil {
+			return err
+		}
+		return await.Ready(ctx, cl, args[0], w.timeout, func(line string) { _ = ui.printf("%s\n", line) })
+	})
+	return c
 }
 
-const stepDrained = "DRAINED"
-
-// drainStep returns how far the drain of an endpoint has come. detail is printed together with a new step, but a new detail alone is not printed.
-func drainStep(ctx context.Context, c *client.Client, e api.EndpointView) (step, detail string, err error) {
-	if e.InAnswer {
-		return "still in the answer: " + e.Why, "", nil
+// matching returns the endpoints of the running rota that a match names, or none if it cannot tell.
+func matching(ctx context.Context, g *globals, match string) []api.EndpointView {
+	var l api.List[api.EndpointView]
+	if g.ask(ctx, http.MethodGet, "/api/v1/endpoints", url.Values{"match": {match}}, nil, &l) != nil {
+		return nil
 	}
-	var svc api.ServiceDetail
-	if err := c.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
-		return "", "", err
-	}
-	var seen api.List[rota.Propagation]
-	err = c.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.Endpoint.String()}}, &seen)
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
-		if step, known, err := kubernetesDrainStep(ctx, c, svc.Service, e); known || err != nil {
-			return step, "", err
-		}
-		return "removed from the answer; " + p.Detail, "", nil
-	} else if err != nil {
-		return "", "", err
-	}
-	for _, name := range svc.Service.Publish {
-		if !slices.ContainsFunc(seen.Items, func(p rota.Propagation) bool { return p.Publisher == name }) {
-			return fmt.Sprintf("removed from the answer; rota does not check the name servers of publisher %s (proof: off, or its zone is not known yet)", name), "", nil
-		}
-	}
-	var until, now time.Time
-	for _, p := range seen.Items {
-		i := slices.IndexFunc(p.Leaving, func(l rota.LeavingData) bool { return l.Data == e.Endpoint.String() })
-		if i < 0 {
-			return fmt.Sprintf("removed from the answer; publisher %s has not removed it yet", p.Publisher), "", nil
-		}
-		l := p.Leaving[i]
-		if !l.Proven {
-			return "removed from the answer; not confirmed by " + humanize.Few(l.Unseen, ", "), "", nil
-		}
-		if now = p.At; l.Until.After(until) {
-			until = l.Until
-		}
-	}
-	if until.After(now) {
-		return "removed from all name servers; caches may have it until " + until.UTC().Format("15:04:05Z"), " (in " + humanize.Span(until.Sub(now)) + ")", nil
-	}
-	return stepDrained, ": removed from all name servers, and expired in caches since " + until.UTC().Format("15:04:05Z"), nil
+	return l.Items
 }
 
-// kubernetesDrainStep is drainStep for a service that is only in the status of a Kubernetes Service, which no name server answers.
-func kubernetesDrainStep(ctx context.Context, c *client.Client, svc api.ServiceView, e api.EndpointView) (step string, known bool, err error) {
-	var publishers api.List[api.PublisherStatus]
-	if err := c.Get(ctx, "/api/v1/publishers", nil, &publishers); err != nil {
-		return "", false, err
+func endpointID(e api.EndpointView) rota.EndpointID {
+	return rota.EndpointID{Service: rota.Name(e.Service + "."), Address: e.Endpoint}
+}
+
+// writeNothingToEnd says what decides about endpoints that have no override.
+func writeNothingToEnd(b *strings.Builder, match string, endpoints []api.EndpointView) {
+	draining := slices.DeleteFunc(slices.Clone(endpoints), func(e api.EndpointView) bool { return drainingText(e) == "" })
+	if len(draining) == 0 {
+		fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", match)
+		return
 	}
-	for _, p := range publishers.Items {
-		if !slices.Contains(svc.Publish, p.Publisher) {
-			continue
-		}
-		if p.Type != "kubernetes-service" {
-			return "", false, nil
-		}
-		known = true
-		for _, z := range p.Zones {
-			for _, r := range z.Records {
-				if r.Name.Short() == svc.Service && slices.Contains(r.Data, e.Endpoint.String()) {
-					return "removed from the answer; still in the status of the Service", true, nil
-				}
-			}
+	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
+	b.WriteString("This command cannot end such a drain: end it where it was set.\n")
+}
+
+// endOverrides ends the overrides that a query names, and shows the result.
+func endOverrides(ctx context.Context, ui *console, g *globals, f format, q url.Values) error {
+	var reply api.OverrideReply
+	if err := g.ask(ctx, http.MethodDelete, "/api/v1/overrides", q, nil, &reply); err != nil {
+		return err
+	}
+	after := map[rota.EndpointID]api.EndpointView{}
+	if len(reply.Lifted) > 0 && f == formatTable {
+		for _, e := range matching(ctx, g, q.Get("match")) {
+			after[endpointID(e)] = e
 		}
 	}
-	return stepDrained + ": removed from the status of the Service", known, nil
+	return ui.show(f, reply, func(b *strings.Builder) {
+		writeOverrides(b, reply, after, q.Has("dry_run"))
+	})
 }

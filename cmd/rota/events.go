@@ -1,25 +1,22 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net/url"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // maxEvents is the largest number of events that the API returns at once.
 const maxEvents = 10000
 
-func (a *app) eventsCommand() *cobra.Command {
+func newEventsCommand(ui *console, g *globals) *cobra.Command {
 	var follow bool
 	var limit int
 	var since string
@@ -32,25 +29,20 @@ func (a *app) eventsCommand() *cobra.Command {
 	c.Flags().IntVar(&limit, "limit", 20, "show at most this many past events; with --since the default is 10000")
 	c.Flags().StringVar(&since, "since", "", "show all events since this time, such as 30m, 2h, 3d, 10:46Z or 2026-12-01T01:00:00Z")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
 		if since != "" && !cmd.Flags().Changed("limit") {
 			limit = maxEvents
 		}
-		q := url.Values{"limit": {fmt.Sprint(limit)}}
-		if since != "" {
-			q.Set("since", since)
-		}
+		q := client.Query(map[string]string{"limit": fmt.Sprint(limit), "since": since})
 		if len(args) == 1 {
 			q.Set("match", args[0])
 		}
-		show := func(b []byte) error { return writeEvent(a.out, b, f) }
+		show := func(b []byte) error { return writeEvent(ui.out, b, f) }
 		if !follow {
-			var l struct {
-				Items []json.RawMessage `json:"items"`
-			}
+			var l api.List[json.RawMessage]
 			if err := cl.Get(cmd.Context(), "/api/v1/events", q, &l); err != nil {
 				return err
 			}
@@ -61,33 +53,10 @@ func (a *app) eventsCommand() *cobra.Command {
 			}
 			return nil
 		}
-		return followEvents(cmd.Context(), cl, q, show)
+		return cl.FollowEvents(cmd.Context(), q, show)
 	}, formatTable, formatJSON)
 	c.Flags().Lookup("output").Usage += " (one event a line)"
 	return c
-}
-
-// followEvents shows events until ctx ends; a stream that breaks is resumed.
-func followEvents(ctx context.Context, cl *client.Client, q url.Values, show func([]byte) error) error {
-	last := ""
-	for {
-		err := cl.Follow(ctx, q, last, func(id string, data []byte) error {
-			last = id
-			return show(data)
-		})
-		var broken *client.BrokenStream
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err != nil && (last == "" || !errors.As(err, &broken)):
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(time.Second):
-		}
-	}
 }
 
 func writeEvent(w io.Writer, b []byte, f format) error {
@@ -99,7 +68,7 @@ func writeEvent(w io.Writer, b []byte, f format) error {
 	if err := json.Unmarshal(b, &r); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(w, printable(fmt.Sprintf("%s  %-6d  %-9s  %s  %s",
+	_, err := fmt.Fprintln(w, view.Printable(fmt.Sprintf("%s  %-6d  %-9s  %s  %s",
 		r.Event.At.UTC().Format("2006-01-02T15:04:05Z"), r.Event.Index, r.Event.Kind, api.ActorText(r.Event.Actor), api.EventText(r))))
 	return err
 }

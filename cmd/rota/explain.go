@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -12,12 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) explainCommand() *cobra.Command {
+func newExplainCommand(ui *console, g *globals) *cobra.Command {
 	var typ, asker string
 	c := &cobra.Command{
 		Use: "explain NAME [ADDRESS]", Short: "Show why a name has its present addresses", Args: func(c *cobra.Command, args []string) error {
@@ -31,7 +32,7 @@ func (a *app) explainCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&typ, "type", "", "A or AAAA (default: the type of ADDRESS; without ADDRESS both)")
 	c.Flags().StringVar(&asker, "client", "", "address or prefix of a client; no effect, as answers do not depend on it")
-	verbose := a.verboseFlag(c, "votes, probes and the steps of the selection")
+	verbose := ui.verboseFlag(c, "votes, probes and the steps of the selection")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		args = withoutKind(args)
 		if name, address, ok := strings.Cut(args[0], "/"); ok && len(args) == 1 {
@@ -62,7 +63,7 @@ func (a *app) explainCommand() *cobra.Command {
 		case f != formatTable:
 			types = types[:1] // JSON and YAML output is one document
 		}
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
@@ -74,13 +75,11 @@ func (a *app) explainCommand() *cobra.Command {
 		shown := false
 		var last *api.Explained
 		for _, t := range types {
-			q := url.Values{"name": {args[0]}, "type": {t}}
-			if asker != "" {
-				q.Set("client", asker)
-			}
+			q := client.Query(map[string]string{"type": t, "client": asker})
+			q.Set("name", args[0])
 			var x api.Explained
 			if f != formatTable {
-				return a.get(cmd.Context(), cl, f, "/api/v1/explain", q, &x, nil)
+				return ui.get(cmd.Context(), cl, f, "/api/v1/explain", q, &x, nil)
 			}
 			if err := cl.Get(cmd.Context(), "/api/v1/explain", q, &x); err != nil {
 				return duringOutage(err)
@@ -96,22 +95,22 @@ func (a *app) explainCommand() *cobra.Command {
 			if shown {
 				text.WriteByte('\n')
 			} else {
-				first := readHeadline(cmd.Context(), cl, x.Service.Short(), "rota explain")
-				first.write(&text)
+				first := view.ReadHeadline(cmd.Context(), cl, x.Service.Short(), "rota explain")
+				first.Write(&text, ui.hints())
 			}
 			shown = true
-			text.WriteString(describe(x, only, a.now()))
+			text.WriteString(describe(x, only, ui.now()))
 		}
 		if last == nil {
 			return nil
 		}
 		if p, err := cl.Proof(cmd.Context()); err == nil { // the explanation is complete without it
-			writeServiceProof(&text, p, last.Service.Short(), a.now())
+			view.WriteServiceProof(&text, p, last.Service.Short(), ui.now())
 		}
 		if verbose() {
-			return a.printf("%s", &text)
+			return ui.printf("%s", &text)
 		}
-		return a.printf("%sAdd -v for votes and probes.\n", humanize.CheckText(text.String()))
+		return ui.printf("%sAdd -v for votes and probes.\n", humanize.CheckText(text.String()))
 	})
 	return c
 }
@@ -184,7 +183,7 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 			line("  verdict   up: it has no check")
 		}
 		if o := e.Override; o != nil {
-			line("  override  %s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, expiryText(*o), o.Reason)
+			line("  override  %s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, view.ExpiryText(*o), o.Reason)
 		}
 		if e.Step == rota.StepKept {
 			line("  selected  kept to the end")
@@ -195,11 +194,7 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 	if !only.IsValid() {
 		line("")
 		for _, s := range x.Steps {
-			kept := make([]string, len(s.Kept))
-			for i, k := range s.Kept {
-				kept[i] = k.String()
-			}
-			text := cmp.Or(humanize.Few(kept, " "), "none")
+			text := cmp.Or(humanize.Few(humanize.Addresses(s.Kept), " "), "none")
 			dropped := make([]string, len(s.Dropped))
 			for i, d := range s.Dropped {
 				dropped[i] = "without " + d.Address.String()
@@ -270,28 +265,14 @@ func writeVotes(line func(string, ...any), c api.CheckView, now time.Time) {
 		if last {
 			detail = phasesText(lost)
 		}
-		if hasLastProbe(p) {
-			detail = ", took " + cmp.Or(durationText(o.Took), "0ms") + detail
+		if view.HasLastProbe(p) {
+			detail = ", took " + cmp.Or(view.DurationText(o.Took), "0ms") + detail
 		}
-		line("  probe     %s %s%s; %s counted, %s in a row", ago(o.At, now), resultText(o), detail, humanize.Count(p.Streak.Failures, "failure"), successes)
+		line("  probe     %s %s%s; %s counted, %s in a row", ago(o.At, now), view.ResultText(o), detail, humanize.Count(p.Streak.Failures, "failure"), successes)
 		if failed && !last {
-			line("  failure   %s %s, took %s%s", ago(lost.At, now), resultText(lost.Observation), cmp.Or(durationText(lost.Took), "0ms"), phasesText(lost))
+			line("  failure   %s %s, took %s%s", ago(lost.At, now), view.ResultText(lost.Observation), cmp.Or(view.DurationText(lost.Took), "0ms"), phasesText(lost))
 		}
 	}
-}
-
-// hasLastProbe reports whether the node still has the details of its last probe of a target.
-func hasLastProbe(p *api.TargetProbes) bool {
-	return len(p.Recent) > 0 && p.Recent[len(p.Recent)-1].At.Equal(p.Streak.Last.At)
-}
-
-// resultText writes the result of a probe and its reason.
-func resultText(o rota.Observation) string {
-	text := humanize.Emphasized(o.Status.String())
-	if o.Reason != "" {
-		text += ", " + o.Reason
-	}
-	return text
 }
 
 // lastFailure returns the newest probe that was not up.
@@ -316,7 +297,7 @@ func since(t, now time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return " for " + age(t, now)
+	return " for " + view.Age(t, now)
 }
 
 // changeReasons writes why the answer changed last. With an address it writes only the reasons that begin with that address.
@@ -332,4 +313,53 @@ func changeReasons(c *api.ChangeView, only netip.Addr) string {
 		return ""
 	}
 	return ": " + humanize.Few(why, "; ")
+}
+
+// briefExplanationText writes the answer with its reason, one line for each endpoint, and one for each publisher.
+func briefExplanationText(x api.Explained, only netip.Addr, now time.Time) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s%s\n  because %s\n\n", answerLine(x), since(x.Changed, now), x.Summary)
+	if len(x.Endpoints) > 0 {
+		briefEndpoints(x.Endpoints, only).Write(&b, true, true)
+		b.WriteByte('\n')
+	}
+	writePublished(&b, x, true, now)
+	return b.String()
+}
+
+// briefEndpoints returns a table of endpoints. It has a setting only if the endpoints differ in it: otherwise the setting explains nothing.
+func briefEndpoints(all []rota.EndpointExplanation, only netip.Addr) *view.Table {
+	type endpoint = rota.EndpointExplanation
+	type column struct {
+		head string
+		cell func(endpoint) string
+	}
+	settings := slices.DeleteFunc([]column{
+		{"HOST", func(e endpoint) string { return e.Name.Short() }},
+		{"NODE", func(e endpoint) string { return e.Node }},
+		{"SITE", func(e endpoint) string { return e.Site }},
+		{"PRIORITY", func(e endpoint) string { return fmt.Sprint(e.Priority) }},
+		{"WEIGHT", func(e endpoint) string { return fmt.Sprint(e.Weight) }},
+	}, func(c column) bool {
+		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
+	})
+	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return e.Address.String() }}}, settings, []column{
+		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer) }},
+		{"WHY", func(e endpoint) string { return cmp.Or(e.Brief, e.Why) }}, // older nodes have only Why
+	})
+	t := &view.Table{}
+	for _, c := range columns {
+		t.Head = append(t.Head, c.head)
+	}
+	for _, e := range all {
+		if only.IsValid() && e.Address != only {
+			continue
+		}
+		var row []string
+		for _, c := range columns {
+			row = append(row, c.cell(e))
+		}
+		t.Add(row...)
+	}
+	return t
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -22,28 +23,26 @@ import (
 // resource is a kind of object that `rota get` lists.
 type resource struct {
 	name, path string
-	match      bool                                          // takes MATCH and -l
-	limit      bool                                          // takes --limit
-	table      func(b []byte, now time.Time) (*table, error) // from the API's answer
-	names      func(b []byte) ([]string, error)              // for -o name
+	match      bool                                               // takes MATCH and -l
+	limit      bool                                               // takes --limit
+	table      func(b []byte, now time.Time) (*view.Table, error) // from the API's answer
+	names      func(b []byte) ([]string, error)                   // for -o name
 }
 
 // listOf returns a resource whose items have type T. row returns the cells of an item, and id its name for -o name.
 func listOf[T any](name, path string, wide int, head []string, row func(x T, now time.Time) []string, id func(T) string) resource {
 	read := func(b []byte) ([]T, error) {
-		var l struct {
-			Items []T `json:"items"`
-		}
+		var l api.List[T]
 		err := json.Unmarshal(b, &l)
 		return l.Items, err
 	}
 	return resource{
 		name: name, path: path,
-		table: func(b []byte, now time.Time) (*table, error) {
+		table: func(b []byte, now time.Time) (*view.Table, error) {
 			items, err := read(b)
-			t := &table{head: head, wide: wide}
+			t := &view.Table{Head: head, Wide: wide}
 			for _, x := range items {
-				t.add(row(x, now)...)
+				t.Add(row(x, now)...)
 			}
 			return t, err
 		},
@@ -62,12 +61,14 @@ func (r resource) matching() resource { r.match = true; return r }
 func (r resource) limited() resource  { r.limit = true; return r }
 
 func resources() []resource {
+	publishers := listOf("publishers", "/api/v1/publishers", 0, nil, nil, func(p api.PublisherStatus) string { return p.Publisher })
+	publishers.table = publisherTable // a row for each zone
 	return []resource{
 		listOf("services", "/api/v1/services", 6,
 			[]string{"SERVICE", "STATUS", "UP", "ANSWER", "TTL", "CHANGED", "MODE A", "MODE AAAA", "PUBLISH", "ZONE", "LABELS", "WANTED", "OBSTACLE"},
 			func(s api.ServiceView, now time.Time) []string {
 				return []string{
-					s.Service, serviceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), humanize.Few(clientsOf(&s), " "), fmt.Sprint(s.TTL), age(s.Changed, now),
+					s.Service, view.ServiceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), humanize.Few(view.ClientsOf(&s), " "), fmt.Sprint(s.TTL), view.Age(s.Changed, now),
 					s.ModeA.String(), s.ModeAAAA.String(), strings.Join(s.Publish, " "), s.Zone, labels(s.Labels), humanize.Few(s.Answer, " "), s.Obstacle,
 				}
 			}, func(s api.ServiceView) string { return s.Service }).matching(),
@@ -82,7 +83,7 @@ func resources() []resource {
 				"VANTAGE", "SITE", "STATE", "KIND", "REPORT", "CHECKS", "AGAINST", "REASON",
 				"UP", "DOWN", "DRAINING", "UNKNOWN", "FAILING", "SEQ", "CLOCK", "BYTES", "REFUSED", "LAST REFUSAL", "FROM",
 			}, vantageRow, func(v api.VantageView) string { return v.Vantage }),
-		{name: "publishers", path: "/api/v1/publishers", table: publisherTable, names: publisherNames},
+		publishers,
 		listOf("zones", "/api/v1/zones", 5,
 			[]string{"ZONE", "PUBLISHER", "STATE", "SERVICES", "WRITTEN", "SERIAL", "SERVERS", "ERROR"},
 			func(z api.ZoneView, now time.Time) []string {
@@ -90,20 +91,20 @@ func resources() []resource {
 				if z.Serial != 0 {
 					serial = fmt.Sprint(z.Serial)
 				}
-				return []string{z.Zone, z.Publisher, humanize.Emphasized(z.State), fmt.Sprint(z.Services), age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
+				return []string{z.Zone, z.Publisher, humanize.Emphasized(z.State), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
 			}, func(z api.ZoneView) string { return z.Zone }),
 		listOf("events", "/api/v1/events", 5,
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
 			func(r rota.Record, now time.Time) []string {
 				return []string{
-					fmt.Sprint(r.Event.Index), age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, api.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
+					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, api.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
 				}
 			}, func(r rota.Record) string { return fmt.Sprint(r.Event.Index) }).limited(),
 		listOf("changes", "/api/v1/changes", 7,
 			[]string{"EVENT", "AGE", "WHAT", "NAME", "TYPE", "CHANGE", "WHY", "PUBLISHER", "ZONE", "MODE"},
 			func(c api.ChangeView, now time.Time) []string {
 				return []string{
-					fmt.Sprint(c.Event), age(c.At, now), c.What, c.Service, c.Type.String(), changeText(c), humanize.Few(c.Why, "; "),
+					fmt.Sprint(c.Event), view.Age(c.At, now), c.What, c.Service, c.Type.String(), changeText(c), humanize.Few(c.Why, "; "),
 					c.Publisher, c.Zone, c.Mode.String(),
 				}
 			}, func(c api.ChangeView) string { return fmt.Sprint(c.Event) }).limited(),
@@ -114,12 +115,12 @@ func resources() []resource {
 				if !x.Until.IsZero() {
 					until = "in " + humanize.Span(x.Until.Sub(now))
 				}
-				return []string{fmt.Sprint(x.Index), age(x.At, now), api.InstructionText(x.Instruction), x.Actor, until, x.Reason}
+				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), api.InstructionText(x.Instruction), x.Actor, until, x.Reason}
 			}, func(x rota.Instructed) string { return fmt.Sprint(x.Index) }),
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
 			func(o rota.Override, now time.Time) []string {
-				return []string{o.Endpoint.String(), humanize.Emphasized(string(o.Action)), o.Author, age(o.Set, now), "in " + humanize.Span(o.Expires.Sub(now)), o.Reason}
+				return []string{o.Endpoint.String(), humanize.Emphasized(string(o.Action)), o.Author, view.Age(o.Set, now), "in " + humanize.Span(o.Expires.Sub(now)), o.Reason}
 			}, func(o rota.Override) string { return o.Endpoint.String() }),
 		listOf("maintenance", "/api/v1/maintenance", 0,
 			[]string{"MATCH", "STATE", "FROM", "UNTIL", "EVERY", "ACTION", "ENDPOINTS", "NOT TAKEN OUT", "REASON"},
@@ -137,7 +138,7 @@ func resources() []resource {
 					expires = "in " + humanize.Span(r.Expires.Sub(now))
 				}
 				return []string{
-					r.Host, strings.Join(humanize.Addresses(r.Addresses), " "), r.Service.Short(), age(r.At, now), age(r.Renewed, now), expires, r.Record.Short(), r.Template, r.Actor, r.Problem,
+					r.Host, strings.Join(humanize.Addresses(r.Addresses), " "), r.Service.Short(), view.Age(r.At, now), view.Age(r.Renewed, now), expires, r.Record.Short(), r.Template, r.Actor, r.Problem,
 				}
 			}, func(r rota.Registered) string { return r.Host }),
 		listOf("removed-services", "/api/v1/removed-services", 3,
@@ -147,7 +148,7 @@ func resources() []resource {
 				for i, x := range r.Records {
 					records[i] = fmt.Sprintf("%s (%s)", x, x.State)
 				}
-				return []string{r.Service, age(r.Since, now), strings.Join(records, "; ")}
+				return []string{r.Service, view.Age(r.Since, now), strings.Join(records, "; ")}
 			}, func(r api.RemovedService) string { return r.Service }),
 	}
 }
@@ -174,7 +175,7 @@ func heldChanges() resource {
 	return listOf("changes", "/api/v1/records", 6,
 		[]string{"PUBLISHER", "ZONE", "NAME", "TYPE", "HELD", "WHY"},
 		func(r api.RecordView, _ time.Time) []string {
-			return []string{r.Publisher, r.Zone.Short(), relativeName(r.Name, r.Zone), r.Type.String(), api.DataChange(r.Data, r.Want), r.Why}
+			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), api.DataChange(r.Data, r.Want), r.Why}
 		}, func(r api.RecordView) string { return r.Name.Short() + "/" + r.Type.String() })
 }
 
@@ -205,7 +206,7 @@ func endpointRow(e api.EndpointView, now time.Time) []string {
 		}
 	}
 	return []string{
-		e.Service, e.Endpoint.String(), endpointVerdictText(&e), votes, age(e.Since, now), streak, latencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
+		e.Service, e.Endpoint.String(), view.EndpointVerdictText(&e), votes, view.Age(e.Since, now), streak, view.LatencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
 		weightText(e), fmt.Sprint(e.Priority), e.Site, e.Step.String(), e.Why,
 	}
 }
@@ -222,11 +223,11 @@ func checkRow(c api.CheckView, now time.Time) []string {
 	last := ""
 	if c.Probes != nil && !c.Probes.Streak.Last.At.IsZero() {
 		o := c.Probes.Streak.Last
-		last = durationText(o.Took)
+		last = view.DurationText(o.Took)
 		if o.Status != rota.Up {
 			last = o.Reason
 		}
-		last += " " + age(o.At, now) + " ago"
+		last += " " + view.Age(o.At, now) + " ago"
 	}
 	verdict := humanize.Emphasized(c.Verdict.String())
 	switch len(c.Trials) {
@@ -237,7 +238,7 @@ func checkRow(c api.CheckView, now time.Time) []string {
 		verdict += " (on trial in " + strings.Join(c.Trials, " ") + ")"
 	}
 	return []string{
-		c.Address.String(), c.Check, string(c.Kind), verdict, age(c.Since, now), last, c.Interval.String(), c.Timeout.String(),
+		c.Address.String(), c.Check, string(c.Kind), verdict, view.Age(c.Since, now), last, c.Interval.String(), c.Timeout.String(),
 		strings.Join(c.Services, " "), string(c.Target),
 	}
 }
@@ -265,45 +266,31 @@ func vantageRow(v api.VantageView, now time.Time) []string {
 		reason = strings.TrimPrefix(fmt.Sprintf("%s; NOISY: %d targets that it reports as up had failed probes lately", reason, v.Failing), "; ")
 	}
 	if !v.Twice.IsZero() {
-		reason = strings.TrimPrefix(reason+"; ", "; ") + "TWO PROCESSES report with this name, last " + age(v.Twice, now) + " ago"
+		reason = strings.TrimPrefix(reason+"; ", "; ") + "TWO PROCESSES report with this name, last " + view.Age(v.Twice, now) + " ago"
 	}
 	return []string{
-		v.Vantage, v.Site, humanize.Emphasized(v.State), v.Kind, age(v.Report, now), fmt.Sprint(v.Checks), against, reason,
+		v.Vantage, v.Site, humanize.Emphasized(v.State), v.Kind, view.Age(v.Report, now), fmt.Sprint(v.Checks), against, reason,
 		fmt.Sprint(v.Up), fmt.Sprint(v.Down), fmt.Sprint(v.Draining), fmt.Sprint(v.Unknown), fmt.Sprint(v.Failing), seq, clock, size, strings.Join(refused, ", "), v.LastRefusal, v.From,
 	}
 }
 
-type publisherList struct {
-	Items []api.PublisherStatus `json:"items"`
-}
-
-func publisherTable(b []byte, now time.Time) (*table, error) {
-	var l publisherList
+func publisherTable(b []byte, now time.Time) (*view.Table, error) {
+	var l api.List[api.PublisherStatus]
 	err := json.Unmarshal(b, &l)
-	t := &table{head: []string{"PUBLISHER", "TYPE", "ZONE", "STATE", "READ", "WRITTEN", "DRIFT", "FAILURES", "EPOCH", "ERROR"}, wide: 8}
+	t := &view.Table{Head: []string{"PUBLISHER", "TYPE", "ZONE", "STATE", "READ", "WRITTEN", "DRIFT", "FAILURES", "EPOCH", "ERROR"}, Wide: 8}
 	for _, p := range l.Items {
 		if len(p.Zones) == 0 {
-			t.add(p.Publisher, p.Type, "", "unread", "", "", "", "", "", "")
+			t.Add(p.Publisher, p.Type, "", "unread", "", "", "", "", "", "")
 		}
 		for _, z := range p.Zones {
 			if z.Error != "" {
-				t.wide = 0 // `rota status` names this command as the next one, so it must say what is wrong
+				t.Wide = 0 // `rota status` names this command as the next one, so it must say what is wrong
 			}
-			t.add(p.Publisher, p.Type, z.Zone.Short(), humanize.Emphasized(z.State), age(z.Read, now), age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
+			t.Add(p.Publisher, p.Type, z.Zone.Short(), humanize.Emphasized(z.State), view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
 				fmt.Sprint(z.Epoch), z.Error)
 		}
 	}
 	return t, err
-}
-
-func publisherNames(b []byte) ([]string, error) {
-	var l publisherList
-	err := json.Unmarshal(b, &l)
-	out := make([]string, len(l.Items))
-	for i, p := range l.Items {
-		out[i] = p.Publisher
-	}
-	return out, err
 }
 
 func labels(m map[string]string) string {
@@ -323,7 +310,7 @@ func changeText(c api.ChangeView) string {
 	return d
 }
 
-func (a *app) getCommand() *cobra.Command {
+func newGetCommand(ui *console, g *globals) *cobra.Command {
 	all := resources()
 	names := make([]string, len(all))
 	for i, r := range all {
@@ -333,15 +320,13 @@ func (a *app) getCommand() *cobra.Command {
 		Use:   "get " + strings.Join(names, "|"),
 		Short: "Show services, endpoints, checks, vantages, overrides and more",
 		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return exitcode.Usagef("the kind of object is missing: want %s", strings.Join(names, ", "))
-		},
+		RunE:  usageError("the kind of object is missing: want %s", strings.Join(names, ", ")),
 	}
 	short := map[string]string{"services": "svc", "endpoints": "ep"} // as kubectl has them; hidden, so that the help stays as it was
 	for _, r := range all {
-		get.AddCommand(a.getResource(r))
+		get.AddCommand(newResourceCommand(ui, g, r))
 		if name := short[r.name]; name != "" {
-			c := a.getResource(r)
+			c := newResourceCommand(ui, g, r)
 			c.Use, c.Aliases, c.Hidden = strings.Replace(c.Use, r.name, name, 1), nil, true
 			get.AddCommand(c)
 		}
@@ -349,7 +334,7 @@ func (a *app) getCommand() *cobra.Command {
 	return get
 }
 
-func (a *app) getResource(r resource) *cobra.Command {
+func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 	var noHeaders, watch, held bool
 	var selector []string
 	var limit int
@@ -390,7 +375,7 @@ func (a *app) getResource(r resource) *cobra.Command {
 		case r.limit:
 			q.Set("limit", fmt.Sprint(limit))
 		}
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
@@ -399,48 +384,48 @@ func (a *app) getResource(r resource) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.writeResource(what, b, f, !noHeaders)
+			return writeResource(ui, what, b, f, !noHeaders)
 		}
 		if err := show(); err != nil || !watch {
 			return err
 		}
-		return a.watch(cmd.Context(), cl, show)
+		return afterEvents(cmd.Context(), ui, cl, show)
 	}, formatTable, formatWide, formatJSON, formatYAML, formatName)
 	return c
 }
 
 // writeResource writes an answer of the API in the wanted format.
-func (a *app) writeResource(r resource, answer []byte, f format, headers bool) error {
+func writeResource(ui *console, r resource, answer []byte, f format, headers bool) error {
 	switch f {
 	case formatJSON, formatYAML:
-		return a.show(f, json.RawMessage(answer), nil)
+		return ui.show(f, json.RawMessage(answer), nil)
 	case formatName:
 		names, err := r.names(answer)
 		if err != nil {
 			return err
 		}
-		return a.print(func(b *strings.Builder) {
+		return ui.print(func(b *strings.Builder) {
 			for _, n := range names {
 				b.WriteString(n + "\n")
 			}
 		})
 	}
-	t, err := r.table(answer, a.now())
+	t, err := r.table(answer, ui.now())
 	if err != nil {
 		return err
 	}
-	return a.print(func(b *strings.Builder) { t.write(b, f == formatWide, headers) })
+	return ui.print(func(b *strings.Builder) { t.Write(b, f == formatWide, headers) })
 }
 
-// watch calls show after every event until ctx ends.
-func (a *app) watch(ctx context.Context, cl *client.Client, show func() error) error {
+// afterEvents calls show after every event until ctx ends.
+func afterEvents(ctx context.Context, ui *console, cl *client.Client, show func() error) error {
 	first := true
 	err := cl.Follow(ctx, url.Values{"limit": {"1"}}, "", func(string, []byte) error {
 		if first { // the list that was just shown includes this event
 			first = false
 			return nil
 		}
-		if _, err := fmt.Fprintln(a.out); err != nil {
+		if _, err := fmt.Fprintln(ui.out); err != nil {
 			return err
 		}
 		return show()
@@ -449,4 +434,22 @@ func (a *app) watch(ctx context.Context, cl *client.Client, show func() error) e
 		return nil
 	}
 	return err
+}
+
+// newMaintenanceCommand shows what `rota get maintenance` shows.
+func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
+	all := resources()
+	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
+	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show planned maintenance: what runs, and what comes next"
+	c.Long = c.Short + ". It is planned in the configuration, under maintenance.\n\nWhile it runs, `rota ready MATCH` brings endpoints back early."
+	c.Example = "  rota maintenance\n  rota maintenance -o json"
+	c.Args = cobra.ArbitraryArgs
+	show := c.RunE
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 && !slices.Equal(args, []string{"list"}) {
+			return exitcode.Usagef("maintenance only shows what is planned; `rota maint %s --reason repair` takes endpoints out at once", rota.ShellWord(args[0]))
+		}
+		return show(cmd, nil)
+	}
+	return c
 }

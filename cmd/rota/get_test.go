@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -57,7 +58,7 @@ func TestTableRows(t *testing.T) {
 			t.Errorf("on trial in %q: %s", on, got)
 		}
 	}
-	if w := serviceStatusText(api.ServiceView{Status: "disabled"}); w != "DISABLED" {
+	if w := view.ServiceStatusText(api.ServiceView{Status: "disabled"}); w != "DISABLED" {
 		t.Error(w)
 	}
 }
@@ -73,7 +74,7 @@ func TestPublisherErrorIsShown(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b strings.Builder
-		tab.write(&b, false, true)
+		tab.Write(&b, false, true)
 		if got := strings.Contains(b.String(), "ERROR"); got != want || strings.Contains(b.String(), "connection refused") != want {
 			t.Errorf("%s:\n%s", in, &b)
 		}

@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
 )
 
 // aliases are words that people know from similar tools, for commands that do the same.
@@ -37,7 +40,7 @@ func withoutKind(args []string) []string {
 }
 
 // addHabits lets the command tree understand what people type from habit.
-func (a *app) addHabits(root *cobra.Command) {
+func addHabits(ui *console, g *globals, version string, root *cobra.Command) {
 	for path, words := range aliases {
 		if c, _, err := root.Find(strings.Fields(path)); err == nil {
 			c.Aliases = append(c.Aliases, words...)
@@ -48,19 +51,19 @@ func (a *app) addHabits(root *cobra.Command) {
 			c.SuggestFor = append(c.SuggestFor, words...)
 		}
 	}
-	members := a.clusterStatusCommand()
+	members := newClusterStatusCommand(ui, g)
 	members.Use, members.Hidden = "members", true
 	root.AddCommand(members)
 
 	// Not cobra's own flag: its text needs a template, and then the linker keeps all methods of all types.
-	version := root.Flags().BoolP("version", "v", false, "version for rota")
+	showVersion := root.Flags().BoolP("version", "v", false, "version for rota")
 	test := root.Flags().BoolP("test", "t", false, "check the configuration file, like `rota validate`")
 	_ = root.Flags().MarkHidden("test") // fails only without this flag
 	help := root.RunE
 	root.RunE = func(c *cobra.Command, args []string) error {
 		switch {
-		case *version:
-			_, err := fmt.Fprintln(a.out, "rota", a.version)
+		case *showVersion:
+			_, err := fmt.Fprintln(ui.out, "rota", version)
 			return err
 		case *test:
 			return runInstead(c, nil, "validate")
@@ -85,31 +88,32 @@ var completed = []string{
 }
 
 // addCompletion lets shells complete names of services and endpoints of the running rota.
-func (a *app) addCompletion(root *cobra.Command) {
+func addCompletion(g *globals, root *cobra.Command) {
 	for _, path := range completed {
 		if c, _, err := root.Find(strings.Fields(path)); err == nil {
-			c.ValidArgsFunction = a.completeEndpoint
+			c.ValidArgsFunction = func(_ *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+				return completeEndpoint(g, args, typed), cobra.ShellCompDirectiveNoFileComp
+			}
 		}
 	}
 }
 
 // completeEndpoint returns services that begin with the typed text, or endpoints if it has a slash. Without a running rota it returns nothing.
-func (a *app) completeEndpoint(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-	const nothing = cobra.ShellCompDirectiveNoFileComp
+func completeEndpoint(g *globals, args []string, typed string) []string {
 	if len(args) > 0 {
-		return nil, nothing
+		return nil
 	}
-	cl, err := a.client()
+	cl, err := g.client()
 	if err != nil {
-		return nil, nothing
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmdContext(c)), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	var out []string
 	if service, _, ok := strings.Cut(typed, "/"); ok {
 		var l api.List[api.EndpointView]
 		if err := cl.Get(ctx, "/api/v1/endpoints", url.Values{"match": {service}}, &l); err != nil {
-			return nil, nothing
+			return nil
 		}
 		for _, e := range l.Items {
 			out = append(out, e.Service+"/"+e.Endpoint.String())
@@ -117,19 +121,49 @@ func (a *app) completeEndpoint(c *cobra.Command, args []string, typed string) ([
 	} else {
 		var l api.List[api.ServiceView]
 		if err := cl.Get(ctx, "/api/v1/services", url.Values{"match": {typed + "*"}}, &l); err != nil {
-			return nil, nothing
+			return nil
 		}
 		for _, s := range l.Items {
 			out = append(out, s.Service)
 		}
 	}
-	return slices.DeleteFunc(out, func(s string) bool { return !strings.HasPrefix(s, typed) }), nothing
+	return slices.DeleteFunc(out, func(s string) bool { return !strings.HasPrefix(s, typed) })
 }
 
-// cmdContext returns the context of a command. Cobra gives none to commands that it only completes.
-func cmdContext(c *cobra.Command) context.Context {
-	if ctx := c.Context(); ctx != nil {
-		return ctx
+// takesNames recognizes commands with domain names as arguments.
+var takesNames = regexp.MustCompile(`\b(NAME|MATCH|SERVICE|ZONE)\b`)
+
+// acceptLetters lets people type names as they write them, such as bücher.example.org. The DNS and the API have xn--bcher-kva.example.org.
+func acceptLetters(c *cobra.Command) {
+	if run := c.RunE; run != nil && takesNames.MatchString(c.Use) && !strings.Contains(c.Use, "FILE") {
+		c.RunE = func(c *cobra.Command, args []string) error {
+			for i, a := range args {
+				args[i] = encodedName(a)
+			}
+			return run(c, args)
+		}
 	}
-	return context.Background()
+	for _, sub := range c.Commands() {
+		acceptLetters(sub)
+	}
+}
+
+// encodedName encodes the labels of a name that have other letters than ASCII. An address or a host name may follow after a slash.
+func encodedName(s string) string {
+	name, address, endpoint := strings.Cut(s, "/")
+	if strings.Contains(name, ":") { // a URL, site:NAME or label:KEY=VALUE
+		return s
+	}
+	labels := strings.Split(name, ".")
+	for i, l := range labels {
+		if strings.ContainsFunc(l, func(r rune) bool { return r >= utf8.RuneSelf }) {
+			if n, err := config.ParseService(l); err == nil {
+				labels[i] = n.Short()
+			}
+		}
+	}
+	if name = strings.Join(labels, "."); endpoint {
+		name += "/" + encodedName(address)
+	}
+	return name
 }

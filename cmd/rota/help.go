@@ -2,9 +2,12 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // firstCommands are those that `rota --help` shows, in the order in which people need them.
@@ -43,4 +46,50 @@ func shortHelp(root *cobra.Command) string {
 	b.WriteString("\nFlags:\n" + root.LocalFlags().FlagUsages())
 	b.WriteString("\n`rota help all` lists all commands, and `rota COMMAND --help` describes one.\n")
 	return b.String()
+}
+
+// explainArguments adds the usage and the help command to errors about wrong arguments.
+func explainArguments(c *cobra.Command) {
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error {
+			if err := check(c, args); err != nil {
+				if len(args) > 0 && c.HasSubCommands() {
+					err = fmt.Errorf("unknown command %q%s", args[0], suggestions(c, args[0]))
+				} else {
+					_, rest, _ := strings.Cut(c.Use, " ")
+					err = fmt.Errorf("usage: %s", strings.TrimSpace(c.CommandPath()+" "+rest))
+				}
+				return exitcode.Usagef("%w; see `%s --help`", err, c.CommandPath())
+			}
+			return nil
+		}
+	}
+	for _, sub := range c.Commands() {
+		explainArguments(sub)
+	}
+}
+
+// suggestions returns the commands that are meant for a word, or else those with a similar name.
+func suggestions(c *cobra.Command, arg string) string {
+	var meant []string
+	for _, sub := range c.Commands() {
+		if slices.ContainsFunc(sub.SuggestFor, func(word string) bool { return strings.EqualFold(word, arg) }) {
+			meant = append(meant, sub.Name())
+		}
+	}
+	if len(meant) > 0 {
+		return " (did you mean " + strings.Join(meant, " or ") + "?)"
+	}
+	if c.SuggestionsMinimumDistance == 0 {
+		c.SuggestionsMinimumDistance = 2
+	}
+	if near := c.SuggestionsFor(arg); len(near) > 0 {
+		return " (did you mean " + strings.Join(near, " or ") + "?)"
+	}
+	return ""
+}
+
+// usageError returns the RunE of a command that only has subcommands.
+func usageError(format string, args ...any) func(*cobra.Command, []string) error {
+	return func(*cobra.Command, []string) error { return exitcode.Usagef(format, args...) }
 }

@@ -26,6 +26,9 @@ const initOutput = "rota.yaml"
 
 // initOptions are the flags of `rota init`, and what it has found out about them.
 type initOptions struct {
+	ui   *console
+	once onceFunc
+
 	output, key, check, server, resolver string
 	force, delegate, systemd, dryRun     bool
 
@@ -63,8 +66,8 @@ func (o *initOptions) commandLine() string {
 	return strings.Join(words, " ")
 }
 
-func (a *app) initCommand() *cobra.Command {
-	var o initOptions
+func newInitCommand(ui *console, once onceFunc) *cobra.Command {
+	o := initOptions{ui: ui, once: once}
 	c := &cobra.Command{
 		Use: "init NAME...", Short: "Write a configuration file for names that the DNS already has", Args: cobra.MinimumNArgs(1),
 		Long: `Look up the addresses of each name, find a check that they pass, and write a configuration file. Nothing is changed in the DNS.
@@ -95,14 +98,13 @@ With --delegate, rota's own name server answers for the names instead.`,
 		if _, err := os.Lstat(o.output); o.output != "-" && !o.force && !errors.Is(err, fs.ErrNotExist) {
 			return exitcode.Usagef("%s exists already: use --force to replace it, or --output for another file", o.output)
 		}
-		return a.initConfig(cmd.Context(), &o)
+		return o.run(cmd.Context())
 	}
 	return c
 }
 
-// initConfig writes the configuration for some names.
-func (a *app) initConfig(ctx context.Context, o *initOptions) error {
-	say := func(format string, args ...any) { _, _ = fmt.Fprintln(a.err, printable(fmt.Sprintf(format, args...))) }
+// run writes the configuration for some names.
+func (o *initOptions) run(ctx context.Context) error {
 	r, err := node.NewResolverClient(ctx, o.resolver)
 	if err != nil {
 		return err
@@ -117,12 +119,12 @@ func (a *app) initConfig(ctx context.Context, o *initOptions) error {
 		if err != nil {
 			return err
 		}
-		say("%s has %s", name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8))
+		o.ui.say("%s has %s", name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8))
 		if len(found.Addresses) == 1 {
-			say("  With one address there is nothing to choose from: add others under endpoints")
+			o.ui.say("  With one address there is nothing to choose from: add others under endpoints")
 		}
 		s := firststeps.Service{Name: name, Addresses: found.Addresses, Zone: found.Zone, TTL: config.DefaultTTL, DryRun: o.dryRun}
-		if s.Check, err = a.chooseCheck(ctx, s, o.check, say); err != nil {
+		if s.Check, err = o.chooseCheck(ctx, s); err != nil {
 			return err
 		}
 		switch {
@@ -132,7 +134,7 @@ func (a *app) initConfig(ctx context.Context, o *initOptions) error {
 		case found.Alias != "":
 			return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %s`, or replace the alias by addresses first", name.Short(), found.Alias.Short(), found.Alias.Short())
 		default:
-			switch right, err := a.chooseServer(ctx, &s, found.Servers, o, say); {
+			switch right, err := o.chooseServer(ctx, &s, found.Servers); {
 			case err != nil:
 				return err
 			case right == node.UpdatesAllowed:
@@ -145,31 +147,31 @@ func (a *app) initConfig(ctx context.Context, o *initOptions) error {
 			}
 		}
 		if change := firststeps.TTLChange(found.TTL, s.TTL); change != "" {
-			say("  %s", change)
+			o.ui.say("  %s", change)
 		}
 		services = append(services, s)
 	}
 	if len(refused) > 0 {
-		return o.explainRefusal(ctx, refused, say)
+		return o.explainRefusal(ctx, refused)
 	}
-	return a.writeFirstConfig(services, o, say)
+	return o.writeFirstConfig(services)
 }
 
 // chooseCheck returns the given check, or the first usual one that an address passes.
-func (a *app) chooseCheck(ctx context.Context, s firststeps.Service, given string, say func(string, ...any)) (string, error) {
+func (o *initOptions) chooseCheck(ctx context.Context, s firststeps.Service) (string, error) {
 	checks := firststeps.UsualChecks()
-	if given != "" {
-		checks = []string{given}
+	if o.check != "" {
+		checks = []string{o.check}
 	}
 	for _, check := range checks {
-		t, err := node.TryCheck(ctx, s.Name, s.Addresses, check, a.once)
+		t, err := node.TryCheck(ctx, s.Name, s.Addresses, check, o.once)
 		if err != nil {
 			return "", err
 		}
 		for _, line := range t.Lines() {
-			say("  %s", line)
+			o.ui.say("  %s", line)
 		}
-		if t.Usable() || given != "" {
+		if t.Usable() || o.check != "" {
 			return check, nil
 		}
 	}
@@ -177,14 +179,14 @@ func (a *app) chooseCheck(ctx context.Context, s firststeps.Service, given strin
 }
 
 // writeFirstConfig checks and writes the configuration, and says what to do next.
-func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, say func(string, ...any)) error {
+func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 	text := firststeps.Configuration(services)
 	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(text), node.WithKinds(config.Options{NoSecrets: true})); err != nil {
 		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, text)
 	}
 	switch _, err := os.Stat(o.output); {
 	case o.output == "-":
-		if _, err := io.WriteString(a.out, text); err != nil {
+		if _, err := io.WriteString(o.ui.out, text); err != nil {
 			return err
 		}
 	case err == nil && o.force:
@@ -203,7 +205,7 @@ func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, sa
 	}
 	for _, s := range services {
 		if s.Server == "" {
-			say("rota's own name server answers for %s: comments in the file say how to delegate the name.", s.Name.Short())
+			o.ui.say("rota's own name server answers for %s: comments in the file say how to delegate the name.", s.Name.Short())
 		}
 	}
 	if o.output != "-" {
@@ -212,10 +214,9 @@ func (a *app) writeFirstConfig(services []firststeps.Service, o *initOptions, sa
 				return err
 			}
 		}
-		say("%s is written. Nothing was changed in the DNS.", rota.ShellWord(o.output))
+		o.ui.say("%s is written. Nothing was changed in the DNS.", rota.ShellWord(o.output))
 	}
-	_, err := io.WriteString(a.err, printable("\n"+o.nextSteps(services)))
-	return err
+	return o.ui.note("\n" + o.nextSteps(services))
 }
 
 // nextSteps says how to start rota with the file that was written, as lines for a shell.

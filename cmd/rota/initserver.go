@@ -18,7 +18,7 @@ import (
 
 // chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.
 // If no server knows updates, the service gets none.
-func (a *app) chooseServer(ctx context.Context, s *firststeps.Service, servers []string, o *initOptions, say func(string, ...any)) (node.UpdateRight, error) {
+func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (node.UpdateRight, error) {
 	zone, result := s.Zone.Short(), node.UpdatesUnsupported
 	if o.server != "" {
 		servers = []string{o.server}
@@ -35,28 +35,28 @@ func (a *app) chooseServer(ctx context.Context, s *firststeps.Service, servers [
 		right, err := node.CheckUpdateRight(ctx, server, key, s.Zone, s.Name)
 		switch {
 		case right == node.UpdatesAllowed && key == nil:
-			say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, zone)
+			o.ui.say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, zone)
 			s.Server = server
 			return right, nil
 		case right == node.UpdatesAllowed:
-			say("  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
+			o.ui.say("  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
 			s.Server, s.Key = server, o.keyReference()
 			return right, nil
 		case right == node.UpdatesBadTime:
 			return right, err
 		case right == node.UpdatesNeedKey:
-			say("  %s accepts no updates of %s without a key", server, zone)
+			o.ui.say("  %s accepts no updates of %s without a key", server, zone)
 		default:
-			say("  %s does not accept updates of %s: %v", server, zone, err)
+			o.ui.say("  %s does not accept updates of %s: %v", server, zone, err)
 		}
 		if result == node.UpdatesUnsupported && right != result {
 			s.Server, result = server, right
 		}
 	}
 	switch {
-	case result == node.UpdatesNeedKey && a.askForKey(o):
+	case result == node.UpdatesNeedKey && o.askForKey():
 		s.Server = ""
-		return a.chooseServer(ctx, s, servers, o, say)
+		return o.chooseServer(ctx, s, servers)
 	case result == node.UpdatesUnsupported && s.Name == s.Zone:
 		return result, fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use a name below it, such as www.%s", zone, zone)
 	}
@@ -64,14 +64,14 @@ func (a *app) chooseServer(ctx context.Context, s *firststeps.Service, servers [
 }
 
 // askForKey asks once for the file with the key, and reports whether the user has named one.
-func (a *app) askForKey(o *initOptions) bool {
-	if a.in == nil || o.asked {
+func (o *initOptions) askForKey() bool {
+	if o.ui.in == nil || o.asked {
 		return false
 	}
-	_, _ = fmt.Fprint(a.err, "File with the key (Enter: show how to make one): ")
-	line, err := bufio.NewReader(io.LimitReader(a.in, 4096)).ReadString('\n')
+	_, _ = fmt.Fprint(o.ui.err, "File with the key (Enter: show how to make one): ")
+	line, err := bufio.NewReader(io.LimitReader(o.ui.in, 4096)).ReadString('\n')
 	if err != nil { // nobody answers: /dev/null looks like a terminal
-		_, _ = fmt.Fprintln(a.err)
+		_, _ = fmt.Fprintln(o.ui.err)
 	}
 	o.key, o.asked = strings.TrimPrefix(strings.TrimSpace(line), "file:"), true
 	return o.key != ""
@@ -102,7 +102,7 @@ func (o *initOptions) keyReference() string {
 }
 
 // explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
-func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service, say func(string, ...any)) error {
+func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
 	const otherwise = "If you cannot change the name server, use --delegate: then rota's own one answers"
 	named := o.key != ""
 	if !named {
@@ -118,7 +118,7 @@ func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.S
 	if existing != nil {
 		key = node.DescribeKey(*existing)
 	}
-	say("%s\n# Then run on this machine:\n%s\n", node.ServerSteps(ctx, refused, key), o.commandLine())
+	o.ui.say("%s\n# Then run on this machine:\n%s\n", node.ServerSteps(ctx, refused, key), o.commandLine())
 	switch {
 	case !named:
 		return exitcode.Usagef("no file was written: updates need a key (--key FILE). %s", otherwise)

@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) loginCommand() *cobra.Command {
+func newLoginCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "login", Short: "Print an address that signs your browser in to rota's web page", Args: cobra.NoArgs,
 		Long: "Print a one-time URL that signs your browser in to the web page, with your rights, for 12 hours.\n\n" +
@@ -21,14 +21,14 @@ func (a *app) loginCommand() *cobra.Command {
 			"before /login by the proxy's URL.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r api.LoginReply
-			if err := a.ask(cmd.Context(), http.MethodPost, "/api/v1/logins", nil, api.LoginRequest{Author: client.Author()}, &r); err != nil {
+			if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/logins", nil, api.LoginRequest{Author: client.Author()}, &r); err != nil {
 				return err
 			}
 			// printable would hide the code.
-			if _, err := fmt.Fprintln(a.out, rota.ReplaceUnsafe(string(r.URL), "")); err != nil {
+			if _, err := fmt.Fprintln(ui.out, rota.ReplaceUnsafe(string(r.URL), "")); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.err, "Open this address within %s. It works once.\n", humanize.Span(r.Expires.Sub(a.now())))
+			_, err := fmt.Fprintf(ui.err, "Open this address within %s. It works once.\n", humanize.Span(r.Expires.Sub(ui.now())))
 			return err
 		},
 	}

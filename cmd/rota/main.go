@@ -1,8 +1,6 @@
 // Some devices have certificates with a negative serial number. A check with `verify: none` accepts them.
 //go:debug x509negativeserial=1
 
-// Command rota does load balancing and failover with DNS. `rota run` is the service. Most other commands use the API of a running rota; some only read or
-// write files. Each command is in a file with its name.
 package main
 
 import (
@@ -10,10 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"os/signal"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node"
@@ -29,33 +27,16 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-// app has the flags, streams and functions that all commands share.
+// app is what the program gets from its process. Tests replace it.
 type app struct {
 	out, err io.Writer
+	in       io.Reader
+	terminal bool
 	getenv   func(string) string
 	now      func() time.Time
 	version  string
-
-	config  string // --config
-	addr    string // --addr
-	dataDir string // --data-dir
-
-	terminal bool      // out is a terminal
-	in       io.Reader // for answers of the user; nil: not a terminal
-	once     onceFunc  // runs one probe; nil: not supported
+	once     onceFunc
 }
-
-// clientOptions returns the options for a client of the rota that the command line names.
-func (a *app) clientOptions() client.Options {
-	return client.Options{Config: a.config, Addr: a.addr, DataDir: a.dataDir, Getenv: a.getenv, Now: a.now, Warn: func(text string) {
-		_, _ = fmt.Fprintln(a.err, printable("rota: "+a.pasteable(text)))
-	}}
-}
-
-func (a *app) client() (*client.Client, error) { return client.New(a.clientOptions()) }
-
-// configPath returns the path of the configuration file that the command line names.
-func (a *app) configPath() string { return a.clientOptions().ConfigPath() }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -73,7 +54,8 @@ func main() {
 
 // main runs one command line and returns its exit code.
 func (a *app) main(ctx context.Context, args []string) int {
-	root := a.root()
+	ui, g := a.parts()
+	root := a.root(ui, g)
 	root.SetArgs(args)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
@@ -82,25 +64,34 @@ func (a *app) main(ctx context.Context, args []string) int {
 		return exitcode.OK
 	}
 	if wantsPlugin(args) && err.Error() != "" {
-		return a.plugin(nagios.Unknown, err.Error(), "")
+		return plugin(ui, nagios.Unknown, err.Error(), "")
 	}
 	code := exitcode.Of(err)
 	if ctx.Err() != nil && !errors.As(err, new(*exitcode.Error)) {
 		return code // the user interrupted the command
 	}
 	var wrong *config.Errors
-	switch text := printable(err.Error()); {
+	switch text := view.Printable(err.Error()); {
 	case text == "":
 	case errors.As(err, &wrong): // editors expect the file's name at the beginning
 		_, _ = fmt.Fprintln(a.err, text)
 	default:
-		_, _ = fmt.Fprintln(a.err, "rota: "+a.pasteable(text))
+		g.Warn(text)
 	}
 	return code
 }
 
+// parts returns what the commands of one command line share.
+func (a *app) parts() (*console, *globals) {
+	g := &globals{client.Options{Getenv: a.getenv, Now: a.now}}
+	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, now: a.now}
+	ui.hints = func() view.Hints { return view.Hints{Config: g.Config, Addr: g.Addr, DataDir: g.DataDir} }
+	g.Warn = func(text string) { ui.say("rota: %s", ui.hints().InText(text)) }
+	return ui, g
+}
+
 // root returns a new command tree. Flags keep their values, so each command line needs its own tree.
-func (a *app) root() *cobra.Command {
+func (a *app) root(ui *console, g *globals) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "rota",
 		Short: "DNS load balancing and failover",
@@ -115,67 +106,26 @@ func (a *app) root() *cobra.Command {
 		return exitcode.Usagef("%w; see `%s --help`", err, c.CommandPath())
 	})
 	f := root.PersistentFlags()
-	f.StringVarP(&a.config, "config", "c", "", "configuration file (default /etc/rota/rota.yaml, else rota.yaml)")
-	f.StringVar(&a.addr, "addr", "", "API of a running rota: unix:///PATH or http[s]://HOST:PORT (env ROTA_ADDR);\n"+
+	f.StringVarP(&g.Config, "config", "c", "", "configuration file (default /etc/rota/rota.yaml, else rota.yaml)")
+	f.StringVar(&g.Addr, "addr", "", "API of a running rota: unix:///PATH or http[s]://HOST:PORT (env ROTA_ADDR);\n"+
 		"its token is in ROTA_TOKEN or ROTA_TOKEN_FILE, a private CA's file in ROTA_CA")
-	f.StringVar(&a.dataDir, "data-dir", "", "find the running rota by its data directory (default: as configured)")
-	for _, g := range a.commands() {
-		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
-		for _, c := range g.commands {
-			c.GroupID = g.title
+	f.StringVar(&g.DataDir, "data-dir", "", "find the running rota by its data directory (default: as configured)")
+	for _, group := range a.commands(ui, g) {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
+		for _, c := range group.commands {
+			c.GroupID = group.title
 			root.AddCommand(c)
 		}
-		root.SetHelpCommandGroupID(g.title) // the last group gets these two
-		root.SetCompletionCommandGroupID(g.title)
+		root.SetHelpCommandGroupID(group.title) // the last group gets these two
+		root.SetCompletionCommandGroupID(group.title)
 	}
-	a.addHabits(root)
-	a.addCompletion(root)
+	addHabits(ui, g, a.version, root)
+	addCompletion(g, root)
 	addManCommand(root)
 	shortenHelp(root)
 	acceptLetters(root)
 	explainArguments(root)
 	return root
-}
-
-// explainArguments adds the usage and the help command to errors about wrong arguments.
-func explainArguments(c *cobra.Command) {
-	if check := c.Args; check != nil {
-		c.Args = func(c *cobra.Command, args []string) error {
-			if err := check(c, args); err != nil {
-				if len(args) > 0 && c.HasSubCommands() {
-					err = fmt.Errorf("unknown command %q%s", args[0], suggestions(c, args[0]))
-				} else {
-					_, rest, _ := strings.Cut(c.Use, " ")
-					err = fmt.Errorf("usage: %s", strings.TrimSpace(c.CommandPath()+" "+rest))
-				}
-				return exitcode.Usagef("%w; see `%s --help`", err, c.CommandPath())
-			}
-			return nil
-		}
-	}
-	for _, sub := range c.Commands() {
-		explainArguments(sub)
-	}
-}
-
-// suggestions returns the commands that are meant for a word, or else those with a similar name.
-func suggestions(c *cobra.Command, arg string) string {
-	var meant []string
-	for _, sub := range c.Commands() {
-		if slices.ContainsFunc(sub.SuggestFor, func(word string) bool { return strings.EqualFold(word, arg) }) {
-			meant = append(meant, sub.Name())
-		}
-	}
-	if len(meant) > 0 {
-		return " (did you mean " + strings.Join(meant, " or ") + "?)"
-	}
-	if c.SuggestionsMinimumDistance == 0 {
-		c.SuggestionsMinimumDistance = 2
-	}
-	if near := c.SuggestionsFor(arg); len(near) > 0 {
-		return " (did you mean " + strings.Join(near, " or ") + "?)"
-	}
-	return ""
 }
 
 // commandGroup is a group of commands in the help.
@@ -185,24 +135,62 @@ type commandGroup struct {
 }
 
 // commands lists the commands in groups, those that are rarely used last.
-func (a *app) commands() []commandGroup {
+func (a *app) commands(ui *console, g *globals) []commandGroup {
 	return []commandGroup{
-		{"Start:", []*cobra.Command{a.demoCommand(), a.initCommand(), a.doctorCommand(), a.runCommand(), a.migrateCommand()}},
+		{"Start:", []*cobra.Command{newDemoCommand(ui, g), newInitCommand(ui, a.once), newDoctorCommand(ui, g), newRunCommand(ui, g), newMigrateCommand(ui)}},
 		{"What is wrong, and why:", []*cobra.Command{
-			a.statusCommand(), a.explainCommand(), a.checkCommand(), a.topCommand(), a.getCommand(), a.eventsCommand(), a.propagationCommand(), a.loginCommand(),
+			newStatusCommand(ui, g), newExplainCommand(ui, g), newCheckCommand(ui, g, a.once), newTopCommand(ui, g), newGetCommand(ui, g),
+			newEventsCommand(ui, g), newPropagationCommand(ui, g), newLoginCommand(ui, g),
 		}},
 		{"Take endpoints out of the DNS, and bring them back:", []*cobra.Command{
-			a.drainCommand(), a.overrideCommand("maint", "Take endpoints out of the DNS for maintenance", rota.ActionMaintenance),
-			a.forceCommand(), a.readyCommand(), a.failbackCommand(), a.freezeCommand(), a.thawCommand(),
+			newDrainCommand(ui, g), newOverrideCommand(ui, g, "maint", "Take endpoints out of the DNS for maintenance", rota.ActionMaintenance),
+			newForceCommand(ui, g), newReadyCommand(ui, g), newFailbackCommand(ui, g), newFreezeCommand(ui, g), newThawCommand(ui, g),
 		}},
-		{"Configuration:", []*cobra.Command{a.validateCommand(), a.reloadCommand(), a.configCommand(), a.notifyCommand()}},
+		{"Configuration:", []*cobra.Command{newValidateCommand(ui, g), newReloadCommand(ui, g), newConfigCommand(ui, g), newNotifyCommand(ui, g)}},
 		{"Records in the DNS:", []*cobra.Command{
-			a.planCommand(), a.applyCommand(), a.recordsCommand(false), a.importCommand(), a.releaseCommand(), a.removeCommand(),
+			newPlanCommand(ui, g), newApplyCommand(ui, g), newRecordsCommand(ui, g, false), newImportCommand(ui, g), newReleaseCommand(ui, g), newRemoveCommand(ui, g),
 		}},
-		{"Several machines:", []*cobra.Command{a.clusterCommand(), a.agentCommand(), a.registerCommand()}},
+		{"Several machines:", []*cobra.Command{newClusterCommand(ui, g), newAgentCommand(ui, g), newRegisterCommand(ui, g)}},
 		{"Rarely used:", []*cobra.Command{
-			a.maintenanceCommand(), a.recordsCommand(true), a.refreshCommand(), a.providerCommand(), a.digCommand(), a.fmtCommand(), a.schemaCommand(),
-			a.openapiCommand(), a.reportCommand(), a.deregisterCommand(), a.versionCommand(),
+			newMaintenanceCommand(ui, g), newRecordsCommand(ui, g, true), newRefreshCommand(ui, g), newProviderCommand(ui, g), newDigCommand(ui, g),
+			newFmtCommand(ui, g), newSchemaCommand(ui), newOpenapiCommand(ui, a.version),
+			newReportCommand(ui, g), newDeregisterCommand(ui, g), newVersionCommand(ui, a.version),
 		}},
 	}
+}
+
+// globals are the flags of all commands. They name a configuration and a running rota.
+type globals struct{ client.Options }
+
+func (g *globals) client() (*client.Client, error) { return client.New(g.Options) }
+
+// ask sends a request to the API, and decodes the answer into out.
+func (g *globals) ask(ctx context.Context, method, path string, q url.Values, in, out any) error {
+	cl, err := g.client()
+	if err != nil {
+		return err
+	}
+	return cl.Call(ctx, method, path, q, in, out)
+}
+
+// raw returns the answer of a path of the API.
+func (g *globals) raw(ctx context.Context, path string, q url.Values) ([]byte, error) {
+	cl, err := g.client()
+	if err != nil {
+		return nil, err
+	}
+	return cl.Raw(ctx, path, q)
+}
+
+// load reads the configuration that the command line names.
+func (g *globals) load(o config.Options) (*config.Config, error) {
+	return loadOnce(g.ConfigPath(), o)
+}
+
+// fileOrConfig returns the optional argument FILE, or else the path of the configuration.
+func (g *globals) fileOrConfig(args []string) string {
+	if len(args) == 1 {
+		return args[0]
+	}
+	return g.ConfigPath()
 }

@@ -209,6 +209,7 @@ func serve(env *testscript.Env, socket string) error {
 }
 
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(env *testscript.Env) error {
@@ -248,16 +249,6 @@ func TestScripts(t *testing.T) {
 		},
 		UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
 	})
-}
-
-func TestPrintable(t *testing.T) {
-	for in, want := range map[string]string{
-		"plain ü –\n": "plain ü –\n", "\x1b[31mred": `\x1b[31mred`, "a\u202eb": `a\u202eb`, "\xff": `\xff`, "\u009b1m": `\u009b1m`, "a\tb\r": `a\tb\r`,
-	} {
-		if got := printable(in); got != want {
-			t.Errorf("%q gives %q, want %q", in, got, want)
-		}
-	}
 }
 
 func TestSpan(t *testing.T) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"os"
 	"testing"
 
@@ -12,5 +13,9 @@ import (
 func TestMain(m *testing.M) {
 	peers.InMemory()
 	cobra.EnableCommandSorting = false // as in main
+	// The slow tests wait for TTLs and timeouts, so more of them can run than there are processors. -parallel replaces this.
+	if err := flag.Set("test.parallel", "6"); err != nil {
+		panic(err)
+	}
 	os.Exit(m.Run())
 }

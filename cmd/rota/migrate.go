@@ -32,23 +32,21 @@ var migrateExamples = map[string]string{
 	"rrdnsd":       "  rota migrate rrdnsd /etc/rrdnsd.json >rota.yaml\n",
 }
 
-func (a *app) migrateCommand() *cobra.Command {
+func newMigrateCommand(ui *console) *cobra.Command {
 	c := &cobra.Command{
 		Use: "migrate PROGRAM FILE…|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
 		Long: "Convert the files or flags of another program, and print a validated rota.yaml. What cannot be converted is listed on standard error, and\n" +
 			"the exit code is then 3. The end of the new file lists the differences between the programs. See docs/guides/migrate.md.",
 		Example: "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate dnslb dnslb.yaml coredns.yaml >rota.yaml",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return exitcode.Usagef("the name of a program is missing; see `%s --help`", c.CommandPath())
-		},
+		RunE:    usageError("the name of a program is missing; see `rota migrate --help`"),
 	}
 	for _, p := range migrate.Programs() {
-		c.AddCommand(a.migrateProgramCommand(p))
+		c.AddCommand(newMigrateProgramCommand(ui, p))
 	}
 	return c
 }
 
-func (a *app) migrateProgramCommand(p migrate.Program) *cobra.Command {
+func newMigrateProgramCommand(ui *console, p migrate.Program) *cobra.Command {
 	use := p.Name + " FILE…|FLAGS…"
 	if p.More != "" {
 		use = p.Name + " FILE [" + p.More + "]"
@@ -74,28 +72,28 @@ func (a *app) migrateProgramCommand(p migrate.Program) *cobra.Command {
 			return err
 		}
 		if secret == "" {
-			return a.printMigrated(result)
+			return printMigrated(ui, result)
 		}
 		i := slices.IndexFunc(result.Secrets, func(s migrate.Secret) bool { return s.File == secret })
 		if i < 0 {
 			return exitcode.Usagef("--secret %s: the new configuration reads no secret from this file", secret)
 		}
-		_, err = io.WriteString(a.out, result.Secrets[i].Text)
+		_, err = io.WriteString(ui.out, result.Secrets[i].Text)
 		return err
 	}
 	return c
 }
 
 // printMigrated prints the new configuration and its notes. An invalid one is printed too, because its errors name lines in it.
-func (a *app) printMigrated(r *migrate.Result) error {
-	if _, err := a.out.Write(r.Config); err != nil {
+func printMigrated(ui *console, r *migrate.Result) error {
+	if _, err := ui.out.Write(r.Config); err != nil {
 		return err
 	}
 	for _, note := range r.Notes {
-		_, _ = fmt.Fprintln(a.err, printable(note))
+		ui.say("%s", note)
 	}
 	if err := validateMigrated(r.Config); err != nil {
-		_, _ = fmt.Fprintln(a.err, printable(err.Error()))
+		ui.say("%s", err.Error())
 		return errors.New("the new configuration is not valid: correct these errors in it, or in the input")
 	}
 	if r.Lossy {

@@ -12,13 +12,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/client/view"
 )
 
-func (a *app) notifyCommand() *cobra.Command {
+func newNotifyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "notify", Short: "Test notifications", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return exitcode.Usagef("a command is missing: want test") },
+		RunE: usageError("a command is missing: want test"),
 	}
 	test := &cobra.Command{
 		Use: "test [RECEIVER]", Short: "Send a test message to the receivers of notifications", Args: cobra.MaximumNArgs(1),
@@ -27,19 +27,19 @@ func (a *app) notifyCommand() *cobra.Command {
 	test.RunE = withFormat(test, func(cmd *cobra.Command, args []string, f format) error {
 		var out api.List[api.ReceiverTest]
 		in := api.ReceiverTestRequest{Receiver: strings.Join(args, ""), Author: client.Author()}
-		if err := a.ask(cmd.Context(), http.MethodPost, "/api/v1/notify/test", nil, in, &out); err != nil {
+		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/notify/test", nil, in, &out); err != nil {
 			return err
 		}
-		if err := a.show(f, out, func(b *strings.Builder) {
-			t := &table{head: []string{"RECEIVER", "TYPE", "RESULT", "TOOK", "PROBLEM"}}
+		if err := ui.show(f, out, func(b *strings.Builder) {
+			t := &view.Table{Head: []string{"RECEIVER", "TYPE", "RESULT", "TOOK", "PROBLEM"}}
 			for _, r := range out.Items {
 				result := "sent"
 				if r.Error != "" {
 					result = "FAILED"
 				}
-				t.add(r.Receiver, r.Type, result, r.Took.Round(time.Millisecond).String(), cmp.Or(r.Error, r.Warning))
+				t.Add(r.Receiver, r.Type, result, r.Took.Round(time.Millisecond).String(), cmp.Or(r.Error, r.Warning))
 			}
-			t.write(b, false, true)
+			t.Write(b, false, true)
 		}); err != nil {
 			return err
 		}

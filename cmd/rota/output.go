@@ -10,17 +10,24 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/util/exitcode"
-	"github.com/rota-dns/rota/internal/util/humanize"
 )
+
+// console is how a command talks to its user.
+type console struct {
+	out, err io.Writer
+	in       io.Reader // for answers of the user; nil: not a terminal
+	terminal bool      // out is a terminal
+	now      func() time.Time
+	hints    func() view.Hints // known when the flags are parsed
+}
 
 // format is a format of the output, chosen by -o.
 type format string
@@ -32,64 +39,6 @@ const (
 	formatYAML  format = "yaml"
 	formatName  format = "name"
 )
-
-// table is a text table. Only -o wide shows the columns from number wide on.
-type table struct {
-	head []string
-	wide int // number of columns without -o wide; 0: all
-	rows [][]string
-}
-
-func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
-
-// note adds a line of text below the last row.
-func (t *table) note(text string) { t.rows = append(t.rows, []string{text}) }
-
-// write writes the table with aligned columns.
-func (t *table) write(b *strings.Builder, wide, headers bool) {
-	n := len(t.head)
-	if t.wide > 0 && !wide {
-		n = t.wide
-	}
-	rows := make([][]string, 0, len(t.rows)+1)
-	if headers {
-		rows = append(rows, t.head[:n])
-	}
-	for _, r := range t.rows {
-		if len(r) == 1 && n > 1 {
-			rows = append(rows, []string{"  " + printable(r[0])})
-			continue
-		}
-		cells := make([]string, n)
-		for i := range cells {
-			if cells[i] = printable(r[i]); cells[i] == "" {
-				cells[i] = "–"
-			}
-		}
-		rows = append(rows, cells)
-	}
-	width := make([]int, n)
-	for _, r := range rows {
-		for i, c := range r {
-			if len(r) == 1 && n > 1 {
-				break // a note
-			}
-			width[i] = max(width[i], utf8.RuneCountInString(c))
-		}
-	}
-	for _, r := range rows {
-		var line strings.Builder
-		for i, c := range r {
-			line.WriteString(c)
-			line.WriteString(strings.Repeat(" ", max(0, width[i]-utf8.RuneCountInString(c))+2))
-		}
-		b.WriteString(strings.TrimRight(line.String(), " "))
-		b.WriteByte('\n')
-	}
-}
-
-// printable makes text from elsewhere safe for a terminal; line breaks stay. Secrets are hidden.
-func printable(s string) string { return rota.EscapeUnsafe(rota.Hide(s), "\n") }
 
 // writeJSON writes an answer of the API, indented; field names and order are the API's.
 func writeJSON(w io.Writer, v any) error {
@@ -132,23 +81,6 @@ func block(n *yaml.Node) {
 	}
 }
 
-// age writes how long ago t was, with at most two units. It returns "" for the zero time.
-func age(t, now time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return humanize.Span(now.Sub(t))
-}
-
-// expiryText writes when an override ends. It includes the seconds if the override lasts less than an hour.
-func expiryText(o rota.Override) string {
-	layout := "2006-01-02 15:04Z"
-	if o.Expires.Sub(o.Set) < time.Hour {
-		layout = "2006-01-02 15:04:05Z"
-	}
-	return o.Expires.UTC().Format(layout)
-}
-
 // shortReason shortens a reason for a table; `rota explain` shows the whole reason.
 func shortReason(s string) string {
 	const most = 40
@@ -170,56 +102,11 @@ func checkTitle(address netip.Addr, check string) string {
 	return strings.Replace(check, "{}", a, 1)
 }
 
-// serviceStatusText writes the status of a service, and during a panic the mode that selects the answer.
-func serviceStatusText(s api.ServiceView) string {
-	text := humanize.Emphasized(s.Status)
-	switch {
-	case len(s.Replaced) > 0:
-		return text + " (old addresses serve)"
-	case s.Lost != "" && s.ModeA == rota.ModeFallback:
-		return text + " (no " + s.Lost + ", fallback)"
-	case s.Lost != "":
-		return text + " (no " + s.Lost + ")"
-	}
-	var modes []string
-	for _, m := range []rota.Mode{s.ModeA, s.ModeAAAA} {
-		if word := strings.TrimPrefix(m.String(), "panic-"); m.Panic() && !slices.Contains(modes, word) {
-			modes = append(modes, word)
-		}
-	}
-	if s.AwaitsFailback {
-		text += ", awaits FAILBACK"
-	}
-	if len(modes) == 0 && len(s.Dead) > 0 {
-		return text + ", DEAD ADDRESS"
-	}
-	if len(modes) == 0 {
-		return text
-	}
-	if s.Status != "panic" {
-		text += ", PANIC"
-	}
-	return text + " (" + strings.Join(modes, ", ") + ")"
-}
-
-// durationText writes the duration of a probe in ms or s.
-func durationText(d time.Duration) string {
-	switch {
-	case d <= 0:
-		return ""
-	case d < time.Millisecond:
-		return fmt.Sprintf("%.1fms", float64(d)/float64(time.Millisecond))
-	case d < 10*time.Second:
-		return fmt.Sprintf("%dms", d.Milliseconds())
-	}
-	return fmt.Sprintf("%ds", int(d.Seconds()))
-}
-
 func ago(t, now time.Time) string {
 	if t.IsZero() {
 		return "never"
 	}
-	return age(t, now) + " ago"
+	return view.Age(t, now) + " ago"
 }
 
 // withFormat adds the flag -o to a command, and returns a RunE that passes its value to run. The default formats are table, json and yaml.
@@ -242,44 +129,51 @@ func withFormat(c *cobra.Command, run func(cmd *cobra.Command, args []string, f 
 }
 
 // verboseFlag adds -v to a command. The result reports whether details are wanted. Scripts read them, so only a terminal gets none by default.
-func (a *app) verboseFlag(c *cobra.Command, details string) func() bool {
+func (ui *console) verboseFlag(c *cobra.Command, details string) func() bool {
 	verbose := c.Flags().BoolP("verbose", "v", false, "show "+details+" (default if the output is not a terminal)")
-	return func() bool { return *verbose || !a.terminal && !c.Flags().Changed("verbose") }
+	return func() bool { return *verbose || !ui.terminal && !c.Flags().Changed("verbose") }
 }
 
 // show writes value as JSON or YAML, or in other formats what text writes.
-func (a *app) show(f format, value any, text func(b *strings.Builder)) error {
+func (ui *console) show(f format, value any, text func(b *strings.Builder)) error {
 	switch f {
 	case formatJSON:
-		return writeJSON(a.out, value)
+		return writeJSON(ui.out, value)
 	case formatYAML:
-		return writeYAML(a.out, value)
+		return writeYAML(ui.out, value)
 	}
 	var b strings.Builder
 	text(&b)
-	_, err := io.WriteString(a.out, printable(a.pasteable(b.String())))
+	return ui.write(ui.hints().InText(b.String()))
+}
+
+// print is show for a command without -o.
+func (ui *console) print(text func(b *strings.Builder)) error { return ui.show(formatTable, nil, text) }
+
+// write writes text with unsafe characters escaped, and leaves the commands in it as they are.
+func (ui *console) write(text string) error {
+	_, err := io.WriteString(ui.out, view.Printable(text))
 	return err
 }
 
-// print writes text, with unsafe characters escaped.
-func (a *app) print(text func(b *strings.Builder)) error { return a.show(formatTable, nil, text) }
+func (ui *console) println(line string) error { return ui.write(line + "\n") }
 
-// printf is print for a formatted text.
-func (a *app) printf(format string, args ...any) error {
-	return a.print(func(b *strings.Builder) { fmt.Fprintf(b, format, args...) })
+// note is write for the standard error.
+func (ui *console) note(text string) error {
+	_, err := io.WriteString(ui.err, view.Printable(text))
+	return err
 }
 
-// ask sends a request to the API, and decodes the answer into out.
-func (a *app) ask(ctx context.Context, method, path string, q url.Values, in, out any) error {
-	cl, err := a.client()
-	if err != nil {
-		return err
-	}
-	return cl.Call(ctx, method, path, q, in, out)
+// say is note for a formatted line whose loss does not fail the command.
+func (ui *console) say(format string, args ...any) { _ = ui.note(fmt.Sprintf(format, args...) + "\n") }
+
+// printf is print for a formatted text.
+func (ui *console) printf(format string, args ...any) error {
+	return ui.print(func(b *strings.Builder) { fmt.Fprintf(b, format, args...) })
 }
 
 // get reads a path of the API into out, and shows the answer. JSON and YAML output also has fields that this version does not know.
-func (a *app) get(ctx context.Context, cl *client.Client, f format, path string, q url.Values, out any, text func(b *strings.Builder)) error {
+func (ui *console) get(ctx context.Context, cl *client.Client, f format, path string, q url.Values, out any, text func(b *strings.Builder)) error {
 	b, err := cl.Raw(ctx, path, q)
 	if err != nil {
 		return err
@@ -287,5 +181,29 @@ func (a *app) get(ctx context.Context, cl *client.Client, f format, path string,
 	if err := json.Unmarshal(b, out); err != nil && f != formatJSON && f != formatYAML {
 		return fmt.Errorf("this version of the command cannot read the answer of %s: %w", path, err)
 	}
-	return a.show(f, json.RawMessage(b), text)
+	return ui.show(f, json.RawMessage(b), text)
+}
+
+// exitIf returns an error without a text if a result that was shown needs an exit code.
+func exitIf(needed bool, code int) error {
+	if !needed {
+		return nil
+	}
+	return &exitcode.Error{Code: code}
+}
+
+// confirm asks the user to type a word. It returns an error if the answer is another word, or if there is no terminal.
+func (ui *console) confirm(question, word string) error {
+	if ui.in == nil {
+		return exitcode.Usagef("%s This needs a confirmation, and there is no terminal: use --yes to confirm", question)
+	}
+	if err := ui.note(fmt.Sprintf("%s\nType %s to continue: ", question, word)); err != nil {
+		return err
+	}
+	answer := ""
+	// Fscanln reads only one line, so the next question gets its own answer. It fails if the line has more than one word.
+	if _, err := fmt.Fscanln(io.LimitReader(ui.in, 1000), &answer); err != nil || answer != word {
+		return fmt.Errorf("nothing was changed: the answer was %q, not %q", answer, word)
+	}
+	return nil
 }

@@ -68,59 +68,6 @@ func TestAsked(t *testing.T) {
 	}
 }
 
-func TestStatusWords(t *testing.T) {
-	for want, s := range map[string]api.ServiceView{
-		"up":                     {Status: "up", ModeA: rota.ModeNormal},
-		"DOWN, PANIC (keep)":     {Status: "down", ModeA: rota.ModeKeep},
-		"PANIC (all)":            {Status: "panic", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeAll},
-		"PANIC (keep, all)":      {Status: "panic", ModeA: rota.ModeKeep, ModeAAAA: rota.ModeAll},
-		"DOWN, PANIC (fallback)": {Status: "down", ModeA: rota.ModeFallback},
-	} {
-		if got := serviceStatusText(s); got != want {
-			t.Errorf("%+v reads %q, want %q", s, got, want)
-		}
-	}
-}
-
-func TestEnds(t *testing.T) {
-	for life, want := range map[time.Duration]string{90 * time.Second: "2026-11-21 02:15:30Z", time.Hour: "2026-11-21 03:14Z"} {
-		if got := expiryText(rota.Override{Set: t0, Expires: t0.Add(life)}); got != want {
-			t.Errorf("%v ends %s, want %s", life, got, want)
-		}
-	}
-}
-
-// A note is below its row, and does not make a column wider.
-func TestTableNotes(t *testing.T) {
-	tab := &table{head: []string{"A", "B"}}
-	tab.add("1", "2")
-	tab.note("a long text about it")
-	tab.add("3", "4")
-	var b strings.Builder
-	tab.write(&b, true, true)
-	if want := "A  B\n1  2\n  a long text about it\n3  4\n"; b.String() != want {
-		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
-	}
-}
-
-// The totals do not include plans of a DNS that could not be read.
-func TestPlanUnread(t *testing.T) {
-	bad := api.Plan{Publisher: "bind", Zone: "example.org.", Error: "refused"}
-	good := api.Plan{Publisher: "cf", Zone: "example.net."}
-	for want, plans := range map[string][]api.Plan{
-		"No DNS could be read, so the changes are unknown.\n":                                                                                        {bad},
-		"0 to remove, 0 to add, 0 unchanged. Not included, because they could not be read: bind example.org.\n":                                      {bad, good},
-		"0 to remove, 0 to add, 0 unchanged.\n":                                                                                                      {good},
-		"There is nothing to write. Either only rota's own name server has services, or no service has its first verdicts yet; see `rota status`.\n": nil,
-	} {
-		var b strings.Builder
-		writePlans(&b, plans)
-		if b.String() != want {
-			t.Errorf("got %q, want %q", b.String(), want)
-		}
-	}
-}
-
 // With an address, `rota explain` shows only that endpoint. Long lists are shortened.
 func TestExplanationIsShort(t *testing.T) {
 	x := api.Explained{Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &api.ChangeView{Event: 7}}
@@ -196,8 +143,10 @@ func TestStaleIsShown(t *testing.T) {
 	}))
 	defer s.Close()
 	var said bytes.Buffer
-	a := &app{addr: s.URL, err: &said, now: func() time.Time { return t0.Add(time.Minute) }, getenv: func(string) string { return "" }}
-	c, err := a.client()
+	a := &app{err: &said, now: func() time.Time { return t0.Add(time.Minute) }, getenv: func(string) string { return "" }}
+	_, g := a.parts()
+	g.Addr = s.URL
+	c, err := g.client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,6 +157,7 @@ func TestStaleIsShown(t *testing.T) {
 
 // For scripts, an empty list in JSON is [], never null.
 func TestNoCommandWritesNull(t *testing.T) {
+	t.Parallel()
 	lines := []string{
 		"check www.example.org", "cluster add b 192.0.2.9:1", "cluster demote b", "cluster leave", "cluster promote b", "cluster remove b", "cluster rotate-ca", "cluster status", "cluster tokens",
 		"cluster transfer", "cluster verify", "drain www.example.org/192.0.2.10 --reason x", "drift", "events", "explain www.example.org", "force down www.example.org/192.0.2.10 --reason x",
@@ -228,7 +178,8 @@ func TestNoCommandWritesNull(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk(new(app).root())
+	var a app
+	walk(a.root(a.parts()))
 
 	night, _ := nightOptions()
 	quiet := &fold{state: &rota.State{}, changed: make(chan struct{})}

@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -13,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -27,13 +26,15 @@ const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that clients s
 	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
 	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
 
+var errNoReason = exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
+
 const authorHelp = "whose override, such as deploy (default: the current user)"
 
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return rota.CleanReason("%s", reason) }
 
-// overrideCommand returns a command that sets overrides.
-func (a *app) overrideCommand(verb, short string, action rota.Action) *cobra.Command {
+// newOverrideCommand returns a command that sets overrides.
+func newOverrideCommand(ui *console, g *globals, verb, short string, action rota.Action) *cobra.Command {
 	req := api.OverrideRequest{Action: string(action)}
 	var by string
 	c := &cobra.Command{
@@ -52,47 +53,29 @@ func (a *app) overrideCommand(verb, short string, action rota.Action) *cobra.Com
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what the override would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if strings.TrimSpace(req.Reason) == "" && !req.DryRun {
-			return exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
+			return errNoReason
 		}
 		req.Match, req.Author, req.Reason = args[0], cmp.Or(by, client.Author()), cleanReason(req.Reason)
-		return a.changeOverrides(cmd.Context(), f, http.MethodPost, nil, req, req.DryRun)
+		var reply api.OverrideReply
+		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/overrides", nil, req, &reply); err != nil {
+			return err
+		}
+		return ui.show(f, reply, func(b *strings.Builder) { writeOverrides(b, reply, nil, req.DryRun) })
 	})
 	return c
 }
 
-func (a *app) forceCommand() *cobra.Command {
+func newForceCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "force up|down MATCH --reason TEXT", Short: "Treat endpoints as up or down, whatever the checks find", Args: cobra.ArbitraryArgs,
 		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // so that a missing up or down is reported first
-		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usagef("up or down is missing: `rota force up MATCH` or `rota force down MATCH`")
-		},
+		RunE:               usageError("up or down is missing: `rota force up MATCH` or `rota force down MATCH`"),
 	}
 	c.AddCommand(
-		a.overrideCommand("up", "Treat endpoints as up, whatever the checks find", rota.ActionForceUp),
-		a.overrideCommand("down", "Treat endpoints as down, whatever the checks find", rota.ActionForceDown),
+		newOverrideCommand(ui, g, "up", "Treat endpoints as up, whatever the checks find", rota.ActionForceUp),
+		newOverrideCommand(ui, g, "down", "Treat endpoints as down, whatever the checks find", rota.ActionForceDown),
 	)
 	return c
-}
-
-// changeOverrides sets or ends overrides, and shows the result. The request says the same as dryRun.
-func (a *app) changeOverrides(ctx context.Context, f format, method string, q url.Values, in any, dryRun bool) error {
-	var reply api.OverrideReply
-	if err := a.ask(ctx, method, "/api/v1/overrides", q, in, &reply); err != nil {
-		return err
-	}
-	after := map[rota.EndpointID]api.EndpointView{}
-	if len(reply.Lifted) > 0 && f == formatTable {
-		for _, e := range a.matching(ctx, q.Get("match")) {
-			after[endpointID(e)] = e
-		}
-	}
-	return a.show(f, reply, func(b *strings.Builder) {
-		if dryRun {
-			b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
-		}
-		writeOverrides(b, reply, after)
-	})
 }
 
 // maxAnswers is the number of services whose answers are listed after a change of overrides.
@@ -130,13 +113,18 @@ func drainingText(e api.EndpointView) string {
 }
 
 // writeOverrides writes the result of a change. after has the endpoints whose overrides were ended.
-func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]api.EndpointView) {
+func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]api.EndpointView, dryRun bool) {
+	if dryRun {
+		b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
+	}
 	eachEndpoint(reply.Set, func(o rota.Override) rota.EndpointID { return o.Endpoint },
-		func(o rota.Override) string { return humanize.Emphasized(string(o.Action)) + " until " + expiryText(o) },
+		func(o rota.Override) string {
+			return humanize.Emphasized(string(o.Action)) + " until " + view.ExpiryText(o)
+		},
 		func(who, text string) { fmt.Fprintf(b, "%s is %s\n", who, text) })
 	describe := func(list []rota.Override, format string) {
 		eachEndpoint(list, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
-			return fmt.Sprintf("%s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, expiryText(o), o.Reason)
+			return fmt.Sprintf("%s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, view.ExpiryText(o), o.Reason)
 		}, func(who, text string) { fmt.Fprintf(b, format, who, text) })
 	}
 	describe(reply.Replaced, "%s: this replaces %s\n")
@@ -150,7 +138,7 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 	},
 		func(who, text string) { fmt.Fprintf(b, "%s %s\n", who, text) })
 	eachEndpoint(reply.Standing, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
-		return fmt.Sprintf("%s until %s, also by %s: %s", humanize.Emphasized(string(o.Action)), expiryText(o), o.Author, o.Reason)
+		return fmt.Sprintf("%s until %s, also by %s: %s", humanize.Emphasized(string(o.Action)), view.ExpiryText(o), o.Author, o.Reason)
 	}, func(who, text string) { fmt.Fprintf(b, "%s is %s\n", who, text) })
 	for i, s := range reply.Answers {
 		if i == maxAnswers && len(reply.Answers) > maxAnswers+1 {
@@ -165,5 +153,50 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 			addrs = append(addrs, rest[i].Address.String())
 		}
 		fmt.Fprintf(b, "STILL ANSWERED: %s (no other endpoint can serve %s; with on_all_down: none the name would be empty)\n", humanize.Few(addrs, " "), service.Short())
+	}
+}
+
+func newFailbackCommand(ui *console, g *globals) *cobra.Command {
+	var req api.FailbackRequest
+	c := &cobra.Command{
+		Use: "failback SERVICE...", Short: "Let services with manual failback return to their best priority", Args: cobra.MinimumNArgs(1),
+		Long: "Let services with `failback: manual` return to a better priority as soon as one is up.\n\n" +
+			"After the next failover they wait again. The exit code is also 0 if nothing was waiting. Each SERVICE can be a\n" +
+			"MATCH." + matchHelp,
+		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
+	}
+	c.Flags().StringVar(&req.Reason, "reason", "", "why")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would happen, and change nothing")
+	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
+		req.Services, req.Author, req.Reason = args, client.Author(), cleanReason(req.Reason)
+		var reply api.FailbackReply
+		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/failback", nil, req, &reply); err != nil {
+			return err
+		}
+		return ui.show(f, reply, func(b *strings.Builder) {
+			if req.DryRun {
+				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
+			}
+			writeFailbacks(b, reply.Services)
+		})
+	})
+	return c
+}
+
+// writeFailbacks lists the services by their result, and of many with the same result the first ones.
+func writeFailbacks(b *strings.Builder, services []api.FailedBack) {
+	for _, x := range []struct{ result, more string }{{"now", "fail back now"}, {"later", "fail back later"}, {"nothing", "were not waiting"}} {
+		n := 0
+		for _, s := range services {
+			if s.Result != x.result {
+				continue
+			}
+			if n++; n <= maxAnswers {
+				fmt.Fprintf(b, "%s: %s\n", s.Service, s.Text)
+			}
+		}
+		if n > maxAnswers {
+			fmt.Fprintf(b, "in all, %d services %s; `-o json` lists them\n", n, x.more)
+		}
 	}
 }

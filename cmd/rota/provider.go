@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,76 +11,70 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) providerCommand() *cobra.Command {
+func newProviderCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "provider", Short: "Test the connection and the credentials of a publisher", Args: cobra.NoArgs,
 		Long: "Connect to the DNS of a publisher from this machine, as the configuration file says, without a running rota. Nothing is written.",
-		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usagef("a command is missing: want check, zones or records")
-		},
+		RunE: usageError("a command is missing: want check, zones or records"),
 	}
 	c.AddCommand(
-		a.providerSubcommand("check PUBLISHER", "Read the zones of a publisher's services, and show their owners", a.providerCheck, "check-creds"),
-		a.providerSubcommand("zones PUBLISHER", "List the zones that a publisher can access", a.providerZones),
-		a.providerSubcommand("records PUBLISHER", "Show the present records of the names that a publisher manages", a.providerRecords),
+		newProviderSubcommand(ui, g, "check PUBLISHER", "Read the zones of a publisher's services, and show their owners", providerCheck, "check-creds"),
+		newProviderSubcommand(ui, g, "zones PUBLISHER", "List the zones that a publisher can access", providerZones),
+		newProviderSubcommand(ui, g, "records PUBLISHER", "Show the present records of the names that a publisher manages", providerRecords),
 	)
 	return c
 }
 
-// providerSubcommand is a subcommand for one publisher.
-func (a *app) providerSubcommand(use, short string, do func(context.Context, *node.Provider, format) error, aliases ...string) *cobra.Command {
+// newProviderSubcommand is a subcommand for one publisher.
+func newProviderSubcommand(ui *console, g *globals, use, short string, do func(context.Context, *console, *node.Provider, format) error, aliases ...string) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1), Aliases: aliases}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		p, err := a.provider(args[0])
+		p, err := openProvider(g, args[0])
 		if err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), node.ProviderTimeout)
 		defer cancel()
-		return do(ctx, p, f)
+		return do(ctx, ui, p, f)
 	})
 	return c
 }
 
-// provider reads the configuration and connects to the DNS of a publisher.
-func (a *app) provider(name string) (*node.Provider, error) {
-	cfg, err := a.load(config.Options{})
+// openProvider reads the configuration and connects to the DNS of a publisher.
+func openProvider(g *globals, name string) (*node.Provider, error) {
+	cfg, err := g.load(config.Options{})
 	if err != nil {
 		return nil, err
 	}
 	var known []string
 	for _, p := range slices.Concat(cfg.Publishers, cfg.Idle) {
 		known = append(known, p.Name)
-		if p.Name != name {
-			continue
+		if p.Name == name {
+			return node.ProviderFor(cfg, p)
 		}
-		return node.ProviderFor(cfg, p)
 	}
-	if len(known) == 0 {
-		return nil, fmt.Errorf("no publisher %q: the configuration has none", name)
-	}
-	return nil, fmt.Errorf("no publisher %q: the configuration has %s", name, strings.Join(known, ", "))
+	return nil, fmt.Errorf("no publisher %q: the configuration has %s", name, cmp.Or(strings.Join(known, ", "), "none"))
 }
 
-func (a *app) providerZones(ctx context.Context, p *node.Provider, f format) error {
+func providerZones(ctx context.Context, ui *console, p *node.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err
 	}
-	if err := a.show(f, zones, func(b *strings.Builder) {
-		t := &table{head: []string{"ZONE", "NAMES", "PROBLEM"}}
+	if err := ui.show(f, zones, func(b *strings.Builder) {
+		t := &view.Table{Head: []string{"ZONE", "NAMES", "PROBLEM"}}
 		for _, z := range zones {
-			t.add(z.Zone.Short(), strconv.Itoa(len(z.Names)), z.Error)
+			t.Add(z.Zone.Short(), strconv.Itoa(len(z.Names)), z.Error)
 		}
-		t.write(b, false, true)
+		t.Write(b, false, true)
 	}); err != nil {
 		return err
 	}
@@ -89,7 +84,7 @@ func (a *app) providerZones(ctx context.Context, p *node.Provider, f format) err
 	return nil
 }
 
-func (a *app) providerCheck(ctx context.Context, p *node.Provider, f format) error {
+func providerCheck(ctx context.Context, ui *console, p *node.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err
@@ -107,8 +102,8 @@ func (a *app) providerCheck(ctx context.Context, p *node.Provider, f format) err
 		Capabilities publish.Capabilities `json:"capabilities"`
 		Zones        []*node.ProviderZone `json:"zones"`
 	}{p.Name, p.Type, c, zones}
-	err = a.show(f, checked, func(b *strings.Builder) {
-		t := &table{head: []string{"ZONE", "READ", "NAMES", "OWNER", "EPOCH", "PROBLEM"}}
+	err = ui.show(f, checked, func(b *strings.Builder) {
+		t := &view.Table{Head: []string{"ZONE", "READ", "NAMES", "OWNER", "EPOCH", "PROBLEM"}}
 		for _, z := range zones {
 			read, epoch := "yes", ""
 			if z.Error != "" {
@@ -117,13 +112,13 @@ func (a *app) providerCheck(ctx context.Context, p *node.Provider, f format) err
 			if z.Epoch > 0 {
 				epoch = strconv.FormatUint(z.Epoch, 10)
 			}
-			t.add(z.Zone.Short(), read, strconv.Itoa(len(z.Names)), z.Owner, epoch, z.Error)
+			t.Add(z.Zone.Short(), read, strconv.Itoa(len(z.Names)), z.Owner, epoch, z.Error)
 			for _, n := range z.Notes {
-				t.note(n)
+				t.Note(n)
 			}
 		}
 		fmt.Fprintf(b, "%s (%s): %s\n", p.Name, p.Type, node.DescribeCapabilities(c))
-		t.write(b, false, true)
+		t.Write(b, false, true)
 	})
 	if err == nil && failed > 0 {
 		err = fmt.Errorf("%d of %s cannot be used", failed, humanize.Count(len(zones), "zone"))
@@ -131,7 +126,7 @@ func (a *app) providerCheck(ctx context.Context, p *node.Provider, f format) err
 	return err
 }
 
-func (a *app) providerRecords(ctx context.Context, p *node.Provider, f format) error {
+func providerRecords(ctx context.Context, ui *console, p *node.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err
@@ -150,14 +145,14 @@ func (a *app) providerRecords(ctx context.Context, p *node.Provider, f format) e
 			records = append(records, record{z.Zone, s})
 		}
 	}
-	err = a.show(f, records, func(b *strings.Builder) {
-		t := &table{head: []string{"ZONE", "NAME", "TYPE", "TTL", "DATA"}}
+	err = ui.show(f, records, func(b *strings.Builder) {
+		t := &view.Table{Head: []string{"ZONE", "NAME", "TYPE", "TTL", "DATA"}}
 		for _, r := range records {
 			for _, d := range r.Data {
-				t.add(r.Zone.Short(), relativeName(r.Name, r.Zone), r.Type.String(), strconv.FormatUint(uint64(r.TTL), 10), d)
+				t.Add(r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), strconv.FormatUint(uint64(r.TTL), 10), d)
 			}
 		}
-		t.write(b, false, true)
+		t.Write(b, false, true)
 	})
 	if err == nil && len(failed) > 0 {
 		err = fmt.Errorf("some zones could not be read: %s", strings.Join(failed, "; "))

@@ -2,12 +2,10 @@ package main
 
 import (
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
@@ -27,11 +25,7 @@ services: {www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {addr
 	testhelp.Until(t, "the service is decided", func() bool {
 		return n.State().Selection("www.example.test.") != nil && n.State().Format() == rota.NewestFormat
 	})
-	a := &app{out: os.Stdout, err: os.Stderr, getenv: func(string) string { return "" }, now: time.Now, dataDir: dir}
-	cl, err := a.client()
-	if err != nil {
-		t.Fatal(err)
-	}
+	cl := clientOf(t, dir)
 	ann := api.OverrideRequest{Match: "192.0.2.1", Action: "maintenance", For: "3d", Reason: "new disk" + strings.Repeat(", which takes long", 8), Author: "ann"}
 	if err := cl.Call(t.Context(), http.MethodPost, "/api/v1/overrides", nil, ann, nil); err != nil {
 		t.Fatal(err)
@@ -69,6 +63,7 @@ services: {www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {addr
 
 // If this node does not know what is in a DNS, `rota ready --wait` reads it. It does not wait for a DNS to which rota writes nothing.
 func TestReadyAsksTheDNS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	zone := filepath.Join(dir, "zone")
 	if err := os.WriteFile(zone, []byte("$ORIGIN example.test.\n@ 60 SOA ns h 1 1 1 1 1\n@ 60 NS ns\nns 60 A 192.0.2.53\n"), 0o600); err != nil {
@@ -83,30 +78,6 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: tried}
 	var out testhelp.Buffer
 	if code := commanded(t.Context(), filepath.Join(dir, "data"), &out, "ready", "192.0.2.1", "--wait", "--timeout", "1m"); code != 0 || !strings.Contains(out.String(), "publisher tried writes nothing to this zone") {
 		t.Errorf("in a dry run: exit %d and\n%s", code, out.String())
-	}
-
-	e := api.EndpointView{
-		Service: "www.example.test", Endpoint: netip.MustParseAddr("192.0.2.1"), Verdict: rota.Up, InAnswer: true,
-		Published: []api.PublishedIn{{Publisher: "bind", State: "unread"}},
-	}
-	has := rota.RRset{Name: "www.example.test.", Type: rota.TypeA, Data: []string{"192.0.2.1"}}
-	lacks := rota.RRset{Name: has.Name, Type: has.Type, Data: []string{"192.0.2.2"}}
-	for _, c := range []struct {
-		plan *api.Plan
-		done bool
-		want string
-	}{
-		{nil, false, "rota has not read it yet in the DNS of publisher bind"},
-		{&api.Plan{Unchanged: []rota.RRset{has}}, true, "READY"},
-		{&api.Plan{Changes: []rota.Change{{Old: has, New: lacks}}}, true, "READY"},
-		{&api.Plan{Changes: []rota.Change{{Old: lacks, New: has}}}, false, "of publisher bind"},
-		{&api.Plan{Reasons: []api.PlanReason{{Code: "unreachable", Text: "no answer"}}}, false, "of publisher bind: no answer"},
-		{&api.Plan{Changes: []rota.Change{{New: has}}, Reasons: []api.PlanReason{{Code: "released"}}}, true, "writes nothing to this zone"},
-	} {
-		step, done := readyStep(e, time.Time{}, func(string, string) *api.Plan { return c.plan })
-		if done != c.done || !strings.Contains(step, c.want) {
-			t.Errorf("with the plan %+v: %q %v, want %q %v", c.plan, step, done, c.want, c.done)
-		}
 	}
 }
 

@@ -4,19 +4,20 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// recordsCommand returns the command `rota records`, or with drift `rota drift`, which shows only the records that differ from the wanted ones.
-func (a *app) recordsCommand(drift bool) *cobra.Command {
+// newRecordsCommand returns the command `rota records`, or with drift `rota drift`, which shows only the records that differ from the wanted ones.
+func newRecordsCommand(ui *console, g *globals, drift bool) *cobra.Command {
 	var publisher string
 	var detailed bool
 	c := &cobra.Command{
@@ -33,21 +34,15 @@ func (a *app) recordsCommand(drift bool) *cobra.Command {
 	}
 	c.Flags().StringVar(&publisher, "publisher", "", "show only the records of this publisher")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
-		q := url.Values{}
-		if len(args) > 0 {
-			q.Set("zone", args[0])
-		}
-		if publisher != "" {
-			q.Set("publisher", publisher)
-		}
+		q := client.Query(map[string]string{"zone": strings.Join(args, ""), "publisher": publisher})
 		var l api.RecordList
-		err = a.get(cmd.Context(), cl, f, path, q, &l, func(b *strings.Builder) {
+		err = ui.get(cmd.Context(), cl, f, path, q, &l, func(b *strings.Builder) {
 			if len(l.Items) > 0 || !drift {
-				recordTable(l.Items, a.now()).write(b, f == formatWide || drift, true)
+				recordTable(l.Items, ui.now()).Write(b, f == formatWide || drift, true)
 			} else if len(l.Unread) == 0 {
 				b.WriteString("All records that rota manages are as wanted.\n")
 			}
@@ -61,23 +56,21 @@ func (a *app) recordsCommand(drift bool) *cobra.Command {
 				texts = append(texts, strings.TrimSuffix(u.Publisher+" "+u.Zone.Short(), " ")+": "+u.Error)
 			}
 			return exitcode.With(exitcode.Failed, errors.New(strings.Join(texts, "\n")))
-		case detailed && len(l.Items) > 0:
-			return &exitcode.Error{Code: exitcode.Found}
 		}
-		return nil
+		return exitIf(detailed && len(l.Items) > 0, exitcode.Found)
 	}, formatTable, formatWide, formatJSON, formatYAML)
 	return c
 }
 
-func recordTable(items []api.RecordView, now time.Time) *table {
-	t := &table{head: []string{"PUBLISHER", "ZONE", "NAME", "TYPE", "STATE", "TTL", "DATA", "WRITTEN", "WANTED", "WHY"}, wide: 8}
+func recordTable(items []api.RecordView, now time.Time) *view.Table {
+	t := &view.Table{Head: []string{"PUBLISHER", "ZONE", "NAME", "TYPE", "STATE", "TTL", "DATA", "WRITTEN", "WANTED", "WHY"}, Wide: 8}
 	for _, r := range items {
 		want := ""
 		if r.State != "in-step" {
 			want = cmp.Or(humanize.Few(r.Want, " "), "nothing")
 		}
-		t.add(r.Publisher, r.Zone.Short(), relativeName(r.Name, r.Zone), r.Type.String(), humanize.Emphasized(r.State), fmt.Sprint(r.TTL),
-			cmp.Or(humanize.Few(r.Data, " "), "nothing"), age(r.Written, now), want, r.Why)
+		t.Add(r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), humanize.Emphasized(r.State), fmt.Sprint(r.TTL),
+			cmp.Or(humanize.Few(r.Data, " "), "nothing"), view.Age(r.Written, now), want, r.Why)
 	}
 	return t
 }

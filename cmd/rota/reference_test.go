@@ -56,7 +56,7 @@ type reference struct {
 
 func commandReference() []byte {
 	a := &app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }}
-	root := a.root()
+	root := a.root(a.parts())
 	var global, shared strings.Builder
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { global.WriteString(flagLine(f)) })
 	for _, name := range slices.Sorted(maps.Keys(sharedFlags)) {

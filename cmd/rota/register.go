@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -30,23 +30,29 @@ authoritative name server: with --server to this server, with --direct to the se
 the present records from this server. It changes each zone in one update, which the server accepts only if nobody has changed the records
 since. If the records are already right, nothing is written.`
 
-func (a *app) registerCommand() *cobra.Command {
-	return a.hostCommand("register", "Add this host to the DNS", registerLong, true,
+func newRegisterCommand(ui *console, g *globals) *cobra.Command {
+	return newHostCommand(ui, g, "register", "Add this host to the DNS", registerLong, true,
 		"  rota register --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org\n"+
 			"  rota register --server 192.0.2.53 --zone example.org --host-name '{service}{id}' --ptr 37.13.in-addr.arpa --dry-run")
 }
 
-func (a *app) deregisterCommand() *cobra.Command {
-	return a.hostCommand("deregister", "Remove this host, or another one, from the DNS",
+func newDeregisterCommand(ui *console, g *globals) *cobra.Command {
+	return newHostCommand(ui, g, "deregister", "Remove this host, or another one, from the DNS",
 		"Remove what `rota register` added: the host's own record, its addresses in the record of the service, and their PTR records.\n"+
 			"--name removes another host, with the addresses in its record.", false,
 		"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org\n"+
 			"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org --name cyberdyne-web-sfo-prod")
 }
 
-// hostCommand returns `rota register`, or if in is false `rota deregister`.
-func (a *app) hostCommand(use, short, long string, in bool, example string) *cobra.Command {
-	var o node.RegisterOptions
+type registerOptions struct {
+	node.RegisterOptions
+	ui *console
+	g  *globals
+}
+
+// newHostCommand returns `rota register`, or if in is false `rota deregister`.
+func newHostCommand(ui *console, g *globals, use, short, long string, in bool, example string) *cobra.Command {
+	o := registerOptions{ui: ui, g: g}
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.StringVar(&o.Name, "name", "", "name of the host (default: this machine's name); only the part before the first dot is used")
@@ -67,17 +73,15 @@ func (a *app) hostCommand(use, short, long string, in bool, example string) *cob
 	f.BoolVar(&o.PlainReads, "plain-reads", false, "with --server: do not sign queries")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, form format) error {
-		if err := checkRegisterFlags(cmd, &o); err != nil {
+		if err := checkRegisterFlags(cmd, &o.RegisterOptions); err != nil {
 			return err
 		}
 		if len(o.Servers) == 0 && !o.Direct {
-			return a.throughCluster(cmd.Context(), form, &o, in)
+			return o.throughCluster(cmd.Context(), form, in)
 		}
-		out, err := node.RegisterDirectly(cmd.Context(), func() (*config.Config, error) { return a.load(config.Options{}) }, &o, in)
+		out, err := node.RegisterDirectly(cmd.Context(), func() (*config.Config, error) { return g.load(config.Options{}) }, &o.RegisterOptions, in)
 		if len(out.Updates) > 0 || err == nil {
-			if werr := a.showRegistered(form, out, &o, err); werr != nil {
-				return werr
-			}
+			return cmp.Or(o.showRegistered(form, out, err), err)
 		}
 		return err
 	})
@@ -86,20 +90,13 @@ func (a *app) hostCommand(use, short, long string, in bool, example string) *cob
 
 // checkRegisterFlags returns an error for flags that are wrong or contradict each other.
 func checkRegisterFlags(c *cobra.Command, o *node.RegisterOptions) error {
-	given := func(names ...string) string {
-		for _, n := range names {
-			if c.Flags().Changed(n) {
-				return n
-			}
-		}
-		return ""
-	}
-	switch {
-	case len(o.Servers) == 0 && given("key", "zone", "host-name", "service-name", "host-record", "ptr", "ttl", "plain-reads") != "":
-		return exitcode.Usagef("--%s can only be used with --server; without --server its value comes from the configuration", given("key", "zone", "host-name", "service-name", "host-record", "ptr", "ttl", "plain-reads"))
+	ofServer := []string{"key", "zone", "host-name", "service-name", "host-record", "ptr", "ttl", "plain-reads"}
+	switch i := slices.IndexFunc(ofServer, c.Flags().Changed); {
+	case len(o.Servers) == 0 && i >= 0:
+		return exitcode.Usagef("--%s can only be used with --server; without --server its value comes from the configuration", ofServer[i])
 	case len(o.Servers) > 0 && (o.Direct || o.Discover != ""):
 		return exitcode.Usagef("--server cannot be used with --direct or --discover, which use a block of the configuration")
-	case len(o.Servers) == 0 && !o.Direct && (o.Beside || given("patience") != ""):
+	case len(o.Servers) == 0 && !o.Direct && (o.Beside || c.Flags().Changed("patience")):
 		return exitcode.Usagef("--beside and --patience can only be used with --server or --direct")
 	case o.TTL < 0 || o.TTL >= 1<<31*time.Second || o.TTL%time.Second != 0:
 		return exitcode.Usagef("--ttl %v: want whole seconds, less than 2^31", o.TTL)
@@ -110,16 +107,18 @@ func checkRegisterFlags(c *cobra.Command, o *node.RegisterOptions) error {
 }
 
 // showRegistered shows the changes that were written, or in a dry run would be written.
-func (a *app) showRegistered(f format, r register.Result, o *node.RegisterOptions, failed error) error {
-	return a.show(f, r, func(b *strings.Builder) {
+func (o *registerOptions) showRegistered(f format, r register.Result, failed error) error {
+	return o.ui.show(f, r, func(b *strings.Builder) {
+		n := 0
 		for _, u := range r.Updates {
+			n += len(u.Changes)
 			for _, c := range u.Changes {
 				fmt.Fprintf(b, "%s: %s\n", u.Zone.Short(), c)
 			}
 		}
-		switch n := changesIn(r); {
+		switch {
 		case o.DryRun:
-			fmt.Fprintf(b, "%s would change; nothing was written\n", records(n))
+			fmt.Fprintf(b, "%s would change; nothing was written\n", humanize.Count(n, "RRset"))
 		case failed == nil && n == 0:
 			fmt.Fprintf(b, "%s: nothing to do, all records are right\n", r.Host)
 		case failed == nil:
@@ -131,24 +130,9 @@ func (a *app) showRegistered(f format, r register.Result, o *node.RegisterOption
 	})
 }
 
-func changesIn(r register.Result) int {
-	n := 0
-	for _, u := range r.Updates {
-		n += len(u.Changes)
-	}
-	return n
-}
-
-func records(n int) string {
-	if n == 1 {
-		return "1 RRset"
-	}
-	return fmt.Sprintf("%d RRsets", n)
-}
-
 // throughCluster registers a host with a running rota, or deregisters it.
-func (a *app) throughCluster(ctx context.Context, f format, o *node.RegisterOptions, in bool) error {
-	cl, err := a.client()
+func (o *registerOptions) throughCluster(ctx context.Context, f format, in bool) error {
+	cl, err := o.g.client()
 	if err != nil {
 		return err
 	}
@@ -157,7 +141,7 @@ func (a *app) throughCluster(ctx context.Context, f format, o *node.RegisterOpti
 		return err
 	}
 	if !in {
-		return a.deregisterHost(ctx, cl, f, host, o)
+		return o.deregisterHost(ctx, cl, f, host)
 	}
 	req := api.RegisterRequest{Host: host, Template: o.Discover, DryRun: o.DryRun}
 	if req.Addresses, req.Whole, err = o.OwnAddresses(ctx, cl.Servers()); err != nil {
@@ -167,7 +151,7 @@ func (a *app) throughCluster(ctx context.Context, f format, o *node.RegisterOpti
 	if err := cl.Call(ctx, http.MethodPost, "/api/v1/registrations", nil, req, &reply); err != nil {
 		return err
 	}
-	return a.show(f, reply, func(b *strings.Builder) {
+	return o.ui.show(f, reply, func(b *strings.Builder) {
 		names := slices.DeleteFunc([]string{reply.Service.Short(), reply.Record.Short()}, func(s string) bool { return s == "" })
 		what := "is registered"
 		switch {
@@ -186,11 +170,8 @@ func (a *app) throughCluster(ctx context.Context, f format, o *node.RegisterOpti
 	})
 }
 
-func (a *app) deregisterHost(ctx context.Context, cl *client.Client, f format, host string, o *node.RegisterOptions) error {
-	q := url.Values{"host": {host}}
-	if o.Discover != "" {
-		q.Set("template", o.Discover)
-	}
+func (o *registerOptions) deregisterHost(ctx context.Context, cl *client.Client, f format, host string) error {
+	q := client.Query(map[string]string{"host": host, "template": o.Discover})
 	if o.DryRun {
 		q.Set("dry_run", "true")
 	}
@@ -198,7 +179,7 @@ func (a *app) deregisterHost(ctx context.Context, cl *client.Client, f format, h
 	if err := cl.Call(ctx, http.MethodDelete, "/api/v1/registrations", q, nil, &reply); err != nil {
 		return err
 	}
-	return a.show(f, reply, func(b *strings.Builder) {
+	return o.ui.show(f, reply, func(b *strings.Builder) {
 		what := "is deregistered"
 		if o.DryRun {
 			what = "would be deregistered"

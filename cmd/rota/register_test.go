@@ -136,6 +136,7 @@ func ptr(at, name string) string { return fmt.Sprintf("%s 7200 IN PTR %s.skynet.
 
 // Hosts register and deregister at real name servers.
 func TestRegisterDirect(t *testing.T) {
+	t.Parallel()
 	for _, kind := range peers.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -202,6 +203,7 @@ func TestRegisterDirect(t *testing.T) {
 
 // Refused commands have a reason and an exit code, and change nothing.
 func TestRegisterRefused(t *testing.T) {
+	t.Parallel()
 	for _, kind := range peers.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -438,6 +440,7 @@ func (x *registry) settles(h *home, want ...string) {
 // A PTR record that was made by hand stays when a host registers with the same address. The command reports this, both with --server and with a running
 // rota.
 func TestRegisterKeepsPointers(t *testing.T) {
+	t.Parallel()
 	x := newRegistry(t, peers.BIND)
 	const mail, reverse = "25.0.37.13.in-addr.arpa.", "37.13.in-addr.arpa."
 	dead := ptr("26.0.37.13.in-addr.arpa.", "dead-web-sfo")
@@ -469,6 +472,7 @@ func TestRegisterKeepsPointers(t *testing.T) {
 
 // If a cluster publishes to a real name server, the records of registered hosts are added there, and later removed.
 func TestRegisterPublished(t *testing.T) {
+	t.Parallel()
 	for _, kind := range peers.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -526,6 +530,7 @@ func TestRegisterByConfiguration(t *testing.T) {
 
 // If the answer to an update is lost, the command finds out that the update was carried out, and does not repeat it.
 func TestRegisterLostAnswer(t *testing.T) {
+	t.Parallel()
 	x := newRegistry(t, peers.BIND)
 	var answers atomic.Int32
 	x.road.Set(func(p peers.Packet) [][]byte {

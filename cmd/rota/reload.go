@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -13,18 +12,19 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) reloadCommand() *cobra.Command {
+func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "reload", Short: "Make the running rota read its configuration file again", Args: cobra.NoArgs,
 		Long: "Make the running rota read its configuration file again. If the file has errors, the command shows them, and nothing changes.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := os.Stat(a.config); a.config != "" && err != nil {
+			if _, err := os.Stat(g.Config); g.Config != "" && err != nil {
 				return fmt.Errorf("%w; a reload reads the file with which rota was started; --config only selects the running rota", err)
 			}
-			cl, err := a.client()
+			cl, err := g.client()
 			if err != nil {
 				return err
 			}
@@ -34,14 +34,14 @@ func (a *app) reloadCommand() *cobra.Command {
 			if err := cl.Call(cmd.Context(), http.MethodPost, "/api/v1/reload", nil, nil, nil); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintln(a.out, "reloaded"); err != nil {
+			if err := ui.println("reloaded"); err != nil {
 				return err
 			}
 			if known && cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &after) == nil {
-				_, err = io.WriteString(a.err, printable(removedSince(before.Items, after.Items)))
+				err = ui.note(removedSince(before.Items, after.Items))
 			}
 			if err == nil {
-				_, err = io.WriteString(a.err, printable(a.pasteable(replacedWarning(cmd.Context(), cl))))
+				err = ui.note(replacedWarning(cmd.Context(), cl, ui.hints()))
 			}
 			return err
 		},
@@ -50,7 +50,7 @@ func (a *app) reloadCommand() *cobra.Command {
 
 // replacedWarning says which services still answer with addresses that are no longer configured. It asks only for the first ones that wait for verdicts or
 // are held, and says nothing if it gets no answer: the reload is as good.
-func replacedWarning(ctx context.Context, cl *client.Client) string {
+func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) string {
 	problems, err := cl.Problems(ctx, "")
 	if err != nil || problems == nil {
 		return ""
@@ -62,7 +62,7 @@ func replacedWarning(ctx context.Context, cl *client.Client) string {
 		}
 	}
 	waiting = slices.DeleteFunc(waiting, func(name string) bool { return name == "" })
-	for _, name := range waiting[:min(len(waiting), maxListed)] {
+	for _, name := range waiting[:min(len(waiting), view.MaxListed)] {
 		var one api.ServiceDetail
 		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) == nil && len(one.Service.Replaced) > 0 {
 			names = append(names, name)
@@ -71,7 +71,7 @@ func replacedWarning(ctx context.Context, cl *client.Client) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("note: clients of %s get the old addresses until a new one is up; `rota status` says if none is\n", humanize.Names(names, 3))
+	return fmt.Sprintf("note: clients of %s get the old addresses until a new one is up; `%s` says if none is\n", humanize.Names(names, 3), hints.Command("rota status"))
 }
 
 // removedSince describes the removed services that are only in after.

@@ -16,6 +16,7 @@ import (
 
 // A service leaves the configuration, and then its records leave the real name server. What somebody else added stays.
 func TestRemove(t *testing.T) {
+	t.Parallel()
 	x := newRegistry(t, peers.BIND)
 	h := &home{t: t, dir: t.TempDir()}
 	var service atomic.Value // the first label of the only one in the configuration

@@ -29,15 +29,18 @@ A report counts for all services that have the same check at the same address; t
 
 Run the command more often than max_age, for example from a timer, or use --every.`
 
-// reportFlags are those of `rota report`.
-type reportFlags struct {
+// reportOptions are those of `rota report`.
+type reportOptions struct {
+	ui *console
+	g  *globals
+
 	check, reason string
 	weight        uint8
 	every         time.Duration
 }
 
-func (a *app) reportCommand() *cobra.Command {
-	var o reportFlags
+func newReportCommand(ui *console, g *globals) *cobra.Command {
+	o := reportOptions{ui: ui, g: g}
 	c := &cobra.Command{
 		Use: "report SERVICE[/ADDRESS] up|down|drain", Short: "Report the status of an endpoint that rota does not probe", Long: reportLong, Args: cobra.ExactArgs(2),
 		Example: "  rota report www.example.org up --addr https://ns1.example.org:8053 --every 15s\n" +
@@ -56,13 +59,13 @@ func (a *app) reportCommand() *cobra.Command {
 		if o.weight == 0 && cmd.Flags().Changed("weight") {
 			return exitcode.Usagef("--weight 0: want 1 to 100; to get no new clients, report drain")
 		}
-		return a.report(cmd.Context(), form, req, o.every)
+		return o.report(cmd.Context(), form, req)
 	})
 	return c
 }
 
 // request returns the request that the arguments and flags describe.
-func (o *reportFlags) request(args []string) (api.SayRequest, error) {
+func (o *reportOptions) request(args []string) (api.SayRequest, error) {
 	req := api.SayRequest{Service: args[0], Check: o.check, Status: args[1], Reason: o.reason, Weight: o.weight}
 	switch req.Status {
 	case "up", "down", "drain":
@@ -90,33 +93,33 @@ func (o *reportFlags) request(args []string) (api.SayRequest, error) {
 }
 
 // report sends a report once, or with every until ctx ends. With every, it prints errors and continues.
-func (a *app) report(ctx context.Context, f format, req api.SayRequest, every time.Duration) error {
-	cl, err := a.client()
+func (o *reportOptions) report(ctx context.Context, f format, req api.SayRequest) error {
+	cl, err := o.g.client()
 	if err != nil {
 		return err
 	}
-	req.Incarnation = uint64(a.now().UnixNano())
+	req.Incarnation = uint64(o.ui.now().UnixNano())
 	for first := true; ; first = false {
 		req.Seq++
-		req.Sent = a.now().UTC()
+		req.Sent = o.ui.now().UTC()
 		var reply api.SayReply
 		err := cl.Call(ctx, http.MethodPost, "/api/v1/opinions", nil, req, &reply)
 		switch {
-		case every == 0 && err != nil:
+		case o.every == 0 && err != nil:
 			return err
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			fmt.Fprintln(a.err, printable(fmt.Sprintf("rota: the report failed, next try in %v: %v", every, err)))
+			o.ui.say("rota: the report failed, next try in %v: %v", o.every, err)
 		case first:
-			if err := a.show(f, reply, func(b *strings.Builder) { writeSaid(b, reply) }); err != nil {
+			if err := o.ui.show(f, reply, func(b *strings.Builder) { writeSaid(b, reply) }); err != nil {
 				return err
 			}
-			for _, w := range tooSeldom(reply, every) {
-				fmt.Fprintln(a.err, printable("rota: "+w))
+			for _, w := range tooSeldom(reply, o.every) {
+				o.ui.say("rota: %s", w)
 			}
 		}
-		if every == 0 || clock.Pause(ctx, every, nil) != nil {
+		if o.every == 0 || clock.Pause(ctx, o.every, nil) != nil {
 			return nil
 		}
 	}

@@ -13,13 +13,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // rotateInterval is the time between two requests for the state of the change.
 const rotateInterval = time.Second
 
-func (a *app) rotateCACommand() *cobra.Command {
+func newRotateCACommand(ui *console, g *globals) *cobra.Command {
 	var r api.AuthorityRequest
 	detach := false
 	c := &cobra.Command{
@@ -38,10 +39,10 @@ nodes and agents that do not answer; the command names them. Join tokens from be
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		r.Author = client.Author()
 		var v api.AuthorityView
-		if err := a.ask(cmd.Context(), http.MethodPost, clusterPath+"/authority", nil, r, &v); err != nil {
+		if err := g.ask(cmd.Context(), http.MethodPost, clusterPath+"/authority", nil, r, &v); err != nil {
 			return err
 		}
-		show := authorityProgress{to: a.out}
+		show := authorityProgress{to: ui.out}
 		if f != formatTable {
 			show.to = io.Discard
 		}
@@ -51,11 +52,11 @@ nodes and agents that do not answer; the command names them. Join tokens from be
 				return nil // the cluster continues the change
 			}
 			v = api.AuthorityView{}
-			if err := a.ask(cmd.Context(), http.MethodGet, clusterPath+"/authority", nil, nil, &v); err != nil {
+			if err := g.ask(cmd.Context(), http.MethodGet, clusterPath+"/authority", nil, nil, &v); err != nil {
 				return fmt.Errorf("%w; the change continues, and `rota cluster rotate-ca` shows its state again", err)
 			}
 		}
-		return errors.Join(err, a.show(f, v, func(*strings.Builder) {})) // the text was shown step by step
+		return errors.Join(err, ui.show(f, v, func(*strings.Builder) {})) // the text was shown step by step
 	})
 	return c
 }
@@ -109,6 +110,6 @@ func (s *authorityProgress) next(v api.AuthorityView) error {
 		b.WriteString("Done: the cluster no longer accepts the old CA and its certificates.\n" +
 			"Clients of the API with a copy of the old CA's certificate (ROTA_CA, --cacert, ca_file) still trust it: replace the copy by the new link/ca.crt.\n")
 	}
-	_, err := io.WriteString(s.to, printable(b.String()))
+	_, err := io.WriteString(s.to, view.Printable(b.String()))
 	return err
 }

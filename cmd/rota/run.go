@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/signals"
 )
 
-func (a *app) runCommand() *cobra.Command {
+func newRunCommand(ui *console, g *globals) *cobra.Command {
 	begin, anew, token, first := false, false, "", ""
 	c := &cobra.Command{
 		Use:   "run",
@@ -30,11 +30,11 @@ func (a *app) runCommand() *cobra.Command {
 			if err := refuseDataDirFlag(c); err != nil {
 				return err
 			}
-			return runNode(c.Context(), a.configPath(), a.err, func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
+			return runNode(c.Context(), g.ConfigPath(), ui.err, func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 				node.WarnTokenInArguments(log, token)
 				begin = begin || first != "" && first == cfg.Node.Name
 				if token == "" && !begin && cfg.Cluster.Election == config.Raft {
-					token = a.getenv(node.JoinTokenEnv)
+					token = g.Getenv(node.JoinTokenEnv)
 				}
 				return node.BecomeMember(ctx, cfg, log, node.BecomeMemberOptions{Bootstrap: begin, Anew: anew, Token: token})
 			})
@@ -65,11 +65,6 @@ func runNode(ctx context.Context, path string, stderr io.Writer, enter func(cont
 	defer logs.Close()
 	defer logs.StartQueue()()
 	log.Debug("answers of the last process", "given", interim != nil, "err", noInterim)
-	if interim == nil {
-		if interim = node.StartFirstInterim(cfg); interim != nil {
-			defer interim.Stop()
-		}
-	}
 	if err := enter(ctx, cfg, log); err != nil {
 		return err
 	}

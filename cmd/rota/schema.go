@@ -6,17 +6,32 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 )
 
-func (a *app) schemaCommand() *cobra.Command {
+func newSchemaCommand(ui *console) *cobra.Command {
 	return &cobra.Command{
 		Use: "schema", Short: "Print the JSON Schema of the configuration", Args: cobra.NoArgs,
 		Long: "Print the JSON Schema of the configuration, for editors: # yaml-language-server: $schema=rota.schema.json",
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(a.out, "%s\n", bytes.TrimSpace(config.Schema(probe.Kinds(), publish.Kinds())))
+			_, err := fmt.Fprintf(ui.out, "%s\n", bytes.TrimSpace(config.Schema(probe.Kinds(), publish.Kinds())))
+			return err
+		},
+	}
+}
+
+func newOpenapiCommand(ui *console, version string) *cobra.Command {
+	return &cobra.Command{
+		Use: "openapi", Short: "Print the API's OpenAPI 3.1 document", Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			b, err := api.OpenAPI(version)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(ui.out, "%s\n", b)
 			return err
 		},
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,28 +14,25 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-func (a *app) snapshotCommand() *cobra.Command {
+func newSnapshotCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "snapshot save|restore", Short: "Save the state to a file, or restore it", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usagef("a command is missing: `rota cluster snapshot save FILE` or `rota cluster snapshot restore FILE`")
-		},
+		RunE: usageError("a command is missing: `rota cluster snapshot save FILE` or `rota cluster snapshot restore FILE`"),
 	}
-	c.AddCommand(a.saveCommand(), a.inspectCommand(), a.restoreCommand())
+	c.AddCommand(newSaveCommand(ui, g), newInspectCommand(ui), newRestoreCommand(ui, g))
 	return c
 }
 
-func (a *app) saveCommand() *cobra.Command {
+func newSaveCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "save FILE|-", Short: "Save the state of the cluster to a file", Args: cobra.ExactArgs(1),
 		Long: "Save the state of the cluster to a file, or with - to the standard output.\n\nIt contains the overrides, the verdicts, the\n" +
 			"names of the nodes, and the parts of the configuration that decisions depend on.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cl, err := a.client()
+			cl, err := g.client()
 			if err != nil {
 				return err
 			}
@@ -46,7 +42,7 @@ func (a *app) saveCommand() *cobra.Command {
 			}
 			defer func() { _ = resp.Body.Close() }()
 			if args[0] == "-" {
-				if _, err := io.Copy(a.out, resp.Body); err != nil {
+				if _, err := io.Copy(ui.out, resp.Body); err != nil {
 					return fmt.Errorf("%s: the snapshot is incomplete: %w", cl.Where, err)
 				}
 				return nil
@@ -55,13 +51,12 @@ func (a *app) saveCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s was not written: %w", args[0], err)
 			}
-			_, err = fmt.Fprintf(a.out, "saved to %s, %d bytes\n", printable(args[0]), n)
-			return err
+			return ui.printf("saved to %s, %d bytes\n", args[0], n)
 		},
 	}
 }
 
-func (a *app) restoreCommand() *cobra.Command {
+func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 	var foreign, yes bool
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the configuration and the overrides from a snapshot", Args: cobra.ExactArgs(1),
@@ -83,13 +78,13 @@ func (a *app) restoreCommand() *cobra.Command {
 		if !info.Mode().IsRegular() || info.Size() == 0 {
 			return fmt.Errorf("%s is not a snapshot: want a file from `rota cluster snapshot save`", args[0])
 		}
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
 		if !yes {
 			question := fmt.Sprintf("This replaces the configuration and the overrides of the cluster at %s by those in %s.", cl.Where, args[0])
-			if err := a.confirm(question, "restore"); err != nil {
+			if err := ui.confirm(question, "restore"); err != nil {
 				return err
 			}
 		}
@@ -106,13 +101,12 @@ func (a *app) restoreCommand() *cobra.Command {
 		if err := json.NewDecoder(resp.Body).Decode(&r); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(a.out, "restored, as event %d\n", r.Event)
-		return err
+		return ui.printf("restored, as event %d\n", r.Event)
 	}
 	return c
 }
 
-func (a *app) inspectCommand() *cobra.Command {
+func newInspectCommand(ui *console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Show what a snapshot contains",
@@ -122,8 +116,8 @@ func (a *app) inspectCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.out, "cluster    %s\nnode       %s\nindex      %d\nterm       %d\nat         %s\nserial     %d\nservices   %d\noverrides  %d\nnodes      %d\n",
-				b.Cluster, b.Node, b.Index, cmp.Or(b.Term, 0), b.At.UTC().Format(time.RFC3339), b.Serial, b.Services, b.Overrides, b.Nodes)
+			fmt.Fprintf(ui.out, "cluster    %s\nnode       %s\nindex      %d\nterm       %d\nat         %s\nserial     %d\nservices   %d\noverrides  %d\nnodes      %d\n",
+				b.Cluster, b.Node, b.Index, b.Term, b.At.UTC().Format(time.RFC3339), b.Serial, b.Services, b.Overrides, b.Nodes)
 			return nil
 		},
 	}

@@ -1,22 +1,276 @@
 package main
 
 import (
-	"fmt"
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Healthy services never push others out of the table, and a failure of many does not hide that of one.
-func TestTroubleIsListedFirst(t *testing.T) {
-	o := overview{Problems: &api.List[api.Problem]{Items: make([]api.Problem, 1)}}
-	for i := range maxListed {
-		hurt := fmt.Sprint("hurt", i)
-		o.Services.Items = append(o.Services.Items, api.ServiceView{Service: fmt.Sprint("good", i), Status: "up"}, api.ServiceView{Service: hurt, Status: "degraded"})
-		o.Problems.Items[0].Services = append(o.Problems.Items[0].Services, hurt)
+// During an outage the first two lines of these commands say what clients get, what is wrong, and what to type next.
+func TestFirstTwoLines(t *testing.T) {
+	zone := func(o *api.Options, change func(*api.PublishedZone)) {
+		all := o.Publishers()
+		z := &all[0].Zones[0]
+		change(z)
+		o.Publishers = func() []api.PublisherStatus { return all }
 	}
-	o.Services.Items = append(o.Services.Items, api.ServiceView{Service: "alone", Status: "degraded"})
-	if got := o.listed(); len(got) != maxListed || got[0].Service != "alone" || got[maxListed-1].Status != "degraded" {
-		t.Errorf("%d services, from %s to %s", len(got), got[0].Service, got[len(got)-1].Service)
+	written := func(z *api.PublishedZone) {
+		z.State = "in-step"
+		z.Records[len(z.Records)-1].Data = []string{"192.0.2.10", "192.0.2.12"}
+	}
+	failing := func(code, text string) func(*api.Options, *fold) {
+		return func(o *api.Options, _ *fold) {
+			zone(o, func(z *api.PublishedZone) {
+				z.State, z.Code, z.Error, z.Since = "failing", code, "example.org: "+text, t0.Add(20*time.Second)
+			})
+		}
+	}
+	// verdicts sets the verdict on all endpoints of www.example.org.
+	verdicts := func(f *fold, status rota.Status) {
+		e := rota.Event{At: t0.Add(50 * time.Second), Kind: rota.EventVerdicts, Actor: "ams1"}
+		for _, x := range f.State().Targets() {
+			if strings.HasPrefix(x.Address.String(), "192.0.2.") {
+				v := f.State().Verdict(x.ID)
+				v.Status, v.Since, v.Votes = status, e.At, slices.Clone(v.Votes)
+				for i := range v.Votes {
+					v.Votes[i].Status, v.Votes[i].Reason = status, map[rota.Status]string{rota.Down: "connect: refused"}[status]
+				}
+				e.Verdicts = append(e.Verdicts, v)
+			}
+		}
+		if _, err := f.Append(t.Context(), e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	healthy := func(o *api.Options, f *fold) {
+		verdicts(f, rota.Up)
+		reports := o.Reports()
+		for _, r := range reports {
+			for _, x := range r.Opinions {
+				x.Status, x.Reason, x.Class = rota.Up, "", rota.ClassOK
+			}
+		}
+		zone(o, func(z *api.PublishedZone) { z.State = "in-step" })
+	}
+	override := func(action rota.Action) func(*api.Options, *fold) {
+		return func(o *api.Options, f *fold) {
+			healthy(o, f)
+			www := rota.EndpointID{Service: "www.example.org.", Address: f.State().Service("www.example.org.").Endpoints[1].Address}
+			if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(55 * time.Second), Kind: rota.EventOverride, Overrides: []rota.Override{{
+				Endpoint: www, Action: action, Author: "tom", Reason: "new kernel", Set: t0.Add(55 * time.Second), Expires: t0.AddDate(0, 1, 0),
+			}}}); err != nil {
+				t.Fatal(err)
+			}
+			if action == rota.ActionDrain {
+				zone(o, written)
+			}
+		}
+	}
+	all, two := "www.example.org: clients get 192.0.2.10, 192.0.2.11 and 192.0.2.12", "www.example.org: clients get 192.0.2.10 and 192.0.2.12"
+	dead := "www.example.org: clients get 192.0.2.10 and 192.0.2.12 (up), but also 192.0.2.11, which fails its checks, because rota cannot write to cf: "
+	for name, x := range map[string]struct {
+		outage              func(*api.Options, *fold)
+		clients, wrong, run string
+	}{
+		"one of three endpoints is down": {
+			func(o *api.Options, _ *fold) { zone(o, written) }, two, "degraded: ams and nyc find 192.0.2.11 down (connect timeout", "rota explain www.example.org",
+		},
+		"all endpoints are down": {
+			func(o *api.Options, f *fold) {
+				verdicts(f, rota.Down)
+				zone(o, written)
+			}, two, "down: ams, fra and nyc cannot connect to 192.0.2.10 and 192.0.2.12 (refused)", "rota explain www.example.org",
+		},
+		"BIND does not answer": {
+			failing("unreachable", "connection refused (server 192.0.2.53:53); check that the server runs"),
+			dead + "connection refused (server 192.0.2.53:53); next: `rota get publishers`", "dead: ams and nyc find 192.0.2.11 down", "",
+		},
+		"BIND refuses the key": {
+			func(o *api.Options, f *fold) {
+				healthy(o, f)
+				zone(o, written)
+				failing("denied", "NOTAUTH: the server does not accept the key; compare the secrets")(o, f)
+			},
+			two + "; rota wants 192.0.2.10, 192.0.2.11 and 192.0.2.12", "failing: cf example.org cannot write: NOTAUTH: the server does not accept the key", "rota get publishers",
+		},
+		"another rota owns the zone": {
+			failing("conflict", `the zone is written since 2026-11-21 by rota "old", this is "new"; stop one of them`),
+			dead + `the zone is written since 2026-11-21 by rota "old", this is "new"; next: ` + "`rota get publishers`", "dead: ams and nyc find 192.0.2.11 down", "",
+		},
+		"a freeze keeps an endpoint that has failed": {
+			func(o *api.Options, f *fold) {
+				verdicts(f, rota.Up)
+				if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(50 * time.Second), Kind: rota.EventFreeze, Actor: "tom"}); err != nil {
+					t.Fatal(err)
+				}
+				verdicts(f, rota.Down)
+				zone(o, func(z *api.PublishedZone) { z.State = "in-step" })
+			},
+			"www.example.org: clients get 192.0.2.11, which fails its checks, because tom froze all answers; to end it: `rota drain dead:www.example.org --reason down`", "", "",
+		},
+		"no majority": {
+			func(o *api.Options, f *fold) {
+				healthy(o, f)
+				c := o.Cluster()
+				c.Leader, c.Leading, c.StaleSince = "", false, t0
+				o.Cluster = func() api.ClusterStatus { return c }
+			}, "all 2 services: clients get the last answers", "no decision: No node leads, so nothing can be decided", "rota cluster status",
+		},
+		"a vantage is silent": {
+			func(o *api.Options, f *fold) {
+				healthy(o, f)
+				reports := o.Reports()
+				late := *reports[1]
+				late.At = t0.Add(-time.Hour)
+				reports[1] = &late
+			}, "all 2 services: clients get the last answers", "silent: fra sends no reports any more", "rota get vantages",
+		},
+		"a drained endpoint": {override(rota.ActionDrain), two, "192.0.2.11 is drained by tom until 2026-12-21 02:14Z: new kernel", "rota ready www.example.org/192.0.2.11"},
+		"a forgotten override": {
+			override(rota.ActionForceUp), all, "192.0.2.11 is in the answer, whatever its checks say, by tom until 2026-12-21 02:14Z: new kernel", "rota ready www.example.org/192.0.2.11",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, f := nightOptions()
+			zone(&o, func(z *api.PublishedZone) {
+				z.Records = slices.Insert(z.Records, 0, rota.RRset{Name: "one.example.org.", Type: rota.TypeA, TTL: 30, Data: []string{"198.51.100.1"}})
+			})
+			x.outage(&o, f)
+			o.Socket = filepath.Join(t.TempDir(), api.SocketName)
+			s, err := api.New(o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Listen(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(context.Background())
+			done := make(chan error, 1)
+			go func() { done <- s.Run(ctx) }()
+			defer func() { cancel(); <-done }()
+			for _, command := range []string{"status", "explain www.example.org", "plan"} {
+				var out, errs bytes.Buffer
+				a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0.Add(time.Minute) }}
+				a.main(t.Context(), append(strings.Fields(command), "--data-dir", filepath.Dir(o.Socket)))
+				lines := strings.SplitN(strings.ReplaceAll(out.String(), " --data-dir "+filepath.Dir(o.Socket), ""), "\n", 3)
+				next, clients := x.run, x.clients
+				if strings.HasPrefix(command, "explain") && strings.HasPrefix(clients, "all 2 services") {
+					clients = all
+				}
+				if command != "status" && strings.HasPrefix(next, "rota "+strings.Fields(command)[0]) {
+					next = "rota check www.example.org"
+				}
+				if len(lines) < 3 || lines[0] != clients || !strings.HasPrefix(lines[1], x.wrong) || next != "" && !strings.HasSuffix(lines[1], "; next: `"+next+"`") {
+					t.Errorf("`rota %s` begins with\n%s\nwant\n%s\n%s…; next: `%s`\n%s", command, strings.Join(lines[:min(2, len(lines))], "\n"), clients, x.wrong, next, &errs)
+				}
+			}
+		})
+	}
+	t.Run("no rota runs", func(t *testing.T) {
+		for _, command := range []string{"status", "explain www.example.org", "plan"} {
+			var out, errs bytes.Buffer
+			a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+			code := a.main(t.Context(), append(strings.Fields(command), "--data-dir", t.TempDir()))
+			if code != 1 || !strings.Contains(errs.String(), "start it with `rota run`") || !strings.Contains(errs.String(), "\nclients get the records that other name servers have") {
+				t.Errorf("rota %s: exit code %d, %s", command, code, &errs)
+			}
+		}
+	})
+}
+
+// A node of an earlier version has no list of problems. The rest of the status is shown all the same.
+func TestStatusOfOlderNode(t *testing.T) {
+	f, _ := night()
+	s, err := api.New(api.Options{Source: f, Append: f.Append, Records: f.Records, Admission: api.Admission{AnonymousRead: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := false
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if old && r.URL.Path == "/api/v1/problems" {
+			r.URL.Path = "/api/v1/unknown"
+		}
+		s.Handler().ServeHTTP(w, r)
+	}))
+	defer web.Close()
+	for _, old = range []bool{false, true} {
+		var out, errs bytes.Buffer
+		a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+		code := a.main(t.Context(), []string{"status", "--addr", web.URL})
+		if listed := strings.Contains(out.String(), "next: rota"); code != 0 || listed == old || !strings.Contains(out.String(), "SERVICE") {
+			t.Errorf("older node: %v: exit code %d, %s\n%s", old, code, &errs, &out)
+		}
+	}
+}
+
+// startingSource has no state for the first calls of State.
+type startingSource struct {
+	api.Source
+	callsLeft *atomic.Int64
+}
+
+func (s startingSource) State() *rota.State {
+	if s.callsLeft.Add(-1) >= 0 {
+		return &rota.State{}
+	}
+	return s.Source.State()
+}
+
+// Right after a start there is no state yet. The command waits for it, and shows the same as later, at whichever of its requests the state comes.
+func TestStatusAfterStart(t *testing.T) {
+	t.Parallel()
+	f, _ := night()
+	s := startingSource{f, new(atomic.Int64)}
+	run := answering(t, api.Options{Source: s, Ready: func() error {
+		if s.State().CountServices() == 0 {
+			return errors.New("no state yet")
+		}
+		return nil
+	}})
+	for _, args := range [][]string{{"status"}, {"status", "www.example.org"}, {"status", "--nagios"}} {
+		wantCode, want, errs := run(nil, args...)
+		if !strings.Contains(want, "www.example.org") {
+			t.Fatalf("%v: code %d\n%s%s", args, wantCode, want, errs)
+		}
+		for calls := range int64(6) {
+			s.callsLeft.Store(calls + 1)
+			if code, out, errs := run(nil, args...); code != wantCode || out != want {
+				t.Errorf("%v, the state comes after %d calls: code %d\n%s%s\nwant code %d\n%s", args, calls+1, code, out, errs, wantCode, want)
+			}
+		}
+		s.callsLeft.Store(0)
+	}
+}
+
+// If the state does not come, the command says so and why, and not that there is no such service.
+func TestStatusWithoutState(t *testing.T) {
+	t.Parallel()
+	f, _ := night()
+	s := startingSource{f, new(atomic.Int64)}
+	s.callsLeft.Store(math.MaxInt64)
+	var seconds atomic.Int64
+	run := answering(t, api.Options{
+		Source: s, Ready: func() error { return errors.New("no leader") },
+		Now: func() time.Time { return t0.Add(time.Duration(seconds.Add(1)) * time.Second) },
+	})
+	for args, want := range map[string]int{
+		"status": 0, "status --detailed-exitcode": 1, "status www.example.org": 1, "status --nagios": 3, "status --nagios www.example.org": 3,
+	} {
+		code, out, errs := run(nil, strings.Fields(args)...)
+		if code != want || !strings.Contains(out+errs, "this node does not know its services yet (not ready: no leader)") {
+			t.Errorf("%s: code %d, want %d\n%s%s", args, code, want, out, errs)
+		}
 	}
 }

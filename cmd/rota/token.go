@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -12,11 +11,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) tokenCommand() *cobra.Command {
+func newTokenCommand(ui *console, g *globals) *cobra.Command {
 	req := api.TokenRequest{Role: "node"}
 	c := &cobra.Command{
 		Use: "token", Short: "Create a token with which a node or an agent can join", Args: cobra.NoArgs,
@@ -38,10 +38,10 @@ func (a *app) tokenCommand() *cobra.Command {
 		}
 		req.Author = client.Author()
 		var r api.TokenReply
-		if err := a.ask(cmd.Context(), http.MethodPost, clusterPath+"/tokens", nil, req, &r); err != nil {
+		if err := g.ask(cmd.Context(), http.MethodPost, clusterPath+"/tokens", nil, req, &r); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintln(a.out, printable(r.Token)); err != nil {
+		if err := ui.println(r.Token); err != nil {
 			return err
 		}
 		var b strings.Builder
@@ -49,10 +49,9 @@ func (a *app) tokenCommand() *cobra.Command {
 		for _, n := range r.Notes {
 			fmt.Fprintln(&b, n)
 		}
-		_, err := io.WriteString(a.err, printable(b.String()))
-		return err
+		return ui.note(b.String())
 	}
-	c.AddCommand(a.revokeCommand())
+	c.AddCommand(newRevokeCommand(ui, g))
 	return c
 }
 
@@ -69,22 +68,21 @@ func tokenUsers(r api.TokenRequest) string {
 	return fmt.Sprintf("%d nodes", r.Uses)
 }
 
-func (a *app) revokeCommand() *cobra.Command {
+func newRevokeCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Make a token invalid", Args: cobra.ExactArgs(1),
 		Long: "Make a token invalid. Nodes and agents that joined with it remain; `rota cluster remove` removes a node.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var r api.RevokeReply
-			if err := a.ask(cmd.Context(), http.MethodDelete, clusterPath+"/tokens/"+url.PathEscape(args[0]), url.Values{"author": {client.Author()}}, nil, &r); err != nil {
+			if err := g.ask(cmd.Context(), http.MethodDelete, clusterPath+"/tokens/"+url.PathEscape(args[0]), url.Values{"author": {client.Author()}}, nil, &r); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.out, "token %s is no longer valid\n", printable(r.ID))
-			return err
+			return ui.printf("token %s is no longer valid\n", r.ID)
 		},
 	}
 }
 
-func (a *app) tokensCommand() *cobra.Command {
+func newTokensCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{Use: "tokens", Short: "List the join tokens", Args: cobra.NoArgs}
 	r := listOf("tokens", clusterPath+"/tokens", 6,
 		[]string{"TOKEN", "ROLE", "NAME", "STATE", "EXPIRES", "USED", "CREATED", "BY", "NODE", "NOTE"},
@@ -95,23 +93,19 @@ func (a *app) tokensCommand() *cobra.Command {
 			}
 			expires := "in " + humanize.Span(t.Expires.Sub(now))
 			if !now.Before(t.Expires) {
-				expires = age(t.Expires, now) + " ago"
+				expires = view.Age(t.Expires, now) + " ago"
 			}
 			return []string{
 				t.ID, t.Role, t.Name, t.State, expires, fmt.Sprintf("%d/%d", len(t.Used), t.Uses),
-				age(t.Created, now), humanize.Few(by, ", "), t.Node, t.Note,
+				view.Age(t.Created, now), humanize.Few(by, ", "), t.Node, t.Note,
 			}
 		}, func(t api.TokenView) string { return t.ID })
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		cl, err := a.client()
+		b, err := g.raw(cmd.Context(), r.path, nil)
 		if err != nil {
 			return err
 		}
-		b, err := cl.Raw(cmd.Context(), r.path, nil)
-		if err != nil {
-			return err
-		}
-		return a.writeResource(r, b, f, true)
+		return writeResource(ui, r, b, f, true)
 	}, formatTable, formatWide, formatJSON, formatYAML, formatName)
 	return c
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -29,40 +30,40 @@ const (
 
 // screen is what `rota top` shows.
 type screen struct {
-	state   *selected
+	state   *view.Selection
 	failure error // of the last request; nil: none
 	all     bool  // also show services and endpoints that are up
 	byName  bool  // sort by name, not by severity
 }
 
-func (a *app) topCommand() *cobra.Command {
+func newTopCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "top [MATCH]", Short: "Show problems, services and endpoints live in the terminal", Args: cobra.MaximumNArgs(1),
 		Long: "Show problems, services and endpoints live. Keys: a hides what is up, n sorts by name, q quits.\n\n" +
 			"Without a terminal the command prints them once." + matchHelp,
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, err := a.client()
+		cl, err := g.client()
 		if err != nil {
 			return err
 		}
 		match := strings.Join(args, "")
 		s := &screen{all: true}
-		if s.state, err = readSelected(cmd.Context(), cl, match); err != nil {
+		if s.state, err = view.ReadSelection(cmd.Context(), cl, match); err != nil {
 			return err
 		}
-		out, ok := a.out.(*os.File)
-		if !ok || a.in == nil || !a.terminal {
-			_, err := io.WriteString(a.out, strings.Join(s.lines(0, 0, a.now()), "\n")+"\n")
+		out, ok := ui.out.(*os.File)
+		if !ok || ui.in == nil || !ui.terminal {
+			_, err := io.WriteString(ui.out, strings.Join(s.lines(0, 0, ui.now()), "\n")+"\n")
 			return err
 		}
-		return a.runTop(cmd.Context(), cl, match, s, out)
+		return runTop(cmd.Context(), ui, cl, match, s, out)
 	}
 	return c
 }
 
 // runTop redraws the screen until the user quits, and leaves the terminal as it was.
-func (a *app) runTop(ctx context.Context, cl *client.Client, match string, s *screen, out *os.File) error {
+func runTop(ctx context.Context, ui *console, cl *client.Client, match string, s *screen, out *os.File) error {
 	before, err := term.MakeRaw(int(os.Stdin.Fd()))
 	if err != nil {
 		return fmt.Errorf("terminal: %w", err)
@@ -84,7 +85,7 @@ func (a *app) runTop(ctx context.Context, cl *client.Client, match string, s *sc
 	go readKeys(ctx, os.Stdin, keys) // its last read ends with the process
 	go func() {
 		for ctx.Err() == nil { // an older node, or none: then the state is read again after topRefresh
-			_ = followEvents(ctx, cl, url.Values{"limit": {"1"}}, func([]byte) error {
+			_ = cl.FollowEvents(ctx, url.Values{"limit": {"1"}}, func([]byte) error {
 				select {
 				case events <- struct{}{}:
 				default: // it will be read again anyway
@@ -95,7 +96,7 @@ func (a *app) runTop(ctx context.Context, cl *client.Client, match string, s *sc
 		}
 	}()
 	type answer struct {
-		state *selected
+		state *view.Selection
 		err   error
 	}
 	answers := make(chan answer, 1)
@@ -104,7 +105,7 @@ func (a *app) runTop(ctx context.Context, cl *client.Client, match string, s *sc
 	asked, asking, due := time.Now(), false, false
 	for {
 		if width, height, err := term.GetSize(int(out.Fd())); err == nil {
-			text := strings.Join(s.lines(width, height, a.now()), "\x1b[K\r\n")
+			text := strings.Join(s.lines(width, height, ui.now()), "\x1b[K\r\n")
 			if _, err := io.WriteString(out, "\x1b[H"+text+"\x1b[K\x1b[J"); err != nil {
 				return err
 			}
@@ -134,7 +135,7 @@ func (a *app) runTop(ctx context.Context, cl *client.Client, match string, s *sc
 			if since := time.Since(asked); !asking && (due || since >= topRefresh) {
 				asked, asking, due = time.Now(), true, false
 				go func() {
-					state, err := readSelected(ctx, cl, match)
+					state, err := view.ReadSelection(ctx, cl, match)
 					answers <- answer{state, err}
 				}()
 			}
@@ -158,7 +159,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- byte) {
 
 // lines returns the screen as lines that fit into a window. A width or height of 0 has no limit.
 func (s *screen) lines(width, height int, now time.Time) []string {
-	head := rememberedText(s.state.Problems) + totalsText(s.state.Services)
+	head := view.RememberedText(s.state.Problems) + view.TotalsText(s.state.Services)
 	if s.failure != nil {
 		head = "NO ANSWER, this may be old: " + s.failure.Error()
 	}
@@ -185,7 +186,7 @@ func (s *screen) lines(width, height int, now time.Time) []string {
 		out = out[:min(len(out), height)]
 	}
 	for i := range out {
-		out[i] = strings.ReplaceAll(printable(out[i]), "\n", " ")
+		out[i] = strings.ReplaceAll(view.Printable(out[i]), "\n", " ")
 		if r := []rune(out[i]); width > 0 && len(r) > width {
 			out[i] = string(r[:width-1]) + "…"
 		}
@@ -198,7 +199,7 @@ func (s *screen) problemLines(now time.Time) []string {
 	for _, p := range s.state.Problems {
 		line := fmt.Sprintf("%-11s %s", p.Word(), p.Subject)
 		if !p.Since.IsZero() {
-			line += ", for " + age(p.Since, now)
+			line += ", for " + view.Age(p.Since, now)
 		}
 		out = append(out, line+": "+p.Text)
 	}
@@ -208,7 +209,7 @@ func (s *screen) problemLines(now time.Time) []string {
 func (s *screen) serviceLines(now time.Time) []string {
 	services := slices.Clone(s.state.Services)
 	if !s.all {
-		services = slices.DeleteFunc(services, func(x api.ServiceView) bool { return !isBad(x) })
+		services = slices.DeleteFunc(services, func(x api.ServiceView) bool { return !view.IsBad(x) })
 	}
 	slices.SortStableFunc(services, func(x, y api.ServiceView) int {
 		if s.byName {
@@ -216,11 +217,11 @@ func (s *screen) serviceLines(now time.Time) []string {
 		}
 		return cmp.Compare(x.Severity(), y.Severity())
 	})
-	t := &table{head: []string{"SERVICE", "STATUS", "UP", "CHANGED", "ANSWER"}}
+	t := &view.Table{Head: []string{"SERVICE", "STATUS", "UP", "CHANGED", "ANSWER"}}
 	for _, x := range services {
-		t.add(x.Service, serviceStatusText(x), fmt.Sprintf("%d/%d", x.Up, x.Endpoints), age(x.Changed, now), strings.Join(clientsOf(&x), " "))
+		t.Add(x.Service, view.ServiceStatusText(x), fmt.Sprintf("%d/%d", x.Up, x.Endpoints), view.Age(x.Changed, now), strings.Join(view.ClientsOf(&x), " "))
 	}
-	return t.lines()
+	return t.Lines()
 }
 
 // endpointLines lists endpoints: the worst first, and of those that are up the slowest.
@@ -233,22 +234,12 @@ func (s *screen) endpointLines(now time.Time) []string {
 		if s.byName {
 			return cmp.Or(cmp.Compare(x.Service, y.Service), x.Endpoint.Compare(y.Endpoint))
 		}
-		return cmp.Or(cmp.Compare(endpointRank(&x), endpointRank(&y)), cmp.Compare(y.Took, x.Took))
+		return cmp.Or(cmp.Compare(view.EndpointRank(&x), view.EndpointRank(&y)), cmp.Compare(y.Took, x.Took))
 	})
-	t := &table{head: []string{"ENDPOINT", "STATUS", "LATENCY", "SINCE", "SERVICE", "WHY"}}
+	t := &view.Table{Head: []string{"ENDPOINT", "STATUS", "LATENCY", "SINCE", "SERVICE", "WHY"}}
 	for i := range endpoints {
 		e := &endpoints[i]
-		t.add(e.Endpoint.String(), endpointStatusText(e), latencyText(e), age(e.Since, now), e.Service, e.Why)
+		t.Add(e.Endpoint.String(), view.EndpointStatusText(e), view.LatencyText(e), view.Age(e.Since, now), e.Service, e.Why)
 	}
-	return t.lines()
-}
-
-// lines returns the table as lines, none if it is empty.
-func (t *table) lines() []string {
-	if len(t.rows) == 0 {
-		return nil
-	}
-	var b strings.Builder
-	t.write(&b, true, true)
-	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
+	return t.Lines()
 }

@@ -9,12 +9,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // The screen fits into every window, the worst service is first, and text from elsewhere cannot control the terminal.
 func TestTopFits(t *testing.T) {
-	s := &screen{all: true, state: &selected{Problems: []api.Problem{{Kind: "degraded", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}}}
+	s := &screen{all: true, state: &view.Selection{Problems: []api.Problem{{Kind: "degraded", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}}}
 	for i := range 40 {
 		status, verdict := "up", rota.Up
 		if i == 30 {

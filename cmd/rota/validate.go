@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/publish"
@@ -19,7 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) validateCommand() *cobra.Command {
+func newValidateCommand(ui *console, g *globals) *cobra.Command {
 	var strict, noSecrets bool
 	var as string
 	c := &cobra.Command{
@@ -33,10 +33,7 @@ func (a *app) validateCommand() *cobra.Command {
 	c.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	c.Flags().BoolVar(&noSecrets, "no-secrets", false, "do not read secrets or look for programs; use this for the file of another machine")
 	c.RunE = func(_ *cobra.Command, args []string) error {
-		path := a.configPath()
-		if len(args) == 1 {
-			path = args[0]
-		}
+		path := g.fileOrConfig(args)
 		o := config.Options{NoSecrets: noSecrets}
 		if !noSecrets {
 			o.Program, o.User = node.FindProgram, node.UserExists
@@ -55,7 +52,7 @@ func (a *app) validateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if _, err := io.WriteString(a.err, printable(warningText(cfg.Warnings))); err != nil {
+		if err := ui.note(warningText(cfg.Warnings)); err != nil {
 			return err
 		}
 		if strict && len(cfg.Warnings) > 0 {
@@ -84,7 +81,7 @@ func (a *app) validateCommand() *cobra.Command {
 		}
 		services := cfg.Spec.Services
 		if !noSecrets {
-			named, err := a.servicesOfFiles(cfg)
+			named, err := servicesOfFiles(ui, cfg)
 			if err != nil {
 				return err
 			}
@@ -94,8 +91,8 @@ func (a *app) validateCommand() *cobra.Command {
 		for _, s := range services {
 			endpoints += len(s.Endpoints) + len(s.ByName)
 		}
-		_, err = fmt.Fprintf(a.out, "%s is fine: %s, %s\n%s", printable(path), humanize.Count(len(services), "service"), humanize.Count(endpoints, "endpoint"),
-			printable(strings.Join(kept, "")))
+		_, err = fmt.Fprintf(ui.out, "%s is fine: %s, %s\n%s", view.Printable(path), humanize.Count(len(services), "service"), humanize.Count(endpoints, "endpoint"),
+			view.Printable(strings.Join(kept, "")))
 		return err
 	}
 	return c
@@ -103,7 +100,7 @@ func (a *app) validateCommand() *cobra.Command {
 
 // servicesOfFiles returns the services of the files with targets. The error has what is wrong with these files. Files that are missing may come later, so they
 // are warned of.
-func (a *app) servicesOfFiles(cfg *config.Config) ([]rota.Service, error) {
+func servicesOfFiles(ui *console, cfg *config.Config) ([]rota.Service, error) {
 	if len(cfg.TargetFiles) == 0 {
 		return nil, nil
 	}
@@ -116,7 +113,7 @@ func (a *app) servicesOfFiles(cfg *config.Config) ([]rota.Service, error) {
 		return nil, err
 	}
 	for _, text := range missing {
-		if _, err := io.WriteString(a.err, printable("warning: "+text+"\n")); err != nil {
+		if err := ui.note("warning: " + text + "\n"); err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/node"
 )
 
-func (a *app) versionCommand() *cobra.Command {
+func newVersionCommand(ui *console, version string) *cobra.Command {
 	c := &cobra.Command{Use: "version", Short: "Show the version of this command", Args: cobra.NoArgs}
 	c.RunE = withFormat(c, func(_ *cobra.Command, _ []string, f format) error {
 		v := struct {
@@ -19,8 +19,8 @@ func (a *app) versionCommand() *cobra.Command {
 			Go      string `json:"go"`
 			OS      string `json:"os"`
 			Arch    string `json:"arch"`
-		}{a.version, node.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
-		return a.show(f, v, func(b *strings.Builder) {
+		}{version, node.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+		return ui.show(f, v, func(b *strings.Builder) {
 			commit := ""
 			if v.Commit != "" {
 				commit = "commit " + v.Commit[:min(12, len(v.Commit))] + ", "

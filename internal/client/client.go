@@ -1,5 +1,3 @@
-// Package client finds the rota that a command is meant for and asks its API: the address or data directory that was named, else the service or the
-// user's own node on this machine. Errors say what to do, and have the exit code that the command ends with. What is asked is the commands' business.
 package client
 
 import (
@@ -90,7 +88,7 @@ func New(o Options) (*Client, error) {
 	}
 	u, err := url.Parse(addr)
 	if err != nil {
-		return nil, exitcode.Usagef("--addr %q: want unix:///PATH, http://HOST:PORT or https://HOST:PORT", addr)
+		u = new(url.URL) // refused below
 	}
 	hosts := new(resolve.Hosts)
 	transport := &http.Transport{
@@ -451,38 +449,13 @@ func (c *Client) Follow(ctx context.Context, query url.Values, last string, f fu
 		}
 	}
 	if err := lines.Err(); err != nil && ctx.Err() == nil {
-		return &BrokenStream{fmt.Errorf("%s: the event stream broke off: %w", c.Where, err)}
+		return &brokenStream{fmt.Errorf("%s: the event stream broke off: %w", c.Where, err)}
 	}
 	return nil
 }
 
-// BrokenStream is a stream that ended in the middle; it can be resumed.
-type BrokenStream struct{ error }
-
-// Problems returns what is wrong, or nil if the node is of a version that cannot tell. If service is not empty, problems that only concern other services
-// may be left out.
-func (c *Client) Problems(ctx context.Context, service string) (*api.List[api.Problem], error) {
-	var out api.List[api.Problem]
-	q := url.Values{}
-	if service != "" {
-		q.Set("service", service)
-	}
-	err := c.Get(ctx, "/api/v1/problems", q, &out)
-	if NotFound(err) {
-		return nil, nil
-	}
-	return &out, err
-}
-
-// Proof reads what name servers answer as seen from outside; nil: they are not asked.
-func (c *Client) Proof(ctx context.Context) (*api.Proof, error) {
-	var out api.Proof
-	err := c.Get(ctx, "/api/v1/proof", nil, &out)
-	if NotFound(err) {
-		return nil, nil
-	}
-	return &out, err
-}
+// brokenStream is a stream that ended in the middle; it can be resumed.
+type brokenStream struct{ error }
 
 // Author is the name of the user who gives the command, also when sudo or doas made him root.
 func Author() string {
@@ -498,12 +471,60 @@ func Author() string {
 	return u.Username
 }
 
-// Cluster reads how the cluster stands; nil: the node is of none.
-func (c *Client) Cluster(ctx context.Context) (*api.ClusterStatus, error) {
-	var out api.ClusterStatus
-	err := c.Get(ctx, "/api/v1/cluster", nil, &out)
+// Query returns the parameters that are not empty.
+func Query(parameters map[string]string) url.Values {
+	q := url.Values{}
+	for key, value := range parameters {
+		if value != "" {
+			q.Set(key, value)
+		}
+	}
+	return q
+}
+
+// Optional reads a path that not every node has; nil: this one does not.
+func Optional[T any](ctx context.Context, c *Client, path string, query url.Values) (*T, error) {
+	var out T
+	err := c.Get(ctx, path, query, &out)
 	if NotFound(err) {
 		return nil, nil
 	}
 	return &out, err
+}
+
+// Problems returns what is wrong, or nil if the node is of a version that cannot tell. If service is not empty, problems that only concern other services
+// may be left out.
+func (c *Client) Problems(ctx context.Context, service string) (*api.List[api.Problem], error) {
+	return Optional[api.List[api.Problem]](ctx, c, "/api/v1/problems", Query(map[string]string{"service": service}))
+}
+
+// Proof reads what name servers answer as seen from outside; nil: they are not asked.
+func (c *Client) Proof(ctx context.Context) (*api.Proof, error) {
+	return Optional[api.Proof](ctx, c, "/api/v1/proof", nil)
+}
+
+// Cluster reads how the cluster stands; nil: the node is of none.
+func (c *Client) Cluster(ctx context.Context) (*api.ClusterStatus, error) {
+	return Optional[api.ClusterStatus](ctx, c, "/api/v1/cluster", nil)
+}
+
+// FollowEvents calls show with each event until ctx ends; a stream that breaks is resumed.
+func (c *Client) FollowEvents(ctx context.Context, q url.Values, show func([]byte) error) error {
+	last := ""
+	for {
+		err := c.Follow(ctx, q, last, func(id string, data []byte) error {
+			last = id
+			return show(data)
+		})
+		var broken *brokenStream
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && (last == "" || !errors.As(err, &broken)):
+			return err
+		}
+		if clock.Pause(ctx, time.Second, nil) != nil {
+			return nil
+		}
+	}
 }

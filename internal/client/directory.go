@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -210,3 +211,25 @@ const (
 	localConfig   = "rota.yaml"
 	serviceConfig = "/etc/rota/rota.yaml"
 )
+
+// LocalDirectory returns the data directory of the node, also if it does not run. It returns an error if the command line names a node elsewhere,
+// or if there is no node here.
+func (o Options) LocalDirectory() (string, error) {
+	var dir Directory
+	if addr := cmp.Or(o.Addr, o.Getenv("ROTA_ADDR")); addr == "" {
+		var err error
+		if dir, err = o.DataDirectory(); err != nil {
+			return "", err
+		}
+	} else if path, local := strings.CutPrefix(addr, "unix://"); local && filepath.Base(path) == api.SocketName {
+		dir.Path = filepath.Dir(path)
+	} else {
+		return "", errors.New("--addr names a node on another machine")
+	}
+	_, err := os.Stat(filepath.Join(dir.Path, api.SocketName))
+	if err != nil && dir.Guess != nil {
+		return "", dir.Guess
+	}
+	_, err = os.Stat(dir.Path)
+	return dir.Path, err
+}

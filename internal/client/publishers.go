@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -9,15 +10,16 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Place reads PUBLISHER or PUBLISHER/ZONE. The name of a publisher that was written as an address has slashes of its own.
 func (c *Client) Place(ctx context.Context, args []string) (url.Values, error) {
-	q := url.Values{}
 	if len(args) == 0 {
-		return q, nil
+		return nil, nil
 	}
 	if strings.Trim(args[0], "/") == "" {
 		return nil, exitcode.Usagef("which publisher? %q names none; without it all are meant", args[0])
@@ -32,11 +34,7 @@ func (c *Client) Place(ctx context.Context, args []string) (url.Values, error) {
 			publisher, zone = args[0][:i], args[0][i+1:]
 		}
 	}
-	q.Set("publisher", publisher)
-	if zone != "" {
-		q.Set("zone", zone)
-	}
-	return q, nil
+	return Query(map[string]string{"publisher": publisher, "zone": zone}), nil
 }
 
 // Plans returns what publishers would write now.
@@ -59,11 +57,8 @@ func (c *Client) Settle(ctx context.Context, q url.Values, wait time.Duration) (
 	end := time.Now().Add(wait)
 	for next := 250 * time.Millisecond; ; next = min(2*next, 4*time.Second) {
 		plans, err := c.Plans(ctx, q)
-		if err != nil || settled(plans) || time.Now().Add(next).After(end) {
+		if err != nil || !slices.ContainsFunc(plans, underWay) || time.Now().Add(next).After(end) {
 			return plans, err
-		}
-		if !slices.ContainsFunc(plans, func(p api.Plan) bool { return unsettled(p) && !stopped(p) }) {
-			return plans, nil
 		}
 		if err := clock.Pause(ctx, next, nil); err != nil {
 			return plans, err
@@ -71,23 +66,20 @@ func (c *Client) Settle(ctx context.Context, q url.Values, wait time.Duration) (
 	}
 }
 
-func settled(plans []api.Plan) bool { return !slices.ContainsFunc(plans, unsettled) }
-
-func unsettled(p api.Plan) bool { return len(p.Changes) > 0 || p.Error != "" }
-
-// stopped reports whether a person keeps what a plan has to write from being written.
-func stopped(p api.Plan) bool { return len(p.Changes) > 0 && HasReason(p, "frozen", "dry-run") }
+// underWay reports whether a publisher has work left that no person prevents.
+func underWay(p api.Plan) bool {
+	if len(p.Changes) > 0 {
+		return !HasReason(p, "frozen", "dry-run")
+	}
+	return p.Error != ""
+}
 
 // PlanOf finds the plan of a zone, of the publisher that is named or of the only one that has it.
 func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, error) {
 	if zone == "" {
 		return api.Plan{}, exitcode.Usagef("which zone? an empty name is none")
 	}
-	q := url.Values{"zone": {zone}}
-	if publisher != "" {
-		q.Set("publisher", publisher)
-	}
-	plans, err := c.Plans(ctx, q)
+	plans, err := c.Plans(ctx, Query(map[string]string{"zone": zone, "publisher": publisher}))
 	if err != nil {
 		return api.Plan{}, err
 	}
@@ -105,4 +97,98 @@ func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, 
 // HasReason reports whether one of a plan's reasons has one of the codes.
 func HasReason(p api.Plan, codes ...string) bool {
 	return slices.ContainsFunc(p.Reasons, func(r api.PlanReason) bool { return slices.Contains(codes, r.Code) })
+}
+
+// maxNames is the largest number of names in one request.
+const maxNames = 5000
+
+// heldNames returns the names with changes that a safety limit holds back, sorted.
+func heldNames(p api.Plan) []string {
+	var out []string
+	for _, h := range p.Held {
+		out = append(out, h.Change.Key().Name.Short())
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// ReleaseHeld returns the instructions that allow held changes for the time life, and the number of their names.
+func ReleaseHeld(plans []api.Plan, life, reason string) (asks []api.InstructionRequest, names int) {
+	for _, p := range plans {
+		held := heldNames(p)
+		names += len(held)
+		for part := range slices.Chunk(held, maxNames) {
+			asks = append(asks, api.InstructionRequest{
+				Verb: string(rota.VerbApply), Publisher: p.Publisher, Zone: p.Zone.Short(), Names: part, For: life, Reason: reason,
+			})
+		}
+	}
+	return asks, names
+}
+
+// RemovedServices returns the removed services with these names. It returns an error if one of them is none.
+func (c *Client) RemovedServices(ctx context.Context, names []string) ([]api.RemovedService, error) {
+	var l api.List[api.RemovedService]
+	if err := c.Get(ctx, "/api/v1/removed-services", nil, &l); err != nil {
+		return nil, err
+	}
+	var out []api.RemovedService
+	for _, name := range names {
+		n, err := rota.ParseName(name)
+		if err != nil {
+			return nil, exitcode.Usagef("%v", err)
+		}
+		if i := slices.IndexFunc(l.Items, func(r api.RemovedService) bool { return r.Service == n.Short() }); i >= 0 {
+			out = append(out, l.Items[i])
+			continue
+		}
+		var services api.List[api.ServiceView]
+		if err := c.Get(ctx, "/api/v1/services", nil, &services); err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(services.Items, func(s api.ServiceView) bool { return s.Service == n.Short() }) {
+			return nil, fmt.Errorf("%s is still a service: remove it from the configuration first, then run this command again", n.Short())
+		}
+		return nil, fmt.Errorf("rota knows no removed service %s with records in a DNS; `rota get removed-services` lists them", n.Short())
+	}
+	return out, nil
+}
+
+// Removal says how the records of removed services leave the DNS.
+type Removal struct {
+	Instructions []api.InstructionRequest
+	Publishers   []string // those that get instructions
+	Begun        bool     // some records are being removed already
+	ByHand       error    // names the publishers whose records rota cannot remove
+}
+
+// PlanRemoval returns what it takes to remove the records of services.
+func PlanRemoval(services []api.RemovedService, reason string) (out Removal) {
+	names := map[string][]string{} // of services, by publisher
+	var lost []string
+	for _, s := range services {
+		for _, r := range s.Records {
+			switch {
+			case r.State == api.LeftRemoving:
+				out.Begun = true
+			case r.State == api.LeftUnreachable && !slices.Contains(lost, r.Publisher):
+				lost = append(lost, r.Publisher)
+			case r.State == api.LeftKept && !slices.Contains(names[r.Publisher], s.Service):
+				if names[r.Publisher] == nil {
+					out.Publishers = append(out.Publishers, r.Publisher)
+				}
+				names[r.Publisher] = append(names[r.Publisher], s.Service)
+			}
+		}
+	}
+	if len(lost) > 0 {
+		out.ByHand = exitcode.With(exitcode.Held, fmt.Errorf("rota cannot remove the records in %s, because this publisher was removed from the configuration, too.\n"+
+			"Delete them there by hand, for example with nsupdate, and then run this command with --keep", humanize.Names(lost, len(lost))))
+	}
+	for _, p := range out.Publishers {
+		for part := range slices.Chunk(names[p], maxNames) {
+			out.Instructions = append(out.Instructions, api.InstructionRequest{Verb: string(rota.VerbRemove), Publisher: p, Names: part, Reason: reason})
+		}
+	}
+	return out
 }

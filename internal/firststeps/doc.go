@@ -1,3 +1,9 @@
 // Package firststeps decides what `rota init` writes into a new configuration, and how `rota doctor` judges a machine. It only computes: internal/node asks
 // the network and the machine, and cmd/rota prints the results.
+//
+// # Files
+//
+//   - The first configuration: configuration.go, check.go
+//   - Steps for the name server and for systemd: serversetup.go, systemd.go
+//   - What is wrong with a machine: findings.go
 package firststeps

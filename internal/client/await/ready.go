@@ -1,121 +1,25 @@
-package main
+package await
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-func (a *app) readyCommand() *cobra.Command {
-	var reason, by string
-	var everyone, wait, dryRun bool
-	var timeout time.Duration
-	c := &cobra.Command{
-		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
-		Long: "End your override (drain, maint or force), or else a planned maintenance. If you drained an endpoint during your\n" +
-			"own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
-			"Overrides of other authors stay. Give scripts their own --author: then they never end yours." + matchHelp,
-	}
-	c.Flags().StringVar(&by, "author", "", authorHelp)
-	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
-	c.Flags().BoolVar(&wait, "wait", false, "wait until new checks find the endpoints up, and the DNS of every publisher has them")
-	c.Flags().DurationVar(&timeout, "timeout", 0, "with --wait: stop waiting after this time (default: never)")
-	c.Flags().StringVar(&reason, "reason", "", "why")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
-	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		switch {
-		case wait && f != formatTable:
-			return exitcode.Usagef("--wait prints text and cannot be used with -o; `rota get endpoints -o json` shows the same data")
-		case timeout != 0 && !wait:
-			return exitcode.Usagef("--timeout can only be used with --wait")
-		case dryRun && wait:
-			return exitcode.Usagef("--dry-run changes nothing, so --wait cannot be used with it")
-		}
-		q := url.Values{"match": {args[0]}, "author": {cmp.Or(by, client.Author())}}
-		if reason != "" {
-			q.Set("reason", cleanReason(reason))
-		}
-		if everyone {
-			q.Set("everyone", "true")
-		}
-		if dryRun {
-			q.Set("dry_run", "true")
-		}
-		endOverrides := func() error { return a.changeOverrides(cmd.Context(), f, http.MethodDelete, q, nil, dryRun) }
-		if !wait {
-			err := endOverrides()
-			if !client.NotFound(err) {
-				return err
-			}
-			if endpoints := a.matching(cmd.Context(), args[0]); len(endpoints) > 0 {
-				return a.show(f, api.OverrideReply{}, func(b *strings.Builder) { writeNothingToEnd(b, args[0], endpoints) })
-			}
-			return err
-		}
-		ctx := cmd.Context()
-		if timeout > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, timeout)
-			defer cancel()
-		}
-		err := client.OrderThroughRestart(ctx, endOverrides)
-		if client.NotFound(err) {
-			err = nil // there is no override, for example in a second run, which also has to wait
-		}
-		if err != nil {
-			return err
-		}
-		return a.awaitReady(ctx, args[0], timeout)
-	})
-	return c
-}
-
-// matching returns the endpoints of the running rota that a match names, or none if it cannot tell.
-func (a *app) matching(ctx context.Context, match string) []api.EndpointView {
-	var l api.List[api.EndpointView]
-	if a.ask(ctx, http.MethodGet, "/api/v1/endpoints", url.Values{"match": {match}}, nil, &l) != nil {
-		return nil
-	}
-	return l.Items
-}
-
-func endpointID(e api.EndpointView) rota.EndpointID {
-	return rota.EndpointID{Service: rota.Name(e.Service + "."), Address: e.Endpoint}
-}
-
-// writeNothingToEnd says what decides about endpoints that have no override.
-func writeNothingToEnd(b *strings.Builder, match string, endpoints []api.EndpointView) {
-	draining := slices.DeleteFunc(slices.Clone(endpoints), func(e api.EndpointView) bool { return drainingText(e) == "" })
-	if len(draining) == 0 {
-		fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", match)
-		return
-	}
-	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
-	b.WriteString("This command cannot end such a drain: end it where it was set.\n")
-}
-
-// awaitReady waits until endpoints serve, and reports each step.
-func (a *app) awaitReady(ctx context.Context, match string, timeout time.Duration) error {
-	cl, err := a.client()
-	if err != nil {
-		return err
-	}
+// Ready waits until endpoints serve, and reports each step. timeout is that of ctx, for the error.
+func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Duration, tell func(string)) (err error) {
 	last, known := map[string]string{}, map[string]time.Time{}
-	plans := planCache{client: cl, next: a.now().Add(watchInterval)}
+	plans := planCache{client: cl, next: time.Now().Add(Interval)}
 	late := "" // a service whose endpoints are not ready
 	for {
 		var endpoints api.List[api.EndpointView]
@@ -125,19 +29,19 @@ func (a *app) awaitReady(ctx context.Context, match string, timeout time.Duratio
 		if len(endpoints.Items) == 0 {
 			return fmt.Errorf("%s is no longer an endpoint", match)
 		}
-		plans.refresh(ctx, endpoints.Items, a.now)
+		plans.refresh(ctx, endpoints.Items)
 		all := true
 		for _, e := range endpoints.Items {
 			who := e.Service + "/" + e.Endpoint.String()
 			if o := e.Override; o != nil && o.Action != rota.ActionForceUp {
-				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, expiryText(*o), o.Reason))
+				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, view.ExpiryText(*o), o.Reason))
 			}
 			if _, ok := known[who]; !ok {
 				known[who] = e.Passed
 			}
 			step, done := readyStep(e, known[who], plans.of)
 			if step != last[who] {
-				_ = a.printf("%s: %s\n", who, step)
+				tell(who + ": " + step)
 				last[who] = step
 			}
 			if all = all && done; !done {
@@ -147,7 +51,7 @@ func (a *app) awaitReady(ctx context.Context, match string, timeout time.Duratio
 		if all {
 			return nil
 		}
-		if err = clock.Pause(ctx, watchInterval, nil); err != nil {
+		if err = clock.Pause(ctx, Interval, nil); err != nil {
 			break
 		}
 	}
@@ -222,7 +126,7 @@ type planCache struct {
 }
 
 // refresh requests new plans if planEvery has passed and it is unknown whether some endpoint is in the DNS.
-func (p *planCache) refresh(ctx context.Context, endpoints []api.EndpointView, now func() time.Time) {
+func (p *planCache) refresh(ctx context.Context, endpoints []api.EndpointView) {
 	var publishers []string
 	for _, e := range endpoints {
 		for _, x := range e.Published {
@@ -231,7 +135,7 @@ func (p *planCache) refresh(ctx context.Context, endpoints []api.EndpointView, n
 			}
 		}
 	}
-	if len(publishers) == 0 || now().Before(p.next) {
+	if len(publishers) == 0 || time.Now().Before(p.next) {
 		return
 	}
 	p.plans = nil
@@ -240,7 +144,7 @@ func (p *planCache) refresh(ctx context.Context, endpoints []api.EndpointView, n
 			p.plans = append(p.plans, plans...)
 		}
 	}
-	p.next = now().Add(planEvery)
+	p.next = time.Now().Add(planEvery)
 }
 
 // of returns a publisher's plan for the zone of a service, or nil if there is none yet.

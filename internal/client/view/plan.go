@@ -1,4 +1,4 @@
-package main
+package view
 
 import (
 	"errors"
@@ -7,50 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (a *app) planCommand() *cobra.Command {
-	var detailed bool
-	c := &cobra.Command{
-		Use: "plan [PUBLISHER[/ZONE]]", Short: "Show what publishers would write now", Args: cobra.MaximumNArgs(1),
-		Long: "Read the DNS of every publisher, and show what rota would write now, or why it does not write.\n\n" +
-			"The exit code is 4 if a safety limit holds changes back.",
-	}
-	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are changes")
-	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		cl, err := a.client()
-		if err != nil {
-			return err
-		}
-		where, err := cl.Place(cmd.Context(), args)
-		if err != nil {
-			return duringOutage(err)
-		}
-		var l api.List[api.Plan]
-		if err := a.get(cmd.Context(), cl, f, "/api/v1/plan", where, &l, func(b *strings.Builder) {
-			if len(args) == 0 {
-				first := readHeadline(cmd.Context(), cl, "", "rota plan")
-				first.releases = slices.ContainsFunc(l.Items, func(p api.Plan) bool {
-					return slices.ContainsFunc(p.Held, func(h rota.HeldChange) bool { return h.Releasable() })
-				})
-				first.write(b)
-			}
-			writePlans(b, l.Items)
-		}); err != nil {
-			return duringOutage(err)
-		}
-		return planCode(l.Items, detailed)
-	})
-	return c
-}
-
-func planCode(plans []api.Plan, detailed bool) error {
+// PlanCode returns the error with which `rota plan` ends. With detailed, pending changes have an exit code, too.
+func PlanCode(plans []api.Plan, detailed bool) error {
 	changes, held := 0, 0
 	var failed []string
 	for _, p := range plans {
@@ -73,8 +38,9 @@ func planCode(plans []api.Plan, detailed bool) error {
 	return nil
 }
 
-func writePlans(b *strings.Builder, plans []api.Plan) {
-	t := &table{head: []string{"PUBLISHER", "ZONE", "NAME", "TYPE", "", "DATA", "WHY"}}
+// WritePlans writes the records of plans, their totals, and why rota does not write.
+func WritePlans(b *strings.Builder, plans []api.Plan) {
+	t := &Table{Head: []string{"PUBLISHER", "ZONE", "NAME", "TYPE", "", "DATA", "WHY"}}
 	add, remove, held, same := 0, 0, 0, 0
 	var unread []string
 	for _, p := range plans {
@@ -83,7 +49,7 @@ func writePlans(b *strings.Builder, plans []api.Plan) {
 		}
 		zone := p.Zone.Short()
 		row := func(k rota.Key, sign, data, why string) {
-			t.add(p.Publisher, zone, relativeName(k.Name, p.Zone), k.Type.String(), sign, data, why)
+			t.Add(p.Publisher, zone, RelativeName(k.Name, p.Zone), k.Type.String(), sign, data, why)
 		}
 		one := func(c rota.Change, why string) {
 			for _, d := range c.Removed() {
@@ -117,7 +83,7 @@ func writePlans(b *strings.Builder, plans []api.Plan) {
 		}
 	}
 	if len(t.rows) > 0 {
-		t.write(b, true, false)
+		t.Write(b, true, false)
 	}
 	text := fmt.Sprintf("%d to remove, %d to add, %d unchanged.", remove, add, same)
 	if held > 0 {
@@ -152,13 +118,32 @@ func zonePrefix(p api.Plan) string { return p.Zone.Short() + ": " }
 // planPlace returns the publisher of a plan, and its zone if that is known.
 func planPlace(p api.Plan) string { return strings.TrimSuffix(p.Publisher+" "+p.Zone.Short(), " ") }
 
-// relativeName writes a name without its zone, as zone files do.
-func relativeName(n, zone rota.Name) string {
-	if n == zone {
-		return "@"
+// Outcome returns a line for each zone that is up to date, and an error for the others.
+func Outcome(plans []api.Plan) (fine string, err error) {
+	var open, held []string
+	for _, p := range plans {
+		where := planPlace(p)
+		person := slices.IndexFunc(p.Reasons, func(r api.PlanReason) bool { return r.Code == "frozen" || r.Code == "dry-run" })
+		switch {
+		case person >= 0 && len(p.Changes) > 0:
+			held = append(held, withPlace(p, p.Reasons[person].Text))
+		case p.Error != "":
+			open = append(open, withPlace(p, p.Error))
+		case len(p.Changes) > 0:
+			open = append(open, fmt.Sprintf("%s: %s not written yet", where, humanize.Count(len(p.Changes), "change")))
+		case client.HasReason(p, "released"):
+			fine += where + ": released, so rota writes nothing there\n"
+		case len(p.Held) > 0:
+			held = append(held, fmt.Sprintf("%s: %s held back: %s", where, humanize.Count(len(p.Held), "change"), p.Held[0].Why))
+		default:
+			fine += where + ": in sync\n"
+		}
 	}
-	if zone != "" && zone != "." && n.In(zone) {
-		return strings.TrimSuffix(strings.TrimSuffix(n.String(), zone.String()), ".")
+	switch {
+	case len(open) > 0:
+		return fine, exitcode.With(exitcode.Failed, errors.New("not in sync: "+strings.Join(append(open, held...), "\n")))
+	case len(held) > 0:
+		return fine, exitcode.With(exitcode.Held, errors.New(strings.Join(held, "\n")))
 	}
-	return n.Short()
+	return fine, nil
 }

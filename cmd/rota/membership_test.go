@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/testutil/peers"
@@ -30,18 +31,18 @@ func TestFencedZone(t *testing.T) {
 			t.Fatal(err)
 		}
 		var told bytes.Buffer
-		a := &app{err: &told, getenv: os.Getenv, config: filepath.Join(dir, "none")}
+		ui, g := &console{err: &told}, &globals{client.Options{Getenv: os.Getenv, Config: filepath.Join(dir, "none")}}
 		if want == "" {
-			if err := a.checkEarlierCluster(t.Context(), c); err != nil || told.Len() > 0 {
+			if err := checkEarlierCluster(t.Context(), ui, g, c); err != nil || told.Len() > 0 {
 				t.Errorf("of a zone without a fence is told %q, %v", &told, err)
 			}
 			continue
 		}
-		if err := a.checkEarlierCluster(t.Context(), c); err != nil || !strings.Contains(told.String(), want) {
+		if err := checkEarlierCluster(t.Context(), ui, g, c); err != nil || !strings.Contains(told.String(), want) {
 			t.Errorf("a script is told %q, %v", &told, err)
 		}
-		a.in = strings.NewReader("")
-		if err := a.checkEarlierCluster(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {
+		ui.in = strings.NewReader("")
+		if err := checkEarlierCluster(t.Context(), ui, g, c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a person is told %v", err)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package view
 
 import (
 	"cmp"
@@ -14,20 +14,20 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// headline is what `status`, `explain` and `plan` begin with if something is wrong: one line says what clients get, and one what is wrong and what
+// Headline is what `status`, `explain` and `plan` begin with if something is wrong: one line says what clients get, and one what is wrong and what
 // to type next.
-type headline struct {
+type Headline struct {
 	services  []api.ServiceView
 	problems  []api.Problem // the worst first
 	overrides []rota.Override
-	releases  bool   // with `rota plan`: `rota apply --force` would release a change that it shows
-	shown     string // the command that shows the headline, which must not name itself as the next one
+	Plans     []api.Plan // what `rota plan` shows below it
+	shown     string     // the command that shows the headline, which must not name itself as the next one
 }
 
-// readHeadline reads what a headline needs. With a name it has only what concerns this service. Without an answer the headline is empty: the command shows
+// ReadHeadline reads what a headline needs. With a name it has only what concerns this service. Without an answer the headline is empty: the command shows
 // its own error, or what it can.
-func readHeadline(ctx context.Context, cl *client.Client, name, shown string) headline {
-	h := headline{shown: shown}
+func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) Headline {
+	h := Headline{shown: shown}
 	var services api.List[api.ServiceView]
 	var overrides api.List[rota.Override]
 	if name != "" { // not the list, which may have 100,000 services
@@ -56,12 +56,16 @@ func readHeadline(ctx context.Context, cl *client.Client, name, shown string) he
 }
 
 // concerned returns the services that a problem is about. A problem of the whole cluster concerns all.
-func (h *headline) concerned(p *api.Problem) []api.ServiceView {
+func (h *Headline) concerned(p *api.Problem) []api.ServiceView {
+	named := map[string]bool{p.Service: true}
+	for _, name := range p.Services {
+		named[name] = true
+	}
 	var out []api.ServiceView
 	for _, s := range h.services {
 		switch {
 		case p.Service != "" || len(p.Services) > 0:
-			if !p.Concerns(s.Service) {
+			if !named[s.Service] {
 				continue
 			}
 		case p.Publisher != "":
@@ -74,14 +78,14 @@ func (h *headline) concerned(p *api.Problem) []api.ServiceView {
 	return out
 }
 
-// write writes the two lines and a blank one, or nothing if all is well.
-func (h *headline) write(b *strings.Builder) {
+// Write writes the two lines and a blank one, or nothing if all is well.
+func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	if len(h.services) == 0 {
 		return
 	}
 	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p api.Problem) bool { return p.Kind == "removed" }) // nobody waits for it
 	if len(problems) > 0 && problems[0].ClientsFail() {
-		writeDead(b, &problems[0], h.shown)
+		writeDead(b, &problems[0], h.shown, hints)
 		return
 	}
 	var concerned []api.ServiceView
@@ -116,7 +120,7 @@ func (h *headline) write(b *strings.Builder) {
 	}
 	switch {
 	case next == "rota plan" && h.shown == next:
-		if next = ""; h.releases {
+		if next = ""; slices.ContainsFunc(h.Plans, releasable) {
 			next = "rota apply --force --reason TEXT"
 		}
 	case strings.HasPrefix(next, h.shown) && len(concerned) > 0:
@@ -124,23 +128,22 @@ func (h *headline) write(b *strings.Builder) {
 	}
 	b.WriteString(h.clientsText(concerned, named) + "\n" + what)
 	if next != "" {
-		fmt.Fprintf(b, "; next: `%s`", next)
+		fmt.Fprintf(b, "; next: `%s`", hints.Command(next))
 	}
 	b.WriteString("\n\n")
 }
 
 // writeDead writes the headline of a problem because of which clients get a dead address. The first line has all that somebody needs to act; the second
 // one says who sees what.
-func writeDead(b *strings.Builder, p *api.Problem, shown string) {
-	first, rest, _ := strings.Cut(strings.TrimSuffix(p.Text, "."), ". ")
-	second, _, _ := strings.Cut(rest, ". ")
-	b.WriteString(p.Subject + ": " + strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(first))
+func writeDead(b *strings.Builder, p *api.Problem, shown string, hints Hints) {
+	first, second := deadTexts(p)
+	b.WriteString(p.Subject + ": " + first)
 	switch next := p.Next; {
 	case next == "":
 	case p.Service != "" && (next == shown || strings.HasPrefix(next, shown+" ")):
-		b.WriteString("; " + api.NextText("rota check "+rota.ShellWord(p.Service), false))
+		b.WriteString("; " + api.NextText(hints.Command("rota check "+rota.ShellWord(p.Service)), false))
 	default:
-		b.WriteString("; " + api.NextText(next, p.Ends))
+		b.WriteString("; " + api.NextText(hints.Command(next), p.Ends))
 	}
 	if second != "" {
 		b.WriteString("\n" + p.Word() + ": " + second)
@@ -148,32 +151,13 @@ func writeDead(b *strings.Builder, p *api.Problem, shown string) {
 	b.WriteString("\n\n")
 }
 
-// rememberedText is what to write before numbers of endpoints that are up, if a problem makes them outdated.
-func rememberedText(problems []api.Problem) string {
-	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.StopsVerdicts() }) {
-		return "LAST KNOWN, may be wrong now: "
-	}
-	return ""
-}
-
 // overridesOfServices returns the overrides without those of removed services, which change no answer.
-func (h *headline) overridesOfServices() []rota.Override {
+func (h *Headline) overridesOfServices() []rota.Override {
 	exists := map[string]bool{}
 	for i := range h.services {
 		exists[h.services[i].Service] = true
 	}
 	return slices.DeleteFunc(slices.Clone(h.overrides), func(o rota.Override) bool { return !exists[o.Endpoint.Service.Short()] })
-}
-
-// failsOnTrial reports whether a service is up only because a check that fails is on trial.
-func failsOnTrial(s api.ServiceView) bool {
-	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, api.OnTrial) })
-}
-
-// trialText says why a service that fails on trial is up, and what to do.
-func trialText(s *api.ServiceView) string {
-	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
-		", so this check cannot remove a failed endpoint; if it is wrong, correct it and reload"
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.
@@ -189,7 +173,7 @@ func compareTrouble(x, y api.ServiceView) int {
 
 // clientsText says what clients of the worst of some services get, and how many more there are. A problem that names no service, such as a missing leader,
 // changes no answer: if it concerns all services, none is named.
-func (h *headline) clientsText(concerned []api.ServiceView, named bool) string {
+func (h *Headline) clientsText(concerned []api.ServiceView, named bool) string {
 	if len(concerned) == 0 {
 		concerned = h.services
 	}
@@ -211,80 +195,8 @@ func (h *headline) clientsText(concerned []api.ServiceView, named bool) string {
 	return text
 }
 
-// maxAddresses is the number of addresses that a line of text lists.
-const maxAddresses = 5
-
-// clientsGet says what clients of a service get, and if it is something else, what rota wants.
-func clientsGet(s *api.ServiceView) string {
-	get := cmp.Or(humanize.Names(clientsOf(s), maxAddresses), "no address")
-	if !getOther(s) {
-		return "clients get " + get
-	}
-	return fmt.Sprintf("clients get %s; rota wants %s", get, cmp.Or(humanize.Names(s.Answer, maxAddresses), "no address"))
-}
-
-// getOther reports whether clients get something else than rota wants, or may do so.
-func getOther(s *api.ServiceView) bool {
-	return s.Blocked != "" && s.Blocked != "standby" && !slices.Equal(slices.Sorted(slices.Values(clientsOf(s))), slices.Sorted(slices.Values(s.Answer)))
-}
-
-// notKnown stands for the addresses in a DNS that was never read.
-const notKnown = "what the DNS has (not known)"
-
-// clientsOf returns what clients of a service get. Nodes of earlier versions do not say it, and those that do not lead do not know it: then it is the answer.
-func clientsOf(s *api.ServiceView) []string {
-	switch {
-	case s.Clients == nil, s.Blocked == "standby" && len(s.Clients) == 0:
-		return s.Answer
-	case len(s.Clients) == 0 && (s.Blocked == "unread" || s.Blocked == "failing"):
-		return []string{notKnown}
-	}
-	return s.Clients
-}
-
-// panicText says in plain words whom a service answers whose status is PANIC, and why.
-func panicText(s *api.ServiceView) string {
-	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
-		return ""
-	}
-	why := "too few endpoints are up (panic mode)"
-	if s.Up == 0 {
-		why = "no endpoint is up"
-	}
-	for _, x := range []struct {
-		mode rota.Mode
-		text string
-	}{
-		{rota.ModeFallback, "so clients get the fallback"},
-		{rota.ModeNone, "so clients get no address (on_all_down: none)"},
-		{rota.ModeAll, "so clients get all endpoints, also those that are down"},
-		{rota.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
-	} {
-		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
-			continue
-		}
-		return why + ", " + x.text
-	}
-	return ""
-}
-
-// problemText writes a problem in a line, with the first sentence of its text.
-func problemText(p *api.Problem) string {
-	text, _, _ := strings.Cut(p.Text, ". ")
-	text, _, _ = strings.Cut(strings.TrimSuffix(text, "."), "; ")
-	text = strings.TrimSuffix(text, ": ")
-	if rest, ok := strings.CutPrefix(text, "It "); ok {
-		text = p.Subject + " " + rest
-	}
-	word := p.Word()
-	if p.By != "" {
-		word += " by " + p.By
-	}
-	return word + ": " + text
-}
-
 func overrideText(o *rota.Override) string {
-	return strings.TrimSuffix(fmt.Sprintf("%s by %s until %s: %s", overrideWord(o), o.Author, expiryText(*o), o.Reason), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("%s by %s until %s: %s", overrideWord(o), o.Author, ExpiryText(*o), o.Reason), ": ")
 }
 
 func overrideWord(o *rota.Override) string {
@@ -303,10 +215,7 @@ func overrideWord(o *rota.Override) string {
 	return a + " is drained"
 }
 
-// duringOutage adds to the error that no rota runs here what clients get meanwhile.
-func duringOutage(err error) error {
-	if !client.NotRunning(err) {
-		return err
-	}
-	return fmt.Errorf("%w\nclients get the records that other name servers have, and no answer from rota's name server on this machine", err)
+// releasable reports whether `rota apply --force` would release a change of a plan.
+func releasable(p api.Plan) bool {
+	return slices.ContainsFunc(p.Held, func(h rota.HeldChange) bool { return h.Releasable() })
 }

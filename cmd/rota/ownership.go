@@ -11,12 +11,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-func (a *app) importCommand() *cobra.Command {
-	var q instructionFlags
+func newImportCommand(ui *console, g *globals) *cobra.Command {
+	q := instructionOptions{ui: ui, g: g}
 	var from string
 	c := &cobra.Command{
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
@@ -29,22 +30,21 @@ func (a *app) importCommand() *cobra.Command {
 	c.Flags().StringVar(&q.reason, "reason", "", "why; required")
 	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
-	q.flags(c, "show what would change, and change nothing")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, p, err := a.zonePlan(cmd.Context(), q, args[0])
+		cl, p, err := q.zonePlan(cmd.Context(), args[0])
 		if err != nil {
 			return err
 		}
 		if !client.HasReason(p, "conflict", "not-owned", "released") && p.Offer == "" {
-			_, err := fmt.Fprintln(a.out, "There is nothing to take over.")
-			return err
+			return ui.println("There is nothing to take over.")
 		}
 		if client.HasReason(p, "conflict") && from == "" && p.Offer == "" {
 			return exitcode.With(exitcode.Held, errors.New("another installation owns the zone: to take it over, name this owner with --from"))
 		}
 		in := api.InstructionRequest{Verb: string(rota.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Reason: q.reason}
 		question := fmt.Sprintf("rota takes over %s %s and writes the changes above.", p.Publisher, p.Zone.Short())
-		done, err := a.confirmAndInstruct(cmd.Context(), cl, q, in, question)
+		done, err := q.confirmAndInstruct(cmd.Context(), cl, in, question)
 		if done == nil || err != nil {
 			return err
 		}
@@ -52,15 +52,15 @@ func (a *app) importCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.reportPlans(plans)
+		return q.reportPlans(plans)
 	}
 	return c
 }
 
 // showZonePlan shows a zone's plan with its owner, and the reasons why records are not written.
-func (a *app) showZonePlan(p api.Plan) error {
-	return a.print(func(b *strings.Builder) {
-		writePlans(b, []api.Plan{p})
+func (q *instructionOptions) showZonePlan(p api.Plan) error {
+	return q.ui.print(func(b *strings.Builder) {
+		view.WritePlans(b, []api.Plan{p})
 		switch {
 		case p.Offer != "":
 			fmt.Fprintf(b, "The zone is owned by %q, who offers it to %q.\n", p.Owner, p.Offer)
@@ -68,7 +68,7 @@ func (a *app) showZonePlan(p api.Plan) error {
 			fmt.Fprintf(b, "The zone is owned by %q.\n", p.Owner)
 		}
 		for _, r := range p.Reasons {
-			if r.Code != "released" { // writePlans shows this reason
+			if r.Code != "released" { // view.WritePlans shows this reason
 				fmt.Fprintf(b, "%s: %s\n", r.Code, r.Text)
 			}
 		}
@@ -76,11 +76,11 @@ func (a *app) showZonePlan(p api.Plan) error {
 }
 
 // zonePlan gets and shows the plan of a zone that the user wants to import or release. It returns an error if --reason is missing.
-func (a *app) zonePlan(ctx context.Context, q instructionFlags, zone string) (*client.Client, api.Plan, error) {
+func (q *instructionOptions) zonePlan(ctx context.Context, zone string) (*client.Client, api.Plan, error) {
 	if strings.TrimSpace(q.reason) == "" && !q.dryRun {
-		return nil, api.Plan{}, exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
+		return nil, api.Plan{}, errNoReason
 	}
-	cl, err := a.client()
+	cl, err := q.g.client()
 	if err != nil {
 		return nil, api.Plan{}, err
 	}
@@ -88,19 +88,51 @@ func (a *app) zonePlan(ctx context.Context, q instructionFlags, zone string) (*c
 	if err != nil {
 		return nil, api.Plan{}, err
 	}
-	return cl, p, a.showZonePlan(p)
+	return cl, p, q.showZonePlan(p)
 }
 
 // confirmAndInstruct asks the user to confirm, and sends the instruction. In a dry run it only shows the instruction and returns nil.
-func (a *app) confirmAndInstruct(ctx context.Context, cl *client.Client, q instructionFlags, in api.InstructionRequest, question string) (*api.InstructionReply, error) {
+func (q *instructionOptions) confirmAndInstruct(ctx context.Context, cl *client.Client, in api.InstructionRequest, question string) (*api.InstructionReply, error) {
 	if q.dryRun {
-		return nil, a.showDryRun([]api.InstructionRequest{in})
+		return nil, q.showDryRun([]api.InstructionRequest{in})
 	}
 	if !q.yes {
-		if err := a.confirm(question, in.Verb); err != nil {
+		if err := q.ui.confirm(question, in.Verb); err != nil {
 			return nil, err
 		}
 	}
 	done, err := cl.Instruct(ctx, in)
 	return &done, err
+}
+
+func newReleaseCommand(ui *console, g *globals) *cobra.Command {
+	q := instructionOptions{ui: ui, g: g}
+	var to string
+	c := &cobra.Command{
+		Use: "release ZONE --reason TEXT", Short: "Stop writing to a zone; its records stay", Args: cobra.ExactArgs(1),
+		Long: "Stop writing to a zone, until `rota import`. The records in the zone stay as they are.\n\nWith --to, only this owner can take the\n" +
+			"zone over, with `rota import --from`.",
+	}
+	c.Flags().StringVar(&to, "to", "", "the next owner of the zone")
+	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")
+	c.Flags().StringVar(&q.reason, "reason", "", "why; required")
+	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the zone, and release nothing")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, p, err := q.zonePlan(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if to != "" && p.Owner == "" {
+			return fmt.Errorf("%s has no owner, so --to cannot reserve it for the next one. Take it back first with `rota import`", p.Zone.Short())
+		}
+		in := api.InstructionRequest{Verb: string(rota.VerbRelease), Publisher: p.Publisher, Zone: p.Zone.Short(), To: to, Reason: q.reason}
+		question := fmt.Sprintf("rota stops writing to %s %s: the records stay as they are, even if endpoints fail.", p.Publisher, p.Zone.Short())
+		done, err := q.confirmAndInstruct(cmd.Context(), cl, in, question)
+		if done == nil || err != nil {
+			return err
+		}
+		return ui.printf("released, event %d; `%s` takes it back\n", done.Event, ui.hints().Command("rota import "+p.Zone.Short()))
+	}
+	return c
 }

@@ -1,7 +1,6 @@
-package main
+package view
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,9 +8,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+// Hints adds the flag that names the rota to suggested commands, so that they work when they are copied. Its fields are the flags of this command line.
+type Hints struct{ Config, Addr, DataDir string }
+
 var (
-	// hint finds the commands that a text suggests. Its group has their arguments.
-	hint = regexp.MustCompile("(?:`|next: |to end it: )rota ([a-z][^`\n]*)")
+	// hint finds the commands that a text suggests.
+	hint = regexp.MustCompile("`(rota [a-z][^`\n]*)")
 
 	// elsewhereBefore and elsewhereAfter find the words around a hint that send it to another machine, whose files may have other names.
 	elsewhereBefore = regexp.MustCompile(`(?i)(\b(another|next|new|each)( of its)? nodes?|on a node|\bthere:|there with)([^.;\n]|\.\S)*$`)
@@ -27,38 +29,35 @@ var (
 	placeholder = regexp.MustCompile(`\b(MATCH|NAME|NODE|FILE|SERVICE|ADDRESS|ZONE)\b`)
 )
 
-// pasteable adds the flag that names the rota to the commands in a text, so that they work when they are copied.
-func (a *app) pasteable(text string) string {
+// InText is Command for the commands in a text that has sentences of a node, such as reasons and errors. These have no field that says for which
+// machine a command is.
+func (h Hints) InText(text string) string {
 	var b strings.Builder
 	done := 0
 	for _, m := range hint.FindAllStringSubmatchIndex(text, -1) {
-		before, args, after := text[strings.LastIndexByte(text[:m[0]], '\n')+1:m[0]], text[m[2]:m[3]], text[m[3]:]
+		before, command, after := text[strings.LastIndexByte(text[:m[0]], '\n')+1:m[0]], text[m[2]:m[3]], text[m[3]:]
 		here := strings.HasSuffix(before, "next: ") || strings.HasPrefix(after, "` here")
-		if flag := a.flagFor(args); flag != "" && (here || !elsewhereBefore.MatchString(before) && !elsewhereAfter.MatchString(after)) {
-			b.WriteString(text[done:m[2]] + flag + " ")
-			done = m[2]
+		if here || !elsewhereBefore.MatchString(before) && !elsewhereAfter.MatchString(after) {
+			b.WriteString(text[done:m[2]] + h.Command(command))
+			done = m[3]
 		}
 	}
 	return b.String() + text[done:]
 }
 
-// flagFor returns the flag of this command line that a command with these arguments needs too, or "".
-func (a *app) flagFor(args string) string {
+// Command returns a command for this machine, such as "rota plan", with the flag that it needs.
+func (h Hints) Command(command string) string {
+	args, ours := strings.CutPrefix(command, "rota ")
 	words := strings.Fields(args)
 	asks := !readsConfig.MatchString(args) || slices.Contains(words, "--last") || slices.Contains(words, "--running")
 	switch { // in the order in which the client uses them
-	case needsNoFlag.MatchString(args), placeholder.MatchString(args):
-	case asks && a.addr != "":
-		return "--addr " + rota.ShellWord(a.addr)
-	case asks && a.dataDir != "":
-		return "--data-dir " + rota.ShellWord(a.dataDir)
-	case a.config != "":
-		return "--config " + rota.ShellWord(a.config)
+	case !ours, needsNoFlag.MatchString(args), placeholder.MatchString(args):
+	case asks && h.Addr != "":
+		return "rota --addr " + rota.ShellWord(h.Addr) + " " + args
+	case asks && h.DataDir != "":
+		return "rota --data-dir " + rota.ShellWord(h.DataDir) + " " + args
+	case h.Config != "":
+		return "rota --config " + rota.ShellWord(h.Config) + " " + args
 	}
-	return ""
-}
-
-// advise writes a text with hints to the standard error.
-func (a *app) advise(format string, args ...any) {
-	_, _ = fmt.Fprint(a.err, printable(a.pasteable(fmt.Sprintf(format, args...))))
+	return command
 }

@@ -1,0 +1,15 @@
+// Command rota does load balancing and failover with DNS. `rota run` is the service. Most other commands use the API of a running rota; some only read or
+// write files. A command parses flags, calls and prints. Its constructor gets the console and the global flags, if it needs them.
+//
+// # Files
+//
+//   - What all commands share: main.go, output.go, help.go, habits.go, man*.go, libdns*.go
+//   - First steps: demo.go, init*.go, doctor.go, migrate.go
+//   - Running: run.go, agent.go
+//   - Status: status.go, explain.go, check.go, top.go, get.go, events.go, propagation.go, dig.go, login.go
+//   - Overrides and freezes: override.go, drain.go, freeze.go
+//   - Configuration and descriptions: config.go, validate.go, reload.go, notify.go, schema.go, version.go
+//   - Records in the DNS: apply.go, records.go, ownership.go, remove.go, provider.go
+//   - The cluster: cluster.go, membership.go, token.go, rotateca.go, snapshot.go
+//   - Commands for the hosts of endpoints: register.go, report.go
+package main

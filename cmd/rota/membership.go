@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+)
+
+func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
+	anew := false
+	c := &cobra.Command{
+		Use:   "bootstrap",
+		Short: "Create a cluster with this node, and print a join token for the next node",
+		Long: "Make this node the first member of a new cluster, and print a join token for the next one.\n\n" +
+			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. On a\n" +
+			"member of a cluster nothing changes.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := g.clusterConfig(c)
+			if err != nil {
+				return err
+			}
+			if !anew {
+				if err := checkEarlierCluster(c.Context(), ui, g, cfg); err != nil {
+					return err
+				}
+			}
+			member := node.CountKnownNodes(cfg.Node.DataDir) > 0
+			begun, err := node.Bootstrap(c.Context(), cfg, slog.New(slog.DiscardHandler))
+			if err != nil {
+				return err
+			}
+			id, err := cluster.ReadIdentity(cfg.Node.DataDir)
+			if err != nil {
+				return err
+			}
+			run, token := ui.hints().Command("rota run"), ui.hints().Command("rota cluster token")
+			if !begun {
+				ui.say("Node %s is already a member of cluster %s; nothing was changed.\n"+
+					"Start it with `%s`. `%s` prints a join token for the next node.", id.Name, id.Cluster, run, token)
+				return nil
+			}
+			if member {
+				ui.say("The missing certificates of node %s, the only node of cluster %s, were created again. If the node runs, it uses them within %v.\n"+
+					"If the CA is new, all agents must join again.", id.Name, id.Cluster, node.ReloadEvery)
+				return nil
+			}
+			ui.say("Cluster %s was created with node %s.", id.Cluster, id.Name)
+			if cfg.Cluster.CertFile != "" {
+				ui.say("Start this node with `%s`. Other nodes need certificates from the same CA, and the key `cluster.join` in their configuration.", run)
+				return nil
+			}
+			t, address, err := node.FirstToken(c.Context(), cfg, id)
+			if err != nil {
+				return err
+			}
+			ui.say("1. Start this node: `%s` (other nodes connect to it at %s).\n"+
+				"2. On the next node: `rota cluster join TOKEN`, then `rota run`. The token is valid for one node until %s; `%s` prints more.",
+				run, address, t.Expires.UTC().Format("2006-01-02 15:04:05Z"), token)
+			fmt.Fprintln(ui.out, t.Reveal())
+			return nil
+		},
+	}
+	c.Flags().BoolVar(&anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one")
+	return c
+}
+
+// checkEarlierCluster returns an error if the DNS or other nodes know an earlier cluster. In a script, where nobody can answer a question, a fence
+// record in the DNS is only reported.
+func checkEarlierCluster(ctx context.Context, ui *console, g *globals, cfg *config.Config) error {
+	fence, err := node.FindEarlierCluster(ctx, cfg, g.withSecrets)
+	if err != nil || fence == nil || ui.in != nil {
+		return errors.Join(err, fence)
+	}
+	_, err = fmt.Fprintf(ui.err, "Note: %s\n", view.Printable(fence.Error()))
+	return err
+}
+
+// withSecrets reads the configuration again, with its secrets. If this user may not read them, it returns cfg.
+func (g *globals) withSecrets(cfg *config.Config) *config.Config {
+	if info, err := os.Stat(g.ConfigPath()); err != nil || !info.Mode().IsRegular() { // a pipe can be read once
+		return cfg
+	}
+	if whole, err := g.load(config.Options{}); err == nil {
+		return whole
+	}
+	return cfg
+}
+
+func newJoinCommand(ui *console, g *globals) *cobra.Command {
+	nonvoter := false
+	c := &cobra.Command{
+		Use:   "join [TOKEN]",
+		Short: "Let this node join a cluster",
+		Long: "Get this node's certificate with a token of `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
+			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read arguments.\n\n" +
+			"The node becomes a voter when it has caught up.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			cfg, err := g.clusterConfig(c)
+			if err != nil {
+				return err
+			}
+			text := g.Getenv(node.JoinTokenEnv)
+			if len(args) > 0 {
+				text = args[0]
+			}
+			if text == "" {
+				return exitcode.Usagef("no join token was given: `rota cluster token` on a node of the cluster prints one")
+			}
+			member := node.CountKnownNodes(cfg.Node.DataDir) > 0
+			id, joined, err := node.Join(c.Context(), cfg, text, nonvoter)
+			if err != nil {
+				return err
+			}
+			if joined && member {
+				ui.say("The missing certificates of node %s of cluster %s were created again. If the node runs, it uses them within %v.", id.Name, id.Cluster, node.ReloadEvery)
+				return nil
+			}
+			if !joined {
+				if token, err := node.ReadToken(text); err == nil && token.Cluster != id.Cluster {
+					return fmt.Errorf("node %s is a member of cluster %s, but the token is for cluster %s: nothing was changed. To move the node to that cluster: stop it, move "+
+						"its data directory %s away, and join again. The new cluster does not get the state in that directory", id.Name, id.Cluster, token.Cluster, cfg.Node.DataDir)
+				}
+				ui.say("Node %s is already a member of cluster %s; the token was not used. Start the node with `%s`. If it was removed\n"+
+					"from the cluster, move its data directory %s away, and join again.", id.Name, id.Cluster, ui.hints().Command("rota run"), cfg.Node.DataDir)
+				return nil
+			}
+			ui.say("Node %s can now join cluster %s. Start it with `%s`; then `%s` lists it.",
+				id.Name, id.Cluster, ui.hints().Command("rota run"), ui.hints().Command("rota cluster status"))
+			return nil
+		},
+	}
+	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join as a nonvoter, until \"rota cluster promote\"")
+	return c
+}
+
+func newRecoverCommand(ui *console, g *globals) *cobra.Command {
+	yes := false
+	c := &cobra.Command{
+		Use:   "recover",
+		Short: "Make this node the only member of its cluster, if the majority is lost permanently",
+		Long: "Make this stopped node the only member, after a majority was permanently lost. Never start a lost node with its old\n" +
+			"data again: there could be two clusters.\n\n" +
+			"The node keeps its state. Start it, and let other nodes join with empty data directories. The command is refused if\n" +
+			"a lost node still answers at its known address.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := g.clusterConfig(c)
+			if err != nil {
+				return err
+			}
+			id, err := node.IdentityOf(cfg)
+			if err != nil {
+				return fmt.Errorf("there is no node to recover: %w", err)
+			}
+			if !yes {
+				if err := ui.confirm(fmt.Sprintf("Node %s will be the only one of cluster %s. The other nodes must never run again with their data.", id.Name, id.Cluster), id.Name); err != nil {
+					return err
+				}
+				if err := ui.confirm("Are you certain that the other nodes can never be a majority again, and that none of them runs now?", "certain"); err != nil {
+					return err
+				}
+			}
+			b, err := node.Recover(c.Context(), cfg, id)
+			if err != nil {
+				return err
+			}
+			ui.say("Node %s is now the only member of its cluster. It has all events up to number %d, from %s. Start it with `%s`.",
+				id.Name, b.Index, b.At.Format(time.RFC3339), ui.hints().Command("rota run"))
+			return nil
+		},
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}

@@ -1,0 +1,12 @@
+// Package view decides what commands say about the answers of the API: what comes first, what is bad, and what to type next. Only the functions
+// whose names begin with Read send requests, and none prints.
+//
+// # Files
+//
+//   - The first two lines during an outage: headline.go
+//   - The status of all services, and of some: overview.go, selection.go
+//   - Parts of a status: service.go, problems.go, proof.go, freeze.go
+//   - Plans of publishers: plan.go
+//   - Suggested commands: hints.go
+//   - Tables, times and names: format.go
+package view

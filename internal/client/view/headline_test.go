@@ -1,0 +1,111 @@
+package view
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A host that is down in all services has left their answers, so clients do not get the last ones.
+func TestHostIsDownInAllServices(t *testing.T) {
+	h := Headline{
+		services: []api.ServiceView{
+			{Service: "a.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
+			{Service: "b.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
+		},
+		problems: []api.Problem{{Kind: "degraded", Services: []string{"a.example.org", "b.example.org"}, Text: "here cannot connect to 192.0.2.11 (refused)."}},
+	}
+	var b strings.Builder
+	h.Write(&b, Hints{})
+	if first, _, _ := strings.Cut(b.String(), "\n"); first != "a.example.org: clients get 192.0.2.10; the same problem in 1 more service" {
+		t.Error(first)
+	}
+}
+
+// A check that fails on trial leaves its services up. The status must still show it, also if it lists only some services.
+func TestTrialAmongManyServices(t *testing.T) {
+	var o Overview
+	for i := range 2 * MaxListed {
+		s := api.ServiceView{Service: fmt.Sprintf("s%02d.example.org", i), Status: "up", Answer: []string{"192.0.2.10"}}
+		if i >= 2*MaxListed-2 {
+			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.10: down (on trial), status 404"}
+		}
+		if i == 0 { // its check on trial has no result yet
+			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.11: up again, and held for 30s"}
+		}
+		o.Services.Items = append(o.Services.Items, s)
+	}
+	var b strings.Builder
+	o.Write(&b, Hints{}, t0)
+	want := "s38.example.org: clients get 192.0.2.10; the same problem in 1 more service\n" +
+		"no endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
+	if text := b.String(); !strings.HasPrefix(text, want) || strings.Count(text, "status 404") != 2 {
+		t.Error(text)
+	}
+}
+
+// The status of one service says why its endpoints count as up although a check finds them down.
+func TestStatusOfServiceOnTrial(t *testing.T) {
+	s := Selection{
+		Services: []api.ServiceView{{
+			Service: "a.example.org", Status: "up", Up: 1, Endpoints: 1, Trials: []string{"web"}, Failing: []string{"192.0.2.10: down (on trial), status 404"},
+		}},
+		Endpoints: []api.EndpointView{{Service: "a.example.org", Verdict: rota.Down, Trial: true, InAnswer: true}},
+	}
+	var b strings.Builder
+	s.Write(&b, "a.example.org", Hints{}, t0)
+	for _, want := range []string{"\nno endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint", "status 404", " DOWN (on trial) "} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, &b)
+		}
+	}
+}
+
+// An override of a service that was removed concerns no client.
+func TestOverrideOfRemovedService(t *testing.T) {
+	h := Headline{
+		services:  []api.ServiceView{{Service: "a.example.org", Status: "up"}},
+		overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}},
+	}
+	var b strings.Builder
+	if h.Write(&b, Hints{}); b.Len() > 0 {
+		t.Error(&b)
+	}
+}
+
+// `rota plan` suggests a release only if that would let a change be written.
+func TestPlanSuggestsRelease(t *testing.T) {
+	for why, releases := range map[string]bool{"too many; `rota apply --force` writes them": true, "the last record stays": false} {
+		h := Headline{
+			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Why: why}}}}, services: []api.ServiceView{{Service: "www.example.org"}},
+			problems: []api.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
+		}
+		var b strings.Builder
+		if h.Write(&b, Hints{}); strings.Contains(b.String(), "apply --force") != releases {
+			t.Errorf("%v:\n%s", releases, &b)
+		}
+	}
+}
+
+// While no verdict can change, the numbers of endpoints that are up are not given as those of today.
+func TestRememberedCounts(t *testing.T) {
+	o := Overview{Problems: &api.List[api.Problem]{Items: []api.Problem{{Kind: "undecided", Text: "No node leads."}}}}
+	o.Services.Items = []api.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
+	var all, one strings.Builder
+	o.Write(&all, Hints{}, t0)
+	(&Selection{Services: o.Services.Items, Problems: o.Problems.Items}).Write(&one, "a.example.org", Hints{}, t0)
+	if !strings.Contains(all.String(), "LAST KNOWN, may be wrong now: 1 service: 1 up") || !strings.HasPrefix(one.String(), "LAST KNOWN") {
+		t.Errorf("%s\n%s", &all, &one)
+	}
+}
+
+func TestPlanOfDryRun(t *testing.T) {
+	h := Headline{shown: "rota plan", services: []api.ServiceView{{Service: "www.example.org", Blocked: "dry-run", Obstacle: "cf has dry_run, so rota does not write there"}}}
+	var b strings.Builder
+	if h.Write(&b, Hints{}); !strings.Contains(b.String(), "cf has dry_run") || strings.Contains(b.String(), "--force") {
+		t.Errorf("a release would change nothing:\n%s", &b)
+	}
+}

@@ -1,0 +1,258 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Overview is what `rota status` shows.
+type Overview struct {
+	Problems   *api.List[api.Problem]        `json:"problems,omitempty"`
+	Cluster    *api.ClusterStatus            `json:"cluster,omitempty"`
+	Services   api.List[api.ServiceView]     `json:"services"`
+	Vantages   api.VantageList               `json:"vantages"`
+	Publishers api.List[api.PublisherStatus] `json:"publishers"`
+	Overrides  api.List[rota.Override]       `json:"overrides"`
+	Proof      *api.Proof                    `json:"proof,omitempty"`
+	Freeze     api.FreezeView                `json:"freeze"`
+
+	Maintenance *api.List[api.MaintenanceView] `json:"maintenance,omitempty"` // nil: a node of an earlier version
+
+	Terminal bool `json:"-"` // a person reads the text
+}
+
+// ReadOverview reads the status of a node and of all services.
+func ReadOverview(ctx context.Context, c *client.Client) (*Overview, error) {
+	var o Overview
+	for _, x := range []struct {
+		path string
+		into any
+	}{{"services", &o.Services}, {"vantages", &o.Vantages}, {"publishers", &o.Publishers}, {"overrides", &o.Overrides}, {"freeze", &o.Freeze}} {
+		if err := c.Get(ctx, "/api/v1/"+x.path, nil, x.into); err != nil {
+			return nil, err
+		}
+	}
+	var err error
+	if o.Problems, err = c.Problems(ctx, ""); err != nil {
+		return nil, err
+	}
+	if o.Cluster, err = c.Cluster(ctx); err != nil {
+		return nil, err
+	}
+	if o.Proof, err = c.Proof(ctx); err != nil {
+		return nil, err
+	}
+	o.Maintenance, err = client.Optional[api.List[api.MaintenanceView]](ctx, c, "/api/v1/maintenance", nil)
+	return &o, err
+}
+
+// maxFailing is the number of reasons of one kind that `rota status` shows for a service. Each endpoint can have its own: they may contain numbers.
+const maxFailing = 3
+
+// MaxListed is the number of services that `rota status` lists.
+const MaxListed = 20
+
+// Write writes the overview for people.
+func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
+	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, shown: "rota status"}
+	if o.Problems != nil {
+		first.problems = o.Problems.Items
+	}
+	first.Write(b, hints)
+	WriteFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
+	b.WriteString(RememberedText(first.problems) + TotalsText(o.Services.Items) + "\n\n")
+	if o.Problems != nil {
+		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), func(p api.Problem) bool { return p.Kind == "frozen" }), hints, now)
+	}
+	if c := o.Cluster; c != nil {
+		leader := cmp.Or(c.Leader, "NONE")
+		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
+		WriteWarnings(b, c)
+	}
+	votes, inSync := "voices heard", "in-step" // scripts look for these words
+	if o.Terminal {
+		votes, inSync = "votes received", "in sync"
+	}
+	switch vs := o.Vantages; {
+	case vs.Voting < 0 && vs.Ask == "":
+		fmt.Fprintf(b, "vantages: NO LEADER receives their reports, so verdicts do not change\n")
+	case vs.Voting < 0:
+		fmt.Fprintf(b, "vantages: the leader %s receives their reports; a verdict needs %d of %d votes\n", vs.Ask, vs.Need, vs.Voices)
+	case vs.Voting < vs.Need:
+		fmt.Fprintf(b, "vantages: %d of %d %s, %d needed: NO QUORUM, so verdicts do not change\n", vs.Voting, vs.Voices, votes, vs.Need)
+	default:
+		fmt.Fprintf(b, "vantages: %d of %d %s, %d needed\n", vs.Voting, vs.Voices, votes, vs.Need)
+	}
+	if c := o.Cluster; c != nil && !c.Leading && len(o.Publishers.Items) > 0 {
+		if len(c.YieldsTo) > 0 {
+			fmt.Fprintf(b, "publishers: this cluster writes to no DNS, because another cluster does\n")
+		} else if c.Leader == "" {
+			fmt.Fprintf(b, "publishers: NO LEADER, so nobody writes to the DNS, and its records do not change\n")
+		} else {
+			fmt.Fprintf(b, "publishers: only the leader %s writes to the DNS; see `rota status` there\n", c.Leader)
+		}
+	}
+	for _, p := range o.Publishers.Items {
+		for _, z := range p.Zones {
+			if z.State == "standby" {
+				continue
+			}
+			if z.State == "in-step" {
+				z.State = inSync
+			}
+			fmt.Fprintf(b, "publisher %s: %s", p.Publisher, strings.TrimPrefix(z.Zone.Short()+" "+humanize.Emphasized(z.State), " "))
+			if z.Error != "" {
+				fmt.Fprintf(b, " (%s)", z.Error)
+			}
+			if n := len(z.Held); n > 0 && z.State != "held" { // z.Error already has the number
+				fmt.Fprintf(b, ", %s held back: see `%s`", humanize.Count(n, "change"), hints.Command("rota plan"))
+			}
+			for _, note := range z.Notes {
+				b.WriteString("; " + note)
+			}
+			b.WriteByte('\n')
+		}
+	}
+	writeProof(b, o.Proof, now)
+	sameEndpoint := func(x, y rota.Override) bool { return x.Endpoint == y.Endpoint }
+	if n := len(slices.CompactFunc(slices.Clone(o.Overrides.Items), sameEndpoint)); n > 0 {
+		fmt.Fprintf(b, "%s with an override: see `%s`\n", humanize.Count(n, "endpoint"), hints.Command("rota get overrides"))
+	}
+	if o.Maintenance != nil {
+		for _, m := range o.Maintenance.Items {
+			switch {
+			case m.State == "running":
+				fmt.Fprintf(b, "planned maintenance of %s runs until %s\n", m.Match, m.Until.UTC().Format("2006-01-02 15:04Z"))
+			case m.State == "planned" && m.From.Sub(now) < 24*time.Hour:
+				fmt.Fprintf(b, "planned maintenance of %s begins in %s\n", m.Match, humanize.Span(m.From.Sub(now)))
+			}
+		}
+	}
+	b.WriteByte('\n')
+	items := o.listed()
+	if len(items) > 0 {
+		o.writeServices(b, items, hints, now)
+	}
+	if hidden := len(o.Services.Items) - len(items); hidden > 0 {
+		fmt.Fprintf(b, "%s not listed here: `%s` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"), hints.Command("rota get services"))
+	}
+}
+
+// listed returns the services for the table, the worst first. Of equally bad ones, those come first that no problem of several services explains.
+func (o *Overview) listed() []api.ServiceView {
+	explained := map[string]int{}
+	if o.Problems != nil {
+		for _, p := range o.Problems.Items {
+			for _, name := range p.Services {
+				explained[name] = 1
+			}
+		}
+	}
+	rank := func(s api.ServiceView) int {
+		switch {
+		case s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 && !getOther(&s): // as somebody wants it
+			return 1
+		case IsBad(s), failsOnTrial(s):
+			return 0
+		}
+		return 2
+	}
+	compare := func(x, y api.ServiceView) int {
+		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)),
+			cmp.Compare(len(y.Trials), len(x.Trials)), cmp.Compare(explained[x.Service], explained[y.Service]))
+	}
+	var worst []api.ServiceView // sorting all services would take long
+	for _, s := range o.Services.Items {
+		i := len(worst)
+		for i > 0 && compare(s, worst[i-1]) < 0 {
+			i--
+		}
+		worst = slices.Insert(worst, i, s)
+		worst = worst[:min(len(worst), MaxListed)]
+	}
+	return worst
+}
+
+// TotalsText counts services and endpoints by their status.
+func TotalsText(all []api.ServiceView) string {
+	services, endpoints := api.Totals(all)
+	text := fmt.Sprintf("%s: %s; %s: %s", services.Of, services.States, endpoints.Of, endpoints.States)
+	dead := 0
+	for i := range all {
+		dead += len(all[i].Dead)
+	}
+	if dead > 0 {
+		text += fmt.Sprintf("; %d answered in spite of failing checks", dead)
+	}
+	return text
+}
+
+// writeServices writes a table of services, each with the reasons for its status.
+func (o *Overview) writeServices(b *strings.Builder, items []api.ServiceView, hints Hints, now time.Time) {
+	overrides := map[string][]string{}
+	for _, v := range o.Overrides.Items {
+		name := v.Endpoint.Service.Short()
+		overrides[name] = append(overrides[name], strings.TrimSuffix(fmt.Sprintf("%s: %s by %s: %s", v.Endpoint.Address, humanize.Emphasized(string(v.Action)), v.Author, v.Reason), ": "))
+	}
+	t := &Table{Head: []string{"SERVICE", "STATUS", "UP", "ANSWER", "CHANGED"}}
+	for _, s := range items {
+		t.Add(s.Service, ServiceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), humanize.Few(ClientsOf(&s), " "), Age(s.Changed, now))
+		if getOther(&s) {
+			t.Note(fmt.Sprintf("rota wants %s: %s", cmp.Or(humanize.Few(s.Answer, " "), "no address"), s.Obstacle))
+		}
+		if text := panicText(&s); text != "" {
+			t.Note(text)
+		}
+		for _, reasons := range [][]string{otherNotes(&s), s.Failing, s.Undecided, s.Observed, overrides[s.Service]} {
+			for i, r := range reasons {
+				if i == maxFailing {
+					t.Note(fmt.Sprintf("%s: see `%s`", humanize.Count(len(reasons)-i, "more reason"), hints.Command("rota explain "+s.Service)))
+					break
+				}
+				t.Note(r)
+			}
+		}
+		for _, u := range slices.Concat(s.Unprobed, s.Unsaid) {
+			t.Note(u)
+		}
+		if len(s.Trials) > 0 {
+			t.Note("on trial, because no endpoint has passed it yet: " + strings.Join(s.Trials, ", "))
+		}
+	}
+	t.Write(b, true, true)
+}
+
+// WriteWarnings writes what is wrong with a node.
+func WriteWarnings(b *strings.Builder, s *api.ClusterStatus) {
+	if s.Removed {
+		b.WriteString("REMOVED: this node is no longer a member of the cluster\n")
+	}
+	if s.Behind > 0 {
+		fmt.Fprintf(b, "BEHIND: the state of this node still lacks %d entries of the cluster's log\n", s.Behind)
+	}
+	for _, t := range slices.Concat(s.Trouble, s.Others) {
+		fmt.Fprintf(b, "TROUBLE: %s\n", t)
+	}
+	for _, t := range s.Advice {
+		fmt.Fprintf(b, "ADVICE: %s\n", t)
+	}
+}
+
+// Bad reports whether a service is bad, or another installation owns a zone.
+func (o *Overview) Bad() bool {
+	bad := slices.ContainsFunc(o.Services.Items, IsBad)
+	for _, p := range o.Publishers.Items {
+		bad = bad || slices.ContainsFunc(p.Zones, func(z api.PublishedZone) bool { return z.Code == string(publish.CodeConflict) })
+	}
+	return bad
+}

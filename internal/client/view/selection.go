@@ -1,0 +1,159 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Selection is what `rota status NAME` shows: the endpoints that NAME matches, with their services and the problems of these.
+type Selection struct {
+	Services  []api.ServiceView  `json:"services"`
+	Endpoints []api.EndpointView `json:"endpoints"`
+	Problems  []api.Problem      `json:"problems"`
+}
+
+// ReadSelection reads what matches, or everything if match is empty.
+func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selection, error) {
+	s := &Selection{Problems: []api.Problem{}}
+	q := client.Query(map[string]string{"match": match})
+	var endpoints api.List[api.EndpointView]
+	err := cl.Get(ctx, "/api/v1/endpoints", q, &endpoints)
+	if err != nil { // a service without endpoints matches none
+		var one api.ServiceDetail
+		if unknown := cl.Get(ctx, "/api/v1/services/"+url.PathEscape(match), nil, &one); unknown != nil {
+			if strings.ContainsAny(match, "*/:") {
+				return nil, err
+			}
+			return nil, unknown // it names similar services
+		}
+		s.Services, s.Endpoints = []api.ServiceView{one.Service}, one.Members
+	} else {
+		var services api.List[api.ServiceView]
+		if err := cl.Get(ctx, "/api/v1/services", q, &services); err != nil {
+			return nil, err
+		}
+		matching := map[string]bool{}
+		for _, e := range endpoints.Items {
+			matching[e.Service] = true
+		}
+		s.Endpoints = endpoints.Items
+		s.Services = slices.DeleteFunc(services.Items, func(x api.ServiceView) bool { return match != "" && !matching[x.Service] })
+	}
+	name := ""
+	if match != "" && len(s.Services) == 1 {
+		name = s.Services[0].Service
+	}
+	problems, err := cl.Problems(ctx, name)
+	if err != nil || problems == nil {
+		return s, err
+	}
+	for _, p := range problems.Items {
+		if match == "" || p.StopsVerdicts() || slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return p.Concerns(x.Service) }) {
+			s.Problems = append(s.Problems, p)
+		}
+	}
+	return s, nil
+}
+
+// Write writes the selection for people. match is what the user asked for.
+func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now time.Time) {
+	if len(s.Problems) > 0 && s.Problems[0].ClientsFail() {
+		writeDead(b, &s.Problems[0], "rota status", hints)
+	}
+	b.WriteString(RememberedText(s.Problems))
+	if len(s.Services) == 1 {
+		x := &s.Services[0]
+		fmt.Fprintf(b, "%s: %s, %d of %s up\nclients get %s (ttl %d)", x.Service, ServiceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"),
+			cmp.Or(humanize.Few(ClientsOf(x), " "), "no address"), x.TTL)
+		if !x.Changed.IsZero() && !getOther(x) {
+			fmt.Fprintf(b, " for %s", Age(x.Changed, now))
+		}
+		b.WriteByte('\n')
+		if getOther(x) {
+			fmt.Fprintf(b, "rota wants %s: %s\n", cmp.Or(humanize.Few(x.Answer, " "), "no address"), x.Obstacle)
+		}
+		if text := panicText(x); text != "" {
+			b.WriteString(text + "\n")
+		}
+		for _, note := range otherNotes(x) {
+			b.WriteString(note + "\n")
+		}
+		if failsOnTrial(*x) {
+			fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+rota.ShellWord(x.Service)))
+			for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
+				b.WriteString("  " + reason + "\n")
+			}
+		}
+	} else {
+		fmt.Fprintf(b, "%s is in %s\n", match, TotalsText(s.Services))
+	}
+	b.WriteByte('\n')
+	writeEndpoints(b, s.Endpoints, len(s.Services) > 1, hints, now)
+	if len(s.Problems) > 0 {
+		b.WriteByte('\n')
+		for i := range s.Problems {
+			if p := &s.Problems[i]; strings.HasPrefix(p.Next, "rota status ") { // which this is
+				p.Next = "rota explain " + rota.ShellWord(s.Services[0].Service)
+			}
+		}
+		var text strings.Builder
+		writeProblems(&text, s.Problems, hints, now)
+		b.WriteString(strings.TrimSuffix(text.String(), "\n"))
+	}
+	down := func(e api.EndpointView) bool {
+		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
+	}
+	if len(s.Endpoints) > 0 &&
+		!slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return len(x.Replaced) > 0 }) &&
+		!slices.ContainsFunc(s.Endpoints, func(e api.EndpointView) bool { return !down(e) }) {
+		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `%s`\n", hints.Command("rota drain "+rota.ShellWord(match)+" --reason repair"))
+	}
+}
+
+// writeEndpoints writes a table of endpoints, the worst first. Endpoints with the same address and state in several services are one row.
+func writeEndpoints(b *strings.Builder, endpoints []api.EndpointView, withService bool, hints Hints, now time.Time) {
+	type row struct {
+		api.EndpointView
+		services int
+	}
+	var rows []row
+	index := map[string]int{}
+	for _, e := range endpoints {
+		key := fmt.Sprintln(e.Endpoint, e.Verdict, e.State, e.InAnswer, e.Why)
+		i, ok := index[key]
+		if !ok {
+			i, index[key] = len(rows), len(rows)
+			rows = append(rows, row{EndpointView: e})
+		}
+		rows[i].services++
+	}
+	slices.SortStableFunc(rows, func(x, y row) int {
+		return cmp.Or(cmp.Compare(EndpointRank(&x.EndpointView), EndpointRank(&y.EndpointView)), cmp.Compare(y.services, x.services))
+	})
+	t := &Table{Head: []string{"ENDPOINT", "STATUS", "SINCE", "LATENCY", "ANSWERED", "SERVICE"}, Wide: 5}
+	for i, r := range rows {
+		if i == MaxListed {
+			t.Note(fmt.Sprintf("%d more: see `%s`", len(rows)-i, hints.Command("rota get endpoints")))
+			break
+		}
+		service := r.Service
+		if r.services > 1 {
+			service = humanize.Count(r.services, "service")
+		}
+		t.Add(r.Endpoint.String(), EndpointStatusText(&r.EndpointView), Age(r.Since, now), LatencyText(&r.EndpointView), AnsweredText(r.InAnswer), service)
+		if r.Verdict != rota.Up || r.Override != nil || !r.InAnswer {
+			t.Note(r.Why)
+		}
+	}
+	t.Write(b, withService, true)
+}

@@ -1,0 +1,193 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// IsBad reports whether a service is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
+// written is not bad, and neither is a dry run.
+func IsBad(s api.ServiceView) bool {
+	return len(s.Dead) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
+}
+
+// getOther reports whether clients get something else than rota wants, or may do so.
+func getOther(s *api.ServiceView) bool {
+	return s.Blocked != "" && s.Blocked != "standby" && !slices.Equal(slices.Sorted(slices.Values(ClientsOf(s))), slices.Sorted(slices.Values(s.Answer)))
+}
+
+// notKnown stands for the addresses in a DNS that was never read.
+const notKnown = "what the DNS has (not known)"
+
+// ClientsOf returns what clients of a service get. Nodes of earlier versions do not say it, and those that do not lead do not know it: then it is the answer.
+func ClientsOf(s *api.ServiceView) []string {
+	switch {
+	case s.Clients == nil, s.Blocked == "standby" && len(s.Clients) == 0:
+		return s.Answer
+	case len(s.Clients) == 0 && (s.Blocked == "unread" || s.Blocked == "failing"):
+		return []string{notKnown}
+	}
+	return s.Clients
+}
+
+// maxAddresses is the number of addresses that a line of text lists.
+const maxAddresses = 5
+
+// clientsGet says what clients of a service get, and if it is something else, what rota wants.
+func clientsGet(s *api.ServiceView) string {
+	get := cmp.Or(humanize.Names(ClientsOf(s), maxAddresses), "no address")
+	if !getOther(s) {
+		return "clients get " + get
+	}
+	return fmt.Sprintf("clients get %s; rota wants %s", get, cmp.Or(humanize.Names(s.Answer, maxAddresses), "no address"))
+}
+
+// panicText says in plain words whom a service answers whose status is PANIC, and why.
+func panicText(s *api.ServiceView) string {
+	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
+		return ""
+	}
+	why := "too few endpoints are up (panic mode)"
+	if s.Up == 0 {
+		why = "no endpoint is up"
+	}
+	for _, x := range []struct {
+		mode rota.Mode
+		text string
+	}{
+		{rota.ModeFallback, "so clients get the fallback"},
+		{rota.ModeNone, "so clients get no address (on_all_down: none)"},
+		{rota.ModeAll, "so clients get all endpoints, also those that are down"},
+		{rota.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
+	} {
+		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
+			continue
+		}
+		return why + ", " + x.text
+	}
+	return ""
+}
+
+// trialText says why a service that fails on trial is up, and what to do.
+func trialText(s *api.ServiceView) string {
+	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
+		", so this check cannot remove a failed endpoint; if it is wrong, correct it and reload"
+}
+
+// ServiceStatusText writes the status of a service, and during a panic the mode that selects the answer.
+func ServiceStatusText(s api.ServiceView) string {
+	text := humanize.Emphasized(s.Status)
+	switch {
+	case len(s.Replaced) > 0:
+		return text + " (old addresses serve)"
+	case s.Lost != "" && s.ModeA == rota.ModeFallback:
+		return text + " (no " + s.Lost + ", fallback)"
+	case s.Lost != "":
+		return text + " (no " + s.Lost + ")"
+	}
+	var modes []string
+	for _, m := range []rota.Mode{s.ModeA, s.ModeAAAA} {
+		if word := strings.TrimPrefix(m.String(), "panic-"); m.Panic() && !slices.Contains(modes, word) {
+			modes = append(modes, word)
+		}
+	}
+	if s.AwaitsFailback {
+		text += ", awaits FAILBACK"
+	}
+	if len(modes) == 0 && len(s.Dead) > 0 {
+		return text + ", DEAD ADDRESS"
+	}
+	if len(modes) == 0 {
+		return text
+	}
+	if s.Status != "panic" {
+		text += ", PANIC"
+	}
+	return text + " (" + strings.Join(modes, ", ") + ")"
+}
+
+// otherNotes returns the notes of a service without the one about dead addresses, which its problem has.
+func otherNotes(s *api.ServiceView) []string { return s.Notes[min(len(s.Dead), len(s.Notes), 1):] }
+
+// EndpointRank orders endpoints, the worst first.
+func EndpointRank(e *api.EndpointView) int {
+	switch {
+	case e.Override != nil && e.Override.Action != rota.ActionForceUp:
+		return 2
+	case e.Expected:
+		return 4
+	case e.Verdict == rota.Down:
+		return 0
+	case e.Verdict != rota.Up:
+		return 1
+	}
+	return 3
+}
+
+// EndpointStatusText writes the verdict of an endpoint, and its override.
+func EndpointStatusText(e *api.EndpointView) string {
+	text := EndpointVerdictText(e)
+	if e.Override != nil {
+		text += ", " + humanize.Emphasized(e.State)
+	}
+	return text
+}
+
+// EndpointVerdictText writes the verdict of an endpoint, and whether it is of a check on trial.
+func EndpointVerdictText(e *api.EndpointView) string {
+	if e.Expected {
+		return "down (expected)"
+	}
+	text := humanize.Emphasized(e.Verdict.String())
+	if e.Trial {
+		text += " (on trial)"
+	}
+	return text
+}
+
+// LatencyText writes how long the last probe took, if it was successful.
+func LatencyText(e *api.EndpointView) string {
+	if e.Last != rota.Up && e.Last != rota.Draining {
+		return string(e.Class)
+	}
+	return DurationText(e.Took)
+}
+
+// HasLastProbe reports whether the node still has the details of its last probe of a target.
+func HasLastProbe(p *api.TargetProbes) bool {
+	return len(p.Recent) > 0 && p.Recent[len(p.Recent)-1].At.Equal(p.Streak.Last.At)
+}
+
+// ResultText writes the result of a probe and its reason.
+func ResultText(o rota.Observation) string {
+	text := humanize.Emphasized(o.Status.String())
+	if o.Reason != "" {
+		text += ", " + o.Reason
+	}
+	return text
+}
+
+// MissingProbeNote says why the last probe of a target cannot be shown in full, or returns "" if it can. match is what the user asked for.
+func MissingProbeNote(v api.CheckView, match string) string {
+	switch {
+	case v.Probes == nil && v.Kind == rota.KindAgent:
+		return NotProbed
+	case v.Probes == nil:
+		return "this node has not probed it"
+	case HasLastProbe(v.Probes):
+		return ""
+	}
+	last := v.Probes.Streak.Last
+	return fmt.Sprintf("last probe: %s %s; with so many targets, rota does not keep the details of each probe; `rota check %s` probes it now",
+		last.At.UTC().Format(time.RFC3339), ResultText(last), rota.ShellWord(match))
+}
+
+// NotProbed is shown instead of a probe for a check of type agent.
+const NotProbed = "not probed: the endpoint reports its own status; `rota explain` shows the last report"
