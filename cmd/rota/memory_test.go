@@ -3,6 +3,7 @@ package main
 import (
 	"flag"
 	"os"
+	"runtime"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -19,3 +20,10 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(m.Run())
 }
+
+// A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during initialization keeps that thread
+// for TestMain.
+var _ = func() bool {
+	runtime.LockOSThread()
+	return true
+}()
