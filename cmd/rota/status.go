@@ -63,7 +63,7 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 			err = ui.show(f, s, func(b *strings.Builder) { s.Write(b, args[0], ui.hints(), ui.now()) })
 			return cmp.Or(err, exitIf(detailed && slices.ContainsFunc(s.Services, view.IsBad), exitcode.Found))
 		}
-		o, err := view.ReadOverview(cmd.Context(), cl)
+		o, err := view.ReadOverview(cmd.Context(), cl, f == formatTable)
 		if err != nil {
 			return duringOutage(err)
 		}

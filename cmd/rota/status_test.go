@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -271,6 +272,55 @@ func TestStatusWithoutState(t *testing.T) {
 		code, out, errs := run(nil, strings.Fields(args)...)
 		if code != want || !strings.Contains(out+errs, "this node does not know its services yet (not ready: no leader)") {
 			t.Errorf("%s: code %d, want %d\n%s%s", args, code, want, out, errs)
+		}
+	}
+}
+
+// The status from a brief list is the same as that of an older node, which sends all services. JSON always has all.
+func TestStatusOfManyServices(t *testing.T) {
+	for _, state := range []string{"in-step", "pending", "failing"} {
+		o, f := nightOptions()
+		spec := rota.Spec{Vantages: vantages}
+		zone := api.PublishedZone{Zone: "example.org.", State: state, Read: t0}
+		for i := range 100 {
+			s := *f.State().Service("one.example.org.")
+			s.Name = rota.Name(fmt.Sprintf("s%02d.example.org.", i))
+			spec.Services = append(spec.Services, s)
+			if state == "in-step" || i < 50 {
+				zone.Records = append(zone.Records, rota.RRset{Name: s.Name, Type: rota.TypeA, TTL: 30, Data: []string{"198.51.100.1"}})
+			}
+		}
+		if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(20 * time.Second), Kind: rota.EventSpec, Spec: &spec}); err != nil {
+			t.Fatal(err)
+		}
+		o.Publishers = func() []api.PublisherStatus {
+			return []api.PublisherStatus{{Publisher: "cf", Zones: []api.PublishedZone{zone}}}
+		}
+		h, a := apiFor(t, o, api.RoleAdmin)
+		var older, askedForAll atomic.Bool
+		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if older.Load() {
+				r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, "brief", "unknown")
+			}
+			if r.RequestURI == "/api/v1/services" {
+				askedForAll.Store(true)
+			}
+			h.ServeHTTP(w, r)
+		}))
+		defer web.Close()
+		for command, needsAll := range map[string]bool{"status": false, "plan": false, "status -o json": true} {
+			var out [2]strings.Builder
+			for i, old := range []bool{false, true} {
+				older.Store(old)
+				a.out, a.err = &out[i], &out[i]
+				code := a.main(t.Context(), append(strings.Fields(command), "--addr", web.URL))
+				if all := askedForAll.Swap(false); code != 0 || all != (old || needsAll) {
+					t.Errorf("%s, %s, older node: %v: exit code %d, asked for all services: %v", state, command, old, code, all)
+				}
+			}
+			if out[0].String() != out[1].String() {
+				t.Errorf("%s, %s:\n%s\nwant\n%s", state, command, &out[0], &out[1])
+			}
 		}
 	}
 }

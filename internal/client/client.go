@@ -374,6 +374,15 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values, out any
 	return c.Call(ctx, http.MethodGet, path, query, nil, out)
 }
 
+// GetShort is Get with parameters that only shorten the answer. Earlier versions refuse them, and are asked again without them.
+func (c *Client) GetShort(ctx context.Context, path string, query url.Values, out any) error {
+	err := c.Get(ctx, path, query, out)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnprocessableEntity && query != nil {
+		return c.Get(ctx, path, nil, out)
+	}
+	return err
+}
+
 // Call sends a request, with in as its body in JSON unless that is nil, and reads the answer into out, unless that is nil.
 func (c *Client) Call(ctx context.Context, method, path string, query url.Values, in, out any) error {
 	resp, err := c.request(ctx, method, path, query, in)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -27,14 +26,9 @@ var ErrNoState = errors.New("this node does not know its services yet")
 // FirstState waits while rota has no services and is not ready, and returns ErrNoState with the reason if that takes too long. It has to come before
 // the other requests: if the state came between two of them, their answers would contradict each other.
 func FirstState(ctx context.Context, c *client.Client, now func() time.Time) error {
-	query := url.Values{"limit": {"1"}}
 	for begun := now(); ; {
 		var services api.List[api.ServiceView]
-		err := c.Get(ctx, "/api/v1/services", query, &services)
-		if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusUnprocessableEntity && query != nil {
-			query = nil // earlier versions do not know limit
-			continue
-		}
+		err := c.GetShort(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
 		if err != nil || len(services.Items) > 0 {
 			return err
 		}

@@ -36,7 +36,7 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 			return h
 		}
 		services.Items = []api.ServiceView{one.Service}
-	} else if cl.Get(ctx, "/api/v1/services", nil, &services) != nil {
+	} else if cl.GetShort(ctx, "/api/v1/services", url.Values{"brief": {"true"}}, &services) != nil {
 		return h
 	}
 	if cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
@@ -182,11 +182,11 @@ func (h *Headline) clientsText(concerned []api.ServiceView, named bool) string {
 	case len(other) > 0:
 		concerned = other
 	case !named && len(concerned) > 1 && len(concerned) == len(h.services):
-		return fmt.Sprintf("all %d services: clients get the last answers", len(concerned))
+		return fmt.Sprintf("all %d services: clients get the last answers", api.CountServices(concerned))
 	}
 	worst := slices.MinFunc(concerned, compareTrouble)
 	text := worst.Service + ": " + clientsGet(&worst)
-	switch more := len(concerned) - 1; {
+	switch more := api.CountServices(concerned) - 1; {
 	case more > 0 && len(other) > 0:
 		text += fmt.Sprintf("; clients of %s get other addresses than rota wants, too", humanize.Count(more, "more service"))
 	case more > 0:
@@ -217,5 +217,5 @@ func overrideWord(o *rota.Override) string {
 
 // releasable reports whether `rota apply --force` would release a change of a plan.
 func releasable(p api.Plan) bool {
-	return slices.ContainsFunc(p.Held, func(h rota.HeldChange) bool { return h.Releasable() })
+	return slices.ContainsFunc(p.Held, func(h rota.HeldChange) bool { return h.Forceable })
 }

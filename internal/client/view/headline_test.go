@@ -78,9 +78,9 @@ func TestOverrideOfRemovedService(t *testing.T) {
 
 // `rota plan` suggests a release only if that would let a change be written.
 func TestPlanSuggestsRelease(t *testing.T) {
-	for why, releases := range map[string]bool{"too many; `rota apply --force` writes them": true, "the last record stays": false} {
+	for _, releases := range []bool{true, false} {
 		h := Headline{
-			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Why: why}}}}, services: []api.ServiceView{{Service: "www.example.org"}},
+			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Forceable: releases}}}}, services: []api.ServiceView{{Service: "www.example.org"}},
 			problems: []api.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
 		}
 		var b strings.Builder

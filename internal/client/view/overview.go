@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -31,14 +32,19 @@ type Overview struct {
 	Terminal bool `json:"-"` // a person reads the text
 }
 
-// ReadOverview reads the status of a node and of all services.
-func ReadOverview(ctx context.Context, c *client.Client) (*Overview, error) {
+// ReadOverview reads the status of a node and of all services. brief leaves out what Write and Bad do not need.
+func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview, error) {
+	var short url.Values
+	if brief {
+		short = url.Values{"brief": {"true"}}
+	}
 	var o Overview
 	for _, x := range []struct {
-		path string
-		into any
-	}{{"services", &o.Services}, {"vantages", &o.Vantages}, {"publishers", &o.Publishers}, {"overrides", &o.Overrides}, {"freeze", &o.Freeze}} {
-		if err := c.Get(ctx, "/api/v1/"+x.path, nil, x.into); err != nil {
+		path  string
+		query url.Values
+		into  any
+	}{{"services", short, &o.Services}, {"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
+		if err := c.GetShort(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +66,7 @@ func ReadOverview(ctx context.Context, c *client.Client) (*Overview, error) {
 const maxFailing = 3
 
 // MaxListed is the number of services that `rota status` lists.
-const MaxListed = 20
+const MaxListed = api.BriefListed
 
 // Write writes the overview for people.
 func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
@@ -143,7 +149,7 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	if len(items) > 0 {
 		o.writeServices(b, items, hints, now)
 	}
-	if hidden := len(o.Services.Items) - len(items); hidden > 0 {
+	if hidden := api.CountServices(o.Services.Items) - len(items); hidden > 0 {
 		fmt.Fprintf(b, "%s not listed here: `%s` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"), hints.Command("rota get services"))
 	}
 }
