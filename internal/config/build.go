@@ -64,8 +64,6 @@ type builder struct {
 	kept    map[uint32]*part // parts that are used again, by the number of their outcome
 	ignored map[string]bool  // keys among the services that nobody reads
 	shape   shape            // of all services
-
-	lastPartUses []string // outcome.uses of the part that was built last
 }
 
 // ownZone returns the most specific zone of rota's own name server that holds a name, and false when none does.

@@ -276,7 +276,6 @@ type Options struct {
 	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	Now        func() time.Time            // default time.Now
 	filesystem filesystem                  // default: the machine's
-	largeText  int                         // see textRoom; default largeText
 	perPart    uint32                      // services in a part, on average; default 64
 }
 
@@ -295,7 +294,7 @@ func (o Options) withDefaults() Options {
 	if o.filesystem == nil {
 		o.filesystem = machine{}
 	}
-	o.perPart, o.largeText = cmp.Or(o.perPart, 64), cmp.Or(o.largeText, largeText)
+	o.perPart = cmp.Or(o.perPart, 64)
 	return o
 }
 
@@ -323,11 +322,9 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 // the first file. The configuration is packed.
 func read(name string, o Options, last *reading, open func(*loader) (string, error)) (*Config, *reading, error) {
 	l := newLoader(o)
-	l.readInParts(last)
+	l.inParts, l.last = true, last
 	c, err := l.load(name, open)
-	l.room.free()
 	if err == nil && !l.whole && !(l.early && len(l.warnings) == MaxWarnings) {
-		l.next.warnings = len(l.warnings)
 		return c, l.next, nil
 	}
 	c, err = newLoader(o).load(name, open)
@@ -341,7 +338,7 @@ func DataDir(path string, o Options) string {
 	text := leadingNodeBlock(l.o.filesystem, path)
 	if text == "" {
 		var err error
-		if text, _, err = l.o.filesystem.read(path, maxConfig, nil); err != nil {
+		if text, _, err = l.o.filesystem.read(path, maxConfig); err != nil {
 			return ""
 		}
 	}

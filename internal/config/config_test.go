@@ -23,7 +23,7 @@ import (
 // tree is a filesystem in memory.
 type tree map[string]string
 
-func (t tree) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (t tree) read(name string, limit int) (string, fs.FileMode, error) {
 	s, ok := t[name]
 	switch {
 	case !ok:
@@ -32,9 +32,6 @@ func (t tree) read(name string, limit int, room *textRoom) (string, fs.FileMode,
 		return "", 0, tooLarge(limit)
 	case strings.HasSuffix(name, ".open"):
 		return s, 0o044, nil
-	}
-	if b := room.take(len(s)); b != nil {
-		return textOf(b[:copy(b, s)]), 0, nil
 	}
 	return s, 0, nil
 }

@@ -18,11 +18,11 @@ func (b *builder) secretFile(path string) string {
 	if !passed || b.o.NoSecrets || filepath.Dir(path) != unitFolder {
 		return path
 	}
-	if _, _, err := b.o.filesystem.read(path, maxPEM, nil); !errors.Is(err, fs.ErrPermission) {
+	if _, _, err := b.o.filesystem.read(path, maxPEM); !errors.Is(err, fs.ErrPermission) {
 		return path
 	}
 	credential := filepath.Join(dir, filepath.Base(path))
-	if text, _, _ := b.o.filesystem.read(credential, maxPEM, nil); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
+	if text, _, _ := b.o.filesystem.read(credential, maxPEM); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
 		return path
 	}
 	return credential
@@ -34,7 +34,7 @@ func (b *builder) credentialFile(name string) (string, bool) {
 		return filepath.Join(dir, name), true
 	}
 	path := filepath.Join(unitFolder, name)
-	_, _, err := b.o.filesystem.read(path, maxPEM, nil)
+	_, _, err := b.o.filesystem.read(path, maxPEM)
 	return path, err == nil || errors.Is(err, fs.ErrPermission)
 }
 

@@ -9,11 +9,11 @@ import (
 // rootsFiles is a tree whose files below /etc, except certificates, only root may read.
 type rootsFiles struct{ tree }
 
-func (r rootsFiles) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (r rootsFiles) read(name string, limit int) (string, fs.FileMode, error) {
 	if _, exists := r.tree[name]; exists && strings.HasPrefix(name, "/etc/") && !strings.HasSuffix(name, ".crt") {
 		return "", 0, plainPathError(fs.ErrPermission)
 	}
-	return r.tree.read(name, limit, room)
+	return r.tree.read(name, limit)
 }
 
 // A file in /etc/rota and the credential of its name are the same secret, for root and for the user of the unit.

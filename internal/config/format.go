@@ -62,7 +62,7 @@ func Format(name string, text []byte) ([]byte, error) {
 // nowhere is a filesystem without files.
 type nowhere struct{}
 
-func (nowhere) read(string, int, *textRoom) (string, fs.FileMode, error) {
+func (nowhere) read(string, int) (string, fs.FileMode, error) {
 	return "", 0, errors.New("no such file")
 }
 func (nowhere) version(string) (version, error) { return version{}, fs.ErrNotExist }

@@ -57,7 +57,7 @@ func (l *loader) include(root, p *node) *node {
 			}
 			return root
 		}
-		text, err := l.readConfig(path)
+		text, _, err := l.open(path, maxConfig)
 		if err != nil {
 			l.fail(p.at, "", "include %s: %v", path, err)
 			continue

@@ -117,7 +117,7 @@ func TestIncludePatterns(t *testing.T) {
 }
 
 // A folder that goes is noticed and refused, and so is noticed whatever comes in its place.
-func changedOnDisk(s Sources) bool { return newLook(machine{}).at(s) != s.seen() }
+func changedOnDisk(s Sources) bool { return newPoller(machine{}).poll(s) != s.seen() }
 
 func TestIncludedFolderGoes(t *testing.T) {
 	dir := folderWith(t, map[string]string{"rota.yaml": "include: [c/*.yaml]\n", "c/a.yaml": "x-a: [1]\n"})

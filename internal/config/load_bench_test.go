@@ -31,21 +31,25 @@ func BenchmarkParse100k(b *testing.B) {
 
 var benchServices = flag.Int("services", 2000, "services of BenchmarkLoad and BenchmarkReload")
 
-// manyServices returns a configuration with small services, one a line.
-func manyServices(n int) string {
+// ordinaryServices returns a configuration whose services have two endpoints with sites, a label, and an HTTP check that sends their name.
+func ordinaryServices(n int) string {
 	var text strings.Builder
-	text.WriteString("dns: {zones: {lb.example.org: {ns: [ns1.example.org]}}}\nchecks: {web: {type: https, path: /health}}\nservices:\n")
+	text.WriteString("dns: {zones: {lb.example.org: {ns: [ns1.example.org]}}}\nchecks: {web: {type: http, path: /health, interval: 30s}}\nservices:\n")
 	for i := range n {
-		fmt.Fprintf(&text, "  s%d.lb.example.org: {endpoints: [10.%d.%d.1, 10.%[2]d.%[3]d.2], check: web, ttl: 30s}\n", i, i>>8&255, i&255)
+		fmt.Fprintf(&text, `  s%d.lb.example.org:
+    endpoints: [{address: 10.1.%d.%d, site: ams}, {address: 10.2.%[2]d.%[3]d, site: fra}]
+    labels: {customer: c%[1]d}
+    check: web
+`, i, i%5000/250, 1+i%250)
 	}
 	return text.String()
 }
 
 // BenchmarkLoad is the first reading of a configuration.
 func BenchmarkLoad(b *testing.B) {
-	o := options(tree{"rota.yaml": manyServices(*benchServices)})
+	o := options(tree{"rota.yaml": ordinaryServices(*benchServices)})
 	for b.Loop() {
-		if c, err := Load("rota.yaml", o); err != nil || len(c.Spec.Services) != *benchServices {
+		if c, err := NewReader("rota.yaml", o).Load(); err != nil || c.CountServices() != *benchServices {
 			b.Fatal(err)
 		}
 	}
@@ -53,8 +57,8 @@ func BenchmarkLoad(b *testing.B) {
 
 // BenchmarkReload reads a configuration again after one service has changed.
 func BenchmarkReload(b *testing.B) {
-	texts := [2]string{manyServices(*benchServices)}
-	texts[1] = strings.Replace(texts[0], "s0.lb.example.org: {", "s0.lb.example.org: {disabled: true, ", 1)
+	texts := [2]string{ordinaryServices(*benchServices)}
+	texts[1] = strings.Replace(texts[0], "{customer: c0}", "{customer: other}", 1)
 	files := tree{"rota.yaml": texts[0]}
 	r := NewReader("rota.yaml", options(files))
 	if _, err := r.Load(); err != nil {

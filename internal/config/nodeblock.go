@@ -24,7 +24,7 @@ func leadingNodeBlock(fsys filesystem, path string) string {
 	if _, err := io.ReadFull(f, head); err != nil {
 		return ""
 	}
-	if block := nodeBlock(textOf(head)); strings.Contains(block, "data_dir") && !strings.HasSuffix(textOf(head), block) {
+	if block := nodeBlock(string(head)); strings.Contains(block, "data_dir") && !strings.HasSuffix(string(head), block) {
 		return block
 	}
 	return ""

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"hash/crc32"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -39,7 +40,7 @@ func (l *loader) split(src *source) *node {
 	for key <= len(src.lines) && !isServicesKey(src.line(key)) {
 		key++
 	}
-	parts := make([]part, 0, len(src.lines)/int(l.o.perPart)*9/8)
+	var parts []part
 	first, end := 0, key+1 // lines: of the first service, and behind the last one
 	for ; end <= len(src.lines); end++ {
 		line := src.line(end)
@@ -58,7 +59,7 @@ func (l *loader) split(src *source) *node {
 			first = end
 			parts = append(parts, part{src: src, lines: lineRange{first: key + 1}, indent: indent})
 		} else if indent == parts[0].indent && isWordByte(text[0]) {
-			if l.hasher.checksum(text)%l.o.perPart == 0 {
+			if crc32.ChecksumIEEE([]byte(text))%l.o.perPart == 0 {
 				parts = append(parts, part{src: src, lines: lineRange{first: end}, indent: indent})
 			}
 		}
@@ -94,15 +95,11 @@ func (l *loader) split(src *source) *node {
 		}
 		p.text = src.text[src.lines[p.lines.first-1]:to]
 	}
-	if l.parts == nil {
-		l.parts = parts
-	} else {
-		l.parts = append(l.parts, parts...)
-	}
+	l.parts = append(l.parts, parts...)
 	if onlyComments(src.text[:src.lines[key-1]]) && onlyComments(rest) {
 		l.around[src.name] = nil
 	} else {
-		sum := l.hasher.sum(src.text[:begin] + "\x00" + rest)
+		sum := digestOf(src.text[:begin] + "\x00" + rest)
 		l.around[src.name] = sum[:]
 	}
 	return l.yamlNode(src, root, nil)

@@ -36,7 +36,10 @@ func (r *Reader) Share(list rota.ServiceList) {
 func (r *Reader) Load() (*Config, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c, next, err := read(r.path, r.o, r.last, func(l *loader) (string, error) { return l.readConfig(r.path) })
+	c, next, err := read(r.path, r.o, r.last, func(l *loader) (string, error) {
+		text, _, err := l.open(r.path, maxConfig)
+		return text, err
+	})
 	if err == nil { // after an error, the next reading is probably like the last good one
 		r.last = next
 	}
@@ -49,22 +52,13 @@ type reading struct {
 	outcomes map[partKey]*outcome
 	newest   uint32 // number of an outcome
 	services rota.ServiceList
-	warnings int      // how many it had
 	origins  []origin // of each of the services
-	spare    []origin // memory for those of the next reading
 }
-
-type digest [sha256.Size]byte
 
 // partKey tells parts apart by the name of their file and their text.
 type partKey struct {
 	file string
-	text textHash
-}
-
-func (l *loader) readInParts(last *reading) {
-	l.inParts, l.last, l.room = true, last, &textRoom{least: l.o.largeText}
-	l.warnings, l.warnedOf = make([]Problem, 0, last.warnings), make(map[uint64]bool, last.warnings)
+	text digest
 }
 
 // origin says where a service stands. It is small, because there is one for each service. The zero value is for one that is not from a part.
@@ -209,7 +203,7 @@ func (b *builder) again(p *part) bool {
 	if p.text == "" {
 		return false
 	}
-	p.key = partKey{p.src.name, hashOf(p.text)}
+	p.key = partKey{p.src.name, digestOf(p.text)}
 	o := b.last.outcomes[p.key]
 	if o == nil || o.anew || o.cut && len(b.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
 		return false
@@ -274,10 +268,6 @@ func (b *builder) buildPart(p *part, add func(entry)) {
 		b.ignored[e.key] = true
 	}
 	b.part, p.named = nil, nil
-	if slices.Equal(o.uses, b.lastPartUses) { // a small list of its own would lie between garbage, and keep its memory in use
-		o.uses = b.lastPartUses
-	}
-	b.lastPartUses = o.uses
 	for _, h := range b.hosts[hosts:] {
 		at, _ := p.spot(h.at)
 		o.hosts = append(o.hosts, partHost{h.service, h.host, at})
@@ -297,7 +287,7 @@ type builtService struct {
 // withKept returns the services that were built and set in edit, together with those of the last reading that are used again, and the origins of all.
 func (b *builder) withKept(edit *rota.ListEdit, built []builtService) (rota.ServiceList, []origin) {
 	slices.SortFunc(built, func(x, y builtService) int { return cmp.Compare(x.name, y.name) })
-	origins := slices.Grow(b.last.spare[:0], len(b.last.origins)+len(built))
+	origins := make([]origin, 0, len(b.last.origins)+len(built))
 	i := 0
 	for name := range b.last.services.Names() {
 		o := b.last.origins[i]

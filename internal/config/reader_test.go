@@ -2,17 +2,21 @@ package config
 
 import (
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // readWhole reads a configuration in one piece, without parts.
@@ -135,7 +139,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 				"/etc/rota/token.open": "token-0123456789", "/etc/rota/tsig.open": bindKey,
 			}
 			o := options(files)
-			o.perPart, o.largeText = 3, 1
+			o.perPart = 3
 			o.Runs = seed >= 2
 			o.Program = func(name string) error { return fmt.Errorf("%s is not there", name) }
 			variable := "1"
@@ -276,7 +280,7 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 				main: c.above + "services:\n" + c.services + c.below,
 			}
 			o := options(files)
-			o.perPart, o.largeText = 1, 1
+			o.perPart = 1
 			o.Env = func(name string) (string, bool) { return files[name], files[name] != "" }
 			r := NewReader(main, o)
 			if _, err := r.Load(); err != nil {
@@ -327,23 +331,39 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	}
 }
 
-// A large file is read outside of the heap, and nothing of the result depends on that memory.
+// weakTexts is the filesystem of the machine, with a weak pointer to each text that was read.
+type weakTexts struct {
+	machine
+	texts map[string]weak.Pointer[byte]
+}
+
+func (w weakTexts) read(path string, limit int) (string, fs.FileMode, error) {
+	text, mode, err := w.machine.read(path, limit)
+	w.texts[path] = weak.Make((*byte)(reflect.ValueOf(text).UnsafePointer()))
+	return text, mode, err
+}
+
+// A short string that is a slice of a file's text would keep all of the text in memory.
 func TestLargeFileOnDisk(t *testing.T) {
-	text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  a.example.org: {endpoints: [192.0.2.1], labels: {a: b}}\n" + strings.Repeat("# a comment\n", largeText/10)
+	text := aroundServices[:strings.Index(aroundServices, "include")] + "checks: {web: {type: http}, slow: {type: tcp, port: 1, interval: 20m}}\nservices:\n"
+	for i, service := range plainServices {
+		text += fmt.Sprintf(service, i)
+	}
 	path := filepath.Join(t.TempDir(), "rota.yaml")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(text+strings.Repeat("# a comment\n", 10_000)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	room := &textRoom{least: largeText}
-	if got, _, err := (machine{}).read(path, maxConfig, room); got != text || err != nil || room.used == 0 {
-		t.Errorf("%d of %d bytes, %d of them in the room: %v", len(got), len(text), room.used, err)
-	}
-	room.free()
-	got, err := Load(path, Options{})
-	want, wantErr := readWhole(path, []byte(text), Options{})
-	if err != nil || len(got.Warnings) == 0 {
+	o, files := options(nil), weakTexts{texts: map[string]weak.Pointer[byte]{}}
+	o.filesystem = files
+	r := NewReader(path, o)
+	c, err := r.Load()
+	if err != nil || len(c.Warnings) == 0 {
 		t.Fatalf("no warning: %v", err)
 	}
-	got.Sources.versions = want.Sources.versions
-	same(t, got, want, err, wantErr, func() string { return "" })
+	testhelp.Until(t, "the text is collected", func() bool {
+		runtime.GC()
+		return files.texts[path].Value() == nil
+	})
+	runtime.KeepAlive(r)
+	runtime.KeepAlive(c)
 }

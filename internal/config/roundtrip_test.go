@@ -22,8 +22,8 @@ import (
 // anyFile has every file that an example names, with what its name says.
 type anyFile struct{ tree }
 
-func (f anyFile) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
-	if text, mode, err := f.tree.read(name, limit, room); err == nil {
+func (f anyFile) read(name string, limit int) (string, fs.FileMode, error) {
+	if text, mode, err := f.tree.read(name, limit); err == nil {
 		return text, mode, nil
 	}
 	base := filepath.Base(name)

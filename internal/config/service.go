@@ -57,7 +57,7 @@ func (b *builder) services(names []rota.Name, base rota.Service) {
 	}
 	all, origins := b.withKept(edit, built)
 	if b.c.packed = all; b.inParts {
-		b.next.services, b.next.origins, b.next.spare = all, origins, b.last.origins
+		b.next.services, b.next.origins = all, origins
 	}
 	if all.Len() == 0 && len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) == 0 {
 		b.warn(b.root.get("services").placeOr(b.root.at), "write services: {NAME: {endpoints: [ADDRESS]}}", "no service is configured: there is nothing to do")

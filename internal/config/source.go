@@ -1,8 +1,6 @@
 package config
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -18,13 +16,13 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, puts the text into room if that takes it, and never blocks on
+// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, and never blocks on
 // a pipe; others is what others than those whom a secret is meant for may do with the file (files.ExcessPermissions). glob returns the files that a pattern of include names, and an error when it could not see
 // all of them.
 //
 // version tells a file from another one in its place, and before from after most changes: none is seen that leaves size and time as they were.
 type filesystem interface {
-	read(path string, limit int, room *textRoom) (text string, others fs.FileMode, err error)
+	read(path string, limit int) (text string, others fs.FileMode, err error)
 	version(path string) (version, error)
 	glob(pattern string) ([]string, error)
 }
@@ -53,7 +51,7 @@ func (machine) version(path string) (version, error) {
 	return v, nil
 }
 
-func (machine) read(path string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (machine) read(path string, limit int) (string, fs.FileMode, error) {
 	// Without O_NONBLOCK, opening a named pipe waits for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -73,13 +71,6 @@ func (machine) read(path string, limit int, room *textRoom) (string, fs.FileMode
 		return "", 0, tooLarge(limit)
 	}
 	var all strings.Builder // not a buffer, whose text would be copied
-	if b := room.take(int(info.Size()) + 1); b != nil {
-		n, err := io.ReadFull(f, b)
-		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-			return textOf(b[:n]), files.ExcessPermissions(info), nil
-		}
-		all.Write(b[:n]) // it has grown meanwhile, or the error comes again below
-	}
 	all.Grow(int(info.Size()))
 	if _, err := io.Copy(&all, io.LimitReader(f, int64(limit)+1)); err != nil {
 		return "", 0, plainPathError(err)
@@ -277,7 +268,6 @@ type loader struct {
 
 	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
 	inParts   bool
-	room      *textRoom // for the texts of the configuration; nil: they are in the heap
 	last      *reading
 	next      *reading
 	whole     bool
@@ -287,14 +277,13 @@ type loader struct {
 	around    map[string][]byte  // by name of a file that was split: digest of what is not in parts; nil: that is nothing
 	variables []string           // that were asked for, with their values
 	warned    int                // calls of warn
-	hasher    hasher
-	early     bool // the text of a part was warned of, which a reading as a whole does before it builds services
+	early     bool               // the text of a part was warned of, which a reading as a whole does before it builds services
 }
 
 func newLoader(o Options) *loader {
 	l := &loader{
 		o: o.withDefaults(), checkFormat: newCheckFormat(o.Checks), budget: maxConfig, aliased: maxAliased, said: map[Problem]bool{}, warnedOf: map[uint64]bool{}, seed: maphash.MakeSeed(),
-		sources: Sources{digests: map[string][sha256.Size]byte{}, versions: map[string]version{}, globs: map[string]matches{}},
+		sources: Sources{digests: map[string]digest{}, versions: map[string]version{}, globs: map[string]matches{}},
 		last:    &reading{}, texts: map[string]*source{}, around: map[string][]byte{},
 	}
 	env := l.o.Env
@@ -416,28 +405,13 @@ func (l *loader) saw(path, text string) {
 	if _, seen := l.sources.digests[path]; !seen {
 		l.files = append(l.files, path)
 	}
-	l.sources.digests[path] = l.hasher.sum(text)
+	l.sources.digests[path] = digestOf(text)
 }
 
-// readConfig reads the first file of the configuration, or an included one.
-func (l *loader) readConfig(path string) (string, error) {
-	text, _, err := l.openInto(l.room, path, maxConfig)
-	return text, err
-}
-
-// read reads another file within limit.
-func (l *loader) read(path string, limit int) (string, error) {
-	text, _, err := l.open(path, limit)
-	return text, err
-}
-
+// open reads a file within limit, and remembers what it held.
 func (l *loader) open(path string, limit int) (string, fs.FileMode, error) {
-	return l.openInto(nil, path, limit)
-}
-
-func (l *loader) openInto(room *textRoom, path string, limit int) (string, fs.FileMode, error) {
 	v, unseen := l.o.filesystem.version(path)
-	text, others, err := l.o.filesystem.read(path, limit, room)
+	text, others, err := l.o.filesystem.read(path, limit)
 	if err != nil {
 		// The digest of an unreadable file is that of its error: Watch sees it come.
 		l.saw(path, "error: "+err.Error())
@@ -471,11 +445,10 @@ func (l *loader) clean(name, s string) (*source, bool) {
 		l.fail(place{src, 1, 1, 3}, "remove this line, and the one at the end", "a line of Markdown")
 		return nil, false
 	}
-	for i := 0; ; {
-		if i += plainPrefix(s[i:]); i == len(s) {
-			return src, true
+	for i, r := range s {
+		if r >= ' ' && r < 0x7f {
+			continue
 		}
-		r, size := utf8.DecodeRuneInString(s[i:])
 		bad, hint := "", "is this a text file?"
 		switch {
 		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\ufffd"):
@@ -494,28 +467,8 @@ func (l *loader) clean(name, s string) (*source, bool) {
 			l.fail(place{src, line, column, 1}, hint, "%s", bad)
 			return nil, false
 		}
-		i += size
 	}
-}
-
-// plainPrefix returns how many bytes at the beginning of a text are printable ASCII or line feeds.
-func plainPrefix(s string) int {
-	const each = 0x0101010101010101
-	i := 0
-	for {
-		for ; i+8 <= len(s); i += 8 { // eight at a time, because a file may have megabytes
-			if w := binary.LittleEndian.Uint64([]byte(s[i : i+8])); (w|(w+each)|(w-' '*each))&(0x80*each) != 0 {
-				break
-			}
-		}
-		for i < len(s) && s[i] >= ' ' && s[i] < 0x7f {
-			i++
-		}
-		if i == len(s) || s[i] != '\n' {
-			return i
-		}
-		i++
-	}
+	return src, true
 }
 
 // within resolves a path that stands in the file of src.

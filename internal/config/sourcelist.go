@@ -55,13 +55,13 @@ func (l SourceList) Unchanged(path string, env func(string) (string, bool)) bool
 	if hashVariables(variables) != l.Values {
 		return false
 	}
-	s := Sources{digests: map[string][sha256.Size]byte{}, globs: map[string]matches{}}
+	s := Sources{digests: map[string]digest{}, globs: map[string]matches{}}
 	for _, f := range l.Files {
-		s.digests[f] = [sha256.Size]byte{}
+		s.digests[f] = digest{}
 	}
 	for _, p := range l.Patterns {
 		s.globs[p] = matches{}
 	}
-	now := newLook(machine{}).at(s)
+	now := newPoller(machine{}).poll(s)
 	return slices.Contains(l.Files, path) && hex.EncodeToString(now[:]) == l.Fingerprint
 }

@@ -93,7 +93,7 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 			out = append(out, f)
 			continue
 		}
-		text, err := all.read(path, maxConfig)
+		text, _, err := all.open(path, maxConfig)
 		if err != nil {
 			f.Trouble = Problem{File: path, Message: err.Error()}.Error()
 		} else {

@@ -38,12 +38,12 @@ var tsigKeys = []field{
 	{key: "file", doc: "A file with the key as BIND, Knot or NSD write it.", shape: pathname},
 	{
 		key: "allow_weak", doc: "Accept hmac-sha1 and hmac-md5.", shape: boolean,
-		bind: byHand(func(k *Key) any { return weak(k.algorithm()) || k.Guessed.AllowWeak }),
+		bind: byHand(func(k *Key) any { return isWeak(k.algorithm()) || k.Guessed.AllowWeak }),
 	},
 }
 
-// weak reports whether an algorithm has to be allowed.
-func weak(algorithm string) bool { return algorithm == "hmac-sha1" || algorithm == "hmac-md5" }
+// isWeak reports whether an algorithm has to be allowed.
+func isWeak(algorithm string) bool { return algorithm == "hmac-sha1" || algorithm == "hmac-md5" }
 
 // keys reads the TSIG keys.
 func (b *builder) keys() {
@@ -133,7 +133,7 @@ func (b *builder) key(at place, s Secret, want keyText, r keyRules) (Key, bool) 
 			fail("", "the secret of key %q is not base64%s", parsed.Short(), in)
 		}
 	}
-	if weak(algorithm) {
+	if isWeak(algorithm) {
 		if !r.weak {
 			fail("use hmac-sha256, or write allow_weak: true", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, in)
 		} else {

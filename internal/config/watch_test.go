@@ -19,10 +19,10 @@ type shared struct {
 	tree
 }
 
-func (s *shared) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (s *shared) read(name string, limit int) (string, fs.FileMode, error) {
 	s.Lock()
 	defer s.Unlock()
-	return s.tree.read(name, limit, room)
+	return s.tree.read(name, limit)
 }
 
 func (s *shared) glob(pattern string) ([]string, error) {
@@ -123,13 +123,13 @@ type timed struct {
 }
 
 func (t *timed) version(name string) (version, error) {
-	text, _, err := t.shared.read(name, maxConfig, nil)
+	text, _, err := t.shared.read(name, maxConfig)
 	return version{size: int64(len(text))}, err
 }
 
-func (t *timed) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (t *timed) read(name string, limit int) (string, fs.FileMode, error) {
 	t.reads.Add(1)
-	return t.shared.read(name, limit, room)
+	return t.shared.read(name, limit)
 }
 
 func TestWatchSeldomReadsWhatLooksUnchanged(t *testing.T) {

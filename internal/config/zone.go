@@ -298,7 +298,7 @@ func (b *builder) zoneFile(path string) (*zoneText, error) {
 	if text, read := b.zoneFiles[path]; read {
 		return text, nil
 	}
-	raw, err := b.read(path, maxZone)
+	raw, _, err := b.open(path, maxZone)
 	if err != nil {
 		return nil, err
 	}
