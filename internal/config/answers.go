@@ -15,8 +15,8 @@ type tier struct {
 }
 
 // answers warns of what the name servers that answer for a service cannot do with it: more endpoints than an answer holds, and weights.
-func (b *builder) answers() {
-	for v := range b.c.packed.Scan(func(v *rota.Service) bool { return !simpleAnswer(v) }) {
+func (x *crossChecker) answers() {
+	for v := range x.c.packed.Scan(func(v *rota.Service) bool { return !simpleAnswer(v) }) {
 		others := slices.DeleteFunc(slices.Clone(v.Publish), func(p string) bool { return p == rota.Embedded })
 		weights, most := map[tier][]uint32{}, map[rota.Type]int{}
 		for _, e := range v.Endpoints {
@@ -31,10 +31,10 @@ func (b *builder) answers() {
 			most[at.t] = max(most[at.t], len(weights[at]))
 		}
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-			b.crowded(v, t, most[t], others)
+			x.crowded(v, t, most[t], others)
 		}
-		b.unweighted(v, weights, others)
-		b.unkept(v, others)
+		x.unweighted(v, weights, others)
+		x.unkept(v, others)
 	}
 }
 
@@ -49,21 +49,21 @@ const refusesMore = "resolvers such as BIND answer SERVFAIL for more"
 
 // crowded warns of a service with more endpoints of one type and priority than an answer holds, where they do not take turns or where the
 // policy asks for more.
-func (b *builder) crowded(v *rota.Service, t rota.Type, n int, others []string) {
-	switch at, _ := b.placeOf(v.Name); {
+func (x *crossChecker) crowded(v *rota.Service, t rota.Type, n int, others []string) {
+	switch at, _ := x.placeOf(v.Name); {
 	case n <= rota.MaxAnswer:
 	case v.Policy.Answers > rota.MaxAnswer:
-		b.warn(at, fmt.Sprintf("write answers: %d", rota.MaxAnswer), "service %q: an answer holds at most %d addresses, not the %d of policy.answers: %s",
+		x.warn(at, fmt.Sprintf("write answers: %d", rota.MaxAnswer), "service %q: an answer holds at most %d addresses, not the %d of policy.answers: %s",
 			v.Name.Short(), rota.MaxAnswer, v.Policy.Answers, refusesMore)
 	case len(others) > 0 && v.Policy.Answers == 0:
-		b.warn(at, "split the service, or let rota's own name server answer for it: there all take turns",
+		x.warn(at, "split the service, or let rota's own name server answer for it: there all take turns",
 			"service %q has %d %s endpoints, and %s gets %d of them: %s. The others are published only when some of those fail",
 			v.Name.Short(), n, t, publisherList(others), rota.MaxAnswer, refusesMore)
 	}
 }
 
 // unweighted warns of weights that clients do not go by.
-func (b *builder) unweighted(v *rota.Service, weights map[tier][]uint32, others []string) {
+func (x *crossChecker) unweighted(v *rota.Service, weights map[tier][]uint32, others []string) {
 	differ, together := false, false // together: in one answer, where only their order tells them apart
 	for at, ws := range weights {
 		ws = slices.DeleteFunc(ws, func(w uint32) bool { return w == 0 }) // it serves when no other does, which every DNS can say
@@ -72,29 +72,29 @@ func (b *builder) unweighted(v *rota.Service, weights map[tier][]uint32, others 
 			together = together || v.Policy.FitInAnswer(at.t, rota.AnswerOverhead(v.Name)) >= len(ws)
 		}
 	}
-	at, _ := b.placeOf(v.Name)
+	at, _ := x.placeOf(v.Name)
 	if differ && len(others) > 0 {
-		b.warn(at, "let rota's own name server answer for it, or leave the weights out",
+		x.warn(at, "let rota's own name server answer for it, or leave the weights out",
 			"service %q: its endpoints have different weights, which %s cannot write: a DNS record has no weight, and clients get each address alike",
 			v.Name.Short(), publisherList(others))
 	}
 	if together && slices.Contains(v.Publish, rota.Embedded) && v.Policy.Pick != rota.PickRotate {
-		b.warn(at, "write policy: {answers: 1}",
+		x.warn(at, "write policy: {answers: 1}",
 			"service %q: its endpoints have different weights and are together in each answer: weights decide only which comes first, and resolvers and clients change the order",
 			v.Name.Short())
 	}
 }
 
 // unkept warns of policies that only rota's own name server can keep.
-func (b *builder) unkept(v *rota.Service, others []string) {
+func (x *crossChecker) unkept(v *rota.Service, others []string) {
 	if len(others) == 0 {
 		return
 	}
 	var lost []string
 	standby := slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Priority != v.Endpoints[0].Priority })
 	if v.Policy.SlowStart > 0 && standby && v.Policy.Pick != rota.PickRotate {
-		at, _ := b.placeOf(v.Name)
-		b.warn(at, "leave it out if two priorities must not serve together",
+		at, _ := x.placeOf(v.Name)
+		x.warn(at, "leave it out if two priorities must not serve together",
 			"service %q: during policy.slow_start, %s has the addresses of two priorities, because a DNS record has no weight", v.Name.Short(), publisherList(others))
 	} else if v.Policy.SlowStart > 0 {
 		lost = append(lost, "policy.slow_start")
@@ -105,8 +105,8 @@ func (b *builder) unkept(v *rota.Service, others []string) {
 	if len(lost) == 0 {
 		return
 	}
-	at, _ := b.placeOf(v.Name)
-	b.warn(at, "let rota's own name server answer for it, which keeps them, or leave them out",
+	at, _ := x.placeOf(v.Name)
+	x.warn(at, "let rota's own name server answer for it, which keeps them, or leave them out",
 		"service %q: %s without effect in %s: a DNS record has no weight, and the name server there decides the order",
 		v.Name.Short(), strings.Join(lost, " and ")+map[bool]string{true: " is", false: " are"}[len(lost) == 1], publisherList(others))
 }

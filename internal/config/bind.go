@@ -15,6 +15,19 @@ type binding struct {
 	write func(from any) (any, bool)
 }
 
+// scope is what the keys of a map are read in. Most of it is for the checks of one service, or of the uplink.
+type scope struct {
+	*input
+	b        *checkBuilder        // nil in a map that has no checks
+	what     string               // in messages
+	service  string               // what a web server is asked for unless a check says otherwise; empty: the endpoint's own address
+	layers   []*node              // service, defaults: where timing comes from when a check does not say
+	refused  bool                 // a check was refused, so its lack is no oversight
+	loopback []*node              // endpoints that have such an address
+	own      []rota.Use           // the service's, which endpoints share that have none of their own
+	ports    map[rota.Kind]uint16 // of rota.FileSource; nil: each check has its port
+}
+
 // to binds a key to a field of a T, whose type says how it is read and written. of returns a pointer to the field.
 func to[T any](of func(*T) any) binding {
 	return by(func(_ *scope, n *node, v *T) { setField(of(v), n) }, func(v *T) any { return reflect.ValueOf(of(v)).Elem().Interface() })
@@ -41,7 +54,7 @@ func by[T any](read func(s *scope, n *node, v *T), write func(v *T) any) binding
 
 // toSecretPath binds a key to the path at which this process reads a file with a secret.
 func toSecretPath[T any](of func(*T) *string) binding {
-	return by(func(s *scope, n *node, v *T) { *of(v) = s.b.secretFile(within(n.at.src, n.text)) }, func(v *T) any { return *of(v) })
+	return by(func(s *scope, n *node, v *T) { *of(v) = s.o.secretFile(within(n.at.src, n.text)) }, func(v *T) any { return *of(v) })
 }
 
 // toPath binds a key to the path of a file or directory.
@@ -57,7 +70,7 @@ func toParsed[T any](parse func(string) (string, error), of func(*T) *string) bi
 // toSecret binds a key to a secret, which stays empty when it cannot be read.
 func toSecret[T any](of func(*T) *Secret) binding {
 	return by(func(s *scope, n *node, v *T) {
-		if secret, ok := s.b.secret(n); ok {
+		if secret, ok := s.secret(n); ok {
 			*of(v) = secret
 		}
 	}, func(v *T) any { return *of(v) })
@@ -78,7 +91,7 @@ func byHand[T any](write func(v *T) any) binding {
 // toCertificate binds a key to the files of a listener's certificate. keys are those of certificateKeys.
 func toCertificate[T any](keys []field, use certificateUse) binding {
 	return by(func(s *scope, n *node, v *T) {
-		if s.b.certificate(n, keys, use) {
+		if checkCertificate(s.input, n, keys, use) {
 			s.read(keys, []*node{n}, v)
 		}
 	}, func(v *T) any { return mapOf().write(keys, v) })
@@ -125,6 +138,29 @@ func setField(p any, n *node) {
 		}
 		v.SetString(textOr(n, v.String()))
 	}
+}
+
+// readMap reads a map that has no checks into v, which holds the defaults.
+func (in *input) readMap(fields []field, n *node, v any) {
+	(&scope{input: in}).read(fields, []*node{n}, v)
+}
+
+// first returns the value of a key in the first map that has it.
+func first(from []*node, key string) *node {
+	for _, n := range from {
+		if n == nil || n.kind != isMap {
+			continue
+		}
+		for i := range n.keys {
+			if e := &n.keys[i]; e.key == key {
+				if e.value.bad {
+					return nil
+				}
+				return e.value
+			}
+		}
+	}
+	return nil
 }
 
 // read reads the keys of a map into v, a pointer to a struct, as far as they are bound to its fields. When several maps are given, the first that has a

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -19,9 +18,9 @@ type loss struct {
 
 // budgets warns of each publisher whose budget of changes is too small for the death of one of its addresses or sites: then some names keep
 // the dead for a while. Zones are not known before the publisher has found them, so that all of its services are taken together.
-func (b *builder) budgets() {
-	for _, name := range slices.Sorted(maps.Keys(b.publishers)) {
-		total, worst, m := lossOf(b.c.packed, name)
+func (x *crossChecker) budgets(root *node) {
+	for _, p := range x.c.Publishers {
+		total, worst, m := lossOf(x.c.packed, p.Name)
 		if m.Share >= 1 || total < m.MinRecords {
 			continue
 		}
@@ -29,11 +28,11 @@ func (b *builder) budgets() {
 		if worst.records <= allowed {
 			continue
 		}
-		at := b.root.get("safety").get("max_change").placeOr(b.root.child("services").placeOr(b.root.at))
-		b.warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
+		at := root.get("safety").get("max_change").placeOr(root.child("services").placeOr(root.at))
+		x.warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
 			int(math.Ceil(100*float64(worst.records)/float64(total)))),
 			"publisher %q: when %s dies, %d of %d records should leave, and max_change lets %d go: the others stay for %s",
-			name, worst.what, worst.records, total, allowed, formatDuration(m.Per))
+			p.Name, worst.what, worst.records, total, allowed, formatDuration(m.Per))
 	}
 }
 

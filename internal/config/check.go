@@ -18,9 +18,9 @@ import (
 
 // fill sets what the maps say, the first that says it winning.
 func (s *scope) fill(c rota.Check, from []*node) rota.Check {
-	fields, known := s.b.checkFormat.keys(c.Kind)
+	fields, known := s.b.format.keys(c.Kind)
 	if !known { // said before: what can be judged without the kind is
-		fields = s.b.checkFormat.use.fields
+		fields = s.b.format.use.fields
 	}
 	s.read(fields, from, &c)
 	return c
@@ -40,21 +40,21 @@ func joined(ns []*node) string {
 }
 
 // jsonRules reads what the values of a JSON answer have to be. What stands in quotes is a text, unless it is a comparison.
-func (b *builder) jsonRules(n *node) []rota.JSONRule {
+func jsonRules(r *report, n *node) []rota.JSONRule {
 	var rs []rota.JSONRule
 	for _, e := range anyKey.entries(n) {
 		if e.value.bad {
 			continue
 		}
-		r := rota.JSONRule{Pointer: e.key, Want: jsonWant(e.value)}
-		if _, err := rota.ParseJSONRule(r); err != nil {
-			b.fail(e.at, "", "%v", err)
+		rule := rota.JSONRule{Pointer: e.key, Want: jsonWant(e.value)}
+		if _, err := rota.ParseJSONRule(rule); err != nil {
+			r.fail(e.at, "", "%v", err)
 			continue
 		}
-		rs = append(rs, r)
+		rs = append(rs, rule)
 	}
 	if len(rs) > rota.MaxJSONRules {
-		b.fail(n.at, "", "%d values: want at most %d", len(rs), rota.MaxJSONRules)
+		r.fail(n.at, "", "%d values: want at most %d", len(rs), rota.MaxJSONRules)
 	}
 	slices.SortFunc(rs, func(a, b rota.JSONRule) int { return cmp.Compare(a.Pointer, b.Pointer) })
 	return rs
@@ -81,7 +81,7 @@ func jsonWant(n *node) string {
 }
 
 // auth reads who asks.
-func (b *builder) auth(n *node) rota.Auth {
+func (b *checkBuilder) auth(n *node) rota.Auth {
 	if n == nil {
 		return rota.Auth{}
 	}
@@ -99,58 +99,58 @@ func (b *builder) auth(n *node) rota.Auth {
 	return rota.Auth{User: textOr(n.get("user"), ""), Secret: b.authSecret(n.get("password"))}
 }
 
-// authSecret returns the place of a password or token. It says once what is wrong with the text there, or what does not count of it.
-func (b *builder) authSecret(n *node) rota.SecretSource {
-	_, known := b.found[n]
-	f := b.at(n, "secret", maxSecret)
+// authSecret returns the source of a password or token. It says once what is wrong with the text there, or what does not count of it.
+func (b *checkBuilder) authSecret(n *node) rota.SecretSource {
+	_, known := b.read[n]
+	f := b.source(n, "secret", maxSecret)
 	if !known && len(f.text) > 0 {
-		b.secretValue(n.at, string(f.place), string(f.text))
+		b.secretValue(n.at, string(f.from), string(f.text))
 	}
-	return f.place
+	return f.from
 }
 
 // maxPEM bounds a file of certificates, in bytes.
 const maxPEM = 1 << 20
 
-// found is what is at a place that a check names.
-type found struct {
-	place rota.SecretSource
-	text  []byte // empty when it was left unread
+// checkSource is a secret or certificate that a check names.
+type checkSource struct {
+	from rota.SecretSource
+	text []byte // empty when it was left unread
 }
 
-// at finds out what a check names: a path, or an object with file, env or credential. From then on, this configuration allows this
+// source reads what a check names: a path, or an object with file, env or credential. From then on, this configuration allows this
 // machine to read it. The zero value is for what is not there, which is said once.
-func (b *builder) at(n *node, what string, limit int) found {
+func (b *checkBuilder) source(n *node, what string, limit int) checkSource {
 	if n == nil {
-		return found{}
+		return checkSource{}
 	}
 	b.usesAt("place", n.at)
-	if f, known := b.found[n]; known {
+	if f, known := b.read[n]; known {
 		return f
 	}
 	form, v := "file", n
 	if n.kind == isMap {
-		form, v = b.form(n)
+		form, v = b.secretForm(n)
 	}
-	var f found
+	var f checkSource
 	if v != nil {
-		if c, ok := b.content(v.at, what, form, v.text, limit); ok {
-			f = found{rota.SecretSource(c.from), c.text}
+		if c, ok := b.readSource(v.at, what, form, v.text, limit); ok {
+			f = checkSource{rota.SecretSource(c.from), c.text}
 			if form == "file" && what != "certificate" && what != "certificate of the CA" && c.others&forAll != 0 {
-				b.openSecret(v.at, c.path)
+				b.warnWorldReadable(v.at, c.path)
 			}
 			if path, err := filepath.Abs(c.path); err == nil && form == "file" {
-				f.place = rota.SecretSource("file:" + path)
+				f.from = rota.SecretSource("file:" + path)
 			}
-			b.c.Places = append(b.c.Places, f.place)
+			b.places = append(b.places, f.from)
 		}
 	}
-	b.found[n] = f
+	b.read[n] = f
 	return f
 }
 
 // command reads what a check runs. From then on, this configuration allows this machine to run it.
-func (b *builder) command(n *node) []string {
+func (b *checkBuilder) command(n *node) []string {
 	var words []string
 	for i, w := range elements(n) {
 		if i == 0 {
@@ -162,8 +162,8 @@ func (b *builder) command(n *node) []string {
 		words = append(words, w.text)
 	}
 	b.usesAt("command", n.at)
-	if words != nil && !slices.ContainsFunc(b.c.Commands, func(c []string) bool { return slices.Equal(c, words) }) {
-		b.c.Commands = append(b.c.Commands, words)
+	if words != nil && !slices.ContainsFunc(b.commands, func(c []string) bool { return slices.Equal(c, words) }) {
+		b.commands = append(b.commands, words)
 		if b.o.Program != nil {
 			if err := b.o.Program(words[0]); err != nil {
 				b.warn(n.at, "", "command: %v", err)
@@ -173,8 +173,8 @@ func (b *builder) command(n *node) []string {
 	return words
 }
 
-// rules reads what a machine's numbers have to keep: names with comparisons, or names that have theirs by default.
-func (b *builder) rules(n *node) []rota.Rule {
+// metricRules reads what a machine's numbers have to keep: names with comparisons, or names that have theirs by default.
+func metricRules(r *report, n *node) []rota.Rule {
 	var rs []rota.Rule
 	for _, e := range anyKey.entries(n) {
 		if e.value.bad {
@@ -182,7 +182,7 @@ func (b *builder) rules(n *node) []rota.Rule {
 		}
 		p, err := rota.ParseRule(rota.Rule{Name: e.key, Want: e.value.text})
 		if err != nil {
-			b.fail(e.at, "", "%v", err)
+			r.fail(e.at, "", "%v", err)
 			continue
 		}
 		rs = append(rs, p.Rule())
@@ -193,12 +193,12 @@ func (b *builder) rules(n *node) []rota.Rule {
 		}
 		some, err := rota.DefaultRules(name.text)
 		if err != nil {
-			b.fail(name.at, "", "%v", err)
+			r.fail(name.at, "", "%v", err)
 		}
 		rs = append(rs, some...)
 	}
 	if rs = sortRules(rs); len(rs) > rota.MaxRules {
-		b.fail(n.at, "", "%d rules: want at most %d", len(rs), rota.MaxRules)
+		r.fail(n.at, "", "%d rules: want at most %d", len(rs), rota.MaxRules)
 	}
 	return rs
 }
@@ -247,8 +247,8 @@ func (s *scope) judge(at *node, c rota.Check, from []*node) {
 		b.fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.Name)
 	}
 	b.pair(c, from)
-	secure := b.checkFormat.usesTLS(c)
-	if kind, _ := b.checkFormat.kind(c.Kind); kind.TLS == rota.MaybeTLS && !secure {
+	secure := b.format.usesTLS(c)
+	if kind, _ := b.format.kind(c.Kind); kind.TLS == rota.MaybeTLS && !secure {
 		for _, f := range tlsKeys {
 			if n := first(from, f.key); n != nil {
 				b.fail(n.at, "write tls: true", "check %q: %s belongs to TLS", c.Name, f.key)
@@ -287,10 +287,10 @@ func credential(a rota.Auth) string {
 }
 
 // pair makes sure that a client's certificate and key are both there and fit, and that a CA is one.
-func (b *builder) pair(c rota.Check, from []*node) {
+func (b *checkBuilder) pair(c rota.Check, from []*node) {
 	cert, key, ca := first(from, "client_cert"), first(from, "client_key"), first(from, "ca")
-	if x := b.at(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
-		b.fail(ca.at, "", "check %q: %s holds no certificate in PEM", c.Name, x.place)
+	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
+		b.fail(ca.at, "", "check %q: %s holds no certificate in PEM", c.Name, x.from)
 	}
 	if cert == nil && key == nil {
 		return
@@ -301,12 +301,12 @@ func (b *builder) pair(c rota.Check, from []*node) {
 		}
 		return
 	}
-	chain, private := b.at(cert, "certificate", maxPEM), b.at(key, "private key", maxPEM)
+	chain, private := b.source(cert, "certificate", maxPEM), b.source(key, "private key", maxPEM)
 	if len(chain.text) == 0 || len(private.text) == 0 {
 		return
 	}
 	if _, err := tls.X509KeyPair(chain.text, private.text); err != nil {
-		b.fail(cert.at, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.place, private.place, strings.TrimPrefix(err.Error(), "tls: "))
+		b.fail(cert.at, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
 
@@ -337,7 +337,7 @@ func asciiHost(h string) string {
 // finish fills the defaults of a check's kind and its timing. from are the maps that belong to the check itself.
 func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
 	portless, name := false, s.service
-	kind, known := s.b.checkFormat.kind(c.Kind)
+	kind, known := s.b.format.kind(c.Kind)
 	if s.ports != nil && !kind.NoPort {
 		s.ports[c.Kind] = kind.Port
 	} else if c.Port = cmp.Or(c.Port, kind.Port); c.Port == 0 && known && !kind.NoPort && !anyBad(from, "port") {
@@ -345,10 +345,10 @@ func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
 		if c.Name == "" {
 			what = "a check"
 		}
-		s.b.fail(at.at, "write port: N", "%s of type %s has no port", what, c.Kind)
+		s.fail(at.at, "write port: N", "%s of type %s has no port", what, c.Kind)
 		s.refused, portless = true, true
 	}
-	c.FillDefaults(s.b.checkFormat.usesTLS(c))
+	c.FillDefaults(s.b.format.usesTLS(c))
 	switch {
 	case hasHost(&c):
 		if c.Host = asciiHost(cmp.Or(c.Host, name)); c.Host == itself {
@@ -373,7 +373,7 @@ func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
 		c.Timing = s.timing(at, c.Name, from)
 	}
 	if c.Timeout < twoSamples && slices.ContainsFunc(c.Rules, rate) {
-		s.b.warn(first(from, "timeout").placeOr(at.at), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
+		s.warn(first(from, "timeout").placeOr(at.at), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
 	}
 	u := rota.Use{Check: s.b.shared.Share(c)}
 	s.read(useKeys, from, &u)
@@ -440,13 +440,13 @@ func (s *scope) timing(at *node, name string, from []*node) rota.Timing {
 	}
 	if len(s.layers) > 0 && expectsUp(s.layers[0]) && t.SlowInterval > t.Interval { // replicas are down for ever, and any of them may be promoted
 		if slow != nil && m <= len(from) { // written for the check or the service, not under defaults
-			s.b.warn(slow.at, "remove it", "%s: with expect_up and a slow_interval of %s, a new primary is seen late", s.what, formatDuration(t.SlowInterval))
+			s.warn(slow.at, "remove it", "%s: with expect_up and a slow_interval of %s, a new primary is seen late", s.what, formatDuration(t.SlowInterval))
 		} else {
 			t.SlowInterval = t.Interval
 		}
 	}
 	if iv != nil && t.Interval > 10*time.Minute {
-		s.b.warn(iv.at, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
+		s.warn(iv.at, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
 	}
 	return t
 }

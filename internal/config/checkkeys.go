@@ -114,7 +114,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "json", doc: "Values that a JSON answer must have, by pointer (RFC 6901): what they equal, or a comparison such as \"< 90\".", only: web,
 		shape: dict{what: "value", keys: anyKey, of: scalar{want: "a value", null: true}},
-		bind:  by(func(s *scope, n *node, c *rota.Check) { c.JSON = s.b.jsonRules(n) }, func(c *rota.Check) any { return jsonNode(c.JSON) }),
+		bind:  by(func(s *scope, n *node, c *rota.Check) { c.JSON = jsonRules(s.report, n) }, func(c *rota.Check) any { return jsonNode(c.JSON) }),
 	},
 	{
 		key: "follow", doc: "Redirects: false (default) or same: to the same address and port.", shape: word("false", "same"), only: web,
@@ -172,7 +172,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "rules", doc: "Limits for the machine's metrics: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
 		shape: rules(), only: exporters,
-		bind: by(func(s *scope, n *node, c *rota.Check) { c.Rules = s.b.rules(n) }, func(c *rota.Check) any {
+		bind: by(func(s *scope, n *node, c *rota.Check) { c.Rules = metricRules(s.report, n) }, func(c *rota.Check) any {
 			m := mapOf()
 			for _, r := range c.Rules {
 				m.set(r.Name, r.Want)
@@ -292,7 +292,7 @@ func bindSent(key string, of func(*rota.Check) (*string, *rota.SecretSource)) bi
 
 // bindPEM binds a key to the place of a certificate or key; what names it in messages.
 func bindPEM(what string, of func(*rota.Check) *rota.SecretSource) binding {
-	return by(func(s *scope, n *node, c *rota.Check) { *of(c) = s.b.at(n, what, maxPEM).place }, func(c *rota.Check) any { return *of(c) })
+	return by(func(s *scope, n *node, c *rota.Check) { *of(c) = s.b.source(n, what, maxPEM).from }, func(c *rota.Check) any { return *of(c) })
 }
 
 // keysOfKind returns the keys that checks of a kind have.

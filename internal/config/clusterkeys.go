@@ -22,7 +22,7 @@ var clusterKeys = []field{
 	},
 	{
 		key: "join", doc: "Addresses of other nodes.", shape: list{of: peer, single: true, most: maxNodes},
-		bind: by(func(s *scope, n *node, c *Cluster) { c.Join = s.b.join(n, c) }, func(c *Cluster) any { return c.Join }),
+		bind: by(func(s *scope, n *node, c *Cluster) { c.Join = readJoin(s.report, n, c) }, func(c *Cluster) any { return c.Join }),
 	},
 	{
 		key: "tls", doc: "Certificates of your own CA. Default: rota's own, in data_dir.", shape: object{fields: clusterTLSKeys},
@@ -30,7 +30,7 @@ var clusterKeys = []field{
 	},
 	{
 		key: "nodes", doc: "Names of nodes in certificates of tls.", shape: list{of: vantageName, single: true, most: maxNodes},
-		bind: by(func(s *scope, n *node, c *Cluster) { c.Nodes = s.b.nodes(n) }, func(c *Cluster) any { return c.Nodes }),
+		bind: by(func(s *scope, n *node, c *Cluster) { c.Nodes = readNodeNames(s.report, n) }, func(c *Cluster) any { return c.Nodes }),
 	},
 	{
 		key: "id", doc: "Distinguishes clusters of one CA, with tls. Default: rota.", shape: clusterID,

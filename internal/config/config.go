@@ -55,6 +55,11 @@ type Config struct {
 	Sources  Sources   // what was read, for Watch
 }
 
+// findsServices reports whether there may be services and endpoints that the configuration does not show.
+func (c *Config) findsServices() bool {
+	return len(c.Spec.Registers)+len(c.Kubernetes)+len(c.TargetFiles) > 0
+}
+
 // Node is this process.
 type Node struct {
 	Name    string // default: the host name

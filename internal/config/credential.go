@@ -13,34 +13,34 @@ import (
 const unitFolder = "/etc/rota"
 
 // secretFile returns where this process reads a file with a secret.
-func (b *builder) secretFile(path string) string {
-	dir, passed := b.o.Env("CREDENTIALS_DIRECTORY")
-	if !passed || b.o.NoSecrets || filepath.Dir(path) != unitFolder {
+func (o *Options) secretFile(path string) string {
+	dir, passed := o.Env("CREDENTIALS_DIRECTORY")
+	if !passed || o.NoSecrets || filepath.Dir(path) != unitFolder {
 		return path
 	}
-	if _, _, err := b.o.filesystem.read(path, maxPEM); !errors.Is(err, fs.ErrPermission) {
+	if _, _, err := o.filesystem.read(path, maxPEM); !errors.Is(err, fs.ErrPermission) {
 		return path
 	}
 	credential := filepath.Join(dir, filepath.Base(path))
-	if text, _, _ := b.o.filesystem.read(credential, maxPEM); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
+	if text, _, _ := o.filesystem.read(credential, maxPEM); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
 		return path
 	}
 	return credential
 }
 
 // credentialFile returns where this process reads a credential, and false if it has no such place.
-func (b *builder) credentialFile(name string) (string, bool) {
-	if dir, passed := b.o.Env("CREDENTIALS_DIRECTORY"); passed {
+func (o *Options) credentialFile(name string) (string, bool) {
+	if dir, passed := o.Env("CREDENTIALS_DIRECTORY"); passed {
 		return filepath.Join(dir, name), true
 	}
 	path := filepath.Join(unitFolder, name)
-	_, _, err := b.o.filesystem.read(path, maxPEM)
+	_, _, err := o.filesystem.read(path, maxPEM)
 	return path, err == nil || errors.Is(err, fs.ErrPermission)
 }
 
 // credentialHint says how to pass a file that the user of a unit may not read. form is how the configuration names a credential, with %s for its name.
-func (b *builder) credentialHint(path, form string, err error) string {
-	if _, passed := b.o.Env("CREDENTIALS_DIRECTORY"); !passed || !errors.Is(err, fs.ErrPermission) {
+func (o *Options) credentialHint(path, form string, err error) string {
+	if _, passed := o.Env("CREDENTIALS_DIRECTORY"); !passed || !errors.Is(err, fs.ErrPermission) {
 		return ""
 	}
 	name := filepath.Base(path)

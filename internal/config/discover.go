@@ -143,9 +143,9 @@ var lookupKeys = []field{
 }
 
 // lookups returns the services of the discover blocks of type dns, as if they stood under services with the host name as their endpoint.
-func (b *builder) lookups() []entry {
+func lookups(discover *node) []entry {
 	var out []entry
-	for _, n := range withFaults(b.root.get("discover")) {
+	for _, n := range withFaults(discover) {
 		name, service := n.get("name"), n.get("service")
 		if textOr(n.get("type"), "") != "dns" || name == nil || service == nil {
 			continue
@@ -197,11 +197,11 @@ func parseExpiry(s string) error {
 	return err
 }
 
-// discover reads the places that services come from.
-func (b *builder) discover(zones []rota.Name, base rota.Service) {
+// discover reads the sources of services into c, which has its agents and tokens.
+func (b *serviceBuilder) discover(list *node, c *Config) {
 	seen := map[string]place{}
 	count := map[string]int{}
-	for _, n := range withFaults(b.root.get("discover")) {
+	for _, n := range withFaults(list) {
 		typ := textOr(n.get("type"), "")
 		if typ != "register" && typ != "kubernetes" && typ != "file" {
 			continue
@@ -220,36 +220,36 @@ func (b *builder) discover(zones []rota.Name, base rota.Service) {
 		}
 		seen[name] = at
 		if typ == "kubernetes" {
-			b.c.Kubernetes = append(b.c.Kubernetes, b.kubernetes(n, name, zones, base))
+			c.Kubernetes = append(c.Kubernetes, b.kubernetes(n, name, c.Kubernetes))
 			continue
 		}
 		if typ == "file" {
-			b.c.TargetFiles = append(b.c.TargetFiles, b.targetFiles(n, name, zones, base))
+			c.TargetFiles = append(c.TargetFiles, b.targetFiles(n, name))
 			continue
 		}
-		b.c.Spec.Registers = append(b.c.Spec.Registers, b.register(n, name, zones, base))
+		c.Spec.Registers = append(c.Spec.Registers, b.register(n, name, c))
 	}
 }
 
 // register reads what hosts that announce themselves may claim.
-func (b *builder) register(n *node, name string, zones []rota.Name, base rota.Service) rota.RegisterTemplate {
+func (b *serviceBuilder) register(n *node, name string, c *Config) rota.RegisterTemplate {
 	what := fmt.Sprintf("discover %q", name)
 	also := n.child("also")
-	t := rota.RegisterTemplate{Name: name, Service: base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1}}
+	t := rota.RegisterTemplate{Name: name, Service: b.base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1}}
 	b.common(&t.Service, n, what, n.at)
 	b.readMap(registerKeys, n, &t)
 	b.readMap(hostRecordKeys, also, &t)
-	if may := b.mayRegister(&t); len(may) > 0 && !n.has("agents") {
+	if may := mayRegister(c, &t); len(may) > 0 && !n.has("agents") {
 		if more := len(may) - 5; more > 0 {
 			may = append(may[:5], fmt.Sprintf("%d more", more))
 		}
 		b.warn(n.at, "write agents: with those that should, [] for none, \"{host}\" for all",
 			"%s: agents may register themselves, although they may only be meant to probe or to report: %s", what, strings.Join(may, ", "))
 	}
-	s := scope{b: b, what: what, service: t.ServiceName, layers: []*node{n, b.root.get("defaults")}}
+	s := b.checks.scope(n, what, t.ServiceName)
 	t.Endpoint.Checks = s.checks(n)
 
-	r := &registerReader{b: b, what: what, zones: zones}
+	r := &registerReader{b: b.publishers, what: what, zones: b.zones}
 	service := r.template(n.get("service_name"), func(text string) rota.RegisterTemplate {
 		return rota.RegisterTemplate{HostName: t.HostName, ServiceName: text}
 	})
@@ -294,7 +294,7 @@ func (b *builder) register(n *node, name string, zones []rota.Name, base rota.Se
 			continue
 		}
 		seen[e.Zone] = true
-		_, own := rota.LongestZone(e.Zone, zones)
+		_, own := rota.LongestZone(e.Zone, b.zones)
 		switch {
 		case p.has("publish"):
 			e.Publish, _ = r.publish(p, p, "ptr", e.Zone, rota.Service{TTL: t.Service.TTL}, "")
@@ -312,17 +312,17 @@ func (b *builder) register(n *node, name string, zones []rota.Name, base rota.Se
 }
 
 // mayRegister lists the agents, and the tokens of the role agent, whose hosts a template takes.
-func (b *builder) mayRegister(t *rota.RegisterTemplate) []string {
+func mayRegister(c *Config, t *rota.RegisterTemplate) []string {
 	var out []string
 	add := func(name string) {
 		if _, _, _, err := t.Names(name); err == nil && !slices.Contains(out, name) {
 			out = append(out, name)
 		}
 	}
-	for _, a := range b.c.Agents {
+	for _, a := range c.Agents {
 		add(a.Name)
 	}
-	for _, k := range b.c.API.Tokens {
+	for _, k := range c.API.Tokens {
 		if k.Role == RoleAgent {
 			add(k.Name)
 		}
@@ -332,7 +332,7 @@ func (b *builder) mayRegister(t *rota.RegisterTemplate) []string {
 
 // registerReader reads the names and publishers of one template.
 type registerReader struct {
-	b     *builder
+	b     *publisherBuilder
 	what  string
 	zones []rota.Name // rota's own
 }
@@ -404,12 +404,7 @@ func (r *registerReader) publish(from, at *node, key string, suffix rota.Name, l
 		case name == rota.Embedded:
 			zone = own
 		default:
-			var p *publisher
-			if strings.Contains(name, "://") {
-				p = r.b.publisherURL(u)
-			} else {
-				p = r.b.publisher(u)
-			}
+			p := r.b.use(u)
 			if p == nil {
 				continue
 			}
@@ -430,7 +425,7 @@ func (r *registerReader) publish(from, at *node, key string, suffix rota.Name, l
 
 // reaches reports whether a publisher may keep names that end in suffix.
 func (r *registerReader) reaches(publisher string, suffix rota.Name) bool {
-	p := r.b.publishers[publisher]
+	p := r.b.inUse[publisher]
 	return p == nil || len(p.Zones) == 0 || slices.ContainsFunc(p.Zones, func(z rota.Name) bool {
 		if suffix == "" { // wherever addresses point back
 			return z.In("arpa.")

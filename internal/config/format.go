@@ -16,7 +16,7 @@ import (
 // text by name, and Format of its result changes nothing. JSON is laid out as hujson does.
 func Format(name string, text []byte) ([]byte, error) {
 	l := newLoader(Options{Env: func(string) (string, bool) { return "", true }, HostName: "-", filesystem: nowhere{}})
-	src, ok := l.clean(name, string(text))
+	src, ok := l.clean(name, string(text), &l.budget)
 	if !ok || !l.fits(src) {
 		return nil, l.failed()
 	}

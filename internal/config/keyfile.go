@@ -41,10 +41,10 @@ func ReadKey(ref string, o Options) (Key, error) {
 	if err != nil {
 		return Key{}, fmt.Errorf("key: %s %w", ref, err)
 	}
-	b := &builder{loader: newLoader(o), c: &Config{}}
-	k, ok := b.key(place{}, rota.NewSecret(clean, ref), keyText{}, keyRules{whole: true})
+	in := newInput(o)
+	k, ok := buildKey(in, place{}, rota.NewSecret(clean, ref), keyText{}, keyRules{whole: true})
 	if !ok {
-		return Key{}, fmt.Errorf("key: %s", b.problems[0].Message)
+		return Key{}, fmt.Errorf("key: %s", in.problems[0].Message)
 	}
 	return k, nil
 }

@@ -167,11 +167,11 @@ var selector = scalar{want: "a selector as for kubectl, such as pool=edge", json
 // bindSelector binds a key to a label selector.
 func bindSelector(of func(*rota.KubernetesSource) *string) binding {
 	return by(func(s *scope, n *node, k *rota.KubernetesSource) {
-		if *of(k) = n.text; s.b.o.Selector == nil {
+		if *of(k) = n.text; s.o.Selector == nil {
 			return
 		}
-		if err := s.b.o.Selector(n.text); err != nil {
-			s.b.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), selectorFault(err))
+		if err := s.o.Selector(n.text); err != nil {
+			s.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), selectorFault(err))
 		}
 	}, func(k *rota.KubernetesSource) any { return *of(k) })
 }
@@ -273,16 +273,16 @@ func parseClusterLabel(s string) error {
 }
 
 // kubernetes reads a Kubernetes cluster as a source of services.
-func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.Service) rota.KubernetesSource {
+func (b *serviceBuilder) kubernetes(n *node, name string, others []rota.KubernetesSource) rota.KubernetesSource {
 	what := fmt.Sprintf("discover %q", name)
 	k := rota.KubernetesSource{
-		Name: name, Resync: 5 * time.Minute, OwnZones: zones, Site: name, Priority: 1, Weight: 1,
+		Name: name, Resync: 5 * time.Minute, OwnZones: b.zones, Site: name, Priority: 1, Weight: 1,
 		AddressAnnotations: []string{"rota-dns.org/address", "dnslb.loadworks.com/address"}, AddressTypes: []string{"ExternalIP", "InternalIP"},
-		Service: base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1},
+		Service: b.base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1},
 	}
 	b.common(&k.Service, n, what, n.at)
 	b.readMap(kubernetesKeys, n, &k)
-	s := scope{b: b, what: what, service: rota.NameOfService, layers: []*node{n, b.root.get("defaults")}}
+	s := b.checks.scope(n, what, rota.NameOfService)
 	k.Endpoint.Checks = s.checks(n)
 	k.Timing = s.timing(n, "of the nodes", nil)
 	for _, key := range []string{"site", "priority", "weight"} {
@@ -307,11 +307,11 @@ func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.
 			b.fail(text.at, "", "%s: %v", what, err)
 			continue
 		}
-		_, inside := rota.LongestZone(example, zones)
+		_, inside := rota.LongestZone(example, b.zones)
 		own = own || inside
 	}
 	b.publishersOf(n, what, &k)
-	b.checkSharedSettings(n, what, &k)
+	b.checkSharedSettings(n, what, &k, others)
 	if len(k.Service.Publish) == 0 && len(k.Names)+len(k.Hostnames) > 0 || slices.Equal(k.Service.Publish, []string{rota.Embedded}) && len(k.Names) > 0 && !own {
 		b.warn(n.at, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names have no publisher", what)
 	}
@@ -319,7 +319,7 @@ func (b *builder) kubernetes(n *node, name string, zones []rota.Name, base rota.
 }
 
 // checkSharedSettings refuses clusters that could share a name and have different settings for it. The name is one service.
-func (b *builder) checkSharedSettings(n *node, what string, k *rota.KubernetesSource) {
+func (b *serviceBuilder) checkSharedSettings(n *node, what string, k *rota.KubernetesSource, others []rota.KubernetesSource) {
 	domains := func(k *rota.KubernetesSource) (out []rota.Name) {
 		for _, g := range k.Hostnames {
 			if g.Shared {
@@ -331,8 +331,8 @@ func (b *builder) checkSharedSettings(n *node, what string, k *rota.KubernetesSo
 	within := func(names, domains []rota.Name) bool {
 		return slices.ContainsFunc(names, func(n rota.Name) bool { return slices.ContainsFunc(domains, n.In) })
 	}
-	for i := range b.c.Kubernetes {
-		other := &b.c.Kubernetes[i]
+	for i := range others {
+		other := &others[i]
 		if !within(domains(k), domains(other)) && !within(domains(other), domains(k)) {
 			continue
 		}
@@ -344,13 +344,13 @@ func (b *builder) checkSharedSettings(n *node, what string, k *rota.KubernetesSo
 }
 
 // publishersOf finds out who publishes the names and the status of Services.
-func (b *builder) publishersOf(n *node, what string, k *rota.KubernetesSource) {
+func (b *serviceBuilder) publishersOf(n *node, what string, k *rota.KubernetesSource) {
 	k.Service.Publish = nil
 	if len(k.OwnZones) > 0 && !n.has("publish") {
 		k.Service.Publish = []string{rota.Embedded}
 	}
 	if !n.has("publish") {
-		k.StatusPublish = []string{b.statusPublisher()}
+		k.StatusPublish = []string{b.publishers.statusPublisher()}
 		return
 	}
 	for _, u := range elements(n.get("publish")) {
@@ -361,12 +361,7 @@ func (b *builder) publishersOf(n *node, what string, k *rota.KubernetesSource) {
 			k.Service.Publish = append(k.Service.Publish, rota.Embedded)
 			continue
 		}
-		var p *publisher
-		if strings.Contains(u.text, "://") {
-			p = b.publisherURL(u)
-		} else {
-			p = b.publisher(u)
-		}
+		p := b.publishers.use(u)
 		switch {
 		case p == nil:
 		case slices.Contains(k.Service.Publish, p.Name) || slices.Contains(k.StatusPublish, p.Name):
@@ -380,20 +375,20 @@ func (b *builder) publishersOf(n *node, what string, k *rota.KubernetesSource) {
 }
 
 // statusPublisher returns the publisher that writes the status of Services when the configuration does not name one.
-func (b *builder) statusPublisher() string {
+func (b *publisherBuilder) statusPublisher() string {
 	for _, name := range sortedKeys(b.defined) {
 		if textOr(b.defined[name].value.get("type"), "") == serviceStatusType {
-			if b.publishers[name] == nil {
-				b.publishers[name] = b.readPublisher(b.defined[name])
+			if b.inUse[name] == nil {
+				b.inUse[name] = b.readPublisher(b.defined[name])
 			}
 			return name
 		}
 	}
 	kind := kindOfPublisher(b.o.Publishers, serviceStatusType)
-	if b.publishers[serviceStatusType] == nil && kind.New != nil {
+	if b.inUse[serviceStatusType] == nil && kind.New != nil {
 		p := newPublisher(kind)
 		p.Name, p.Proof = serviceStatusType, Proof{Off: true}
-		b.publishers[serviceStatusType] = p
+		b.inUse[serviceStatusType] = p
 	}
 	return serviceStatusType
 }

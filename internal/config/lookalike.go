@@ -69,13 +69,13 @@ func (s *source) falseBlank(from, to int) string {
 }
 
 // warnOfLookalikes warns of a key or value that has a character of which nobody sees that it is part of it.
-func (l *loader) warnOfLookalikes(at place, text string, quoted bool) {
-	switch i := strings.IndexFunc(text, func(r rune) bool { return rota.FalseBlank(r) != "" }); {
+func (r *report) warnOfLookalikes(at place, text string, quoted bool) {
+	switch i := strings.IndexFunc(text, func(c rune) bool { return rota.FalseBlank(c) != "" }); {
 	case i >= 0:
-		r, _ := utf8.DecodeRuneInString(text[i:])
-		l.warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(r), r)
+		c, _ := utf8.DecodeRuneInString(text[i:])
+		r.warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(c), c)
 	case !quoted && inQuotes(text):
-		r, _ := utf8.DecodeRuneInString(text)
-		l.warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", r)
+		c, _ := utf8.DecodeRuneInString(text)
+		r.warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", c)
 	}
 }

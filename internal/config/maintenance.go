@@ -111,33 +111,34 @@ func useTimeZone(w *rota.Window, from string) error {
 	return nil
 }
 
-// maintenance reads the planned absences. Services were read before.
-func (b *builder) maintenance() {
+// readMaintenance reads the planned absences. c has the services.
+func readMaintenance(in *input, list *node, c *Config) (windows []rota.Window) {
 	var places []place
-	for _, n := range elements(b.root.get("maintenance")) {
+	for _, n := range elements(list) {
 		w := rota.Window{Action: rota.ActionDrain}
-		b.readMap(maintenanceKeys, n, &w)
+		in.readMap(maintenanceKeys, n, &w)
 		if from := n.get("from"); from != nil {
 			if err := useTimeZone(&w, from.text); err != nil {
-				b.fail(from.at, "", "maintenance: %v", err)
+				in.fail(from.at, "", "maintenance: %v", err)
 				continue
 			}
 		}
 		if err := w.Check(); err != nil {
-			b.fail(n.at, "", "maintenance: %v", err)
+			in.fail(n.at, "", "maintenance: %v", err)
 			continue
 		}
-		if i := slices.IndexFunc(b.c.Spec.Maintenance, func(o rota.Window) bool { return slices.Equal(o.Match, w.Match) && overlap(&o, &w) }); i >= 0 {
-			b.fail(n.at, "write one that lasts as long as both", "maintenance of %s overlaps the one at %s", w.Pattern(), places[i].as(n.at))
+		if i := slices.IndexFunc(windows, func(o rota.Window) bool { return slices.Equal(o.Match, w.Match) && overlap(&o, &w) }); i >= 0 {
+			in.fail(n.at, "write one that lasts as long as both", "maintenance of %s overlaps the one at %s", w.Pattern(), places[i].as(n.at))
 			continue
 		}
-		b.c.Spec.Maintenance, places = append(b.c.Spec.Maintenance, w), append(places, n.at)
-		if _, until, ok := w.At(b.o.Now()); !ok {
-			b.warn(n.at, "remove it", "maintenance of %s is over since %s", w.Pattern(), until.Format("2006-01-02 15:04Z"))
+		windows, places = append(windows, w), append(places, n.at)
+		if _, until, ok := w.At(in.o.Now()); !ok {
+			in.warn(n.at, "remove it", "maintenance of %s is over since %s", w.Pattern(), until.Format("2006-01-02 15:04Z"))
 			continue
 		}
-		b.reach(n.at, &w)
+		warnOfReach(in.report, c, n.at, &w)
 	}
+	return windows
 }
 
 // overlap reports whether both windows can run at the same time.
@@ -150,16 +151,11 @@ func overlap(a, b *rota.Window) bool {
 	return false
 }
 
-// findsServices reports whether there may be services and endpoints that the configuration does not show.
-func (b *builder) findsServices() bool {
-	return len(b.c.Spec.Registers)+len(b.c.Kubernetes)+len(b.c.TargetFiles) > 0
-}
-
-// reach warns of a window that takes out nothing, or all of a service.
-func (b *builder) reach(at place, w *rota.Window) {
-	some := b.findsServices()
+// warnOfReach warns of a window that takes out nothing, or all of a service.
+func warnOfReach(r *report, c *Config, at place, w *rota.Window) {
+	some := c.findsServices()
 	matches := w.Matcher()
-	for v := range b.c.packed.Scan(nil) {
+	for v := range c.packed.Scan(nil) {
 		n := 0
 		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
 			for j := range endpoints {
@@ -170,10 +166,10 @@ func (b *builder) reach(at place, w *rota.Window) {
 		}
 		some = some || n > 0
 		if n > 0 && n == len(v.Endpoints)+len(v.ByName) {
-			b.warn(at, "", "maintenance of %s would take out every endpoint of service %q, so they stay in use there", w.Pattern(), v.Name.Short())
+			r.warn(at, "", "maintenance of %s would take out every endpoint of service %q, so they stay in use there", w.Pattern(), v.Name.Short())
 		}
 	}
 	if !some {
-		b.warn(at, "", "maintenance of %s matches no endpoint", w.Pattern())
+		r.warn(at, "", "maintenance of %s matches no endpoint", w.Pattern())
 	}
 }

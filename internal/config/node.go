@@ -87,6 +87,31 @@ func (n *node) has(key string) bool {
 // ignored reports whether a key is one that nobody reads.
 func ignored(key string) bool { return strings.HasPrefix(key, "_") || strings.HasPrefix(key, "x-") }
 
+// loader parses files into one tree of nodes.
+type loader struct {
+	*input
+	checkFormat *checkFormat
+	budget      int // bytes of configuration left
+	aliased     int // values that aliases may still bring
+	entries     int // of the files that were parsed
+	inserted    int // bytes that aliases and variables have brought
+	included    int
+	stack       []string // files being read, for loops
+	literal     bool     // ${NAME} is no variable
+
+	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
+	inParts    bool
+	parts      []part
+	around     map[string][]byte // by name of a file that was split: digest of what is not in parts; nil: that is nothing
+	last, next *reading
+	whole      bool
+	early      bool // the text of a part was warned of, which a reading as a whole does before it builds services
+}
+
+func newLoader(o Options) *loader {
+	return &loader{input: newInput(o), checkFormat: newCheckFormat(o.Checks), budget: maxConfig, aliased: maxAliased, around: map[string][]byte{}, last: &reading{}}
+}
+
 // load turns the text of a file, and of all it includes, into a Config.
 func (l *loader) load(name string, open func(*loader) (string, error)) (*Config, error) {
 	text, err := open(l)
@@ -110,7 +135,7 @@ func (l *loader) load(name string, open func(*loader) (string, error)) (*Config,
 
 // file reads one file's text and what it includes, merged. It returns nil after a problem that leaves nothing to look at.
 func (l *loader) file(name, text string) *node {
-	src, ok := l.clean(name, text)
+	src, ok := l.clean(name, text, &l.budget)
 	if !ok {
 		return nil
 	}
@@ -557,7 +582,7 @@ func (l *loader) substitute(n *node) {
 		}
 		if n.varied = true; rota.SecretName(name) {
 			n.secret = name
-			l.keepBack(value)
+			l.hideSecret(value)
 		}
 		b.WriteString(value)
 		s = s[i+end+1:]

@@ -99,7 +99,7 @@ var apiKeys = []field{
 				{key: "email", shape: required}, {key: "challenge", shape: word("dns-01", "http-01", "tls-alpn-01")},
 			}}}})}, word(autoTLS),
 		},
-		bind: by(func(s *scope, n *node, a *API) { s.b.apiTLS(n, a) }, func(a *API) any {
+		bind: byHand(func(a *API) any {
 			if a.AutoTLS {
 				return autoTLS
 			}
@@ -109,7 +109,7 @@ var apiKeys = []field{
 	{key: "dashboard", doc: "The page.", shape: object{fields: dashboardKeys}, bind: inside(dashboardKeys, func(a *API) any { return a })},
 	{
 		key: "tokens", doc: "Who may do what.", shape: list{of: object{fields: tokenKeys}},
-		bind: by(func(s *scope, n *node, a *API) { a.Tokens = s.b.tokens(n) }, func(a *API) any { return mapsOf(tokenKeys, a.Tokens) }),
+		bind: by(func(s *scope, n *node, a *API) { a.Tokens = readTokens(s.input, n) }, func(a *API) any { return mapsOf(tokenKeys, a.Tokens) }),
 	},
 }
 

@@ -20,16 +20,42 @@ type publisher struct {
 	kind rota.PublisherKind
 }
 
+// publisherBuilder reads each publisher when something uses it for the first time.
+type publisherBuilder struct {
+	*input
+	defined     map[string]entry      // under publish
+	inUse       map[string]*publisher // by name
+	keys        map[string]Key        // those of definedKeys that were not refused
+	definedKeys *node
+	user        string // who programs run as
+}
+
+// all returns the publishers that are in use, and the others, sorted by name. It judges the others too, but warns of nothing in them.
+func (b *publisherBuilder) all() (inUse, idle []Publisher) {
+	warnings := len(b.warnings)
+	for _, name := range sortedKeys(b.defined) {
+		e := b.defined[name]
+		if b.inUse[name] == nil && kindOfPublisher(b.o.Publishers, textOr(e.value.get("type"), "")).New != nil {
+			idle = append(idle, b.readPublisher(e).Publisher)
+		}
+	}
+	b.warnings = b.warnings[:warnings]
+	for _, name := range sortedKeys(b.inUse) {
+		inUse = append(inUse, b.inUse[name].Publisher)
+	}
+	return inUse, idle
+}
+
 // publisherReader reads one publisher.
 type publisherReader struct {
-	b *builder
+	b *publisherBuilder
 	n *node
 	p *publisher
 	e entry
 }
 
 // readPublisher reads a publisher that is defined under publish. It returns nil when its type is wrong or not supported yet.
-func (b *builder) readPublisher(e entry) *publisher {
+func (b *publisherBuilder) readPublisher(e entry) *publisher {
 	t := e.value.get("type")
 	if t == nil {
 		return nil
@@ -40,12 +66,14 @@ func (b *builder) readPublisher(e entry) *publisher {
 		return nil
 	}
 	p := newPublisher(k)
-	p.Name, p.User = e.key, b.c.Node.ProgramUser
+	p.Name, p.User = e.key, b.user
 	if k.Unseen {
 		p.Proof = Proof{Off: true}
 	}
 	b.readMap(commonPublisherKeys, e.value, p)
-	b.readKeys(e, p)
+	keys := publisherKeys{kind: k, p: &p.Publisher, r: &publisherReader{b, e.value, p, e}}
+	p.Settings.Keys(&keys)
+	keys.read()
 	return p
 }
 
@@ -55,13 +83,6 @@ func newPublisher(k rota.PublisherKind) *publisher {
 		Type: k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery),
 		MaxRecords: cmp.Or(k.MaxRecords, defaultMaxRecords), MinTTL: k.MinTTL, Proof: DefaultProof(), Settings: k.New(),
 	}}
-}
-
-// readKeys reads the keys that only publishers of this type have.
-func (b *builder) readKeys(e entry, p *publisher) {
-	keys := publisherKeys{kind: p.kind, p: &p.Publisher, r: &publisherReader{b, e.value, p, e}}
-	p.Settings.Keys(&keys)
-	keys.read()
 }
 
 // publisherNode writes a publisher for Effective; named gives the names of keys.
@@ -78,41 +99,41 @@ func publisherNode(p Publisher, named func([]Key) []string) *mapping {
 // DefaultProof is how a zone is looked at from outside when the configuration does not say.
 func DefaultProof() Proof { return Proof{Within: 2 * time.Minute, Every: 5 * time.Minute} }
 
-// proof reads how a publisher's work is looked at from outside.
-func (b *builder) proof(n *node, p *publisher) {
+// readProof reads how a publisher's work is looked at from outside.
+func readProof(in *input, n *node, p *publisher) {
 	switch {
 	case p.kind.Unseen && n.kind == isMap:
-		b.fail(n.at, "remove it", "publisher %q: no name server answers what a publisher of type %s keeps: there can be no propagation check", p.Name, p.Type)
+		in.fail(n.at, "remove it", "publisher %q: no name server answers what a publisher of type %s keeps: there can be no propagation check", p.Name, p.Type)
 	case n.kind == isMap:
-		b.readMap(proofKeys, n, p)
+		in.readMap(proofKeys, n, p)
 	default: // off
 		p.Proof = Proof{Off: true}
 	}
 }
 
 // proofServers reads who is asked from outside; auto is nobody in particular. what is server or resolver.
-func (b *builder) proofServers(n *node, p *publisher, what string) []string {
+func proofServers(r *report, n *node, p *publisher, what string) []string {
 	at := elements(n)
 	if len(at) == 1 && at[0].text == "auto" {
 		return nil
 	}
 	for _, s := range at {
 		if what == "server" && s.text == "auto" {
-			b.fail(s.at, "", "publisher %q: proof: auto cannot be combined with other values", p.Name)
+			r.fail(s.at, "", "publisher %q: proof: auto cannot be combined with other values", p.Name)
 		}
 	}
-	return b.addresses(at, fmt.Sprintf("publisher %q: proof: %s", p.Name, what))
+	return serverAddresses(r, at, fmt.Sprintf("publisher %q: proof: %s", p.Name, what))
 }
 
-// addresses reads HOST:PORT of name servers, each once.
-func (b *builder) addresses(at []*node, what string) []string {
+// serverAddresses reads HOST:PORT of name servers, each once.
+func serverAddresses(r *report, at []*node, what string) []string {
 	var out []string
 	for _, s := range at {
 		address, err := parseServer(s.text, "53")
 		switch {
 		case err != nil: // refused before
 		case slices.Contains(out, address):
-			b.fail(s.at, "", "%s %s appears twice", what, address)
+			r.fail(s.at, "", "%s %s appears twice", what, address)
 		default:
 			out = append(out, address)
 		}
@@ -269,10 +290,13 @@ func (r *publisherReader) command(key string) []string {
 	return out
 }
 
-// publisher returns the publisher that a service names, or nil after a problem.
-func (b *builder) publisher(use *node) *publisher {
+// use returns the publisher that a service names or writes as a URL, or nil after a problem.
+func (b *publisherBuilder) use(use *node) *publisher {
+	if strings.Contains(use.text, "://") {
+		return b.publisherURL(use)
+	}
 	b.uses("publisher", use.text)
-	if p := b.publishers[use.text]; p != nil {
+	if p := b.inUse[use.text]; p != nil {
 		return p
 	}
 	e, ok := b.defined[use.text]
@@ -290,13 +314,13 @@ func (b *builder) publisher(use *node) *publisher {
 	}
 	p := b.readPublisher(e)
 	if p != nil {
-		b.publishers[e.key] = p
+		b.inUse[e.key] = p
 	}
 	return p
 }
 
 // limits refuses what the DNS behind a publisher would refuse, and says what it would change.
-func (b *builder) limits(v *rota.Service, p *publisher, at *node, named bool) {
+func (b *publisherBuilder) limits(v *rota.Service, p *publisher, at *node, named bool) {
 	zone, inside := rota.LongestZone(v.Name, p.Zones)
 	switch {
 	case len(p.Zones) == 0:
@@ -336,7 +360,7 @@ func (b *builder) limits(v *rota.Service, p *publisher, at *node, named bool) {
 }
 
 // raised warns of a TTL that a publisher replaces because its DNS takes none as small, and refuses one that its DNS refuses.
-func (b *builder) raised(what string, ttl uint32, p *publisher, at *node) {
+func (b *publisherBuilder) raised(what string, ttl uint32, p *publisher, at *node) {
 	switch {
 	case ttl < p.MinTTL:
 		least := formatDuration(time.Duration(p.MinTTL) * time.Second)
@@ -348,12 +372,12 @@ func (b *builder) raised(what string, ttl uint32, p *publisher, at *node) {
 }
 
 // namedKey returns the key of that name under keys, or nil after a problem.
-func (b *builder) namedKey(at place, name string) *Key {
-	if k, ok := b.c.Keys[name]; ok {
+func (b *publisherBuilder) namedKey(at place, name string) *Key {
+	if k, ok := b.keys[name]; ok {
 		return &k
 	}
 	var known []string
-	for _, e := range words.entries(b.root.get("keys")) {
+	for _, e := range words.entries(b.definedKeys) {
 		if e.key == name {
 			return nil // refused where it stands
 		}

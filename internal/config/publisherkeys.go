@@ -211,7 +211,7 @@ func (k *publisherKeys) command(to *[]string, f field) {
 // Servers are name servers.
 func (k *publisherKeys) Servers(to *[]string, key string, need rota.Need, doc string) {
 	k.add(field{key: key, doc: doc, shape: list{of: server, single: true, least: 1, most: maxServers}, must: bool(need)}, func(n *node) {
-		*to = k.r.b.addresses(elements(n), fmt.Sprintf("publisher %q: server", k.r.p.Name))
+		*to = serverAddresses(k.r.b.report, elements(n), fmt.Sprintf("publisher %q: server", k.r.p.Name))
 	}, showing(key, to))
 }
 

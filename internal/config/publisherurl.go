@@ -11,7 +11,7 @@ import (
 
 // publisherURL makes a publisher of TYPE://SERVER[:PORT][,SERVER…]/[ZONE][?key=KEY&…], where KEY is file:PATH, env:NAME, credential:NAME or the
 // name of a key. The types that can be written so say it by their URLKeys.
-func (b *builder) publisherURL(n *node) *publisher {
+func (b *publisherBuilder) publisherURL(n *node) *publisher {
 	scheme, rest, _ := strings.Cut(n.text, "://")
 	k := kindOfPublisher(b.o.Publishers, scheme)
 	if k.URLKeys == nil {
@@ -35,7 +35,7 @@ func (b *builder) publisherURL(n *node) *publisher {
 		return nil
 	}
 	p := newPublisher(k)
-	p.url, p.User = n.text, b.c.Node.ProgramUser
+	p.url, p.User = n.text, b.user
 	given := &node{at: n.at, kind: isMap} // what the URL says, as keys of a publisher
 	keys := publisherKeys{kind: k, p: &p.Publisher, r: &publisherReader{b, given, p, entry{at: n.at, value: given}}}
 	p.Settings.Keys(&keys)
@@ -115,7 +115,7 @@ func (b *builder) publisherURL(n *node) *publisher {
 			one.read(v)
 		}
 	}
-	for _, known := range b.publishers {
+	for _, known := range b.inUse {
 		if known.url == n.text {
 			b.uses("publisher", n.text+" as "+known.Name)
 			return known
@@ -134,10 +134,10 @@ func (b *builder) publisherURL(n *node) *publisher {
 	if key == "" {
 		b.warn(n.at, "add ?key=file:PATH", "publisher %s sends its updates unsigned", p.Name)
 	}
-	for i, plain := 2, p.Name; b.publishers[p.Name] != nil || b.defined[p.Name].value != nil; i++ {
+	for i, plain := 2, p.Name; b.inUse[p.Name] != nil || b.defined[p.Name].value != nil; i++ {
 		p.Name = fmt.Sprintf("%s#%d", plain, i)
 	}
-	b.publishers[p.Name] = p
+	b.inUse[p.Name] = p
 	b.uses("publisher", n.text+" as "+p.Name)
 	return p
 }
@@ -155,18 +155,18 @@ func urlName(servers []string, zones []rota.Name) string {
 }
 
 // urlKey reads the key of a publish URL. What is no form of a reference is not repeated: it may be the secret itself.
-func (b *builder) urlKey(at place, key string, want keyText, weak bool) (*Key, bool) {
+func (b *publisherBuilder) urlKey(at place, key string, want keyText, weak bool) (*Key, bool) {
 	form, name, isForm := strings.Cut(key, ":")
 	if isForm && slices.Contains([]string{"file", "env", "credential"}, form) && name != "" {
 		s, ok := b.secretFrom(at, form, name)
-		k, ok := b.key(at, s, want, keyRules{whole: want.name == "" && form == "file", weak: weak, unread: !ok})
+		k, ok := buildKey(b.input, at, s, want, keyRules{whole: want.name == "" && form == "file", weak: weak, unread: !ok})
 		return &k, ok
 	}
-	if k, ok := b.c.Keys[key]; ok {
+	if k, ok := b.keys[key]; ok {
 		return &k, true
 	}
 	var known []string
-	for _, e := range words.entries(b.root.get("keys")) {
+	for _, e := range words.entries(b.definedKeys) {
 		if e.key == key {
 			return nil, false
 		}

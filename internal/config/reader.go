@@ -73,8 +73,8 @@ type outcome struct {
 	number  uint32   // from 1
 	remarks []remark // warnings
 	hosts   []partHost
-	uses    []string // see builder.uses
-	anew    bool     // what it did depends on more than text and uses, so that it is not used again
+	uses    []string // see input.uses
+	rebuild bool     // what it did depends on more than text and uses, so that it is not used again
 	cut     bool     // there were too many warnings to note all
 }
 
@@ -117,7 +117,7 @@ func (p *part) origin(at place) origin {
 	}
 	o := origin{p.outcome.number, uint16(at.line - p.lines.first), uint8(at.column), uint8(at.width)}
 	if p.placeOf(o) != at {
-		p.outcome.anew = true // the numbers are too large
+		p.outcome.rebuild = true // the numbers are too large
 	}
 	return o
 }
@@ -151,130 +151,177 @@ func (p *part) note(at place, hint, message string) {
 	o := p.outcome
 	s, ok := p.spot(at)
 	if r := (remark{s, hint, message}); !ok {
-		o.anew = true
+		o.rebuild = true
 	} else if !slices.Contains(o.remarks, r) {
 		o.remarks = append(o.remarks, r)
 	}
 }
 
 // uses notes that a service uses something that is defined outside of it. The first use may do what later ones do not, such as reading a file. So a part that
-// was the first to use something is built anew in the next reading, as is one that uses what no other part has used before it.
-func (b *builder) uses(kind, what string) {
+// was the first to use something is built again in the next reading, as is one that uses what no other part has used before it.
+func (in *input) uses(kind, what string) {
 	what = kind + " " + what
-	known := b.used[what]
-	b.used[what] = true
-	if b.part == nil {
+	known := in.used[what]
+	in.used[what] = true
+	if in.part == nil {
 		return
 	}
-	o := b.part.outcome
-	o.anew = o.anew || !known
+	o := in.part.outcome
+	o.rebuild = o.rebuild || !known
 	if !slices.Contains(o.uses, what) {
 		o.uses = append(o.uses, what)
 	}
 }
 
 // usesAt is uses for what has a place and no name.
-func (b *builder) usesAt(kind string, at place) {
+func (in *input) usesAt(kind string, at place) {
 	if at.src != nil {
-		b.uses(kind, fmt.Sprintf("%s:%d:%d", at.src.name, at.fixedLine(), at.column))
+		in.uses(kind, fmt.Sprintf("%s:%d:%d", at.src.name, at.fixedLine(), at.column))
 	}
 }
 
 // aroundServices returns the digest of all that services depend on beside their own text: the rest of the configuration, other files that it names, and
 // variables. A file that has nothing but services is no part of it.
-func (b *builder) aroundServices() digest {
+func (l *loader) aroundServices() digest {
 	h := sha256.New()
-	for _, path := range b.files {
-		sum, split := b.around[path]
+	for _, path := range l.files {
+		sum, split := l.around[path]
 		if !split {
-			whole := b.sources.digests[path]
+			whole := l.sources.digests[path]
 			sum = whole[:]
 		}
 		if sum != nil {
 			fmt.Fprintf(h, "%q %x\n", path, sum)
 		}
 	}
-	fmt.Fprintf(h, "%q %q", b.o.HostName, b.variables)
+	fmt.Fprintf(h, "%q %q", l.o.HostName, l.variables)
 	return digest(h.Sum(nil))
 }
 
-// again takes the services of a part from the last reading, and returns false if they have to be built.
-func (b *builder) again(p *part) bool {
+// listBuilder makes the list of all services from those that it builds and those of the last reading.
+type listBuilder struct {
+	l        *loader
+	services *serviceBuilder
+	shape    shape // of all services
+	edit     *rota.ListEdit
+	built    []builtService
+	places   map[rota.Name]place // of services that were built
+	kept     map[uint32]*part    // parts that are used again, by the number of their outcome
+	ignored  map[string]bool     // keys among the services that nobody reads
+}
+
+// newListBuilder begins the next reading. It forgets the last one if none of its services can be used again.
+func newListBuilder(l *loader, services *serviceBuilder) *listBuilder {
+	around := l.aroundServices()
+	if around != l.last.around || l.last.newest > math.MaxUint32/2 {
+		l.last = &reading{}
+	}
+	l.next = &reading{around: around, newest: l.last.newest, outcomes: map[partKey]*outcome{}}
+	return &listBuilder{
+		l: l, services: services, shape: servicesShape(), edit: l.last.services.Edit(),
+		places: map[rota.Name]place{}, kept: map[uint32]*part{}, ignored: map[string]bool{},
+	}
+}
+
+// build returns the services of all parts, together with those that are in no part.
+func (b *listBuilder) build(others []entry) rota.ServiceList {
+	for i := range b.l.parts {
+		if len(b.l.problems) > 0 || b.l.whole {
+			break
+		}
+		if p := &b.l.parts[i]; !b.reuse(p) {
+			b.buildPart(p)
+		}
+	}
+	for _, e := range others {
+		b.add(e)
+	}
+	b.l.next.services, b.l.next.origins = b.withKept()
+	return b.l.next.services
+}
+
+// add builds one service.
+func (b *listBuilder) add(e entry) {
+	if e.value.kind != isMap {
+		return
+	}
+	name, err := parseHost(e.key)
+	if err != nil { // refused before; what stands under it is judged without its name
+		b.services.service(rota.Name(e.key), e, false)
+		return
+	}
+	if at, twice := b.places[name]; twice {
+		b.l.fail(e.at, "", "service %q appears twice: first at %s", name.Short(), at.as(e.at))
+		b.services.service(name, e, false)
+		return
+	}
+	b.places[name] = e.at
+	if warning, hint := relativeName(e.key); warning != "" && !b.services.zones.has(name) {
+		b.l.warn(e.at, hint, "service %s", warning)
+	}
+	v := b.services.service(name, e, true)
+	if err := b.edit.Set(&v); err != nil {
+		b.l.fail(e.at, "", "%v", err)
+		return
+	}
+	b.built = append(b.built, builtService{name, b.l.part.origin(e.at)})
+}
+
+// reuse takes the services of a part from the last reading, and returns false if they have to be built.
+func (b *listBuilder) reuse(p *part) bool {
 	if p.text == "" {
 		return false
 	}
 	p.key = partKey{p.src.name, digestOf(p.text)}
-	o := b.last.outcomes[p.key]
-	if o == nil || o.anew || o.cut && len(b.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
+	o := b.l.last.outcomes[p.key]
+	if o == nil || o.rebuild || o.cut && len(b.l.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.l.used[what] }) {
 		return false
 	}
-	b.whole = b.whole || b.kept[o.number] != nil // the same services appear twice
-	b.kept[o.number], b.next.outcomes[p.key] = p, o
+	b.l.whole = b.l.whole || b.kept[o.number] != nil // the same services appear twice
+	b.kept[o.number], b.l.next.outcomes[p.key] = p, o
 	for _, r := range o.remarks {
-		if b.mayWarn() {
-			b.warnOf(b.placeAt(r.at, p), r.hint, r.message)
+		if b.l.mayWarn() {
+			b.l.warnOf(b.l.placeAt(r.at, p), r.hint, r.message)
 		}
 	}
 	for _, h := range o.hosts {
-		b.hosts = append(b.hosts, endpointHost{h.service, h.host, b.placeAt(h.at, p)})
+		b.services.hosts = append(b.services.hosts, endpointHost{h.service, h.host, b.l.placeAt(h.at, p)})
 	}
 	return true
 }
 
-// beginReading forgets the last reading if none of its services can be used again.
-func (b *builder) beginReading() {
-	b.next = &reading{around: b.aroundServices(), outcomes: make(map[partKey]*outcome, len(b.parts))}
-	if b.next.around != b.last.around || b.last.newest > math.MaxUint32/2 {
-		b.last = &reading{}
-	}
-	b.next.newest = b.last.newest
-	b.kept, b.ignored, b.shape = make(map[uint32]*part, len(b.parts)), map[string]bool{}, servicesShape()
-}
-
-// servicesInParts has add build the services that cannot be taken from the last reading.
-func (b *builder) servicesInParts(add func(entry)) {
-	for i := range b.parts {
-		if len(b.problems) > 0 || b.whole {
-			return
-		}
-		if p := &b.parts[i]; !b.again(p) {
-			b.buildPart(p, add)
-		}
-	}
-}
-
-// buildPart has add build the services of a part.
-func (b *builder) buildPart(p *part, add func(entry)) {
-	warned, secrets, varied, hosts := b.warned, len(b.hush), len(b.c.varied), len(b.hosts)
-	entries, ok := b.parse(p)
+// buildPart builds the services of a part.
+func (b *listBuilder) buildPart(p *part) {
+	warned, secrets, varied, hosts := b.l.warned, len(b.l.secrets), len(b.services.checks.varied), len(b.services.hosts)
+	entries, ok := b.l.parse(p)
 	if !ok {
-		b.whole = true
+		b.l.whole = true
 		return
 	}
 	all := &node{kind: isMap, keys: entries}
-	b.shape.check(&examiner{l: b.loader}, all, "services")
-	b.next.newest++
-	o := &outcome{number: b.next.newest, anew: strings.Contains(p.text, "${")}
-	if p.text != "" && b.warned > warned {
-		o.anew, b.early = true, true
+	b.shape.check(&examiner{l: b.l}, all, "services")
+	b.l.next.newest++
+	o := &outcome{number: b.l.next.newest, rebuild: strings.Contains(p.text, "${")}
+	if p.text != "" && b.l.warned > warned {
+		o.rebuild, b.l.early = true, true
 	}
-	b.part, p.outcome, p.named = p, o, map[string]rota.Use{}
+	b.l.part, p.outcome, p.named = p, o, map[string]rota.Use{}
 	for _, e := range all.keys {
 		if domainNames.reads(e.key) {
-			add(e)
+			b.add(e)
 			continue
 		}
-		o.anew, b.whole = true, b.whole || b.ignored[e.key]
+		o.rebuild, b.l.whole = true, b.l.whole || b.ignored[e.key]
 		b.ignored[e.key] = true
 	}
-	b.part, p.named = nil, nil
-	for _, h := range b.hosts[hosts:] {
+	b.l.part, p.named = nil, nil
+	for _, h := range b.services.hosts[hosts:] {
 		at, _ := p.spot(h.at)
 		o.hosts = append(o.hosts, partHost{h.service, h.host, at})
 	}
-	o.anew = o.anew || len(b.hush) > secrets || len(b.c.varied) > varied
+	o.rebuild = o.rebuild || len(b.l.secrets) > secrets || len(b.services.checks.varied) > varied
 	if p.text != "" {
-		b.next.outcomes[p.key] = o
+		b.l.next.outcomes[p.key] = o
 	}
 }
 
@@ -284,19 +331,20 @@ type builtService struct {
 	origin
 }
 
-// withKept returns the services that were built and set in edit, together with those of the last reading that are used again, and the origins of all.
-func (b *builder) withKept(edit *rota.ListEdit, built []builtService) (rota.ServiceList, []origin) {
+// withKept returns the services that were built, together with those of the last reading that are used again, and the origins of all.
+func (b *listBuilder) withKept() (rota.ServiceList, []origin) {
+	built := b.built
 	slices.SortFunc(built, func(x, y builtService) int { return cmp.Compare(x.name, y.name) })
-	origins := make([]origin, 0, len(b.last.origins)+len(built))
+	origins := make([]origin, 0, len(b.l.last.origins)+len(built))
 	i := 0
-	for name := range b.last.services.Names() {
-		o := b.last.origins[i]
+	for name := range b.l.last.services.Names() {
+		o := b.l.last.origins[i]
 		if i++; b.kept[o.of] == nil {
-			edit.Remove(name)
+			b.edit.Remove(name)
 			continue
 		}
 		for ; len(built) > 0 && built[0].name <= name; built = built[1:] {
-			b.whole = b.whole || built[0].name == name // it appears twice
+			b.l.whole = b.l.whole || built[0].name == name // it appears twice
 			origins = append(origins, built[0].origin)
 		}
 		origins = append(origins, o)
@@ -304,18 +352,18 @@ func (b *builder) withKept(edit *rota.ListEdit, built []builtService) (rota.Serv
 	for _, x := range built {
 		origins = append(origins, x.origin)
 	}
-	return edit.List(), origins
+	return b.edit.List(), origins
 }
 
 // placeOf returns where a service stands, and false if there is no such service.
-func (b *builder) placeOf(name rota.Name) (place, bool) {
-	if at, ok := b.places[name]; ok || len(b.kept) == 0 || b.whole {
+func (b *listBuilder) placeOf(name rota.Name) (place, bool) {
+	if at, ok := b.places[name]; ok || len(b.kept) == 0 || b.l.whole {
 		return at, ok
 	}
-	i, ok := b.next.services.Position(name)
+	i, ok := b.l.next.services.Position(name)
 	if !ok {
 		return place{}, false
 	}
-	o := b.next.origins[i]
+	o := b.l.next.origins[i]
 	return b.kept[o.of].placeOf(o), true
 }

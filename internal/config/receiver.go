@@ -125,7 +125,7 @@ var receiverKeys = []field{
 
 var webhookKeys = []field{
 	{
-		key: "url", doc: "Where to send a POST request.", must: true, bind: by(func(s *scope, n *node, r *Receiver) { r.URL = s.b.webhookURL(n) }, func(r *Receiver) any {
+		key: "url", doc: "Where to send a POST request.", must: true, bind: by(func(s *scope, n *node, r *Receiver) { r.URL = readWebhookURL(s.input, n) }, func(r *Receiver) any {
 			if r.URL.Source() != "" {
 				return r.URL
 			}
@@ -216,15 +216,15 @@ func webhookTarget(s string) error {
 	return nil
 }
 
-// webhookURL reads a URL that may have a token in its path, and so may be a secret.
-func (b *builder) webhookURL(n *node) Secret {
+// readWebhookURL reads a URL that may have a token in its path, and so may be a secret.
+func readWebhookURL(in *input, n *node) Secret {
 	if n.kind == isScalar && n.whole == "" {
 		return rota.NewSecret(n.text, "")
 	}
-	s, ok := b.secret(n)
+	s, ok := in.secret(n)
 	if ok && s.Reveal() != "" {
 		if err := webhookTarget(s.Reveal()); err != nil {
-			b.fail(n.at, "", "url: what %s holds is no URL: %v", s.Source(), err)
+			in.fail(n.at, "", "url: what %s holds is no URL: %v", s.Source(), err)
 		}
 	}
 	return s
@@ -242,9 +242,9 @@ func shownURL(s string) string {
 	return s
 }
 
-func (b *builder) receivers() {
+func readReceivers(in *input, list *node, c *Config) (receivers []Receiver) {
 	seen := map[string]place{}
-	for _, n := range elements(b.root.get("notify")) {
+	for _, n := range elements(list) {
 		kind := textOr(n.get("type"), "")
 		r := Receiver{Name: kind, Type: kind, Wait: defaultNotifyWait, Repeat: defaultNotifyRepeat}
 		for _, o := range notifyOn {
@@ -252,47 +252,48 @@ func (b *builder) receivers() {
 				r.On = append(r.On, o.word)
 			}
 		}
-		b.readMap(receiverKeys, n, &r)
-		b.unmatched(n.get("match").placeOr(n.at), r.Match)
+		in.readMap(receiverKeys, n, &r)
+		warnOfUnmatched(in.report, c, n.get("match").placeOr(n.at), r.Match)
 		switch kind {
 		case ReceiverWebhook:
 			r.Format = "json"
-			b.readMap(webhookKeys, n, &r)
+			in.readMap(webhookKeys, n, &r)
 			if problem, hint := headerTokenProblem(r.Token); problem != "" {
-				b.fail(n.get("token").at, hint, "notify: %s", problem)
+				in.fail(n.get("token").at, hint, "notify: %s", problem)
 			}
 		case ReceiverSlack:
 			r.Format = "slack"
-			b.readMap(slackKeys, n, &r)
+			in.readMap(slackKeys, n, &r)
 		case ReceiverEmail:
-			b.readMap(emailKeys, n, &r)
+			in.readMap(emailKeys, n, &r)
 			if strings.ContainsFunc(r.Password.Reveal(), unicode.IsControl) {
-				b.fail(n.get("password").at, "the password alone, in one line", "notify: the password has several lines")
+				in.fail(n.get("password").at, "the password alone, in one line", "notify: the password has several lines")
 			}
-			b.mailServer(n, &r)
+			checkMailServer(in, n, &r)
 		case ReceiverCommand:
-			b.readMap(notifyCommandKeys, n, &r)
-			b.notifyCommand(n.get("command"), r.Command)
-			r.CommandUser = b.c.Node.ProgramUser
+			in.readMap(notifyCommandKeys, n, &r)
+			checkNotifyCommand(in, n.get("command"), r.Command)
+			r.CommandUser = c.Node.ProgramUser
 		}
 		if at, twice := seen[r.Name]; twice {
-			b.fail(n.get("name").placeOr(n.at), "give each one a name: {name: NAME, …}", "notify: two receivers are called %q: the first is at %s", r.Name, at.as(n.at))
+			in.fail(n.get("name").placeOr(n.at), "give each one a name: {name: NAME, …}", "notify: two receivers are called %q: the first is at %s", r.Name, at.as(n.at))
 		}
 		seen[r.Name] = n.at
-		b.c.Receivers = append(b.c.Receivers, r)
+		receivers = append(receivers, r)
 	}
+	return receivers
 }
 
-// unmatched warns of patterns that name no service, because the receiver would miss the problems of the one that was meant.
-func (b *builder) unmatched(at place, patterns []string) {
-	if len(patterns) == 0 || b.findsServices() {
+// warnOfUnmatched warns of patterns that name no service, because the receiver would miss the problems of the one that was meant.
+func warnOfUnmatched(r *report, c *Config, at place, patterns []string) {
+	if len(patterns) == 0 || c.findsServices() {
 		return
 	}
 	left := map[string]func(*rota.Service, *rota.Endpoint) bool{}
 	for _, p := range patterns {
 		left[p] = (&rota.Window{Match: []string{p}}).Matcher()
 	}
-	for v := range b.c.packed.Scan(nil) {
+	for v := range c.packed.Scan(nil) {
 		endpoints := slices.Concat(v.Endpoints, v.ByName, []rota.Endpoint{{}}) // a service without endpoints has a name and labels too
 		for p, matches := range left {
 			for i := range endpoints {
@@ -307,12 +308,12 @@ func (b *builder) unmatched(at place, patterns []string) {
 	}
 	for _, p := range patterns {
 		if left[p] != nil {
-			b.warn(at, "write the full name of a service, or use *", "notify: %q matches no service", p)
+			r.warn(at, "write the full name of a service, or use *", "notify: %q matches no service", p)
 		}
 	}
 }
 
-func (b *builder) mailServer(n *node, r *Receiver) {
+func checkMailServer(in *input, n *node, r *Receiver) {
 	host, port, _ := splitHostPort(r.Server)
 	if r.TLS == "" {
 		switch {
@@ -326,21 +327,21 @@ func (b *builder) mailServer(n *node, r *Receiver) {
 	}
 	switch {
 	case (r.User == "") != !n.has("password"):
-		b.fail(n.at, "", "notify: %q has only one of user and password: a login needs both", r.Name)
+		in.fail(n.at, "", "notify: %q has only one of user and password: a login needs both", r.Name)
 	case r.User != "" && r.TLS == "off" && !onLoopback(host):
-		b.fail(n.get("tls").placeOr(n.at), "write tls: starttls", "notify: %q would send its password unencrypted", r.Name)
+		in.fail(n.get("tls").placeOr(n.at), "write tls: starttls", "notify: %q would send its password unencrypted", r.Name)
 	}
 }
 
-func (b *builder) notifyCommand(n *node, words []string) {
+func checkNotifyCommand(in *input, n *node, words []string) {
 	if len(words) == 0 {
 		return
 	}
 	if err := program(words[0]); err != nil {
-		b.fail(n.at, "", "notify: command: %v", err)
-	} else if b.o.Program != nil {
-		if err := b.o.Program(words[0]); err != nil {
-			b.warn(n.at, "", "notify: command: %v", err)
+		in.fail(n.at, "", "notify: command: %v", err)
+	} else if in.o.Program != nil {
+		if err := in.o.Program(words[0]); err != nil {
+			in.warn(n.at, "", "notify: command: %v", err)
 		}
 	}
 }

@@ -1,7 +1,12 @@
 package config
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -28,4 +33,148 @@ func headerTokenProblem(token Secret) (problem, hint string) {
 		return "the beginning of an HTTP header stands before the token", "leave only the token, without the words before it"
 	}
 	return "", ""
+}
+
+func (in *input) warnWorldReadable(at place, path string) {
+	in.warn(at, "chmod o-r", "%s can be read by everybody on this machine", path)
+}
+
+// secret reads what a secret names. It returns false when there is none or it was refused.
+func (in *input) secret(n *node) (Secret, bool) {
+	if n == nil || n.bad {
+		return Secret{}, false
+	}
+	if n.kind == isScalar && n.whole != "" {
+		value, ok := in.secretValue(n.at, "env:"+n.whole, n.text)
+		return rota.NewSecret(value, "env:"+n.whole), ok
+	}
+	if n.kind == isScalar {
+		in.warn(n.at, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret is written in the configuration itself")
+		return rota.NewSecret(n.text, ""), true
+	}
+	form, v := in.secretForm(n)
+	if v == nil {
+		return Secret{}, false
+	}
+	return in.secretFrom(v.at, form, v.text)
+}
+
+// secretForm returns which of file, env and credential an object has, and its value, or nil when there is none or it was refused.
+func (in *input) secretForm(n *node) (string, *node) {
+	var given []string
+	for _, f := range secretObject().fields {
+		if n.has(f.key) {
+			given = append(given, f.key)
+		}
+	}
+	if len(given) != 1 {
+		in.fail(n.at, "", "a secret needs one of {file: PATH}, {env: NAME} and {credential: NAME}")
+		return "", nil
+	}
+	return given[0], n.get(given[0])
+}
+
+// secretFrom reads a secret of the form file, env or credential.
+func (in *input) secretFrom(at place, form, name string) (Secret, bool) {
+	c, ok := in.readSource(at, "secret", form, name, maxSecret)
+	if ok && form == "file" && c.others&forAll != 0 {
+		in.warnWorldReadable(at, c.path)
+	}
+	if !ok || in.o.NoSecrets {
+		return rota.NewSecret("", c.from), ok
+	}
+	value, ok := in.secretValue(at, c.from, string(c.text))
+	return rota.NewSecret(value, c.from), ok
+}
+
+// secretValue returns the secret in the text of a source, and says when it takes only a part of the text.
+func (in *input) secretValue(at place, from, text string) (string, bool) {
+	value, left, problem := rota.SecretValue(text)
+	if problem != "" {
+		in.fail(at, "", "secret %s %s", from, problem)
+		return "", false
+	}
+	if left != "" {
+		in.warn(at, "leave only the secret there; one that begins and ends with a quote itself needs a second pair", "secret %s is read without %s", from, left)
+	}
+	return value, true
+}
+
+// sourceText is what a file, variable or credential holds.
+type sourceText struct {
+	from   string      // file:PATH, env:NAME or credential:NAME
+	path   string      // of a file or credential
+	others fs.FileMode // see filesystem
+	whole  []byte      // as it is, without a byte order mark; empty when secrets are left unread
+	text   []byte      // without space round it
+}
+
+// readSource reads a source of the form file, env or credential, at most limit bytes. It returns false when there is none or it
+// was refused; what names it in messages.
+func (in *input) readSource(at place, what, form, name string, limit int) (sourceText, bool) {
+	c := sourceText{from: form + ":" + name}
+	switch form {
+	case "file":
+		c.path = within(at.src, name)
+		c.from = "file:" + c.path
+	case "credential":
+		var ok bool
+		if c.path, ok = in.o.credentialFile(name); !ok && !in.o.NoSecrets {
+			in.fail(at, "create "+filepath.Join(unitFolder, name)+", add LoadCredential= to the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
+			return c, false
+		}
+	}
+	if in.o.NoSecrets {
+		return c, true
+	}
+	if form == "env" {
+		v, ok := in.o.Env(name)
+		whole, err := wholeText([]byte(v))
+		text := bytes.TrimSpace(whole)
+		switch {
+		case err != nil:
+			in.fail(at, "", "environment variable %s %v", name, err)
+			return c, false
+		case len(text) == 0:
+			in.fail(at, "", "environment variable %s is %s", name, map[bool]string{true: "empty", false: "not set"}[ok])
+			return c, false
+		}
+		c.whole, c.text = whole, text
+		return c, true
+	}
+	raw, others, err := in.open(in.o.secretFile(c.path), limit)
+	if err != nil {
+		in.fail(at, in.o.credentialHint(c.path, "{credential: %s}", err), "%s %s: %v", what, c.path, err)
+		return c, false
+	}
+	c.others = others
+	if c.whole, err = wholeText([]byte(raw)); err != nil {
+		in.fail(at, "", "%s %s %v", what, c.path, err)
+		return c, false
+	}
+	if c.text = bytes.TrimSpace(c.whole); len(c.text) == 0 {
+		in.fail(at, "", "%s %s is empty", what, c.path)
+		return c, false
+	}
+	return c, true
+}
+
+// ReadPlace reads a source of a secret now, as it was read with the configuration that names it: at most 1 MiB, without a byte order
+// mark. Blanks and line ends at its end stay: a line that is sent needs them. No error repeats any of it; each names the source.
+func ReadPlace(p rota.SecretSource, o Options) ([]byte, error) {
+	form, name, _ := strings.Cut(string(p), ":")
+	switch {
+	case !slices.Contains([]string{"file", "env", "credential"}, form) || name == "":
+		return nil, fmt.Errorf("%q is no reference to a secret: want file:PATH, env:NAME or credential:NAME", p)
+	case form == "file" && !filepath.IsAbs(name):
+		return nil, fmt.Errorf("%s is no absolute path", p)
+	case form == "credential" && name != filepath.Base(name):
+		return nil, fmt.Errorf("%s is no name of a credential", p)
+	}
+	in := newInput(o)
+	c, ok := in.readSource(place{}, form, form, name, maxPEM)
+	if !ok {
+		return nil, errors.New(in.problems[0].Message)
+	}
+	return c.whole, nil
 }

@@ -9,33 +9,33 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// What a check sends stands in the state, on every node and in every backup. A secret among it stands at a place instead, which each
+// What a check sends is stored in the state, on every node and in every backup. Of a secret only the file, variable or credential is stored, which each
 // vantage reads for itself.
 
 // sent reads the path, the data or what is sent: a text, or where it is. text is what counts when nothing is said.
-func (b *builder) sent(key string, n *node, text string) (string, rota.SecretSource) {
+func (b *checkBuilder) sent(key string, n *node, text string) (string, rota.SecretSource) {
 	if n == nil || n.kind != isMap {
 		if n != nil && n.varied {
-			b.c.varied = append(b.c.varied, rota.NewSecret(n.text, ""))
+			b.varied = append(b.varied, rota.NewSecret(n.text, ""))
 		}
 		return textOr(n, text), ""
 	}
 	return "", b.sendable(key, n)
 }
 
-// sendable returns the place of a text that is sent, once what is there can be sent.
-func (b *builder) sendable(key string, n *node) rota.SecretSource {
-	f := b.at(n, "secret", maxSecret)
+// sendable returns the source of a text that is sent, once what is there can be sent.
+func (b *checkBuilder) sendable(key string, n *node) rota.SecretSource {
+	f := b.source(n, "secret", maxSecret)
 	if len(f.text) > 0 {
 		if why := rota.SentTextProblem(key, string(f.text)); why != "" {
-			b.fail(n.at, "", "%s: %s %s", key, f.place, why)
+			b.fail(n.at, "", "%s: %s %s", key, f.from, why)
 		}
 	}
-	return f.place
+	return f.from
 }
 
 // sentHeaders reads the header fields that are sent.
-func (b *builder) sentHeaders(n *node) []rota.Header {
+func (b *checkBuilder) sentHeaders(n *node) []rota.Header {
 	hs := headers(n)
 	for _, e := range anyKey.entries(n) {
 		i := slices.IndexFunc(hs, func(h rota.Header) bool { return h.Name == e.key })
@@ -74,7 +74,7 @@ func (s *scope) plain(at *node, c rota.Check, from []*node) {
 		why := ""
 		switch {
 		case isHidden:
-			s.b.fail(n.at, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
+			s.fail(n.at, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
 			return
 		case n.secret != "":
 			why = "holds the variable " + n.secret + ", so that its value is stored in the state of every node and in backups"
@@ -83,17 +83,17 @@ func (s *scope) plain(at *node, c rota.Check, from []*node) {
 		default:
 			return
 		}
-		s.b.warn(n.at, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
+		s.warn(n.at, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
 	}
 	looks := c
 	looks.Data, looks.Send = "", ""
 	for _, secret := range looks.Secrets() {
-		s.b.keepBack(secret)
+		s.hideSecret(secret)
 	}
 	warn(first(from, "path"), "its path", c.Path, rota.HidePath(c.Path) != c.Path, strings.Contains(c.Path, hidden))
 	for key, text := range map[string]string{"data": c.Data, "send": c.Send} {
 		if tells(text) {
-			s.b.keepBack(text)
+			s.hideSecret(text)
 		}
 		warn(first(from, key), key, text, tells(text), text == hidden) // these are hidden whole
 	}

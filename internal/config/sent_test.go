@@ -12,7 +12,7 @@ import (
 // checkOf returns the one check of a configuration that has only one.
 func checkOf(c *Config) rota.Check { return *c.Spec.Services[0].Endpoints[0].Checks[0].Check }
 
-// What a check sends may stand at places, which this machine may read from then on, and which are all that is shown.
+// What a check sends may come from sources, which this machine may read from then on, and which are all that is shown.
 func TestSentFromPlaces(t *testing.T) {
 	files := tree{
 		"/etc/rota/path": "/health?token=hush\n", "/etc/rota/key": "hush\r\n", "/etc/rota/body": "{\"pw\":\"hush\"}", "/etc/rota/login": "AUTH hush\r\n",

@@ -87,6 +87,15 @@ func (r keyRule) entries(n *node) []entry {
 	return out
 }
 
+// byName returns the entries of a dict whose keys are words.
+func byName(n *node) map[string]entry {
+	all := map[string]entry{}
+	for _, e := range words.entries(n) {
+		all[e.key] = e
+	}
+	return all
+}
+
 func (r keyRule) reads(key string) bool {
 	return r == anyKey || !ignored(key) || r == domainNames && strings.Contains(key, ".")
 }
@@ -191,14 +200,14 @@ func (e either) check(x *examiner, n *node, what string) {
 	for _, s := range e {
 		if accepts(s, n.kind) {
 			if o, isMap := s.(object); isMap && isSecret(e) {
-				x.hushBut(o, n)
+				x.hideUnknown(o, n)
 			}
 			s.check(x, n, what)
 			return
 		}
 	}
 	if isSecret(e) {
-		x.hush(n)
+		x.hide(n)
 	}
 	x.wrongKind(e, n, what)
 }
@@ -214,31 +223,22 @@ func isSecret(s shape) bool {
 	return false
 }
 
-// keepBack keeps the words of a secret out of what is shown.
-func (l *loader) keepBack(secret string) {
-	for _, part := range strings.Fields(secret) {
-		if len(part) > 3 {
-			l.hush = append(l.hush, part)
-		}
-	}
-}
-
-// hush keeps every text in n out of what is shown.
-func (x *examiner) hush(n *node) {
-	x.l.keepBack(n.text)
+// hide keeps every text in n out of what is shown.
+func (x *examiner) hide(n *node) {
+	x.l.hideSecret(n.text)
 	for _, item := range n.items {
-		x.hush(item)
+		x.hide(item)
 	}
 	for _, e := range n.keys {
-		x.hush(e.value)
+		x.hide(e.value)
 	}
 }
 
-// hushBut keeps every text in n out of what is shown but for those under keys of o: what stands under another may be the secret itself.
-func (x *examiner) hushBut(o object, n *node) {
+// hideUnknown keeps every text in n out of what is shown but for those under keys of o: what stands under another may be the secret itself.
+func (x *examiner) hideUnknown(o object, n *node) {
 	for _, e := range n.keys {
 		if !slices.ContainsFunc(o.fields, func(f field) bool { return f.key == e.key }) {
-			x.hush(e.value)
+			x.hide(e.value)
 		}
 	}
 }
@@ -267,7 +267,7 @@ func (s scalar) check(x *examiner, n *node, what string) {
 		return
 	}
 	if s.secret || strings.Contains(n.text, "-----BEGIN ") { // a key that stands where its path belongs
-		x.hush(n)
+		x.hide(n)
 	}
 	if n.bad {
 		return
@@ -377,7 +377,7 @@ func checkFields(x *examiner, n *node, fields []field, what string) {
 			}
 			x.l.fail(e.at, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.key), what)
 			if j := slices.IndexFunc(fields, func(f field) bool { return f.key == closest(e.key, keys) }); j >= 0 && isSecret(fields[j].shape) {
-				x.hush(e.value)
+				x.hide(e.value)
 			}
 			continue
 		}

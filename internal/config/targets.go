@@ -34,12 +34,13 @@ var fileKeys = []field{
 var labelInBraces = regexp.MustCompile(`\{[^{}]+\}`)
 
 // targetFiles reads a block of files with targets. It does not read the files.
-func (b *builder) targetFiles(n *node, name string, zones []rota.Name, base rota.Service) rota.FileSource {
+func (b *serviceBuilder) targetFiles(n *node, name string) rota.FileSource {
 	what := fmt.Sprintf("discover %q", name)
-	f := rota.FileSource{Name: name, Service: base, Ports: map[rota.Kind]uint16{}}
+	f := rota.FileSource{Name: name, Service: b.base, Ports: map[rota.Kind]uint16{}}
 	b.common(&f.Service, n, what, n.at)
 	b.readMap(fileKeys, n, &f)
-	s := scope{b: b, what: what, service: rota.NameOfService, layers: []*node{n, b.root.get("defaults")}, ports: f.Ports}
+	s := b.checks.scope(n, what, rota.NameOfService)
+	s.ports = f.Ports
 	f.Endpoint.Checks = s.checks(n)
 	f.Timing = s.timing(n, "of the targets", nil)
 	service := n.get("service")
@@ -55,7 +56,7 @@ func (b *builder) targetFiles(n *node, name string, zones []rota.Name, base rota
 		_, suffix, _ = strings.Cut(suffix[i:], ".")
 	}
 	in, _ := parseName(cmp.Or(suffix, "."))
-	r := &registerReader{b: b, what: what, zones: zones}
+	r := &registerReader{b: b.publishers, what: what, zones: b.zones}
 	f.Service.Publish, f.Service.Zone = r.publish(n, n, "service", in, f.Service, f.Service.Zone)
 	return f
 }
@@ -69,7 +70,7 @@ var targetGroups = list{of: object{name: "group", fields: []field{
 // ReadTargets reads the files that patterns name, as those of include, sorted by path. A file that cannot be used has its Trouble. The error says which
 // patterns find no file, or could not see all; Watch takes the Sources.
 func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, error) {
-	all := newLoader(o)
+	all := newInput(o)
 	var paths []string
 	var errs []error
 	for _, p := range patterns {
@@ -110,9 +111,8 @@ type targetBudget struct{ bytes, targets, labels int }
 // readTargets reads the text of one file. trouble has the first problem.
 func readTargets(path string, text string, left *targetBudget, o Options) (targets []rota.FileTarget, trouble string) {
 	l := newLoader(o)
-	l.literal, l.budget = true, left.bytes
-	src, ok := l.clean(path, text)
-	left.bytes = l.budget
+	l.literal = true
+	src, ok := l.clean(path, text, &left.bytes)
 	var root *node
 	if ok {
 		if onlyComments(src.text) {

@@ -45,10 +45,10 @@ var tsigKeys = []field{
 // isWeak reports whether an algorithm has to be allowed.
 func isWeak(algorithm string) bool { return algorithm == "hmac-sha1" || algorithm == "hmac-md5" }
 
-// keys reads the TSIG keys.
-func (b *builder) keys() {
-	b.c.Keys = map[string]Key{}
-	for _, e := range words.entries(b.root.get("keys")) {
+// readTSIGKeys reads the TSIG keys.
+func readTSIGKeys(in *input, all *node) map[string]Key {
+	keys := map[string]Key{}
+	for _, e := range words.entries(all) {
 		n := e.value
 		if n.kind != isMap {
 			continue
@@ -58,17 +58,18 @@ func (b *builder) keys() {
 		var ok bool
 		switch {
 		case n.has("file") == n.has("secret"):
-			b.fail(e.at, "", "key %q needs either secret or file", e.key)
+			in.fail(e.at, "", "key %q needs either secret or file", e.key)
 		case file != nil:
-			s, ok = b.secretFrom(file.at, "file", file.text)
+			s, ok = in.secretFrom(file.at, "file", file.text)
 		default:
-			s, ok = b.secret(secret)
+			s, ok = in.secret(secret)
 		}
 		want := keyText{name: textOr(n.get("name"), ""), algorithm: textOr(n.get("algorithm"), "")}
-		if k, ok := b.key(e.at, s, want, keyRules{fallback: e.key, whole: file != nil, weak: boolOr(n.get("allow_weak"), false), unread: !ok}); ok {
-			b.c.Keys[e.key] = k
+		if k, ok := buildKey(in, e.at, s, want, keyRules{fallback: e.key, whole: file != nil, weak: boolOr(n.get("allow_weak"), false), unread: !ok}); ok {
+			keys[e.key] = k
 		}
 	}
+	return keys
 }
 
 // keyRules say how a key is put together.
@@ -79,18 +80,18 @@ type keyRules struct {
 	unread   bool   // there is no text, as was said before: the rest is judged without it
 }
 
-// key makes a TSIG key of a secret's text, which may be base64 or a whole key, and of what the configuration says beside it. It
+// buildKey makes a TSIG key of a secret's text, which may be base64 or a whole key, and of what the configuration says beside it. It
 // returns false after a problem, and has noted all there are.
-func (b *builder) key(at place, s Secret, want keyText, r keyRules) (Key, bool) {
+func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, bool) {
 	var k keyText
-	source, in := sourceName(s), ""
+	source, where := sourceName(s), ""
 	if s.Source() != "" {
-		in = ", in " + source
+		where = ", in " + source
 	}
-	unread, ok := b.o.NoSecrets || r.unread, !r.unread
+	unread, ok := in.o.NoSecrets || r.unread, !r.unread
 	fail := func(hint, format string, args ...any) {
 		ok = false
-		b.fail(at, hint, format, args...)
+		in.fail(at, hint, format, args...)
 	}
 	if !unread {
 		var err error
@@ -102,18 +103,8 @@ func (b *builder) key(at place, s Secret, want keyText, r keyRules) (Key, bool) 
 	if want.algorithm != "" && k.algorithm != "" && want.algorithm != k.algorithm {
 		fail("", "the key in %s has the algorithm %s, but the configuration says %s", source, k.algorithm, want.algorithm)
 	}
-	algorithm := want.algorithm
-	for _, a := range []string{k.algorithm, "hmac-sha256"} {
-		if algorithm == "" {
-			algorithm = a
-		}
-	}
-	name := want.name
-	for _, n := range []string{k.name, nameOfKeyFile(s.Source()), r.fallback} {
-		if name == "" {
-			name = n
-		}
-	}
+	algorithm := cmp.Or(want.algorithm, k.algorithm, "hmac-sha256")
+	name := cmp.Or(want.name, k.name, nameOfKeyFile(s.Source()), r.fallback)
 	if name == "" && unread {
 		name = "unread" // the key's own file names it
 	}
@@ -130,14 +121,14 @@ func (b *builder) key(at place, s Secret, want keyText, r keyRules) (Key, bool) 
 	if !unread {
 		raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(k.secret), ""))
 		if err != nil || len(raw) == 0 {
-			fail("", "the secret of key %q is not base64%s", parsed.Short(), in)
+			fail("", "the secret of key %q is not base64%s", parsed.Short(), where)
 		}
 	}
 	if isWeak(algorithm) {
 		if !r.weak {
-			fail("use hmac-sha256, or write allow_weak: true", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, in)
+			fail("use hmac-sha256, or write allow_weak: true", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, where)
 		} else {
-			b.warn(at, "use hmac-sha256", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, in)
+			in.warn(at, "use hmac-sha256", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, where)
 		}
 	}
 	if !ok {
@@ -146,20 +137,20 @@ func (b *builder) key(at place, s Secret, want keyText, r keyRules) (Key, bool) 
 	out := Key{Name: parsed, Algorithm: algorithmNames[algorithm], Secret: rota.NewSecret(strings.Join(strings.Fields(k.secret), ""), s.Source())}
 	if unread {
 		out.Guessed = Guessed{Name: want.name == "", Algorithm: want.algorithm == "", AllowWeak: r.weak && want.algorithm == ""}
-		if b.o.KeyNames {
-			b.nameKey(&out, s, r)
+		if in.o.KeyNames {
+			nameKey(in, &out, s, r)
 		}
 	}
 	return out, true
 }
 
 // nameKey puts name and algorithm of a key that was left unread in the place of guesses. It changes nothing when the key cannot be read.
-func (b *builder) nameKey(k *Key, s Secret, r keyRules) {
+func nameKey(in *input, k *Key, s Secret, r keyRules) {
 	text := s.Reveal()
 	if form, name, ok := strings.Cut(s.Source(), ":"); ok {
-		o := b.o
+		o := in.o
 		o.NoSecrets = false
-		c, _ := (&builder{loader: newLoader(o), c: &Config{}}).content(place{}, "secret", form, name, maxSecret)
+		c, _ := newInput(o).readSource(place{}, "secret", form, name, maxSecret)
 		text = string(c.text)
 	}
 	wanted := r.fallback

@@ -50,14 +50,37 @@ type zone struct {
 	unread  bool  // its records are beyond a limit
 }
 
-// dns reads the name server and its zones.
-func (b *builder) dns() []*zone {
-	n := b.root.child("dns")
-	if n == nil {
-		return nil
+// ownZones are the names of the zones of rota's own name server, sorted.
+type ownZones []rota.Name
+
+func (zones ownZones) has(n rota.Name) bool {
+	_, found := slices.BinarySearch(zones, n)
+	return found
+}
+
+// holding returns the most specific zone that holds a name, and false when none does.
+func (zones ownZones) holding(n rota.Name) (rota.Name, bool) {
+	for n != "." && !zones.has(n) {
+		n = n.Parent()
 	}
-	b.c.DNS = &DNS{Listen: []string{":53"}, RateLimit: RateLimit{PerSecond: 1000, Slip: 2}}
-	b.readMap(dnsKeys, n, b.c.DNS)
+	return n, zones.has(n)
+}
+
+// zoneBuilder reads zones with their static records.
+type zoneBuilder struct {
+	*input
+	zoneFiles map[string]*zoneText // by path; nil: it is no text
+	repeats   zoneRepeats
+}
+
+// readDNS reads the name server and its zones, which crossZones adds to it.
+func readDNS(in *input, n *node) (*DNS, []*zone) {
+	if n == nil {
+		return nil, nil
+	}
+	b := &zoneBuilder{input: in, zoneFiles: map[string]*zoneText{}}
+	d := &DNS{Listen: []string{":53"}, RateLimit: RateLimit{PerSecond: 1000, Slip: 2}}
+	b.readMap(dnsKeys, n, d)
 	var zones []*zone
 	first := map[rota.Name]place{}
 	for _, e := range domainNames.entries(n.get("zones")) {
@@ -75,15 +98,12 @@ func (b *builder) dns() []*zone {
 		first[name] = e.at
 		zones = append(zones, b.zone(name, e))
 	}
-	if len(zones) == 0 && !n.has("zones") {
-		return nil
-	}
 	slices.SortFunc(zones, func(a, z *zone) int { return cmp.Compare(a.Name, z.Name) })
-	return zones
+	return d, zones
 }
 
 // dnsListen reads where the name server listens.
-func (b *builder) dnsListen(n *node) []string {
+func dnsListen(r *report, n *node) []string {
 	var out []string
 	seen := map[string]bool{}
 	for _, e := range elements(n) {
@@ -92,7 +112,7 @@ func (b *builder) dnsListen(n *node) []string {
 			at = "127.0.0.1:" + port
 		}
 		if seen[at] && !strings.HasSuffix(at, ":0") {
-			b.fail(e.at, "", "dns: listen %s appears twice", at)
+			r.fail(e.at, "", "dns: listen %s appears twice", at)
 		}
 		seen[at] = true
 		out = append(out, at)
@@ -100,16 +120,19 @@ func (b *builder) dnsListen(n *node) []string {
 	for _, e := range elements(n) {
 		at, _ := parseListen(e.text)
 		if host, port, _ := splitHostPort(at); port != "0" && seen[":"+port] && host != "" {
-			b.fail(e.at, "", "dns: listen %s is among the addresses of :%s, which are all: leave one of them out", at, port)
+			r.fail(e.at, "", "dns: listen %s is among the addresses of :%s, which are all: leave one of them out", at, port)
 		}
 	}
 	return out
 }
 
-func (b *builder) zone(name rota.Name, e entry) *zone {
+func (b *zoneBuilder) zone(name rota.Name, e entry) *zone {
 	n := e.value
 	z := &zone{Zone: Zone{Name: name, TTL: defaultZoneTTL, Minimum: defaultMinimum}, at: e.at, node: n}
 	b.readMap(zoneKeys, n, z)
+	if records := n.get("records"); records != nil {
+		b.staticRecords(z, records)
+	}
 	b.apex(z, n)
 	if z.MName == "" && len(z.NS) > 0 {
 		z.MName = z.NS[0]
@@ -132,15 +155,15 @@ func (b *builder) zone(name rota.Name, e entry) *zone {
 }
 
 // nameServers reads the names of a zone's name servers.
-func (b *builder) nameServers(n *node, z *zone) {
+func nameServers(r *report, n *node, z *zone) {
 	for _, s := range elements(n) {
 		ns := nameOr(s, "")
 		if slices.Contains(z.NS, ns) {
-			b.fail(s.at, "", "zone %s: ns %s appears twice", z.Name.Short(), ns.Short())
+			r.fail(s.at, "", "zone %s: ns %s appears twice", z.Name.Short(), ns.Short())
 			continue
 		}
 		z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, s.at)
-		b.pointsWell(s.at, "zone "+z.Name.Short()+": ns", ns, "")
+		warnOfTarget(r, s.at, "zone "+z.Name.Short()+": ns", ns, "")
 	}
 }
 
@@ -210,7 +233,7 @@ func (d *DNS) Fingerprint() string {
 }
 
 // apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
-func (b *builder) apex(z *zone, n *node) {
+func (b *zoneBuilder) apex(z *zone, n *node) {
 	haveSOA, haveNS := false, len(z.NS) > 0
 	z.ApexTTLs = map[rota.Type]uint32{}
 	z.records = slices.DeleteFunc(z.records, func(r record) bool {
@@ -245,7 +268,7 @@ func (b *builder) apex(z *zone, n *node) {
 			}
 			ttl := rr.Hdr.Ttl
 			if before, ok := z.ApexTTLs[rota.TypeNS]; ok {
-				ttl = b.commonTTL(z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
+				ttl = commonTTL(b.report, z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
 			}
 			z.ApexTTLs[rota.TypeNS] = ttl
 			return true
@@ -258,7 +281,7 @@ func (b *builder) apex(z *zone, n *node) {
 }
 
 // staticRecords reads the records of a zone: text in the configuration, or a zone file.
-func (b *builder) staticRecords(z *zone, n *node) {
+func (b *zoneBuilder) staticRecords(z *zone, n *node) {
 	if n.kind == isScalar {
 		// The text of a block starts on the line below its key; how far it is indented, the first line with text tells.
 		at := func(line int) place { return place{n.at.src, n.at.line, n.at.column, n.at.width} }
@@ -294,7 +317,7 @@ func (b *builder) staticRecords(z *zone, n *node) {
 }
 
 // zoneFile reads a zone file, each only once. It returns nil if the file is no text, which it has reported.
-func (b *builder) zoneFile(path string) (*zoneText, error) {
+func (b *zoneBuilder) zoneFile(path string) (*zoneText, error) {
 	if text, read := b.zoneFiles[path]; read {
 		return text, nil
 	}
@@ -302,16 +325,11 @@ func (b *builder) zoneFile(path string) (*zoneText, error) {
 	if err != nil {
 		return nil, err
 	}
-	budget := b.budget
-	b.budget = maxZone
-	src, ok := b.clean(path, zoneBytes(raw))
-	b.budget = budget
+	budget := maxZone
+	src, ok := b.clean(path, zoneBytes(raw), &budget)
 	var text *zoneText
 	if ok {
 		text = newZoneText(src.text, src.lineAt)
-	}
-	if b.zoneFiles == nil {
-		b.zoneFiles = map[string]*zoneText{}
 	}
 	b.zoneFiles[path] = text
 	return text, nil
@@ -322,148 +340,4 @@ func (s *source) lineAt(line int) place {
 	text := strings.TrimRight(s.line(line), " \t")
 	trimmed := strings.TrimLeft(text, " \t")
 	return place{s, line, len(text) - len(trimmed) + 1, max(1, len([]rune(trimmed)))}
-}
-
-// crossZones checks zones and services against each other and finishes the zones.
-func (b *builder) crossZones(zones []*zone) {
-	records := make(map[rota.Name]map[rota.Name][]rota.Type, len(zones)) // by zone and name
-	own := make(map[rota.Name]*zone, len(zones))
-	for _, z := range zones {
-		own[z.Name], records[z.Name] = z, map[rota.Name][]rota.Type{}
-		for _, s := range z.Records {
-			records[z.Name][s.Name] = append(records[z.Name][s.Name], s.Type)
-		}
-	}
-	answered := func(v *rota.Service) bool { return own[v.Zone] != nil && slices.Contains(v.Publish, rota.Embedded) }
-	for v := range b.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && (len(records[v.Zone]) > 0 || hasFallback(v)) }) {
-		b.collide(own[v.Zone], v, records[v.Zone])
-		b.leadsOn(own[v.Zone], v, records[v.Zone])
-	}
-	type serviceTTL struct {
-		service rota.Name
-		ttl     uint32
-	}
-	shortest := map[rota.Name]serviceTTL{} // by zone, if it is below its minimum
-	for v := range b.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && v.TTL < own[v.Zone].Minimum }) {
-		if was, ok := shortest[v.Zone]; !ok || v.TTL < was.ttl {
-			shortest[v.Zone] = serviceTTL{v.Name, v.TTL}
-		}
-	}
-	for _, z := range zones {
-		if x, ok := shortest[z.Name]; ok {
-			if z.minimum != nil {
-				b.fail(z.minimum.at, fmt.Sprintf("write minimum: %ds", x.ttl),
-					"zone %s: minimum %s is above the TTL %ds of service %s: \"no such name\" would outlive its answers",
-					z.Name.Short(), z.minimum.text, x.ttl, x.service.Short())
-			}
-			z.Minimum = x.ttl
-		}
-		for _, ttl := range b.laterTTLs(z.Name) {
-			z.Minimum = min(z.Minimum, ttl)
-		}
-		b.glue(z, records[z.Name])
-		b.c.DNS.Zones = append(b.c.DNS.Zones, z.Zone)
-	}
-}
-
-// laterTTLs returns the TTLs of the names that hosts, files and Kubernetes clusters may add to a zone. Resolvers may ask for them before.
-func (b *builder) laterTTLs(zone rota.Name) []uint32 {
-	var out []uint32
-	add := func(at rota.Name, v rota.Service, publish ...string) {
-		if (at == "" || at == zone) && slices.Contains(append(publish, v.Publish...), rota.Embedded) {
-			out = append(out, v.TTL)
-		}
-	}
-	for _, t := range b.c.Spec.Registers {
-		add(cmp.Or(t.HostZone, t.Service.Zone), t.Service, t.HostPublish...)
-	}
-	for _, f := range b.c.TargetFiles {
-		add(f.Service.Zone, f.Service)
-	}
-	for _, k := range b.c.Kubernetes {
-		add(k.Service.Zone, k.Service)
-	}
-	return out
-}
-
-// leadsOn warns of a fallback that ends nowhere in the service's own zone, which would show only when all endpoints are down.
-func (b *builder) leadsOn(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
-	n := v.Safety.Fallback
-	if n == "" {
-		return
-	}
-	at, _ := b.placeOf(v.Name)
-	for range maxAliases {
-		switch {
-		case n == v.Name:
-			b.warn(at, "name something else to fall back to", "service %q: its fallback %s leads back to it by an alias",
-				v.Name.Short(), v.Safety.Fallback.Short())
-			return
-		case n == "" || !n.In(z.Name):
-			return
-		}
-		if own, _ := b.ownZone(n); own != z.Name {
-			return
-		}
-		if _, service := b.placeOf(n); service {
-			return
-		}
-		if !slices.Contains(byName[n], rota.TypeCNAME) {
-			delegated := false
-			for up := n; up != z.Name && up != "."; up = up.Parent() {
-				delegated = delegated || slices.Contains(byName[up], rota.TypeNS) || len(byName["*."+up.Parent()]) > 0
-			}
-			if len(byName[n]) == 0 && !delegated {
-				b.warn(at, "add its record to the zone", "service %q: zone %s has no %s, which is its fallback", v.Name.Short(), z.Name.Short(), n.Short())
-			}
-			return
-		}
-		i := slices.IndexFunc(z.Records, func(s rota.RRset) bool { return s.Name == n && s.Type == rota.TypeCNAME })
-		n = rota.Name(z.Records[i].Data[0])
-	}
-}
-
-// maxAliases bounds how far a fallback is followed.
-const maxAliases = 16
-
-// collide refuses static records that stand where a service answers.
-func (b *builder) collide(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
-	fail := func(hint, format string, args ...any) {
-		at, _ := b.placeOf(v.Name)
-		b.fail(at, hint, format, args...)
-	}
-	for _, t := range byName[v.Name] {
-		if t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME {
-			fail("remove one of them", "service %q collides with a static %s record of zone %s", v.Name.Short(), t, z.Name.Short())
-		} else if v.Safety.Fallback != "" {
-			fail("", "service %q may become a CNAME (fallback) and has a static %s record: a CNAME has no other data beside it", v.Name.Short(), t)
-		}
-	}
-	if v.Name == z.Name && v.Safety.Fallback != "" {
-		fail("", "service %q is the zone's own name, which has SOA and NS and can be no CNAME (fallback)", v.Name.Short())
-	}
-	for n := v.Name; n != z.Name && n != "."; n = n.Parent() {
-		if slices.Contains(byName[n], rota.TypeNS) {
-			fail("", "service %q lies in %s, which zone %s delegates to others", v.Name.Short(), n.Short(), z.Name.Short())
-			return
-		}
-		if up := n.Parent(); slices.Contains(byName[up], typeDNAME) {
-			fail("", "service %q lies below %s, whose DNAME in zone %s leads to other names", v.Name.Short(), up.Short(), z.Name.Short())
-			return
-		}
-	}
-}
-
-// glue warns of name servers inside the zone that have no address.
-func (b *builder) glue(z *zone, byName map[rota.Name][]rota.Type) {
-	for _, ns := range z.NS {
-		if !ns.In(z.Name) {
-			continue
-		}
-		has := slices.ContainsFunc(byName[ns], func(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA }) ||
-			b.c.packed.Has(ns)
-		if !has {
-			b.warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
-		}
-	}
 }

@@ -14,7 +14,7 @@ import (
 var dnsKeys = []field{
 	{
 		key: "listen", doc: "Default: \":53\".", shape: list{of: listen, single: true, least: 1},
-		bind: by(func(s *scope, n *node, d *DNS) { d.Listen = s.b.dnsListen(n) }, func(d *DNS) any { return d.Listen }),
+		bind: by(func(s *scope, n *node, d *DNS) { d.Listen = dnsListen(s.report, n) }, func(d *DNS) any { return d.Listen }),
 	},
 	{key: "dot", later: filled, shape: object{fields: encryptedKeys}},
 	{key: "doh", later: filled, shape: object{fields: append(encryptedKeys[:3:3], field{key: "path", shape: scalar{want: "a path", json: "string", parse: parsePath}})}},
@@ -72,7 +72,7 @@ var encryptedKeys = []field{{key: "listen", shape: listen}, {key: "cert", shape:
 var zoneKeys = []field{
 	{
 		key: "ns", doc: "Names of the zone's name servers.", shape: list{of: host, single: true, least: 1},
-		bind: by(func(s *scope, n *node, z *zone) { s.b.nameServers(n, z) }, func(z *zone) any {
+		bind: by(func(s *scope, n *node, z *zone) { nameServers(s.report, n, z) }, func(z *zone) any {
 			if z.hasOwnTTL(dns.TypeNS) {
 				return nil // they stand in the records
 			}
@@ -100,7 +100,7 @@ var zoneKeys = []field{
 	{
 		key: "records", doc: "Static records in zone file form, or {file: PATH}.",
 		shape: either{scalar{want: long.want, json: "string", parse: notAFileName}, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
-		bind: by(func(s *scope, n *node, z *zone) { s.b.staticRecords(z, n) }, func(z *zone) any {
+		bind: byHand(func(z *zone) any {
 			text := z.apexText() + z.RecordText()
 			if text == "" {
 				return nil

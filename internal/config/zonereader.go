@@ -17,7 +17,7 @@ const (
 
 // zoneReader reads the records of a zone one entry at a time, so that every error is found and every record has its place.
 type zoneReader struct {
-	b      *builder
+	b      *zoneBuilder
 	z      *zone
 	origin rota.Name
 	owner  string // of the record before; empty: there is none
@@ -50,7 +50,7 @@ func (x zoneRepeats) tooMany() bool {
 
 // readZone reads the records of a zone, whose text is named at a place. It counts them first: eight short files that each include the next one ten times would
 // take hours.
-func (b *builder) readZone(z *zone, text *zoneText, at place) {
+func (b *zoneBuilder) readZone(z *zone, text *zoneText, at place) {
 	(&zoneReader{b: b, z: z, origin: z.Name, counting: true}).read(text, at)
 	if b.repeats.tooMany() {
 		z.unread = true
@@ -217,7 +217,7 @@ func (r *zoneReader) record(text string, at place) {
 	}
 	r.b.warnOfLookalikes(at, text, true)
 	r.ttl.of(rr, form.hasTTL)
-	r.b.zoneRecord(r.z, rr, at)
+	addZoneRecord(r.b.report, r.z, rr, at)
 }
 
 // zoneDefaultTTL decides the TTL of records that state none.

@@ -22,7 +22,7 @@ type staticSet struct {
 
 // zoneRules holds the static records of a zone against each other. The name server answers what passes, and judges nothing itself.
 type zoneRules struct {
-	*builder
+	*report
 	z      *zone
 	sets   map[rota.Key]*staticSet
 	byName map[rota.Name][]*staticSet
@@ -31,8 +31,8 @@ type zoneRules struct {
 }
 
 // static turns the records of a zone into RRsets and checks them against each other.
-func (b *builder) static(z *zone) {
-	r := &zoneRules{builder: b, z: z, sets: map[rota.Key]*staticSet{}, byName: map[rota.Name][]*staticSet{}}
+func (b *zoneBuilder) static(z *zone) {
+	r := &zoneRules{report: b.report, z: z, sets: map[rota.Key]*staticSet{}, byName: map[rota.Name][]*staticSet{}}
 	sets := r.group()
 	for _, s := range sets {
 		r.alias(s)
@@ -62,7 +62,7 @@ func (b *builder) static(z *zone) {
 
 // fail notes an error of the zone.
 func (r *zoneRules) fail(at place, hint, format string, args ...any) {
-	r.builder.fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
+	r.report.fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
 }
 
 // group returns the RRsets in the order of the text, each with its data sorted and without what stands twice.
@@ -85,7 +85,7 @@ func (r *zoneRules) group() []*staticSet {
 			r.moves = r.moves || k.Type == typeDNAME
 			sets = append(sets, s)
 		}
-		s.TTL = r.commonTTL(r.z, k, s.TTL, x)
+		s.TTL = commonTTL(r.report, r.z, k, s.TTL, x)
 		s.records = append(s.records, x)
 	}
 	for _, s := range sets {
@@ -99,10 +99,10 @@ func (r *zoneRules) group() []*staticSet {
 }
 
 // commonTTL returns the TTL of an RRset that gets one more record.
-func (b *builder) commonTTL(z *zone, k rota.Key, ttl uint32, x record) uint32 {
+func commonTTL(r *report, z *zone, k rota.Key, ttl uint32, x record) uint32 {
 	if other := x.rr.Header().Ttl; other != ttl {
 		ttl = min(ttl, other)
-		b.warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", z.Name.Short(), k, ttl)
+		r.warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", z.Name.Short(), k, ttl)
 	}
 	return ttl
 }

@@ -68,40 +68,40 @@ func zoneEntries(text string) []zoneEntry {
 // parserPosition is what the zone parser appends to its errors; it counts lines that it was not given here.
 var parserPosition = regexp.MustCompile(` at line: \d+:\d+$`)
 
-// zoneRecord takes one record into a zone or refuses it.
-func (b *builder) zoneRecord(z *zone, rr dns.RR, at place) {
+// addZoneRecord takes one record into a zone or refuses it.
+func addZoneRecord(r *report, z *zone, rr dns.RR, at place) {
 	h := rr.Header()
 	name, err := parseName(h.Name)
 	switch {
 	case err != nil:
-		b.fail(at, "", "zone %s: %v", z.Name.Short(), err)
+		r.fail(at, "", "zone %s: %v", z.Name.Short(), err)
 		return
 	case !name.In(z.Name):
-		b.fail(at, "", "zone %s: %s is outside the zone", z.Name.Short(), name.Short())
+		r.fail(at, "", "zone %s: %s is outside the zone", z.Name.Short(), name.Short())
 		return
 	case h.Class != dns.ClassINET:
-		b.fail(at, "", "zone %s: class %s is not served", z.Name.Short(), dns.ClassToString[h.Class])
+		r.fail(at, "", "zone %s: class %s is not served", z.Name.Short(), dns.ClassToString[h.Class])
 		return
 	case h.Ttl > maxTTL:
-		b.fail(at, "", "zone %s: TTL %d is out of range: a TTL is 0 to %d seconds", z.Name.Short(), h.Ttl, uint32(maxTTL))
+		r.fail(at, "", "zone %s: TTL %d is out of range: a TTL is 0 to %d seconds", z.Name.Short(), h.Ttl, uint32(maxTTL))
 		return
 	}
 	switch {
 	case ofSignedZone(h.Rrtype):
-		b.fail(at, "remove it", "zone %s: %s is not supported yet: rota does not sign", z.Name.Short(), dns.TypeToString[h.Rrtype])
+		r.fail(at, "remove it", "zone %s: %s is not supported yet: rota does not sign", z.Name.Short(), dns.TypeToString[h.Rrtype])
 		return
 	case h.Rrtype == dns.TypeSOA && name != z.Name:
-		b.fail(at, "", "zone %s: an SOA of another name, %s", z.Name.Short(), name.Short())
+		r.fail(at, "", "zone %s: an SOA of another name, %s", z.Name.Short(), name.Short())
 		return
 	}
 	if t := h.Rrtype; t == 0 || t == dns.TypeOPT || t >= 128 && t < 256 { // RFC 6895 §3.1
-		b.fail(at, "", "zone %s: %s is no type of a record in a zone", z.Name.Short(), dns.Type(t))
+		r.fail(at, "", "zone %s: %s is no type of a record in a zone", z.Name.Short(), dns.Type(t))
 		return
 	}
 	h.Name = string(name)
 	if h.Rrtype != dns.TypeSOA {
 		for _, n := range namesIn(rr) {
-			b.pointsWell(at, fmt.Sprintf("zone %s: %s", z.Name.Short(), dns.TypeToString[h.Rrtype]), rota.Name(dns.CanonicalName(*n)), z.Name)
+			warnOfTarget(r, at, fmt.Sprintf("zone %s: %s", z.Name.Short(), dns.TypeToString[h.Rrtype]), rota.Name(dns.CanonicalName(*n)), z.Name)
 		}
 	}
 	z.records = append(z.records, record{rr: rr, at: at})
@@ -139,17 +139,17 @@ func namesIn(rr dns.RR) []*string {
 	return out
 }
 
-// pointsWell warns of a name that nobody means: an address, or, in a zone, one that had the zone's name already and no dot at its end.
-func (b *builder) pointsWell(at place, what string, n, zone rota.Name) {
+// warnOfTarget warns of a name that nobody means: an address, or, in a zone, one that had the zone's name already and no dot at its end.
+func warnOfTarget(r *report, at place, what string, n, zone rota.Name) {
 	typed := n
 	if relative, in := strings.CutSuffix(string(n), "."+string(zone)); in && zone != "" && zone != "." {
 		typed = rota.Name(relative + ".")
 	}
 	switch _, err := netip.ParseAddr(strings.TrimSuffix(string(typed), ".")); {
 	case err == nil:
-		b.warn(at, "write the name of the host that has it", "%s points to %s, which is an address and no name: nobody can resolve it", what, typed.Short())
+		r.warn(at, "write the name of the host that has it", "%s points to %s, which is an address and no name: nobody can resolve it", what, typed.Short())
 	case typed != n && typed.In(zone):
-		b.warn(at, fmt.Sprintf("write %s with its last dot", typed), "%s points to %s, which has the name of the zone twice", what, n.Short())
+		r.warn(at, fmt.Sprintf("write %s with its last dot", typed), "%s points to %s, which has the name of the zone twice", what, n.Short())
 	}
 }
 

@@ -1,0 +1,222 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// crossChecker finds the problems that show only when all services are known.
+type crossChecker struct {
+	*report
+	c       *Config
+	zones   ownZones
+	placeOf func(service rota.Name) (place, bool)
+}
+
+// loops refuses endpoints whose host name is that of a service: their addresses would be what rota has published before.
+func (x *crossChecker) loops(hosts []endpointHost) {
+	for _, e := range hosts {
+		_, direct := x.placeOf(e.host)
+		wild := e.host.Parent().Wildcard()
+		_, below := x.placeOf(wild)
+		switch {
+		case direct:
+			x.fail(e.at, "write the endpoints of that service here, or names that rota does not publish",
+				"service %q: endpoint %s is a service itself, whose addresses rota chooses", e.service.Short(), e.host.Short())
+		case below:
+			x.warn(e.at, "", "service %q: endpoint %s gets the addresses of service %s, unless the zone has records of that name", e.service.Short(), e.host.Short(), wild.Short())
+		}
+	}
+}
+
+// fallbacks refuses services whose fallback leads back to them: when all are down, nobody could follow it to an address.
+func (x *crossChecker) fallbacks() {
+	next := map[rota.Name]rota.Name{}
+	var names []rota.Name
+	for v := range x.c.packed.Scan(hasFallback) {
+		names, next[v.Name] = append(names, v.Name), v.Safety.Fallback
+	}
+	done := map[rota.Name]bool{}
+	for _, n := range names {
+		var path []rota.Name
+		for next[n] != "" && !done[n] {
+			done[n] = true
+			path = append(path, n)
+			n = next[n]
+		}
+		// Only a walk that met itself ends on its own path; one that met an earlier walk was spoken of then.
+		if i := slices.Index(path, n); i >= 0 {
+			loop := make([]string, 0, len(path)-i+1)
+			for _, name := range append(path[i:], n) {
+				loop = append(loop, name.Short())
+			}
+			at, _ := x.placeOf(n)
+			x.fail(at, "name something else to fall back to", "service %q falls back to itself: %s", n.Short(), strings.Join(loop, " → "))
+		}
+	}
+}
+
+func hasFallback(v *rota.Service) bool { return v.Safety.Fallback != "" }
+
+// registryNames refuses services whose names leave no room for those of the registry's records.
+func (x *crossChecker) registryNames() {
+	for v := range x.c.packed.Scan(nil) {
+		kind := "aaaa"
+		if v.Safety.Fallback != "" {
+			kind = "cname"
+		}
+		_, err := rota.ParseName(x.c.Ownership.Prefix + kind + "-" + v.Name.String())
+		if err != nil && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
+			at, _ := x.placeOf(v.Name)
+			x.fail(at, "shorten the name or ownership.prefix, or leave the registry out", "service %q: the registry's record of it would have no valid name: %v", v.Name.Short(), err)
+		}
+	}
+}
+
+// crossZones checks zones and services against each other and finishes the zones.
+func (x *crossChecker) crossZones(zones []*zone) {
+	records := make(map[rota.Name]map[rota.Name][]rota.Type, len(zones)) // by zone and name
+	own := make(map[rota.Name]*zone, len(zones))
+	for _, z := range zones {
+		own[z.Name], records[z.Name] = z, map[rota.Name][]rota.Type{}
+		for _, s := range z.Records {
+			records[z.Name][s.Name] = append(records[z.Name][s.Name], s.Type)
+		}
+	}
+	answered := func(v *rota.Service) bool { return own[v.Zone] != nil && slices.Contains(v.Publish, rota.Embedded) }
+	for v := range x.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && (len(records[v.Zone]) > 0 || hasFallback(v)) }) {
+		x.collide(own[v.Zone], v, records[v.Zone])
+		x.leadsOn(own[v.Zone], v, records[v.Zone])
+	}
+	type serviceTTL struct {
+		service rota.Name
+		ttl     uint32
+	}
+	shortest := map[rota.Name]serviceTTL{} // by zone, if it is below its minimum
+	for v := range x.c.packed.Scan(func(v *rota.Service) bool { return answered(v) && v.TTL < own[v.Zone].Minimum }) {
+		if was, ok := shortest[v.Zone]; !ok || v.TTL < was.ttl {
+			shortest[v.Zone] = serviceTTL{v.Name, v.TTL}
+		}
+	}
+	for _, z := range zones {
+		if least, ok := shortest[z.Name]; ok {
+			if z.minimum != nil {
+				x.fail(z.minimum.at, fmt.Sprintf("write minimum: %ds", least.ttl),
+					"zone %s: minimum %s is above the TTL %ds of service %s: \"no such name\" would outlive its answers",
+					z.Name.Short(), z.minimum.text, least.ttl, least.service.Short())
+			}
+			z.Minimum = least.ttl
+		}
+		for _, ttl := range laterTTLs(x.c, z.Name) {
+			z.Minimum = min(z.Minimum, ttl)
+		}
+		x.glue(z, records[z.Name])
+		x.c.DNS.Zones = append(x.c.DNS.Zones, z.Zone)
+	}
+}
+
+// laterTTLs returns the TTLs of the names that hosts, files and Kubernetes clusters may add to a zone. Resolvers may ask for them before.
+func laterTTLs(c *Config, zone rota.Name) []uint32 {
+	var out []uint32
+	add := func(at rota.Name, v rota.Service, publish ...string) {
+		if (at == "" || at == zone) && slices.Contains(append(publish, v.Publish...), rota.Embedded) {
+			out = append(out, v.TTL)
+		}
+	}
+	for _, t := range c.Spec.Registers {
+		add(cmp.Or(t.HostZone, t.Service.Zone), t.Service, t.HostPublish...)
+	}
+	for _, f := range c.TargetFiles {
+		add(f.Service.Zone, f.Service)
+	}
+	for _, k := range c.Kubernetes {
+		add(k.Service.Zone, k.Service)
+	}
+	return out
+}
+
+// leadsOn warns of a fallback that ends nowhere in the service's own zone, which would show only when all endpoints are down.
+func (x *crossChecker) leadsOn(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
+	n := v.Safety.Fallback
+	if n == "" {
+		return
+	}
+	at, _ := x.placeOf(v.Name)
+	for range maxAliases {
+		switch {
+		case n == v.Name:
+			x.warn(at, "name something else to fall back to", "service %q: its fallback %s leads back to it by an alias",
+				v.Name.Short(), v.Safety.Fallback.Short())
+			return
+		case n == "" || !n.In(z.Name):
+			return
+		}
+		if own, _ := x.zones.holding(n); own != z.Name {
+			return
+		}
+		if _, service := x.placeOf(n); service {
+			return
+		}
+		if !slices.Contains(byName[n], rota.TypeCNAME) {
+			delegated := false
+			for up := n; up != z.Name && up != "."; up = up.Parent() {
+				delegated = delegated || slices.Contains(byName[up], rota.TypeNS) || len(byName["*."+up.Parent()]) > 0
+			}
+			if len(byName[n]) == 0 && !delegated {
+				x.warn(at, "add its record to the zone", "service %q: zone %s has no %s, which is its fallback", v.Name.Short(), z.Name.Short(), n.Short())
+			}
+			return
+		}
+		i := slices.IndexFunc(z.Records, func(s rota.RRset) bool { return s.Name == n && s.Type == rota.TypeCNAME })
+		n = rota.Name(z.Records[i].Data[0])
+	}
+}
+
+// maxAliases bounds how far a fallback is followed.
+const maxAliases = 16
+
+// collide refuses static records that stand where a service answers.
+func (x *crossChecker) collide(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
+	fail := func(hint, format string, args ...any) {
+		at, _ := x.placeOf(v.Name)
+		x.fail(at, hint, format, args...)
+	}
+	for _, t := range byName[v.Name] {
+		if t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME {
+			fail("remove one of them", "service %q collides with a static %s record of zone %s", v.Name.Short(), t, z.Name.Short())
+		} else if v.Safety.Fallback != "" {
+			fail("", "service %q may become a CNAME (fallback) and has a static %s record: a CNAME has no other data beside it", v.Name.Short(), t)
+		}
+	}
+	if v.Name == z.Name && v.Safety.Fallback != "" {
+		fail("", "service %q is the zone's own name, which has SOA and NS and can be no CNAME (fallback)", v.Name.Short())
+	}
+	for n := v.Name; n != z.Name && n != "."; n = n.Parent() {
+		if slices.Contains(byName[n], rota.TypeNS) {
+			fail("", "service %q lies in %s, which zone %s delegates to others", v.Name.Short(), n.Short(), z.Name.Short())
+			return
+		}
+		if up := n.Parent(); slices.Contains(byName[up], typeDNAME) {
+			fail("", "service %q lies below %s, whose DNAME in zone %s leads to other names", v.Name.Short(), up.Short(), z.Name.Short())
+			return
+		}
+	}
+}
+
+// glue warns of name servers inside the zone that have no address.
+func (x *crossChecker) glue(z *zone, byName map[rota.Name][]rota.Type) {
+	for _, ns := range z.NS {
+		if !ns.In(z.Name) {
+			continue
+		}
+		has := slices.ContainsFunc(byName[ns], func(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA }) ||
+			x.c.packed.Has(ns)
+		if !has {
+			x.warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
+		}
+	}
+}
