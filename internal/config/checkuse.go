@@ -77,22 +77,36 @@ func (s *scope) use(n *node) (rota.Use, bool) {
 	return s.defined(n, "", n, nil)
 }
 
-// justNamed reads a check of which only the name is said. Within a part, all services with such a check get the first one's, unless the check or a warning
-// has the name of the service in it.
+// namedCheck is a check under checks as one service has it.
+type namedCheck struct{ check, service string }
+
+// justNamed reads a check of which only the name is said. It is read once for all services of a part that do not change its timing: for them it differs
+// only in the name that it asks for.
 func (s *scope) justNamed(n *node) (rota.Use, bool) {
-	b := s.b
-	if b.part == nil || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].has(f.key) }) {
+	if s.part == nil || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].has(f.key) }) {
 		return s.named(n, n, nil)
 	}
-	if u, known := b.part.named[n.text]; known {
+	own, general := namedCheck{n.text, s.service}, namedCheck{n.text, rota.NameOfService}
+	if u, known := s.part.named[own]; known {
 		return u, true
 	}
-	warnings, problems := len(b.warnings), len(b.problems)
-	u, ok := s.named(n, n, nil)
-	if ok && len(b.warnings) == warnings && len(b.problems) == problems && !hasHost(u.Check) && !hasServerName(u.Check) {
-		b.part.named[n.text] = u
+	u, reusable := s.part.named[general]
+	if !reusable {
+		warned, varied, ok := s.warned, len(s.b.varied), false
+		if u, ok = s.b.scope(s.layers[0], s.what, general.service).named(n, n, nil); !ok {
+			s.refused = true
+			return u, false
+		}
+		// A warning may point to the line of the service, so each service has to get its own.
+		if reusable = s.warned == warned && len(s.b.varied) == varied; reusable {
+			s.part.named[general] = u
+		}
 	}
-	return u, ok
+	u.Check = u.Check.WithHost(general.service, s.service)
+	if reusable {
+		s.part.named[own] = u
+	}
+	return u, true
 }
 
 // named reads a check defined under checks, with what is said on top of it.

@@ -31,16 +31,16 @@ func (k shapeOf) String() string {
 // node is a value of the configuration with its place. Trees are built once and then only read, but for bad.
 type node struct {
 	at     place
-	kind   shapeOf
 	text   string  // of a scalar, as written, variables replaced
-	quoted bool    // a scalar in quotes or a block
-	block  bool    // a literal block: its text starts on the next line
 	items  []*node // of a list
 	keys   []entry // of a map, in order
-	bad    bool    // a problem was noted for it or for something it is made of
-	varied bool    // a variable is part of it
-	secret string  // one whose name says that it is secret; empty: none
-	whole  string  // the one that is all of it; empty: none
+	kind   shapeOf
+	quoted bool   // a scalar in quotes or a block
+	block  bool   // a literal block: its text starts on the next line
+	bad    bool   // a problem was noted for it or for something it is made of
+	varied bool   // a variable is part of it
+	secret string // one whose name says that it is secret; empty: none
+	whole  string // the one that is all of it; empty: none
 }
 
 // entry is one key of a map and its value.

@@ -20,8 +20,9 @@ type part struct {
 	entries []entry // instead of text, if the services were parsed with the rest of their file
 
 	key     partKey
+	last    *outcome // of the last reading; nil: there is none that can be used again
 	outcome *outcome
-	named   map[string]rota.Use // see scope.justNamed
+	named   map[namedCheck]rota.Use // see scope.justNamed
 }
 
 // lineRange is the lines of a file from first to last. The zero value is none.
@@ -139,26 +140,23 @@ func moveLines(y *yaml.Node, first, n int) {
 	}
 }
 
-// parse returns the services of a part, and false if they cannot be parsed without the rest of the file.
-func (l *loader) parse(p *part) ([]entry, bool) {
-	if p.text == "" {
-		return p.entries, true
-	}
+// parse returns the services of a part, or nil if they cannot be parsed without the rest of the file.
+func (p *part) parse() *yaml.Node {
 	root := parseMap("services:\n" + p.text)
 	if root == nil || len(root.Content) != 2 {
-		return nil, false
+		return nil
 	}
 	services := root.Content[1]
 	if services.Kind != yaml.MappingNode || services.Style&yaml.FlowStyle != 0 || services.Column != p.indent+1 || hasAnchor(services) {
-		return nil, false
+		return nil
 	}
 	for i := 0; i < len(services.Content); i += 2 {
 		if services.Content[i].Value == "<<" {
-			return nil, false
+			return nil
 		}
 	}
 	moveLines(services, 0, p.lines.first-2)
-	return l.yamlNode(p.src, services, nil).keys, true
+	return services
 }
 
 func hasAnchor(y *yaml.Node) bool {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"go.yaml.in/yaml/v4"
+
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -225,19 +227,53 @@ func newListBuilder(l *loader, services *serviceBuilder) *listBuilder {
 
 // build returns the services of all parts, together with those that are in no part.
 func (b *listBuilder) build(others []entry) rota.ServiceList {
-	for i := range b.l.parts {
-		if len(b.l.problems) > 0 || b.l.whole {
-			break
-		}
-		if p := &b.l.parts[i]; !b.reuse(p) {
-			b.buildPart(p)
-		}
-	}
+	b.buildParts()
 	for _, e := range others {
 		b.add(e)
 	}
 	b.l.next.services, b.l.next.origins = b.withKept()
 	return b.l.next.services
+}
+
+// parsedAhead is how many parts may be parsed and not yet built.
+const parsedAhead = 16
+
+// buildParts builds the parts in their order. Parsing YAML is almost half of the work and needs only the text, so another goroutine does it meanwhile.
+func (b *listBuilder) buildParts() {
+	var changed []*part
+	for i := range b.l.parts {
+		if p := &b.l.parts[i]; p.text != "" {
+			p.key = partKey{p.src.name, digestOf(p.text)}
+			if p.last = b.l.last.outcomes[p.key]; p.last == nil {
+				changed = append(changed, p)
+			}
+		}
+	}
+	trees, stop := make(chan *yaml.Node, parsedAhead), make(chan struct{})
+	var parser sync.WaitGroup
+	defer parser.Wait()
+	defer close(stop)
+	parser.Go(func() {
+		for _, p := range changed {
+			select {
+			case trees <- p.parse():
+			case <-stop:
+				return
+			}
+		}
+	})
+	for i := range b.l.parts {
+		switch p := &b.l.parts[i]; {
+		case len(b.l.problems) > 0 || b.l.whole:
+			return
+		case p.text == "":
+			b.buildPart(p, nil)
+		case p.last == nil:
+			b.buildPart(p, <-trees)
+		case !b.reuse(p):
+			b.buildPart(p, p.parse())
+		}
+	}
 }
 
 // add builds one service.
@@ -269,12 +305,8 @@ func (b *listBuilder) add(e entry) {
 
 // reuse takes the services of a part from the last reading, and returns false if they have to be built.
 func (b *listBuilder) reuse(p *part) bool {
-	if p.text == "" {
-		return false
-	}
-	p.key = partKey{p.src.name, digestOf(p.text)}
-	o := b.l.last.outcomes[p.key]
-	if o == nil || o.rebuild || o.cut && len(b.l.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.l.used[what] }) {
+	o := p.last
+	if o.cut && len(b.l.warnings) < MaxWarnings || slices.ContainsFunc(o.uses, func(what string) bool { return !b.l.used[what] }) {
 		return false
 	}
 	b.l.whole = b.l.whole || b.kept[o.number] != nil // the same services appear twice
@@ -290,22 +322,23 @@ func (b *listBuilder) reuse(p *part) bool {
 	return true
 }
 
-// buildPart builds the services of a part.
-func (b *listBuilder) buildPart(p *part) {
+// buildPart builds the services of a part. tree is what parse made of its text, if it has one.
+func (b *listBuilder) buildPart(p *part, tree *yaml.Node) {
 	warned, secrets, varied, hosts := b.l.warned, len(b.l.secrets), len(b.services.checks.varied), len(b.services.hosts)
-	entries, ok := b.l.parse(p)
-	if !ok {
+	all := &node{kind: isMap, keys: p.entries}
+	if tree != nil {
+		all.keys = b.l.yamlNode(p.src, tree, nil).keys
+	} else if p.text != "" {
 		b.l.whole = true
 		return
 	}
-	all := &node{kind: isMap, keys: entries}
 	b.shape.check(&examiner{l: b.l}, all, "services")
 	b.l.next.newest++
 	o := &outcome{number: b.l.next.newest, rebuild: strings.Contains(p.text, "${")}
 	if p.text != "" && b.l.warned > warned {
 		o.rebuild, b.l.early = true, true
 	}
-	b.l.part, p.outcome, p.named = p, o, map[string]rota.Use{}
+	b.l.part, p.outcome, p.named = p, o, map[namedCheck]rota.Use{}
 	for _, e := range all.keys {
 		if domainNames.reads(e.key) {
 			b.add(e)
@@ -320,7 +353,7 @@ func (b *listBuilder) buildPart(p *part) {
 		o.hosts = append(o.hosts, partHost{h.service, h.host, at})
 	}
 	o.rebuild = o.rebuild || len(b.l.secrets) > secrets || len(b.services.checks.varied) > varied
-	if p.text != "" {
+	if p.text != "" && !o.rebuild {
 		b.l.next.outcomes[p.key] = o
 	}
 }

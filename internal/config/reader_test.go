@@ -297,6 +297,26 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 	}
 }
 
+// A named check is read once for a part. Each service still gets its own name in it, and its own warnings.
+func TestNamedCheckOfEachService(t *testing.T) {
+	for _, check := range []string{
+		`{type: https}`, `{type: https, host: a.example.org}`, `{type: https, host: "{}"}`, `{type: https, host: "{name}"}`, `{type: https, server_name: b.example.org}`,
+		`{type: tls, port: 1}`, `{type: tls, port: 1, server_name: "{name}"}`, `{type: grpc, port: 1, tls: true}`, `{type: tcp}`, `"http://{}/?token=0123456789abcdef"`,
+		`{type: http, path: "${CREDENTIALS_DIRECTORY}"}`,
+	} {
+		text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nchecks: {c: " + check + `}
+services:
+  a.example.org: {endpoints: [192.0.2.1], check: c}
+  "*.example.org": {endpoints: [192.0.2.1], check: c}
+  Bücher.example.org: {endpoints: [192.0.2.1, {address: 192.0.2.2, check: c}], check: c}
+  b.example.org: {endpoints: [192.0.2.1], check: c, interval: 7s}
+`
+		got, err := Parse("rota.yaml", []byte(text), options(nil))
+		want, wantErr := readWhole("rota.yaml", []byte(text), options(nil))
+		same(t, got, want, err, wantErr, func() string { return text })
+	}
+}
+
 // A node logs the places of its warnings, of which there may be thousands, and has no use for the lines.
 func TestWarningsOfNodeHaveNoLines(t *testing.T) {
 	files := tree{"rota.yaml": "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  a.example.org: {endpoints: [192.0.2.1]}\n"}

@@ -78,13 +78,7 @@ func (r keyRule) entries(n *node) []entry {
 	if n == nil || n.kind != isMap {
 		return nil
 	}
-	var out []entry
-	for _, e := range n.keys {
-		if r.reads(e.key) {
-			out = append(out, e)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(n.keys), func(e entry) bool { return !r.reads(e.key) })
 }
 
 // byName returns the entries of a dict whose keys are words.
