@@ -1,5 +1,20 @@
 // Package config turns text into one immutable Config, or into every error of the text at once.
 //
+// # Files
+//
+//   - The result, and how to get it: config.go, watch.go, sourcelist.go, nodeblock.go
+//   - Files, limits and problems: source.go, input.go, include.go, limits.go, problem.go
+//   - From text to a tree, and reading in parts: node.go, parts.go, reader.go
+//   - Grammar and hints: grammar.go, shape.go, scalar.go, bind.go, habits.go, keyhint.go, lookalike.go, yamlerror.go
+//   - The order of building, and the node's own sections: build.go, nodekeys.go, cluster*.go, receiver.go, maintenance.go, timezone.go
+//   - Services, checks and discovery: service*.go, policy.go, check*.go, sent.go, discover.go, kubernetes.go, targets.go
+//   - Zones and publishers: zone*.go, publisher*.go, backend.go
+//   - Rules across services: crosscheck.go, answers.go, budget.go
+//   - Secrets, keys and certificates: secret.go, credential.go, tsig.go, keyfile.go, keytext.go, pem.go
+//   - Output: effective.go, schema.go, format.go, space.go
+//
+// # How a file is read
+//
 // A rota.yaml (YAML 1.2, JSON or JSON with comments) and the files it includes are read within limits, become one tree of
 // positioned values, are held against the grammar of the format, and are then read into values that need no further
 // checking. A problem names file, line and column, shows the line, and says what to write instead. Nothing here starts,
