@@ -203,8 +203,8 @@ func TestAllowed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := parse(t, in)
-			if len(c.Spec.Services) != 1 {
-				t.Errorf("%d services", len(c.Spec.Services))
+			if c.Services.Len() != 1 {
+				t.Errorf("%d services", c.Services.Len())
 			}
 		})
 	}
@@ -212,7 +212,7 @@ func TestAllowed(t *testing.T) {
 
 func TestInternationalNames(t *testing.T) {
 	c := parse(t, "dns: {zones: {Bücher.example: {ns: [ns.example.net]}}}\nservices: {www.bücher.example: {endpoints: [192.0.2.1], check: \"https://{}/\"}}")
-	v := c.Spec.Services[0]
+	v := c.Services.Services()[0]
 	if v.Name != "www.xn--bcher-kva.example." || v.Zone != c.DNS.Zones[0].Name || v.Endpoints[0].Checks[0].Check.Host != "www.xn--bcher-kva.example" {
 		t.Errorf("%+v", v)
 	}
@@ -251,8 +251,8 @@ func TestLargeConfigurations(t *testing.T) {
 	start := time.Now()
 	c := parse(t, b.String())
 	t.Logf("100,000 services, %d bytes: %v", b.Len(), time.Since(start))
-	if len(c.Spec.Services) != 100_000 {
-		t.Error(len(c.Spec.Services))
+	if c.Services.Len() != 100_000 {
+		t.Error(c.Services.Len())
 	}
 	ps := problems(t, "x-a: '"+strings.Repeat("x", maxConfig)+"'")
 	if !strings.Contains(said(ps), "more than 16 MiB") {
@@ -295,8 +295,8 @@ func TestInclude(t *testing.T) {
 		"/etc/rota/conf.d/sub/3.json": `{"services": {"b.example.org": {"endpoints": ["192.0.2.3"], "publish": "b"}}}`,
 	}
 	c := parse(t, main, files)
-	if len(c.Spec.Services) != 2 || len(c.Spec.Services[0].Endpoints) != 2 || len(c.Spec.Services[0].Labels) != 2 || len(c.Files) != 4 {
-		t.Errorf("%+v %v", c.Spec.Services, c.Files)
+	if c.Services.Len() != 2 || len(c.Services.Services()[0].Endpoints) != 2 || len(c.Services.Services()[0].Labels) != 2 || len(c.Files) != 4 {
+		t.Errorf("%+v %v", c.Services.Services(), c.Files)
 	}
 	for name, f := range map[string]struct {
 		files tree

@@ -20,7 +20,7 @@ type loss struct {
 // the dead for a while. Zones are not known before the publisher has found them, so that all of its services are taken together.
 func (x *crossChecker) budgets(root *node) {
 	for _, p := range x.c.Publishers {
-		total, worst, m := lossOf(x.c.packed, p.Name)
+		total, worst, m := lossOf(x.c.Services, p.Name)
 		if m.Share >= 1 || total < m.MinRecords {
 			continue
 		}

@@ -65,8 +65,8 @@ func (l *loader) build(root *node) *Config {
 	in.readMap(defaultsKeys, root.get("defaults"), &services.base)
 	services.discover(root.get("discover"), c)
 	list := newListBuilder(l, services)
-	c.packed = list.build(slices.Concat(domainNames.entries(root.child("services")), lookups(root.get("discover"))))
-	if c.packed.Len() == 0 && !c.findsServices() {
+	c.Services = list.build(slices.Concat(domainNames.entries(root.child("services")), lookups(root.get("discover"))))
+	if c.Services.Len() == 0 && !c.findsServices() {
 		in.warn(root.get("services").placeOr(root.at), "write services: {NAME: {endpoints: [ADDRESS]}}", "no service is configured: there is nothing to do")
 	}
 

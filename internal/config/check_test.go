@@ -23,7 +23,7 @@ var probeFiles = tree{
 	"/etc/rota/junk": "junk", "/etc/rota/key.open": keyPEM, "/etc/rota/pw.open": "x", "/run/credentials/pw": "y",
 }
 
-func only(c *Config) rota.Check { return *c.Spec.Services[0].Endpoints[0].Checks[0].Check }
+func only(c *Config) rota.Check { return *c.Services.Services()[0].Endpoints[0].Checks[0].Check }
 
 // What every kind is filled with, and that the effective configuration reads back to the same question.
 func TestKindsOfChecks(t *testing.T) {
@@ -143,7 +143,7 @@ func TestKindsOfChecks(t *testing.T) {
 			if d := cmp.Diff(only(c), only(again), cmpopts.IgnoreFields(rota.Check{}, "Name")); d != "" {
 				t.Errorf("after the effective configuration was read: %s\n%s", d, c.Effective())
 			}
-			if err := c.Spec.Validate(); err != nil {
+			if err := wholeSpec(c).Validate(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -383,7 +383,7 @@ func TestSlowInterval(t *testing.T) {
 // A check that many endpoints name is held once.
 func TestChecksAreShared(t *testing.T) {
 	c := parse(t, "checks: {web: {type: tcp, port: 80}}\n"+with("endpoints: [192.0.2.1, 192.0.2.2, {address: 192.0.2.3, check: {use: web, port: 81}}]\ncheck: web"))
-	es := c.Spec.Services[0].Endpoints
+	es := c.Services.Services()[0].Endpoints
 	if a, b, other := es[0].Checks[0].Check, es[1].Checks[0].Check, es[2].Checks[0].Check; a != b || a == other || other.Port != 81 {
 		t.Errorf("%p, %p and %+v", a, b, other)
 	}
@@ -399,11 +399,11 @@ func TestAgentChecksHaveNoTiming(t *testing.T) {
 
 func TestKeysOfServicesAndEndpoints(t *testing.T) {
 	c := parse(t, with("disabled: true\nendpoints: [{address: 192.0.2.1, agent: worker}]\ncheck: {type: agent}\npolicy: {slow_start: 2m}"))
-	v := c.Spec.Services[0]
+	v := c.Services.Services()[0]
 	if !v.Disabled || v.Endpoints[0].Agent != "worker" || v.Policy.SlowStart != 2*time.Minute {
 		t.Errorf("%+v", v)
 	}
-	if d := cmp.Diff(v, parse(t, string(c.Effective())).Spec.Services[0], cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+	if d := cmp.Diff(v, parse(t, string(c.Effective())).Services.Services()[0], cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 		t.Error(d)
 	}
 	got := said(problems(t, with("disabled: perhaps\nendpoints: [{address: 192.0.2.1, agent: ''}]\npolicy: {slow_start: 2d}")))
@@ -418,7 +418,7 @@ func TestKeysOfServicesAndEndpoints(t *testing.T) {
 func TestBodyIgnoredOfATakenCheck(t *testing.T) {
 	c := parse(t, "checks: {page: {type: http, body: fine, max_body: 1000}, stream: {type: http, body: ignore}}\n"+
 		with("endpoints: [192.0.2.1]\nchecks: [{use: page, body: ignore}, {use: stream, body: fine}]"))
-	uses := c.Spec.Services[0].Endpoints[0].Checks
+	uses := c.Services.Services()[0].Endpoints[0].Checks
 	if got := uses[0].Check; got.MaxBody != rota.NoBody || got.Body != "" {
 		t.Errorf("page without its body: %+v", got)
 	}

@@ -36,11 +36,12 @@ type Config struct {
 	Healthagent *Healthagent // nil: none
 	Uplink      *Uplink      // nil: this node does not ask itself whether it is cut off
 
-	// Spec has services in canonical names, sorted by name, and checks with every default filled in. Its vantages are this node and
-	// the agents, sorted by name; with Raft the file does not know the other nodes, and a quorum that is a count may be larger.
-	Spec rota.Spec
+	// Services have canonical names, and checks with every default filled in.
+	Services rota.ServiceList
 
-	packed rota.ServiceList // in place of Spec.Services; see Pack
+	// Spec is all else that decisions depend on: its own Services are empty. Its vantages are this node and the agents, sorted by name; with Raft the file
+	// does not know the other nodes, and a quorum that is a count may be larger.
+	Spec rota.Spec
 
 	// What checks, named ones that no service uses included, let this machine do; sorted, each once. It does neither for a check that
 	// comes from elsewhere.
@@ -53,6 +54,19 @@ type Config struct {
 	Files    []string  // read to make this, the first being the one asked for: configuration, zone files, secrets
 	Warnings []Problem // what is allowed and probably not meant
 	Sources  Sources   // what was read, for Watch
+}
+
+// IsIn reports whether a state has all services.
+func (c *Config) IsIn(st *rota.State) bool {
+	if c.Services.Same(st.ConfiguredServices()) {
+		return true
+	}
+	for name := range c.Services.Names() {
+		if !st.HasService(name) {
+			return false
+		}
+	}
+	return true
 }
 
 // findsServices reports whether there may be services and endpoints that the configuration does not show.
@@ -305,14 +319,7 @@ func (o Options) withDefaults() Options {
 
 // Load reads the configuration at path with all it includes. An error about the text is an *Errors that holds all of them;
 // then there is no Config.
-func Load(path string, o Options) (*Config, error) { return unpacked(NewReader(path, o).Load()) }
-
-func unpacked(c *Config, err error) (*Config, error) {
-	if err != nil {
-		return nil, err
-	}
-	return c.Unpack(), nil
-}
+func Load(path string, o Options) (*Config, error) { return NewReader(path, o).Load() }
 
 // Parse is Load for text that was read already; name says where it came from, and relative paths in it start at name's directory.
 func Parse(name string, text []byte, o Options) (*Config, error) {
@@ -320,11 +327,11 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 		l.saw(name, string(text))
 		return string(text), nil
 	})
-	return unpacked(c, err)
+	return c, err
 }
 
 // read reads a configuration in parts, or as a whole if that finds a problem: then its errors are the same whatever was read before. open returns the text of
-// the first file. The configuration is packed.
+// the first file.
 func read(name string, o Options, last *reading, open func(*loader) (string, error)) (*Config, *reading, error) {
 	l := newLoader(o)
 	l.inParts, l.last = true, last

@@ -74,6 +74,13 @@ func options(files tree) Options {
 	return Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), Env: environment("CREDENTIALS_DIRECTORY", "/run/credentials"), HostName: "ams1", filesystem: files}
 }
 
+// wholeSpec returns the spec of a configuration with its services.
+func wholeSpec(c *Config) *rota.Spec {
+	spec := c.Spec
+	spec.Services = c.Services.Services()
+	return &spec
+}
+
 // example returns a file of the project's examples.
 func example(t testing.TB, name string) string {
 	t.Helper()
@@ -170,7 +177,7 @@ func TestFullSaysOnlyNotSupportedYet(t *testing.T) {
 
 func TestMinimalExamplesLoad(t *testing.T) {
 	c := parse(t, example(t, "min-embedded.yaml"))
-	v := c.Spec.Services[0]
+	v := c.Services.Services()[0]
 	if v.Name != "www.lb.example.org." || v.Zone != "lb.example.org." || !slices.Equal(v.Publish, []string{rota.Embedded}) || v.TTL != 30 {
 		t.Errorf("service: %+v", v)
 	}
@@ -184,7 +191,7 @@ func TestMinimalExamplesLoad(t *testing.T) {
 	if d := cmp.Diff(&DNS{Listen: []string{":53"}, Zones: []Zone{want}, RateLimit: RateLimit{1000, 2}}, c.DNS); d != "" {
 		t.Error(d)
 	}
-	if err := c.Spec.Validate(); err != nil {
+	if err := wholeSpec(c).Validate(); err != nil {
 		t.Error(err)
 	}
 
@@ -195,7 +202,7 @@ func TestMinimalExamplesLoad(t *testing.T) {
 		p.Keys[0].Algorithm != "hmac-sha512." || p.Keys[0].Secret.Reveal() != secret64 {
 		t.Errorf("publisher: %+v", p)
 	}
-	v = c.Spec.Services[0]
+	v = c.Services.Services()[0]
 	k := v.Endpoints[2].Checks[0].Check
 	if !slices.Equal(v.Publish, []string{p.Name}) || k.Kind != rota.KindHTTPS || k.Port != 443 || k.Host != "www.example.org" || k.Path != "/health" || k.Timing != rota.DefaultTiming() {
 		t.Errorf("service: %+v", v)
@@ -210,10 +217,10 @@ func TestHostOfAnEndpointItself(t *testing.T) {
 	for host, want := range map[string]string{"": "www.lb.test", ", host: shop.test": "shop.test", `, host: "{}"`: ""} {
 		text := `services: {www.lb.test: {endpoints: [192.0.2.1], check: {type: http, port: 80` + host + `}, publish: "rfc2136://192.0.2.53/lb.test"}}`
 		c := parse(t, text)
-		if got := c.Spec.Services[0].Endpoints[0].Checks[0].Check.Host; got != want {
+		if got := c.Services.Services()[0].Endpoints[0].Checks[0].Check.Host; got != want {
 			t.Errorf("host%s: %q, want %q", host, got, want)
 		}
-		if got := parse(t, string(c.Effective())).Spec.Services[0].Endpoints[0].Checks[0].Check.Host; got != want {
+		if got := parse(t, string(c.Effective())).Services.Services()[0].Endpoints[0].Checks[0].Check.Host; got != want {
 			t.Errorf("host%s: %q after the effective configuration was read, want %q", host, got, want)
 		}
 	}

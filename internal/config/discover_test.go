@@ -43,7 +43,7 @@ publish: bind`), publisherFiles)
 	if w := said(c.Warnings); strings.Contains(w, "no service is configured") || !strings.Contains(w, `discover "register": with a TTL of 2h`) {
 		t.Errorf("warnings: %s", w)
 	}
-	if err := c.Spec.Validate(); err != nil {
+	if err := wholeSpec(c).Validate(); err != nil {
 		t.Error(err)
 	}
 	// The service's name is not known before there is one: in a check stands what the template says of it.

@@ -78,7 +78,7 @@ func FuzzParse(f *testing.F) {
 			if c == nil {
 				t.Fatal("neither a configuration nor an error")
 			}
-			spec := c.Spec
+			spec := wholeSpec(c)
 			if c.Cluster.Election == Raft { // the other nodes, whom the file does not know
 				spec.Quorum.Need = "any"
 			}

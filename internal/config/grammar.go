@@ -318,7 +318,7 @@ func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
 			shape: servicesShape(), zero: true,
 			bind: byHand(func(c *Config) any {
 				services := mapOf()
-				for _, v := range c.Spec.Services {
+				for _, v := range c.Spec.Services { // of Config.shown
 					services.set(v.Name.Short(), serviceNode(v))
 				}
 				return services

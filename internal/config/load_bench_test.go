@@ -23,7 +23,7 @@ func BenchmarkParse100k(b *testing.B) {
 	}
 	for b.Loop() {
 		c, err := Parse("/etc/rota/rota.yaml", []byte(text.String()), Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), HostName: "ams1"})
-		if err != nil || len(c.Spec.Services) != 10_000 {
+		if err != nil || c.Services.Len() != 10_000 {
 			b.Fatal(err)
 		}
 	}
@@ -49,7 +49,7 @@ func ordinaryServices(n int) string {
 func BenchmarkLoad(b *testing.B) {
 	o := options(tree{"rota.yaml": ordinaryServices(*benchServices)})
 	for b.Loop() {
-		if c, err := NewReader("rota.yaml", o).Load(); err != nil || c.CountServices() != *benchServices {
+		if c, err := Load("rota.yaml", o); err != nil || c.Services.Len() != *benchServices {
 			b.Fatal(err)
 		}
 	}
@@ -66,7 +66,7 @@ func BenchmarkReload(b *testing.B) {
 	}
 	for i := 1; b.Loop(); i++ {
 		files["rota.yaml"] = texts[i%2]
-		if c, err := r.Load(); err != nil || c.CountServices() != *benchServices {
+		if c, err := r.Load(); err != nil || c.Services.Len() != *benchServices {
 			b.Fatal(err)
 		}
 	}

@@ -30,7 +30,7 @@ func TestWrittenDefaults(t *testing.T) {
 	} {
 		file := parse(t, withPolicy(c.top, c.service))
 		for name, cfg := range map[string]*Config{"the file": file, "the effective configuration": parse(t, string(file.Effective()))} {
-			if s := cfg.Spec.Services[1].Safety; s.ExceptsLostSites() != c.sites || s.CountsCauses() != c.causes {
+			if s := cfg.Services.Services()[1].Safety; s.ExceptsLostSites() != c.sites || s.CountsCauses() != c.causes {
 				t.Errorf("%s of %q and %q: %+v", name, c.top, c.service, s)
 			}
 		}
@@ -42,7 +42,7 @@ func TestWrittenDefaults(t *testing.T) {
 
 func TestFailbackKey(t *testing.T) {
 	for word, want := range map[string]rota.Failback{"auto": rota.FailbackAutomatic, "automatic": rota.FailbackAutomatic, "manual": rota.FailbackManual} {
-		if got := parse(t, withPolicy("", "policy: {failback: "+word+"}")).Spec.Services[1].Policy.Failback; got != want {
+		if got := parse(t, withPolicy("", "policy: {failback: "+word+"}")).Services.Services()[1].Policy.Failback; got != want {
 			t.Errorf("%s is read as %q", word, got)
 		}
 	}
@@ -58,7 +58,7 @@ func TestExpectUpChecksReplicasOften(t *testing.T) {
 		{"defaults: {interval: 2s, slow_interval: 1m}", "", time.Minute, 2 * time.Second},
 		{"", "slow_interval: 20s", 30 * time.Second, 20 * time.Second},
 	} {
-		services := parse(t, withPolicy(c.top, "policy: {expect_up: 1}, "+c.service)).Spec.Services
+		services := parse(t, withPolicy(c.top, "policy: {expect_up: 1}, "+c.service)).Services.Services()
 		for i, want := range []time.Duration{c.other, c.want} {
 			if got := services[i].Endpoints[0].Checks[0].Check.SlowInterval; got != want {
 				t.Errorf("%q and %q: %s has %v, want %v", c.top, c.service, services[i].Name, got, want)

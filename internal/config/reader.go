@@ -15,7 +15,7 @@ import (
 )
 
 // Reader reads the configuration at one path again and again. Services whose text did not change are taken from the last reading, as long as all that stands
-// around the services is the same. The result is that of Load, but packed (Config.Pack).
+// around the services is the same. The result is that of Load.
 type Reader struct {
 	path string
 	o    Options

@@ -21,10 +21,20 @@ import (
 
 // readWhole reads a configuration in one piece, without parts.
 func readWhole(name string, text []byte, o Options) (*Config, error) {
-	return unpacked(newLoader(o).load(name, func(l *loader) (string, error) {
+	return newLoader(o).load(name, func(l *loader) (string, error) {
 		l.saw(name, string(text))
 		return string(text), nil
-	}))
+	})
+}
+
+// withPlainServices returns a copy that can be compared: lists with equal services may differ in memory.
+func withPlainServices(c *Config) *Config {
+	if c == nil {
+		return nil
+	}
+	out := *c
+	out.Spec, out.Services = *wholeSpec(c), rota.ServiceList{}
+	return &out
 }
 
 // same fails unless two readings have the same result, with all errors, warnings and places.
@@ -33,7 +43,7 @@ func same(t *testing.T, got, want *Config, gotErr, wantErr error, about func() s
 	if !reflect.DeepEqual(gotErr, wantErr) {
 		t.Fatalf("errors differ:\n%v\nwant\n%v\n%s", gotErr, wantErr, about())
 	}
-	if !reflect.DeepEqual(got, want) {
+	if got, want := withPlainServices(got), withPlainServices(want); !reflect.DeepEqual(got, want) {
 		everything := cmp.Options{secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true })}
 		t.Fatalf("configurations differ: %s\n%s", cmp.Diff(want, got, everything), about())
 	}
@@ -174,7 +184,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 				}
 				about := func() string { return fmt.Sprintf("step %d, %s:\n%s", step, name, files[name]) }
 				numbered := reader.last.newest
-				got, err := unpacked(reader.Load())
+				got, err := reader.Load()
 				want, wantErr := readWhole(main, []byte(files[main]), o)
 				same(t, got, want, err, wantErr, about)
 				first, err := Load(main, o)
@@ -190,7 +200,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 					}
 				}
 				if step%6 == 0 {
-					reader.Share(packed(t, got.Spec.Services))
+					reader.Share(packed(t, got.Services.Services()))
 				}
 			}
 			if t.Logf("%d valid configurations, %d services used again", valid, again); valid < steps/2 || again < 2*valid {
@@ -221,7 +231,7 @@ func TestReaderShares(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.packed
+		return c.Services
 	}
 	first := load().Services()
 	shared := packed(t, first)
@@ -290,7 +300,7 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 			if c.file != "" {
 				files[c.file] = c.text
 			}
-			got, err := unpacked(r.Load())
+			got, err := r.Load()
 			want, wantErr := readWhole(main, []byte(files[main]), o)
 			same(t, got, want, err, wantErr, func() string { return files[main] })
 		})
@@ -341,7 +351,7 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	o := options(files)
 	r := NewReader("rota.yaml", o)
 	for range 3 {
-		got, err := unpacked(r.Load())
+		got, err := r.Load()
 		want, wantErr := readWhole("rota.yaml", []byte(files["rota.yaml"]), o)
 		same(t, got, want, err, wantErr, func() string { return "" })
 		files["rota.yaml"] += "  x.lb.example.org: {endpoints: [192.0.2.1], labels: {a: b\u00a0c}}\n"

@@ -74,6 +74,7 @@ func readsBack(t *testing.T, name, text string, o Options) bool {
 
 // sameMeaning compares configurations but for where they stand. A check without a name gets one by how it was written.
 var sameMeaning = cmp.Options{
+	cmp.Transformer("services", rota.ServiceList.Services),
 	cmpopts.IgnoreFields(Config{}, "Files", "Warnings", "Sources", "varied"), cmpopts.IgnoreFields(rota.Check{}, "Name"), cmpopts.EquateEmpty(),
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),
 }

@@ -115,7 +115,7 @@ func (c *Config) shownCheck(check *rota.Check) rota.Check {
 	return out
 }
 
-// shown returns the spec as Effective writes it.
+// shown returns the spec with the services, as Effective writes it.
 func (c *Config) shown() rota.Spec {
 	checks := map[*rota.Check]*rota.Check{}
 	hide := func(e *rota.Endpoint) {
@@ -129,8 +129,8 @@ func (c *Config) shown() rota.Spec {
 			u.Check = checks[u.Check]
 		}
 	}
-	s := c.Unpack().Spec
-	s.Services, s.Registers = slices.Clone(s.Services), slices.Clone(s.Registers)
+	s := c.Spec
+	s.Services, s.Registers = c.Services.Services(), slices.Clone(s.Registers)
 	for i := range s.Services {
 		v := &s.Services[i]
 		v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)

@@ -10,7 +10,7 @@ import (
 )
 
 // checkOf returns the one check of a configuration that has only one.
-func checkOf(c *Config) rota.Check { return *c.Spec.Services[0].Endpoints[0].Checks[0].Check }
+func checkOf(c *Config) rota.Check { return *c.Services.Services()[0].Endpoints[0].Checks[0].Check }
 
 // What a check sends may come from sources, which this machine may read from then on, and which are all that is shown.
 func TestSentFromPlaces(t *testing.T) {
@@ -46,7 +46,7 @@ func TestSentFromPlaces(t *testing.T) {
 		if shown := fmt.Sprintf("%+v%s%s", c, c.Effective(), said(c.Warnings)); strings.Contains(shown, "hush") {
 			t.Errorf("%s: shown in %s", in, shown)
 		}
-		if again, err := Parse("/etc/rota/rota.yaml", c.Effective(), o); err != nil || again.Spec.Services[0].Endpoints[0].Checks[0].Check.Key() != got.Key() {
+		if again, err := Parse("/etc/rota/rota.yaml", c.Effective(), o); err != nil || again.Services.Services()[0].Endpoints[0].Checks[0].Check.Key() != got.Key() {
 			t.Errorf("%s: read again: %v\n%s", in, err, c.Effective())
 		}
 	}

@@ -258,7 +258,7 @@ func TestNothingToDo(t *testing.T) {
 func TestZoneIDInURL(t *testing.T) {
 	for _, in := range []string{"fe80::1%eth0", "fe80::1%25eth0"} {
 		c := parse(t, with("endpoints: [\"http://["+in+"]:80/x\"]"))
-		if got := c.Spec.Services[0].Endpoints[0].Address.String(); got != "fe80::1%eth0" {
+		if got := c.Services.Services()[0].Endpoints[0].Address.String(); got != "fe80::1%eth0" {
 			t.Errorf("%s: %s", in, got)
 		}
 	}
