@@ -36,11 +36,12 @@ type Config struct {
 	Healthagent *Healthagent // nil: none
 	Uplink      *Uplink      // nil: this node does not ask itself whether it is cut off
 
-	// Spec has services in canonical names, sorted by name, and checks with every default filled in. Its vantages are this node and
-	// the agents, sorted by name; with Raft the file does not know the other nodes, and a quorum that is a count may be larger.
-	Spec rota.Spec
+	// Services have canonical names, and checks with every default filled in.
+	Services rota.ServiceList
 
-	packed rota.ServiceList // in place of Spec.Services; see Pack
+	// Spec is all else that decisions depend on: its own Services are empty. Its vantages are this node and the agents, sorted by name; with Raft the file
+	// does not know the other nodes, and a quorum that is a count may be larger.
+	Spec rota.Spec
 
 	// What checks, named ones that no service uses included, let this machine do; sorted, each once. It does neither for a check that
 	// comes from elsewhere.
@@ -53,6 +54,24 @@ type Config struct {
 	Files    []string  // read to make this, the first being the one asked for: configuration, zone files, secrets
 	Warnings []Problem // what is allowed and probably not meant
 	Sources  Sources   // what was read, for Watch
+}
+
+// IsIn reports whether a state has all services.
+func (c *Config) IsIn(st *rota.State) bool {
+	if c.Services.Same(st.ConfiguredServices()) {
+		return true
+	}
+	for name := range c.Services.Names() {
+		if !st.HasService(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// findsServices reports whether there may be services and endpoints that the configuration does not show.
+func (c *Config) findsServices() bool {
+	return len(c.Spec.Registers)+len(c.Kubernetes)+len(c.TargetFiles) > 0
 }
 
 // Node is this process.
@@ -276,7 +295,6 @@ type Options struct {
 	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	Now        func() time.Time            // default time.Now
 	filesystem filesystem                  // default: the machine's
-	largeText  int                         // see textRoom; default largeText
 	perPart    uint32                      // services in a part, on average; default 64
 }
 
@@ -295,20 +313,13 @@ func (o Options) withDefaults() Options {
 	if o.filesystem == nil {
 		o.filesystem = machine{}
 	}
-	o.perPart, o.largeText = cmp.Or(o.perPart, 64), cmp.Or(o.largeText, largeText)
+	o.perPart = cmp.Or(o.perPart, 64)
 	return o
 }
 
 // Load reads the configuration at path with all it includes. An error about the text is an *Errors that holds all of them;
 // then there is no Config.
-func Load(path string, o Options) (*Config, error) { return unpacked(NewReader(path, o).Load()) }
-
-func unpacked(c *Config, err error) (*Config, error) {
-	if err != nil {
-		return nil, err
-	}
-	return c.Unpack(), nil
-}
+func Load(path string, o Options) (*Config, error) { return NewReader(path, o).Load() }
 
 // Parse is Load for text that was read already; name says where it came from, and relative paths in it start at name's directory.
 func Parse(name string, text []byte, o Options) (*Config, error) {
@@ -316,18 +327,16 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 		l.saw(name, string(text))
 		return string(text), nil
 	})
-	return unpacked(c, err)
+	return c, err
 }
 
 // read reads a configuration in parts, or as a whole if that finds a problem: then its errors are the same whatever was read before. open returns the text of
-// the first file. The configuration is packed.
+// the first file.
 func read(name string, o Options, last *reading, open func(*loader) (string, error)) (*Config, *reading, error) {
 	l := newLoader(o)
-	l.readInParts(last)
+	l.inParts, l.last = true, last
 	c, err := l.load(name, open)
-	l.room.free()
 	if err == nil && !l.whole && !(l.early && len(l.warnings) == MaxWarnings) {
-		l.next.warnings = len(l.warnings)
 		return c, l.next, nil
 	}
 	c, err = newLoader(o).load(name, open)
@@ -341,7 +350,7 @@ func DataDir(path string, o Options) string {
 	text := leadingNodeBlock(l.o.filesystem, path)
 	if text == "" {
 		var err error
-		if text, _, err = l.o.filesystem.read(path, maxConfig, nil); err != nil {
+		if text, _, err = l.o.filesystem.read(path, maxConfig); err != nil {
 			return ""
 		}
 	}

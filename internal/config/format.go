@@ -16,7 +16,7 @@ import (
 // text by name, and Format of its result changes nothing. JSON is laid out as hujson does.
 func Format(name string, text []byte) ([]byte, error) {
 	l := newLoader(Options{Env: func(string) (string, bool) { return "", true }, HostName: "-", filesystem: nowhere{}})
-	src, ok := l.clean(name, string(text))
+	src, ok := l.clean(name, string(text), &l.budget)
 	if !ok || !l.fits(src) {
 		return nil, l.failed()
 	}
@@ -62,7 +62,7 @@ func Format(name string, text []byte) ([]byte, error) {
 // nowhere is a filesystem without files.
 type nowhere struct{}
 
-func (nowhere) read(string, int, *textRoom) (string, fs.FileMode, error) {
+func (nowhere) read(string, int) (string, fs.FileMode, error) {
 	return "", 0, errors.New("no such file")
 }
 func (nowhere) version(string) (version, error) { return version{}, fs.ErrNotExist }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"hash/crc32"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -19,8 +20,9 @@ type part struct {
 	entries []entry // instead of text, if the services were parsed with the rest of their file
 
 	key     partKey
+	last    *outcome // of the last reading; nil: there is none that can be used again
 	outcome *outcome
-	named   map[string]rota.Use // see scope.justNamed
+	named   map[namedCheck]rota.Use // see scope.justNamed
 }
 
 // lineRange is the lines of a file from first to last. The zero value is none.
@@ -39,7 +41,7 @@ func (l *loader) split(src *source) *node {
 	for key <= len(src.lines) && !isServicesKey(src.line(key)) {
 		key++
 	}
-	parts := make([]part, 0, len(src.lines)/int(l.o.perPart)*9/8)
+	var parts []part
 	first, end := 0, key+1 // lines: of the first service, and behind the last one
 	for ; end <= len(src.lines); end++ {
 		line := src.line(end)
@@ -58,7 +60,7 @@ func (l *loader) split(src *source) *node {
 			first = end
 			parts = append(parts, part{src: src, lines: lineRange{first: key + 1}, indent: indent})
 		} else if indent == parts[0].indent && isWordByte(text[0]) {
-			if l.hasher.checksum(text)%l.o.perPart == 0 {
+			if crc32.ChecksumIEEE([]byte(text))%l.o.perPart == 0 {
 				parts = append(parts, part{src: src, lines: lineRange{first: end}, indent: indent})
 			}
 		}
@@ -94,15 +96,11 @@ func (l *loader) split(src *source) *node {
 		}
 		p.text = src.text[src.lines[p.lines.first-1]:to]
 	}
-	if l.parts == nil {
-		l.parts = parts
-	} else {
-		l.parts = append(l.parts, parts...)
-	}
+	l.parts = append(l.parts, parts...)
 	if onlyComments(src.text[:src.lines[key-1]]) && onlyComments(rest) {
 		l.around[src.name] = nil
 	} else {
-		sum := l.hasher.sum(src.text[:begin] + "\x00" + rest)
+		sum := digestOf(src.text[:begin] + "\x00" + rest)
 		l.around[src.name] = sum[:]
 	}
 	return l.yamlNode(src, root, nil)
@@ -142,26 +140,23 @@ func moveLines(y *yaml.Node, first, n int) {
 	}
 }
 
-// parse returns the services of a part, and false if they cannot be parsed without the rest of the file.
-func (l *loader) parse(p *part) ([]entry, bool) {
-	if p.text == "" {
-		return p.entries, true
-	}
+// parse returns the services of a part, or nil if they cannot be parsed without the rest of the file.
+func (p *part) parse() *yaml.Node {
 	root := parseMap("services:\n" + p.text)
 	if root == nil || len(root.Content) != 2 {
-		return nil, false
+		return nil
 	}
 	services := root.Content[1]
 	if services.Kind != yaml.MappingNode || services.Style&yaml.FlowStyle != 0 || services.Column != p.indent+1 || hasAnchor(services) {
-		return nil, false
+		return nil
 	}
 	for i := 0; i < len(services.Content); i += 2 {
 		if services.Content[i].Value == "<<" {
-			return nil, false
+			return nil
 		}
 	}
 	moveLines(services, 0, p.lines.first-2)
-	return l.yamlNode(p.src, services, nil).keys, true
+	return services
 }
 
 func hasAnchor(y *yaml.Node) bool {

@@ -2,25 +2,39 @@ package config
 
 import (
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // readWhole reads a configuration in one piece, without parts.
 func readWhole(name string, text []byte, o Options) (*Config, error) {
-	return unpacked(newLoader(o).load(name, func(l *loader) (string, error) {
+	return newLoader(o).load(name, func(l *loader) (string, error) {
 		l.saw(name, string(text))
 		return string(text), nil
-	}))
+	})
+}
+
+// withPlainServices returns a copy that can be compared: lists with equal services may differ in memory.
+func withPlainServices(c *Config) *Config {
+	if c == nil {
+		return nil
+	}
+	out := *c
+	out.Spec, out.Services = *wholeSpec(c), rota.ServiceList{}
+	return &out
 }
 
 // same fails unless two readings have the same result, with all errors, warnings and places.
@@ -29,7 +43,7 @@ func same(t *testing.T, got, want *Config, gotErr, wantErr error, about func() s
 	if !reflect.DeepEqual(gotErr, wantErr) {
 		t.Fatalf("errors differ:\n%v\nwant\n%v\n%s", gotErr, wantErr, about())
 	}
-	if !reflect.DeepEqual(got, want) {
+	if got, want := withPlainServices(got), withPlainServices(want); !reflect.DeepEqual(got, want) {
 		everything := cmp.Options{secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true })}
 		t.Fatalf("configurations differ: %s\n%s", cmp.Diff(want, got, everything), about())
 	}
@@ -135,7 +149,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 				"/etc/rota/token.open": "token-0123456789", "/etc/rota/tsig.open": bindKey,
 			}
 			o := options(files)
-			o.perPart, o.largeText = 3, 1
+			o.perPart = 3
 			o.Runs = seed >= 2
 			o.Program = func(name string) error { return fmt.Errorf("%s is not there", name) }
 			variable := "1"
@@ -170,7 +184,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 				}
 				about := func() string { return fmt.Sprintf("step %d, %s:\n%s", step, name, files[name]) }
 				numbered := reader.last.newest
-				got, err := unpacked(reader.Load())
+				got, err := reader.Load()
 				want, wantErr := readWhole(main, []byte(files[main]), o)
 				same(t, got, want, err, wantErr, about)
 				first, err := Load(main, o)
@@ -186,7 +200,7 @@ func TestReaderReadsTheSame(t *testing.T) {
 					}
 				}
 				if step%6 == 0 {
-					reader.Share(packed(t, got.Spec.Services))
+					reader.Share(packed(t, got.Services.Services()))
 				}
 			}
 			if t.Logf("%d valid configurations, %d services used again", valid, again); valid < steps/2 || again < 2*valid {
@@ -217,7 +231,7 @@ func TestReaderShares(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.packed
+		return c.Services
 	}
 	first := load().Services()
 	shared := packed(t, first)
@@ -276,7 +290,7 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 				main: c.above + "services:\n" + c.services + c.below,
 			}
 			o := options(files)
-			o.perPart, o.largeText = 1, 1
+			o.perPart = 1
 			o.Env = func(name string) (string, bool) { return files[name], files[name] != "" }
 			r := NewReader(main, o)
 			if _, err := r.Load(); err != nil {
@@ -286,10 +300,30 @@ func TestReaderSeesWhatServicesDependOn(t *testing.T) {
 			if c.file != "" {
 				files[c.file] = c.text
 			}
-			got, err := unpacked(r.Load())
+			got, err := r.Load()
 			want, wantErr := readWhole(main, []byte(files[main]), o)
 			same(t, got, want, err, wantErr, func() string { return files[main] })
 		})
+	}
+}
+
+// A named check is read once for a part. Each service still gets its own name in it, and its own warnings.
+func TestNamedCheckOfEachService(t *testing.T) {
+	for _, check := range []string{
+		`{type: https}`, `{type: https, host: a.example.org}`, `{type: https, host: "{}"}`, `{type: https, host: "{name}"}`, `{type: https, server_name: b.example.org}`,
+		`{type: tls, port: 1}`, `{type: tls, port: 1, server_name: "{name}"}`, `{type: grpc, port: 1, tls: true}`, `{type: tcp}`, `"http://{}/?token=0123456789abcdef"`,
+		`{type: http, path: "${CREDENTIALS_DIRECTORY}"}`,
+	} {
+		text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nchecks: {c: " + check + `}
+services:
+  a.example.org: {endpoints: [192.0.2.1], check: c}
+  "*.example.org": {endpoints: [192.0.2.1], check: c}
+  Bücher.example.org: {endpoints: [192.0.2.1, {address: 192.0.2.2, check: c}], check: c}
+  b.example.org: {endpoints: [192.0.2.1], check: c, interval: 7s}
+`
+		got, err := Parse("rota.yaml", []byte(text), options(nil))
+		want, wantErr := readWhole("rota.yaml", []byte(text), options(nil))
+		same(t, got, want, err, wantErr, func() string { return text })
 	}
 }
 
@@ -317,7 +351,7 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	o := options(files)
 	r := NewReader("rota.yaml", o)
 	for range 3 {
-		got, err := unpacked(r.Load())
+		got, err := r.Load()
 		want, wantErr := readWhole("rota.yaml", []byte(files["rota.yaml"]), o)
 		same(t, got, want, err, wantErr, func() string { return "" })
 		files["rota.yaml"] += "  x.lb.example.org: {endpoints: [192.0.2.1], labels: {a: b\u00a0c}}\n"
@@ -327,23 +361,39 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	}
 }
 
-// A large file is read outside of the heap, and nothing of the result depends on that memory.
+// weakTexts is the filesystem of the machine, with a weak pointer to each text that was read.
+type weakTexts struct {
+	machine
+	texts map[string]weak.Pointer[byte]
+}
+
+func (w weakTexts) read(path string, limit int) (string, fs.FileMode, error) {
+	text, mode, err := w.machine.read(path, limit)
+	w.texts[path] = weak.Make((*byte)(reflect.ValueOf(text).UnsafePointer()))
+	return text, mode, err
+}
+
+// A short string that is a slice of a file's text would keep all of the text in memory.
 func TestLargeFileOnDisk(t *testing.T) {
-	text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  a.example.org: {endpoints: [192.0.2.1], labels: {a: b}}\n" + strings.Repeat("# a comment\n", largeText/10)
+	text := aroundServices[:strings.Index(aroundServices, "include")] + "checks: {web: {type: http}, slow: {type: tcp, port: 1, interval: 20m}}\nservices:\n"
+	for i, service := range plainServices {
+		text += fmt.Sprintf(service, i)
+	}
 	path := filepath.Join(t.TempDir(), "rota.yaml")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(text+strings.Repeat("# a comment\n", 10_000)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	room := &textRoom{least: largeText}
-	if got, _, err := (machine{}).read(path, maxConfig, room); got != text || err != nil || room.used == 0 {
-		t.Errorf("%d of %d bytes, %d of them in the room: %v", len(got), len(text), room.used, err)
-	}
-	room.free()
-	got, err := Load(path, Options{})
-	want, wantErr := readWhole(path, []byte(text), Options{})
-	if err != nil || len(got.Warnings) == 0 {
+	o, files := options(nil), weakTexts{texts: map[string]weak.Pointer[byte]{}}
+	o.filesystem = files
+	r := NewReader(path, o)
+	c, err := r.Load()
+	if err != nil || len(c.Warnings) == 0 {
 		t.Fatalf("no warning: %v", err)
 	}
-	got.Sources.versions = want.Sources.versions
-	same(t, got, want, err, wantErr, func() string { return "" })
+	testhelp.Until(t, "the text is collected", func() bool {
+		runtime.GC()
+		return files.texts[path].Value() == nil
+	})
+	runtime.KeepAlive(r)
+	runtime.KeepAlive(c)
 }

@@ -22,8 +22,8 @@ import (
 // anyFile has every file that an example names, with what its name says.
 type anyFile struct{ tree }
 
-func (f anyFile) read(name string, limit int, room *textRoom) (string, fs.FileMode, error) {
-	if text, mode, err := f.tree.read(name, limit, room); err == nil {
+func (f anyFile) read(name string, limit int) (string, fs.FileMode, error) {
+	if text, mode, err := f.tree.read(name, limit); err == nil {
 		return text, mode, nil
 	}
 	base := filepath.Base(name)
@@ -74,6 +74,7 @@ func readsBack(t *testing.T, name, text string, o Options) bool {
 
 // sameMeaning compares configurations but for where they stand. A check without a name gets one by how it was written.
 var sameMeaning = cmp.Options{
+	cmp.Transformer("services", rota.ServiceList.Services),
 	cmpopts.IgnoreFields(Config{}, "Files", "Warnings", "Sources", "varied"), cmpopts.IgnoreFields(rota.Check{}, "Name"), cmpopts.EquateEmpty(),
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),
 }

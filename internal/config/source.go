@@ -1,11 +1,8 @@
 package config
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"io/fs"
 	"os"
@@ -18,13 +15,13 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, puts the text into room if that takes it, and never blocks on
+// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, and never blocks on
 // a pipe; others is what others than those whom a secret is meant for may do with the file (files.ExcessPermissions). glob returns the files that a pattern of include names, and an error when it could not see
 // all of them.
 //
 // version tells a file from another one in its place, and before from after most changes: none is seen that leaves size and time as they were.
 type filesystem interface {
-	read(path string, limit int, room *textRoom) (text string, others fs.FileMode, err error)
+	read(path string, limit int) (text string, others fs.FileMode, err error)
 	version(path string) (version, error)
 	glob(pattern string) ([]string, error)
 }
@@ -53,7 +50,7 @@ func (machine) version(path string) (version, error) {
 	return v, nil
 }
 
-func (machine) read(path string, limit int, room *textRoom) (string, fs.FileMode, error) {
+func (machine) read(path string, limit int) (string, fs.FileMode, error) {
 	// Without O_NONBLOCK, opening a named pipe waits for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -73,13 +70,6 @@ func (machine) read(path string, limit int, room *textRoom) (string, fs.FileMode
 		return "", 0, tooLarge(limit)
 	}
 	var all strings.Builder // not a buffer, whose text would be copied
-	if b := room.take(int(info.Size()) + 1); b != nil {
-		n, err := io.ReadFull(f, b)
-		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-			return textOf(b[:n]), files.ExcessPermissions(info), nil
-		}
-		all.Write(b[:n]) // it has grown meanwhile, or the error comes again below
-	}
 	all.Grow(int(info.Size()))
 	if _, err := io.Copy(&all, io.LimitReader(f, int64(limit)+1)); err != nil {
 		return "", 0, plainPathError(err)
@@ -252,270 +242,6 @@ func quotedWidth(line []rune, column int) int {
 		}
 	}
 	return len(rest)
-}
-
-// loader reads files and gathers problems.
-type loader struct {
-	o           Options
-	checkFormat *checkFormat
-	files       []string // in the order of reading
-	sources     Sources
-	budget      int // bytes of configuration left
-	aliased     int // values that aliases may still bring
-	entries     int // of the files that were parsed
-	inserted    int // bytes that aliases and variables have brought
-	included    int
-	stack       []string // files being read, for loops
-	literal     bool     // ${NAME} is no variable
-	problems    []Problem
-	warnings    []Problem
-	said        map[Problem]bool // problems
-	warnedOf    map[uint64]bool  // hashes of warnings, of which there may be very many
-	seed        maphash.Seed     // of these hashes
-	hush        []string         // parts of secrets that stand in the configuration
-	more        int
-
-	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
-	inParts   bool
-	room      *textRoom // for the texts of the configuration; nil: they are in the heap
-	last      *reading
-	next      *reading
-	whole     bool
-	parts     []part
-	part      *part              // whose services are built
-	texts     map[string]*source // by name
-	around    map[string][]byte  // by name of a file that was split: digest of what is not in parts; nil: that is nothing
-	variables []string           // that were asked for, with their values
-	warned    int                // calls of warn
-	hasher    hasher
-	early     bool // the text of a part was warned of, which a reading as a whole does before it builds services
-}
-
-func newLoader(o Options) *loader {
-	l := &loader{
-		o: o.withDefaults(), checkFormat: newCheckFormat(o.Checks), budget: maxConfig, aliased: maxAliased, said: map[Problem]bool{}, warnedOf: map[uint64]bool{}, seed: maphash.MakeSeed(),
-		sources: Sources{digests: map[string][sha256.Size]byte{}, versions: map[string]version{}, globs: map[string]matches{}},
-		last:    &reading{}, texts: map[string]*source{}, around: map[string][]byte{},
-	}
-	env := l.o.Env
-	l.o.Env = func(name string) (string, bool) {
-		l.variables = append(l.variables, variableText(name, env))
-		return env(name)
-	}
-	return l
-}
-
-func (l *loader) problem(p Problem) {
-	if l.said[p] || l.onlyCounted() {
-		return
-	}
-	l.said[p] = true
-	l.problems = append(l.problems, p)
-}
-
-func (l *loader) warning(p Problem) {
-	if id := maphash.Comparable(l.seed, p); len(l.warnings) < MaxWarnings && !l.warnedOf[id] {
-		l.warnedOf[id] = true
-		l.warnings = append(l.warnings, p)
-	}
-}
-
-// onlyCounted counts an error and reports true if the list of errors is full. Its message is not needed then, and a hint may take a search of all names.
-func (l *loader) onlyCounted() bool {
-	if len(l.problems) < maxProblems {
-		return false
-	}
-	l.more++
-	return true
-}
-
-// fail notes an error at a place.
-func (l *loader) fail(at place, hint, format string, args ...any) {
-	if l.onlyCounted() {
-		return
-	}
-	l.problem(at.problem(fmt.Sprintf(format, args...), hint))
-}
-
-// warn notes a warning at a place.
-func (l *loader) warn(at place, hint, format string, args ...any) {
-	if l.mayWarn() {
-		l.warnOf(at, hint, fmt.Sprintf(format, args...))
-	}
-}
-
-// mayWarn counts a warning and reports whether there is room for it.
-func (l *loader) mayWarn() bool {
-	l.warned++
-	if len(l.warnings) >= MaxWarnings { // to show the line without secrets takes long
-		if l.part != nil {
-			l.part.outcome.cut = true
-		}
-		return false
-	}
-	return true
-}
-
-func (l *loader) warnOf(at place, hint, message string) {
-	if l.part != nil {
-		l.part.note(at, hint, message)
-	}
-	if l.o.Runs {
-		l.warning(at.problemWithoutLines(message, hint))
-		return
-	}
-	l.warning(at.problem(message, hint))
-}
-
-// failed returns all problems in the order of the files and lines, or nil.
-func (l *loader) failed() error {
-	if len(l.problems) == 0 {
-		return nil
-	}
-	return &Errors{Problems: l.sorted(l.problems), More: l.more, Sources: l.sources}
-}
-
-// sorted sorts problems by file, in the order of reading, line and column.
-func (l *loader) sorted(ps []Problem) []Problem {
-	rank := make(map[string]int, len(l.files))
-	for i, f := range l.files {
-		if _, ok := rank[f]; !ok {
-			rank[f] = i
-		}
-	}
-	if len(ps) == 0 {
-		return nil
-	}
-	for i := range ps {
-		ps[i].Source, ps[i].Before = strings.Clone(ps[i].Source), strings.Clone(ps[i].Before) // they would keep the text of the file in memory
-		for _, part := range l.hush {
-			hush := func(s string) string { return strings.ReplaceAll(s, part, hidden) }
-			ps[i].Source, ps[i].caret = masked(ps[i].Source, ps[i].caret, hush)
-			for _, t := range []*string{&ps[i].Before, &ps[i].Message, &ps[i].Hint} {
-				*t = hush(*t)
-			}
-		}
-	}
-	slices.SortStableFunc(ps, func(a, b Problem) int {
-		if a.File != b.File {
-			if d := rank[a.File] - rank[b.File]; d != 0 {
-				return d
-			}
-			return strings.Compare(a.File, b.File)
-		}
-		if a.Line != b.Line {
-			return a.Line - b.Line
-		}
-		return a.Column - b.Column
-	})
-	return ps
-}
-
-// saw remembers what a file held.
-func (l *loader) saw(path, text string) {
-	if _, seen := l.sources.digests[path]; !seen {
-		l.files = append(l.files, path)
-	}
-	l.sources.digests[path] = l.hasher.sum(text)
-}
-
-// readConfig reads the first file of the configuration, or an included one.
-func (l *loader) readConfig(path string) (string, error) {
-	text, _, err := l.openInto(l.room, path, maxConfig)
-	return text, err
-}
-
-// read reads another file within limit.
-func (l *loader) read(path string, limit int) (string, error) {
-	text, _, err := l.open(path, limit)
-	return text, err
-}
-
-func (l *loader) open(path string, limit int) (string, fs.FileMode, error) {
-	return l.openInto(nil, path, limit)
-}
-
-func (l *loader) openInto(room *textRoom, path string, limit int) (string, fs.FileMode, error) {
-	v, unseen := l.o.filesystem.version(path)
-	text, others, err := l.o.filesystem.read(path, limit, room)
-	if err != nil {
-		// The digest of an unreadable file is that of its error: Watch sees it come.
-		l.saw(path, "error: "+err.Error())
-		return "", 0, err
-	}
-	l.saw(path, text)
-	if unseen == nil {
-		l.sources.versions[path] = v
-	}
-	return text, others, nil
-}
-
-// clean checks the bytes of a file and returns its text: UTF-8, without byte order mark and without characters that have no
-// place in a configuration. The first fault is noted and ends the reading.
-func (l *loader) clean(name, s string) (*source, bool) {
-	whole := func(format string, args ...any) (*source, bool) {
-		l.problem(Problem{File: name, Message: fmt.Sprintf(format, args...)})
-		return nil, false
-	}
-	if len(s) > l.budget {
-		return whole("configuration of more than %d MiB in all files together is not read", maxConfig>>20)
-	}
-	l.budget -= len(s)
-	if strings.HasPrefix(s, "\xff\xfe") || strings.HasPrefix(s, "\xfe\xff") {
-		return whole("is UTF-16; save it as UTF-8")
-	}
-	s = strings.TrimPrefix(s, "\ufeff")
-	src := newSource(name, s)
-	l.texts[name] = src
-	if strings.HasPrefix(strings.TrimSpace(s), "```") {
-		l.fail(place{src, 1, 1, 3}, "remove this line, and the one at the end", "a line of Markdown")
-		return nil, false
-	}
-	for i := 0; ; {
-		if i += plainPrefix(s[i:]); i == len(s) {
-			return src, true
-		}
-		r, size := utf8.DecodeRuneInString(s[i:])
-		bad, hint := "", "is this a text file?"
-		switch {
-		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\ufffd"):
-			bad, hint = fmt.Sprintf("byte 0x%02x is not UTF-8", s[i]), "save the file as UTF-8"
-		case r == 0:
-			bad = "NUL byte"
-		case r == '\r' && !strings.HasPrefix(s[i:], "\r\n"):
-			bad, hint = "carriage return without a line feed", "save the file with the line ends of Unix or Windows"
-		case r < ' ' && r != '\t' && r != '\n' && r != '\r', r == 0x7f, r >= 0x80 && r < 0xa0:
-			bad = fmt.Sprintf("control character U+%04X", r)
-		case r == 0xfeff:
-			bad = "byte order mark inside the text"
-		}
-		if bad != "" {
-			line, column := src.position(i)
-			l.fail(place{src, line, column, 1}, hint, "%s", bad)
-			return nil, false
-		}
-		i += size
-	}
-}
-
-// plainPrefix returns how many bytes at the beginning of a text are printable ASCII or line feeds.
-func plainPrefix(s string) int {
-	const each = 0x0101010101010101
-	i := 0
-	for {
-		for ; i+8 <= len(s); i += 8 { // eight at a time, because a file may have megabytes
-			if w := binary.LittleEndian.Uint64([]byte(s[i : i+8])); (w|(w+each)|(w-' '*each))&(0x80*each) != 0 {
-				break
-			}
-		}
-		for i < len(s) && s[i] >= ' ' && s[i] < 0x7f {
-			i++
-		}
-		if i == len(s) || s[i] != '\n' {
-			return i
-		}
-		i++
-	}
 }
 
 // within resolves a path that stands in the file of src.
