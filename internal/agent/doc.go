@@ -6,4 +6,11 @@
 //
 // The package does not probe targets or count votes. The caller passes the prober, HTTP clients with TLS, and functions
 // that return who leads and which agent sent a request.
+//
+// # Files
+//
+//   - The agent: agent.go, upstream.go
+//   - The node that agents report to: server.go, relay.go
+//   - What they send each other: protocol.go, refusal.go
+//   - The healthd and healthagent of dnslb: healthd.go, healthdclient.go, monitors.go, tlsfiles.go
 package agent

@@ -13,4 +13,10 @@
 //
 // 10,000 services with 3 endpoints each and 3 vantages are 130,000 of these. They need 2 MB of memory if nothing changes, and 20 MB if the times of all
 // probes change every hour; the file has up to 10 MB then. With all limits reached, it is less than 100 MB of memory and 40 MB in the file.
+//
+// # Files
+//
+//   - The store: store.go, limits.go, file.go
+//   - What it keeps: services.go, compact.go, series.go, times.go, days.go
+//   - What it shows: strips.go
 package history

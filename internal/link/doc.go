@@ -6,4 +6,12 @@
 // and Dialer opens them.
 //
 // See DESIGN.md for all checks and the reasons.
+//
+// # Files
+//
+//   - The cluster port: port.go, limits.go, refusal.go, waitforcaller.go
+//   - Connecting to other nodes: dial.go, lastaddresses.go
+//   - The certificate authority: ca.go, nextca.go, servercertificate.go
+//   - The certificate of a node or an agent: credentials.go, identity.go, validity.go, keyfiles.go
+//   - Joining: join.go, joinid.go, token.go
 package link

@@ -1,6 +1,17 @@
 // Package migrate turns the configuration of another program into a rota.yaml, and says what is lost on the way. There is one file for each program,
 // which reads its format, and write.go, which writes the YAML. The package has no network and opens no files: the caller passes a function that reads those
 // that the input names. The caller also validates the result, with internal/config.
+//
+// # Files
+//
+//   - Input files, and how they combine: source.go, several.go
+//   - Command lines and scripts: command.go, flags.go, shell.go
+//   - YAML and JSON: tree.go, json.go
+//   - Output: write.go, notes.go
+//   - external-dns: external*.go
+//   - gdnsd: gdnsd.go, vscf.go, zonetext.go
+//   - The dnslb of NectGmbH: nect*.go
+//   - Programs with one file each: dnslb.go, dynlbd.go, hiveary.go, rrdnsd.go
 package migrate
 
 import (

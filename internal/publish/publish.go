@@ -1,9 +1,3 @@
-// Package publish writes the records that the state wants to other DNS servers. A Publisher runs while this node is
-// the leader, with one goroutine for each zone: it reads the zone, plans the changes, writes them and reads them
-// again. A Backend writes to one kind of DNS. Each round reads the DNS first, and each write succeeds only if the
-// RRsets and the zone's fence record are still as they were read.
-//
-// DESIGN.md explains the fence record, the failures that it prevents, and the trade-offs.
 package publish
 
 import (

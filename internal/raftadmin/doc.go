@@ -10,4 +10,10 @@
 // node's name if that is unique; both are accepted. ApplyLog is refused, since only rota writes its log. And no call
 // waits without end, because raftadmin sets no timeout: operations have 25 seconds, and Await returns after 30 at the
 // latest.
+//
+// # Files
+//
+//   - The gRPC server: server.go, clusteraddress.go
+//   - Its methods: service.go, operations.go, servernames.go
+//   - What it needs of a node: node.go
 package raftadmin

@@ -1,5 +1,10 @@
 // Package files checks owners and permissions of files, replaces files in one step, reads changed files again, and
 // handles file systems that cannot sync or are read-only.
+//
+// # Files
+//
+//   - Owners and permissions: files.go, datadir.go
+//   - Reading and writing: reloader.go, write.go
 package files
 
 import (

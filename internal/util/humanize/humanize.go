@@ -1,4 +1,9 @@
 // Package humanize formats numbers, times, lists and errors for people. Commands, logs and the API use it.
+//
+// # Files
+//
+//   - Numbers, times, lists and differences: humanize.go, diff.go
+//   - Errors: cause.go, networkerror.go
 package humanize
 
 import (

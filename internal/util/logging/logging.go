@@ -1,5 +1,10 @@
 // Package logging makes the logger of a process. It has several formats, reopens the log file after a rotation, writes in the background, so that a slow
 // terminal or disk blocks nothing, and summarizes repeated messages. It removes control characters and secrets from all messages.
+//
+// # Files
+//
+//   - Formats and summaries: logging.go, summary.go
+//   - Output: queue.go, file.go
 package logging
 
 import (

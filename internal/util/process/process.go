@@ -1,6 +1,12 @@
 // Package process runs commands that the operator has configured: a program with its absolute path and arguments,
 // without a shell. Each command has a process group of its own, a time limit, limited output and only the given
 // environment.
+//
+// # Files
+//
+//   - Running a command: process*.go, pidlimit_linux.go
+//   - Its user and rights: user.go, capabilities_linux.go
+//   - Processes that it leaves behind: orphans_linux.go
 package process
 
 import (

@@ -1,6 +1,11 @@
 // Package resolve looks up the addresses of the machines that rota connects to, and remembers them. If the resolver or
 // one of the addresses does not answer, rota still uses the other known addresses. The package imports nothing of rota,
 // so every package may use it.
+//
+// # Files
+//
+//   - Looking up names: resolve.go
+//   - Connecting: dial.go, race.go
 package resolve
 
 import (

@@ -1,5 +1,10 @@
 // Package sandbox takes rights from this process that it does not need, for the case that somebody finds a fault in rota. systemd does the same with
 // config/rota.service; this package does it without systemd. Nothing that it does can be undone, and programs that the process starts inherit it.
+//
+// # Files
+//
+//   - Giving up rights: sandbox*.go
+//   - Whether the program has cgo: cgo_linux.go, nocgo_linux.go
 package sandbox
 
 import (

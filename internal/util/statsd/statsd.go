@@ -2,6 +2,11 @@
 //
 // The metrics are those for Prometheus, read every ten seconds. A counter is sent as what was added since the last time, and a histogram as one timing:
 // the mean, with the sample rate that gives the server the right count.
+//
+// # Files
+//
+//   - Sending: statsd.go
+//   - Formats: encode.go, rrdnsd.go
 package statsd
 
 import (
