@@ -27,13 +27,13 @@ demo: ## show the main job: no set-up, ends by ctrl-c
 build: ## build ./bin/rota
 	./test/build bin/rota
 
-test: ## the tests, without the race detector
-	go test ./...
+test: ## the quick tests, and a list of those that were skipped
+	./test/quick
 
 test-all: ## everything that CI runs: packages, lint, race, fuzz, documents (as root on Debian)
 	./test/all
 
-race: ## the tests under the race detector
+race: ## all tests, under the race detector where there are goroutines (as root)
 	./test/race
 
 bench: ## every benchmark, COUNT=1 times, with allocations
@@ -58,25 +58,25 @@ bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it i
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
 	go test ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x -timeout=30m
 
-two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test` has the first failover)
+two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-all` has the first failover)
 	go test ./test/e2e -run=TestTwoClusters -all-failures -timeout=40m -v
 
-soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test` has a shorter one)
+soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test-all` has a shorter one)
 	go test ./internal/probe -run=TestSoak -soak=10s -timeout=8h -v
 
-outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test` has a part)
-	go test ./internal/scenario -full -timeout=90m
+outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test-all` has a part)
+	go test ./internal/scenario -run=. -full -timeout=90m
 
 fuzz: ## every fuzz target for SECONDS=10
 	./test/fuzz $(SECONDS)
 
-sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test` has 30)
-	go test ./internal/testutil/sim -seeds $(NIGHTS) -timeout 60m
+sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-all` has 30)
+	go test ./internal/testutil/sim -run=. -seeds $(NIGHTS) -timeout 60m
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
 	go test ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
 
-lint: ## gofumpt, go vet, staticcheck
+lint: ## gofumpt, shellcheck, go vet, staticcheck
 	./test/lint
 
 fmt: ## format the code

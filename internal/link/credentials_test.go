@@ -24,6 +24,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 func TestIdentityInCertificate(t *testing.T) {
@@ -425,9 +427,7 @@ func TestMapping(t *testing.T) {
 
 // Certificates that were created with openssl, with an intermediate CA, as an operator would for cluster.tls.
 func TestExternalCertificates(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not here")
-	}
+	peers.Program(t, "openssl", "openssl")
 	dir := t.TempDir()
 	script := `set -e
 new() { openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$1.key" -out "$1.csr" -subj "$2" 2>/dev/null; }

@@ -109,7 +109,7 @@ func onServer(kind peers.Kind, command string) func(*testing.T) *watchedDNS {
 				var b Backend
 				b, err := NewRFC2136(servers)
 				if command != "" {
-					path := program(t, command, map[string]string{"nsupdate": "bind9-dnsutils", "knsupdate": "knot-dnsutils"}[command])
+					path := peers.Program(t, command, map[string]string{"nsupdate": "bind9-dnsutils", "knsupdate": "knot-dnsutils"}[command])
 					b, err = NewNSUpdate(NSUpdateOptions{Command: []string{path}, Timeout: time.Minute, Run: commands, Servers: servers})
 				}
 				if err != nil {

@@ -405,7 +405,7 @@ func (z *jsonZone) change(t testing.TB, remove, add []string) {
 }
 
 func execStore(t *testing.T) (s *store) {
-	program(t, "jq", "jq")
+	peers.Program(t, "jq", "jq")
 	file := filepath.Join(t.TempDir(), "zone.json")
 	load := func() (z jsonZone) {
 		text, err := os.ReadFile(file)

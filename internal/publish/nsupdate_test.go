@@ -42,18 +42,6 @@ func commands(ctx context.Context, c Command) (Output, error) {
 	return out, err
 }
 
-// program returns the path of a program of a Debian package.
-func program(t testing.TB, name, pkg string) string {
-	t.Helper()
-	for _, dir := range []string{"", "/usr/sbin/"} {
-		if path, err := exec.LookPath(dir + name); err == nil {
-			return path
-		}
-	}
-	t.Fatalf("%s is not installed: apt-get install --no-install-recommends %s", name, pkg)
-	return ""
-}
-
 // TestNSUpdate has the tests for nsupdate and knsupdate with real servers.
 func TestNSUpdate(t *testing.T) {
 	t.Parallel()
@@ -76,7 +64,7 @@ func TestNSUpdate(t *testing.T) {
 		{"many messages", false, manyMessages},
 	}
 	house := map[string]peers.Kind{
-		program(t, "nsupdate", "bind9-dnsutils"): peers.BIND, program(t, "knsupdate", "knot-dnsutils"): peers.Knot,
+		peers.Program(t, "nsupdate", "bind9-dnsutils"): peers.BIND, peers.Program(t, "knsupdate", "knot-dnsutils"): peers.Knot,
 	}
 	for command, own := range house {
 		for _, kind := range peers.Kinds() {

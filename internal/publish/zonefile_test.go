@@ -581,7 +581,7 @@ zone:
 	name: example.test
 	zonefile: example.test.zone
 `, port, dir, at("pid"), at("xfrd.state"), dir, at("zone.list"), at("ctl")))
-	cmd := exec.Command(program(t, "nsd", "nsd"), "-d", "-c", at("nsd.conf"))
+	cmd := exec.Command(peers.Program(t, "nsd", "nsd"), "-d", "-c", at("nsd.conf"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -615,7 +615,7 @@ zone:
 	}
 	testhelp.Until(t, "NSD answers", func() bool { return serial() == 2026010100 })
 	z, err := NewZoneFile(ZoneFileOptions{
-		Path: at("example.test.zone"), Reload: []string{program(t, "nsd-control", "nsd"), "-c", at("nsd.conf"), "reload", "example.test"}, Run: commands,
+		Path: at("example.test.zone"), Reload: []string{peers.Program(t, "nsd-control", "nsd"), "-c", at("nsd.conf"), "reload", "example.test"}, Run: commands,
 	})
 	if err != nil {
 		t.Fatal(err)

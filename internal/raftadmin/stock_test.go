@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // binary is the original command, in the version of tools/go.mod. Go builds it unless it is in the cache.
@@ -36,6 +38,7 @@ var (
 // 0. The text form of messages has a varying number of spaces.
 func stock(t *testing.T, args ...string) (output string, ok bool) {
 	t.Helper()
+	testhelp.Uses(t, "raftadmin")
 	path, err := binary()
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // begun starts a witness with real queries.
@@ -190,20 +191,18 @@ func TestDelegationReal(t *testing.T) {
 	var keys []*dns.DNSKEY
 	m := new(dns.Msg)
 	m.SetQuestion("example.test.", dns.TypeDNSKEY)
-	for deadline := time.Now().Add(patience); len(keys) == 0 && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	testhelp.Until(t, "the zone has a key", func() bool {
 		answer, _, err := (&dns.Client{Net: "tcp"}).Exchange(m, child.Addr())
 		if err != nil {
-			continue
+			return false
 		}
 		for _, rr := range answer.Answer {
 			if k, ok := rr.(*dns.DNSKEY); ok && k.Flags == 257 {
 				keys = append(keys, k)
 			}
 		}
-	}
-	if len(keys) == 0 {
-		t.Fatal("the zone is not signed")
-	}
+		return len(keys) > 0
+	})
 	ds := keys[0].ToDS(dns.SHA256)
 	parentOf := func(ds *dns.DS) peers.Zone {
 		return peers.Zone{Name: "test.", Text: "@ 300 IN NS ns\nns 300 IN A 127.0.0.1\nexample 300 IN NS ns1.example\nns1.example 300 IN A 127.0.0.22\n" +

@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const root = "../.."
@@ -130,7 +131,10 @@ var program = sync.OnceValues(func() (string, error) {
 		return path, os.Symlink(built, path)
 	}
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", path, "./cmd/rota")
-	build.Dir, build.Env = root, append(os.Environ(), "CGO_ENABLED=0") // as releases are built
+	build.Dir = root
+	if !testhelp.Quick() { // a quick run starts no node, and uses the packages that are compiled already
+		build.Env = append(os.Environ(), "CGO_ENABLED=0") // as releases are built
+	}
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}

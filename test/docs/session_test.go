@@ -14,6 +14,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The pages whose console blocks are run.
@@ -36,9 +39,9 @@ func TestSessions(t *testing.T) {
 // The first steps work as they are written: on Debian, with systemd, the shipped unit, Debian's BIND and default settings.
 func TestStart(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("booting systemd needs root")
-	}
+	peers.Program(t, "systemctl", "systemd")
+	peers.Program(t, "named", "bind9")
+	testhelp.Root(t, "booting systemd needs root")
 	path, err := program()
 	if err != nil {
 		t.Fatal(err)
@@ -147,6 +150,7 @@ type session struct {
 
 func begin(t *testing.T) *session {
 	t.Helper()
+	peers.Program(t, "named", "bind9")
 	path, err := program()
 	if err != nil {
 		t.Fatal(err)

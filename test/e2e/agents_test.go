@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // agentsConfig is a configuration of nodes that accepts rota's agents, with one vote for each site.
@@ -49,7 +51,7 @@ func newAgent(t *testing.T, by *instance, name, site string) *runningAgent {
 		t.Fatal(err)
 	}
 	s.args = []string{"agent", "--name", name, "--site", site, "--data-dir", filepath.Join(s.data, "data"), "--join", "@" + file}
-	s.start(&logBuffer{})
+	s.start(&testhelp.Buffer{})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("log of agent %s:\n%s", name, s.log)
@@ -58,7 +60,7 @@ func newAgent(t *testing.T, by *instance, name, site string) *runningAgent {
 	return s
 }
 
-func (s *runningAgent) start(log *logBuffer) { s.job = begin(s.t, log, nil, s.args...) }
+func (s *runningAgent) start(log *testhelp.Buffer) { s.job = begin(s.t, log, nil, s.args...) }
 
 // says waits until the agent has logged this text.
 func (s *runningAgent) says(text string) {
@@ -141,7 +143,7 @@ func TestAgents(t *testing.T) {
 	if err != nil {
 		t.Fatal(out)
 	}
-	stranger := begin(t, &logBuffer{}, []string{"ROTA_JOIN_TOKEN=" + strings.Fields(out)[0]}, "agent", "--name", "stranger", "--data-dir", t.TempDir())
+	stranger := begin(t, &testhelp.Buffer{}, []string{"ROTA_JOIN_TOKEN=" + strings.Fields(out)[0]}, "agent", "--name", "stranger", "--data-dir", t.TempDir())
 	if code := stranger.wait(t); code == 0 || !strings.Contains(stranger.log.String(), "only agent fra1 may use this join token") {
 		t.Errorf("an agent that is not accepted ended with %d:\n%s", code, stranger.log)
 	}

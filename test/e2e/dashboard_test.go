@@ -15,16 +15,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A Prometheus with the alerts of config/alerts.yaml reads a cluster, and is asked every query of the dashboard. With a dead endpoint each has a result.
 // Without a leader, and without any node, no panel is green.
 func TestDashboardAndAlerts(t *testing.T) {
 	t.Parallel()
-	prometheus, err := exec.LookPath("prometheus")
-	if err != nil {
-		t.Skip("prometheus is not installed")
-	}
+	prometheus := peers.Program(t, "prometheus", "prometheus")
 	dir := t.TempDir()
 	token := filepath.Join(dir, "token")
 	if err := os.WriteFile(token, []byte("0123456789abcdef0123456789abcdef"), 0o600); err != nil {
@@ -46,7 +46,7 @@ func TestDashboardAndAlerts(t *testing.T) {
 	}
 	at := net.JoinHostPort(c.client.addr, "9090")
 	server := exec.Command(prometheus, "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+at)
-	log := &logBuffer{}
+	log := &testhelp.Buffer{}
 	server.Stdout, server.Stderr = log, log
 	p := launch(t, c.client, server)
 	defer p.kill()

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // binary is the command under test, built once, or an existing one that the environment variable ROTA_E2E_BINARY names.
@@ -33,6 +33,11 @@ func TestMain(m *testing.M) {
 	// Tests of a cluster wait most of the time. The command line still decides when it says something.
 	if err := flag.Set("test.parallel", "4"); err != nil {
 		panic(err)
+	}
+	flag.Parse()
+	if testhelp.Quick() {
+		fmt.Println("--- SKIP: all tests of this package")
+		return
 	}
 	os.Exit(func() int {
 		if binary != "" || os.Getenv(networkChild) != "" {
@@ -80,27 +85,9 @@ type node struct {
 	dns     string   // host:port of its name server; empty: none
 	env     []string // of the node and of the commands that ask it, beside the test's own
 	machine *machine // where it runs; nil: where the test runs
-	log     *logBuffer
+	log     *testhelp.Buffer
 	logTo   *os.File // where it logs instead
 	*process
-}
-
-// logBuffer stores the output of a process.
-type logBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }
 
 // newNode writes a configuration. In it, DATA and DNS are replaced by the data directory and the address of the name server.
@@ -152,7 +139,7 @@ func (n *node) start() {
 func (n *node) launch(flags ...string) {
 	n.t.Helper()
 	if n.log == nil {
-		n.log = &logBuffer{}
+		n.log = &testhelp.Buffer{}
 	}
 	c := exec.Command(cmp.Or(n.command, binary), append([]string{"run", "--config", n.config}, flags...)...)
 	c.Env = append(os.Environ(), n.env...)

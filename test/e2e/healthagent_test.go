@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // healthagent uses the protocol of NectGmbH's healthagent: HTTPS with certificates on both sides and its name in a header, GET for the
@@ -331,7 +333,7 @@ func TestThreeInstances(t *testing.T) {
 		name := fmt.Sprintf("agent-%d", n+1)
 		cert, key := ca.issue(t, name, "")
 		turned := append(append([]string{}, args[2*n:]...), args[:2*n]...) // each agent begins with another instance
-		agents = append(agents, begin(t, &logBuffer{}, nil, append([]string{"agent", "--cert", cert, "--key", key, "--ca", ca.ca()}, turned...)...))
+		agents = append(agents, begin(t, &testhelp.Buffer{}, nil, append([]string{"agent", "--cert", cert, "--key", key, "--ca", ca.ca()}, turned...)...))
 	}
 	t.Cleanup(func() {
 		for n, a := range agents {

@@ -28,6 +28,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The ports of every instance. Each has its own loopback address.
@@ -53,12 +55,12 @@ func loopback(t *testing.T) string {
 // job is a process that a test started.
 type job struct {
 	cmd  *exec.Cmd
-	log  *logBuffer
+	log  *testhelp.Buffer
 	done chan struct{} // closed when it has ended
 }
 
 // begin starts the program and stops it at the end of the test.
-func begin(t *testing.T, log *logBuffer, env []string, args ...string) *job {
+func begin(t *testing.T, log *testhelp.Buffer, env []string, args ...string) *job {
 	t.Helper()
 	j := &job{cmd: exec.Command(binary, args...), log: log, done: make(chan struct{})}
 	j.cmd.Env = append(append(os.Environ(), "GORACE=atexit_sleep_ms=0"), env...) // otherwise each would need a second to end
@@ -121,7 +123,7 @@ func instances(t *testing.T, config string, names ...string) []*instance {
 	var all []*instance
 	for _, name := range names {
 		i := &instance{t: t, name: name, host: loopback(t)}
-		i.node = &node{t: t, config: path, data: filepath.Join(dir, name), dns: i.host + dnsPort, log: &logBuffer{}}
+		i.node = &node{t: t, config: path, data: filepath.Join(dir, name), dns: i.host + dnsPort, log: &testhelp.Buffer{}}
 		i.env = []string{"NAME=" + name, "HOST=" + i.host, "DATA=" + i.data}
 		all = append(all, i)
 		t.Cleanup(func() {

@@ -19,6 +19,8 @@ import (
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // This file stands in for the kubelet and the container runtime. It takes all that a pod has from the pod's spec and its image, and refuses what
@@ -30,7 +32,7 @@ type pod struct {
 
 	spec  corev1.Pod
 	web   *endpoint // for the image nginx; then the fields below are not used
-	log   *logBuffer
+	log   *testhelp.Buffer
 	env   []string
 	user  [2]int // and its group
 	ready bool   // as last reported
@@ -77,7 +79,7 @@ func sleepsBeforeStop(p *corev1.Pod) bool {
 
 // start gives a pod its network and starts its container.
 func (w *worker) start(spec corev1.Pod) error {
-	p := &pod{spec: spec, log: &logBuffer{}}
+	p := &pod{spec: spec, log: &testhelp.Buffer{}}
 	var command *exec.Cmd
 	if spec.Spec.Containers[0].Image != "nginx" {
 		var err error

@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // repository is the directory of the project, seen from this test.
@@ -150,7 +151,7 @@ func (k *kubernetes) worker(name string, number int) {
 func (k *kubernetes) daemon(at *machine, name string, args ...string) {
 	k.t.Helper()
 	c := exec.Command(peers.KubernetesProgram(k.t, name), args...)
-	log := &logBuffer{}
+	log := &testhelp.Buffer{}
 	c.Stdout, c.Stderr = log, log
 	x := launch(k.t, at, c)
 	k.t.Cleanup(func() {

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // namespace is a network namespace without a name. Only its descriptor and the processes in it keep it, so nothing is left when the process of
@@ -32,7 +33,7 @@ func newNamespace(t testing.TB) namespace {
 	t.Helper()
 	defer stay()()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Fatalf("a network of its own: %v (these tests run as root)", err)
+		testhelp.Missing(t, "a network of its own: %v (these tests run as root)", err)
 	}
 	f, err := os.Open(thisNetwork)
 	if err != nil {

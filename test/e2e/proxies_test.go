@@ -18,6 +18,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const proxyToken = "0123456789abcdef0123456789abcdef"
@@ -82,7 +84,7 @@ reverse_proxy 127.0.0.1:8080
 }`},
 	} {
 		args := strings.Fields(p.command)
-		file, log := filepath.Join(dir, args[0]), &logBuffer{}
+		file, log := filepath.Join(dir, args[0]), &testhelp.Buffer{}
 		if err := os.WriteFile(file, []byte(fill.Replace(p.config)), 0o600); err != nil {
 			t.Fatal(err)
 		}

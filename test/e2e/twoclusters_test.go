@@ -19,6 +19,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var allFailures = flag.Bool("all-failures", false, "TestTwoClusters also tries the failures that take minutes, or need a machine that is not busy")
@@ -143,8 +144,8 @@ func (k *kubernetes) addIngress(namespace, name string, annotations map[string]s
 
 // addIngresses adds the shop to both clusters, and to rota its own name server and a receiver, whose messages it returns. Holds would only make the
 // test longer.
-func (c *twoClusters) addIngresses() *logBuffer {
-	messages := &logBuffer{}
+func (c *twoClusters) addIngresses() *testhelp.Buffer {
+	messages := &testhelp.Buffer{}
 	c.client.within(func() {
 		l, err := net.Listen("tcp", c.client.addr+":8065")
 		if err != nil {
@@ -170,7 +171,7 @@ func (c *twoClusters) addIngresses() *logBuffer {
 	return messages
 }
 
-func (c *twoClusters) applicationFails(messages *logBuffer) {
+func (c *twoClusters) applicationFails(messages *testhelp.Buffer) {
 	c.stays("at the start", c.bind.Addr(), 15*time.Second, c.ams)
 	before := len(messages.String())
 	c.run("kubectl --context ams scale deployment app --replicas=0")

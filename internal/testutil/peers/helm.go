@@ -8,11 +8,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Helm returns the path of the Helm of tools/helm.mod. Go builds it if it is not in its cache.
 func Helm(t testing.TB) string {
 	t.Helper()
+	testhelp.Uses(t, "helm")
 	path, err := helm()
 	if err != nil {
 		t.Fatal(err)

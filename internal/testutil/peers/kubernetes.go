@@ -27,6 +27,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // KubernetesAPI is the API server of a Kubernetes cluster, with its etcd. Nothing else of the cluster runs: no controller, no node.
@@ -71,9 +73,11 @@ func StartKubernetesAPI(t testing.TB, at Place) *KubernetesAPI {
 }
 
 // KubernetesProgram returns the path of kube-apiserver, kube-controller-manager, kube-proxy, kubectl or coredns. Building them takes long, so the
-// test is skipped if nobody has done it. With the environment variable ROTA_KUBERNETES=required it fails instead.
+// test is skipped if nobody has done it. With the environment variable ROTA_KUBERNETES=required it fails instead. If ROTA_POSTPONED names a
+// directory, a skipped test leaves a file with its name there, and test/all runs it after the build.
 func KubernetesProgram(t testing.TB, name string) string {
 	t.Helper()
+	testhelp.Uses(t, name)
 	const build = "test/kubernetes/build"
 	root, err := os.Getwd() // of a test: the directory of its package
 	for err == nil {
@@ -95,6 +99,10 @@ func KubernetesProgram(t testing.TB, name string) string {
 	}
 	if os.Getenv("ROTA_KUBERNETES") == "required" {
 		t.Fatal(err)
+	}
+	if dir := os.Getenv("ROTA_POSTPONED"); dir != "" {
+		test, _, _ := strings.Cut(t.Name(), "/")
+		writeFile(t, filepath.Join(dir, test), "")
 	}
 	t.Skip(err)
 	return ""

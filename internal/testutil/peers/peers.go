@@ -1,8 +1,14 @@
 // Package peers starts real servers for tests: BIND, Knot and PowerDNS as name servers, nginx as an endpoint, HAProxy
 // as a client of agents, the API server of Kubernetes, and a DNS proxy that can lose or change messages. Each server
 // runs in the foreground, on free loopback ports or in its own network. Its files are in the test's temporary directory,
-// and it is ended by its process id. If a server is not installed, the test fails with the name of the Debian package.
-// Only tests import this package.
+// and it is ended by its process id. Package testhelp decides when a test with a server is skipped.
+//
+// # Files
+//
+//   - Name servers and resolvers: peers.go, resolver.go, proxy.go
+//   - Other servers: process.go, haproxy.go, nodeexporter.go
+//   - Kubernetes: kubernetes.go, helm.go
+//   - Settings of a test run: memory.go, testcache.go
 package peers
 
 import (
@@ -509,7 +515,7 @@ func (s *NameServer) pdnsKeys() {
 
 func (s *NameServer) pdnsutil(args ...string) {
 	s.t.Helper()
-	cmd := exec.Command(lookPath(s.t, "pdnsutil", "pdns-server"), append([]string{"--config-dir=" + s.dir}, args...)...)
+	cmd := exec.Command(Program(s.t, "pdnsutil", "pdns-server"), append([]string{"--config-dir=" + s.dir}, args...)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("pdnsutil %v: %v\n%s", args, err, out)
 	}

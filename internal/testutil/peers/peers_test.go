@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Each server answers, accepts an update with the key, keeps it after a restart, and refuses updates of a closed zone.
@@ -47,13 +48,9 @@ func TestSecondaries(t *testing.T) {
 			p := Start(t, c.primary, Config{Zones: []Zone{{Name: "example.test.", Text: "www 30 IN A 192.0.2.1", Notify: []string{told}}}})
 			s := Start(t, c.secondary, Config{Port: port, Zones: []Zone{{Name: "example.test.", Primary: p.Addr()}}})
 			p.Update("example.test.", nil, []string{"www.example.test. 30 IN A 192.0.2.2"})
-			deadline := time.Now().Add(startLimit)
-			for !slices.Equal(s.Lookup("www.example.test.", dns.TypeA), []string{"192.0.2.1", "192.0.2.2"}) {
-				if time.Now().After(deadline) {
-					t.Fatalf("the secondary has serial %d, the primary %d", s.Serial("example.test."), p.Serial("example.test."))
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
+			testhelp.Until(t, "the secondary has the new address", func() bool {
+				return slices.Equal(s.Lookup("www.example.test.", dns.TypeA), []string{"192.0.2.1", "192.0.2.2"})
+			})
 		})
 	}
 }

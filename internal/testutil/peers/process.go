@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // process is a server that runs in the foreground.
@@ -46,22 +48,23 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// lookPath finds the program of a server, also in directories for daemons.
-func lookPath(t testing.TB, name, pkg string) string {
+// Program returns the path of a program of the Debian package pkg. It also looks in the directories for daemons.
+func Program(t testing.TB, name, pkg string) string {
 	t.Helper()
+	testhelp.Uses(t, name)
 	for _, candidate := range []string{name, filepath.Join("/usr/sbin", name), filepath.Join("/usr/local/sbin", name)} {
 		if path, err := exec.LookPath(candidate); err == nil {
 			return path
 		}
 	}
-	t.Fatalf("%s is not installed: apt-get install --no-install-recommends %s", name, pkg)
+	testhelp.Missing(t, "%s is not installed: apt-get install --no-install-recommends %s", name, pkg)
 	return ""
 }
 
 func start(t testing.TB, at Place, name, pkg, dir string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, name: name, out: &output{}, done: make(chan struct{})}
-	p.cmd = exec.Command(lookPath(t, name, pkg), args...)
+	p.cmd = exec.Command(Program(t, name, pkg), args...)
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, p.out, p.out
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	at.within(func() {

@@ -27,6 +27,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var (
@@ -68,6 +69,7 @@ const (
 
 // After each write the DNS is safe, and in each calm without faults everything is correct again.
 func TestSimulations(t *testing.T) {
+	testhelp.Long(t)
 	for i := range uint64(*seeds) {
 		seed := *first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -84,6 +86,7 @@ func TestSimulations(t *testing.T) {
 
 // These seeds have found errors.
 func TestKnownFailures(t *testing.T) {
+	testhelp.Long(t)
 	for _, seed := range []uint64{
 		507,  // a disk hung during a transfer of the leadership
 		5883, // a new leader without a majority did not know the last event
@@ -98,6 +101,7 @@ func TestKnownFailures(t *testing.T) {
 
 // Each broken rule is detected, mostly by the first seed.
 func TestBrokenRulesAreDetected(t *testing.T) {
+	testhelp.Long(t)
 	for _, f := range []struct {
 		flaw brokenRule
 		seed uint64
@@ -128,6 +132,7 @@ func TestSeedDecidesPlan(t *testing.T) {
 // The same seed gives the same history. One exception remains: if two events are ready at the same time, raft handles
 // them in a random order. This affects about one seed in a hundred.
 func TestSeedDecidesSimulation(t *testing.T) {
+	testhelp.Long(t)
 	if raceDetector {
 		t.Skip("under the race detector a seed does not always give the same result")
 	}

@@ -1,4 +1,10 @@
-// Package testhelp has a buffer and a wait function for tests of several packages.
+// Package testhelp waits for conditions, collects output, and decides which tests are skipped. A plain `go test` skips long tests and those that
+// run other programs. With -run or -bench they run, unless a program or a right is missing. With ROTA_TESTS=all they run, and what is missing is a failure.
+//
+// # Files
+//
+//   - Waiting and collecting: testhelp.go
+//   - Skipping: skip.go
 package testhelp
 
 import (

@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A volume that everyone may write is used through a subdirectory. Nothing that others could have written is used, and data is never left behind.
 func TestDataDir(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a directory to another user")
-	}
+	testhelp.Root(t, "only root can give a directory to another user")
 	const me, other = 0, 4711
 	check := func(err error) {
 		t.Helper()

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // file is a fake file with an owner and a mode.
@@ -67,9 +69,7 @@ func TestErrors(t *testing.T) {
 
 // A path is accepted if its owner is trusted, or if only trusted users can write to its directory.
 func TestCheckOwner(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away")
-	}
+	testhelp.Root(t, "only root can give files away")
 	const user, service = 1000, 61234
 	for _, c := range []struct {
 		what       string

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The first process of a container becomes the parent of all orphans. No process of a command may stay in the table of
@@ -35,14 +37,10 @@ func TestReapOrphans(t *testing.T) {
 	} {
 		out, _ := New(1, 50*time.Millisecond).Run(t.Context(), c)
 		pid := pidOf(t, out)
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			if _, err := os.Stat("/proc/" + strconv.Itoa(pid)); err != nil {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("%s: process %d is still listed", name, pid)
-			}
-		}
+		testhelp.Until(t, "the process is no longer listed: "+name, func() bool {
+			_, err := os.Stat("/proc/" + strconv.Itoa(pid))
+			return err != nil
+		})
 	}
 }
 
@@ -92,9 +90,7 @@ func TestNotOnTheMainThread(t *testing.T) {
 // AmbientCapabilities= in systemd.
 func withCapabilities(t *testing.T, caps uint32, f func()) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give capabilities")
-	}
+	testhelp.Root(t, "only root can give capabilities")
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // the thread ends with this goroutine
@@ -147,9 +143,7 @@ func TestNoCapabilities(t *testing.T) {
 
 // A command runs with the user id and the groups of another user, and can still be ended.
 func TestAnotherUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can run commands as others")
-	}
+	testhelp.Root(t, "only root can run commands as others")
 	private := filepath.Join(t.TempDir(), "ca.key")
 	if err := os.WriteFile(private, nil, 0o600); err != nil {
 		t.Fatal(err)

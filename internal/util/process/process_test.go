@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -193,9 +195,7 @@ func TestParallel(t *testing.T) {
 		_, err := r.Run(context.Background(), Command{Argv: []string{"/bin/cat", fifo}, Timeout: time.Minute})
 		first <- err
 	}()
-	for len(r.slots) == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testhelp.Until(t, "the first command runs", func() bool { return len(r.slots) > 0 })
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if out, err := r.Run(ctx, shell("exit 0")); out.Started || err == nil || !strings.Contains(err.Error(), "1 other") {

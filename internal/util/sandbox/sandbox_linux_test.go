@@ -17,6 +17,8 @@ import (
 	landlocksys "github.com/landlock-lsm/go-landlock/landlock/syscall"
 	"golang.org/x/sys/unix"
 	"kernel.org/pub/linux/libs/security/libcap/cap"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // insideDir names the directory for TestMain to work in, in a process of its own: nothing that Enter does can be undone.
@@ -114,6 +116,7 @@ func program(t *testing.T) string {
 	if !withCgo {
 		return os.Args[0]
 	}
+	testhelp.Long(t)
 	path := filepath.Join(t.TempDir(), "sandbox.test")
 	c := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", path, ".")
 	c.Env = append(os.Environ(), "CGO_ENABLED=0")
