@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # What the parts of test/installed share. They run inside of test/boot, in a folder with the packages.
 [[ -e /run/test-boot ]] || { echo 'run test/installed: this script deletes files of the system' >&2; exit 2; }
 

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The examples, and what `rota init` and `rota migrate` write, under the unit. Secrets belong to root alone.
 . ./tarball.sh
 

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The life of the Debian package. For dpkg, the same version again is an upgrade.
 add() { dpkg --force-confold -i "$1"; }
 forbid_services() { printf '#!/bin/sh\nexit 101\n' | install /dev/stdin /usr/sbin/policy-rc.d; }

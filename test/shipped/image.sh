@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The image, run as a container engine runs it: its own files, read-only but for the data directory, with its user, variables and arguments and no
 # capabilities. Like Docker and containerd, it lets every user listen on low ports.
 mkdir /tmp/layout /tmp/root

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # What `rota migrate` writes for programs of Kubernetes, with a real API server. The only node, 192.0.2.10, has a ready pod of the Service shop/web.
 . ./tarball.sh
 

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The Debian package keeps Debian's policy. The one exception is on purpose: the program is static, so that it runs on every Linux.
 umount /var/lib/dpkg
 lintian --fail-on none --display-level =error rota.deb >/tmp/tags

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The life of the RPM package. rpm keeps nothing of a package that was removed, so each installation after a removal is a first one.
 rpm() { command rpm --dbpath /tmp/rpm --nodeps "$@"; } # it does not know Debian's /bin/sh
 

@@ -1,9 +1,11 @@
+# shellcheck shell=bash
 # Installs the tarball, for the parts that run configurations under its unit.
 step 'the commands of the manual install the tarball'
 mkdir /tmp/unpacked
 tar -xzf rota.tar.gz -C /tmp/unpacked --strip-components=1
 (cd /tmp/unpacked && grep -E '^(install|cp) .* /usr/' share/doc/rota/docs/start/install.md | bash -e)
 systemctl daemon-reload
+# shellcheck disable=SC2034 # for the scripts that read this one
 examples=/tmp/unpacked/share/rota/examples
 web_servers
 
@@ -12,7 +14,7 @@ begin() {
 	systemctl stop rota
 	rm -rf /etc/rota /var/lib/{,private/}rota /etc/systemd/system/rota.service.d
 	mkdir /etc/rota
-	cd /etc/rota
+	cd /etc/rota || exit
 }
 drop_in() { install -D -m 0644 /dev/stdin /etc/systemd/system/rota.service.d/override.conf; }
 start() {
@@ -44,7 +46,7 @@ name_server() {
 		zone "lab.example.org" { type primary; file "lab"; allow-update { any; }; };
 		zone "2.0.192.in-addr.arpa" { type primary; file "reverse"; allow-update { any; }; };
 	END
-	printf '%s\n' '$TTL 30' '@ SOA ns1.example.org. hostmaster.example.org. 1 7200 1800 1209600 5' '@ NS ns1.example.org.' | tee /tmp/bind/{example.org,example.net,lab,reverse} >/dev/null
+	printf '%s\n' "\$TTL 30" '@ SOA ns1.example.org. hostmaster.example.org. 1 7200 1800 1209600 5' '@ NS ns1.example.org.' | tee /tmp/bind/{example.org,example.net,lab,reverse} >/dev/null
 	printf '%s\n' 'ns1 A 192.0.2.53' 'www A 192.0.2.10' 'www A 192.0.2.11' >>/tmp/bind/example.org
 	echo 'ns A 192.0.2.53' >>/tmp/bind/lab
 	named -n 1 -c /tmp/bind/named.conf
