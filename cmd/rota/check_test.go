@@ -323,7 +323,7 @@ services:
 		t.Fatal(err)
 	}
 	tried := []rota.Kind{rota.KindAgent} // which nobody asks
-	for _, target := range c.Spec.Services[0].Endpoints[0].Checks {
+	for _, target := range c.Services.Services()[0].Endpoints[0].Checks {
 		tried = append(tried, target.Check.Kind)
 		p := node.ProbeOnce(t.Context(), c, rota.NewTarget(netip.MustParseAddr("127.0.0.1"), *target.Check))
 		if strings.Contains(p.Reason, "the check cannot run") {

@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/memory"
@@ -42,7 +43,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	go memory.ReleaseAtRest(ctx)
-	node.LibDNSProviders = libDNSProviders()
+	build.LibDNSProviders = libDNSProviders()
 	cobra.EnableCommandSorting = false // the help lists the commands in the order of commands()
 	a := &app{out: os.Stdout, err: os.Stderr, getenv: os.Getenv, now: time.Now, version: node.Version(), once: node.ProbeOnce}
 	if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {

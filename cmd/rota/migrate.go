@@ -111,11 +111,7 @@ func validateMigrated(text []byte) error {
 	if err != nil {
 		return err
 	}
-	spec, services, err := cfg.Split()
-	if err != nil {
-		return err
-	}
-	return new(rota.State).Validate(spec, services)
+	return new(rota.State).Validate(cfg.Spec, cfg.Services)
 }
 
 // migrateFlags removes rota's own flags from the arguments. Those of all commands have no use here.

@@ -79,7 +79,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			}
 			kept = append(kept, fmt.Sprintf("publisher %s (%s%s): %s\n", p.Name, p.Type, dry, node.DescribeCapabilities(backend.Capabilities())))
 		}
-		services := cfg.Spec.Services
+		services := cfg.Services.Services()
 		if !noSecrets {
 			named, err := servicesOfFiles(ui, cfg)
 			if err != nil {
@@ -104,7 +104,9 @@ func servicesOfFiles(ui *console, cfg *config.Config) ([]rota.Service, error) {
 	if len(cfg.TargetFiles) == 0 {
 		return nil, nil
 	}
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &cfg.Spec})
+	spec := cfg.Spec
+	spec.Services = cfg.Services.Services()
+	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &spec})
 	if err != nil {
 		return nil, err
 	}

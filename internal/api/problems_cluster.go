@@ -66,7 +66,7 @@ func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
 	if len(c.Members) < 2 {
 		next = "" // it would say the same
 	}
-	for _, t := range c.troubles() {
+	for _, t := range c.Troubles {
 		node, text := cmp.Or(t.Node, c.Node), strings.TrimSuffix(t.Text, ".")
 		if t.Kind == rota.TroubleStale {
 			text = "it " + text
@@ -84,7 +84,7 @@ func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
 
 // firstTrouble returns the kind of the first trouble that is wanted, and a sentence about it. Both are empty if there is none.
 func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text string) {
-	for _, t := range c.troubles() {
+	for _, t := range c.Troubles {
 		if wanted(t) {
 			return t.Kind, sentence(strings.TrimSuffix(t.String(), "."))
 		}

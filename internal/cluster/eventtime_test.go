@@ -43,7 +43,7 @@ func TestP21_AllDecisionsUseOneClock(t *testing.T) {
 						for _, x := range n.State().Targets() {
 							r.Opinions = append(r.Opinions, &rota.Opinion{Target: x.ID, Status: status})
 						}
-						if err := in.Receive(v.Name, "", 0, n.State().Table().Pack(r, rota.ReportCompact)); err != nil {
+						if err := in.Receive(v.Name, "", 0, n.Table().Pack(r, rota.ReportCompact)); err != nil {
 							t.Error(err)
 						}
 					}

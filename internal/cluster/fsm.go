@@ -167,3 +167,11 @@ func (f *fsm) changed() <-chan struct{} {
 // above 0. Options.History and maxHistory limit how many are kept, also over a restart. The caller must not change
 // them.
 func (n *Node) Records(after uint64, limit int) []Record { return n.fsm.history.after(after, limit) }
+
+// Table returns the table of the current targets, to which reports refer. It is calculated again only when the targets change.
+func (n *Node) Table() *rota.Table {
+	n.tableMu.Lock()
+	defer n.tableMu.Unlock()
+	n.table = n.State().TargetSet().Table(n.table)
+	return n.table
+}

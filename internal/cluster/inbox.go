@@ -63,7 +63,7 @@ type VantageStats = rota.VantageStats
 func NewInbox(n *Node, table func(vantage string) *rota.Table) *Inbox {
 	in := &Inbox{node: n, table: table, isVantage: func(v string) bool { return table(v) != nil }, senders: map[string]*sender{}}
 	if table == nil {
-		in.table, in.isVantage = func(string) *rota.Table { return n.State().Table() }, n.fsm.isVantage
+		in.table, in.isVantage = func(string) *rota.Table { return n.Table() }, n.fsm.isVantage
 	}
 	return in
 }

@@ -25,7 +25,7 @@ type vantage struct {
 }
 
 func (b *judgeTest) vantage(in *Inbox, name string) *vantage {
-	v := &vantage{judgeTest: b, in: in, name: name, incarnation: 100, table: b.State().Table(), held: map[rota.TargetID]*rota.Opinion{}}
+	v := &vantage{judgeTest: b, in: in, name: name, incarnation: 100, table: b.Table(), held: map[rota.TargetID]*rota.Opinion{}}
 	v.hold(rota.Up)
 	return v
 }
@@ -538,7 +538,7 @@ func TestDuplicateVantage(t *testing.T) {
 // A vantage may only report about its own targets. After a change it gets an error and sends a new report.
 func TestUnknownTargetsInReport(t *testing.T) {
 	runJudge(t, spec(1, 3), func(b *judgeTest) {
-		all := b.State().Table()
+		all := b.Table()
 		few := rota.NewTable(all.Targets()[:2])
 		given := map[string]*rota.Table{"a": few, "b": all, "c": all}
 		in := NewInbox(b.Node, func(v string) *rota.Table { return given[v] })
@@ -557,11 +557,11 @@ func TestUnknownTargetsInReport(t *testing.T) {
 			b.Error(got)
 		}
 		mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 3)})
-		given["b"] = b.State().Table()
+		given["b"] = b.Table()
 		x := b.vantage(in, "b")
 		x.incarnation, x.table = 101, all
 		x.refused(x.pack(), rota.ErrTable)
-		x.table = b.State().Table()
+		x.table = b.Table()
 		x.must()
 		delete(given, "a")
 		a.refused(a.pack(), ErrUnknownVantage)
@@ -598,7 +598,7 @@ func TestInboxBounds(t *testing.T) {
 		if taken > 2*inboxBurst {
 			b.Errorf("%d taken", taken)
 		}
-		many := NewInbox(b.Node, func(string) *rota.Table { return b.State().Table() })
+		many := NewInbox(b.Node, func(string) *rota.Table { return b.Table() })
 		full := 0
 		for i := range maxVantages + 10 {
 			x := b.vantage(many, fmt.Sprint("x", i))

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // Options are the settings of a node.
@@ -73,6 +75,9 @@ type Node struct {
 
 	digestLock chan struct{} // held while a digest is calculated
 	digested   digest        // guarded by digestLock
+
+	tableMu sync.Mutex
+	table   *rota.Table // guarded by tableMu
 }
 
 // local is what the parts of a node share: who it is, its settings, and where they report. Only trouble changes after Open.

@@ -252,7 +252,7 @@ func TestOutboxToInbox(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			p := &testOutbox{}
 			posts[name] = p
-			p.table.store(b.State().Table())
+			p.table.store(b.Table())
 			v := b.vantage(in, name)
 			p.report.store(mustRead(b, v.table, v.pack()))
 			p.leader.store("x")

@@ -28,7 +28,7 @@ func (v *testVantage) say(s *rota.State, status rota.Status) {
 func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox) *Outbox {
 	return &Outbox{
 		Vantage: n.name, Report: v.Report, ReportChanged: v.Changed,
-		Table:  func() *rota.Table { return n.State().Table() },
+		Table:  n.Table,
 		Format: func() rota.ReportFormat { return n.State().ReportFormat() },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {

@@ -73,7 +73,7 @@ func TestThreeNodes(t *testing.T) {
 			r.Seq = uint64(i + 1)
 			code, text := rawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
 				"Content-Type": {"application/octet-stream"}, "Rota-Site": {fmt.Sprint("site", i)},
-			}, m.raft.State().Table().Pack(&r, rota.ReportCompact))
+			}, m.raft.Table().Pack(&r, rota.ReportCompact))
 			if code != http.StatusNoContent {
 				t.Fatal(code, text)
 			}

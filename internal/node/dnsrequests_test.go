@@ -107,7 +107,7 @@ func TestNodeAtRest(t *testing.T) {
 				for _, v := range vantages {
 					parts.Go(func() {
 						_ = (&cluster.Outbox{
-							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
+							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: n.raft.Table, TableChanged: n.raft.Changed,
 							Format: n.reporting.reportFormat, Send: func(_ context.Context, b []byte) error { return n.reporting.inbox.Receive(v, "", 0, b) },
 						}).Run(ctx)
 					})

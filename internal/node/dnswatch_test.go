@@ -45,6 +45,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 	}
 	t.Cleanup(func() { n.raft.Close() })
 	spec := cfg.Spec
+	spec.Services = cfg.Services.Services()
 	spec.Registers = []rota.RegisterTemplate{{
 		Name: "vm", HostName: "{id}-{service}-{env}", ServiceName: "{service}.example.test", HostRecord: "{host}.example.test", HostZone: "example.test.",
 		HostPublish: []string{"bind", rota.Embedded}, Service: rota.Service{TTL: 60, Publish: []string{"bind"}, Safety: rota.DefaultSafety()},

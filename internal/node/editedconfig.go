@@ -55,10 +55,7 @@ const meaningPrefix = "2:"
 
 // earlierMeaning returns rota.ConfigHashes.Meaning as earlier versions stored it.
 func earlierMeaning(cfg *config.Config) (string, error) {
-	rest, services, err := specOf(cfg)
-	if err != nil {
-		return "", err
-	}
+	rest, services := specOf(cfg)
 	rest.Vantages = nil
 	b, err := json.Marshal(struct {
 		Spec   *rota.Spec
@@ -74,10 +71,7 @@ func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 	if last.cfg == cfg {
 		return last.mark, nil
 	}
-	rest, list, err := specOf(cfg)
-	if err != nil {
-		return rota.ConfigHashes{}, err
-	}
+	rest, list := specOf(cfg)
 	services, err := last.services.Of(list)
 	if err != nil {
 		return rota.ConfigHashes{}, err
@@ -182,10 +176,7 @@ func (c *configFile) whyDiffers() string {
 		return d.text
 	}
 	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices(), lacks: st.LacksMarks()}
-	rest, services, err := specOf(cfg)
-	if err != nil {
-		return ""
-	}
+	rest, services := specOf(cfg)
 	rest.Vantages = in.Vantages
 	if same, err := st.HasInForce(rest, services); err == nil && !same {
 		d.text = "the configuration file of this node differs from the configuration in force, which was edited on another node, restored, or read by another version of rota: " +
@@ -222,7 +213,7 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 		}
 		n.reloading.Unlock()
 		if err == nil {
-			n.log.Info("configuration in force", "because", "the file was edited while this node was stopped", "services", now.CountServices())
+			n.log.Info("configuration in force", "because", "the file was edited while this node was stopped", "services", now.Services.Len())
 			break
 		}
 		n.log.Warn("the configuration was edited while this node was stopped, and could not be put in force yet", "again_in", applyAgainAfter, "err", err)
@@ -235,12 +226,12 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 }
 
 // specOf returns everything that decisions depend on, with a hash of the static records.
-func specOf(cfg *config.Config) (rest rota.Spec, services rota.ServiceList, err error) {
-	rest, services, err = cfg.Split()
+func specOf(cfg *config.Config) (rota.Spec, rota.ServiceList) {
+	rest := cfg.Spec
 	if cfg.DNS != nil {
 		rest.Static = cfg.DNS.Fingerprint()
 	}
-	return rest, services, err
+	return rest, cfg.Services
 }
 
 // followersMarkAfter is how long other nodes leave it to the leader to add the marks of written keys. Of several such events all but one would be refused.
@@ -268,10 +259,7 @@ func (n *Node) appendMarks(ctx context.Context) error {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	st := n.raft.State()
-	rest, services, err := specOf(n.current.config())
-	if err != nil {
-		return err
-	}
+	rest, services := specOf(n.current.config())
 	rest.Vantages = st.SpecWithoutServices().Vantages
 	e, err := st.EventForMarks(rest, services)
 	if err != nil || e == nil {

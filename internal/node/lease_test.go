@@ -221,7 +221,7 @@ func TestStandbyNoticesLostInclude(t *testing.T) {
 	if err := os.RemoveAll(included); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.reload(t.Context(), "a test"); !errors.As(err, new(*missingIncludeError)) || r.current.config().CountServices() != 1 {
-		t.Errorf("%d services after %v", r.current.config().CountServices(), err)
+	if err := r.reload(t.Context(), "a test"); !errors.As(err, new(*missingIncludeError)) || r.current.config().Services.Len() != 1 {
+		t.Errorf("%d services after %v", r.current.config().Services.Len(), err)
 	}
 }

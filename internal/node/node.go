@@ -377,7 +377,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer n.quit()
 	cfg := n.current.config()
 	n.log.Info("rota starts", "version", build.Version(), "node", cfg.Node.Name, "data_dir", cfg.Node.DataDir,
-		"services", cfg.CountServices(), "state_index", n.raft.State().Index())
+		"services", cfg.Services.Len(), "state_index", n.raft.State().Index())
 	err := lifecycle.Run(ctx, n.log, parts)
 	err = errors.Join(err, n.raft.Close())
 	n.log.Info("rota stopped; the DNS stays as it is")

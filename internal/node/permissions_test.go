@@ -18,11 +18,11 @@ import (
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	a := startFirstNode(t)
-	packed := a.raft.State().Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, rota.ReportCompact)
+	packed := a.raft.Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, rota.ReportCompact)
 	for name, want := range map[string]bool{"a": false, "nobody": false, "far": true} {
 		b := slices.Clone(packed)
 		if name == "far" {
-			b = a.raft.State().Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, rota.ReportCompact)
+			b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, rota.ReportCompact)
 		}
 		r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
 		r.Header.Set("Content-Type", agent.ReportType)

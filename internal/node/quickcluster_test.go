@@ -354,7 +354,7 @@ func (m *quickNode) start() {
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
 	reports := &cluster.Outbox{
-		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.Wait, Table: func() *rota.Table { return n.raft.State().Table() }, TableChanged: n.raft.Changed,
+		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.Wait, Table: n.raft.Table, TableChanged: n.raft.Changed,
 		Format: n.reporting.reportFormat, Leader: n.reporting.reportTarget, LeaderChanged: n.decisionsChanged.Wait,
 		Send: func(ctx context.Context, b []byte) error {
 			leader, ok := n.raft.Leader()

@@ -81,7 +81,7 @@ func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAcce
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
 func whyNoAnswers(st *rota.State, cfg *config.Config, access *kubernetesAccess) error {
-	if st.CountServices() == 0 && cfg.CountServices() > 0 {
+	if st.CountServices() == 0 && cfg.Services.Len() > 0 {
 		return errors.New("no state yet")
 	}
 	if name, ok := st.Undecided(); ok {

@@ -156,7 +156,7 @@ func (n *Node) reload(ctx context.Context, why string) error {
 		n.current.refuse(n.log, err, "because", why)
 		return err
 	}
-	n.log.Info("configuration in force", "because", why, "services", n.current.config().CountServices())
+	n.log.Info("configuration in force", "because", why, "services", n.current.config().Services.Len())
 	return nil
 }
 
@@ -252,10 +252,7 @@ func checkAgentNames(st *rota.State, next *config.Config) error {
 // appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
 func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	st := n.raft.State()
-	rest, services, err := specOf(cfg)
-	if err != nil {
-		return err
-	}
+	rest, services := specOf(cfg)
 	rest.Vantages = n.vantages.of(st, cfg)
 	e, err := st.EventFor(rest, services)
 	if err != nil || e == nil {
@@ -278,17 +275,13 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 // packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Then a
 // reload costs only what it changes. Its warnings are left out: they are in the log, and there may be one for each service.
 func (n *Node) packConfig(cfg *config.Config) *config.Config {
-	_, services, err := cfg.Split()
-	if err != nil {
-		return cfg
-	}
-	services = services.Sharing(n.raft.State().ConfiguredServices())
+	services := cfg.Services.Sharing(n.raft.State().ConfiguredServices())
 	if n.Share != nil {
 		n.Share(services)
 	}
-	out := cfg.Pack(services)
-	out.Warnings = nil
-	return out
+	out := *cfg
+	out.Services, out.Warnings = services, nil
+	return &out
 }
 
 // packActiveConfig is packConfig for the configuration in force, which it returns. The caller holds reloading.

@@ -60,7 +60,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 		}},
 	} {
 		next := base
-		next.Spec.Services = []rota.Service{{Name: "new.example.org."}}
+		next.Services, _ = rota.ListOf([]rota.Service{{Name: "new.example.org."}})
 		next.API.CertFile = "new"
 		c.change(&next)
 		now, held, err := untilRestart(&base, &next)
@@ -71,8 +71,8 @@ func TestWhatNeedsARestart(t *testing.T) {
 		if !strings.HasPrefix(got, want) || want == "" && got != "" || strings.Contains(got, "\n") || held != c.held {
 			t.Errorf("got %q, held back: %v; want %q, %v", got, held, want, c.held)
 		}
-		if held != (len(now.Spec.Services) == 0) || now.API.CertFile != "new" {
-			t.Errorf("%q: in force are the services %v and the certificate %q", want, now.Spec.Services, now.API.CertFile)
+		if held != (now.Services.Len() == 0) || now.API.CertFile != "new" {
+			t.Errorf("%q: in force are the services %v and the certificate %q", want, now.Services.Services(), now.API.CertFile)
 		}
 		if now.API.Listen != base.API.Listen || now.Log != base.Log || now.Healthagent.Listen != base.Healthagent.Listen || !reflect.DeepEqual(now.Cluster, base.Cluster) {
 			t.Errorf("%q: what waits for a restart is in force: %+v", want, now)

@@ -62,7 +62,7 @@ func awaitLeadership(t *testing.T, n *Node) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.lead(ctx) }()
-	testhelp.Until(t, "the configuration is in the state", func() bool { return endpointsOf(n) == len(n.current.Load().cfg.Unpack().Spec.Services[0].Endpoints) })
+	testhelp.Until(t, "the configuration is in the state", func() bool { return endpointsOf(n) == len(n.current.Load().cfg.Services.Services()[0].Endpoints) })
 	cancel()
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestReloadWithoutItsClient(t *testing.T) {
 	if _, err := n.raft.Barrier(t.Context()); err != nil { // an event that is still on its way is applied first
 		t.Fatal(err)
 	}
-	if inForce := len(n.current.Load().cfg.Unpack().Spec.Services[0].Endpoints); inForce != endpointsOf(n) {
+	if inForce := len(n.current.Load().cfg.Services.Services()[0].Endpoints); inForce != endpointsOf(n) {
 		t.Errorf("the configuration in force has %d endpoints, the state %d (%v)", inForce, endpointsOf(n), err)
 	}
 }
@@ -93,7 +93,7 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 		n.reloading.Lock()
 		defer n.reloading.Unlock()
 		cfg := n.current.Load().cfg
-		return len(cfg.Spec.Services) == 0 && cfg.CountServices() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().ConfiguredServices())
+		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().ConfiguredServices())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -104,7 +104,7 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 	if err := n.reload(ctx, "a test"); err != nil || !once() {
 		t.Errorf("the services are in memory twice after a reload (%v)", err)
 	}
-	if got := len(n.current.Load().cfg.Unpack().Spec.Services[0].Endpoints); got != 3 {
+	if got := len(n.current.Load().cfg.Services.Services()[0].Endpoints); got != 3 {
 		t.Errorf("the configuration in force has %d endpoints", got)
 	}
 	if left := n.current.Load().cfg.Warnings; len(next.Warnings) == 0 || len(left) > 0 {

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // reloaded has the fields of a configuration that need no restart, by what puts a new value in force. Lists count as a whole, since they are replaced as a whole.
 var reloaded = map[string]string{
-	"appendSpec":             "Spec NodesVote Agents",
+	"appendSpec":             "Spec Services NodesVote Agents",
 	"applyAccessRules":       "API.CertFile API.KeyFile API.AutoTLS API.AnonymousRead API.AnonymousLocal API.Tokens Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
 	"SetZones and SetGuards": "DNS.Zones DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies",
 	"a new activeConfig":     "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
@@ -77,6 +78,9 @@ func fieldAt(c *config.Config, path string) reflect.Value {
 
 func makeNonZero(t *testing.T, v reflect.Value) {
 	switch {
+	case v.Type() == reflect.TypeFor[rota.ServiceList]():
+		list, _ := rota.ListOf([]rota.Service{{Name: "www.example.org."}})
+		v.Set(reflect.ValueOf(list))
 	case v.Kind() == reflect.String:
 		v.SetString("x")
 	case v.Kind() == reflect.Bool:

@@ -131,7 +131,7 @@ func (r *replica) Changed() <-chan struct{} { return r.changed.Wait() }
 
 // runNameServer answers queries as soon as there is a state. Before that, resolvers would learn that names do not exist.
 func (r *replica) runNameServer(ctx context.Context) error {
-	for r.State().CountServices() == 0 && (r.followed.Load() == nil || r.current.config().CountServices() > 0) {
+	for r.State().CountServices() == 0 && (r.followed.Load() == nil || r.current.config().Services.Len() > 0) {
 		if err := clock.Pause(ctx, 100*time.Millisecond, r.Changed()); err != nil {
 			break
 		}
@@ -327,7 +327,7 @@ func (r *replica) reload(context.Context, string) error {
 		r.dns.SetGuards(nameserverGuards(next.DNS))
 	}
 	r.current.Store(&activeConfig{cfg: next, failed: later, since: time.Now()})
-	r.log.Info("configuration in force", "services", next.CountServices())
+	r.log.Info("configuration in force", "services", next.Services.Len())
 	return errReplaced
 }
 
@@ -383,6 +383,7 @@ func (r *replica) status() api.ClusterStatus {
 	if err := r.environment.access.missing(st, r.current.config()); err != nil {
 		s.Trouble = append(s.Trouble, err.Error())
 	}
+	s.Troubles = ownTroubles(s.Trouble)
 	s.Decides = s.Leader != ""
 	s.Healthy = s.Decides && len(s.Trouble) == 0
 	return s

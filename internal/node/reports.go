@@ -66,7 +66,7 @@ func (rp *reporting) leadershipID() string {
 func (rp *reporting) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
 		Vantage: rp.name, Report: rp.ownReport, ReportChanged: rp.reportChanged.Wait,
-		Table: func() *rota.Table { return rp.raft.State().Table() }, TableChanged: rp.raft.Changed,
+		Table: rp.raft.Table, TableChanged: rp.raft.Changed,
 		Format: rp.reportFormat, Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
 		Send: func(ctx context.Context, b []byte) error { return rp.sendReport(ctx, "", "", 0, b) },
 		Local: func() *cluster.Inbox {
@@ -363,7 +363,7 @@ func (n *Node) healthagents(ctx context.Context) error {
 	g.Go(func() error { return n.healthd.Run(ctx) })
 	g.Go(func() error {
 		return n.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
-			b := n.raft.State().Table().Pack(r, n.reporting.reportFormat())
+			b := n.raft.Table().Pack(r, n.reporting.reportFormat())
 			if n.net != nil {
 				n.net.NoteHealthagent(vantage)
 			}

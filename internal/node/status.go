@@ -21,19 +21,29 @@ const electedWithin = 15 * time.Second
 
 func (n *Node) clusterStatus() api.ClusterStatus {
 	s := n.raft.Status()
-	trouble := n.Trouble(s)
+	trouble := ownTroubles(n.Trouble(s))
 	if w := n.selfCheck.Abstention(); w.Cause != "" {
-		trouble = append(trouble, api.TroubleAbstains+", so its votes do not count: "+w.Text)
+		trouble = append(trouble, rota.Trouble{Kind: rota.TroubleAbstains, Text: rota.TroubleAbstains + ", so its votes do not count: " + w.Text})
 	}
 	others, undecided := n.members.OtherNodesTrouble(trouble), n.members.WhyUndecided(s)
 	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
-	if undecided != "" && (s.Leader != "" || lost) && !membership.MentionsUndecided(trouble) && !membership.MentionsUndecided(others) {
-		others = append([]string{cluster.TroubleOrder + ": " + undecided}, others...)
+	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
+		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": " + undecided})
 	}
-	return api.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: api.ClusterHealth{
-		Healthy: s.Healthy, Trouble: trouble, Others: others, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(),
+	out := api.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: api.ClusterHealth{
+		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(),
 		TwoClusters: n.members.Others.Trouble() != "", YieldsTo: n.members.Others.YieldsTo(),
 	}}
+	out.SetTroubles(trouble, others)
+	return out
+}
+
+// ownTroubles returns the troubles of this node as other nodes get them from its texts.
+func ownTroubles(texts []string) (out []rota.Trouble) {
+	for _, text := range texts {
+		out = append(out, rota.ParseTrouble("", text))
+	}
+	return out
 }
 
 // Trouble returns what is wrong although the node works.

@@ -50,8 +50,8 @@ func TestStaticFingerprint(t *testing.T) {
 		`dns: {zones: {lb.example.org: {ns: [ns1.example.org], ttl: 0, soa: {rname: a@b.c, minimum: 0, refresh: 0}}}}`: "78f6086014813773faddedb48563335e",
 		all: "ae406c8ca074383a7376770cede34392",
 	} {
-		if got, _, err := specOf(parsed(t, "%s", in+"\nservices: {}\n")); got.Static != want || err != nil {
-			t.Errorf("%s\ngot %s, %v, want %s", in, got.Static, err, want)
+		if got, _ := specOf(parsed(t, "%s", in+"\nservices: {}\n")); got.Static != want {
+			t.Errorf("%s\ngot %s, want %s", in, got.Static, want)
 		}
 	}
 }

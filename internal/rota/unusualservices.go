@@ -16,24 +16,24 @@ func UnusualServices(s *State) map[Name]bool {
 			out[n] = true
 		}
 	}
-	for id, v := range s.verdicts.all() { // a freeze, or the role observe, keeps a verdict out of the selection
+	for id, v := range s.health.verdicts.all() { // a freeze, or the role observe, keeps a verdict out of the selection
 		if v.Status != Up {
 			for _, n := range s.ServicesWith(id) {
 				out[n] = true
 			}
 		}
 	}
-	for id := range s.overrides.all() {
+	for id := range s.overrides.strictest.all() {
 		out[id.Service] = true
 	}
-	for n := range s.trials.all() {
+	for n := range s.health.trials.all() {
 		out[n] = true
 	}
-	services := s.compiled().services
+	services := s.Catalog().services
 	incomplete := s.selections.len() < services.n
 	hasConditions := func(e Endpoint) bool { return e.Conditions.Unready || e.Conditions.Draining }
 	for p := range services.all() {
-		if v := &p.kind.like; incomplete || v.Policy.ExpectUp > 0 || s.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions) {
+		if v := &p.kind.like; incomplete || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions) {
 			out[p.name] = true
 		}
 	}
@@ -50,7 +50,7 @@ func (s *Selection) allUp() bool {
 
 // TargetIDs returns the ids of all targets, sorted.
 func TargetIDs(s *State) []TargetID {
-	targets := s.compiled().targets
+	targets := s.Catalog().targets
 	out := make([]TargetID, 0, targets.n)
 	for t := range targets.all() {
 		out = append(out, t.id)

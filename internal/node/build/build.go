@@ -42,10 +42,7 @@ func ForReading(cfg *config.Config) (*Built, error) {
 func After(st *rota.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
 	b := &Built{Config: cfg}
 	var errs []error
-	rest, configured, err := cfg.Split()
-	if err == nil {
-		err = st.Validate(rest, configured)
-	}
+	err := st.Validate(cfg.Spec, cfg.Services)
 	if err != nil {
 		errs = append(errs, fmt.Errorf("configuration: %w", err))
 	}

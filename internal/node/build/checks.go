@@ -101,6 +101,6 @@ func CheckOfURL(pattern string) (*rota.Check, error) {
 		}
 		return nil, err
 	}
-	check := *c.Spec.Services[0].Endpoints[0].Checks[0].Check
+	check := *c.Services.Services()[0].Endpoints[0].Checks[0].Check
 	return &check, nil
 }

@@ -49,7 +49,7 @@ services:
 		t.Fatal(err)
 	}
 	place := nodeSecrets(func() *config.Config { return cfg })
-	check := *cfg.Spec.Services[0].Endpoints[0].Checks[0].Check
+	check := *cfg.Services.Services()[0].Endpoints[0].Checks[0].Check
 	once := func(c rota.Check) rota.Observation {
 		return probe.New(probe.Options{Secret: place}).Once(t.Context(), rota.NewTarget(at.Addr(), c)).Observation
 	}

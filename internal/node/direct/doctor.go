@@ -269,7 +269,7 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 	}
 	var out []firststeps.Finding
 	ttls := map[rota.Name]uint32{}
-	for _, v := range cfg.Unpack().Spec.Services {
+	for _, v := range cfg.Services.Services() {
 		ttls[v.Name] = max(v.TTL, p.MinTTL)
 	}
 	for _, z := range zones {

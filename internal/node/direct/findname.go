@@ -232,7 +232,7 @@ func TryCheck(ctx context.Context, name rota.Name, addresses []netip.Addr, check
 		return firststeps.Trial{}, exitcode.Usagef("--check %s: %w", check, err)
 	}
 	out := firststeps.Trial{Check: check, Answers: make([]firststeps.Answer, len(addresses))}
-	for i, e := range cfg.Spec.Services[0].Endpoints {
+	for i, e := range cfg.Services.Services()[0].Endpoints {
 		a := firststeps.Answer{Address: e.Address}
 		for _, u := range e.Checks {
 			p := once(ctx, nil, e.Target(u))

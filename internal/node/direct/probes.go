@@ -31,7 +31,9 @@ func ProbeOnce(ctx context.Context, cfg *config.Config, t rota.Target) api.Probe
 // WithAddresses returns the state that a configuration makes with its files with targets and the addresses that its host names have now, and the findings about
 // those that cannot be used. It is for commands that work without a node.
 func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firststeps.Finding, error) {
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &cfg.Unpack().Spec})
+	spec := cfg.Spec
+	spec.Services = cfg.Services.Services()
+	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &spec})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -32,7 +32,7 @@ func ProviderFor(cfg *config.Config, p config.Publisher) (*Provider, error) {
 		return nil, fmt.Errorf("publish.%s: %w", p.Name, err)
 	}
 	out := &Provider{Publisher: p, Backend: backend}
-	for _, v := range cfg.Unpack().Spec.Services {
+	for _, v := range cfg.Services.Services() {
 		if slices.Contains(v.Publish, p.Name) {
 			out.names = append(out.names, v.Name)
 		}

@@ -160,7 +160,8 @@ func (m *member) lead(ctx context.Context, cfg *config.Config) error {
 	m.leading.Store(true)
 	defer m.leading.Store(false)
 	if m.raft.State().CountServices() == 0 {
-		spec := cfg.Unpack().Spec
+		spec := cfg.Spec
+		spec.Services = cfg.Services.Services()
 		spec.Vantages = []rota.Vantage{{Name: m.name, Site: cfg.Node.Site}}
 		for _, a := range cfg.Agents {
 			spec.Vantages = append(spec.Vantages, rota.Vantage{Name: a.Name, Site: a.Name, Agent: true})

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -136,7 +137,7 @@ func (ms *Members) wasRemoved(s cluster.Status) bool {
 
 // OtherNodesTrouble returns what is wrong with the other nodes. Trouble with clocks that this node reports itself is
 // not repeated.
-func (ms *Members) OtherNodesTrouble(own []string) []string {
+func (ms *Members) OtherNodesTrouble(own []rota.Trouble) []rota.Trouble {
 	if ms.net == nil {
 		return nil
 	}
@@ -145,24 +146,25 @@ func (ms *Members) OtherNodesTrouble(own []string) []string {
 	return ms.net.otherNodes.trouble(members, own)
 }
 
-func (o *otherNodes) trouble(members []cluster.Member, own []string) []string {
-	clocks := slices.ContainsFunc(own, isClockTrouble)
-	var out []string
+func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rota.Trouble {
+	clocks := slices.ContainsFunc(own, func(t rota.Trouble) bool { return t.Kind == rota.TroubleClock })
+	var out []rota.Trouble
 	for _, m := range members {
 		x := o.get(m.ID)
 		switch {
 		case m.Self, x.refuses: // this node reports the reason as its own trouble
 		case !x.silentSince.IsZero():
 			if time.Since(x.silentSince) > silentAfter {
-				out = append(out, fmt.Sprintf("%s does not answer (since %s): if it still runs, its name server may answer with old addresses", m.Label(), clockTime(x.silentSince)))
+				text := fmt.Sprintf("does not answer (since %s): if it still runs, its name server may answer with old addresses", clockTime(x.silentSince))
+				out = append(out, rota.Trouble{Kind: rota.TroubleSilent, Node: m.Label(), Text: text})
 			}
 		default:
 			if !x.staleSince.IsZero() && !x.health.Unwritten && time.Since(x.staleSince) > staleAfter {
-				out = append(out, m.Label()+" "+describeOldAnswers(x.oldSince))
+				out = append(out, rota.Trouble{Kind: rota.TroubleStale, Node: m.Label(), Text: describeOldAnswers(x.oldSince)})
 			}
-			for _, t := range x.health.Trouble {
-				if !clocks || !isClockTrouble(t) {
-					out = append(out, m.Label()+": "+t)
+			for _, text := range x.health.Trouble {
+				if t := rota.ParseTrouble(m.Label(), text); !clocks || t.Kind != rota.TroubleClock {
+					out = append(out, t)
 				}
 			}
 		}
@@ -176,13 +178,6 @@ func describeOldAnswers(since time.Time) string {
 }
 
 func clockTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }
-
-func isClockTrouble(trouble string) bool { return strings.HasPrefix(trouble, cluster.TroubleClock) }
-
-// MentionsUndecided reports whether a text says already that nothing can be decided.
-func MentionsUndecided(trouble []string) bool {
-	return slices.ContainsFunc(trouble, func(t string) bool { return strings.Contains(t, cluster.TroubleOrder) })
-}
 
 // WhyUndecided returns why nothing can be decided now, as far as this node knows, or "".
 func (ms *Members) WhyUndecided(s cluster.Status) string {
@@ -361,7 +356,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 			digests[at][d.Digest] = append(digests[at][d.Digest], members[i].Label())
 		}
 	}
-	leaders := map[string]bool{}
+	leaders, undecided := map[string]bool{}, false
 	shut := ms.wasRemoved(ms.raft.Status()) || ms.net.Credentials.CertificateError() != nil // then no node answers this one, which is reported once
 	right, agreed := rightTime(members, said, errs)
 	for i, m := range members {
@@ -410,6 +405,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 			problem("%s", text)
 		}
 		for _, t := range d.Status.Trouble {
+			undecided = undecided || rota.ParseTrouble("", t).Undecided()
 			problem("%s: %s", m.Label(), t)
 		}
 		for _, t := range d.Failing {
@@ -420,8 +416,8 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 		}
 		v.Members = append(v.Members, x)
 	}
-	if why := ms.WhyUndecided(ms.raft.Status()); why != "" && !MentionsUndecided(v.Problems) {
-		problem("%s: %s", cluster.TroubleOrder, why)
+	if why := ms.WhyUndecided(ms.raft.Status()); why != "" && !undecided {
+		problem("%s: %s", rota.TroubleUndecided, why)
 	}
 	switch len(leaders) {
 	case 0:

@@ -55,7 +55,7 @@ func TestRefusedByOtherNode(t *testing.T) {
 			o.record(t.Context(), "a", nil, c.err)
 			time.Sleep(silentAfter + time.Second)
 			o.record(t.Context(), "a", nil, c.err)
-			if text := strings.Join(o.trouble(members, nil), "; "); !strings.HasPrefix(text, c.says) || c.says == "" && text != "" || o.isRefused() != c.refuse {
+			if text := strings.Trim(fmt.Sprint(o.trouble(members, nil)), "[]"); !strings.HasPrefix(text, c.says) || c.says == "" && text != "" || o.isRefused() != c.refuse {
 				t.Errorf("%v: %q, refused: %v", c.err, text, o.isRefused())
 			}
 		}

@@ -94,7 +94,7 @@ func (m *member) outbox(n *cluster.Node) *cluster.Outbox {
 	on := m.machineState()
 	return &cluster.Outbox{
 		Vantage: on.name, Report: m.eyes.Report, ReportChanged: m.eyes.Changed, Log: m.w.log.With("on", on.address),
-		Table: func() *rota.Table { return n.State().Table() }, TableChanged: n.Changed,
+		Table: n.Table, TableChanged: n.Changed,
 		Format: func() rota.ReportFormat { return n.State().ReportFormat() },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
