@@ -115,7 +115,7 @@ var testOnly = map[string]string{
 
 // apiUsers lists packages that use the API as a client, and what else they may import.
 var apiUsers = map[string][]string{
-	"client": {"api", "clock", "config", "probe", "publish"}, // a configuration may contain the address of the API
+	"client": {"api", "clock", "config", "probe", "publish", "witness"}, // a configuration may contain the address of the API
 	"nagios": {"api", "publish"},
 	"page":   {"api"}, // in the same process
 }
@@ -237,7 +237,7 @@ func violation(f file, imp string) string {
 	if strings.HasPrefix(imp, module+"/cmd/") {
 		return "nothing imports a command"
 	}
-	if reason, ok := testOnly[imp]; ok && !f.test && f.dir != strings.TrimPrefix(imp, module+"/") {
+	if reason, ok := testOnly[imp]; ok && !f.test && testOnly[module+"/"+f.dir] == "" {
 		return "only tests may: it " + reason
 	}
 	if reason, ok := withoutModules[f.dir]; ok && !f.test && strings.Contains(strings.SplitN(imp, "/", 2)[0], ".") && !strings.HasPrefix(imp, module+"/") {
@@ -268,7 +268,7 @@ func violation(f file, imp string) string {
 		return ""
 	case mine == "sim" || mine == "scenario" || mine == "node" || mine == "demo":
 		return "" // they connect the packages
-	case f.test && testOnly[imp] != "":
+	case testOnly[imp] != "":
 		return ""
 	case f.test && mine == "config" && (theirs == "publish" || theirs == "probe"):
 		return "" // tests need all types of publishers and all kinds of checks

@@ -10,7 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/agent"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/logging"
@@ -18,7 +19,7 @@ import (
 )
 
 func newAgentCommand(ui *console, g *globals) *cobra.Command {
-	var o node.AgentOptions
+	var o agent.Options
 	keeps := ""
 	c := &cobra.Command{
 		Use:   "agent",
@@ -78,7 +79,7 @@ With --healthd the agent works for an existing healthd of NectGmbH instead, as a
 }
 
 // runAgent runs an agent until ctx ends.
-func runAgent(ctx context.Context, ui *console, g *globals, o node.AgentOptions) error {
+func runAgent(ctx context.Context, ui *console, g *globals, o agent.Options) error {
 	if err := checkAgentFlags(o); err != nil {
 		return err
 	}
@@ -92,14 +93,14 @@ func runAgent(ctx context.Context, ui *console, g *globals, o node.AgentOptions)
 	}
 	defer logs.Close()
 	defer logs.StartQueue()()
-	node.WarnTokenInArguments(log, o.Join)
-	o.Join = cmp.Or(o.Join, g.Getenv(node.JoinTokenEnv))
+	membership.WarnTokenInArguments(log, o.Join)
+	o.Join = cmp.Or(o.Join, g.Getenv(membership.JoinTokenEnv))
 	o.DataDir = cmp.Or(o.DataDir, strings.Split(g.Getenv("STATE_DIRECTORY"), ":")[0], "rota-agent-data")
-	return node.RunAgent(ctx, o, log, logs)
+	return agent.Run(ctx, o, log, logs)
 }
 
 // checkAgentFlags returns an error for flags that are wrong or contradict each other.
-func checkAgentFlags(o node.AgentOptions) error {
+func checkAgentFlags(o agent.Options) error {
 	external := o.Files.Cert != "" || o.Files.Key != "" || o.Files.CA != ""
 	switch {
 	case external && (o.Files.Cert == "" || o.Files.Key == "" || o.Files.CA == ""):
@@ -132,7 +133,7 @@ func checkAgentFlags(o node.AgentOptions) error {
 		}
 	}
 	for _, u := range o.Upstreams {
-		if !node.IsHostPort(u) {
+		if !agent.IsHostPort(u) {
 			return exitcode.Usagef("--upstream %q: want HOST:PORT, such as 10.0.0.1:3648", u)
 		}
 	}

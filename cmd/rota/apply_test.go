@@ -32,7 +32,7 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 	}
 	verbs := func(publisher string, zone rota.Name) map[rota.Verb]rota.Instructed {
 		out := map[rota.Verb]rota.Instructed{}
-		for _, x := range f.State().Instructions(publisher, zone) {
+		for _, x := range f.State().Publishing().Instructions(publisher, zone) {
 			if x.Verb == rota.VerbApply && len(x.Names) > 0 {
 				out["force"] = x
 				continue

@@ -19,7 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -262,7 +262,7 @@ func observationLine(o rota.Observation) string {
 // targetsOf returns what `rota check` probes: the targets of a URL, or those of a service with the configuration that has it.
 func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 	if strings.Contains(arg, "://") {
-		targets, err := node.URLTargets(arg)
+		targets, err := direct.URLTargets(arg)
 		return nil, targets, err
 	}
 	c, err := g.load(config.Options{NoSecrets: true})
@@ -277,11 +277,11 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 			return nil, nil, exitcode.With(exitcode.Denied, err)
 		}
 	}
-	state, unresolved, err := node.WithAddresses(context.Background(), c)
+	state, unresolved, err := direct.WithAddresses(context.Background(), c)
 	if err != nil {
 		return nil, nil, err
 	}
-	ids, err := state.Match(arg)
+	ids, err := state.Matcher().Match(arg)
 	if err != nil {
 		if len(unresolved) > 0 {
 			return nil, nil, fmt.Errorf("%w; %s: %s", err, unresolved[0].About, unresolved[0].Text)

@@ -25,16 +25,18 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // check runs `rota check` with real probes and returns its exit code and what it wrote.
 func check(t *testing.T, args ...string) (code int, out, errs string) {
 	t.Helper()
 	var o, e bytes.Buffer
-	a := &app{out: &o, err: &e, getenv: os.Getenv, version: "v1.2.3", now: func() time.Time { return t0 }, once: node.ProbeOnce}
+	a := &app{out: &o, err: &e, getenv: os.Getenv, version: "v1.2.3", now: func() time.Time { return t0 }, once: direct.ProbeOnce}
 	code = a.main(context.Background(), append([]string{"check"}, args...))
 	return code, o.String(), e.String()
 }
@@ -318,14 +320,14 @@ services:
       - {type: exec, command: [true, "{}", "a b"], on_error: down}
       - {type: agent-check, port: 1, send: "hi\n", on_error: down}
 `
-	c, err := config.Parse("/etc/rota/rota.yaml", []byte(text), node.WithKinds(config.Options{NoSecrets: true}))
+	c, err := config.Parse("/etc/rota/rota.yaml", []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	tried := []rota.Kind{rota.KindAgent} // which nobody asks
 	for _, target := range c.Services.Services()[0].Endpoints[0].Checks {
 		tried = append(tried, target.Check.Kind)
-		p := node.ProbeOnce(t.Context(), c, rota.NewTarget(netip.MustParseAddr("127.0.0.1"), *target.Check))
+		p := direct.ProbeOnce(t.Context(), c, rota.NewTarget(netip.MustParseAddr("127.0.0.1"), *target.Check))
 		if strings.Contains(p.Reason, "the check cannot run") {
 			t.Errorf("%s: %s", target.Check.Key(), p.Reason)
 		}
@@ -360,9 +362,7 @@ func TestPhasesAreBounded(t *testing.T) {
 
 // If the configuration in the current directory belongs to another user, `rota check` runs no programs of it and sends no secrets.
 func TestCheckWithConfigurationOfAnotherUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file away")
-	}
+	testhelp.Root(t, "only root can give a file away")
 	t.Chdir(t.TempDir())
 	if err := os.Chmod(".", 0o777|os.ModeSticky); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -74,7 +74,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 // effectiveText returns the effective configuration. Its paths are absolute, so that it means the same wherever it is saved; those in errors are as they
 // were given.
 func effectiveText(path string, o config.Options) ([]byte, error) {
-	o = node.WithKinds(o)
+	o = build.WithKinds(o)
 	load := func(name string) (*config.Config, error) { return config.Load(name, o) }
 	name := path
 	if isPipe(path) {
@@ -103,7 +103,7 @@ func effectiveText(path string, o config.Options) ([]byte, error) {
 
 // loadOnce reads a configuration for a command that needs it only once, so path may be a pipe.
 func loadOnce(path string, o config.Options) (*config.Config, error) {
-	o = node.WithKinds(o)
+	o = build.WithKinds(o)
 	if isPipe(path) {
 		text, err := readPipe(path)
 		if err != nil {

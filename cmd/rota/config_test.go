@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -23,7 +24,7 @@ func TestNoConfigurationYet(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, args := range [][]string{{"run"}, {"validate"}, {"fmt"}, {"config", "show"}, {"config", "show", "--effective"}, {"check", "www.example.org"}} {
 		var errs bytes.Buffer
-		a := &app{out: io.Discard, err: &errs, now: time.Now, once: node.ProbeOnce, getenv: func(string) string { return "" }}
+		a := &app{out: io.Discard, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
 		if code := a.main(t.Context(), append(args, "--config", "none.yaml")); code != 1 || !strings.HasPrefix(errs.String(), "rota: none.yaml: there is no such file: create it") {
 			t.Errorf("%s: code %d, %s", args, code, &errs)
 		}
@@ -47,7 +48,7 @@ func TestConfigurationFromAPipe(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out, errs bytes.Buffer
-		a := &app{out: &out, err: &errs, now: time.Now, once: node.ProbeOnce, getenv: func(string) string { return "" }}
+		a := &app{out: &out, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
 		if code := a.main(t.Context(), append(args, fmt.Sprintf("/dev/fd/%d", r.Fd()))); code != 0 || out.Len() == 0 {
 			t.Errorf("%s: code %d, %s", args, code, &errs)
 		}
@@ -92,7 +93,7 @@ func TestEffectiveElsewhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out, errs bytes.Buffer
-		a := &app{out: &out, err: &errs, now: time.Now, once: node.ProbeOnce, getenv: func(string) string { return "" }}
+		a := &app{out: &out, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
 		if code := a.main(t.Context(), []string{"config", "show", "--effective", "rota.yaml"}); code != 0 || strings.Contains(errs.String(), "***") != strings.Contains(want, "***") {
 			t.Fatalf("code %d, %s", code, &errs)
 		}
@@ -119,7 +120,7 @@ func TestValidateRefusesSignedZoneFiles(t *testing.T) {
 		code int
 	}{{[]string{"validate", path}, 1}, {[]string{"validate", "--no-secrets", path}, 0}} {
 		var errs bytes.Buffer
-		a := &app{out: io.Discard, err: &errs, now: time.Now, once: node.ProbeOnce, getenv: func(string) string { return "" }}
+		a := &app{out: io.Discard, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
 		if code := a.main(t.Context(), c.args); code != c.code || strings.Contains(errs.String(), "publish.f: the zone file is signed") != (c.code == 1) {
 			t.Errorf("%s: code %d, %s", c.args, code, &errs)
 		}
@@ -183,7 +184,7 @@ func TestWarningsOfOneCause(t *testing.T) {
 		fmt.Fprintf(&text, "  w%d.example.org: {endpoints: [192.0.2.%d]}\n", i, i%200+1)
 	}
 	text.WriteString("  late.example.org: {endpoints: [192.0.2.1], check: \"tcp://{}:443\", ttl: 2h}\n")
-	cfg, err := config.Parse("rota.yaml", []byte(text.String()), node.WithKinds(config.Options{}))
+	cfg, err := config.Parse("rota.yaml", []byte(text.String()), build.WithKinds(config.Options{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -27,17 +27,17 @@ Nothing is written to the DNS without --write. The exit code is 3 if there is a 
 	c.Flags().BoolVar(&write, "write", false, "also add a TXT record below _rota.ZONE in each zone, and remove it at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), node.ProviderTimeout)
+		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)
 		defer cancel()
 		cfg, err := g.load(config.Options{})
 		if err != nil {
 			return withKeySteps(ctx, g, err)
 		}
-		r, err := node.NewResolverClient(ctx, resolver)
+		r, err := direct.NewResolverClient(ctx, resolver)
 		if err != nil {
 			return err
 		}
-		findings, err := node.Doctor(ctx, cfg, r, write)
+		findings, err := direct.Doctor(ctx, cfg, r, write)
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func withKeySteps(ctx context.Context, g *globals, invalid error) error {
 	if err != nil {
 		return invalid
 	}
-	if steps := node.MissingKeySteps(ctx, cfg); steps != "" {
+	if steps := direct.MissingKeySteps(ctx, cfg); steps != "" {
 		return fmt.Errorf("%w\n%s", invalid, strings.TrimSuffix(steps, "\n"))
 	}
 	return invalid

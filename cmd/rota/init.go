@@ -15,7 +15,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -94,7 +95,7 @@ With --delegate, rota's own name server answers for the names instead.`,
 			return exitcode.Usagef("--delegate needs no --dry-run: clients see no change until you delegate the names")
 		}
 		o.names, o.key = args, strings.TrimPrefix(o.key, "file:")
-		o.proposeUnit = !o.systemd && !f.Changed("output") && node.UnitUnconfigured()
+		o.proposeUnit = !o.systemd && !f.Changed("output") && direct.UnitUnconfigured()
 		if _, err := os.Lstat(o.output); o.output != "-" && !o.force && !errors.Is(err, fs.ErrNotExist) {
 			return exitcode.Usagef("%s exists already: use --force to replace it, or --output for another file", o.output)
 		}
@@ -105,7 +106,7 @@ With --delegate, rota's own name server answers for the names instead.`,
 
 // run writes the configuration for some names.
 func (o *initOptions) run(ctx context.Context) error {
-	r, err := node.NewResolverClient(ctx, o.resolver)
+	r, err := direct.NewResolverClient(ctx, o.resolver)
 	if err != nil {
 		return err
 	}
@@ -137,11 +138,11 @@ func (o *initOptions) run(ctx context.Context) error {
 			switch right, err := o.chooseServer(ctx, &s, found.Servers); {
 			case err != nil:
 				return err
-			case right == node.UpdatesAllowed:
-				if ttl, ok := node.TTLAt(ctx, s.Server, name); ok {
+			case right == direct.UpdatesAllowed:
+				if ttl, ok := direct.TTLAt(ctx, s.Server, name); ok {
 					found.TTL = ttl
 				}
-			case right != node.UpdatesUnsupported:
+			case right != direct.UpdatesUnsupported:
 				refused = append(refused, s)
 				continue
 			}
@@ -164,7 +165,7 @@ func (o *initOptions) chooseCheck(ctx context.Context, s firststeps.Service) (st
 		checks = []string{o.check}
 	}
 	for _, check := range checks {
-		t, err := node.TryCheck(ctx, s.Name, s.Addresses, check, o.once)
+		t, err := direct.TryCheck(ctx, s.Name, s.Addresses, check, o.once)
 		if err != nil {
 			return "", err
 		}
@@ -181,7 +182,7 @@ func (o *initOptions) chooseCheck(ctx context.Context, s firststeps.Service) (st
 // writeFirstConfig checks and writes the configuration, and says what to do next.
 func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 	text := firststeps.Configuration(services)
-	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(text), node.WithKinds(config.Options{NoSecrets: true})); err != nil {
+	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(text), build.WithKinds(config.Options{NoSecrets: true})); err != nil {
 		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, text)
 	}
 	switch _, err := os.Stat(o.output); {

@@ -12,14 +12,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.
 // If no server knows updates, the service gets none.
-func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (node.UpdateRight, error) {
-	zone, result := s.Zone.Short(), node.UpdatesUnsupported
+func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (direct.UpdateRight, error) {
+	zone, result := s.Zone.Short(), direct.UpdatesUnsupported
 	if o.server != "" {
 		servers = []string{o.server}
 	}
@@ -29,35 +29,35 @@ func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, s
 	}
 	if key == nil && o.key != "" {
 		s.Server = servers[0]
-		return node.UpdatesNeedKey, nil
+		return direct.UpdatesNeedKey, nil
 	}
 	for _, server := range servers[:min(len(servers), 3)] { // each one may take some seconds
-		right, err := node.CheckUpdateRight(ctx, server, key, s.Zone, s.Name)
+		right, err := direct.CheckUpdateRight(ctx, server, key, s.Zone, s.Name)
 		switch {
-		case right == node.UpdatesAllowed && key == nil:
+		case right == direct.UpdatesAllowed && key == nil:
 			o.ui.say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, zone)
 			s.Server = server
 			return right, nil
-		case right == node.UpdatesAllowed:
+		case right == direct.UpdatesAllowed:
 			o.ui.say("  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
 			s.Server, s.Key = server, o.keyReference()
 			return right, nil
-		case right == node.UpdatesBadTime:
+		case right == direct.UpdatesBadTime:
 			return right, err
-		case right == node.UpdatesNeedKey:
+		case right == direct.UpdatesNeedKey:
 			o.ui.say("  %s accepts no updates of %s without a key", server, zone)
 		default:
 			o.ui.say("  %s does not accept updates of %s: %v", server, zone, err)
 		}
-		if result == node.UpdatesUnsupported && right != result {
+		if result == direct.UpdatesUnsupported && right != result {
 			s.Server, result = server, right
 		}
 	}
 	switch {
-	case result == node.UpdatesNeedKey && o.askForKey():
+	case result == direct.UpdatesNeedKey && o.askForKey():
 		s.Server = ""
 		return o.chooseServer(ctx, s, servers)
-	case result == node.UpdatesUnsupported && s.Name == s.Zone:
+	case result == direct.UpdatesUnsupported && s.Name == s.Zone:
 		return result, fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use a name below it, such as www.%s", zone, zone)
 	}
 	return result, nil
@@ -116,9 +116,9 @@ func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.S
 	}
 	key := firststeps.NewKey(absolutePath(o.key))
 	if existing != nil {
-		key = node.DescribeKey(*existing)
+		key = direct.DescribeKey(*existing)
 	}
-	o.ui.say("%s\n# Then run on this machine:\n%s\n", node.ServerSteps(ctx, refused, key), o.commandLine())
+	o.ui.say("%s\n# Then run on this machine:\n%s\n", direct.ServerSteps(ctx, refused, key), o.commandLine())
 	switch {
 	case !named:
 		return exitcode.Usagef("no file was written: updates need a key (--key FILE). %s", otherwise)

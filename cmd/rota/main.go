@@ -21,8 +21,8 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nagios"
-	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/memory"
@@ -45,7 +45,7 @@ func main() {
 	go memory.ReleaseAtRest(ctx)
 	build.LibDNSProviders = libDNSProviders()
 	cobra.EnableCommandSorting = false // the help lists the commands in the order of commands()
-	a := &app{out: os.Stdout, err: os.Stderr, getenv: os.Getenv, now: time.Now, version: node.Version(), once: node.ProbeOnce}
+	a := &app{out: os.Stdout, err: os.Stderr, getenv: os.Getenv, now: time.Now, version: build.Version(), once: direct.ProbeOnce}
 	if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
 		a.in = os.Stdin
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -36,8 +37,8 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 					return err
 				}
 			}
-			member := node.CountKnownNodes(cfg.Node.DataDir) > 0
-			begun, err := node.Bootstrap(c.Context(), cfg, slog.New(slog.DiscardHandler))
+			member := membership.CountKnownNodes(cfg.Node.DataDir) > 0
+			begun, err := membership.Bootstrap(c.Context(), cfg, slog.New(slog.DiscardHandler))
 			if err != nil {
 				return err
 			}
@@ -61,7 +62,7 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 				ui.say("Start this node with `%s`. Other nodes need certificates from the same CA, and the key `cluster.join` in their configuration.", run)
 				return nil
 			}
-			t, address, err := node.FirstToken(c.Context(), cfg, id)
+			t, address, err := membership.FirstToken(c.Context(), cfg, id)
 			if err != nil {
 				return err
 			}
@@ -79,7 +80,7 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 // checkEarlierCluster returns an error if the DNS or other nodes know an earlier cluster. In a script, where nobody can answer a question, a fence
 // record in the DNS is only reported.
 func checkEarlierCluster(ctx context.Context, ui *console, g *globals, cfg *config.Config) error {
-	fence, err := node.FindEarlierCluster(ctx, cfg, g.withSecrets)
+	fence, err := membership.FindEarlierCluster(ctx, cfg, g.withSecrets)
 	if err != nil || fence == nil || ui.in != nil {
 		return errors.Join(err, fence)
 	}
@@ -112,15 +113,15 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := g.Getenv(node.JoinTokenEnv)
+			text := g.Getenv(membership.JoinTokenEnv)
 			if len(args) > 0 {
 				text = args[0]
 			}
 			if text == "" {
 				return exitcode.Usagef("no join token was given: `rota cluster token` on a node of the cluster prints one")
 			}
-			member := node.CountKnownNodes(cfg.Node.DataDir) > 0
-			id, joined, err := node.Join(c.Context(), cfg, text, nonvoter)
+			member := membership.CountKnownNodes(cfg.Node.DataDir) > 0
+			id, joined, err := membership.Join(c.Context(), cfg, text, nonvoter)
 			if err != nil {
 				return err
 			}
@@ -129,7 +130,7 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 				return nil
 			}
 			if !joined {
-				if token, err := node.ReadToken(text); err == nil && token.Cluster != id.Cluster {
+				if token, err := membership.ReadToken(text); err == nil && token.Cluster != id.Cluster {
 					return fmt.Errorf("node %s is a member of cluster %s, but the token is for cluster %s: nothing was changed. To move the node to that cluster: stop it, move "+
 						"its data directory %s away, and join again. The new cluster does not get the state in that directory", id.Name, id.Cluster, token.Cluster, cfg.Node.DataDir)
 				}
@@ -161,7 +162,7 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			id, err := node.IdentityOf(cfg)
+			id, err := membership.IdentityOf(cfg)
 			if err != nil {
 				return fmt.Errorf("there is no node to recover: %w", err)
 			}
@@ -173,7 +174,7 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 					return err
 				}
 			}
-			b, err := node.Recover(c.Context(), cfg, id)
+			b, err := membership.Recover(c.Context(), cfg, id)
 			if err != nil {
 				return err
 			}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -21,7 +21,7 @@ func TestFencedZone(t *testing.T) {
 	file := filepath.Join(dir, "zone")
 	text := fmt.Sprintf("node: {name: n0, data_dir: %q}\ncluster: {election: raft, listen: \"127.0.0.1:%d\"}\npublish: {f: {type: zonefile, path: %q, zone: example.org}}\n"+
 		"services: {www.example.org: {endpoints: [192.0.2.1], publish: f}}\n", filepath.Join(dir, "data"), peers.FreePort(t), file)
-	c, err := config.Parse("rota.yaml", []byte(text), node.WithKinds(config.Options{}))
+	c, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/migrate"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -104,14 +104,14 @@ func printMigrated(ui *console, r *migrate.Result) error {
 
 // validateMigrated reads a configuration for another machine: its secrets, variables and host name are not known here.
 func validateMigrated(text []byte) error {
-	cfg, err := config.Parse("output", text, node.WithKinds(config.Options{
+	cfg, err := config.Parse("output", text, build.WithKinds(config.Options{
 		NoSecrets: true, HostName: "unknown",
 		Env: func(name string) (string, bool) { return "unknown", bytes.Contains(text, []byte("${"+name+"}")) },
 	}))
 	if err != nil {
 		return err
 	}
-	return new(rota.State).Validate(cfg.Spec, cfg.Services)
+	return new(rota.State).Catalog().Validate(cfg.Spec, cfg.Services)
 }
 
 // migrateFlags removes rota's own flags from the arguments. Those of all commands have no use here.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/migrate"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -23,7 +23,7 @@ func effective(t *testing.T, text string) string {
 	t.Setenv("AUTODNS_PASSWORD", "secret")
 	t.Setenv("PASSWORD_OF_ROBOT", "secret")
 	t.Setenv("CF_API_TOKEN", "secret")
-	cfg, err := config.Parse("rota.yaml", []byte(text), node.WithKinds(config.Options{NoSecrets: true, KeyNames: true}))
+	cfg, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{NoSecrets: true, KeyNames: true}))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}

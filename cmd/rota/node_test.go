@@ -8,12 +8,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 )
 
 // runNodeOf runs a node until the test ends.
 func runNodeOf(t *testing.T, format string, args ...any) *node.Node {
 	t.Helper()
-	cfg, err := config.Parse("rota.yaml", fmt.Appendf(nil, format, args...), node.WithKinds(config.Options{}))
+	cfg, err := config.Parse("rota.yaml", fmt.Appendf(nil, format, args...), build.WithKinds(config.Options{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -34,14 +35,14 @@ func newProviderCommand(ui *console, g *globals) *cobra.Command {
 }
 
 // newProviderSubcommand is a subcommand for one publisher.
-func newProviderSubcommand(ui *console, g *globals, use, short string, do func(context.Context, *console, *node.Provider, format) error, aliases ...string) *cobra.Command {
+func newProviderSubcommand(ui *console, g *globals, use, short string, do func(context.Context, *console, *direct.Provider, format) error, aliases ...string) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1), Aliases: aliases}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		p, err := openProvider(g, args[0])
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), node.ProviderTimeout)
+		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)
 		defer cancel()
 		return do(ctx, ui, p, f)
 	})
@@ -49,7 +50,7 @@ func newProviderSubcommand(ui *console, g *globals, use, short string, do func(c
 }
 
 // openProvider reads the configuration and connects to the DNS of a publisher.
-func openProvider(g *globals, name string) (*node.Provider, error) {
+func openProvider(g *globals, name string) (*direct.Provider, error) {
 	cfg, err := g.load(config.Options{})
 	if err != nil {
 		return nil, err
@@ -58,13 +59,13 @@ func openProvider(g *globals, name string) (*node.Provider, error) {
 	for _, p := range slices.Concat(cfg.Publishers, cfg.Idle) {
 		known = append(known, p.Name)
 		if p.Name == name {
-			return node.ProviderFor(cfg, p)
+			return direct.ProviderFor(cfg, p)
 		}
 	}
 	return nil, fmt.Errorf("no publisher %q: the configuration has %s", name, cmp.Or(strings.Join(known, ", "), "none"))
 }
 
-func providerZones(ctx context.Context, ui *console, p *node.Provider, f format) error {
+func providerZones(ctx context.Context, ui *console, p *direct.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err
@@ -78,13 +79,13 @@ func providerZones(ctx context.Context, ui *console, p *node.Provider, f format)
 	}); err != nil {
 		return err
 	}
-	if f == formatTable && slices.ContainsFunc(zones, func(z *node.ProviderZone) bool { return z.Error != "" }) {
+	if f == formatTable && slices.ContainsFunc(zones, func(z *direct.ProviderZone) bool { return z.Error != "" }) {
 		return errors.New("not every name's zone was found")
 	}
 	return nil
 }
 
-func providerCheck(ctx context.Context, ui *console, p *node.Provider, f format) error {
+func providerCheck(ctx context.Context, ui *console, p *direct.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err
@@ -97,10 +98,10 @@ func providerCheck(ctx context.Context, ui *console, p *node.Provider, f format)
 	}
 	c := p.Backend.Capabilities()
 	checked := struct {
-		Publisher    string               `json:"publisher"`
-		Type         string               `json:"type"`
-		Capabilities publish.Capabilities `json:"capabilities"`
-		Zones        []*node.ProviderZone `json:"zones"`
+		Publisher    string                 `json:"publisher"`
+		Type         string                 `json:"type"`
+		Capabilities publish.Capabilities   `json:"capabilities"`
+		Zones        []*direct.ProviderZone `json:"zones"`
 	}{p.Name, p.Type, c, zones}
 	err = ui.show(f, checked, func(b *strings.Builder) {
 		t := &view.Table{Head: []string{"ZONE", "READ", "NAMES", "OWNER", "EPOCH", "PROBLEM"}}
@@ -117,7 +118,7 @@ func providerCheck(ctx context.Context, ui *console, p *node.Provider, f format)
 				t.Note(n)
 			}
 		}
-		fmt.Fprintf(b, "%s (%s): %s\n", p.Name, p.Type, node.DescribeCapabilities(c))
+		fmt.Fprintf(b, "%s (%s): %s\n", p.Name, p.Type, build.DescribeCapabilities(c))
 		t.Write(b, false, true)
 	})
 	if err == nil && failed > 0 {
@@ -126,7 +127,7 @@ func providerCheck(ctx context.Context, ui *console, p *node.Provider, f format)
 	return err
 }
 
-func providerRecords(ctx context.Context, ui *console, p *node.Provider, f format) error {
+func providerRecords(ctx context.Context, ui *console, p *direct.Provider, f format) error {
 	zones, err := p.Zones(ctx)
 	if err != nil {
 		return err

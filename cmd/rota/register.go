@@ -14,7 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/register"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -45,7 +45,7 @@ func newDeregisterCommand(ui *console, g *globals) *cobra.Command {
 }
 
 type registerOptions struct {
-	node.RegisterOptions
+	direct.RegisterOptions
 	ui *console
 	g  *globals
 }
@@ -79,7 +79,7 @@ func newHostCommand(ui *console, g *globals, use, short, long string, in bool, e
 		if len(o.Servers) == 0 && !o.Direct {
 			return o.throughCluster(cmd.Context(), form, in)
 		}
-		out, err := node.RegisterDirectly(cmd.Context(), func() (*config.Config, error) { return g.load(config.Options{}) }, &o.RegisterOptions, in)
+		out, err := direct.Register(cmd.Context(), func() (*config.Config, error) { return g.load(config.Options{}) }, &o.RegisterOptions, in)
 		if len(out.Updates) > 0 || err == nil {
 			return cmp.Or(o.showRegistered(form, out, err), err)
 		}
@@ -89,7 +89,7 @@ func newHostCommand(ui *console, g *globals, use, short, long string, in bool, e
 }
 
 // checkRegisterFlags returns an error for flags that are wrong or contradict each other.
-func checkRegisterFlags(c *cobra.Command, o *node.RegisterOptions) error {
+func checkRegisterFlags(c *cobra.Command, o *direct.RegisterOptions) error {
 	ofServer := []string{"key", "zone", "host-name", "service-name", "host-record", "ptr", "ttl", "plain-reads"}
 	switch i := slices.IndexFunc(ofServer, c.Flags().Changed); {
 	case len(o.Servers) == 0 && i >= 0:

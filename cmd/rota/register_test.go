@@ -489,7 +489,7 @@ func TestRegisterPublished(t *testing.T) {
 			settled(both...)
 			h.does("register", "--name", cyberdyne, "--address", "13.37.9.9")
 			settled(append(both[3:], a(cyberdyne, "13.37.9.9"), a("web", "13.37.9.9"), ptr("9.9.37.13.in-addr.arpa.", cyberdyne))...)
-			testhelp.Until(t, "nothing is left over", func() bool { return len(h.n.State().Leftovers()) == 0 })
+			testhelp.Until(t, "nothing is left over", func() bool { return len(h.n.State().Publishing().Leftovers()) == 0 })
 			// Whoever writes the zone by itself, beside the cluster, is told to go through it.
 			if code, _, errs := x.rota("register", "--name", "x-web-y", "--address", "13.37.0.7"); code != exitcode.Failed || !strings.Contains(errs, "is kept by rota") {
 				t.Errorf("exit code %d: %s", code, errs)
@@ -501,7 +501,7 @@ func TestRegisterPublished(t *testing.T) {
 			settled(both[3:]...)
 			h.does("deregister", "--name", tyrell)
 			settled()
-			testhelp.Until(t, "nothing is left over", func() bool { return len(h.n.State().Leftovers()) == 0 })
+			testhelp.Until(t, "nothing is left over", func() bool { return len(h.n.State().Publishing().Leftovers()) == 0 })
 		})
 	}
 }

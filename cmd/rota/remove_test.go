@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -28,7 +28,7 @@ ownership: {registry: txt}
 keys: {ddns: {file: %q}}
 publish: {bind: {type: rfc2136, servers: [%q], key: ddns}}
 services: {%s.skynet.test: {endpoints: [192.0.2.10, 192.0.2.11], publish: bind}}
-`, h.dir, x.key, x.Addr(), service.Load()), node.WithKinds(config.Options{}))
+`, h.dir, x.key, x.Addr(), service.Load()), build.WithKinds(config.Options{}))
 	}
 	service.Store("old")
 	cfg, err := load()

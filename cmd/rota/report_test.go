@@ -18,7 +18,7 @@ const twoAgents = "vantage: {agents: {accept: [web1]}}\ndns: {listen: \"127.0.0.
 func TestReportCommand(t *testing.T) {
 	dir := t.TempDir()
 	n := runNodeOf(t, "node: {name: a, data_dir: %q}\napi: {listen: \"\"}\n%s", dir, twoAgents)
-	testhelp.Until(t, "the node leads", func() bool { return n.Leads() && len(n.State().Services()) == 2 })
+	testhelp.Until(t, "the node leads", func() bool { return n.Leads() && len(n.State().ServiceList().Services()) == 2 })
 	reports := func(args ...string) (int, string, string) {
 		var o, e bytes.Buffer
 		a := &app{out: &o, err: &e, getenv: func(string) string { return "" }, version: "v1.2.3", now: time.Now}

@@ -11,6 +11,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/signals"
@@ -31,12 +33,12 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 				return err
 			}
 			return runNode(c.Context(), g.ConfigPath(), ui.err, func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-				node.WarnTokenInArguments(log, token)
+				membership.WarnTokenInArguments(log, token)
 				begin = begin || first != "" && first == cfg.Node.Name
 				if token == "" && !begin && cfg.Cluster.Election == config.Raft {
-					token = g.Getenv(node.JoinTokenEnv)
+					token = g.Getenv(membership.JoinTokenEnv)
 				}
-				return node.BecomeMember(ctx, cfg, log, node.BecomeMemberOptions{Bootstrap: begin, Anew: anew, Token: token})
+				return membership.BecomeMember(ctx, cfg, log, membership.BecomeMemberOptions{Bootstrap: begin, Anew: anew, Token: token})
 			})
 		},
 	}
@@ -53,7 +55,7 @@ func runNode(ctx context.Context, path string, stderr io.Writer, enter func(cont
 	if interim != nil {
 		defer interim.Stop()
 	}
-	reader := config.NewReader(path, node.WithKinds(config.Options{Program: node.FindProgram, User: process.CheckUser, Runs: true}))
+	reader := config.NewReader(path, build.WithKinds(config.Options{Program: build.FindProgram, User: process.CheckUser, Runs: true}))
 	cfg, err := reader.Load()
 	if err != nil {
 		return explainMissingConfig(path, explainOldConfig(path, err))
@@ -76,7 +78,7 @@ func runNode(ctx context.Context, path string, stderr io.Writer, enter func(cont
 	if err != nil {
 		return err
 	}
-	process.Limits = node.EnterSandbox(cfg, log)
+	process.Limits = build.EnterSandbox(cfg, log)
 	n.Process = process
 	return n.Run(ctx)
 }

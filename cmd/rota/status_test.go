@@ -235,7 +235,7 @@ func TestStatusAfterStart(t *testing.T) {
 	f, _ := night()
 	s := startingSource{f, new(atomic.Int64)}
 	run := answering(t, api.Options{Source: s, Ready: func() error {
-		if s.State().CountServices() == 0 {
+		if s.State().ServiceList().Len() == 0 {
 			return errors.New("no state yet")
 		}
 		return nil

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -36,7 +36,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		path := g.fileOrConfig(args)
 		o := config.Options{NoSecrets: noSecrets}
 		if !noSecrets {
-			o.Program, o.User = node.FindProgram, node.UserExists
+			o.Program, o.User = build.FindProgram, build.UserExists
 		}
 		var cfg *config.Config
 		var err error
@@ -58,7 +58,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		if strict && len(cfg.Warnings) > 0 {
 			return fmt.Errorf("%s has %s", path, humanize.Count(len(cfg.Warnings), "warning"))
 		}
-		built, err := node.BuildForReading(cfg)
+		built, err := build.ForReading(cfg)
 		if err != nil && !noSecrets { // with --no-secrets other files may be missing, too
 			return fmt.Errorf("%s: %w", path, err)
 		}
@@ -77,7 +77,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			if p.DryRun {
 				dry = ", dry run"
 			}
-			kept = append(kept, fmt.Sprintf("publisher %s (%s%s): %s\n", p.Name, p.Type, dry, node.DescribeCapabilities(backend.Capabilities())))
+			kept = append(kept, fmt.Sprintf("publisher %s (%s%s): %s\n", p.Name, p.Type, dry, build.DescribeCapabilities(backend.Capabilities())))
 		}
 		services := cfg.Services.Services()
 		if !noSecrets {
@@ -110,7 +110,7 @@ func servicesOfFiles(ui *console, cfg *config.Config) ([]rota.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, missing, troubles, err := node.WithTargetFiles(cfg, st)
+	st, missing, troubles, err := build.WithTargetFiles(cfg, st)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func servicesOfFiles(ui *console, cfg *config.Config) ([]rota.Service, error) {
 		return nil, errors.New(strings.Join(troubles, "\n"))
 	}
 	var out []rota.Service
-	for _, d := range st.Discovered() {
+	for _, d := range st.Catalog().Discovered() {
 		out = append(out, d.Service)
 	}
 	return out, nil
@@ -131,7 +131,7 @@ func servicesOfFiles(ui *console, cfg *config.Config) ([]rota.Service, error) {
 
 // loadAs reads the configuration at path as if it were at as. Errors name as, because path may be a temporary file.
 func loadAs(as, path string, o config.Options) (*config.Config, error) {
-	o = node.WithKinds(o)
+	o = build.WithKinds(o)
 	if info, err := os.Stat(as); as == "" || strings.HasSuffix(as, "/") || err == nil && info.IsDir() {
 		return nil, exitcode.Usagef("--as %q: want the path of the file itself, such as /etc/rota/rota.yaml", as)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/build"
 )
 
 func newVersionCommand(ui *console, version string) *cobra.Command {
@@ -19,7 +19,7 @@ func newVersionCommand(ui *console, version string) *cobra.Command {
 			Go      string `json:"go"`
 			OS      string `json:"os"`
 			Arch    string `json:"arch"`
-		}{version, node.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+		}{version, build.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
 		return ui.show(f, v, func(b *strings.Builder) {
 			commit := ""
 			if v.Commit != "" {

@@ -459,7 +459,7 @@ func TestThreeHealthagents(t *testing.T) {
 	judge := func(reports []*rota.Report, want string) {
 		t.Helper()
 		got := []string{"unknown", "unknown", "unknown"}
-		for _, v := range state.Judge(ids, reports, time.Now()) {
+		for _, v := range state.Ballot(reports, time.Now()).Judge(ids) {
 			got[slices.Index(ids, v.Target)] = v.Status.String()
 		}
 		if g := strings.Join(got, " "); g != want {

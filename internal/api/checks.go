@@ -14,9 +14,9 @@ func (v *view) check(t rota.Target, traces bool) CheckView {
 		Interval: t.Check.Interval, Timeout: t.Check.Timeout, Verdict: d.Status, Since: d.Since,
 		Votes: v.voteViews(t.ID), Lazy: t.Lazy,
 	}
-	for _, n := range v.state.ServicesWith(t.ID) {
+	for _, n := range v.state.Catalog().ServicesWith(t.ID) {
 		out.Services = append(out.Services, n.Short())
-		if v.state.OnTrial(n, t.Check) {
+		if v.state.Health().OnTrial(n, t.Check) {
 			out.Trials = append(out.Trials, n.Short())
 		}
 	}

@@ -39,7 +39,7 @@ func (v *evidence) failure(e *rota.Endpoint) *failure {
 		id := e.Target(u).ID
 		f := &failure{Endpoint: e, verdict: v.state.Verdict(id), check: u.Check}
 		if v.undecided != "" {
-			f.votes = v.state.Votes(id, v.reports, v.now)
+			f.votes = v.state.Ballot(v.reports, v.now).Votes(id)
 		} else {
 			f.votes = v.votes(id)
 		}
@@ -194,7 +194,7 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, p *rota
 		k.why, k.advice = cmp.Or(v.state.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
 		k.why = cmp.Or(v.undecided, tooFewVotes)
-	case v.state.OnTrial(svc.Name, f.check):
+	case v.state.Health().OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
@@ -279,7 +279,7 @@ func (v *evidence) drainable(svc *rota.Service, sel *rota.Selection) []netip.Add
 // matchToOverride is State.Match for new overrides, which also knows rota.DeadPrefix.
 func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
-	ids, err := v.state.Match(pattern)
+	ids, err := v.state.Matcher().Match(pattern)
 	if err != nil {
 		return nil, noMatch(v.state, pattern, err)
 	}

@@ -49,7 +49,7 @@ func (v *view) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 	out.Verdict, out.Since = worst.Status, worst.Since
 	votes := v.votes(worst.Target)
 	var q rota.Quorum
-	q, out.Votes.Of = v.state.QuorumFor(worst.Target)
+	q, out.Votes.Of = v.state.Catalog().QuorumFor(worst.Target)
 	out.Votes.For = q.Agreeing(votes, worst.Status)
 	out.Votes.Need, _ = q.Needed(out.Votes.Of)
 	for _, vote := range votes {

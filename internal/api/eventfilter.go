@@ -49,14 +49,14 @@ func newEventFilter(st *rota.State, now time.Time, since, match string, history 
 	if match == "" {
 		return f, nil
 	}
-	ids, err := st.Match(match)
+	ids, err := st.Matcher().Match(match)
 	if err != nil {
 		if svc, unknown := serviceNamed(st, match); unknown == nil { // a service without endpoints
 			return f.onlyService(svc.Name), nil
 		}
 		if n, malformed := rota.ParseName(match); malformed == nil { // a service that was removed
 			records := history()
-			for _, name := range st.NamesFor(n) {
+			for _, name := range st.Catalog().NamesFor(n) {
 				if only := f.onlyService(name); only.selectsAny(records) {
 					return only, nil
 				}
@@ -65,7 +65,7 @@ func newEventFilter(st *rota.State, now time.Time, since, match string, history 
 		return nil, noMatch(st, match, err)
 	}
 	if n, err := rota.ParseName(match); err == nil {
-		if svc := st.ServiceNamed(n); svc != nil {
+		if svc := st.Catalog().ServiceNamed(n); svc != nil {
 			f.named = svc.Name
 		}
 	}

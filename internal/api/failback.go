@@ -66,7 +66,7 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 func servicesMatching(st *rota.State, patterns []string) ([]rota.Name, error) {
 	var out []rota.Name
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
-		names := st.MatchServices(p)
+		names := st.Matcher().MatchServices(p)
 		if len(names) == 0 {
 			return nil, noMatch(st, p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
 		}

@@ -105,7 +105,7 @@ func verdictReasons(st *rota.State, e *rota.Event) map[rota.Name]string {
 	out := map[rota.Name]string{}
 	for _, d := range e.Verdicts {
 		reason := cmp.Or(downReason(d.Votes), d.Status.String())
-		for _, n := range st.ServicesWith(d.Target) {
+		for _, n := range st.Catalog().ServicesWith(d.Target) {
 			if d.Status != rota.Up {
 				out[n] = reason
 			} else if out[n] == "" {

@@ -54,7 +54,7 @@ func (v *view) briefServices(unusual map[rota.Name]bool, problems []Problem) []S
 	var out []ServiceView
 	listed := map[group][]int{} // positions in out
 	compare := v.nodeFreeze != nil || v.hasAllReports && !v.publishers.inStep()
-	for svc := range v.state.AllServices() {
+	for svc := range v.state.ServiceList().All() {
 		if !unusual[svc.Name] && !named[svc.Name.Short()] {
 			g := group{endpoints: len(svc.Endpoints), zone: slices.IndexFunc(zones, svc.Name.In), publish: strings.Join(svc.Publish, " ")}
 			if compare {

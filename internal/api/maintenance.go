@@ -37,7 +37,7 @@ func maintenanceViews(st *rota.State, now time.Time) []MaintenanceView {
 	out := make([]MaintenanceView, len(windows))
 	for i := range windows {
 		w := &windows[i]
-		absent := st.Absences(w)
+		absent := st.Matcher().Absences(w)
 		from, until, ok := w.At(now)
 		x := MaintenanceView{Match: w.Pattern(), State: "planned", From: from, Until: until, Action: w.Action, Reason: w.Reason, Endpoints: len(absent)}
 		if w.Every > 0 {

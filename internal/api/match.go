@@ -15,9 +15,9 @@ func (in *FilterInput) all() bool { return in.Match == "" && len(in.Label) == 0 
 // filterServices returns the services that a request may mean, sorted, and whether one of their endpoints matches it.
 func filterServices(st *rota.State, in *FilterInput) (iter.Seq[*rota.Service], func(*rota.Service, *rota.Endpoint) bool, error) {
 	var wanted map[rota.EndpointID]bool
-	services := st.AllServices()
+	services := st.ServiceList().All()
 	if in.Match != "" {
-		ids, err := st.Match(in.Match)
+		ids, err := st.Matcher().Match(in.Match)
 		if err != nil {
 			return nil, nil, noMatch(st, in.Match, err)
 		}
@@ -58,7 +58,7 @@ func filterServices(st *rota.State, in *FilterInput) (iter.Seq[*rota.Service], f
 // noMatch returns the error for a pattern that matches nothing.
 func noMatch(st *rota.State, pattern string, err error) error {
 	name, _, _ := strings.Cut(pattern, "/")
-	for svc := range st.AllServices() {
+	for svc := range st.ServiceList().All() {
 		if full := svc.Name.Short(); strings.HasPrefix(full, name+".") { // the beginning of a name
 			return problem(http.StatusNotFound, "%v (did you mean %s?)", err, full)
 		}
@@ -75,7 +75,7 @@ func serviceNamed(st *rota.State, s string) (*rota.Service, error) {
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
-	svc := st.ServiceNamed(n)
+	svc := st.Catalog().ServiceNamed(n)
 	if svc == nil {
 		return nil, noMatch(st, s, fmt.Errorf("no service %s; `rota get services` lists them", n.Short()))
 	}
@@ -110,7 +110,7 @@ func wantedTargets(st *rota.State, in *FilterInput) ([]rota.TargetID, error) {
 // nearestName returns the service with the most similar name, or "".
 func nearestName(st *rota.State, s string) string {
 	best, least := "", len(s)/2+1
-	for svc := range st.AllServices() {
+	for svc := range st.ServiceList().All() {
 		if d := distance(svc.Name.Short(), s); d < least {
 			best, least = svc.Name.Short(), d
 		}

@@ -89,7 +89,7 @@ func (c *Collector) count(s *rota.State) map[rota.EndpointID]uint64 {
 
 // countNew counts the new events, and forgets endpoints that are no longer configured. c.mu must be held.
 func (c *Collector) countNew(s *rota.State) {
-	if s.CountAllEndpoints() > MaxEndpointMetrics { // they have no series, so their counts would only need memory
+	if s.Catalog().CountAllEndpoints() > MaxEndpointMetrics { // they have no series, so their counts would only need memory
 		clear(c.transitions)
 		clear(c.ordered)
 		c.after = max(c.after, s.Index())
@@ -185,9 +185,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	if v.removed {
 		return // this node was removed from the cluster, so its services are out of date
 	}
-	endpoints := s.CountAllEndpoints()
+	endpoints := s.Catalog().CountAllEndpoints()
 	reduced := endpoints > MaxEndpointMetrics
-	w.Gauge("rota_services", "Services.", float64(s.CountServices()))
+	w.Gauge("rota_services", "Services.", float64(s.ServiceList().Len()))
 	w.Gauge("rota_endpoints", "Endpoints of all services.", float64(endpoints))
 	w.Bool("rota_metrics_reduced", "1 while there are so many endpoints that they have no series of their own, and services only while not all of their endpoints are up.", reduced)
 	disputed := map[rota.Name]bool{}
@@ -207,14 +207,14 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		}
 		return
 	}
-	for svc := range s.AllServices() {
+	for svc := range s.ServiceList().All() {
 		c.service(v, svc, disputed[svc.Name], silent, !c.o.NoEndpoints, w)
 	}
 	if c.o.NoEndpoints {
 		return
 	}
 	moves := c.count(s)
-	for svc := range s.AllServices() {
+	for svc := range s.ServiceList().All() {
 		for _, e := range svc.Endpoints {
 			id := rota.EndpointID{Service: svc.Name, Address: e.Address}
 			w.Counter("rota_endpoint_transitions_total", "How often the endpoint came into the answer or left it.", moves[id],
@@ -261,7 +261,7 @@ func (v *evidence) needsAttention(svc *rota.Service, sel *rota.Selection, unread
 		return false
 	}
 	health, overridden := v.state.CountEndpoints(svc, v.now)
-	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.state.Trials(svc.Name)) > 0 {
+	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.state.Health().Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {
@@ -355,7 +355,7 @@ func (c *Collector) service(v *evidence, svc *rota.Service, disputed bool, unrea
 	w.Gauge("rota_service_available_endpoints", "Of those expected, the ones that are up, or forced up.", float64(available), "service", name, "policy", policy)
 	w.Gauge("rota_service_missing_endpoints", "Of those expected, the ones that neither are up nor drain by their own word.", float64(missing), "service", name, "policy", policy)
 	w.Gauge("rota_service_draining_endpoints", "Endpoints that say themselves that they drain.", float64(draining), "service", name)
-	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.state.Trials(svc.Name))), "service", name)
+	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.state.Health().Trials(svc.Name))), "service", name)
 	w.Gauge("rota_service_observed_down_endpoints", "Endpoints that a check finds down which decides nothing, without those of which a person has spoken.", float64(observed), "service", name)
 	w.Gauge("rota_service_unlearnt_endpoints", "Endpoints of which an exporter, an agent or a command does not say how they are.", float64(unlearnt), "service", name)
 	w.Bool("rota_service_disabled", "1 while neither verdicts nor time change its answer.", svc.Disabled, "service", name)
@@ -394,7 +394,7 @@ func (v *evidence) isSplit(e *rota.Endpoint) bool {
 			continue
 		}
 		up, down := false, false
-		for _, vote := range v.state.Votes(e.Target(u).ID, v.reports, v.now) {
+		for _, vote := range v.state.Ballot(v.reports, v.now).Votes(e.Target(u).ID) {
 			up, down = up || vote.Status == rota.Up, down || vote.Status == rota.Down || vote.Status == rota.Draining
 		}
 		if up && down {

@@ -129,7 +129,7 @@ func replacedOverrides(st *rota.State, now time.Time, e rota.Event) []rota.Overr
 	var out []rota.Override
 	for _, o := range e.Overrides {
 		for _, x := range st.OverridesOf(o.Endpoint) {
-			if st.Replaces(&o, &x, e.Author) && (x.Action != o.Action || x.Reason != o.Reason) && st.IsActive(&x, now) {
+			if st.OverrideRules().Replaces(&o, &x, e.Author) && (x.Action != o.Action || x.Reason != o.Reason) && st.IsActive(&x, now) {
 				out = append(out, x)
 			}
 		}
@@ -153,7 +153,7 @@ func leftEmpty(st *rota.State, overrides []rota.Override, author string, now tim
 	kept, none, fallback := false, false, false
 	for _, family := range []string{"IPv4", "IPv6"} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != (family == "IPv4") })
-		for _, n := range st.AllTakenOut(of, author, now) {
+		for _, n := range st.OverrideRules().AllTakenOut(of, author, now) {
 			what = append(what, fmt.Sprintf("no %s address of %s would be left", family, n.Short()))
 			onAllDown := st.Service(n).Safety.OnAllDown
 			if fallback = fallback || onAllDown == rota.OnAllDownFallback; onAllDown == rota.OnAllDownNone {
@@ -191,7 +191,7 @@ func leftAllDown(st *rota.State, overrides []rota.Override, author string, now t
 	var names []string
 	for _, is4 := range []bool{true, false} {
 		of := slices.DeleteFunc(slices.Clone(overrides), func(o rota.Override) bool { return o.Endpoint.Address.Is4() != is4 })
-		names = append(names, shortNames(st.OnlyDownLeft(of, author, now))...)
+		names = append(names, shortNames(st.OverrideRules().OnlyDownLeft(of, author, now))...)
 	}
 	if names = withoutRepeats(names); len(names) == 0 {
 		return ""
@@ -226,7 +226,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		return nil, err
 	}
 	c, v := callerOf(ctx), s.view()
-	ids, err := v.state.Match(in.Match)
+	ids, err := v.state.Matcher().Match(in.Match)
 	if err != nil {
 		if ids = overriddenNamed(v.state, in.Match); len(ids) == 0 {
 			return nil, noMatch(v.state, in.Match, err)
@@ -267,7 +267,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	}
 	out := &OverrideReply{Event: e.Index, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: after.servicesOf(ids)}
 	for _, id := range ids {
-		for _, o := range v.state.Lifts(id, whose) {
+		for _, o := range v.state.OverrideRules().Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)
 		}
 	}

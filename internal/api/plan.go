@@ -72,7 +72,7 @@ func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*view, []Plan, 
 // forcedNames returns the names of a zone whose held changes may be written now, sorted.
 func forcedNames(st *rota.State, now time.Time, publisher string, zone rota.Name) []Forced {
 	out := []Forced{}
-	for _, x := range slices.Backward(st.Instructions(publisher, zone)) {
+	for _, x := range slices.Backward(st.Publishing().Instructions(publisher, zone)) {
 		if x.Verb != rota.VerbApply && x.Verb != rota.VerbRemove || !now.Before(x.Until) {
 			continue
 		}

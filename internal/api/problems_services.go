@@ -193,10 +193,10 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		return
 	case len(t.Endpoints) == 0:
 		p.Text = "It has no endpoint. "
-		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.SourceOf(t.Name)+".")) {
+		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
 			p.Text += "`kubectl get events -n " + rota.ShellWord(namespace) + "` says why. "
 		}
-		if names := in.state.Unresolved(t.Service); len(names) > 0 {
+		if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
 			p.Text = "No address is known yet of " + humanize.Names(shortNames(names), maxNamed) + ". "
 		}
 		p.Text += sentence(t.answer(in.state.Records(t.Name)))

@@ -60,7 +60,7 @@ func groupSights(all []sight) []sight {
 
 // sight returns what the vantages see of an endpoint that is down: now, or if that has changed already, at the time of the verdict.
 func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
-	_, voices := v.state.QuorumFor(worst.Target)
+	_, voices := v.state.Catalog().QuorumFor(worst.Target)
 	s := sight{endpoints: []*rota.Endpoint{e}, voices: voices, since: worst.Since}
 	isDown := func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }
 	if !slices.ContainsFunc(votes, isDown) {

@@ -25,7 +25,7 @@ const maxIncidents = 20
 // Summary returns the summary of a service, or of all if name is empty.
 func (s *Reader) Summary(name string) (*Summary, error) {
 	v := s.view()
-	in, services := s.situation(v), v.state.AllServices()
+	in, services := s.situation(v), v.state.ServiceList().All()
 	var found []foundProblem
 	if name == "" {
 		found = in.problems(v.unusual())

@@ -28,7 +28,7 @@ func newTroubled(t *testing.T) *troubled {
 	x.must(t, rota.Event{At: t0, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1}})
 	x.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Actor: "ams", Spec: x.spec()})
 	var up []rota.Verdict
-	for _, s := range x.State().Services() {
+	for _, s := range x.State().ServiceList().Services() {
 		for _, e := range s.Endpoints {
 			up = append(up, verdict(e.Address.String(), rota.Up, ""))
 		}
@@ -98,7 +98,7 @@ func (x *troubled) reports(now time.Time) []*rota.Report {
 	var out []*rota.Report
 	for _, v := range vantages {
 		r := &rota.Report{Vantage: v.Name, Seq: 7, At: now}
-		for _, s := range x.State().Services() {
+		for _, s := range x.State().ServiceList().Services() {
 			for _, e := range s.Endpoints {
 				o := &rota.Opinion{Target: rota.NewTarget(e.Address, check()).ID, Status: rota.Up, Since: t0, Class: rota.ClassOK}
 				if why, ok := x.down[e.Address.String()][v.Name]; ok {

@@ -194,7 +194,7 @@ func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
 
 func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
 	v := s.view()
-	return list(v.state, slices.Clone(v.state.Instructed())), nil
+	return list(v.state, slices.Clone(v.state.Publishing().Instructed())), nil
 }
 
 func (s *Reader) frozen() *FreezeView {

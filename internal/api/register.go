@@ -77,7 +77,7 @@ func (c caller) registrant() Registrant {
 
 func (s *Hosts) listRegistrations(context.Context, *noInput) (*List[rota.Registered], error) {
 	st := s.source.State()
-	return list(st, st.Registrations()), nil
+	return list(st, st.Hosts().Registrations()), nil
 }
 
 // registrationOf returns the host and the template of a request, if the caller may use them.
@@ -111,7 +111,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 		return nil, problem(http.StatusForbidden, "%s may not register itself: `agents` of discover %q does not name it; add it there, or let an operator register it", r.Host, t.Name)
 	}
 	r.Addresses = req.Addresses
-	if was, ok := st.Registration(r.Template, r.Host); ok && !req.Whole {
+	if was, ok := st.Hosts().Registration(r.Template, r.Host); ok && !req.Whole {
 		for _, a := range was.Addresses {
 			if !slices.ContainsFunc(req.Addresses, func(b netip.Addr) bool { return b.Is4() == a.Is4() }) {
 				r.Addresses = append(r.Addresses, a)
@@ -119,7 +119,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 		}
 	}
 	out := &RegisterReply{}
-	if st.NeedsEvent(r, now) {
+	if st.Hosts().NeedsEvent(r, now) {
 		if err := s.limitHost(who, req.DryRun); err != nil {
 			return nil, err
 		}
@@ -132,7 +132,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 		}
 	}
 	var known bool
-	if out.Registered, known = st.Registration(r.Template, r.Host); !known {
+	if out.Registered, known = st.Hosts().Registration(r.Template, r.Host); !known {
 		return nil, retryLater(problem(http.StatusServiceUnavailable, "host %s was registered, and this node does not know it yet; say it again", r.Host))
 	}
 	if !out.Expires.IsZero() {
@@ -219,7 +219,7 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	if err != nil {
 		return nil, err
 	}
-	was, ok := s.source.State().Registration(r.Template, r.Host)
+	was, ok := s.source.State().Hosts().Registration(r.Template, r.Host)
 	if !ok {
 		return nil, problem(http.StatusNotFound, "host %s has not registered by %q; `rota get registrations` lists those that have", r.Host, r.Template)
 	}
@@ -232,7 +232,7 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	if err != nil {
 		return nil, err
 	}
-	left := keep(st.Leftovers(), func(l rota.Leftover) bool { return l.Host == r.Host })
+	left := keep(st.Publishing().Leftovers(), func(l rota.Leftover) bool { return l.Host == r.Host })
 	return &DeregisterReply{Registered: was, Event: index, Leftovers: left}, nil
 }
 
@@ -244,7 +244,7 @@ func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
 	}
 	out := map[rota.Type]*rota.Claim{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypePTR} {
-		if c := st.Claim(rota.Key{Name: n, Type: t}); c != nil {
+		if c := st.Hosts().Claim(rota.Key{Name: n, Type: t}); c != nil {
 			out[t] = c
 		}
 	}

@@ -78,7 +78,7 @@ func TestAgentsSpeakForThemselves(t *testing.T) {
 			t.Errorf("%s %s %s by %.5s: %d %s, want %d", c.method, c.path, c.body, c.token, w.Code, w.Body, c.code)
 		}
 	}
-	if r, ok := f.State().Registration("hosts", "web1"); !ok || fmt.Sprint(r.Addresses) != "[192.0.2.77]" || r.Actor != "token:web1" {
+	if r, ok := f.State().Hosts().Registration("hosts", "web1"); !ok || fmt.Sprint(r.Addresses) != "[192.0.2.77]" || r.Actor != "token:web1" {
 		t.Errorf("registered: %+v", r)
 	}
 	for pattern, access := range s.access {

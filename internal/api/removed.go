@@ -56,14 +56,14 @@ func removedServices(st *rota.State, pubs publishers) []RemovedService {
 		}
 		out[i].Records = append(out[i].Records, LeftRecords{Publisher: l.Publisher, Type: l.Key.Type, Data: l.Data, State: state})
 	}
-	for _, l := range st.Unmanaged() {
+	for _, l := range st.Publishing().Unmanaged() {
 		state := LeftKept
 		if !pubs.has(l.Publisher) {
 			state = LeftUnreachable
 		}
 		add(l, state)
 	}
-	for _, l := range st.Leftovers() {
+	for _, l := range st.Publishing().Leftovers() {
 		if l.Host == "" {
 			add(l, LeftRemoving)
 		}
@@ -75,7 +75,7 @@ func removedServices(st *rota.State, pubs publishers) []RemovedService {
 // removedProblems returns the services that were removed from the configuration and whose records stay in another DNS: one problem for each edit.
 func (in *situation) removedProblems() []foundProblem {
 	edits := map[time.Time][]rota.Leftover{}
-	for _, l := range in.state.Unmanaged() {
+	for _, l := range in.state.Publishing().Unmanaged() {
 		edits[l.Since] = append(edits[l.Since], l)
 	}
 	var out []foundProblem

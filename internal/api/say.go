@@ -70,7 +70,7 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 	}
 	out := &SayReply{Said: []Said{}}
 	for _, x.Address = range all {
-		t, err := st.ReportedTarget(x)
+		t, err := st.Catalog().ReportedTarget(x)
 		if err == nil {
 			err = s.report(ctx, x)
 		}
@@ -78,7 +78,7 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 			return nil, s.sayProblem(x, err)
 		}
 		said := Said{name.Short(), x.Address, x.Status, t.ID, st.Verdict(t.ID).Status, t.Check.MaxAge, nil}
-		for _, id := range st.EndpointsWith(t.ID) {
+		for _, id := range st.Catalog().EndpointsWith(t.ID) {
 			if id.Service != name || !slices.Contains(all, id.Address) {
 				said.Also = append(said.Also, id.String())
 			}

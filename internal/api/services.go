@@ -91,13 +91,13 @@ func configured(sel *rota.Selection, a netip.Addr) bool {
 
 // checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
 func checksOnTrial(st *rota.State, svc *rota.Service) []string {
-	if len(st.Trials(svc.Name)) == 0 {
+	if len(st.Health().Trials(svc.Name)) == 0 {
 		return nil
 	}
 	var out []string
 	for _, e := range svc.Endpoints {
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.OnTrial(svc.Name, u.Check) {
+			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.Health().OnTrial(svc.Name, u.Check) {
 				out = append(out, u.Check.Name)
 			}
 		}

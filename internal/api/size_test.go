@@ -70,7 +70,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 		written = f.State()
 	}
 	z := PublishedZone{Zone: "example.org.", State: zoneState, Read: now}
-	for svc := range written.AllServices() {
+	for svc := range written.ServiceList().All() {
 		c := rota.Change{Old: written.WantsOf(svc)[0].Set, New: f.State().WantsOf(svc)[0].Set}
 		if z.Records = append(z.Records, c.Old); zoneState == "held" && !c.Old.Equal(c.New) {
 			z.Held = append(z.Held, rota.HeldChange{Why: "too many", Change: c, Forceable: true})
@@ -183,7 +183,7 @@ func TestUsualServicesHaveNoProblem(t *testing.T) {
 			f.state = st
 			v := r.view()
 			in, unusual := r.situation(v), v.unusual()
-			for svc := range st.AllServices() {
+			for svc := range st.ServiceList().All() {
 				if unusual[svc.Name] {
 					continue
 				}

@@ -6,20 +6,20 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Commands find the socket of a read-only data directory, and the usual one after the directory is writable again.
 func TestSocketOfReadOnlyDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root makes " + spareDir)
-	}
+	testhelp.Root(t, "only root makes "+spareDir)
 	dir, err := os.MkdirTemp("", "rota") // short, because the path of a unix socket is limited
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
 	if err := errors.Join(syscall.Mount(dir, dir, "", syscall.MS_BIND, ""), syscall.Mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")); err != nil {
-		t.Skip("no mount is permitted here:", err)
+		testhelp.Missing(t, "no mount is permitted here: %v", err)
 	}
 	unmount := func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) }
 	defer unmount()

@@ -54,7 +54,7 @@ func (v *evidence) vantages(stats []rota.VantageStats) VantageList {
 func (v *evidence) countOpinions(items []VantageView) []rota.ServiceDisagreement {
 	var compared rota.VantageComparison
 	if v.hasAllReports && len(items) > 1 {
-		compared = v.state.CompareVantages(v.reports, v.now)
+		compared = v.state.Ballot(v.reports, v.now).CompareVantages()
 	}
 	for i, d := range compared.Vantages { // both are sorted by name
 		items[i].Compared, items[i].Against, items[i].Outlier = d.Claims, d.Against, d.Outlier()
@@ -88,7 +88,7 @@ func (x *VantageView) setCounts(c rota.StatusCounts) {
 
 // kind returns whether a vantage is a node of the cluster or an agent.
 func (v *evidence) kind(vantage string) string {
-	if vantage == v.node || slices.ContainsFunc(v.state.Nodes(), func(n rota.Node) bool { return n.Name == vantage }) {
+	if vantage == v.node || slices.ContainsFunc(v.state.Members().Nodes(), func(n rota.Node) bool { return n.Name == vantage }) {
 		return "node"
 	}
 	return "agent"

@@ -88,7 +88,7 @@ func (v *evidence) unknownReason() string {
 // votes returns the vote of each vantage on a target. If this node does not lead, it has only its own report, and
 // returns the other votes as they were at the time of the verdict.
 func (v *evidence) votes(id rota.TargetID) []rota.Vote {
-	out := v.state.Votes(id, v.reports, v.now)
+	out := v.state.Ballot(v.reports, v.now).Votes(id)
 	if v.hasAllReports {
 		return out
 	}
@@ -116,7 +116,7 @@ func (v *evidence) unusual() map[rota.Name]bool {
 		}
 		for _, o := range r.Opinions {
 			if o.Status == rota.Down || o.Status == rota.Draining || o.Status == rota.Unknown && o.Class == rota.ClassExporter {
-				for _, n := range v.state.ServicesWith(o.Target) {
+				for _, n := range v.state.Catalog().ServicesWith(o.Target) {
 					out[n] = true
 				}
 			}

@@ -149,7 +149,7 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 		return nil, appendProblem(err)
 	}
 	out := &InstructionReply{Event: e.Index, Instruction: rota.Instructed{Instruction: x, Index: e.Index, At: e.At, Actor: e.Actor, Reason: reason}}
-	for _, y := range s.source.State().Instructed() {
+	for _, y := range s.source.State().Publishing().Instructed() {
 		if y.Index == e.Index {
 			out.Instruction = y
 		}

@@ -10,7 +10,7 @@ import (
 // zoneViews returns the zones of rota's own name server and of each publisher.
 func zoneViews(st *rota.State, pubs publishers, ns *NameServer) []ZoneView {
 	own, published := map[rota.Name]int{}, map[*PublishedZone]int{}
-	for svc := range st.AllServices() {
+	for svc := range st.ServiceList().All() {
 		for _, p := range svc.Publish {
 			if p == rota.Embedded {
 				own[svc.Zone]++

@@ -7,13 +7,13 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Who may not use the service gets the node that he runs in this folder, whether or not the configuration says where the service is.
 func TestOwnNodeBesideAService(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can run a service that others may not use")
-	}
+	testhelp.Root(t, "only root can run a service that others may not use")
 	const ordinary = 12345
 	service := filepath.Join(t.TempDir(), "service")
 	nodeAt(t, service)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Which node a command is for that names none.
@@ -62,9 +63,7 @@ func nodeAt(t *testing.T, dir string) (tokens <-chan string) {
 
 // A command is not for the node of a stranger in the current folder, nor does it take his configuration's word for where to ask.
 func TestStrangersNode(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a folder away")
-	}
+	testhelp.Root(t, "only root can give a folder away")
 	const stranger = 12345
 	top := t.TempDir()
 	public := filepath.Join(top, "tmp") // anybody may put something into it

@@ -137,7 +137,7 @@ func (a *appender) withDefaults(e rota.Event) rota.Event {
 	if e.Actor == "" {
 		e.Actor = a.name
 	}
-	return a.fsm.state().ForAllNodes(e)
+	return a.fsm.state().Revision().ForAllNodes(e)
 }
 
 // AppendLocal is Append without forwarding: it returns ErrNotLeader when this node does not lead. It is for events that

@@ -40,7 +40,7 @@ func InspectBackup(path string) (Backup, error) {
 func (s *storedState) backup() Backup {
 	return Backup{
 		Cluster: s.header.Cluster, Node: s.header.Node, Index: s.header.Index, Term: s.header.Term, At: s.state.At(),
-		Serial: s.state.Serial(), Services: s.state.CountServices(), Overrides: len(s.state.Overrides()), Nodes: len(s.state.Nodes()),
+		Serial: s.state.Serial(), Services: s.state.ServiceList().Len(), Overrides: len(s.state.Overrides()), Nodes: len(s.state.Members().Nodes()),
 	}
 }
 
@@ -59,14 +59,14 @@ func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, act
 	}
 	spec := s.state.Spec()
 	e := rota.Event{
-		Kind: rota.EventRestore, At: n.Now(), Actor: actor, Spec: &spec, LacksMarks: !s.state.KnowsMarks() || s.state.LacksMarks(),
+		Kind: rota.EventRestore, At: n.Now(), Actor: actor, Spec: &spec, LacksMarks: !s.state.Revision().KnowsMarks() || s.state.Revision().LacksMarks(),
 		Reason: fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339)),
 	}
 	if s.header.Cluster == n.id.Cluster {
-		e.Removed = s.state.Removed()
+		e.Removed = s.state.Members().Removed()
 	}
-	e.Frozen, e.Instructed = s.state.Frozen(), s.state.Instructed()
-	for _, r := range s.state.Registrations() {
+	e.Frozen, e.Instructed = s.state.Frozen(), s.state.Publishing().Instructed()
+	for _, r := range s.state.Hosts().Registrations() {
 		e.Registrations = append(e.Registrations, r.Registration)
 	}
 	for _, o := range s.state.Overrides() {

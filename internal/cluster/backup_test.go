@@ -65,8 +65,8 @@ func TestRecover(t *testing.T) {
 			waitForLeader(t, n)
 			mustAppend(t, n, drainEvent(round+1, n.State()))
 			time.Sleep(2 * memberInfoInterval)
-			if got := names(n.Members()); got != f.name || len(n.State().Nodes()) != 1 {
-				t.Errorf("members %s, nodes %v", got, n.State().Nodes())
+			if got := names(n.Members()); got != f.name || len(n.State().Members().Nodes()) != 1 {
+				t.Errorf("members %s, nodes %v", got, n.State().Members().Nodes())
 			}
 			if n.State().Override(e.Overrides[0].Endpoint) == nil {
 				t.Error("an acknowledged event is lost")
@@ -101,11 +101,11 @@ func TestBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := m.settle()
-		if len(s.Services()) != 3 || s.Override(e.Overrides[0].Endpoint) == nil || int32(s.Serial()-st.Serial()) <= 0 || len(s.Nodes()) != 3 {
-			t.Errorf("restored %d services, serial %d after %d", len(s.Services()), s.Serial(), st.Serial())
+		if len(s.ServiceList().Services()) != 3 || s.Override(e.Overrides[0].Endpoint) == nil || int32(s.Serial()-st.Serial()) <= 0 || len(s.Members().Nodes()) != 3 {
+			t.Errorf("restored %d services, serial %d after %d", len(s.ServiceList().Services()), s.Serial(), st.Serial())
 		}
-		if s.Frozen() == nil || len(s.Instructions("bind", "example.org.")) != 1 {
-			t.Errorf("restored without the freeze or the release: %v, %v", s.Frozen(), s.Instructed())
+		if s.Frozen() == nil || len(s.Publishing().Instructions("bind", "example.org.")) != 1 {
+			t.Errorf("restored without the freeze or the release: %v, %v", s.Frozen(), s.Publishing().Instructed())
 		}
 		edit(t, path, func(b []byte) []byte { return []byte(strings.Replace(string(b), m.cluster, NewID(), 1)) })
 		if _, err := InspectBackup(path); err == nil {

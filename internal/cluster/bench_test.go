@@ -128,7 +128,7 @@ func BenchmarkReports(b *testing.B) {
 		s.Vantages = vantages
 		mustAppend(b, n, rota.Event{Kind: rota.EventSpec, Spec: s})
 		st := n.State()
-		table := st.Table()
+		table := st.TargetSet().Table(nil)
 		// round returns the opinions of a vantage for which one target in every is down; 0: none.
 		round := func(every int) []*rota.Opinion {
 			var out []*rota.Opinion

@@ -48,7 +48,7 @@ func (c *consensus) server(id raft.ServerID) (raft.Server, bool) {
 // removed reports whether this node was removed from a cluster with these servers.
 func (c *consensus) removed(servers []raft.Server) bool {
 	_, err := findServer(servers, c.id.Node)
-	return len(servers) > 0 && err != nil || c.fsm.state().WasRemoved(c.id.Node)
+	return len(servers) > 0 && err != nil || c.fsm.state().Members().WasRemoved(c.id.Node)
 }
 
 // Members returns the members of the cluster as far as this node knows, sorted by name.

@@ -173,8 +173,8 @@ func TestDamagedLog(t *testing.T) {
 		if err := l.Membership.AddVoter(t.Context(), Member{ID: n.id.Node, Name: f.name, Address: f.name}); err != nil {
 			t.Fatal(err)
 		}
-		if s := m.settle(); len(s.Nodes()) != 3 {
-			t.Errorf("nodes %v", s.Nodes())
+		if s := m.settle(); len(s.Members().Nodes()) != 3 {
+			t.Errorf("nodes %v", s.Members().Nodes())
 		}
 	}, "a", "b", "c")
 }

@@ -18,7 +18,7 @@ type duplicateNode struct {
 // clearDuplicate clears the trouble of a duplicate id a minute after it was last seen, or when that id was removed.
 func (g *raftTransport) clearDuplicate() {
 	t := g.duplicate.Load()
-	if t != nil && (time.Since(t.seen) > time.Minute || g.fsm.state().WasRemoved(t.id)) && g.duplicate.CompareAndSwap(t, nil) {
+	if t != nil && (time.Since(t.seen) > time.Minute || g.fsm.state().Members().WasRemoved(t.id)) && g.duplicate.CompareAndSwap(t, nil) {
 		g.trouble.clear(g.log, troubleDuplicateID)
 	}
 }

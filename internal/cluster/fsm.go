@@ -124,7 +124,7 @@ func (s *snapshot) Release() {}
 
 func (f *fsm) member(s raft.Server) Member {
 	m := Member{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Self: string(s.ID) == f.id.Node}
-	nodes := f.state().Nodes()
+	nodes := f.state().Members().Nodes()
 	if i, ok := slices.BinarySearchFunc(nodes, m.ID, func(x rota.Node, id string) int { return cmp.Compare(x.ID, id) }); ok {
 		m.Name, m.Site = nodes[i].Name, nodes[i].Site
 	}

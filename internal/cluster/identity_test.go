@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A node with a missing or damaged identity file keeps its identity.
@@ -53,7 +55,7 @@ func makeReadOnly(t *testing.T, dir string) {
 	if os.Geteuid() == 0 { // whom modes do not hold back
 		const readOnly = syscall.MS_BIND | syscall.MS_REMOUNT | syscall.MS_RDONLY
 		if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
-			t.Skip("no mount is permitted here:", err)
+			testhelp.Missing(t, "no mount is permitted here: %v", err)
 		}
 		t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 		if err := syscall.Mount("", dir, "", readOnly, ""); err != nil {
@@ -103,7 +105,7 @@ func TestReadOnlyDisk(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := n.State(); got.Index() < want.Index() || len(got.Services()) != len(want.Services()) {
+				if got := n.State(); got.Index() < want.Index() || len(got.ServiceList().Services()) != len(want.ServiceList().Services()) {
 					t.Errorf("at event %d, was at %d", got.Index(), want.Index())
 				}
 				if said := strings.Join(n.Status().Trouble, "\n"); !strings.Contains(said, troubleReadOnly) || !strings.Contains(said, "restart rota") {

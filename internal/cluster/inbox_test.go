@@ -115,7 +115,7 @@ func sendRegularly(d time.Duration, vs ...*vantage) {
 
 func (b *judgeTest) votes(target int) string {
 	var out []string
-	for _, v := range b.State().Votes(b.State().Targets()[target].ID, b.Reports(), time.Now()) {
+	for _, v := range b.State().Ballot(b.Reports(), time.Now()).Votes(b.State().Targets()[target].ID) {
 		out = append(out, strings.Join(strings.Fields(fmt.Sprint(v.Vantage, " ", v.Status, " ", v.Reason)), " "))
 	}
 	return strings.Join(out, "; ")
@@ -132,7 +132,7 @@ func TestV1V2_PartialAndQuorum(t *testing.T) {
 		if b.State().Index() != before {
 			b.Error("one of three became an event")
 		}
-		if d := b.State().CompareVantages(b.Reports(), time.Now()); d.Services[0].Split != 1 || d.Vantages[2].Against != 1 {
+		if d := b.State().Ballot(b.Reports(), time.Now()).CompareVantages(); d.Services[0].Split != 1 || d.Vantages[2].Against != 1 {
 			b.Errorf("not shown as partial: %+v", d)
 		}
 		v[0].hold(rota.Down, 0)
@@ -348,7 +348,7 @@ func TestV9_CompromisedVantage(t *testing.T) {
 			b.Error("one voice decided")
 		}
 		outliers := func() (out []string) {
-			for _, x := range b.State().CompareVantages(b.Reports(), time.Now()).Vantages {
+			for _, x := range b.State().Ballot(b.Reports(), time.Now()).CompareVantages().Vantages {
 				if x.Outlier() {
 					out = append(out, x.Vantage)
 				}

@@ -48,8 +48,8 @@ func TestInherit(t *testing.T) {
 		if diff := cmp.Diff(was.Overrides(), st.Overrides(), cmp.Comparer(func(a, b rota.EndpointID) bool { return a == b })); diff != "" {
 			t.Errorf("%v: overrides: %s", d, diff)
 		}
-		if d < DetailOrders && len(st.Services()) != 3 {
-			t.Errorf("%v: %d services", d, len(st.Services()))
+		if d < DetailOrders && len(st.ServiceList().Services()) != 3 {
+			t.Errorf("%v: %d services", d, len(st.ServiceList().Services()))
 		}
 		mustAppend(t, next, rota.Event{Kind: rota.EventSpec, Spec: configured})
 		if again := next.State().PlannedMaintenance(next.Now()).Set; len(again) > 0 {

@@ -32,7 +32,7 @@ func child(dir string) {
 	}()
 	ctx := context.Background()
 	err = n.Lead(ctx, func(ctx context.Context, _ uint64) error {
-		if len(n.State().Services()) == 0 {
+		if len(n.State().ServiceList().Services()) == 0 {
 			if _, err := n.Append(ctx, rota.Event{Kind: rota.EventSpec, Spec: spec(50, 2)}); err != nil {
 				return err
 			}

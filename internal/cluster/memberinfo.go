@@ -86,7 +86,7 @@ func (m *Membership) newKeys(st *rota.State) (out []rota.NodeKey) {
 		return nil
 	}
 	for _, k := range m.net.MemberKeys() {
-		if !st.HasKey(k) && slices.ContainsFunc(st.Nodes(), func(x rota.Node) bool { return x.ID == k.Node }) {
+		if !st.Members().HasKey(k) && slices.ContainsFunc(st.Members().Nodes(), func(x rota.Node) bool { return x.ID == k.Node }) {
 			out = append(out, k)
 		}
 	}
@@ -119,7 +119,7 @@ func (m *Membership) updateMemberInfo(ctx context.Context) error {
 		}
 		return m.addressError(me)
 	}
-	if want := (rota.Node{ID: m.id.Node, Name: m.name, Site: m.net.Site}); !slices.Contains(st.Nodes(), want) {
+	if want := (rota.Node{ID: m.id.Node, Name: m.name, Site: m.net.Site}); !slices.Contains(st.Members().Nodes(), want) {
 		if _, err := m.appender.append(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{want}}); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (m *Membership) updateMemberInfo(ctx context.Context) error {
 		return nil
 	}
 	var gone []rota.Node
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		if _, err := findServer(servers, x.ID); err != nil {
 			gone = append(gone, rota.Node{ID: x.ID, Gone: true})
 		}

@@ -145,7 +145,7 @@ func (m *Membership) AddNonvoter(ctx context.Context, node Member) error {
 		return errors.New("a node needs an id and an address")
 	}
 	err := m.changeMembers(ctx, func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error) {
-		if m.fsm.state().WasRemoved(node.ID) {
+		if m.fsm.state().Members().WasRemoved(node.ID) {
 			return nil, rota.ErrRemoved
 		}
 		suffrage := raft.Nonvoter
@@ -161,7 +161,7 @@ func (m *Membership) AddNonvoter(ctx context.Context, node Member) error {
 				return nil, fmt.Errorf("the address %s is that of node %s: remove that one first (`rota cluster remove %s`), or give this one another", node.Address, m.fsm.member(s).Label(), m.fsm.member(s).Label())
 			}
 		}
-		for _, x := range m.fsm.state().Nodes() {
+		for _, x := range m.fsm.state().Members().Nodes() {
 			if x.Name == node.Name && x.ID != node.ID {
 				return nil, fmt.Errorf("the name %q is that of node %s: remove that one first (`rota cluster remove %s`), or give this one another", node.Name, x.ID, node.Name)
 			}

@@ -47,10 +47,10 @@ func TestChangesOfMembers(t *testing.T) {
 		is(l.Membership.AddVoter(short, Member{ID: "typo", Name: "typo", Address: "typo"}), ErrUnreachable)
 		cancel()
 		time.Sleep(memberInfoInterval)
-		if got := names(l.Members()); got != "a b c" || len(l.State().Nodes()) != 3 {
-			t.Errorf("members %s, nodes %v", got, l.State().Nodes())
+		if got := names(l.Members()); got != "a b c" || len(l.State().Members().Nodes()) != 3 {
+			t.Errorf("members %s, nodes %v", got, l.State().Members().Nodes())
 		}
-		if l.State().WasRemoved("typo") {
+		if l.State().Members().WasRemoved("typo") {
 			t.Error("who never answered counts as removed, so it could not be added when it does")
 		}
 		// While one of three is dead, only that one can be removed.
@@ -68,8 +68,8 @@ func TestChangesOfMembers(t *testing.T) {
 		is(l.Transfer(ctx, f.id.Node), ErrUnreachable)
 		is(l.consensus.transport.checkDuplicate(raft.ServerID(f.id.Node), "copy"), ErrDuplicateID)
 		is(l.Membership.Remove(ctx, f.id.Node), nil)
-		if !l.State().WasRemoved(f.id.Node) {
-			t.Errorf("removed are %v", l.State().Removed())
+		if !l.State().Members().WasRemoved(f.id.Node) {
+			t.Errorf("removed are %v", l.State().Members().Removed())
 		}
 		if said := strings.Join(l.Status().Trouble, " "); strings.Contains(said, troubleDuplicateID) {
 			t.Errorf("a removed node is still said to have a copy: %s", said)
@@ -106,8 +106,8 @@ func TestChangesOfMembers(t *testing.T) {
 		}
 		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventTick})
 		time.Sleep(2 * memberInfoInterval)
-		if s := m.leader().State(); !s.WasRemoved(l.id.Node) || len(s.Nodes()) != 1 {
-			t.Errorf("who left by itself is not known as removed: %v", s.Removed())
+		if s := m.leader().State(); !s.Members().WasRemoved(l.id.Node) || len(s.Members().Nodes()) != 1 {
+			t.Errorf("who left by itself is not known as removed: %v", s.Members().Removed())
 		}
 		if s := l.Status(); !s.Removed || s.Healthy {
 			t.Errorf("who left says %+v", s)
@@ -200,7 +200,7 @@ func TestBootstrap(t *testing.T) {
 			m.stop(x)
 			m.start(x, on)
 		}
-		if s := m.settle(); s.Index() < want.Index() || len(s.Services()) != 3 || len(m.leader().Members()) != 3 {
+		if s := m.settle(); s.Index() < want.Index() || len(s.ServiceList().Services()) != 3 || len(m.leader().Members()) != 3 {
 			t.Error("bootstrap with a state began something new")
 		}
 		// A node with its own new cluster cannot join this one.

@@ -85,7 +85,7 @@ func mustAppend(t testing.TB, n *Node, e rota.Event) rota.Event {
 // drainEvent returns an event that changes the state permanently.
 func drainEvent(i int, s *rota.State) rota.Event {
 	at := s.At().Add(time.Duration(i))
-	v := s.Services()[i%len(s.Services())]
+	v := s.ServiceList().Services()[i%len(s.ServiceList().Services())]
 	return rota.Event{Kind: rota.EventOverride, At: at, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: v.Name, Address: v.Endpoints[0].Address},
 		Action:   rota.ActionDrain, Author: "me", Reason: fmt.Sprint("number ", i), Set: at, Expires: at.Add(24 * time.Hour),
@@ -135,7 +135,7 @@ func TestMain(m *testing.M) {
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
 	n := mustOpen(t, dir)
-	if n.State().CountServices() != 0 { // its index may have grown already: it elects itself at once
+	if n.State().ServiceList().Len() != 0 { // its index may have grown already: it elects itself at once
 		t.Fatal("a new node has services")
 	}
 	waitForLeader(t, n)

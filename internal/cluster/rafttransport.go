@@ -158,7 +158,7 @@ func (g *raftTransport) check(rpc raft.RPC) error {
 		return errors.New("this node waits to join, and is not the former node of this address")
 	}
 	h := c.GetRPCHeader()
-	if g.fsm.state().WasRemoved(string(h.ID)) { // together, removed nodes may still be a majority of the members that they know
+	if g.fsm.state().Members().WasRemoved(string(h.ID)) { // together, removed nodes may still be a majority of the members that they know
 		return fmt.Errorf("refused by %s: %w", g.name, rota.ErrRemoved)
 	}
 	if err := checkSender(rpc.Command, h.Addr); err != nil {

@@ -29,7 +29,7 @@ func TestRecoveriesAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want := range uint64(3) {
-		if got := n.State().Recoveries(); got != want {
+		if got := n.State().Members().Recoveries(); got != want {
 			t.Fatalf("%d recoveries, want %d", got, want)
 		}
 		if err := n.Close(); err != nil {
@@ -39,7 +39,7 @@ func TestRecoveriesAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 		n = open()
-		if len(n.State().Nodes()) != 1 {
+		if len(n.State().Members().Nodes()) != 1 {
 			t.Error("the state was lost")
 		}
 	}

@@ -73,8 +73,8 @@ func opensWhole(t *testing.T, dir string, many bool) {
 		have any
 	}{
 		{"override", want.Overrides, st.Overrides()},
-		{"registration", want.Registrations, st.Registrations()},
-		{"instruction", want.Instructions, st.Instructed()},
+		{"registration", want.Registrations, st.Hosts().Registrations()},
+		{"instruction", want.Instructions, st.Publishing().Instructed()},
 		{"event", want.Events, events},
 	} {
 		b, err := json.Marshal(x.have)

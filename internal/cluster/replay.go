@@ -20,7 +20,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 		s = &storedState{state: &rota.State{}}
 	}
 	if d.keepPrevious {
-		d.savedIndex, d.savedNodes = s.state.Index(), len(s.state.Nodes()) // otherwise the file is missing or damaged, and will be written
+		d.savedIndex, d.savedNodes = s.state.Index(), len(s.state.Members().Nodes()) // otherwise the file is missing or damaged, and will be written
 	}
 	s, snapshot, err := d.newestState(snaps, s)
 	if err != nil {

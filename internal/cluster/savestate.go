@@ -82,7 +82,7 @@ func (d *dataDir) saveLoop(ctx context.Context, snapshotIfNeeded func()) {
 // canWait reports whether there is a good state file that takes long to write again, and the log has only a few newer events up to index. The file must know all nodes:
 // if the log is lost, it says whether this one may continue alone.
 func (d *dataDir) canWait(index uint64) bool {
-	if d.joining || !d.keepPrevious || len(d.fsm.state().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
+	if d.joining || !d.keepPrevious || len(d.fsm.state().Members().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
 		return false
 	}
 	info, err := os.Stat(filepath.Join(d.path, stateFile))
@@ -123,7 +123,7 @@ func (d *dataDir) saveState(v view) error {
 		return fmt.Errorf("the state file cannot be written: %w", err)
 	}
 	d.trouble.clear(d.log, troubleState)
-	d.savedIndex, d.savedNodes, d.keepPrevious = v.state.Index(), len(v.state.Nodes()), true
+	d.savedIndex, d.savedNodes, d.keepPrevious = v.state.Index(), len(v.state.Members().Nodes()), true
 	return nil
 }
 

@@ -77,7 +77,7 @@ func (k *SelfReports) Receive(x rota.EndpointReport) (rota.Target, error) {
 	if !k.node.consensus.leading() {
 		return rota.Target{}, ErrNotLeader
 	}
-	t, err := k.node.State().ReportedTarget(x)
+	t, err := k.node.State().Catalog().ReportedTarget(x)
 	if err != nil {
 		return rota.Target{}, err
 	}

@@ -55,7 +55,7 @@ func runSelfReports(t *testing.T, f func(t *testing.T, n *Node, k *SelfReports))
 
 // sayingOf returns the self-report of an endpoint of the first service.
 func sayingOf(n *Node, endpoint int, s rota.Status) rota.EndpointReport {
-	v := n.State().Services()[0]
+	v := n.State().ServiceList().Services()[0]
 	name := fmt.Sprintf("host%d", endpoint)
 	return rota.EndpointReport{Service: v.Name, Address: v.Endpoints[endpoint].Address, Status: s, Agent: name, By: "token:" + name}
 }
@@ -67,11 +67,11 @@ func TestP15_SilenceChangesNothing(t *testing.T) {
 		is := func(endpoint int, verdict, vote rota.Status, reason string) {
 			t.Helper()
 			time.Sleep(2 * time.Second)
-			id := n.State().Services()[0].Endpoints[endpoint].Target(n.State().Services()[0].Endpoints[endpoint].Checks[0]).ID
+			id := n.State().ServiceList().Services()[0].Endpoints[endpoint].Target(n.State().ServiceList().Services()[0].Endpoints[endpoint].Checks[0]).ID
 			if !strings.HasPrefix(string(id), "agent://") {
 				t.Fatalf("the target is %s", id)
 			}
-			v, votes := n.State().Verdict(id), n.State().Votes(id, n.Reports(), n.clock())
+			v, votes := n.State().Verdict(id), n.State().Ballot(n.Reports(), n.clock()).Votes(id)
 			if v.Status != verdict || len(votes) != 1 || votes[0].Vantage != rota.OwnAgent || votes[0].Status != vote || !strings.Contains(votes[0].Reason, reason) {
 				t.Errorf("endpoint %d: verdict %v, votes %+v; want %v, %v, %q", endpoint, v.Status, votes, verdict, vote, reason)
 			}
@@ -212,7 +212,7 @@ func TestP15_ReplaysAndDuplicateReporters(t *testing.T) {
 // P16. An agent may only report about the endpoints that name it.
 func TestP16_ReportsAboutForeignEndpoints(t *testing.T) {
 	runSelfReports(t, func(t *testing.T, n *Node, k *SelfReports) {
-		v := n.State().Services()[0]
+		v := n.State().ServiceList().Services()[0]
 		for name, c := range map[string]struct {
 			change func(*rota.EndpointReport)
 			want   error

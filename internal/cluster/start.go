@@ -269,7 +269,7 @@ func (d *dataDir) logError(base *storedState, err error) error {
 
 // hasOtherNodes reports whether a state contains other nodes than id.
 func hasOtherNodes(s *rota.State, id string) bool {
-	return slices.ContainsFunc(s.Nodes(), func(x rota.Node) bool { return x.ID != id })
+	return slices.ContainsFunc(s.Members().Nodes(), func(x rota.Node) bool { return x.ID != id })
 }
 
 // Timing of a single node. Its first election does not wait for a timeout (see startRaft). These values are for new

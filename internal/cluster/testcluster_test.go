@@ -197,7 +197,7 @@ func (m *testCluster) settle() *rota.State {
 	for range 600 {
 		same := true
 		for _, n := range m.nodes {
-			same = same && n.State().Index() == l.State().Index() && len(n.State().Nodes()) == len(l.Members())
+			same = same && n.State().Index() == l.State().Index() && len(n.State().Members().Nodes()) == len(l.Members())
 		}
 		if same {
 			break

@@ -201,7 +201,7 @@ func TestTicks(t *testing.T) {
 			b.says(v, rota.Up)
 		}
 		b.want(0, rota.Up)
-		svc := b.State().Services()[0]
+		svc := b.State().ServiceList().Services()[0]
 		id := rota.EndpointID{Service: svc.Name, Address: svc.Endpoints[0].Address}
 		answer := func() int {
 			b.Helper()
@@ -469,7 +469,7 @@ func TestLargeEventAfterRestart(t *testing.T) {
 	n = mustOpen(t, dir)
 	defer mustClose(t, n)
 	got := n.Records(e.Index-1, 0)[0]
-	if got.Event.Index != e.Index || got.Event.Reason != "large" || got.Omitted.Services != 100 || len(got.Event.Spec.Services) != 100 || n.State().CountServices() != 200 {
+	if got.Event.Index != e.Index || got.Event.Reason != "large" || got.Omitted.Services != 100 || len(got.Event.Spec.Services) != 100 || n.State().ServiceList().Len() != 200 {
 		t.Errorf("event %d (%s) without %+v", got.Event.Index, got.Event.Reason, got.Omitted)
 	}
 }

@@ -16,7 +16,7 @@ type tier struct {
 
 // answers warns of what the name servers that answer for a service cannot do with it: more endpoints than an answer holds, and weights.
 func (x *crossChecker) answers() {
-	for v := range x.c.Services.Scan(func(v *rota.Service) bool { return !simpleAnswer(v) }) {
+	for v := range x.c.Services.Like(func(v *rota.Service) bool { return !simpleAnswer(v) }) {
 		others := slices.DeleteFunc(slices.Clone(v.Publish), func(p string) bool { return p == rota.Embedded })
 		weights, most := map[tier][]uint32{}, map[rota.Type]int{}
 		for _, e := range v.Endpoints {

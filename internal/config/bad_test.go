@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // with puts a service's lines into a configuration that is right otherwise.
@@ -243,6 +244,7 @@ func TestHowErrorsLook(t *testing.T) {
 }
 
 func TestLargeConfigurations(t *testing.T) {
+	testhelp.Long(t)
 	var b strings.Builder
 	b.WriteString("dns: {zones: {example.org: {ns: [a.b]}}}\ndefaults: {ttl: 5s}\nservices:\n")
 	for i := range 100_000 {
@@ -269,6 +271,7 @@ func TestLargeConfigurations(t *testing.T) {
 
 // The time to read addresses to listen on grows with their number, not with its square. Ten times as many would then take a hundred times as long.
 func TestManyListeners(t *testing.T) {
+	testhelp.Long(t)
 	read := func(n int) time.Duration {
 		var b strings.Builder
 		for i := range n {

@@ -41,7 +41,7 @@ func (x *crossChecker) budgets(root *node) {
 func lossOf(services rota.ServiceList, publisher string) (total int, worst loss, least rota.MaxChange) {
 	least = rota.MaxChange{Share: 1, Per: time.Minute}
 	addresses, sites := map[string]int{}, map[string]int{}
-	for v := range services.Scan(func(v *rota.Service) bool { return slices.Contains(v.Publish, publisher) }) {
+	for v := range services.Like(func(v *rota.Service) bool { return slices.Contains(v.Publish, publisher) }) {
 		if v.Safety.MaxChange.Share < least.Share {
 			least = v.Safety.MaxChange
 		}

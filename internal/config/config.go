@@ -58,11 +58,11 @@ type Config struct {
 
 // IsIn reports whether a state has all services.
 func (c *Config) IsIn(st *rota.State) bool {
-	if c.Services.Same(st.ConfiguredServices()) {
+	if c.Services.Same(st.Catalog().ConfiguredServices()) {
 		return true
 	}
 	for name := range c.Services.Names() {
-		if !st.HasService(name) {
+		if !st.ServiceList().Has(name) {
 			return false
 		}
 	}

@@ -37,7 +37,7 @@ func (x *crossChecker) loops(hosts []endpointHost) {
 func (x *crossChecker) fallbacks() {
 	next := map[rota.Name]rota.Name{}
 	var names []rota.Name
-	for v := range x.c.Services.Scan(hasFallback) {
+	for v := range x.c.Services.Like(hasFallback) {
 		names, next[v.Name] = append(names, v.Name), v.Safety.Fallback
 	}
 	done := map[rota.Name]bool{}
@@ -64,7 +64,7 @@ func hasFallback(v *rota.Service) bool { return v.Safety.Fallback != "" }
 
 // registryNames refuses services whose names leave no room for those of the registry's records.
 func (x *crossChecker) registryNames() {
-	for v := range x.c.Services.Scan(nil) {
+	for v := range x.c.Services.Like(nil) {
 		kind := "aaaa"
 		if v.Safety.Fallback != "" {
 			kind = "cname"
@@ -88,7 +88,7 @@ func (x *crossChecker) crossZones(zones []*zone) {
 		}
 	}
 	answered := func(v *rota.Service) bool { return own[v.Zone] != nil && slices.Contains(v.Publish, rota.Embedded) }
-	for v := range x.c.Services.Scan(func(v *rota.Service) bool { return answered(v) && (len(records[v.Zone]) > 0 || hasFallback(v)) }) {
+	for v := range x.c.Services.Like(func(v *rota.Service) bool { return answered(v) && (len(records[v.Zone]) > 0 || hasFallback(v)) }) {
 		x.collide(own[v.Zone], v, records[v.Zone])
 		x.leadsOn(own[v.Zone], v, records[v.Zone])
 	}
@@ -97,7 +97,7 @@ func (x *crossChecker) crossZones(zones []*zone) {
 		ttl     uint32
 	}
 	shortest := map[rota.Name]serviceTTL{} // by zone, if it is below its minimum
-	for v := range x.c.Services.Scan(func(v *rota.Service) bool { return answered(v) && v.TTL < own[v.Zone].Minimum }) {
+	for v := range x.c.Services.Like(func(v *rota.Service) bool { return answered(v) && v.TTL < own[v.Zone].Minimum }) {
 		if was, ok := shortest[v.Zone]; !ok || v.TTL < was.ttl {
 			shortest[v.Zone] = serviceTTL{v.Name, v.TTL}
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // numberedTexts returns n texts with their numbers in the place of %d, and a separator between them.
@@ -19,6 +20,7 @@ func numberedTexts(n int, format, separator string) string {
 
 // Each of these would take minutes or gigabytes.
 func TestLimitsOfInput(t *testing.T) {
+	testhelp.Long(t)
 	const zone = "dns: {zones: {example.org: {ns: [a.b], records: {file: z0}}}}\n"
 	includes := tree{"/etc/rota/z7": "a 60 A 192.0.2.1\n"}
 	for i := range 7 {

@@ -155,7 +155,7 @@ func overlap(a, b *rota.Window) bool {
 func warnOfReach(r *report, c *Config, at place, w *rota.Window) {
 	some := c.findsServices()
 	matches := w.Matcher()
-	for v := range c.Services.Scan(nil) {
+	for v := range c.Services.Like(nil) {
 		n := 0
 		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
 			for j := range endpoints {

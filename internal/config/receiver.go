@@ -293,7 +293,7 @@ func warnOfUnmatched(r *report, c *Config, at place, patterns []string) {
 	for _, p := range patterns {
 		left[p] = (&rota.Window{Match: []string{p}}).Matcher()
 	}
-	for v := range c.Services.Scan(nil) {
+	for v := range c.Services.Like(nil) {
 		endpoints := slices.Concat(v.Endpoints, v.ByName, []rota.Endpoint{{}}) // a service without endpoints has a name and labels too
 		for p, matches := range left {
 			for i := range endpoints {

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // anyFile has every file that an example names, with what its name says.
@@ -156,6 +157,7 @@ func TestEffectiveOfExamples(t *testing.T) {
 
 // Configurations with keys left out and values changed at random.
 func TestEffectiveOfVariations(t *testing.T) {
+	testhelp.Long(t)
 	read := 0
 	for seed := range uint64(150) {
 		var doc yaml.Node

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // zoneFiles have traits of zone files that people keep, each without the SOA and NS of the zone if it does not matter.
@@ -43,7 +45,7 @@ func TestZoneFilesAsBIND(t *testing.T) {
 			soa.Serial = 1
 			got := recordsOf(append(c.DNS.Zones[0].Answers(), &soa))
 			if missing != nil {
-				t.Skip("named-checkzone is not installed")
+				testhelp.Missing(t, "named-checkzone is not installed")
 			}
 			dir := t.TempDir()
 			for file, text := range map[string]string{"z": text, "more": included} {

@@ -50,8 +50,8 @@ func hashOf(text []byte) string {
 func WithoutOlder(st *rota.State, files []rota.TargetFile, own []rota.SourceInput, before []rota.Service) []rota.TargetFile {
 	older, newer := map[string]bool{}, map[string][]rota.FileTarget{}
 	for _, x := range own {
-		if st.HasNewerInput(x) {
-			older[x.Path], newer[st.InputInForce(x).Path] = true, nil
+		if st.SourceInputs().HasNewer(x) {
+			older[x.Path], newer[st.SourceInputs().InForce(x).Path] = true, nil
 		}
 	}
 	if len(older) == 0 {

@@ -85,7 +85,7 @@ func (n *Names) Run(ctx context.Context) {
 	var retry <-chan time.Time
 	for {
 		changed, st := n.Changed(), n.State()
-		names := st.HostNames()
+		names := st.Catalog().HostNames()
 		for name, stop := range running {
 			if _, wanted := slices.BinarySearch(names, name); !wanted {
 				stop()
@@ -130,8 +130,8 @@ func (n *Names) difference(st *rota.State) []rota.ResolvedName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []rota.ResolvedName
-	for _, name := range st.HostNames() {
-		if f := n.found[name]; f != nil && len(f.addresses) > 0 && !slices.Equal(f.addresses, st.AddressesOf(name)) {
+	for _, name := range st.Catalog().HostNames() {
+		if f := n.found[name]; f != nil && len(f.addresses) > 0 && !slices.Equal(f.addresses, st.Resolved().AddressesOf(name)) {
 			out = append(out, rota.ResolvedName{Name: name, Addresses: f.addresses})
 		}
 	}
@@ -170,7 +170,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, slots, news chan str
 		}
 		next := &found{addresses: last.addresses}
 		if len(got) > 0 {
-			next.addresses = m.add(time.Now(), got, n.State().AddressesOf(name), asked)
+			next.addresses = m.add(time.Now(), got, n.State().Resolved().AddressesOf(name), asked)
 			wait = ttl
 		} else {
 			next.failed = true
@@ -305,7 +305,7 @@ func Once(ctx context.Context, lookup Lookup, st *rota.State) ([]rota.ResolvedNa
 	errs := map[rota.Name]error{}
 	var lookups sync.WaitGroup
 	slots := make(chan struct{}, parallel)
-	for _, name := range st.HostNames() {
+	for _, name := range st.Catalog().HostNames() {
 		lookups.Go(func() {
 			slots <- struct{}{}
 			got, _, _, err := resolve(ctx, lookup, name, st)

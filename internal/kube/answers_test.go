@@ -51,7 +51,7 @@ func (x *installation) apply(e rota.Event) {
 	x.t.Helper()
 	e.Index, e.At = x.state.Index()+1, x.now
 	var err error
-	if x.state, err = x.state.Apply(x.state.ForAllNodes(e)); err != nil {
+	if x.state, err = x.state.Apply(x.state.Revision().ForAllNodes(e)); err != nil {
 		x.t.Fatal(err)
 	}
 }
@@ -93,7 +93,7 @@ func (x *installation) follow(c *testCluster) {
 			s.Status.LoadBalancer.Ingress = append(s.Status.LoadBalancer.Ingress, corev1.LoadBalancerIngress{IP: a.String()})
 		}
 	}
-	c.cluster.recent, c.cluster.taken = c.times.update(c.cluster.services, x.now), x.state.TakenNames(c.source.Name)
+	c.cluster.recent, c.cluster.taken = c.times.update(c.cluster.services, x.now), x.state.Catalog().TakenNames(c.source.Name)
 	c.cluster.state = x.state
 	before := c.before
 	c.translate()
@@ -103,7 +103,7 @@ func (x *installation) follow(c *testCluster) {
 }
 
 func (x *installation) judge() {
-	for _, v := range x.state.Services() {
+	for _, v := range x.state.ServiceList().Services() {
 		for _, e := range v.Endpoints {
 			for _, u := range e.Checks {
 				verdict := rota.Verdict{Target: e.Target(u).ID, Status: rota.Up, Since: x.now}

@@ -100,7 +100,7 @@ func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *ro
 func (t *translation) isReplaced(s *corev1.Service, former netip.Addr, successors []rota.Endpoint) bool {
 	accepting := t.accepting(s)
 	successors = slices.DeleteFunc(successors, func(e rota.Endpoint) bool { return !accepting[e.Address] || t.nodes.nodeOf(&e).drained })
-	for _, n := range t.cluster.state.NamesOf(serviceName(t.source, s.Namespace, s.Name)) {
+	for _, n := range t.cluster.state.Catalog().NamesOf(serviceName(t.source, s.Namespace, s.Name)) {
 		answer := t.cluster.state.Selection(n)
 		serves := func(a netip.Addr) bool {
 			m := answer.Candidate(a)
@@ -126,7 +126,7 @@ func (t *translation) markPending(s *corev1.Service, endpoints []rota.Endpoint) 
 func (t *translation) drainAfterNames(status *rota.Service) {
 	for i := range status.Endpoints {
 		e := &status.Endpoints[i]
-		if e.Conditions.Draining && slices.ContainsFunc(t.cluster.state.NamesOf(status.Name)[1:], func(n rota.Name) bool {
+		if e.Conditions.Draining && slices.ContainsFunc(t.cluster.state.Catalog().NamesOf(status.Name)[1:], func(n rota.Name) bool {
 			return slices.Contains(t.cluster.state.Records(n).Addresses(), e.Address)
 		}) {
 			e.Conditions.Draining, t.cluster.waits = false, true

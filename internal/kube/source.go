@@ -195,7 +195,7 @@ func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]ro
 			r.wake() // a port may be free now that another Service waits for
 		}
 	}
-	if r.taken = s.options.State().TakenNames(s.options.Source.Name); !maps.Equal(r.taken, c.taken) {
+	if r.taken = s.options.State().Catalog().TakenNames(s.options.Source.Name); !maps.Equal(r.taken, c.taken) {
 		r.wake()
 	}
 	return now, nil

@@ -17,9 +17,8 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
-
-const namedPath = "/usr/sbin/named"
 
 // startBIND serves zone files by BIND on loopback and returns its address.
 func startBIND(t *testing.T, zones []txtar.File) string {
@@ -39,9 +38,7 @@ func startBIND(t *testing.T, zones []txtar.File) string {
 // runBIND runs BIND on loopback until the test ends, and returns its address once it answers for a zone.
 func runBIND(t *testing.T, dir, options, zones string, zone rota.Name) string {
 	t.Helper()
-	if _, err := os.Stat(namedPath); err != nil {
-		t.Fatalf("%s is missing; install the Debian package bind9 (apt-get install --no-install-recommends bind9)", namedPath)
-	}
+	named := peers.Program(t, "named", "bind9")
 	probe, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +59,7 @@ controls { };
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	cmd := exec.Command(namedPath, "-g", "-n", "1", "-c", file)
+	cmd := exec.Command(named, "-g", "-n", "1", "-c", file)
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -2,8 +2,17 @@
 // addresses of services come from the present rota.State, all other records from the configuration of the zones.
 //
 // The function lookup finds the answer. It is pure: its arguments are the zones, a State, the question and a source
-// of random numbers. message.go parses queries and packs answers, udp.go and tcp.go handle the sockets. Each query
-// uses the newest State, so a new verdict needs no work here.
+// of random numbers. Most queries over UDP get an answer that was packed when the State changed.
 //
 // DESIGN.md has the rules and the trade-offs.
+//
+// # Files
+//
+//   - The server: server.go, stats.go
+//   - Zones: zone.go, zoneindex.go
+//   - Finding an answer: message.go, lookup.go, pick.go
+//   - Prepared answers: prepare.go, prepared.go, preparedtable.go, pagedlist.go, packedname.go, wirename.go
+//   - Sockets: listen.go, sockets*.go, udp*.go, worker.go, processors.go, unsent.go, tcp.go, accept*.go
+//   - Forged queries: cookies.go, ratelimit.go, exempt.go
+//   - Answers during a start: stored.go, interim.go
 package nameserver

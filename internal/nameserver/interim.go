@@ -17,7 +17,6 @@ type Interim struct {
 	end    context.CancelFunc
 	ended  sync.WaitGroup
 	taken  bool // the sockets belong to another server
-	forget sync.Once
 }
 
 // interimIOTimeout is shorter than DefaultIOTimeout, because nobody answers while Stop waits for clients that do not read their answers.
@@ -29,10 +28,6 @@ func StartInterim(stored io.Reader) (*Interim, error) {
 	if err != nil {
 		return nil, err
 	}
-	return startInterim(s, zones)
-}
-
-func startInterim(s *Server, zones map[rota.Name]*zoneCounts) (*Interim, error) {
 	if err := s.Listen(); err != nil {
 		return nil, err
 	}
@@ -47,9 +42,8 @@ func startInterim(s *Server, zones map[rota.Name]*zoneCounts) (*Interim, error) 
 func (i *Interim) Stop() {
 	i.end()
 	i.ended.Wait()
-	i.server.source.Store(nil)                   // frees the memory
-	i.server.guards.Store(nil)                   // the same
-	i.forget.Do(func() { i.server.first = nil }) // it has the configuration of the first start
+	i.server.source.Store(nil) // frees the memory
+	i.server.guards.Store(nil) // the same
 	if !i.taken {
 		i.server.close()
 		i.taken = true

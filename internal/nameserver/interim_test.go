@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func storedBy(t testing.TB, s *Server) *bytes.Buffer {
@@ -24,6 +25,7 @@ func storedBy(t testing.TB, s *Server) *bytes.Buffer {
 
 // TestStoredAnswers: all prepared answers are the same after they were stored.
 func TestStoredAnswers(t *testing.T) {
+	testhelp.Long(t)
 	forTestData(t, func(t *testing.T, s *Server, _ string, names []string) {
 		after, _, err := readStored(storedBy(t, s))
 		if err != nil {
@@ -198,58 +200,5 @@ func TestStoredAnswersDamaged(t *testing.T) {
 		b := bytes.Clone(whole)
 		b[i] ^= 0x55
 		_, _, _ = readStored(bytes.NewReader(b))
-	}
-}
-
-// TestStartFirst: before there is a State, services have the answers that the first State gives, and no other name has one.
-func TestStartFirst(t *testing.T) {
-	zone := zoneOf("example.org.", "mail A 192.0.2.99\nalias CNAME www\nwww MX 10 mail\n")
-	services := []rota.Service{
-		service("www.example.org", "192.0.2.1", "192.0.2.2", "2001:db8::1"), service("*.any.example.org", "192.0.2.3"), service("elsewhere.example.net", "192.0.2.4"),
-	}
-	services[0].Endpoints[1].Priority = 1
-	byName := map[rota.Name]*rota.Service{}
-	for i := range services {
-		byName[services[i].Name] = &services[i]
-	}
-	unresolved := service("unresolved.example.org")
-	unresolved.ByName = []rota.Endpoint{{Name: "host.example.net"}}
-	byName[unresolved.Name] = &unresolved
-	draw := func(uint64) uint64 { return 0 }
-	interim, err := StartFirst(Options{Listen: []string{"127.0.0.1:0"}, Zones: []Zone{zone}, Draw: draw}, func(n rota.Name) *rota.Service { return byName[n] })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer interim.Stop()
-	st := apply(t, &rota.State{}, rota.Event{Index: 1, At: interim.server.first.at, Kind: rota.EventSpec, Spec: &rota.Spec{Services: services}})
-	later, err := New(Options{Zones: []Zone{zone}, State: fixed(st), Draw: draw})
-	if err != nil {
-		t.Fatal(err)
-	}
-	client := netip.MustParseAddrPort("192.0.2.200:1000")
-	for _, c := range []struct {
-		name     string
-		qtype    uint16
-		answered bool
-	}{
-		{"www.example.org.", dns.TypeA, true},
-		{"WWW.example.org.", dns.TypeAAAA, true},
-		{"www.example.org.", dns.TypeMX, true},
-		{"www.example.org.", dns.TypeHTTPS, true},
-		{"mail.example.org.", dns.TypeA, false},
-		{"alias.example.org.", dns.TypeA, false},
-		{"missing.example.org.", dns.TypeA, false},
-		{"unresolved.example.org.", dns.TypeA, false},
-		{"a.any.example.org.", dns.TypeA, false},
-		{"elsewhere.example.net.", dns.TypeA, false},
-	} {
-		p := packed(t, c.name, c.qtype)
-		got, _ := interim.server.serve(p, client, true)
-		if (got != nil) != c.answered {
-			t.Errorf("%s %s: answer % x", c.name, dns.TypeToString[c.qtype], got)
-		}
-		if want, _ := later.serve(p, client, true); c.answered && !bytes.Equal(got, want) {
-			t.Errorf("%s %s:\nfirst % x\nlater % x", c.name, dns.TypeToString[c.qtype], got, want)
-		}
 	}
 }

@@ -152,7 +152,7 @@ func TestPickShares(t *testing.T) {
 		e.Verdicts = append(e.Verdicts, v)
 	}
 	st = apply(t, st, e)
-	v := &st.Services()[0]
+	v := &st.ServiceList().Services()[0]
 	v.Policy.Answers = 1
 	got := [3]*big.Rat{new(big.Rat), new(big.Rat), new(big.Rat)}
 	everyOutcome(func(rnd draw, probability func() *big.Rat) {

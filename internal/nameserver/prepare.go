@@ -35,7 +35,7 @@ func (s *source) prepareAll() {
 		v.prepared.index = uint32(len(zones))
 		zones = append(zones, v.prepared)
 	}
-	s.prepared, s.users, s.copies = newPreparedTable(zones), newUsers(), new(rota.Copies)
+	s.prepared, s.users = newPreparedTable(zones), newUsers()
 	for _, v := range s.index.views {
 		s.prepareSerial(v)
 		for n := range v.nodes {
@@ -44,7 +44,7 @@ func (s *source) prepareAll() {
 			}
 		}
 	}
-	for service := range s.state.ScanServices() {
+	for service := range s.state.ServiceList().All() {
 		if v := s.index.view(service.Name); v != nil && serves(service) && v.nodes[service.Name] == nil {
 			s.prepareName(v, service.Name, service)
 		}
@@ -87,7 +87,7 @@ func (s *source) prepareAgain(names []rota.Name) {
 			s.prepareSerial(v)
 		}
 		for _, n := range append(slices.Clip(s.users.of[changed]), changed) {
-			switch v, service := s.index.view(n), s.copies.Service(s.state, n); {
+			switch v, service := s.index.view(n), s.state.Service(n); {
 			case v == nil:
 			case s.index.exists(v, n, service):
 				s.prepareName(v, n, service)

@@ -139,7 +139,7 @@ func TestLookupAnswersRecords(t *testing.T) {
 		randomstate.Walk(t, func(st *rota.State) {
 			c := newZoneIndex(indexZones([]Zone{exampleZone()}))
 			c.addAll(st)
-			for _, v := range st.Services() {
+			for _, v := range st.ServiceList().Services() {
 				if !serves(&v) {
 					continue
 				}

@@ -55,7 +55,6 @@ type Server struct {
 	// Immutable.
 	opts    Options
 	state   func() *rota.State
-	first   *firstAnswers // nil: none
 	log     *slog.Logger
 	cookies cookieKey
 
@@ -135,8 +134,7 @@ type source struct {
 	prepared *preparedTable
 
 	// Only for who holds Server.rebuild.
-	users  *users
-	copies *rota.Copies
+	users *users
 }
 
 // SetZones replaces all zones at once. If the static records of a zone have changed, its serial grows.
@@ -163,7 +161,7 @@ func (s *Server) SetZones(zones []Zone) {
 	next.index.addAll(next.state)
 	next.prepareAll()
 	var names []rota.Name
-	for service := range next.state.ScanServices() {
+	for service := range next.state.ServiceList().All() {
 		names = append(names, service.Name)
 	}
 	for n := range next.index.hidden.All() {
@@ -230,10 +228,8 @@ func (s *Server) serve(packet []byte, from netip.AddrPort, udp bool) (reply []by
 	}
 	now := s.source.Load()
 	if now.index == nil { // see Interim
-		if now = s.first.source(packet); now == nil {
-			what.drop = dropUnprepared
-			return nil, what
-		}
+		what.drop = dropUnprepared
+		return nil, what
 	}
 	reply, what = respond(now.index, now.state, packet, udp, s.opts.Draw, s.cookieMaker(from.Addr(), start))
 	if what.logText != "" && s.logLimit.Allow() {

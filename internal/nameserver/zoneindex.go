@@ -52,12 +52,12 @@ func (c *zoneIndex) addAll(st *rota.State) {
 			above[n]++
 		}
 	}
-	for s := range st.ScanServices() {
+	for s := range st.ServiceList().All() {
 		if serves(s) {
 			add(s.Name)
 		}
 	}
-	for set := range byName(st.Claims()) {
+	for set := range byName(st.Hosts().Claims()) {
 		if c.claim(st, set) {
 			add(set[0].Set.Name)
 		}
@@ -179,7 +179,7 @@ func (c *zoneIndex) update(prev, next *rota.State) (*zoneIndex, []rota.Name) {
 	u := *c
 	var changed []rota.Name
 	for n := range rota.ChangedServices(prev, next) {
-		switch was, is := prev.Publishes(n, rota.Embedded), next.Publishes(n, rota.Embedded); {
+		switch was, is := prev.Catalog().Publishes(n, rota.Embedded), next.Catalog().Publishes(n, rota.Embedded); {
 		case was == is && is:
 			changed = append(changed, n)
 		case is:
@@ -188,10 +188,10 @@ func (c *zoneIndex) update(prev, next *rota.State) (*zoneIndex, []rota.Name) {
 			changed = append(changed, u.changeName(n, -1)...)
 		}
 	}
-	claims := changedClaims(prev.Claims(), next.Claims())
+	claims := changedClaims(prev.Hosts().Claims(), next.Hosts().Claims())
 	if !sameList(prev.SpecWithoutServices().Registers, next.SpecWithoutServices().Registers) { // they decide which static PTR records stay
-		for i := range next.Claims() {
-			if set := &next.Claims()[i].Set; set.Type == rota.TypePTR {
+		for i := range next.Hosts().Claims() {
+			if set := &next.Hosts().Claims()[i].Set; set.Type == rota.TypePTR {
 				claims[set.Name] = true
 			}
 		}
@@ -200,7 +200,7 @@ func (c *zoneIndex) update(prev, next *rota.State) (*zoneIndex, []rota.Name) {
 		was := u.claims.Get(n) != nil
 		u.claims, u.hidden = u.claims.Without(n), u.hidden.Without(n)
 		is := false
-		if of := claimsOf(next.Claims(), n); len(of) > 0 {
+		if of := claimsOf(next.Hosts().Claims(), n); len(of) > 0 {
 			is = u.claim(next, of)
 		}
 		switch {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // fault is something that fails for some time.
@@ -147,6 +148,7 @@ func faults() []fault {
 
 // Each fault fires its alerts and no others, and they end soon after it.
 func TestAlertsFireAndEnd(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	var read *scrapes

@@ -192,7 +192,7 @@ func (n *Node) serveRegister(rw http.ResponseWriter, r *http.Request) {
 		membership.WriteAnswer(rw, status, nil, err)
 		return
 	}
-	out, err := n.api.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: api.From(r)}, req)
+	out, err := n.api.Hosts.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: api.From(r)}, req)
 	membership.WriteAnswer(rw, http.StatusUnprocessableEntity, out, err)
 }
 

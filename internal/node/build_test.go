@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // leaf is a key of the format that holds a value, and what its schema says of it.
@@ -121,6 +122,7 @@ func put(doc any, path []string, value any) any {
 
 // What `rota validate` accepts a start accepts, and a reload does.
 func TestValidatedConfigurationsStart(t *testing.T) {
+	testhelp.Long(t)
 	base := func(dir string) any {
 		var doc any
 		text := fmt.Sprintf(`{"node": {"name": "a", "data_dir": %q}, "api": {"listen": ""}, "dns": {"listen": "127.0.0.1:0", "zones": {"example.test": {"ns": ["ns.example.net"]}}},

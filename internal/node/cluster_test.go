@@ -203,7 +203,7 @@ func TestThreeNodes(t *testing.T) {
 			})
 		}
 		f.await("all is as before", func() bool {
-			return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.raft.State().Services()) != 1 })
+			return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.raft.State().ServiceList().Services()) != 1 })
 		})
 	})
 
@@ -500,7 +500,7 @@ func TestOneNode(t *testing.T) {
 			t.Errorf("%s: %v", op, err)
 		}
 	}
-	if m.raft.State().WasRemoved(m.raft.Status().NodeID) {
+	if m.raft.State().Members().WasRemoved(m.raft.Status().NodeID) {
 		t.Error("it counts as removed")
 	}
 	v, err := m.members.Verify(t.Context())

@@ -47,7 +47,7 @@ type discovery struct {
 // may name the same services, as when a block gets another name. A source of which another node has had a newer block is left alone.
 func (ds *discovery) run(ctx context.Context) error {
 	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
-		marks := ds.raft.State().KnowsMarks()
+		marks := ds.raft.State().Revision().KnowsMarks()
 		g.Go(func() error { return ds.untilMarksChange(ctx, marks) })
 		if err := ds.noteBlocks(); err != nil {
 			g.Go(func() error { return err })
@@ -87,7 +87,7 @@ func (ds *discovery) run(ctx context.Context) error {
 
 // untilMarksChange returns errReplaced when it changes whether all nodes know the marks of written keys. Sources then send their services again.
 func (ds *discovery) untilMarksChange(ctx context.Context, known bool) error {
-	if lifecycle.AwaitState(ctx, ds.raft, func(st *rota.State) bool { return st.KnowsMarks() != known }) {
+	if lifecycle.AwaitState(ctx, ds.raft, func(st *rota.State) bool { return st.Revision().KnowsMarks() != known }) {
 		return errReplaced
 	}
 	return nil
@@ -95,7 +95,7 @@ func (ds *discovery) untilMarksChange(ctx context.Context, known bool) error {
 
 // sourcesIn returns the sources that have services or a block in force.
 func sourcesIn(st *rota.State) []string {
-	out := slices.Clone(st.Sources())
+	out := slices.Clone(st.Catalog().Sources())
 	for _, x := range st.SourceInputs() {
 		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
 			out = append(out, x.Source)
@@ -267,7 +267,7 @@ func (ds *discovery) unread(k *build.Kubernetes, st *rota.State) string {
 		return ""
 	}
 	for _, s := range k.All() {
-		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
+		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Catalog().Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
 			return now.Source
 		}
 	}
@@ -282,7 +282,7 @@ func kubernetesTrouble(k *build.Kubernetes, state *rota.State) []string {
 			out = append(out, fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error))
 		}
 		source := s.Status().Source
-		for name, owner := range state.TakenNames(source) {
+		for name, owner := range state.Catalog().TakenNames(source) {
 			taken = append(taken, fmt.Sprintf("%s of cluster %s belongs to %s", name.Short(), source, owner))
 		}
 	}
@@ -311,7 +311,7 @@ func (ds *discovery) writeKubernetesEvents(ctx context.Context, s *kube.Source, 
 		for _, r := range ds.raft.Records(last, 0) {
 			last = max(last, r.Event.Index)
 			for _, t := range r.Transitions {
-				if ds.raft.State().SourceOf(t.Service) == source {
+				if ds.raft.State().Catalog().SourceOf(t.Service) == source {
 					reasons[t.Service] = strings.Join(t.Why, "; ")
 				} else {
 					delete(reasons, t.Service)
@@ -352,7 +352,7 @@ func (ds *discovery) heldServices(source string) map[rota.Name]string {
 	out := map[rota.Name]string{}
 	for _, p := range ds.current.Load().publishers {
 		addHeld(out, p.Status().Zones, func(name rota.Name) bool {
-			return name.In(rota.Name(source+".")) || ds.raft.State().SourceOf(name) == source
+			return name.In(rota.Name(source+".")) || ds.raft.State().Catalog().SourceOf(name) == source
 		})
 	}
 	return out

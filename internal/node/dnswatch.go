@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,7 +155,7 @@ func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.
 		}
 	}
 	maps.DeleteFunc(f.last, func(p publishedKey, _ rota.RRset) bool {
-		return st.Service(p.key.Name) == nil && st.Claim(p.key) == nil
+		return st.Service(p.key.Name) == nil && st.Hosts().Claim(p.key) == nil
 	})
 	return append(out, f.embedded(st, now.cfg)...)
 }
@@ -164,7 +163,7 @@ func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.
 // wasReleased reports whether a person released a zone. rota does not watch it then.
 func wasReleased(st *rota.State, publisher string, zone rota.Name) bool {
 	out := false
-	for _, x := range st.Instructions(publisher, zone) {
+	for _, x := range st.Publishing().Instructions(publisher, zone) {
 		switch x.Verb {
 		case rota.VerbRelease:
 			out = true
@@ -223,7 +222,7 @@ func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witne
 			var decided time.Time
 			if sel := st.Selection(c.Key().Name); sel != nil {
 				decided = sel.At
-			} else if claim := st.Claim(c.Key()); claim != nil {
+			} else if claim := st.Hosts().Claim(c.Key()); claim != nil {
 				decided = claim.At
 			}
 			// The same data was published before, so somebody else had changed the DNS and this is a repair without a
@@ -297,7 +296,7 @@ func publishedRecords(st *rota.State, now *activeConfig) []witness.Holding {
 	writers := func(v *rota.Service) []string {
 		return slices.DeleteFunc(slices.Clone(v.Publish), func(name string) bool { return name == rota.Embedded || publisherNamed(now.cfg, name).DryRun })
 	}
-	for v := range st.ServicesLike(func(v *rota.Service) bool { return len(writers(v)) > 1 }) {
+	for v := range st.ServiceList().Like(func(v *rota.Service) bool { return len(writers(v)) > 1 }) {
 		if len(status) == 0 {
 			for _, p := range now.publishers {
 				s := p.Status()
@@ -329,7 +328,7 @@ func wasRead(s publish.Status, name rota.Name) bool {
 // proof returns what the witness found, for the API.
 func (w *dnsWatch) proof() api.Proof {
 	out := api.Proof{Disagreements: w.disagreements()}
-	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.raft.State().ServicesLike(mayBeEmptied)) })
+	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.raft.State().ServiceList().Like(mayBeEmptied)) })
 	for _, z := range w.Status() {
 		if keepsDenialLong(z) {
 			z.Notes = append(z.Notes, negativeTTLWarning(mayEmpty(), z)...)
@@ -378,15 +377,6 @@ func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []ro
 	}
 }
 
-// OldestFirst sorts findings by their age.
-func OldestFirst(all []rota.ProofFinding) []rota.ProofFinding {
-	return slices.SortedStableFunc(slices.Values(all), func(a, b rota.ProofFinding) int { return cmp.Compare(a.Since.UnixNano(), b.Since.UnixNano()) })
-}
-
-// ShortNegativeTTL is the longest time that resolvers may keep the answer that a name does not exist without a warning
-// (RFC 2308).
-const ShortNegativeTTL = time.Minute
-
 // hadAlias reports whether the changes remove an alias from a name. Then the name existed before.
 func hadAlias(changes []rota.Change, name rota.Name) bool {
 	return slices.ContainsFunc(changes, func(c rota.Change) bool {
@@ -399,7 +389,7 @@ func mayBeEmptied(v *rota.Service) bool { return v.Safety.OnAllDown == rota.OnAl
 
 // keepsDenialLong reports whether resolvers may keep for long that a name in the zone does not exist.
 func keepsDenialLong(z witness.ZoneStatus) bool {
-	return time.Duration(z.Denial)*time.Second > ShortNegativeTTL
+	return time.Duration(z.Denial)*time.Second > witness.ShortNegativeTTL
 }
 
 // negativeTTLWarning warns of such services if the zone's SOA lets resolvers keep for long that a name does not exist.

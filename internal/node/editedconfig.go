@@ -162,23 +162,23 @@ type configDifference struct {
 
 // isOf reports whether the comparison was with the configuration in force of this state.
 func (d *configDifference) isOf(st *rota.State) bool {
-	return d.lacks == st.LacksMarks() && d.services.Same(st.ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
+	return d.lacks == st.Revision().LacksMarks() && d.services.Same(st.Catalog().ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
 }
 
 // whyDiffers returns a text if this node's file differs from the configuration in force, or "".
 func (c *configFile) whyDiffers() string {
 	cfg, st := c.current.config(), c.raft.State()
 	in := st.SpecWithoutServices()
-	if !c.clustered || st.ConfiguredServices().Len() == 0 {
+	if !c.clustered || st.Catalog().ConfiguredServices().Len() == 0 {
 		return ""
 	}
 	if d := c.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
 		return d.text
 	}
-	d := &configDifference{cfg: cfg, with: in, services: st.ConfiguredServices(), lacks: st.LacksMarks()}
+	d := &configDifference{cfg: cfg, with: in, services: st.Catalog().ConfiguredServices(), lacks: st.Revision().LacksMarks()}
 	rest, services := specOf(cfg)
 	rest.Vantages = in.Vantages
-	if same, err := st.HasInForce(rest, services); err == nil && !same {
+	if same, err := st.Revision().HasInForce(rest, services); err == nil && !same {
 		d.text = "the configuration file of this node differs from the configuration in force, which was edited on another node, restored, or read by another version of rota: " +
 			"copy that file to this node, or edit this file to put it in force"
 	}
@@ -240,7 +240,7 @@ const followersMarkAfter = 3 * time.Second
 // markWrittenKeys tells the cluster which keys a person wrote in this node's file, as soon as all nodes know such marks. It does so only if the file is the
 // configuration in force, and not after a later edit: that may have removed a key.
 func (n *Node) markWrittenKeys(ctx context.Context) error {
-	due := func(st *rota.State) bool { return st.LacksMarks() && st.Frozen() == nil }
+	due := func(st *rota.State) bool { return st.Revision().LacksMarks() && st.Frozen() == nil }
 	for lifecycle.AwaitState(ctx, n.raft, due) {
 		if !n.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
 			break
@@ -261,7 +261,7 @@ func (n *Node) appendMarks(ctx context.Context) error {
 	st := n.raft.State()
 	rest, services := specOf(n.current.config())
 	rest.Vantages = st.SpecWithoutServices().Vantages
-	e, err := st.EventForMarks(rest, services)
+	e, err := st.Revision().EventForMarks(rest, services)
 	if err != nil || e == nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func (s *editedSources) block(source string) rota.SourceInput {
 
 // hasOlderBlock reports whether a source was added, changed or removed on another node after the configuration of this one was edited.
 func (ds *discovery) hasOlderBlock(source string) bool {
-	return ds.clustered && ds.raft.State().HasNewerInput(ds.editedSources.block(source))
+	return ds.clustered && ds.raft.State().SourceInputs().HasNewer(ds.editedSources.block(source))
 }
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
@@ -162,7 +162,7 @@ func newInputs(st *rota.State, own ...rota.SourceInput) []rota.SourceInput {
 	}
 	var out []rota.SourceInput
 	for _, x := range own {
-		if in := st.InputInForce(x); x.Hash != "" && (in.Hash != x.Hash || in.Path != x.Path) && !st.HasNewerInput(x) {
+		if in := st.SourceInputs().InForce(x); x.Hash != "" && (in.Hash != x.Hash || in.Path != x.Path) && !st.SourceInputs().HasNewer(x) {
 			x.Index = 0
 			out = append(out, x)
 		}
@@ -213,8 +213,8 @@ func (ds *discovery) sourceDifferences() []string {
 		var texts []string
 		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
 		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
-			older := st.HasNewerInput(x)
-			if st.InputInForce(x).Hash == x.Hash || !older && (ds.leads() || st.Frozen() != nil) {
+			older := st.SourceInputs().HasNewer(x)
+			if st.SourceInputs().InForce(x).Hash == x.Hash || !older && (ds.leads() || st.Frozen() != nil) {
 				continue
 			}
 			if differs[x] = s.differs[x]; differs[x].IsZero() {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // externalCertificates makes a CA outside rota, and certificates for nodes with these names.
@@ -73,6 +74,7 @@ func writeCertificate(t *testing.T, dir, name string, x, root *x509.Certificate,
 // With certificates that rota did not make, nodes are known by name. Two nodes begin one cluster, whatever flags they
 // are started with.
 func TestExternalCertificates(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	dir := externalCertificates(t, "n0", "n1")
 	var f *fleet

@@ -54,6 +54,7 @@ var quiet = slog.New(slog.DiscardHandler)
 // newFleet begins a cluster with this many nodes, and waits until all are vantages.
 func newFleet(t testing.TB, size int, more func(i int) string) *fleet {
 	t.Helper()
+	testhelp.Long(t)
 	f := &fleet{t: t, more: more}
 	for range size {
 		f.grow()
@@ -95,7 +96,7 @@ func (f *fleet) grow() *member {
 		}
 	}
 	m.start()
-	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().Services()) > 0 })
+	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
 	return m
 }
 
@@ -286,7 +287,7 @@ func startFirstNode(t *testing.T) *Node {
 	n := startNode(t, cfg)
 	testhelp.Until(t, "it leads, and knows itself and the agents", func() bool {
 		st := n.raft.State()
-		return n.leadingTerm.Load() != 0 && len(st.Nodes()) == 1 && len(st.Spec().Vantages) == 3
+		return n.leadingTerm.Load() != 0 && len(st.Members().Nodes()) == 1 && len(st.Spec().Vantages) == 3
 	})
 	return n
 }

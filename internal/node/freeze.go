@@ -174,7 +174,7 @@ func (z *freezer) watchFile(ctx context.Context) error {
 // answeredState returns the state that the name server answers from. A node that was frozen before it had any services
 // uses the current state: otherwise it would say that names do not exist, and resolvers would keep that.
 func (z *freezer) answeredState() *rota.State {
-	if f := z.frozen.Load(); f != nil && f.answers.CountServices() > 0 {
+	if f := z.frozen.Load(); f != nil && f.answers.ServiceList().Len() > 0 {
 		return f.answers
 	}
 	return z.raft.State()

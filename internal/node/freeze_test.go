@@ -102,8 +102,8 @@ func TestFrozenNode(t *testing.T) {
 	drain := func(i int) {
 		t.Helper()
 		now := time.Now()
-		e := n.raft.State().Services()[0].Endpoints[i]
-		id := rota.EndpointID{Service: n.raft.State().Services()[0].Name, Address: e.Address}
+		e := n.raft.State().ServiceList().Services()[0].Endpoints[i]
+		id := rota.EndpointID{Service: n.raft.State().ServiceList().Services()[0].Name, Address: e.Address}
 		if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
 			Endpoint: id, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 		}}}); err != nil {

@@ -93,7 +93,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 	r := &historyRecorder{node: k.name, store: k.Store, state: &rota.State{}, reports: map[string]*rota.Report{}}
 	defer k.Pause()
 	for _, name := range k.Services() { // those that were removed while rota did not run
-		if !k.raft.State().HasService(name) {
+		if !k.raft.State().ServiceList().Has(name) {
 			k.SetService(name, history.None, false, nil)
 		}
 	}
@@ -152,7 +152,7 @@ func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading
 		heard[x.Vantage] = x
 		was := r.reports[x.Vantage]
 		for _, target := range slices.Concat(rota.ChangedOpinions(was, x), rota.ChangedTimes(was, x)) {
-			for _, name := range st.ServicesWith(target) {
+			for _, name := range st.Catalog().ServicesWith(target) {
 				changed[name] = true
 			}
 		}

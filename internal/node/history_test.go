@@ -73,7 +73,7 @@ func (p *pastTest) judge(reports []*rota.Report) {
 	for _, t := range p.targets {
 		ids = append(ids, t.ID)
 	}
-	if vs := p.state.Judge(ids, reports, p.at); len(vs) > 0 {
+	if vs := p.state.Ballot(reports, p.at).Judge(ids); len(vs) > 0 {
 		p.apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: vs})
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Only the leader looks up host names, and every node has their addresses. They survive a failing resolver, restarts and a new leader.
 func TestHostNamesInACluster(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -191,7 +191,7 @@ func TestAnswersAreStoredAfterReload(t *testing.T) {
 
 func drainFirst(t *testing.T, n *Node) {
 	t.Helper()
-	s, now := n.raft.State().Services()[0], time.Now()
+	s, now := n.raft.State().ServiceList().Services()[0], time.Now()
 	if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: s.Name, Address: s.Endpoints[0].Address}, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 	}}}); err != nil {

@@ -56,7 +56,7 @@ func (n *Node) lead(ctx context.Context) error {
 func (n *Node) orderActiveConfig(ctx context.Context) error {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	if !n.members.IsAlone() && n.raft.State().ConfiguredServices().Len() > 0 {
+	if !n.members.IsAlone() && n.raft.State().Catalog().ConfiguredServices().Len() > 0 {
 		return nil
 	}
 	if err := n.appendSpec(ctx, n.current.config()); err != nil {
@@ -76,7 +76,7 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 		var found []string
 		began := time.Now()
 		if n.Leads() && n.net != nil {
-			found = n.api.LeaderTrouble()
+			found = n.api.Reader.LeaderTrouble()
 		}
 		n.leaderTrouble.Store(&found)
 		wait = max(leaderTroubleEvery, 20*time.Since(began)) // with very many services, it takes a small part of the time

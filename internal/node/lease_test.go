@@ -162,8 +162,8 @@ func TestStandbyForgetsServices(t *testing.T) {
 	take := func(name string, data map[string][]byte, want int) {
 		t.Helper()
 		r.stored.Store(&data)
-		if r.takeStored(); len(r.State().Services()) != want {
-			t.Errorf("%s: %d services, want %d", name, len(r.State().Services()), want)
+		if r.takeStored(); len(r.State().ServiceList().Services()) != want {
+			t.Errorf("%s: %d services, want %d", name, len(r.State().ServiceList().Services()), want)
 		}
 	}
 	take("all", stored(cluster.DetailAll), 1)

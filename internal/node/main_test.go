@@ -2,6 +2,7 @@ package node
 
 import (
 	"os"
+	"runtime"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
@@ -11,3 +12,10 @@ func TestMain(m *testing.M) {
 	peers.InMemory()
 	os.Exit(m.Run())
 }
+
+// A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during initialization keeps that thread
+// for TestMain.
+var _ = func() bool {
+	runtime.LockOSThread()
+	return true
+}()

@@ -31,7 +31,7 @@ func TestLeaderOrdersPlannedMaintenance(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	address := n.raft.State().Services()[0].Endpoints[0].Address.String()
+	address := n.raft.State().ServiceList().Services()[0].Endpoints[0].Address.String()
 	plan(rota.Window{Match: []string{address}, From: n.raft.Now().Add(-time.Minute), For: time.Hour, Action: rota.ActionDrain, Reason: "rack move"})
 	testhelp.Until(t, "the endpoint is drained", func() bool {
 		all := n.raft.State().Overrides()

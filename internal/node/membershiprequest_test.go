@@ -88,8 +88,8 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 		}
 		return err
 	}
-	if len(m.raft.State().Services()) == 0 || m.ready() == nil {
-		t.Errorf("%d services, ready: %v", len(m.raft.State().Services()), m.ready())
+	if len(m.raft.State().ServiceList().Services()) == 0 || m.ready() == nil {
+		t.Errorf("%d services, ready: %v", len(m.raft.State().ServiceList().Services()), m.ready())
 	}
 	if asks(newServiceWait+time.Second) == nil {
 		t.Error("it answers from a state that was true once")
@@ -133,7 +133,7 @@ func TestVoteAfterRefusals(t *testing.T) {
 		}
 	}
 	me := b.raft.Status()
-	if err := a.raft.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: "b", Address: b.net.Address}); err != nil {
+	if err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: "b", Address: b.net.Address}); err != nil {
 		t.Fatal(err)
 	}
 	testhelp.Until(t, "it is in", func() bool { return len(b.raft.Members()) == 2 })

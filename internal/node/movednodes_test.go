@@ -11,11 +11,13 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // All nodes restart at the same time, each at the former address of another. They find each other through cluster.join,
 // and the state gets the new addresses. A copy of a running node at a named address is not mistaken for it.
 func TestAllNodesMove(t *testing.T) {
+	testhelp.Long(t)
 	for _, host := range []string{"127.0.0.1", "localhost"} { // the nodes give 127.0.0.1 as their own address
 		t.Run(host, func(t *testing.T) { testAllNodesMove(t, host) })
 	}

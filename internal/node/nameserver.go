@@ -115,7 +115,7 @@ func (a *answerer) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := a.raft.Changed()
 		st := a.raft.State()
-		if a.hasAllServices(st) || late && st.CountServices() > 0 {
+		if a.hasAllServices(st) || late && st.ServiceList().Len() > 0 {
 			break
 		}
 		select {

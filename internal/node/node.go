@@ -273,7 +273,7 @@ func (n *Node) makeParts() {
 
 	n.history = &historyKeeper{Store: history.New(raft.Now), log: log, name: n.name, dir: n.dir, raft: raft, leads: n.Leads, decisionsChanged: changed, reports: n.reporting.knownReports}
 	n.notifier = &notifications{
-		log: log, name: n.name, dir: n.dir, raft: raft, current: current, leadingTerm: &n.leadingTerm, findings: func() []api.Finding { return n.api.Findings() },
+		log: log, name: n.name, dir: n.dir, raft: raft, current: current, leadingTerm: &n.leadingTerm, findings: func() []api.Finding { return n.api.Reader.Findings() },
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
 }

@@ -41,7 +41,7 @@ func TestLostCredentials(t *testing.T) {
 		}
 		id := b.raft.Status().NodeID
 		b.start()
-		f.await(name+": it answers", func() bool { return len(b.raft.State().Services()) == 1 && b.ready() == nil })
+		f.await(name+": it answers", func() bool { return len(b.raft.State().ServiceList().Services()) == 1 && b.ready() == nil })
 		if text := b.net.Trouble(); strings.Contains(text, "\n") {
 			t.Errorf("%s: several lines: %q", name, text)
 		}

@@ -86,7 +86,7 @@ func (n *notifications) problemsToTell() []notify.Problem {
 func (n *notifications) servicesThatMatch(patterns []string) map[string]bool {
 	st, out := n.raft.State(), map[string]bool{}
 	for _, p := range patterns {
-		for _, name := range st.MatchServices(p) {
+		for _, name := range st.Matcher().MatchServices(p) {
 			out[name.Short()] = true
 		}
 	}

@@ -11,11 +11,13 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node without a leader says that nothing can be decided,
 // and its end of that is no all-clear.
 func TestClusterTells(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,12 +13,14 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Two nodes that begin a cluster before they reach each other make two clusters with one id. The younger one reports
 // it, stops writing, and joins the other with the steps that it shows. A node whose disk is not mounted begins no third
 // cluster, and cannot take the place of the node that it was.
 func TestTwoClustersWithOneID(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	certs := externalCertificates(t, "n0", "n1")
 	dead, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers

@@ -22,7 +22,7 @@ func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness
 	}
 	zones := zoneNames(cfg.DNS)
 	hosts := map[rota.Name][]witness.Expect{}
-	for _, c := range st.Claims() {
+	for _, c := range st.Hosts().Claims() {
 		zone, ok := rota.LongestZone(c.Set.Name, zones)
 		if ok && slices.Contains(c.Publish, rota.Embedded) && !f.watch.dns.StaticPointerStays(c.Set.Name) { // these are answered without changes
 			hosts[zone] = append(hosts[zone], witness.Expect{Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data})
@@ -31,7 +31,7 @@ func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness
 	services := f.own.update(st, zones)
 	expect := func(k rota.Key) witness.Expect { return ownAnswer(st, k) }
 	var others []string
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		if x.Name != cfg.Node.Name {
 			others = append(others, "the name server of node "+x.Name)
 		}
@@ -103,7 +103,7 @@ func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota
 	o.state = st
 	if was == nil || !slices.Equal(o.zones, zones) {
 		o.zones, o.byZone = zones, map[rota.Name][]rota.Key{}
-		for v := range st.ScanServices() {
+		for v := range st.ServiceList().All() {
 			if zone, ok := rota.LongestZone(v.Name, zones); ok {
 				o.byZone[zone] = append(o.byZone[zone], answeredKeys(st, v)...)
 			}

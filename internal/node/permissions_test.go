@@ -36,7 +36,7 @@ func TestAgentWithTheNameOfANode(t *testing.T) {
 	if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
 		t.Error("who does not answer was added")
 	}
-	err := a.raft.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
+	err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
 	if err == nil || len(a.raft.Members()) != 1 {
 		t.Errorf("a node with an agent's name: %v, %v", err, a.raft.Members())
 	}
@@ -49,7 +49,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 		st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
 		heard := a.raft.ReportsChanged()
 		r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-		if err := a.reporting.inbox.Receive("far", "", 0, st.Table().Pack(r, rota.ReportCompact)); err != nil {
+		if err := a.reporting.inbox.Receive("far", "", 0, st.TargetSet().Table(nil).Pack(r, rota.ReportCompact)); err != nil {
 			t.Fatal(err)
 		}
 		<-heard

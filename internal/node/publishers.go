@@ -305,7 +305,7 @@ func (pb *publishing) unconfirmed(name rota.Name) []netip.Addr {
 // cluster's id. After `rota cluster recover` it gets a new suffix, so that the nodes that were given up cannot take
 // back a zone.
 func (pb *publishing) owner(cfg *config.Config) string {
-	return membership.OwnerAfterRecoveries(pb.ownerWithoutRecoveries(cfg), pb.raft.State().Recoveries())
+	return membership.OwnerAfterRecoveries(pb.ownerWithoutRecoveries(cfg), pb.raft.State().Members().Recoveries())
 }
 
 func (pb *publishing) ownerWithoutRecoveries(cfg *config.Config) string {
@@ -315,7 +315,7 @@ func (pb *publishing) ownerWithoutRecoveries(cfg *config.Config) string {
 // installationID returns the id of this installation. It was made with the data directory, and differs from that of any
 // other installation with the same name.
 func (pb *publishing) installationID() string {
-	return membership.OwnerAfterRecoveries(pb.raft.Cluster(), pb.raft.State().Recoveries())
+	return membership.OwnerAfterRecoveries(pb.raft.Cluster(), pb.raft.State().Members().Recoveries())
 }
 
 // previousOwners returns the owners from which this installation takes over zones: itself before each recovery and,
@@ -323,12 +323,12 @@ func (pb *publishing) installationID() string {
 func (pb *publishing) previousOwners(cfg *config.Config) []string {
 	st := pb.raft.State()
 	var names []string
-	for i := range st.Recoveries() {
+	for i := range st.Members().Recoveries() {
 		names = append(names, membership.OwnerAfterRecoveries(pb.ownerWithoutRecoveries(cfg), i), membership.OwnerAfterRecoveries(pb.raft.Cluster(), i))
 	}
 	if cfg.Ownership.Owner == "" || !pb.clustered && cfg.Ownership.Owner == cfg.Node.Name {
 		names = append(names, pb.previousNames...)
-		for _, x := range st.Nodes() {
+		for _, x := range st.Members().Nodes() {
 			names = append(names, x.Name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 // Two publishers of one service are reported as different while one of them cannot write.
 func TestPublishersDisagree(t *testing.T) {
+	testhelp.Long(t)
 	dir := t.TempDir()
 	file := func(name string) string {
 		path := filepath.Join(dir, name, "zone")

@@ -205,7 +205,7 @@ func (c *quickCluster) bootstrap() {
 			c.t.Fatal(err)
 		}
 		m.start()
-		if err := first.running.Load().raft.AddVoter(c.t.Context(), cluster.Member{ID: who.ID, Name: m.name, Address: m.address}); err != nil {
+		if err := first.running.Load().raft.Membership.AddVoter(c.t.Context(), cluster.Member{ID: who.ID, Name: m.name, Address: m.address}); err != nil {
 			c.t.Fatal(err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const weekText = `checks:
@@ -108,6 +109,7 @@ func (a *queriedServer) Collect(out chan<- prometheus.Metric) {
 // leader, edits, maintenance, a publisher in a dry run, a disabled service, and queries of strangers. The days are
 // short, since few rules look back for longer.
 func TestNoAlertInQuietWeek(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	strangers := queryCounters(t)
 	dir := t.TempDir()

@@ -18,10 +18,12 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // externalFleet is a cluster of n0, n1 and n2 whose certificates were not made by rota and have only names.
 func externalFleet(t *testing.T) (f *fleet, certificates string) {
+	testhelp.Long(t)
 	dir := externalCertificates(t, "n0", "n1", "n2")
 	f = &fleet{t: t, more: func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(dir, fmt.Sprintf("n%d.crt", i)), filepath.Join(dir, fmt.Sprintf("n%d.key", i)), filepath.Join(dir, "ca.crt"))
@@ -35,7 +37,7 @@ func externalFleet(t *testing.T) (f *fleet, certificates string) {
 			}
 		}
 		m.start()
-		f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().Services()) > 0 })
+		f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
 	}
 	return f, dir
 }
@@ -104,7 +106,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, m := range rest {
-				f.await("it is known to be removed", func() bool { return m.raft.State().WasRemoved(id) })
+				f.await("it is known to be removed", func() bool { return m.raft.State().Members().WasRemoved(id) })
 				_ = connections[i].SetReadDeadline(time.Now().Add(time.Minute))
 				if _, err := io.Copy(io.Discard, connections[i]); errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("%s keeps its connection", m.name)

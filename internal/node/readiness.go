@@ -47,7 +47,7 @@ func (r *replica) ready() error {
 		switch problem, lease := r.problem.Load(), r.election.Err(); {
 		case f == nil:
 			return errors.New("the stored state was not read yet")
-		case f.err != nil && f.state.CountServices() == 0:
+		case f.err != nil && f.state.ServiceList().Len() == 0:
 			return f.err
 		case lease != nil:
 			return fmt.Errorf("the Lease %s cannot be read or written: %w", r.election.Lease(), lease)
@@ -81,7 +81,7 @@ func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAcce
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
 func whyNoAnswers(st *rota.State, cfg *config.Config, access *kubernetesAccess) error {
-	if st.CountServices() == 0 && cfg.Services.Len() > 0 {
+	if st.ServiceList().Len() == 0 && cfg.Services.Len() > 0 {
 		return errors.New("no state yet")
 	}
 	if name, ok := st.Undecided(); ok {
@@ -132,7 +132,7 @@ func (a *kubernetesAccess) check(ctx context.Context, state func() *rota.State, 
 
 // missing returns an error if a state has no services of a cluster, and this process has never been able to read it.
 func (a *kubernetesAccess) missing(st *rota.State, cfg *config.Config) error {
-	i := slices.IndexFunc(cfg.Kubernetes, func(k rota.KubernetesSource) bool { return !slices.Contains(st.Sources(), k.Name) })
+	i := slices.IndexFunc(cfg.Kubernetes, func(k rota.KubernetesSource) bool { return !slices.Contains(st.Catalog().Sources(), k.Name) })
 	if i < 0 || a.granted.Load() {
 		return nil
 	}

@@ -241,7 +241,7 @@ func (n *Node) putInForce(b *build.Built) {
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
 func checkAgentNames(st *rota.State, next *config.Config) error {
 	var errs []error
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		if slices.ContainsFunc(next.Agents, func(a config.Agent) bool { return a.Name == x.Name }) {
 			errs = append(errs, fmt.Errorf("vantage.agents.accept: agent %q has the same name as a node of the cluster: rename one of them", x.Name))
 		}
@@ -254,7 +254,7 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	st := n.raft.State()
 	rest, services := specOf(cfg)
 	rest.Vantages = n.vantages.of(st, cfg)
-	e, err := st.EventFor(rest, services)
+	e, err := st.Revision().EventFor(rest, services)
 	if err != nil || e == nil {
 		return err
 	}
@@ -268,14 +268,14 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config) error {
 	if err != nil {
 		return err
 	}
-	warnAboutRemoved(n.log, st.ConfiguredServices(), services)
+	warnAboutRemoved(n.log, st.Catalog().ConfiguredServices(), services)
 	return nil
 }
 
 // packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Then a
 // reload costs only what it changes. Its warnings are left out: they are in the log, and there may be one for each service.
 func (n *Node) packConfig(cfg *config.Config) *config.Config {
-	services := cfg.Services.Sharing(n.raft.State().ConfiguredServices())
+	services := cfg.Services.Sharing(n.raft.State().Catalog().ConfiguredServices())
 	if n.Share != nil {
 		n.Share(services)
 	}

@@ -50,7 +50,7 @@ services: {www.example.test: {endpoints: [`, dir)
 // endpointsOf counts the endpoints in the state.
 func endpointsOf(n *Node) int {
 	count := 0
-	for _, s := range n.raft.State().Services() {
+	for _, s := range n.raft.State().ServiceList().Services() {
 		count += len(s.Endpoints)
 	}
 	return count
@@ -93,7 +93,7 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 		n.reloading.Lock()
 		defer n.reloading.Unlock()
 		cfg := n.current.Load().cfg
-		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().ConfiguredServices())
+		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().Catalog().ConfiguredServices())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -286,7 +286,7 @@ func TestConfigDifferenceIsOfOneConfiguration(t *testing.T) {
 		return next
 	}
 	st := apply(new(rota.State))
-	d := configDifference{with: st.SpecWithoutServices(), services: st.ConfiguredServices()}
+	d := configDifference{with: st.SpecWithoutServices(), services: st.Catalog().ConfiguredServices()}
 	if !d.isOf(st) {
 		t.Error("the same configuration is compared again")
 	}

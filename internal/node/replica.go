@@ -108,7 +108,7 @@ func (r *replica) run(ctx context.Context) error {
 // State returns the state that the name server answers from.
 func (r *replica) State() *rota.State {
 	if n := r.leading.Load(); n != nil {
-		if st := n.freeze.answeredState(); st.CountServices() > 0 {
+		if st := n.freeze.answeredState(); st.ServiceList().Len() > 0 {
 			return st
 		}
 	}
@@ -131,7 +131,7 @@ func (r *replica) Changed() <-chan struct{} { return r.changed.Wait() }
 
 // runNameServer answers queries as soon as there is a state. Before that, resolvers would learn that names do not exist.
 func (r *replica) runNameServer(ctx context.Context) error {
-	for r.State().CountServices() == 0 && (r.followed.Load() == nil || r.current.config().Services.Len() > 0) {
+	for r.State().ServiceList().Len() == 0 && (r.followed.Load() == nil || r.current.config().Services.Len() > 0) {
 		if err := clock.Pause(ctx, 100*time.Millisecond, r.Changed()); err != nil {
 			break
 		}
@@ -259,7 +259,7 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	}
 	n.Process = r.Process
 	r.leading.Store(n)
-	if n.raft.State().CountServices() > 0 {
+	if n.raft.State().ServiceList().Len() > 0 {
 		r.followed.Store(&followed{state: &rota.State{}}) // otherwise State would return the old services when the last one is removed
 	}
 	r.stateChanged()
@@ -274,7 +274,7 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	r.taking.Lock()
 	r.followed.Store(&followed{state: n.freeze.answeredState()})
 	r.leading.Store(nil)
-	if n.raft.State().CountServices() > 0 {
+	if n.raft.State().ServiceList().Len() > 0 {
 		r.wasReady.Store(true)
 	}
 	r.taking.Unlock()

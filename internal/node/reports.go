@@ -230,7 +230,7 @@ func reportRefusal(err error) *agent.Refusal {
 // checks.
 func (rp *reporting) agentTargets() []rota.Target {
 	st := rp.raft.State()
-	if ts := rp.listedTargets.get(st.TargetSet()); len(ts) > 0 || st.CountServices() == 0 {
+	if ts := rp.listedTargets.get(st.TargetSet()); len(ts) > 0 || st.ServiceList().Len() == 0 {
 		return ts
 	}
 	return []rota.Target{}
@@ -285,7 +285,7 @@ func (rp *reporting) followState(ctx context.Context) error {
 
 // nameOf returns the name that the cluster has for a node.
 func nameOf(st *rota.State, who link.Identity) (string, bool) {
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		if x.ID == who.ID && who.ID != "" || who.ID == "" && x.Name == who.Name {
 			return x.Name, true
 		}
@@ -406,7 +406,7 @@ func (n *Node) openHealthd(cfg *config.Config) error {
 		Accept: accept,
 		Nodes: func() []string {
 			names := []string{n.name}
-			for _, x := range n.raft.State().Nodes() {
+			for _, x := range n.raft.State().Members().Nodes() {
 				names = append(names, x.Name)
 			}
 			return names

@@ -25,7 +25,7 @@ import (
 func (f *fleet) rotated(m *member, r api.AuthorityRequest) {
 	f.t.Helper()
 	r.Author = "test"
-	before := m.raft.State().Authority()
+	before := m.raft.State().Members().Authority()
 	if v, err := m.members.RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
 		f.t.Fatalf("%+v, %v", v, err)
 	}
@@ -113,7 +113,7 @@ func TestRotateCA(t *testing.T) {
 	})
 	// While both CAs are trusted, the old key can still make a certificate for any voter. It gets neither the new key
 	// nor a certificate of the new CA.
-	next := leader.raft.State().Authority().Next
+	next := leader.raft.State().Members().Authority().Next
 	opener, err := link.NewCAKeyReceiver()
 	if err != nil {
 		t.Fatal(err)
@@ -251,7 +251,7 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 		t.Fatal(joined, err)
 	}
 	c.start()
-	f.await("it is in, without a vote", func() bool { return len(c.raft.State().Services()) > 0 && len(a.raft.Members()) == 3 })
+	f.await("it is in, without a vote", func() bool { return len(c.raft.State().ServiceList().Services()) > 0 && len(a.raft.Members()) == 3 })
 	if err := c.net.Credentials.Renew(t.Context()); err != nil {
 		t.Error("a voter renews it: ", err)
 	}
@@ -327,7 +327,7 @@ func TestRotateCAAfterLosses(t *testing.T) {
 	}
 	b.start()
 	f.await("it answers, and names the command", func() bool {
-		return len(b.raft.State().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
+		return len(b.raft.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
 	})
 	token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // scrapes has the metrics that a Prometheus has read, in the format of promtool.
@@ -150,10 +152,7 @@ func byPlainServiceMonitor(series string) string {
 // ask runs promtool with the rules in config/alerts.yaml and the metrics so far.
 func (s *scrapes) ask(t *testing.T, labelled labelling, questions ...question) {
 	t.Helper()
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed: it is in Debian's package prometheus")
-	}
+	promtool := peers.Program(t, "promtool", "prometheus")
 	rules, err := filepath.Abs("../../config/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -100,7 +100,7 @@ func TestSelfReports(t *testing.T) {
 	f.await("another leads", func() bool { return f.leader() != leader })
 	next := f.leader()
 	f.await("it has not heard anything", func() bool {
-		for _, v := range next.raft.State().Votes(next.raft.State().Targets()[0].ID, next.raft.Reports(), next.raft.Now()) {
+		for _, v := range next.raft.State().Ballot(next.raft.Reports(), next.raft.Now()).Votes(next.raft.State().Targets()[0].ID) {
 			if v.Status != rota.Unknown || v.Vantage != rota.OwnAgent {
 				return false
 			}

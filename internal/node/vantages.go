@@ -34,7 +34,7 @@ type vantageList struct {
 // alone has the name in the file.
 func (l *vantageList) of(st *rota.State, cfg *config.Config) []rota.Vantage {
 	var nodes, out []rota.Vantage
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		nodes = append(nodes, rota.Vantage{Name: x.Name, Site: x.Site})
 	}
 	if len(nodes) == 0 {
@@ -81,7 +81,7 @@ func (l *vantageList) keep(ctx context.Context) error {
 		st := l.raft.State()
 		spec := st.SpecWithoutServices()
 		want := l.members.WithoutNewcomers(l.wanted(st), st)
-		if st.ConfiguredServices().Len()+len(spec.Vantages) > 0 && len(want) > 0 && !slices.Equal(spec.Vantages, want) {
+		if st.Catalog().ConfiguredServices().Len()+len(spec.Vantages) > 0 && len(want) > 0 && !slices.Equal(spec.Vantages, want) {
 			if _, err := l.raft.AppendLocal(ctx, rota.Event{
 				Kind: rota.EventVantages, Actor: l.name, Reason: "who votes: " + vantageNames(want), Vantages: want,
 			}); err != nil {

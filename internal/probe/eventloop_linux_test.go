@@ -206,7 +206,10 @@ func TestCanRunInLoop(t *testing.T) {
 
 // If there are no descriptors left, no target is down. The probes run in another process of this test that may have
 // few.
-func TestNoDescriptorsLeft(t *testing.T) { bothLoops(t, testNoDescriptorsLeft) }
+func TestNoDescriptorsLeft(t *testing.T) {
+	testhelp.Long(t)
+	bothLoops(t, testNoDescriptorsLeft)
+}
 
 func testNoDescriptorsLeft(t *testing.T) {
 	const asked = "ROTA_PROBE_POOR"

@@ -11,17 +11,16 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestPingLoopback(t *testing.T) {
+	needPing(t)
 	for _, addr := range []string{"127.0.0.1", "::1", "::ffff:127.0.0.1"} {
 		for _, count := range []int{1, 5} {
 			tr := New(Options{}).Once(t.Context(), rota.NewTarget(netip.MustParseAddr(addr), rota.Check{
 				Kind: rota.KindICMP, Count: count, Timing: rota.Timing{Timeout: 3 * time.Second},
 			}))
-			if tr.Observation.Class == rota.ClassPermission {
-				t.Fatalf("%s: this test needs ping sockets or CAP_NET_RAW: %s", addr, tr.Observation.Reason)
-			}
 			if verdict(tr) != "up ok: reply" {
 				t.Errorf("%s: %s; %q", addr, verdict(tr), tr.Received)
 			}
@@ -166,5 +165,14 @@ func TestPingTinyTimeout(t *testing.T) {
 	got := New(Options{}).Once(t.Context(), rota.NewTarget(netip.MustParseAddr("127.0.0.1"), check)).Observation
 	if got.Status == rota.Up {
 		t.Errorf("within a nanosecond: %+v", got)
+	}
+}
+
+// needPing ends a test if this process may not send ICMP.
+func needPing(t *testing.T) {
+	t.Helper()
+	target := rota.NewTarget(netip.MustParseAddr("127.0.0.1"), rota.Check{Kind: rota.KindICMP})
+	if o := New(Options{}).Once(t.Context(), target).Observation; o.Class == rota.ClassPermission {
+		testhelp.Missing(t, "%s", o.Reason)
 	}
 }

@@ -190,7 +190,10 @@ func testReuseDeadTarget(t *testing.T) {
 }
 
 // The end of a watched connection starts a probe at once: here the interval is an hour, and one failure is enough.
-func TestWatch(t *testing.T) { bothLoops(t, testWatch) }
+func TestWatch(t *testing.T) {
+	testhelp.Long(t)
+	bothLoops(t, testWatch)
+}
 
 func testWatch(t *testing.T) {
 	ca := newAuthority(t)
@@ -375,7 +378,10 @@ func testDescriptorsReturn(t *testing.T) {
 }
 
 // Data that a target sends without a request is not the answer to the next request, in whatever buffer it is.
-func TestUnrequestedDataIsIgnored(t *testing.T) { bothLoops(t, testUnrequestedDataIsIgnored) }
+func TestUnrequestedDataIsIgnored(t *testing.T) {
+	testhelp.Long(t)
+	bothLoops(t, testUnrequestedDataIsIgnored)
+}
 
 func testUnrequestedDataIsIgnored(t *testing.T) {
 	ca := newAuthority(t)

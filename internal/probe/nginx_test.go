@@ -20,8 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-const nginxBinary = "/usr/sbin/nginx"
-
 func writePair(t *testing.T, dir, name string, c tls.Certificate) {
 	t.Helper()
 	der, err := x509.MarshalECPrivateKey(c.PrivateKey.(*ecdsa.PrivateKey))
@@ -40,9 +38,6 @@ func writePair(t *testing.T, dir, name string, c tls.Certificate) {
 
 // TestNginx probes a real nginx on loopback: healthy, status 500, slow, expired, wrong name, stopped, killed.
 func TestNginx(t *testing.T) {
-	if _, err := os.Stat(nginxBinary); err != nil {
-		t.Fatalf("this test needs %s: apt-get install nginx-light", nginxBinary)
-	}
 	dir, ca, now := t.TempDir(), newAuthority(t), time.Now()
 	writePair(t, dir, "good", ca.issue(t, now.Add(-time.Hour), now.Add(time.Hour)))
 	writePair(t, dir, "old", ca.issue(t, now.Add(-48*time.Hour), now.Add(-24*time.Hour)))
@@ -76,7 +71,7 @@ http {
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(nginxBinary, "-p", dir, "-c", filepath.Join(dir, "nginx.conf"), "-e", filepath.Join(dir, "error.log"))
+	cmd := exec.Command(peers.Program(t, "nginx", "nginx-light"), "-p", dir, "-c", filepath.Join(dir, "nginx.conf"), "-e", filepath.Join(dir, "error.log"))
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +203,7 @@ http {
   server { listen %s http2; location / { return 200 "$server_protocol"; } }
 }
 `, user, secure, dir, mutual, clear))
-	cmd := child(t, secure, nginxBinary, "-p", dir, "-c", filepath.Join(dir, "nginx.conf"), "-e", filepath.Join(dir, "error.log"))
+	cmd := child(t, secure, peers.Program(t, "nginx", "nginx-light"), "-p", dir, "-c", filepath.Join(dir, "nginx.conf"), "-e", filepath.Join(dir, "error.log"))
 	t.Cleanup(func() { _ = cmd.Process.Signal(syscall.SIGTERM); _ = cmd.Wait() }) // this also ends its worker
 	o := Options{Roots: ca.roots, Secret: func(p rota.SecretSource) ([]byte, error) {
 		if p == "env:TOKEN" {

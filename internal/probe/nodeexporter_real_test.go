@@ -48,6 +48,7 @@ func ownIdle(t *testing.T) []float64 {
 func TestNodeExporter(t *testing.T) { bothWays(t, testNodeExporter) }
 
 func testNodeExporter(t *testing.T) {
+	needPing(t)
 	n := peers.StartNodeExporter(t, "127.0.0.1", peers.FreePort(t))
 	at := netip.MustParseAddrPort(n.Addr())
 	o := Options{}
@@ -163,6 +164,7 @@ func scrapeOnce(t *testing.T, at netip.AddrPort, e *exporter) *scrapedPage {
 
 // Over IPv6, also with a link-local address and its zone.
 func TestExporterOverIPv6(t *testing.T) {
+	needPing(t)
 	hosts := []netip.Addr{netip.IPv6Loopback()}
 	interfaces, err := net.Interfaces()
 	if err != nil {
@@ -210,7 +212,7 @@ tls_server_config: {cert_file: %s, key_file: %s, client_auth_type: RequireAndVer
 basic_auth_users: {probe: "$2b$04$abcdefghijklmnopqrstuuFuhxWRTXIsURoluSTZ1N4tYaWGn9oOi"}
 `, file("theirs.crt", ""), file("theirs.key", ""), authorities))
 	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(peers.FreePort(t)))
-	child(t, at, "prometheus-node-exporter", "--web.listen-address="+at.String(), "--no-collector.systemd", "--web.config.file="+config)
+	child(t, at, peers.Program(t, "prometheus-node-exporter", "prometheus-node-exporter"), "--web.listen-address="+at.String(), "--no-collector.systemd", "--web.config.file="+config)
 
 	o := Options{Roots: ca.roots, Secret: func(p rota.SecretSource) ([]byte, error) {
 		if text, ok := map[rota.SecretSource]string{"env:RIGHT": "opensesame", "env:WRONG": "open"}[p]; ok {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // okHead is the head of an exporter's answer that ends with the connection.
@@ -225,7 +226,10 @@ func TestExporterBoundaries(t *testing.T) {
 }
 
 // Wrong pages of an exporter are no evidence against the machine, unless on_error of the check is down.
-func TestExporterHostile(t *testing.T) { bothWays(t, testExporterHostile) }
+func TestExporterHostile(t *testing.T) {
+	testhelp.Long(t)
+	bothWays(t, testExporterHostile)
+}
 
 func testExporterHostile(t *testing.T) {
 	page := quietMachine().page(0)
@@ -383,6 +387,7 @@ func movingPage(busy float64) func() string {
 func TestExporterPingsFirst(t *testing.T) { bothWays(t, testExporterPingsFirst) }
 
 func testExporterPingsFirst(t *testing.T) {
+	needPing(t)
 	f := newFake(t, movingPage(0.5))
 	check := exporterCheck(rules("load1", "<= cores"))
 	check.NoPing = false
@@ -438,7 +443,10 @@ func (losing) WriteTo(b []byte, _ net.Addr) (int, error) { return len(b), nil }
 func (losing) Close() error                              { return nil }
 
 // Once and the first probe take two samples. Later probes use the sample of the one before.
-func TestExporterSamples(t *testing.T) { bothWays(t, testExporterSamples) }
+func TestExporterSamples(t *testing.T) {
+	testhelp.Long(t)
+	bothWays(t, testExporterSamples)
+}
 
 func testExporterSamples(t *testing.T) {
 	f := newFake(t, movingPage(0.25))

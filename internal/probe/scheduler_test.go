@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestMain(m *testing.M) {
@@ -374,6 +375,7 @@ func TestScheduleSetWhileInFlight(t *testing.T) {
 
 // Timeouts of some targets do not delay probes of others.
 func TestScheduleSilentTargetsDelayNobody(t *testing.T) {
+	testhelp.Long(t)
 	starts := func(dark bool) map[rota.TargetID]int {
 		out := map[rota.TargetID]int{}
 		inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
@@ -422,6 +424,7 @@ func TestScheduleSilentTargetsDelayNobody(t *testing.T) {
 
 // If all targets time out, the number of sockets stays limited.
 func TestScheduleAllSilent(t *testing.T) {
+	testhelp.Long(t)
 	inBubble(t, Options{Concurrency: 500}, func(p *Prober, w *fakeNetwork) {
 		ts := targets(3000)
 		w.took = 3 * time.Second

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var soakInterval = flag.Duration("soak", 40*time.Minute, "interval of the checks in TestSoak; what real checks have, 10s, takes half an hour")
@@ -122,9 +123,7 @@ func (w *stopwatch) elapsed() time.Duration { return time.Duration(w.gone.Load()
 // a quarter of them is replaced. In the last two of each eight hours everything is up: then the rate must be as even,
 // and the memory as small, as the first time.
 func TestSoak(t *testing.T) {
-	if testing.Short() {
-		t.Skip("millions of virtual probes")
-	}
+	testhelp.Long(t)
 	const (
 		count   = 10_000
 		replace = count / 4

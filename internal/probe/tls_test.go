@@ -267,7 +267,7 @@ func TestOpenSSL(t *testing.T) {
 	write("ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.cert.Raw})))
 	server := func(t *testing.T, cert string, args ...string) (netip.AddrPort, *exec.Cmd) {
 		at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(peers.FreePort(t)))
-		argv := append([]string{"openssl", "s_server", "-accept", at.String(), "-www", "-quiet", "-cert", filepath.Join(dir, cert+".crt"), "-key", filepath.Join(dir, cert+".key")}, args...)
+		argv := append([]string{peers.Program(t, "openssl", "openssl"), "s_server", "-accept", at.String(), "-www", "-quiet", "-cert", filepath.Join(dir, cert+".crt"), "-key", filepath.Join(dir, cert+".key")}, args...)
 		return at, child(t, at, argv...)
 	}
 	secret := func(p rota.SecretSource) ([]byte, error) {

@@ -14,7 +14,7 @@ func TestLimitCountsCauses(t *testing.T) {
 	fail := func(unreachable bool, endpoints ...int) func(*testState) {
 		return func(w *testState) {
 			e := rota.Event{Kind: rota.EventVerdicts}
-			for _, v := range w.State().Services() {
+			for _, v := range w.State().ServiceList().Services() {
 				for _, i := range endpoints {
 					x := verdict(rota.Down, v.Endpoints[i].Address.String())
 					x.Unreachable = unreachable

@@ -38,7 +38,7 @@ func fleet(n int, safety func(*rota.Safety), addrs ...string) []rota.Service {
 
 // planned returns the plan for a zone with these records.
 func planned(w *testState, have []rota.RRset, left removals) ZonePlan {
-	d := desire{state: w.State(), instructions: instructionsOf(w.State().Instructions(testPublisher, "example.test."), time.Now())}
+	d := desire{state: w.State(), instructions: instructionsOf(w.State().Publishing().Instructions(testPublisher, "example.test."), time.Now())}
 	for x := range w.State().Wants(testPublisher) {
 		d.wants = append(d.wants, x)
 	}

@@ -297,7 +297,7 @@ func (d desire) permit(p permission, name rota.Name, wants []rota.Want) {
 		}
 	}
 	for _, w := range wants {
-		if c := d.state.Claim(w.Set.Key()); c != nil {
+		if c := d.state.Hosts().Claim(w.Set.Key()); c != nil {
 			for _, data := range c.Set.Data {
 				p.data[data] = true
 			}
@@ -351,10 +351,10 @@ func why(st *rota.State, name rota.Name, c rota.Change) string {
 	}
 	summary, ok := st.Summary(name, t)
 	switch {
-	case st.Claim(c.Key()) != nil:
+	case st.Hosts().Claim(c.Key()) != nil:
 		return summary
 	case !ok:
-		for _, l := range st.Leftovers() {
+		for _, l := range st.Publishing().Leftovers() {
 			if l.Key == c.Key() && l.Host == "" {
 				return "of a service that does not exist any more"
 			} else if l.Key == c.Key() {

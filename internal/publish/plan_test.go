@@ -103,7 +103,7 @@ func TestPlansOfRandomStates(t *testing.T) {
 			}
 			d := desire{state: st, wants: slices.Collect(st.Wants(randomstate.Publisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
 			if rapid.IntRange(0, 3).Draw(t, "a new leader") == 3 {
-				for _, v := range st.Services() {
+				for _, v := range st.ServiceList().Services() {
 					for _, e := range v.Endpoints {
 						if rapid.Bool().Draw(t, "unconfirmed") {
 							d.unconfirmed[v.Name] = append(d.unconfirmed[v.Name], e.Address)
@@ -130,7 +130,7 @@ func TestPlansOfRandomStates(t *testing.T) {
 			for _, c := range p.Changes {
 				zone[c.Key()] = c.New
 			}
-			for _, v := range st.Services() {
+			for _, v := range st.ServiceList().Services() {
 				endpoints := slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Address.Zone() == "" })
 				if answered[v.Name] && !zone.answers(v.Name) && endpoints && v.Safety.OnAllDown != rota.OnAllDownNone {
 					t.Fatalf("%v was emptied by %v", v.Name, p.Changes)

@@ -22,7 +22,7 @@ type Planner struct {
 func (p *Planner) Plan(st *rota.State, have []rota.RRset, unconfirmed func(rota.Name) []netip.Addr, now time.Time) (plan ZonePlan, again time.Time) {
 	d := desire{
 		state: st, wants: p.wanted.update(st, p.Publisher), unconfirmed: map[rota.Name][]netip.Addr{},
-		instructions: instructionsOf(st.Instructions(p.Publisher, p.Zone), now),
+		instructions: instructionsOf(st.Publishing().Instructions(p.Publisher, p.Zone), now),
 	}
 	for wants := range byService(d.wants) {
 		if open := unconfirmed(wants[0].Service); len(open) > 0 {

@@ -215,7 +215,7 @@ func (p *Publisher) Run(ctx context.Context, term uint64) error {
 
 // newestInstruction returns the index of the newest instruction that is valid, or 0.
 func newestInstruction(st *rota.State) uint64 {
-	if all := st.Instructed(); len(all) > 0 {
+	if all := st.Publishing().Instructed(); len(all) > 0 {
 		return all[len(all)-1].Index
 	}
 	return 0
@@ -235,13 +235,13 @@ func (p *Publisher) desires(st *rota.State) (map[rota.Name]desire, []rota.Name) 
 	for zone, w := range p.byZone.zones {
 		out[zone] = desire{state: st, caps: caps, wants: w.wants, unconfirmed: w.unconfirmed}
 	}
-	for _, x := range st.Instructed() {
+	for _, x := range st.Publishing().Instructed() {
 		if _, ok := out[x.Zone]; !ok && x.Verb == rota.VerbRelease && x.Publisher == p.o.Name {
 			out[x.Zone] = desire{state: st, caps: caps}
 		}
 	}
 	for zone, d := range out {
-		d.instructions = instructionsOf(st.Instructions(p.o.Name, zone), p.o.Now())
+		d.instructions = instructionsOf(st.Publishing().Instructions(p.o.Name, zone), p.o.Now())
 		d.registry = p.o.registry(zone)
 		out[zone] = d
 	}

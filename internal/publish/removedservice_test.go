@@ -45,7 +45,7 @@ func TestRemovedServices(t *testing.T) {
 		if got := f.dump(); got != "[s0.example.test 30 A 192.0.2.1 s1.example.test 30 A 192.0.2.99]" {
 			t.Errorf("the zone is %s", got)
 		}
-		if left := w.State().Leftovers(); len(left) > 0 {
+		if left := w.State().Publishing().Leftovers(); len(left) > 0 {
 			t.Errorf("the state waits for the removal of %v", left)
 		}
 	})

@@ -21,7 +21,7 @@ func (w *wantedInState) update(st *rota.State, publisher string) []rota.Want {
 	switch {
 	case was == st:
 		return w.wants
-	case was == nil, !sameSlice(was.Claims(), st.Claims()), !sameSlice(was.Leftovers(), st.Leftovers()):
+	case was == nil, !sameSlice(was.Hosts().Claims(), st.Hosts().Claims()), !sameSlice(was.Publishing().Leftovers(), st.Publishing().Leftovers()):
 		w.wants = slices.Collect(st.Wants(publisher))
 		return w.wants
 	}
@@ -64,8 +64,8 @@ func publishes(st *rota.State, name rota.Name, publisher string) bool {
 
 // hasOtherRecords reports whether a name has records besides those of its service: of registered hosts, or some that are to be removed.
 func hasOtherRecords(st *rota.State, name rota.Name) bool {
-	_, claimed := slices.BinarySearchFunc(st.Claims(), name, func(c rota.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
-	_, left := slices.BinarySearchFunc(st.Leftovers(), name, func(l rota.Leftover, n rota.Name) int { return cmp.Compare(l.Key.Name, n) })
+	_, claimed := slices.BinarySearchFunc(st.Hosts().Claims(), name, func(c rota.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
+	_, left := slices.BinarySearchFunc(st.Publishing().Leftovers(), name, func(l rota.Leftover, n rota.Name) int { return cmp.Compare(l.Key.Name, n) })
 	return claimed || left
 }
 

@@ -499,7 +499,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 func (z *zone) reportGone(ctx context.Context, d desire, have Reading, names []*Reason) {
 	index := indexOf(have.Sets)
 	out := rota.Published{Publisher: z.o.Name, Zone: z.name, Epoch: z.fence.Epoch}
-	for _, l := range d.state.Leftovers() {
+	for _, l := range d.state.Publishing().Leftovers() {
 		w, ok := d.want(l.Key)
 		if l.Publisher != z.o.Name || !ok || have.Blocked[l.Key.Name] != nil || len(affectedData(w, index[l.Key])) > 0 ||
 			slices.ContainsFunc(names, func(r *Reason) bool { return r.Name == l.Key.Name }) {

@@ -90,9 +90,6 @@ func (s *State) ServiceList() ServiceList { return ServiceList{s.Catalog().servi
 // SameServices reports whether two states have the same services, vantages and quorum, because nothing of them was changed in between.
 func (s *State) SameServices(o *State) bool { return s.Catalog() == o.Catalog() }
 
-// OnlyServices returns a state that has only what SameServices compares. It keeps no old verdicts and answers in memory.
-func (s *State) OnlyServices() *State { return &State{spec: s.spec} }
-
 // Service returns a service by name, or nil. It must not be changed.
 func (s *State) Service(n Name) *Service { return s.Catalog().service(n) }
 

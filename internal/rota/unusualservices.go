@@ -18,7 +18,7 @@ func UnusualServices(s *State) map[Name]bool {
 	}
 	for id, v := range s.health.verdicts.all() { // a freeze, or the role observe, keeps a verdict out of the selection
 		if v.Status != Up {
-			for _, n := range s.ServicesWith(id) {
+			for _, n := range s.Catalog().ServicesWith(id) {
 				out[n] = true
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var full = flag.Bool("full", false, "try 2,000 addresses in each outage and with each number of nodes, and 10,000 random outages")
@@ -523,6 +524,7 @@ func (w *world) report() string {
 
 // Each outage is measured in rota's own name server, in a DNS that takes an update at once, and at a provider that takes a second.
 func TestOutages(t *testing.T) {
+	testhelp.Long(t)
 	for _, o := range allOutages() {
 		t.Run(o.name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var onlySeed = flag.Uint64("seed", 0, "try only the random outage with this seed")
@@ -172,6 +173,7 @@ func (o *randomOutage) play() {
 }
 
 func TestRandomOutages(t *testing.T) {
+	testhelp.Long(t)
 	const parts = 4
 	first, count := uint64(1), uint64(400)
 	if *full {

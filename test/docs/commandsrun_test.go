@@ -12,7 +12,7 @@ import (
 
 // ranByGo names the Go tests that run commands whose words are not in a script or session.
 var ranByGo = map[string]string{
-	"agent --secrets":     "node.TestAgentSecrets",
+	"agent --secrets":     "agent.TestAgentSecrets",
 	"deregister --key":    "cmd.TestRegisterDirect",
 	"deregister --server": "cmd.TestRegisterDirect",
 	"deregister --zone":   "cmd.TestRegisterDirect",

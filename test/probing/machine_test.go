@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // role in the environment makes a process of this test binary one of the machine's parts.
@@ -60,9 +62,7 @@ const (
 
 func newMachine(b *testing.B) *machine {
 	m := &machine{b: b, dir: b.TempDir(), seen: runtime.NumCPU()}
-	if os.Geteuid() != 0 {
-		b.Skip("needs root, for a network of its own")
-	}
+	testhelp.Root(b, "needs root, for a network of its own")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	here, err := os.Open("/proc/thread-self/ns/net")

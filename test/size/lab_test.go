@@ -57,7 +57,7 @@ func newLab(b *testing.B, s setup) *lab {
 	if s.bind {
 		server := peers.Start(b, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: zone + "."}}})
 		l.members[0].dns = server.Addr()
-		l.publish = fmt.Sprintf(`publish: {bind: "rfc2136://%s/%s?key=file:%s"}`, server.Addr(), zone, peers.KeyFile(b))
+		l.publish = fmt.Sprintf(`publish: {bind: {type: rfc2136, servers: [%q], zone: %s, key: {file: %q}}}`, server.Addr(), zone, peers.KeyFile(b))
 	}
 	for _, n := range l.members {
 		n.writeConfig()

@@ -42,7 +42,7 @@ func ForReading(cfg *config.Config) (*Built, error) {
 func After(st *rota.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
 	b := &Built{Config: cfg}
 	var errs []error
-	err := st.Validate(cfg.Spec, cfg.Services)
+	err := st.Catalog().Validate(cfg.Spec, cfg.Services)
 	if err != nil {
 		errs = append(errs, fmt.Errorf("configuration: %w", err))
 	}

@@ -253,7 +253,7 @@ services: {www.example.org: {endpoints: [192.0.2.1], publish: script, check: {ty
 		t.Fatalf("asked of %q: %v, %v", asked, cfg.Warnings, err)
 	}
 	want := "user 65534"
-	if os.Geteuid() != 0 {
+	if uid := os.Geteuid(); uid != 0 && uid != 65534 {
 		want = process.ErrCannotSwitchUser.Error()
 	}
 	own := func() *config.Config { return cfg }

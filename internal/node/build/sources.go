@@ -81,7 +81,7 @@ func (k *Kubernetes) before(from *rota.KubernetesSource) []rota.Service {
 		return nil
 	}
 	st := raft.State()
-	return st.AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+	return st.Revision().AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
 }
 
 // apply orders the changes of a source.
@@ -93,7 +93,7 @@ func (k *Kubernetes) apply(ctx context.Context, d rota.Discovered) error {
 // CheckAccess returns an error if a cluster of which the state has no services cannot be read.
 func (k *Kubernetes) CheckAccess(ctx context.Context, st *rota.State) error {
 	for _, s := range k.All() {
-		if name := s.Status().Source; !slices.Contains(st.Sources(), name) {
+		if name := s.Status().Source; !slices.Contains(st.Catalog().Sources(), name) {
 			if err := s.CheckAccess(ctx); err != nil {
 				return fmt.Errorf("the Kubernetes cluster %q cannot be read: %w", name, err)
 			}
@@ -189,7 +189,7 @@ func reasonOfRequest(source rota.Name, err error) error {
 // ChangesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
 // other nodes may have had newer ones.
 func ChangesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, []string) {
-	before := st.AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+	before := st.Revision().AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
 	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
 	changes := rota.Differences(from.Name, before, now)
 	for i := range changes {
@@ -204,11 +204,11 @@ func UnusedTargets(st *rota.State, files []rota.FileSource) []string {
 		return nil
 	}
 	var out []string
-	for _, d := range st.Discovered() {
-		first := st.SourceOf(d.Service.Name)
+	for _, d := range st.Catalog().Discovered() {
+		first := st.Catalog().SourceOf(d.Service.Name)
 		switch {
 		case !slices.ContainsFunc(files, func(f rota.FileSource) bool { return f.Name == d.Source }):
-		case st.IsConfigured(d.Service.Name):
+		case st.Catalog().ConfiguredServices().Has(d.Service.Name):
 			out = append(out, d.Service.Name.Short()+" is also configured under services")
 		case first != d.Source:
 			out = append(out, fmt.Sprintf("%s is also a service of discover %q", d.Service.Name.Short(), first))
@@ -239,7 +239,7 @@ func WithTargetFiles(cfg *config.Config, st *rota.State) (next *rota.State, miss
 // ServicesOf returns the services that a source has in a state.
 func ServicesOf(st *rota.State, source string) []rota.Service {
 	var out []rota.Service
-	for _, d := range st.Discovered() {
+	for _, d := range st.Catalog().Discovered() {
 		if d.Source == source {
 			out = append(out, d.Service)
 		}

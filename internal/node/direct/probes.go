@@ -45,11 +45,11 @@ func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firs
 	for _, text := range append(missing, troubles...) {
 		out = append(out, firststeps.Finding{Fault: true, About: "files with targets", Text: text})
 	}
-	if len(st.HostNames()) == 0 {
+	if len(st.Catalog().HostNames()) == 0 {
 		return st, out, nil
 	}
 	found, errs := discover.Once(ctx, new(discover.Resolver).Lookup, st)
-	for _, n := range st.HostNames() {
+	for _, n := range st.Catalog().HostNames() {
 		if errs[n] != nil {
 			out = append(out, firststeps.Finding{
 				Fault: true, About: n.Short(), Text: "endpoints have this host name, and its lookup fails: " + rota.CleanReason("%v", errs[n]),

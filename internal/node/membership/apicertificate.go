@@ -97,7 +97,7 @@ func (c *APICertificate) Sign(ctx context.Context, csr []byte, hosts []string) (
 // serve signs for another node, but only for the addresses that the cluster has for that node. So no node
 // gets a certificate for the API of another.
 func (c *APICertificate) serve(_ context.Context, from link.Identity, r serverRequest) (serverGrant, error) {
-	if c.raft.State().Authority().Changing() {
+	if c.raft.State().Members().Authority().Changing() {
 		return serverGrant{}, errors.New("the cluster's CA is being replaced: try again afterwards")
 	}
 	ca, err := c.net.signingCA()

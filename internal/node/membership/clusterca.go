@@ -208,7 +208,7 @@ var errCAChanging = fmt.Errorf("%w: the cluster's CA is being replaced, and unti
 func (w *Network) signingCA() (*link.CA, error) {
 	ca, err := link.LoadCA(w.Files)
 	if n := w.node.Load(); err == nil && n != nil && len(n.Members()) > 1 { // the only node of a cluster uses what `rota cluster bootstrap` made
-		if a := n.State().Authority(); a != nil && a.Signs != ca.Pin().String() {
+		if a := n.State().Members().Authority(); a != nil && a.Signs != ca.Pin().String() {
 			return nil, errors.New("the key on this node belongs to the old or the next CA, which does not sign now")
 		}
 	}
@@ -244,7 +244,7 @@ func (au *Authority) fetchCA(ctx context.Context, pin string, cert []byte) (*lin
 func (au *Authority) followCA(ctx context.Context) error {
 	return lifecycle.RunDetached(ctx, func() {
 		for wait := caChangeInterval; ctx.Err() == nil; wait = min(2*wait, caCheckInterval) {
-			seen, voted := au.raft.State().Authority(), au.hasVote()
+			seen, voted := au.raft.State().Members().Authority(), au.hasVote()
 			err := au.updateCA(ctx)
 			if ctx.Err() != nil {
 				return
@@ -254,7 +254,7 @@ func (au *Authority) followCA(ctx context.Context) error {
 				wait = caChangeInterval
 			}
 			next := time.After(wait)
-			for waits := true; waits && au.raft.State().Authority() == seen && au.hasVote() == voted; {
+			for waits := true; waits && au.raft.State().Members().Authority() == seen && au.hasVote() == voted; {
 				changed := au.raft.Changed()
 				select {
 				case <-ctx.Done():
@@ -264,7 +264,7 @@ func (au *Authority) followCA(ctx context.Context) error {
 				case <-changed:
 				}
 			}
-			if au.raft.State().Authority() != seen || au.hasVote() != voted {
+			if au.raft.State().Members().Authority() != seen || au.hasVote() != voted {
 				wait = caChangeInterval / 2
 			}
 		}
@@ -289,7 +289,7 @@ func (au *Authority) updateCA(ctx context.Context) error {
 		_, err := link.LoadCA(w.Files)
 		return err
 	}
-	a := au.raft.State().Authority()
+	a := au.raft.State().Members().Authority()
 	signs := w.Credentials.Pin().String()
 	if a != nil {
 		if len(members) == 1 && !a.Has(signs) {
@@ -438,7 +438,7 @@ type TrustAnswer struct {
 }
 
 func (au *Authority) serveTrust(rw http.ResponseWriter, r *http.Request) {
-	a := au.raft.State().Authority()
+	a := au.raft.State().Members().Authority()
 	if _, ok := link.PeerOf(r.Context()); !ok || a == nil {
 		WriteAnswer(rw, http.StatusNotFound, nil, errors.New("the cluster's CA was never replaced"))
 		return
@@ -447,7 +447,9 @@ func (au *Authority) serveTrust(rw http.ResponseWriter, r *http.Request) {
 }
 
 // TrustHash returns the hash that agents should have.
-func (au *Authority) TrustHash() string { return expectedTrustHash(au.raft.State().Authority()) }
+func (au *Authority) TrustHash() string {
+	return expectedTrustHash(au.raft.State().Members().Authority())
+}
 
 // HashTrust returns a hash of trusted CAs and of the CA that signed a certificate.
 func HashTrust(roots []string, proof string) string {
@@ -488,7 +490,7 @@ func (w *Network) NoteHealthagent(name string) {
 func (au *Authority) renewalHandler() http.Handler {
 	h := link.RenewHandler(au.net.signingCA, au.net.log)
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		if from, ok := link.PeerOf(r.Context()); ok && from.Role == link.Node && au.raft.State().Authority().Changing() {
+		if from, ok := link.PeerOf(r.Context()); ok && from.Role == link.Node && au.raft.State().Members().Authority().Changing() {
 			csr, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, MaxRequest))
 			if err == nil {
 				err = au.callBack(r.Context(), from, csr)

@@ -47,7 +47,7 @@ func TestNoUnknownClusterWhileTheAuthorityChanges(t *testing.T) {
 		r := m.Others.otherCluster.Load()
 		return r != nil && r.At == at && r.Yields
 	})
-	if !m.raft.State().Authority().Changing() {
+	if !m.raft.State().Members().Authority().Changing() {
 		t.Error("the change is over")
 	}
 }

@@ -57,11 +57,12 @@ var quiet = slog.New(slog.DiscardHandler)
 // newFleet begins a cluster with this many nodes.
 func newFleet(t testing.TB, size int, more func(i int) string) *fleet {
 	t.Helper()
+	testhelp.Long(t)
 	f := &fleet{t: t, more: more}
 	for range size {
 		f.grow()
 	}
-	f.await("the state has all nodes", func() bool { return len(f.members[0].raft.State().Nodes()) == size })
+	f.await("the state has all nodes", func() bool { return len(f.members[0].raft.State().Members().Nodes()) == size })
 	return f
 }
 
@@ -104,7 +105,7 @@ func (f *fleet) grow() *member {
 		}
 	}
 	m.start()
-	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().Services()) > 0 })
+	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
 	return m
 }
 
@@ -159,7 +160,7 @@ func (m *member) start() {
 func (m *member) lead(ctx context.Context, cfg *config.Config) error {
 	m.leading.Store(true)
 	defer m.leading.Store(false)
-	if m.raft.State().CountServices() == 0 {
+	if m.raft.State().ServiceList().Len() == 0 {
 		spec := cfg.Spec
 		spec.Services = cfg.Services.Services()
 		spec.Vantages = []rota.Vantage{{Name: m.name, Site: cfg.Node.Site}}

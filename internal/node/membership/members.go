@@ -65,7 +65,7 @@ func New(o Options) *Members {
 		Others: &ClusterWatch{log: o.Log, raft: o.Raft, net: o.Network, leads: o.Node.Leads, decisionsChanged: o.Changed},
 	}
 	if c.net != nil {
-		if err := c.net.otherClusters.saveRecoveries(c.raft.State().Recoveries()); err != nil {
+		if err := c.net.otherClusters.saveRecoveries(c.raft.State().Members().Recoveries()); err != nil {
 			c.log.Error("the file with the other cluster of the same id cannot be written", "err", err)
 		}
 		c.Others.otherCluster.Store(mostImportant(nil, c.net.otherClusters.all()))
@@ -103,7 +103,7 @@ func (ms *Members) IsAlone() bool {
 	if ms.net == nil {
 		return true
 	}
-	return ms.raft.State().NeverHadOtherNodes(len(ms.raft.Members()))
+	return ms.raft.State().Members().NeverHadOtherNodes(len(ms.raft.Members()))
 }
 
 // command is a change of the cluster's members, or of its CA, that an operator or a new node requests.
@@ -177,7 +177,7 @@ func (ms *Members) runCommand(ctx context.Context, from link.Identity, c command
 		ms.log.Info("change of the cluster's CA", "author", c.Author, "by", from.String(), "without_agents", c.WithoutAgents, "err", err)
 		return commandResult{Index: ms.raft.State().Index()}, err
 	}
-	if c.Op == api.OpAdd && ms.raft.State().Authority().Changing() {
+	if c.Op == api.OpAdd && ms.raft.State().Members().Authority().Changing() {
 		return commandResult{}, errCAChanging
 	}
 	m, err := ms.findMember(ctx, c)
@@ -195,20 +195,20 @@ func (ms *Members) runCommand(ctx context.Context, from link.Identity, c command
 		}
 		switch {
 		case !c.Voter:
-			err = ms.raft.AddNonvoter(ctx, m)
+			err = ms.raft.Membership.AddNonvoter(ctx, m)
 		case asks || !isMember(ms.raft.Members(), link.Identity{ID: m.ID}):
-			err = ms.raft.AddJoiningVoter(ctx, m)
+			err = ms.raft.Membership.AddJoiningVoter(ctx, m)
 		default:
-			err = ms.raft.AddVoter(ctx, m)
+			err = ms.raft.Membership.AddVoter(ctx, m)
 		}
 	case api.OpPromote:
-		err = ms.raft.Promote(ctx, m.ID)
+		err = ms.raft.Membership.Promote(ctx, m.ID)
 	case api.OpDemote:
-		err = ms.raft.Demote(ctx, m.ID)
+		err = ms.raft.Membership.Demote(ctx, m.ID)
 	case api.OpRemove, api.OpLeave:
 		if m.Self && ms.raft.Status().Voters > 1 {
 			// The next leader removes this node at once. It does not wait until this node is silent.
-			if err = ms.raft.CheckRemovable(m.ID); err == nil {
+			if err = ms.raft.Membership.CheckRemovable(m.ID); err == nil {
 				err = ms.raft.Transfer(ctx, "")
 			}
 			if err == nil {
@@ -216,7 +216,7 @@ func (ms *Members) runCommand(ctx context.Context, from link.Identity, c command
 			}
 			break
 		}
-		err = ms.raft.Remove(ctx, m.ID)
+		err = ms.raft.Membership.Remove(ctx, m.ID)
 	case api.OpTransfer:
 		if !m.Self { // otherwise there is nothing to do
 			err = ms.raft.Transfer(ctx, m.ID)
@@ -237,7 +237,7 @@ func (ms *Members) runCommand(ctx context.Context, from link.Identity, c command
 		}
 	}
 	out := commandResult{Member: m, Index: ms.raft.State().Index(), Members: ms.raft.MembersIndex()}
-	if silent := ms.raft.UnreachableVoters(m.ID); c.Op == api.OpAdd && c.Voter && !m.Voter && len(silent) > 0 {
+	if silent := ms.raft.Membership.UnreachableVoters(m.ID); c.Op == api.OpAdd && c.Voter && !m.Voter && len(silent) > 0 {
 		ms.newcomers.ids.Store(m.ID, true)
 		ms.decisionsChanged.Fire()
 		out.Waits = fmt.Sprintf("%s has no vote yet: a new node gets its vote when all voters answer, and %s does not answer. If that node is lost: `rota cluster remove %s`",

@@ -164,7 +164,7 @@ type pendingNewcomers struct {
 
 // WithoutNewcomers removes the nodes that may not be vantages yet.
 func (ms *Members) WithoutNewcomers(want []rota.Vantage, st *rota.State) []rota.Vantage {
-	return ms.newcomers.exclude(want, st, ms.raft.Members(), len(ms.raft.UnreachableVoters("")) > 0)
+	return ms.newcomers.exclude(want, st, ms.raft.Members(), len(ms.raft.Membership.UnreachableVoters("")) > 0)
 }
 
 // exclude removes the pending newcomers from the vantages, and updates the list. silent says that a voter does not
@@ -175,7 +175,7 @@ func (c *pendingNewcomers) exclude(want []rota.Vantage, st *rota.State, members 
 		counted[v.Name], nodesVote = true, nodesVote || !v.Agent
 	}
 	held := map[string]bool{}
-	for _, x := range st.Nodes() {
+	for _, x := range st.Members().Nodes() {
 		if nodesVote && !counted[x.Name] {
 			c.ids.Store(x.ID, true)
 		}

@@ -276,7 +276,7 @@ func (w *Network) Allowed(id link.Identity) error {
 	st := n.State()
 	switch id.Role {
 	case link.Node:
-		if st.WasGivenUp(id.ID) {
+		if st.Members().WasGivenUp(id.ID) {
 			return nil // the node must learn that it was removed: Serve answers nothing else
 		}
 		return w.checkRemoved(st, id)
@@ -284,7 +284,7 @@ func (w *Network) Allowed(id link.Identity) error {
 		if err := checkAgentAccepted(st, id.Name); err != nil || !w.ownCA {
 			return err
 		}
-		if last, ok := st.JoinOf(id.Name); ok && last.ID != id.Join {
+		if last, ok := st.Members().JoinOf(id.Name); ok && last.ID != id.Join {
 			return fmt.Errorf("agent %s"+joinedAnew+"%s, which made its earlier certificates invalid: if you want to keep this agent and not the other one, let it join again",
 				id.Name, last.At.Format(time.DateTime))
 		}
@@ -294,10 +294,10 @@ func (w *Network) Allowed(id link.Identity) error {
 
 // checkRemoved returns an error if a node was removed.
 func (w *Network) checkRemoved(st *rota.State, id link.Identity) error {
-	if id.ID != "" && st.WasRemoved(id.ID) {
+	if id.ID != "" && st.Members().WasRemoved(id.ID) {
 		return fmt.Errorf("node %s was removed from the cluster: let it join again with an empty data directory", cmp.Or(id.Name, id.ID))
 	}
-	if !w.ownCA && id.Key != "" && st.WasRemoved(id.Key) {
+	if !w.ownCA && id.Key != "" && st.Members().WasRemoved(id.Key) {
 		return fmt.Errorf("the certificate of %s belongs to a node that was removed from the cluster: give this node a new key and certificate in the files of cluster.tls", id.Name)
 	}
 	return nil
@@ -332,7 +332,7 @@ func (w *Network) Admit(_ context.Context, who link.Newcomer) error {
 	if err := w.checkRemoved(n.State(), who.Identity); err != nil {
 		return err
 	}
-	if n.State().Authority().Changing() {
+	if n.State().Members().Authority().Changing() {
 		return errCAChanging
 	}
 	return nil

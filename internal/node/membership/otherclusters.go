@@ -17,7 +17,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
@@ -76,14 +75,14 @@ func (w *ClusterWatch) otherClusterText(r otherCluster) string {
 		if w.net.ownCA {
 			theirs = "`rota cluster token` here; on each of its nodes stop rota, move its data directory away, `rota cluster join TOKEN`, and start it"
 		}
-		return fmt.Sprintf(api.TroubleTwoClusters+": %v is in the other one. Only this cluster writes to the DNS. "+
+		return fmt.Sprintf(rota.TroubleTwoClusters+": %v is in the other one. Only this cluster writes to the DNS. "+
 			"To merge them: %s", r, theirs)
 	}
 	why := "is larger or older"
-	if r.Recoveries > w.raft.State().Recoveries() {
+	if r.Recoveries > w.raft.State().Members().Recoveries() {
 		why = "was recovered without this node (`rota cluster recover`)"
 	}
-	return fmt.Sprintf(api.TroubleTwoClusters+": %v is in the other one, which %s. Only the other cluster writes to the DNS. "+
+	return fmt.Sprintf(rota.TroubleTwoClusters+": %v is in the other one, which %s. Only the other cluster writes to the DNS. "+
 		"To join it: %s. If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it", r, why, w.joinText())
 }
 
@@ -147,14 +146,14 @@ func (w *ClusterWatch) Find(ctx context.Context) bool {
 	silent := slices.ContainsFunc(at, func(a string) bool {
 		return !answered[a] && !slices.ContainsFunc(found, func(r otherCluster) bool { return r.At == a })
 	})
-	changing := w.raft.State().Authority().Changing()
+	changing := w.raft.State().Members().Authority().Changing()
 	found = slices.DeleteFunc(found, func(r otherCluster) bool {
 		// During a change of the CA, somebody with the old CA's key could claim to be any node.
 		unknown := !slices.ContainsFunc(known, func(x otherCluster) bool { return x.ID == r.ID })
 		return r.Of != "" && !slices.Contains(named, r.At) || r.Of == "" && changing && unknown
 	})
 	next := slices.DeleteFunc(slices.Clone(found), func(r otherCluster) bool { return r.Of != "" })
-	own := w.raft.State().Recoveries()
+	own := w.raft.State().Members().Recoveries()
 	for _, r := range known { // a node that does not answer may still write to the DNS
 		joined := r.Recoveries == own && isMember(w.raft.Members(), link.Identity{ID: r.ID})
 		if !answered[r.At] && !joined && !slices.ContainsFunc(next, func(x otherCluster) bool { return x.ID == r.ID }) {
@@ -293,7 +292,7 @@ func (w *ClusterWatch) ownRank() description {
 	if len(d.Standing.Members) == 1 {
 		d.Standing.Made = w.raft.CreatedAt()
 	}
-	d.Standing.Recoveries = w.raft.State().Recoveries() // after the members: a snapshot brings both, first the state
+	d.Standing.Recoveries = w.raft.State().Members().Recoveries() // after the members: a snapshot brings both, first the state
 	return d
 }
 
@@ -302,11 +301,11 @@ func (w *ClusterWatch) ownRank() description {
 // it leads its own cluster.
 func isOtherCluster(me, other description, st *rota.State) bool {
 	s := other.Standing
-	if s == nil || s.Voters == 0 || other.Status.Removed || st.WasRemoved(other.ID) && !st.WasGivenUp(other.ID) {
+	if s == nil || s.Voters == 0 || other.Status.Removed || st.Members().WasRemoved(other.ID) && !st.Members().WasGivenUp(other.ID) {
 		return false
 	}
 	strangers := !slices.Contains(s.Members, me.ID) && !slices.Contains(me.Standing.Members, other.ID)
-	return s.Recoveries != me.Standing.Recoveries || strangers && (!st.WasRemoved(other.ID) || other.Status.Leading)
+	return s.Recoveries != me.Standing.Recoveries || strangers && (!st.Members().WasRemoved(other.ID) || other.Status.Leading)
 }
 
 // yields reports whether the other cluster may write to the DNS. The one that was recovered more often wins, as in the
@@ -377,7 +376,7 @@ const maxMissedRecoveries = 100
 func (w *ClusterWatch) NoteOwner(owner string) string {
 	times, ok := strings.CutPrefix(owner, w.raft.Cluster()+".r")
 	r, err := strconv.ParseUint(times, 10, 64)
-	if own := w.raft.State().Recoveries(); !ok || err != nil || r <= own || r-own > maxMissedRecoveries || w.net == nil {
+	if own := w.raft.State().Members().Recoveries(); !ok || err != nil || r <= own || r-own > maxMissedRecoveries || w.net == nil {
 		return ""
 	}
 	if w.leads() { // the state of another node may still lack the recovery

@@ -107,7 +107,7 @@ func TestUnknownLeader(t *testing.T) {
 		if l == next {
 			return true
 		}
-		_ = l.raft.Promote(t.Context(), next.raft.Status().NodeID)
+		_ = l.raft.Membership.Promote(t.Context(), next.raft.Status().NodeID)
 		_ = l.raft.Transfer(t.Context(), next.raft.Status().NodeID)
 		return false
 	})

@@ -49,7 +49,7 @@ func TestRequestErrors(t *testing.T) {
 // A node can forward only events about itself. It can neither remove nor rename another node.
 func TestNodesReportOnlyThemselves(t *testing.T) {
 	a := startFirstNode(t)
-	me := a.raft.State().Nodes()[0]
+	me := a.raft.State().Members().Nodes()[0]
 	other := link.Identity{Cluster: a.raft.Status().Cluster, Role: link.Node, ID: "other", Name: "b"}
 	outside := link.Identity{Role: link.Node, Name: "c"} // with a certificate without an id
 	for _, c := range []struct {
@@ -69,7 +69,7 @@ func TestNodesReportOnlyThemselves(t *testing.T) {
 			t.Errorf("%v of %+v: %v", c.from, c.n, err)
 		}
 	}
-	if st := a.raft.State(); st.WasRemoved(me.ID) || !slices.Contains(st.Nodes(), me) {
-		t.Error(st.Nodes(), st.Removed())
+	if st := a.raft.State(); st.Members().WasRemoved(me.ID) || !slices.Contains(st.Members().Nodes(), me) {
+		t.Error(st.Members().Nodes(), st.Members().Removed())
 	}
 }

@@ -28,7 +28,7 @@ const agentAwayAfter = 30 * time.Second
 
 // RunChange moves a change of the CA from step to step, while this node leads.
 func (au *Authority) RunChange(ctx context.Context) {
-	for lifecycle.AwaitState(ctx, au.raft, func(st *rota.State) bool { return au.net != nil && st.Authority().Changing() }) {
+	for lifecycle.AwaitState(ctx, au.raft, func(st *rota.State) bool { return au.net != nil && st.Members().Authority().Changing() }) {
 		if err := au.advanceCAChange(ctx); err != nil && ctx.Err() == nil {
 			au.log.Warn("a step of the change of the cluster's CA failed; the node tries again", "err", err)
 		}
@@ -41,7 +41,7 @@ func (au *Authority) advanceCAChange(ctx context.Context) error {
 	w := &au.net.caState
 	w.changing.Lock()
 	defer w.changing.Unlock()
-	a := au.raft.State().Authority()
+	a := au.raft.State().Members().Authority()
 	if !a.Changing() {
 		return nil
 	}
@@ -108,8 +108,8 @@ func (au *Authority) rotateCA(ctx context.Context, c command) error {
 	w := &au.net.caState
 	w.changing.Lock()
 	defer w.changing.Unlock()
-	a := au.raft.State().Authority()
-	if !a.Changing() || slices.ContainsFunc(au.raft.State().Removed(), func(r rota.Removed) bool { return r.At.After(a.Begun) }) {
+	a := au.raft.State().Members().Authority()
+	if !a.Changing() || slices.ContainsFunc(au.raft.State().Members().Removed(), func(r rota.Removed) bool { return r.At.After(a.Begun) }) {
 		return au.beginCAChange(ctx, a, c.WithoutAgents, c.Author) // a node that was removed since then may have the new key
 	}
 	if c.WithoutAgents && !a.WithoutAgents {
@@ -170,7 +170,7 @@ func (au *Authority) followers(ctx context.Context, a *rota.Authority) []rota.Au
 
 // Trouble returns a text while the old CA is still trusted, or "". Only the leader reports it.
 func (au *Authority) Trouble() string {
-	a := au.raft.State().Authority()
+	a := au.raft.State().Members().Authority()
 	switch {
 	case !au.leads():
 		return ""
@@ -236,7 +236,7 @@ func (au *Authority) awaitFormat(ctx context.Context, format int) error {
 
 // Authority returns the progress of a change of the CA.
 func (ms *Members) Authority(ctx context.Context) (api.AuthorityView, error) {
-	a := ms.raft.State().Authority()
+	a := ms.raft.State().Members().Authority()
 	v := api.AuthorityView{Step: api.AuthorityNever, Waits: []api.AuthorityWait{}, Roots: []string{}}
 	if a == nil {
 		if ms.net.ownCA {

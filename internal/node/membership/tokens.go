@@ -51,7 +51,7 @@ func (ms *Members) requestToken(ctx context.Context, r api.TokenRequest, why err
 
 // serveToken makes a join token for an operator of another node.
 func (ms *Members) serveToken(ctx context.Context, from link.Identity, r remoteTokenRequest) (api.TokenReply, error) {
-	if ms.raft.State().Authority().Changing() {
+	if ms.raft.State().Members().Authority().Changing() {
 		if err := ms.CA.callBack(ctx, from, r.Ask); err != nil {
 			return api.TokenReply{}, err
 		}
@@ -92,7 +92,7 @@ func (ms *Members) Token(ctx context.Context, r api.TokenRequest) (api.TokenRepl
 		next = "There: `rota agent --name " + r.Name + " --join @FILE`, with the token in FILE or in " + JoinTokenEnv + "."
 	}
 	notes := []string{next}
-	if ms.raft.State().Authority().Changing() {
+	if ms.raft.State().Members().Authority().Changing() {
 		notes = append(notes, "The cluster's CA is being replaced: until that is done, this lets in only agents and nodes that were in the cluster before, and afterwards it may be refused.")
 	}
 	return api.TokenReply{Token: t.Reveal(), ID: t.ID, Expires: t.Expires, Notes: notes}, nil
@@ -157,9 +157,9 @@ func (w *Network) recordAgentJoin(ctx context.Context, who link.Newcomer) error 
 
 // closeReplacedConnections closes connections whose certificates were replaced by a new join.
 func (ms *Members) closeReplacedConnections(ctx context.Context) error {
-	last := ms.raft.State().LastJoin()
-	for lifecycle.AwaitState(ctx, ms.raft, func(st *rota.State) bool { return st.LastJoin() != last }) {
-		last = ms.raft.State().LastJoin()
+	last := ms.raft.State().Members().LastJoin()
+	for lifecycle.AwaitState(ctx, ms.raft, func(st *rota.State) bool { return st.Members().LastJoin() != last }) {
+		last = ms.raft.State().Members().LastJoin()
 		ms.net.Port.Recheck()
 	}
 	return nil

@@ -19,7 +19,7 @@ func TestAgentJoinsBesideOldNodes(t *testing.T) {
 	if err := a.net.recordAgentJoin(t.Context(), far); err != nil {
 		t.Errorf("it is kept out: %v", err)
 	}
-	if _, known := a.raft.State().JoinOf("far"); known && a.raft.State().Format() == 1 {
+	if _, known := a.raft.State().Members().JoinOf("far"); known && a.raft.State().Format() == 1 {
 		t.Error("the state has what an older node would leave out")
 	}
 }

@@ -170,12 +170,12 @@ func (w *simulation) registerOnce(ctx context.Context) error {
 		}
 		for _, x := range members {
 			if x.Address == is.Address && x.ID != is.ID {
-				if err := leader.Remove(ctx, x.ID); err != nil {
+				if err := leader.Membership.Remove(ctx, x.ID); err != nil {
 					return err
 				}
 			}
 		}
-		if err := leader.AddVoter(ctx, is); err != nil {
+		if err := leader.Membership.AddVoter(ctx, is); err != nil {
 			return err
 		}
 	}

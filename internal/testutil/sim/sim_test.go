@@ -455,7 +455,7 @@ func (w *simulation) startNodes(nodes int) bool {
 	for _, m := range w.nodes[1:] {
 		m.open(false)
 		ctx, cancel := context.WithTimeout(w.t.Context(), 20*time.Second)
-		err := a.AddVoter(ctx, cluster.Member{ID: m.running().Status().NodeID, Name: m.machineState().name, Address: m.machineState().address})
+		err := a.Membership.AddVoter(ctx, cluster.Member{ID: m.running().Status().NodeID, Name: m.machineState().name, Address: m.machineState().address})
 		cancel()
 		if err != nil {
 			w.violated("%s was not taken in: %v", m.machineState().address, err)

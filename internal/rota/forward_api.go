@@ -1,4 +1,0 @@
-package rota
-
-//go:fix inline
-func (h *HeldChange) Releasable() bool { return h.Forceable }
