@@ -197,18 +197,16 @@ func Hide(text string) string {
 // everything else.
 func hideURL(text string) (shown string, size int) {
 	end := blank(text, 0)
-	from := strings.IndexAny(text[:end], "/?#\"")
-	if from < 0 {
-		from = end
+	host := strings.LastIndexByte(upToAny(text[:end], "/?#"), '@') + 1 // a password may contain a quote
+	if host > 0 {
+		shown = Hidden + "@"
 	}
-	shown = text[:from]
-	if i := strings.LastIndexByte(shown, '@'); i >= 0 {
-		shown = Hidden + shown[i:]
-	}
-	if quoted, err := strconv.QuotedPrefix(text[from:]); err == nil && quoted[0] == '"' && strings.HasPrefix(text[from+len(quoted):], "#") {
-		path, _ := strconv.Unquote(quoted) // it is quoted because it contains a character that would end it in an id
+	from := host + len(upToAny(text[host:end], "/?#\""))
+	shown += text[host:from]
+	// A path is quoted if it contains a character that would end it in an id.
+	if path, size := quotedPrefix(text[from:]); size > 0 && strings.HasPrefix(text[from+size:], "#") {
 		shown += strconv.Quote(HidePath(path))
-		from += len(quoted)
+		from += size
 		end = blank(text, max(end, from))
 	}
 	if i := strings.IndexByte(text[from:end], '#'); i >= 0 {
@@ -220,6 +218,23 @@ func hideURL(text string) (shown string, size int) {
 	}
 	url := strings.TrimRight(text[from:end], ".,:;!)]}'\"<>`") // punctuation of the sentence
 	return shown + HidePath(url) + text[from+len(url):end], end
+}
+
+// quotedPrefix returns the value of the quoted text at the start of s, and its size in s. That is 0 unless it is quoted as in an id.
+func quotedPrefix(s string) (value string, size int) {
+	quoted, _ := strconv.QuotedPrefix(s)
+	if value, err := strconv.Unquote(quoted); err == nil && strconv.Quote(value) == quoted {
+		return value, len(quoted)
+	}
+	return "", 0
+}
+
+// upToAny returns s up to the first of these characters, or all of it.
+func upToAny(s, chars string) string {
+	if i := strings.IndexAny(s, chars); i >= 0 {
+		return s[:i]
+	}
+	return s
 }
 
 // blank returns the position of the next blank in a text, or its end.

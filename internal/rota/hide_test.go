@@ -44,6 +44,7 @@ func TestHide(t *testing.T) {
 		"redirect to https://me:hush@a.example/, never followed":                     "redirect to https://***@a.example/, never followed",
 		"see https://a.example/docs?page=2. Or \"http://b/?key=hush\"":               "see https://a.example/docs?page=2. Or \"http://b/?key=***\"",
 		"rfc2136://ns1.example/example.org?key=file:/etc/rota/tsig.key":              "rfc2136://ns1.example/example.org?key=file:/etc/rota/tsig.key",
+		"http://me:hu\"sh@a/":             "http://***@a/",
 		"no URL: token=x":                 "no URL: token=x",
 		"http://":                         "http://",
 		"http://\"":                       "http://\"",
@@ -89,7 +90,7 @@ func TestTargetsAreShownLikeTheirChecks(t *testing.T) {
 }
 
 func FuzzHide(f *testing.F) {
-	for _, s := range []string{"http://a:b@c/d?e=f#g=\"h\"&data=\"i\"", "://\"/a#b\"#c=\"\"", "x ://@?&;#%4"} {
+	for _, s := range []string{"http://a:b@c/d?e=f#g=\"h\"&data=\"i\"", "://\"/a#b\"#c=\"\"", "x ://@?&;#%4", "://0\":@", "://\"\x00@\"#"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
