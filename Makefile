@@ -49,8 +49,8 @@ bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program th
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
 	go test ./test/probing -run='^$$' -bench=Beside -benchtime=1x -full -timeout=30m
 
-bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000 (half an hour)
-	go test ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -timeout=60m
+bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
+	go test ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000 -timeout=60m
 
 bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it is more than allowed (3 minutes)
 	go test ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full

@@ -42,7 +42,7 @@ type app struct {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	go memory.ReleaseAtRest(ctx)
+	go memory.KeepSmall(ctx)
 	build.LibDNSProviders = libDNSProviders()
 	cobra.EnableCommandSorting = false // the help lists the commands in the order of commands()
 	a := &app{out: os.Stdout, err: os.Stderr, getenv: os.Getenv, now: time.Now, version: build.Version(), once: direct.ProbeOnce}

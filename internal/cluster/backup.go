@@ -30,7 +30,7 @@ func (n *Node) WriteBackup(w io.Writer) error {
 
 // InspectBackup reads a whole backup or state file and describes it.
 func InspectBackup(path string) (Backup, error) {
-	s, err := loadState(path)
+	s, err := loadState(path, rota.ServiceList{})
 	if err != nil {
 		return Backup{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -50,7 +50,7 @@ func (s *storedState) backup() Backup {
 // frozen afterwards, but for the zones that were released then. A backup of another cluster is refused with
 // ErrOtherCluster unless foreign is true.
 func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, actor string) (rota.Event, error) {
-	s, err := loadState(path)
+	s, err := loadState(path, rota.ServiceList{})
 	if err != nil {
 		return rota.Event{}, fmt.Errorf("%s: %w", path, err)
 	}

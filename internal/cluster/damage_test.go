@@ -73,7 +73,7 @@ func TestDamagedStateFile(t *testing.T) {
 	for name, damage := range map[string]func([]byte) []byte{"half": truncateHalf, "empty": emptyFile, "garbage": garbage, "flip": flipBit, "forge": changeText, "no tail": truncateEnd} {
 		t.Run(name, func(t *testing.T) {
 			dir, want := closedDirectory(t)
-			prev, err := loadState(filepath.Join(dir, previousFile))
+			prev, err := loadState(filepath.Join(dir, previousFile), rota.ServiceList{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -88,10 +88,10 @@ func TestDamagedStateFile(t *testing.T) {
 			}
 			mustClose(t, n)
 			// The damaged file has not replaced the good copy, and was written again.
-			if s, err := loadState(filepath.Join(dir, previousFile)); err != nil || s.header.Index < prev.header.Index {
+			if s, err := loadState(filepath.Join(dir, previousFile), rota.ServiceList{}); err != nil || s.header.Index < prev.header.Index {
 				t.Fatalf("the previous file: %+v, %v", s, err)
 			}
-			if _, err := loadState(filepath.Join(dir, stateFile)); err != nil {
+			if _, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{}); err != nil {
 				t.Fatal(err)
 			}
 			// Without the raft log, the previous state file is used.
@@ -162,7 +162,7 @@ func TestRaftMovedAside(t *testing.T) {
 
 func mustLoad(t *testing.T, dir string) *storedState {
 	t.Helper()
-	s, err := loadState(filepath.Join(dir, stateFile))
+	s, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -620,7 +620,7 @@ func TestStream(t *testing.T) {
 		if got := bytes.Split(b.Bytes(), []byte("\n"))[1]; !bytes.Equal(got, want) {
 			t.Errorf("%s: streamed\n%s\nmarshalled\n%s", name, got, want)
 		}
-		read, err := readSaved(&b)
+		read, err := readSaved(&b, rota.ServiceList{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -691,7 +691,7 @@ func FuzzDecodeEvent(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, _, err := decodeEvent(b); err == nil {
-			_, _ = applyEvent(&rota.State{}, e)
+			_, _ = applyEvent(&rota.State{}, e, rota.ServiceList{})
 		}
 	})
 }
@@ -702,7 +702,7 @@ func FuzzReadSaved(f *testing.F) {
 	_ = (&storedState{state: s}).write(&b)
 	f.Add(b.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if s, err := readSaved(bytes.NewReader(b)); err == nil {
+		if s, err := readSaved(bytes.NewReader(b), rota.ServiceList{}); err == nil {
 			_ = s.write(io.Discard)
 		}
 	})

@@ -56,7 +56,7 @@ type dataDir struct {
 func newDataDir(o Options) *dataDir {
 	l := newLocal(o)
 	h := &history{limit: cmp.Or(max(o.History, 0), DefaultHistory)}
-	return &dataDir{local: l, fsm: &fsm{local: l, history: h}, path: o.Dir, caughtUp: make(chan struct{})}
+	return &dataDir{local: l, fsm: &fsm{local: l, history: h, known: o.Services}, path: o.Dir, caughtUp: make(chan struct{})}
 }
 
 // close closes the files that are open, and unlocks the directory.

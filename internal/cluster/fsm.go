@@ -22,10 +22,11 @@ type fsm struct {
 
 	// Written by raft's apply goroutine, and before raft runs by replay.
 	view                latest[view]
-	applySteps          atomic.Uint64 // see Node.ApplySteps
-	membersIndex        atomic.Uint64 // log index of the last change of members
-	eventsSinceSnapshot atomic.Int64  // number of events since the last snapshot
-	bytesSinceSnapshot  atomic.Int64  // their size
+	known               rota.ServiceList // Options.Services, until the state has services
+	applySteps          atomic.Uint64    // see Node.ApplySteps
+	membersIndex        atomic.Uint64    // log index of the last change of members
+	eventsSinceSnapshot atomic.Int64     // number of events since the last snapshot
+	bytesSinceSnapshot  atomic.Int64     // their size
 }
 
 // view is a state and the term of its last event.
@@ -59,7 +60,10 @@ func (f *fsm) Apply(l *raft.Log) any {
 		e = rota.Event{At: v.state.At(), Reason: err.Error()}
 	}
 	e.Index = l.Index
-	next, refused := applyEvent(v.state, e)
+	next, refused := applyEvent(v.state, e, f.known)
+	if next.Catalog().ConfiguredServices().Len() > 0 {
+		f.known = rota.ServiceList{}
+	}
 	r := Record{Event: e}
 	if refused != nil {
 		r.Refused = refused.Error()
@@ -82,14 +86,14 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 
 // applyEvent calls State.Apply and turns a panic into a refusal of the event, on all nodes alike. Otherwise the panic
 // would happen again at each start.
-func applyEvent(s *rota.State, e rota.Event) (next *rota.State, err error) {
+func applyEvent(s *rota.State, e rota.Event, known rota.ServiceList) (next *rota.State, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			next, _ = s.Apply(rota.Event{Index: e.Index, At: e.At}) // an event without a kind is refused, but its index counts
 			err = fmt.Errorf("event %d (%s) cannot be applied, which is a bug in rota: %v", e.Index, e.Kind, p)
 		}
 	}()
-	return s.Apply(e)
+	return s.ApplySharing(e, known)
 }
 
 // Snapshot returns the state; raft then calls Persist.
@@ -105,7 +109,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore replaces the state by a snapshot of another node.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	s, err := readSaved(r)
+	s, err := readSaved(r, f.known)
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}

@@ -59,7 +59,7 @@ func (n *Node) WriteState(w io.Writer, d Detail) error {
 
 // ReadState reads what WriteState wrote.
 func ReadState(r io.Reader) (*rota.State, error) {
-	s, err := readSaved(r)
+	s, err := readSaved(r, rota.ServiceList{})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func Inherit(dir string, state io.Reader) error {
 	if err := replaceFile(next, func(w io.Writer) error { _, err := io.Copy(w, state); return err }); err != nil {
 		return err
 	}
-	if _, err := loadState(next); err != nil {
+	if _, err := loadState(next, rota.ServiceList{}); err != nil {
 		return errors.Join(err, os.Remove(next))
 	}
 	for _, name := range []string{stateFile, previousFile, identityFile, raftDir} {

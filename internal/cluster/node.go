@@ -24,6 +24,9 @@ type Options struct {
 	// Clock returns the time for events and for the age of reports, with a monotonic reading. Nil: time.Now.
 	Clock func() time.Time
 
+	// Services are those of the node's configuration file. The state uses their memory for equal ones, so that a start does not hold each service twice.
+	Services rota.ServiceList
+
 	// Network connects the node with others. Nil: it is a single node without an open port.
 	Network *Network
 

@@ -179,7 +179,7 @@ func TestRestart(t *testing.T) {
 	want = n.State()
 	mustClose(t, n)
 	wantEqual(t, want, n.State())
-	s, err := loadState(filepath.Join(dir, stateFile))
+	s, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{})
 	if err != nil {
 		t.Fatal(err)
 	}

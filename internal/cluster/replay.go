@@ -93,7 +93,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 			if i <= s.state.Index() {
 				r.Transitions, r.Refused = notes[i].Transitions, notes[i].Refused
 			} else {
-				next, refused := applyEvent(v.state, e)
+				next, refused := applyEvent(v.state, e, d.fsm.known)
 				if refused != nil {
 					r.Refused = refused.Error()
 				} else {
@@ -216,7 +216,7 @@ func openSnapshot(snaps raft.SnapshotStore, id string, known uint64) (*storedSta
 			return nil, err
 		}
 		if whole {
-			s, err := readSaved(r)
+			s, err := readSaved(r, rota.ServiceList{})
 			return s, errors.Join(err, r.Close())
 		}
 		var h header

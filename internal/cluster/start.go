@@ -65,7 +65,7 @@ func (d *dataDir) loadStateFiles() (f stateFiles, err error) {
 	var bad []error
 	for _, name := range []string{stateFile, previousFile} {
 		path := filepath.Join(d.path, name)
-		s, err := loadState(path)
+		s, err := loadState(path, d.fsm.known)
 		if err == nil {
 			f.newest = s
 			d.keepPrevious = name == stateFile

@@ -81,7 +81,7 @@ func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLis
 }
 
 // readSaved reads a state without its trailer. All errors except *newerVersionError mean damage.
-func readSaved(r io.Reader) (*storedState, error) {
+func readSaved(r io.Reader, known rota.ServiceList) (*storedState, error) {
 	in := jsontext.NewDecoder(r)
 	var s storedState
 	if err := decode(in, &s.header); err != nil {
@@ -94,7 +94,7 @@ func readSaved(r io.Reader) (*storedState, error) {
 		return nil, errors.New("header: the format is missing")
 	}
 	var snap rota.Snapshot
-	var long rota.Restorer
+	long := rota.Restorer{Known: known}
 	err := decode(in, &snap,
 		eachElement(&snap.Spec.Services, long.AddService),
 		eachElement(&snap.Verdicts, long.AddVerdict),
@@ -115,7 +115,7 @@ func readSaved(r io.Reader) (*storedState, error) {
 
 // loadState reads a state file. The error is fs.ErrNotExist if it is missing and *newerVersionError if a newer version
 // wrote it. All other errors mean damage.
-func loadState(path string) (*storedState, error) {
+func loadState(path string, known rota.ServiceList) (*storedState, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func loadState(path string) (*storedState, error) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	s, err := readSaved(f)
+	s, err := readSaved(f, known)
 	if newer := (*newerVersionError)(nil); errors.As(err, &newer) {
 		return nil, &newerVersionError{path}
 	}

@@ -165,7 +165,7 @@ func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading
 		maps.Copy(changed, r.incomplete)
 	}
 	before := len(r.incomplete)
-	for name := range changed {
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		if !late && r.isIncomplete(st, name, now) {
 			if len(r.incomplete) == 0 {
 				r.incomplete, r.since = map[rota.Name]bool{}, now

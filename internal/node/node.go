@@ -144,7 +144,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.raft.State().Targets() },
 		Prober: n.prober,
 	}
-	o := cluster.Options{Dir: n.dir, Node: n.name, Log: log.With("component", "cluster"), Clock: n.clock.Now}
+	o := cluster.Options{Dir: n.dir, Node: n.name, Log: log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services}
 	if cfg.Cluster.Election == config.Raft {
 		if n.net, err = membership.NewNetwork(cfg, log); err != nil {
 			return nil, err

@@ -15,12 +15,15 @@ var ErrDuplicate = errors.New("event was applied before")
 
 // Apply returns the state after e, and does not change s. If e cannot be applied, it returns an error and a state that differs only in its
 // index, so that all nodes continue alike.
-func (s *State) Apply(e Event) (*State, error) {
+func (s *State) Apply(e Event) (*State, error) { return s.ApplySharing(e, ServiceList{}) }
+
+// ApplySharing has the same result as Apply. Services of e.Spec that known has, too, take no new memory.
+func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
 	next := new(*s)
-	t := &transaction{state: next, before: s.Catalog()}
+	t := &transaction{state: next, before: s.Catalog(), known: known}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
 	next.index, next.at = e.Index, t.now
 	next.members.dropExpired(t.now)
@@ -63,6 +66,7 @@ type transaction struct {
 	state          *State // nobody else has it yet
 	now            time.Time
 	before         *Catalog
+	known          ServiceList // see State.ApplySharing
 	undecided      map[Name]bool
 	respecified    map[Name]bool // services with another definition than before
 	failingBack    map[Name]bool // services of an EventFailback
@@ -205,7 +209,7 @@ func (t *transaction) restore(e Event) error {
 }
 
 func (t *transaction) applySpec(s Spec) error {
-	next, err := t.state.Catalog().pack(s)
+	next, err := t.state.Catalog().pack(s, t.known)
 	if err != nil {
 		return err
 	}

@@ -6,20 +6,16 @@ import (
 	"slices"
 )
 
-// ChangedServices yields each service whose definition or selection differs between two states, once and in any order; also new and removed ones.
+// ChangedServices yields each service whose definition or selection differs between two states, sorted; also new and removed ones.
 func ChangedServices(prev, next *State) iter.Seq[Name] {
-	return func(yield func(Name) bool) {
-		changed := map[Name]bool{}
-		changedKeys(prev.selections, next.selections, func(n Name) { changed[n] = true })
-		if was, is := prev.Catalog(), next.Catalog(); was != is {
-			was.eachDifferent(is, func(n Name) { changed[n] = true })
-		}
-		for n := range changed {
-			if !yield(n) {
-				return
-			}
-		}
+	var changed []Name
+	add := func(n Name) { changed = append(changed, n) }
+	changedKeys(prev.selections, next.selections, add)
+	if was, is := prev.Catalog(), next.Catalog(); was != is {
+		was.eachDifferent(is, add)
 	}
+	slices.Sort(changed)
+	return slices.Values(slices.Compact(changed))
 }
 
 // eachDifferent calls visit for the services that only one of two configurations has, or that they define otherwise.

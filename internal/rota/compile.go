@@ -90,8 +90,8 @@ type edit struct {
 	gone    []TargetID // targets that no service has any more
 }
 
-// pack returns a spec in little memory. What has the same definition as before takes no new memory.
-func (c *Catalog) pack(s Spec) (configuration, error) {
+// pack returns a spec in little memory. What has the same definition as before, or is new and as in known, takes no new memory.
+func (c *Catalog) pack(s Spec, known ServiceList) (configuration, error) {
 	services := complete(s.Services)
 	if len(services) > 0 { // an empty list and none are stored as different texts
 		s.Services = nil
@@ -109,8 +109,8 @@ func (c *Catalog) pack(s Spec) (configuration, error) {
 			before.next()
 			was = before.item()
 		}
-		if was != nil && was.name != v.Name {
-			was = nil
+		if was == nil || was.name != v.Name {
+			was = serviceNamed(known.list, v.Name)
 		}
 		var err error
 		if packed[i].item, err = b.pack(v, was); err != nil {

@@ -1,6 +1,8 @@
 package rota
 
 import (
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -8,7 +10,7 @@ import (
 func (t *transaction) decideServices() {
 	var selected []pentry[Name, packedSelection]
 	var waiting []pentry[Name, time.Time]
-	for n := range t.undecided {
+	for _, n := range slices.Sorted(maps.Keys(t.undecided)) { // in the order of the catalog, which is faster
 		service := serviceNamed(t.state.Catalog().services, n)
 		if service == nil {
 			continue

@@ -13,6 +13,9 @@ type definitions struct {
 	kinds  [2]*serviceKind // the last ones that were equal
 }
 
+// maxComparedChecks limits definitions.checks: each service may have a check of its own, and the map keeps it in memory.
+const maxComparedChecks = 256
+
 // equal reports whether two services have the same definition: stored, they are the same text.
 func (d *definitions) equal(a, b *Service) bool {
 	return a == b || a.Name == b.Name && d.alike(a, b) && slices.EqualFunc(a.Endpoints, b.Endpoints, func(x, y Endpoint) bool { return x.Address == y.Address })
@@ -65,10 +68,10 @@ func (d *definitions) equalChecks(a, b *Check) bool {
 	}
 	same, known := d.checks[[2]*Check{a, b}]
 	if !known {
-		if d.checks == nil {
+		if d.checks == nil || len(d.checks) >= maxComparedChecks {
 			d.checks = map[[2]*Check]bool{}
 		}
-		same = reflect.DeepEqual(a, b)
+		same = a != nil && b != nil && a.Host == b.Host && reflect.DeepEqual(a, b) // most differ in the host, and DeepEqual is slow
 		d.checks[[2]*Check{a, b}] = same
 	}
 	return same

@@ -12,6 +12,8 @@ func Restore(snap Snapshot) (*State, error) { return new(Restorer).Restore(snap)
 // Restorer gets the long lists of a snapshot element by element, and keeps them in little memory. It may keep the slices and maps of an element, but not the
 // element. The zero value has none.
 type Restorer struct {
+	Known ServiceList // as in State.ApplySharing
+
 	services         []replacement[packedService]
 	verdicts, frozen []pentry[TargetID, *Verdict]
 	selections       []pentry[Name, packedSelection]
@@ -24,7 +26,7 @@ type Restorer struct {
 
 // AddService adds one of Snapshot.Spec.Services.
 func (r *Restorer) AddService(v *Service) {
-	p, err := r.servicePacker.pack(&complete([]Service{*v})[0], nil)
+	p, err := r.servicePacker.pack(&complete([]Service{*v})[0], serviceNamed(r.Known.list, v.Name))
 	r.services, r.err = append(r.services, replacement[packedService]{item: p}), cmp.Or(r.err, err)
 }
 

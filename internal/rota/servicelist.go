@@ -17,7 +17,7 @@ func (c *Catalog) ConfiguredServices() ServiceList { return ServiceList{c.config
 
 // ListOf returns a list of these services.
 func ListOf(services []Service) (ServiceList, error) {
-	c, err := noSpec.pack(Spec{Services: services})
+	c, err := noSpec.pack(Spec{Services: services}, ServiceList{})
 	for _, n := range c.twice {
 		err = errors.Join(err, twiceError(n))
 	}

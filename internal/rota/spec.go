@@ -309,7 +309,7 @@ func (v *Service) contradictions() []error {
 
 // Validate returns all contradictions in the spec.
 func (s Spec) Validate() error {
-	packed, err := noSpec.pack(s)
+	packed, err := noSpec.pack(s, ServiceList{})
 	if err != nil {
 		return err
 	}

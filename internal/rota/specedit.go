@@ -131,7 +131,7 @@ func (r Revision) edited(x *SpecEdit) (configuration, error) {
 	slices.SortFunc(by, func(a, b replacement[packedService]) int { return compareItems(&a.item, &b.item) })
 	out.configured = out.configured.with(by)
 	if x.Rest != nil {
-		next, err := r.catalog.pack(*x.Rest)
+		next, err := r.catalog.pack(*x.Rest, ServiceList{})
 		if err != nil {
 			return out, err
 		}

@@ -167,8 +167,11 @@ func (s *State) Deadline() time.Time {
 // Transitions lists the differences between the answers of two states, sorted by service and type: other serving addresses, other published
 // addresses, or another mode. The cost depends on the number of changes.
 func Transitions(prev, next *State) []Transition {
+	var changed []Name
+	changedKeys(prev.selections, next.selections, func(n Name) { changed = append(changed, n) })
+	slices.Sort(changed)
 	var out []Transition
-	changedKeys(prev.selections, next.selections, func(n Name) {
+	for _, n := range changed {
 		a, b := prev.Selection(n), next.Selection(n)
 		if a == nil {
 			a = &Selection{}
@@ -186,9 +189,6 @@ func Transitions(prev, next *State) []Transition {
 				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: next.explained(n).describeChanges(p, q),
 			})
 		}
-	})
-	slices.SortFunc(out, func(a, b Transition) int {
-		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Type, b.Type))
-	})
+	}
 	return out
 }

@@ -44,7 +44,7 @@ type setup struct {
 
 // runRota is a process with only rota's name server. Its garbage collector has the same settings as in rota.
 func runRota() {
-	go memory.ReleaseAtRest(context.Background())
+	go memory.KeepSmall(context.Background())
 	var c setup
 	if err := json.Unmarshal([]byte(os.Getenv("ROTA_ANSWERS_SETUP")), &c); err != nil {
 		panic(err)

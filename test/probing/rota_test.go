@@ -43,7 +43,7 @@ func address(n int) netip.Addr {
 
 // runRota is a process with only rota's prober. Its garbage collector has the same settings as in rota.
 func runRota() {
-	go memory.ReleaseAtRest(context.Background())
+	go memory.KeepSmall(context.Background())
 	var p *probe.Prober
 	answerer(func(j job) progress {
 		if j.Targets > 0 {

@@ -1,31 +1,45 @@
-// Package memory gives unused memory back to the system. By itself, Go keeps what a start or a large reload has needed, up to twice the size of
-// the data in use. GOGC and GOMEMLIMIT work as in every Go program.
+// Package memory keeps the resident memory near the size of the data in use. By itself, Go takes up to twice that size, and keeps what a start or a
+// large reload has needed. GOGC and GOMEMLIMIT work as in every Go program.
 package memory
 
 import (
 	"context"
+	"os"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
 )
 
 const (
-	releaseEvery = 30 * time.Second
+	gcPercent    = 50 // with 100, a start with 100,000 services takes a third more memory
+	releaseEvery = 10 * time.Second
 	minUnused    = 16 << 20 // bytes; less is not worth a collection
 )
 
-// ReleaseAtRest gives unused memory back whenever the program has made little garbage for a while, until ctx ends.
-func ReleaseAtRest(ctx context.Context) {
+// KeepSmall sets the garbage collector, unless GOGC does, and releases unused memory until ctx ends.
+func KeepSmall(ctx context.Context) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
+	}
+	releaseAtRest(ctx)
+}
+
+// releaseAtRest gives unused memory back whenever the program has made little garbage for a while, until ctx ends.
+func releaseAtRest(ctx context.Context) {
 	tick := time.NewTicker(releaseEvery)
 	defer tick.Stop()
+	var kept uint64 // by the last release
 	for was := readHeap(); ; was = readHeap() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if worthReleasing(was, readHeap()) {
+		is := readHeap()
+		is.live = min(is.live, kept) // the last collection may have been during a start
+		if worthReleasing(was, is) {
 			debug.FreeOSMemory()
+			kept = readHeap().held
 		}
 	}
 }

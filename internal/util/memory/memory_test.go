@@ -28,9 +28,10 @@ func TestWorthReleasing(t *testing.T) {
 
 func TestReleaseAtRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		runtime.KeepAlive(make([]byte, 256*mib))
-		runtime.GC()
-		go ReleaseAtRest(t.Context())
+		large := make([]byte, 256*mib)
+		runtime.GC() // finds it in use
+		runtime.KeepAlive(large)
+		go releaseAtRest(t.Context())
 		time.Sleep(releaseEvery + time.Second)
 		if held := readHeap().held; held > 2*minUnused {
 			t.Errorf("the heap holds %d MiB", held/mib)
