@@ -63,7 +63,7 @@ type Options struct {
 	Propagation func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
 
 	// Say sends the reported health of an endpoint to the leader; nil: not supported. It wraps ErrNoLeader,
-	// ErrSaidBefore, ErrSaidOften, or the error of rota.State.ReportedTarget.
+	// ErrSaidBefore, ErrSaidOften, or the error of rota.Catalog.ReportedTarget.
 	Say func(ctx context.Context, x rota.EndpointReport) error
 
 	Frozen func() *rota.Freeze // the freeze of this node alone; nil: it is not frozen

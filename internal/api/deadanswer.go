@@ -276,7 +276,7 @@ func (v *evidence) drainable(svc *rota.Service, sel *rota.Selection) []netip.Add
 	return slices.DeleteFunc(out, func(a netip.Addr) bool { return !left[a.Is4()] })
 }
 
-// matchToOverride is State.Match for new overrides, which also knows rota.DeadPrefix.
+// matchToOverride is Matcher.Match for new overrides, which also knows rota.DeadPrefix.
 func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
 	ids, err := v.state.Matcher().Match(pattern)

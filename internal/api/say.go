@@ -13,7 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Errors of Options.Say, besides ErrNoLeader and those of rota.State.ReportedTarget.
+// Errors of Options.Say, besides ErrNoLeader and those of rota.Catalog.ReportedTarget.
 var (
 	ErrSaidBefore = errors.New("said before")
 	ErrSaidOften  = errors.New("said too often")

@@ -284,7 +284,7 @@ func (m *Membership) Demote(ctx context.Context, id string) error {
 	})
 }
 
-// Remove removes a node from the cluster. The state remembers its id (rota.State.WasRemoved): it can join again only as
+// Remove removes a node from the cluster. The state remembers its id (rota.Members.WasRemoved): it can join again only as
 // a new node with an empty data directory. The error is ErrNoMajority if too few voters would be left. The caller must
 // revoke its certificate.
 func (m *Membership) Remove(ctx context.Context, id string) error {

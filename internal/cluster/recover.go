@@ -16,7 +16,7 @@ import (
 // again with empty data directories. gone is called for each other node, unless it is nil; Recover returns its error.
 // If Recover fails, it has not changed the directory.
 //
-// Of two clusters with the same id, the one that was recovered more often wins. other is rota.State.Recoveries of such
+// Of two clusters with the same id, the one that was recovered more often wins. other is rota.Members.Recoveries of such
 // a cluster; 0: there is none.
 func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	address := o.Node

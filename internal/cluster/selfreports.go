@@ -71,7 +71,7 @@ func NewSelfReports(n *Node) *SelfReports {
 }
 
 // Receive accepts a self-report and returns its target. The caller has verified the sender. Errors are those of
-// State.ReportedTarget, ErrNotLeader, ErrTooManySelfReports, ErrOldSelfReport if the number is not new, and
+// Catalog.ReportedTarget, ErrNotLeader, ErrTooManySelfReports, ErrOldSelfReport if the number is not new, and
 // ErrDuplicateSelfReporter if two processes use the same name.
 func (k *SelfReports) Receive(x rota.EndpointReport) (rota.Target, error) {
 	if !k.node.consensus.leading() {

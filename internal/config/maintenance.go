@@ -63,7 +63,7 @@ var maintenanceKeys = []field{
 
 var repeats = map[string]time.Duration{"day": day, "week": 7 * day}
 
-// patterns returns what a match says, as State.Match takes it.
+// patterns returns what a match says, as Matcher.Match takes it.
 func patterns(n *node) []string {
 	if n.kind == isScalar {
 		return []string{n.text}

@@ -156,7 +156,7 @@ type configDifference struct {
 	cfg      *config.Config
 	with     rota.Spec // in force, without services
 	services rota.ServiceList
-	lacks    bool // rota.State.LacksMarks
+	lacks    bool // rota.Revision.LacksMarks
 	text     string
 }
 

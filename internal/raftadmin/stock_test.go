@@ -257,8 +257,11 @@ func TestShutdownAnswersFirst(t *testing.T) {
 	n.shutdown = sync.OnceFunc(func() { close(stopping) })
 	s := run(t, n)
 	go func() {
-		<-stopping
-		_ = s.stop()
+		select {
+		case <-stopping:
+			_ = s.stop()
+		case <-t.Context().Done():
+		}
 	}()
 	out, ok := stock(t, s.address, "shutdown")
 	if want := strings.TrimSpace(future("Shutdown()", "")); out != want || !ok {

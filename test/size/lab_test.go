@@ -33,7 +33,7 @@ type lab struct {
 	members  []*node
 	hosts    *hosts
 	interval time.Duration // of the check
-	publish  string        // key and value in the configuration; empty: rota's own name server answers
+	publish  string        // keys and values in the configuration; empty: rota's own name server answers
 	ttl      int           // of all services but the last, in seconds
 	lastTTL  int
 	changes  int // made so far
@@ -57,7 +57,7 @@ func newLab(b *testing.B, s setup) *lab {
 	if s.bind {
 		server := peers.Start(b, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: zone + "."}}})
 		l.members[0].dns = server.Addr()
-		l.publish = fmt.Sprintf(`publish: {bind: {type: rfc2136, servers: [%q], zone: %s, key: {file: %q}}}`, server.Addr(), zone, peers.KeyFile(b))
+		l.publish = fmt.Sprintf("publish: {bind: {type: rfc2136, servers: [%q], zone: %s, key: update}}\nkeys: {update: {file: %q}}", server.Addr(), zone, peers.KeyFile(b))
 	}
 	for _, n := range l.members {
 		n.writeConfig()

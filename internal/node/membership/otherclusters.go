@@ -276,7 +276,7 @@ type clusterRank struct {
 	Voters  int       `json:"voters"`
 	Made    time.Time `json:"made,omitzero"` // when the only node of a cluster was made; zero: by a version that did not record it
 
-	Recoveries uint64 `json:"recoveries,omitempty"` // as rota.State.Recoveries
+	Recoveries uint64 `json:"recoveries,omitempty"` // as rota.Members.Recoveries
 }
 
 // ownRank returns the rank of this node's cluster.
