@@ -83,6 +83,7 @@ func (n *node) writeConfig() {
 	publisher := ""
 	if n.bind {
 		publisher = "    publish: bind\n"
+		fmt.Fprintln(&b, "safety: {max_change: {records: 100%}}") // the failing site answers with errors, so its removals count
 	}
 	if n.nodes > 1 {
 		fmt.Fprintf(&b, "cluster: {election: raft, listen: %q}\n", n.peer)
