@@ -80,6 +80,7 @@ func (n *node) config() string { return filepath.Join(n.dir, "rota.yaml") }
 func (n *node) writeConfig() {
 	var b bytes.Buffer
 	fmt.Fprintln(&b, cmp.Or(n.publish, fmt.Sprintf("dns: {listen: %q, zones: {%s: {ns: [ns1.example.org], delegated: false}}}", n.dns, zone)))
+	fmt.Fprintf(&b, "defaults: {ttl: %ds}\n", n.ttl)
 	publisher := ""
 	if n.bind {
 		publisher = "    publish: bind\n"
@@ -102,17 +103,13 @@ discover:
 %sservices:
 `, n.number, filepath.Join(n.dir, "data"), n.api, n.hosts.port, n.interval, publisher)
 	for i := range n.services {
-		ttl := n.ttl
-		if i == n.services-1 {
-			ttl = n.lastTTL
-		}
 		fmt.Fprintf(&b, `  %s:
     endpoints: [{address: %s, site: ams}, {address: %s, site: fra}]
     labels: {customer: c%d}
     check: web
-    ttl: %ds
-%s`, name(i), address(ams, i), address(fra, i), i, ttl, publisher)
+%s`, name(i), address(ams, i), address(fra, i), i, publisher)
 	}
+	fmt.Fprintf(&b, "    ttl: %ds\n", n.lastTTL)
 	if err := os.WriteFile(n.config(), b.Bytes(), 0o600); err != nil {
 		n.b.Fatal(err)
 	}
