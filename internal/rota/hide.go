@@ -197,7 +197,10 @@ func Hide(text string) string {
 // everything else.
 func hideURL(text string) (shown string, size int) {
 	end := blank(text, 0)
-	host := strings.LastIndexByte(upToAny(text[:end], "/?#"), '@') + 1 // a password may contain a quote
+	host := strings.LastIndexByte(upToAny(text[:end], "/?#"), '@') + 1
+	if !strings.Contains(text[:host], ":") { // only a password may contain a quote
+		host = strings.LastIndexByte(upToAny(text[:host], "\""), '@') + 1
+	}
 	if host > 0 {
 		shown = Hidden + "@"
 	}

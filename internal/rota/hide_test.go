@@ -45,6 +45,7 @@ func TestHide(t *testing.T) {
 		"see https://a.example/docs?page=2. Or \"http://b/?key=hush\"":               "see https://a.example/docs?page=2. Or \"http://b/?key=***\"",
 		"rfc2136://ns1.example/example.org?key=file:/etc/rota/tsig.key":              "rfc2136://ns1.example/example.org?key=file:/etc/rota/tsig.key",
 		"http://me:hu\"sh@a/":             "http://***@a/",
+		`["http://a","me@b"]`:             `["http://a","me@b"]`,
 		"no URL: token=x":                 "no URL: token=x",
 		"http://":                         "http://",
 		"http://\"":                       "http://\"",

@@ -79,7 +79,7 @@ func TestAddressInTargetID(t *testing.T) {
 	}
 }
 
-// ServicesLike yields the same services as a test of each one.
+// ServiceList.Like yields the same services as a test of each one.
 func TestServicesLike(t *testing.T) {
 	spec := Spec{}
 	for i := range 20 {

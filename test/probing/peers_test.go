@@ -36,9 +36,9 @@ func (m *machine) file(name, text string) string {
 // haproxyBackend is the number of servers in one backend. HAProxy's time to read a backend grows with the square of it.
 const haproxyBackend = 10_000
 
-// haproxyInterval is how often HAProxy checks each of 10,000 servers: about as often as one processor can, by HTTPS half of that. It is the
+// haproxyInterval is how often HAProxy checks each of 10,000 servers: about as often as one processor can, by HTTPS far less often. It is the
 // limit of a connect, too, so that less than HAProxy can keep would measure failures.
-var haproxyInterval = map[question]time.Duration{askHTTP: 600 * time.Millisecond, askTCP: 300 * time.Millisecond, askHTTPS: 20 * time.Second}
+var haproxyInterval = map[question]time.Duration{askHTTP: 600 * time.Millisecond, askTCP: 300 * time.Millisecond, askHTTPS: 60 * time.Second}
 
 // haproxy starts HAProxy, which checks n servers. It closes connections with RST, sends as few packets as possible, and resumes no TLS
 // session.
