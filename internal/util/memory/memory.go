@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	gcPercent    = 30 // with 100, a start with 100,000 services takes 50 % more memory
+	gcPercent    = 50 // with 100, a start with 100,000 services takes a third more memory; with 30, a reload of all of them times out
 	releaseEvery = 10 * time.Second
 	minUnused    = 16 << 20 // bytes; less is not worth a collection
 )
