@@ -170,7 +170,7 @@ func explainMissingConfig(path string, err error) error {
 		return errors.New("a running rota reads its configuration again and again, so standard input and pipes cannot be used: write it to a file")
 	}
 	if _, missing := os.Stat(path); errors.Is(missing, fs.ErrNotExist) {
-		return fmt.Errorf("%s: there is no such file: create it (the README has an example of three lines), or name another file with --config. "+
+		return fmt.Errorf("%s: there is no such file: create it (the README has an example), or name another file with --config. "+
 			"`rota demo` needs no configuration", path)
 	}
 	return err
