@@ -23,14 +23,14 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
 	next := new(*s)
-	t := &transaction{state: next, before: s.Catalog(), known: known}
+	t := &transaction{state: next, before: s.Catalog(), known: known, byPerson: e.Kind.ByPerson()}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
 	next.index, next.at = e.Index, t.now
 	next.members.dropExpired(t.now)
 	next.publishing.dropExpired(t.now)
 	next.overrides.forgetEnded(t.before.spec.Maintenance, t.now)
 	for id := range next.overrides.weaker.all() { // when the strictest has expired, the next one counts at once, not only after the next tick
-		if next.health.freeze == nil && next.overrides.expire(id, t.now) {
+		if !next.overridesLast() && next.overrides.expire(id, t.now) {
 			t.mustDecide(id.Service)
 		}
 	}
@@ -53,7 +53,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 			t.mustDecide(id.Service)
 		}
 	}
-	if s.health.freeze == nil || next.health.freeze == nil || e.Kind.ByPerson() {
+	if s.health.freeze == nil || next.health.freeze == nil || t.byPerson {
 		t.decideServices()
 	}
 	if next.spec != s.spec || next.overrides.strictest != s.overrides.strictest || next.health.freeze != s.health.freeze {
@@ -78,6 +78,7 @@ type transaction struct {
 	failingBack    map[Name]bool // services of an EventFailback
 	releasing      map[Name]bool // services whose replaced addresses a VerbApply ends
 	serialAdvanced bool
+	byPerson       bool
 	onlyShares     bool // the event is an EventLoad
 
 	verdictPacker   verdictPacker
@@ -374,13 +375,15 @@ func (t *transaction) applyTick() {
 	if t.state.health.freeze != nil {
 		return
 	}
-	for id := range t.state.overrides.strictest.all() {
-		if t.state.overrides.expire(id, t.now) {
-			t.mustDecide(id.Service)
+	if !t.state.IsLocal() {
+		for id := range t.state.overrides.strictest.all() {
+			if t.state.overrides.expire(id, t.now) {
+				t.mustDecide(id.Service)
+			}
 		}
+		t.expireLeases()
+		t.state.updates.expire(t)
 	}
-	t.expireLeases()
-	t.state.updates.expire(t)
 	for n, at := range t.state.waiting.all() {
 		if !at.After(t.now) {
 			t.mustDecide(n)

@@ -11,12 +11,12 @@ import (
 func (b *Ballot) Confirmed() func(TargetID) bool {
 	buffer := make([]Vote, len(b.vantages))
 	return func(id TargetID) bool {
-		votes, q, voices := b.votesOn(id, buffer)
-		need, err := q.Needed(voices)
-		if err != nil || q.CountVotes(votes, Up)+q.Agreeing(votes, Down) < need {
+		_, c := b.votesOn(id, buffer)
+		need, err := c.Needed(c.Voices)
+		if err != nil || c.CountVotes(c.Votes, Up)+c.Agreeing(c.Votes, Down) < need {
 			return false
 		}
-		_, behind := q.decide(verdictOn(b.verdicts, id), votes, voices, b.format, b.now)
+		_, behind := c.decide(verdictOn(b.verdicts, id), c.Votes, c.Voices, b.format, b.now)
 		return !behind
 	}
 }

@@ -23,8 +23,13 @@ func (t *transaction) decideServices() {
 		if t.before != t.state.Catalog() {
 			was = serviceNamed(t.before.services, n)
 		}
+		endpoints, decides := t.endpointsToDecide(v, service, prev)
+		if !decides {
+			t.state.waiting = t.state.waiting.without(n)
+			continue
+		}
 		var next *Selection
-		if d, endpoints := t.decision(n), t.endpointStates(service); needsPlaces(v, prev) {
+		if d := t.decision(n); needsPlaces(v, prev) {
 			before := t.before.sitesOf(&cmp.Or(was, service).kind.like)
 			next = unite(v, endpoints, prev, d, newPlaceChooser(t.state, v, endpoints, d).chooseAll(prev, before))
 		} else {
@@ -66,8 +71,16 @@ func (t *transaction) decision(n Name) decision {
 	return d
 }
 
+// endpointsToDecide returns the endpoints to choose from, and false if the service keeps its selection.
+func (t *transaction) endpointsToDecide(v *Service, p *packedService, prev *Selection) ([]endpointState, bool) {
+	if t.state.IsLocal() {
+		return t.decidesLocally(v, p, prev)
+	}
+	return t.endpointStates(p, &t.state.health), true
+}
+
 // endpointStates returns what is known of the endpoints of a service.
-func (t *transaction) endpointStates(p *packedService) []endpointState {
+func (t *transaction) endpointStates(p *packedService, health *Health) []endpointState {
 	v := &p.kind.like
 	out := make([]endpointState, len(v.Endpoints))
 	balance := t.state.load.balances.value(p.name)
@@ -87,12 +100,12 @@ func (t *transaction) endpointStates(p *packedService) []endpointState {
 	if v.Disabled { // the last known health stays
 		return out
 	}
-	trial, _ := t.state.health.trials.get(p.name)
+	trial, _ := health.trials.get(p.name)
 	var asked []askedTarget
 	for i := range out {
 		asked = asked[:0]
 		for c := range p.kind.required(i) {
-			asked = append(asked, askedIn(t.state.health.verdictsInForce(), p.kind.target(i, out[i].address, c)))
+			asked = append(asked, askedIn(health.verdictsInForce(), p.kind.target(i, out[i].address, c)))
 		}
 		out[i].setHealth(t.state.Catalog(), asked, trial)
 		out[i].applyConditions()

@@ -15,7 +15,7 @@
 //   - Sources, requests, hosts and updates: added*.go, discover*.go, filesource.go, sourceinput.go, sharedname.go, resolved.go, register*.go, claims.go, hostname.go, taken.go,
 //     update*.go
 //   - From probes to verdicts: status.go, streak.go, probe*.go, report*.go, endpointreport.go, abstain.go, verdict*.go, lonevote.go, vantage*.go, leader.go,
-//     confirm.go, health.go, trial.go
+//     local*.go, confirm.go, health.go, trial.go
 //   - What people decide: override.go, failover.go, maintenance.go, freeze.go, instruction.go
 //   - The selection: decide.go, choose.go, selection.go, steps.go, causes.go, priorities.go, lostsites.go, trouble.go, hold.go, slowstart.go, failback.go,
 //     place*.go, alias.go, replaced.go, conditions.go, expectup.go, load*.go

@@ -43,11 +43,14 @@ import (
 //	   Override.Match; a weaker override does not replace a stricter one of its author, and is lifted first
 //	   Spec.Sites, Policy.Place and Stay, Verdict.UnreachableFrom; PickSticky; Endpoint.Alias; Service.Records
 //	   Event.Zones and SharedZones: static records
+//	8  Quorum.Dynamic; Policy.WithoutLeader
+//	   a site that answers with errors can be lost; a drained endpoint that is up counts against a panic;
+//	   endpoints that were unreachable before the others failed stay out when none is up
 //
 // All nodes of a cluster must get the same state from an event, and an older node would ignore fields that it does not know. So each leader
 // says in EventLead which format all nodes support, and events of newer formats are refused until then. Increase NewestFormat for each new
 // kind of event, each new field that Apply uses, and each changed rule of Apply.
-const NewestFormat = 7
+const NewestFormat = 8
 
 // Format returns the newest format that events may have now.
 func (s *State) Format() int { return max(s.lead.Format, 1) }
@@ -55,6 +58,8 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 // Format returns the oldest format that has everything in the event.
 func (e *Event) Format() int {
 	switch {
+	case e.needsFormat8():
+		return 8
 	case e.Kind == EventFailback, e.Kind == EventLoad, e.Kind == EventDNSSEC, len(e.Signed) > 0, e.LacksMarks, e.Zones != nil, len(e.SharedZones) > 0,
 		slices.ContainsFunc(e.Verdicts, func(v Verdict) bool { return v.needsFormat7() }),
 		slices.ContainsFunc(e.Overrides, func(o Override) bool { return o.Match != "" }),
@@ -127,6 +132,11 @@ func (t *transaction) applyLead(next *Lead) error {
 	}
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
+	if was >= 8 && s.Format() < 8 {
+		if err := t.forgetFormat8(); err != nil {
+			return err
+		}
+	}
 	switch {
 	case was < 7 && s.Format() >= 7: // no service is decided again, so an upgrade changes no answer
 		s.lacksMarks = s.Catalog().configured.n+len(s.Catalog().spec.Registers) > 0

@@ -29,12 +29,15 @@ func (h *Health) verdictsInForce() pmap[TargetID, *Verdict] {
 	return h.verdicts
 }
 
-// IsActive reports whether an override counts at now: until it expires, and during a freeze until the end of the freeze.
-func (s *State) IsActive(o *Override, now time.Time) bool { return o.counts(s.health.freeze, now) }
+// overridesLast reports whether overrides count after they have expired: during a freeze, and in a local copy, where the
+// node cannot know whether somebody has renewed them.
+func (s *State) overridesLast() bool { return s.health.freeze != nil || s.IsLocal() }
 
-// counts is State.IsActive with the freeze f, or nil.
-func (o *Override) counts(f *Freeze, now time.Time) bool {
-	return o != nil && f != nil || o.ActiveAt(now)
+// IsActive reports whether an override counts at now: until it expires, or until the end of a freeze or of a local copy.
+func (s *State) IsActive(o *Override, now time.Time) bool { return o.counts(s.overridesLast(), now) }
+
+func (o *Override) counts(lasting bool, now time.Time) bool {
+	return o != nil && lasting || o.ActiveAt(now)
 }
 
 // applyFreeze begins a freeze, unless there is one.

@@ -59,5 +59,5 @@ func (r OverrideRules) isLazy(id TargetID) bool {
 // isResting reports whether a person has taken an endpoint out, so that its health does not matter.
 func (r OverrideRules) isResting(n Name, a netip.Addr) bool {
 	o := r.overrides.strictest.value(EndpointID{n, a})
-	return o.counts(r.freeze, r.at) && (o.Action == ActionMaintenance || o.Action == ActionForceDown)
+	return o.counts(r.lasting, r.at) && (o.Action == ActionMaintenance || o.Action == ActionForceDown)
 }

@@ -35,6 +35,8 @@ type judgedReport struct {
 	fresh  bool
 }
 
+func (j judgedReport) absent() bool { return j.report.absent(j.fresh) }
+
 // Next returns the events to order now, without index and time: the verdicts that new reports have changed, shares that load has moved, and a tick when the deadline of the state is reached.
 // Call it again after the state or a report has changed, and at wake at the latest.
 //
@@ -46,7 +48,7 @@ func (l *Leader) Next(s *State, reports []*Report, now, eventTime time.Time) (ev
 			events = append(events, Event{Kind: EventVerdicts, Verdicts: verdicts})
 		}
 	}
-	if len(events) == 0 { // new verdicts may begin a panic
+	if len(events) == 0 && !s.IsLocal() { // new verdicts may begin a panic
 		var sample time.Time
 		if events, sample = l.balancer.next(s, reports, now); !sample.IsZero() {
 			wake = earlier(wake, sample)
@@ -96,9 +98,10 @@ func (l *Leader) changedTargets(s *State, reports []*Report, now time.Time) (tar
 			targets = append(targets, ChangedOpinions(was.report, r)...)
 		}
 	}
+	otherTotal := slices.ContainsFunc(s.SpecWithoutServices().Vantages, func(v Vantage) bool { return l.judged[v.Name].absent() != next[v.Name].absent() })
 	l.judged = next
 	switch {
-	case l.state == nil || !sameVoters(l.state, s) || l.state.Catalog().SiteMap() != s.Catalog().SiteMap() || l.state.Format() != s.Format():
+	case otherTotal || l.state == nil || !sameVoters(l.state, s) || l.state.Catalog().SiteMap() != s.Catalog().SiteMap() || l.state.Format() != s.Format():
 		targets = targets[:0]
 		for _, t := range s.Targets() {
 			targets = append(targets, t.ID)

@@ -136,7 +136,7 @@ type loadReports struct{ vantages, agent []*Report }
 
 func newLoadReports(c *Catalog, reports []*Report, now time.Time) (out loadReports) {
 	votes := map[string]bool{}
-	for _, v := range c.spec.withReports(reports, now) {
+	for _, v := range c.spec.withReports(reports, now, false) {
 		votes[v.Name] = v.why == ""
 	}
 	for _, r := range reports {

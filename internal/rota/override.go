@@ -151,14 +151,14 @@ type OverrideRules struct {
 	overrides  *overrideSet
 	catalog    *Catalog
 	selections pmap[Name, packedSelection]
-	freeze     *Freeze
+	lasting    bool // see State.overridesLast
 	format     int
 	at         time.Time // of the state
 }
 
 // OverrideRules returns the rules for this state.
 func (s *State) OverrideRules() OverrideRules {
-	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.health.freeze, s.Format(), s.at}
+	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.overridesLast(), s.Format(), s.at}
 }
 
 // stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
@@ -189,7 +189,7 @@ func (r OverrideRules) Lifts(id EndpointID, author string) []*Override {
 func (r OverrideRules) overridesWith(o Override, author string) []*Override {
 	all := []*Override{&o}
 	for _, x := range r.overrides.of(o.Endpoint) {
-		if !r.Replaces(&o, x, author) && x.counts(r.freeze, r.at) {
+		if !r.Replaces(&o, x, author) && x.counts(r.lasting, r.at) {
 			all = append(all, x)
 		}
 	}
@@ -286,7 +286,7 @@ func (r OverrideRules) OnlyDownLeft(overrides []Override, author string, now tim
 			switch {
 			case m == nil:
 			case !in(m.Address):
-				lost = lost || m.effectiveHealth() == Up && !(o.counts(r.freeze, now) && o.out())
+				lost = lost || m.effectiveHealth() == Up && !(o.counts(r.lasting, now) && o.out())
 			case m.effectiveHealth() != Down:
 				return false
 			default:
@@ -319,7 +319,7 @@ func (r OverrideRules) servicesLosing(overrides []Override, author string, now t
 				return !slices.ContainsFunc(r.overridesWith(n, author), (*Override).out)
 			}
 			o := r.overrides.strictest.value(id)
-			return !o.counts(r.freeze, now) || !o.out()
+			return !o.counts(r.lasting, now) || !o.out()
 		}
 		if slices.ContainsFunc(r.catalog.substitutes(v), func(group []netip.Addr) bool { return slices.ContainsFunc(group, concerned) && lost(v.Name, group, in) }) {
 			out = append(out, v.Name)

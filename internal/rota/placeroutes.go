@@ -44,7 +44,7 @@ func (s *State) Routes(n Name) []Route {
 // currentChooser returns a chooser with the health of now, for a service that has a selection.
 func currentChooser(s *State, n Name) *placeChooser {
 	t := &transaction{state: s, now: s.at}
-	c := newPlaceChooser(s, s.Service(n), t.endpointStates(serviceNamed(s.Catalog().services, n)), t.decision(n))
+	c := newPlaceChooser(s, s.Service(n), t.endpointStates(serviceNamed(s.Catalog().services, n), &s.health), t.decision(n))
 	c.findAwaitingFailback(s.Selection(n).ofPlace)
 	return c
 }

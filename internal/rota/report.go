@@ -94,6 +94,9 @@ type Report struct {
 	Abstain     string     `json:"abstain,omitempty"`
 	Opinions    []*Opinion `json:"opinions"` // sorted by Target, each once
 
+	// OutOfContact is set by the leader on the last report of a node, or on an empty one, while that node does not answer it.
+	OutOfContact bool `json:"-"`
+
 	Times []ProbeTime   `json:"-"` // how long the vantage's probes take, for each of Opinions; shorter, or nil: the others are unknown
 	Loads []Measurement `json:"-"` // sorted; see Target.Measures
 }

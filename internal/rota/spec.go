@@ -214,7 +214,8 @@ type Policy struct {
 	// tenth in each step. 0: the whole weight at once; otherwise MinSlowStart to MaxSlowStart. It has no effect with PickRotate.
 	SlowStart time.Duration `json:"slow_start_ns,omitempty"`
 
-	Failback Failback `json:"failback,omitempty"`
+	Failback      Failback      `json:"failback,omitempty"`
+	WithoutLeader WithoutLeader `json:"without_leader,omitempty"`
 
 	// ExpectUp is how many endpoints of each family pass the checks when all is well, such as the one primary of a database. At most so many
 	// serve, and there is no panic while one is up. 0: all.
@@ -313,6 +314,9 @@ func (v *Service) contradictions() []error {
 	}
 	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual {
 		bad("failback %q: want manual, or nothing", f)
+	}
+	if w := v.Policy.WithoutLeader; w != "" && w != WithoutLeaderFailover && w != WithoutLeaderKeep {
+		bad("without_leader %q: want failover or keep", w)
 	}
 	if v.Policy.ExpectUp < 0 {
 		bad("expect_up %d is negative", v.Policy.ExpectUp)

@@ -35,6 +35,8 @@ type State struct {
 	serials    serials
 	publishing Publishing
 	told       receivers
+
+	local localCopy
 }
 
 // Catalog returns what is configured, found by sources and registered. It is the same pointer until something of that changes.
@@ -157,6 +159,9 @@ func (s *State) Deadline() time.Time {
 	}
 	for _, t := range s.waiting.all() {
 		sooner(t)
+	}
+	if s.IsLocal() { // what could be renewed does not expire
+		return next
 	}
 	for _, o := range s.overrides.strictest.all() {
 		sooner(o.Expires)

@@ -11,11 +11,15 @@ import (
 	"time"
 )
 
-// Quorum says how many vantages must agree for a verdict. It counts all configured vantages, not only those that report.
+// Quorum says how many vantages must agree for a verdict.
 type Quorum struct {
 	Need   string        `json:"need"`         // any | majority | all | a count | a share such as 60%; empty: majority
 	Of     string        `json:"of,omitempty"` // nodes | sites (one vote for each site); empty: nodes
 	MaxAge time.Duration `json:"max_age_ns"`   // older reports do not count; 0: DefaultMaxAge
+
+	// Dynamic leaves the vantages out of the total that abstain, cannot probe the target, or are nodes out of contact. It is
+	// set if the configuration has no quorum. Otherwise all configured vantages count.
+	Dynamic bool `json:"dynamic,omitempty"`
 }
 
 // DefaultMaxAge is how long a report counts by default.
@@ -165,11 +169,12 @@ type voter struct {
 	Vantage
 	opinions []*Opinion
 	why      string // why it has no vote
+	absent   bool   // Quorum.Dynamic leaves it out for all targets
 	next     int    // position after the opinion that was returned last
 }
 
-// withReports returns the vantages with their reports, sorted by name.
-func (s Spec) withReports(reports []*Report, now time.Time) []voter {
+// withReports returns the vantages with their reports, sorted by name. local says that other vantages cannot report.
+func (s Spec) withReports(reports []*Report, now time.Time, local bool) []voter {
 	maxAge := cmp.Or(s.Quorum.MaxAge, DefaultMaxAge)
 	of := make(map[string]*Report, len(reports))
 	for _, r := range reports {
@@ -179,11 +184,15 @@ func (s Spec) withReports(reports []*Report, now time.Time) []voter {
 	}
 	out := make([]voter, 0, len(s.Vantages))
 	for _, v := range s.Vantages {
-		w := voter{Vantage: v}
-		switch r := of[v.Name]; {
+		r := of[v.Name]
+		fresh := r != nil && now.Sub(r.At) <= maxAge
+		w := voter{Vantage: v, absent: r.absent(fresh) || local && r == nil}
+		switch {
+		case local && r == nil, r != nil && r.OutOfContact && (s.Quorum.Dynamic || !fresh):
+			w.why = "out of contact"
 		case r == nil:
 			w.why = "silent"
-		case now.Sub(r.At) > maxAge:
+		case !fresh:
 			w.why = "report is older than " + maxAge.String()
 		case r.Abstain != "":
 			w.why = "abstains: " + r.Abstain
@@ -206,7 +215,7 @@ type Ballot struct {
 	quorum   Quorum
 	voices   int
 	vantages []voter
-	agent    []voter         // one
+	agent    voter
 	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
 }
 
@@ -214,7 +223,7 @@ type Ballot struct {
 // the time by the receiver's clock.
 func (s *State) Ballot(reports []*Report, now time.Time) *Ballot {
 	c := s.Catalog()
-	b := &Ballot{catalog: c, verdicts: s.health.verdicts, format: s.Format(), now: now, vantages: c.spec.withReports(reports, now)}
+	b := &Ballot{catalog: c, verdicts: s.health.verdicts, format: s.Format(), now: now, vantages: c.spec.withReports(reports, now, s.IsLocal())}
 	b.quorum, b.voices = c.spec.Quorum, c.spec.Quorum.VotesOf(c.spec.Vantages)
 	agent := voter{Vantage: Vantage{Name: OwnAgent}, why: "nothing was said"}
 	for _, r := range reports {
@@ -222,7 +231,7 @@ func (s *State) Ballot(reports []*Report, now time.Time) *Ballot {
 			agent.opinions, agent.why = r.Opinions, ""
 		}
 	}
-	b.agent = []voter{agent}
+	b.agent = agent
 	return b
 }
 
@@ -367,20 +376,20 @@ func weightsSaid(votes []Vote) (said []uint8, silent int) {
 	return said, silent
 }
 
-// votesOn returns the votes on a target, its quorum and the number of possible votes. It stores the votes in buffer, which may be nil.
-func (b *Ballot) votesOn(id TargetID, buffer []Vote) (votes []Vote, q Quorum, voices int) {
-	who, q, voices := b.vantages, b.quorum, b.voices
+// votesOn returns all votes on a target, and those that count. It stores the votes in buffer, which may be nil.
+func (b *Ballot) votesOn(id TargetID, buffer []Vote) ([]Vote, Count) {
+	votes := buffer[:0]
 	if id.isReported() {
-		who, q, voices = b.agent, byAgent, 1
+		votes = append(votes, b.agent.vote(id))
+		return votes, Count{byAgent, votes, 1}
 	}
-	votes = buffer[:0]
-	for i := range who {
-		votes = append(votes, who[i].vote(id))
+	for i := range b.vantages {
+		votes = append(votes, b.vantages[i].vote(id))
 	}
-	if len(who) > 1 {
+	if len(votes) > 1 {
 		b.discountLoneVote(votes)
 	}
-	return votes, q, voices
+	return votes, b.count(votes)
 }
 
 // Judge returns the verdicts on these targets that change. It is fastest for sorted targets.
@@ -391,8 +400,8 @@ func (b *Ballot) Judge(targets []TargetID) []Verdict {
 		if b.catalog.usedTarget(id) == nil {
 			continue
 		}
-		votes, q, voices := b.votesOn(id, buffer)
-		v, differs := q.decide(verdictOn(b.verdicts, id), votes, voices, b.format, b.now)
+		votes, c := b.votesOn(id, buffer)
+		v, differs := c.decide(verdictOn(b.verdicts, id), c.Votes, c.Voices, b.format, b.now)
 		if from := b.unreachableFrom(&v, votes); differs || !slices.Equal(from, v.UnreachableFrom) {
 			v.Votes, v.UnreachableFrom = votesToStore(votes), from
 			changed = append(changed, v)
@@ -414,6 +423,6 @@ func votesToStore(votes []Vote) []Vote {
 
 // Votes returns the vote of each configured vantage on a target, sorted by vantage; for a reported target the one of OwnAgent.
 func (b *Ballot) Votes(id TargetID) []Vote {
-	votes, _, _ := b.votesOn(id, nil)
+	votes, _ := b.votesOn(id, nil)
 	return votes
 }

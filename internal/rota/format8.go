@@ -1,0 +1,45 @@
+package rota
+
+import "slices"
+
+// needsFormat8 reports whether a service has settings that nodes before format 8 do not know.
+func needsFormat8(v Service) bool { return v.Policy.WithoutLeader != "" }
+
+func (v *Service) forgetFormat8() { v.Policy.WithoutLeader = "" }
+
+func (s *Spec) needsFormat8() bool {
+	return s.Quorum.Dynamic || slices.ContainsFunc(s.Services, needsFormat8) ||
+		slices.ContainsFunc(s.Registers, func(r RegisterTemplate) bool { return needsFormat8(r.Service) })
+}
+
+func (x *SpecEdit) needsFormat8() bool {
+	return slices.ContainsFunc(x.Services, needsFormat8) || x.Rest != nil && x.Rest.needsFormat8()
+}
+
+func (e *Event) needsFormat8() bool {
+	return e.Spec != nil && e.Spec.needsFormat8() ||
+		e.Edit != nil && e.Edit.needsFormat8() ||
+		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat8)
+}
+
+// forgetFormat8 removes from the state what older nodes do not know.
+func (t *transaction) forgetFormat8() error {
+	s, err := t.state.Catalog().withoutFormat8()
+	if err != nil {
+		return err
+	}
+	discovered := slices.Clone(t.state.Catalog().found)
+	for i := range discovered {
+		discovered[i].Service.forgetFormat8()
+	}
+	return t.useServices(s, discovered, nil)
+}
+
+// withoutFormat8 returns the configuration without the settings that older nodes do not know.
+func (c configuration) withoutFormat8() (configuration, error) {
+	c.spec.Quorum.Dynamic, c.spec.Registers = false, slices.Clone(c.spec.Registers)
+	for i := range c.spec.Registers {
+		c.spec.Registers[i].Service.forgetFormat8()
+	}
+	return c.edit(func(v *Service) bool { return needsFormat8(*v) }, (*Service).forgetFormat8)
+}
