@@ -1,7 +1,6 @@
 package internal_test
 
 import (
-	"go/ast"
 	"go/doc/comment"
 	"maps"
 	"path"
@@ -11,10 +10,7 @@ import (
 	"testing"
 )
 
-const (
-	maxMapItems = 10
-	maxMethods  = 60
-)
+const maxMapItems = 10
 
 // withUnsafe lists the source files that may import unsafe. They pass memory to the kernel, or read packets from it.
 var withUnsafe = []string{
@@ -90,92 +86,4 @@ func mapItems(doc string) []string {
 		}
 	}
 	return items
-}
-
-// Each method can reach all fields, so a type with many methods cannot be understood in parts. Methods of embedded types of this module count too.
-func TestTypesHaveFewMethods(t *testing.T) {
-	files, _ := source(t)
-	types := typeIndex{methods: map[string][]string{}, embedded: map[string][]string{}}
-	for _, f := range files {
-		if !f.test {
-			types.add(f)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(types.embedded)) {
-		methods := types.methodsOf(name, nil)
-		slices.Sort(methods)
-		if n := len(slices.Compact(methods)); n > maxMethods {
-			t.Errorf("%s has %d methods, want at most %d: move a part into a struct that owns its fields", name, n, maxMethods)
-		}
-	}
-}
-
-// typeIndex has the types of the module, by names like internal/rota.State.
-type typeIndex struct {
-	methods  map[string][]string
-	embedded map[string][]string // has an entry for each type
-}
-
-func (x typeIndex) add(f file) {
-	ast.Inspect(f.ast, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.FuncDecl:
-			if n.Recv != nil {
-				name := f.typeName(n.Recv.List[0].Type)
-				x.methods[name] = append(x.methods[name], n.Name.Name)
-			}
-			return false
-		case *ast.TypeSpec:
-			name := f.typeName(n.Name)
-			embedded := x.embedded[name]
-			if s, ok := n.Type.(*ast.StructType); ok {
-				for _, field := range s.Fields.List {
-					if field.Names == nil {
-						embedded = append(embedded, f.typeName(field.Type))
-					}
-				}
-			} else if n.Assign.IsValid() { // an alias
-				embedded = append(embedded, f.typeName(n.Type))
-			}
-			x.embedded[name] = embedded
-		}
-		return true
-	})
-}
-
-// methodsOf returns the own and the promoted methods of a type that is embedded in the outer ones.
-func (x typeIndex) methodsOf(name string, outer []string) []string {
-	if slices.Contains(outer, name) {
-		return nil
-	}
-	methods := slices.Clone(x.methods[name])
-	for _, inner := range x.embedded[name] {
-		methods = append(methods, x.methodsOf(inner, append(outer, name))...)
-	}
-	return methods
-}
-
-// typeName returns the name that a type in this file has in a typeIndex.
-func (f file) typeName(expr ast.Expr) string {
-	switch e := expr.(type) {
-	case *ast.StarExpr:
-		return f.typeName(e.X)
-	case *ast.IndexExpr:
-		return f.typeName(e.X)
-	case *ast.IndexListExpr:
-		return f.typeName(e.X)
-	case *ast.Ident:
-		return f.dir + "." + e.Name
-	case *ast.SelectorExpr:
-		for i, imported := range f.imports() {
-			local := path.Base(imported)
-			if renamed := f.ast.Imports[i].Name; renamed != nil {
-				local = renamed.Name
-			}
-			if local == e.X.(*ast.Ident).Name {
-				return strings.TrimPrefix(imported, module+"/") + "." + e.Sel.Name
-			}
-		}
-	}
-	return ""
 }

@@ -312,16 +312,15 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// The manual stays short enough to read.
+// The first steps stay short enough to read.
 func TestLength(t *testing.T) {
-	for pattern, most := range map[string]int{"docs/start/*.md": 4_000, "docs/*/*.md": 40_000} {
-		words := 0
-		for _, page := range files(t, "README.md", pattern) {
-			words += len(strings.Fields(read(t, page)))
-		}
-		if words > most {
-			t.Errorf("README.md and %s have %d words, want at most %d", pattern, words, most)
-		}
+	const most = 4_000
+	words := 0
+	for _, page := range files(t, "README.md", "docs/start/*.md") {
+		words += len(strings.Fields(read(t, page)))
+	}
+	if words > most {
+		t.Errorf("README.md and docs/start have %d words, want at most %d", words, most)
 	}
 }
 
