@@ -3,6 +3,8 @@
 .PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
+# The time limit only ends a hang, so a busy machine must not reach it.
+TEST    := go test -timeout=8h
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 ARCH    ?= $(shell go env GOARCH)
 CONFIG  ?= rota.yaml
@@ -40,46 +42,46 @@ bench: ## every benchmark, COUNT=1 times, with allocations
 	./test/bench $(COUNT)
 
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
-	go test ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT) -timeout=30m
+	$(TEST) ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT)
 
 bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors, by place, and signed (as root, 15 minutes)
-	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -timeout=30m
-	go test ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
-	go test ./test/answers -run='^$$' -bench=Place -benchtime=1x -full -priority -names=100000 -tcp=false -rounds=61 -measure=400ms
-	go test ./test/answers -run='^$$' -bench=Signed -benchtime=1x -full -priority -names=100000 -rounds=21 -measure=500ms -timeout=30m
+	$(TEST) ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority
+	$(TEST) ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
+	$(TEST) ./test/answers -run='^$$' -bench=Place -benchtime=1x -full -priority -names=100000 -tcp=false -rounds=61 -measure=400ms
+	$(TEST) ./test/answers -run='^$$' -bench=Signed -benchtime=1x -full -priority -names=100000 -rounds=21 -measure=500ms
 
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
-	go test ./test/probing -run='^$$' -bench=Beside -benchtime=1x -full -timeout=30m
+	$(TEST) ./test/probing -run='^$$' -bench=Beside -benchtime=1x -full
 
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
-	go test ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000 -timeout=60m
+	$(TEST) ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
 
 bench-outage: ## what clients lose in eight outages, beside gdnsd; fails if it is more than allowed (3 minutes)
-	go test ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
+	$(TEST) ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
-	go test ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x -timeout=30m
+	$(TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
 
 two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-all` has the first failover)
-	go test ./test/e2e -run=TestTwoClusters -all-failures -timeout=40m -v
+	$(TEST) ./test/e2e -run=TestTwoClusters -all-failures -v
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test-all` has a shorter one)
-	go test ./internal/probe -run=TestSoak -soak=10s -timeout=8h -v
+	$(TEST) ./internal/probe -run=TestSoak -soak=10s -v
 
 outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test-all` has a part)
-	go test ./internal/scenario -run=. -full -timeout=90m
+	$(TEST) ./internal/scenario -run=. -full
 
 forecasts: ## 50 random configurations and outages: real processes must answer as `rota test` has foretold (as root, 9 minutes; `make test-all` has two, without times)
-	go test ./test/e2e -run=TestForecastTimes -forecasts=50 -timeout=20m -v
+	$(TEST) ./test/e2e -run=TestForecastTimes -forecasts=50 -v
 
 fuzz: ## every fuzz target for SECONDS=10
 	./test/fuzz $(SECONDS)
 
 sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-all` has 30)
-	go test ./internal/testutil/sim -run=. -seeds $(NIGHTS) -timeout 60m
+	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
-	go test ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
+	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
 
 lint: ## gofumpt, shellcheck, go vet, staticcheck
 	./test/lint

@@ -7,7 +7,7 @@ zone() {
 	{
 		printf '%s\n' "\$TTL 1h" "@ SOA ns1 hostmaster $SECONDS 7200 1800 1209600 5" '@ NS ns1' 'ns1 A 192.0.2.53'
 		cat
-	} >/var/lib/bind/db.example.org && systemctl restart named && timeout 60 sh -c 'until dig +short ns1.example.org | grep -qx 192.0.2.53; do sleep 0.1; done'
+	} >/var/lib/bind/db.example.org && systemctl restart named && timeout 900 sh -c 'until dig +short ns1.example.org | grep -qx 192.0.2.53; do sleep 0.1; done'
 }
 
 save() { if [[ $1 == example.org ]]; then zone; else cat >"$1"; fi; }

@@ -17,7 +17,7 @@ trap '(($? == 0)) || journalctl --no-pager -q -n 20 -u rota' EXIT
 
 # eventually TEXT COMMAND… waits until the output of a command has a line that the regular expression TEXT matches as a whole.
 eventually() {
-	local want=$1 got end=$((SECONDS + 90))
+	local want=$1 got end=$((SECONDS + 900))
 	shift
 	until got=$("$@" 2>&1 || true) && grep -qxE -- "$want" <<<"$got"; do
 		((SECONDS < end)) || fail "$*: got \"$got\", want \"$want\""

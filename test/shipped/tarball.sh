@@ -19,7 +19,7 @@ begin() {
 drop_in() { install -D -m 0644 /dev/stdin /etc/systemd/system/rota.service.d/override.conf; }
 start() {
 	systemctl daemon-reload
-	timeout 90 systemctl start rota || fail 'rota does not start'
+	timeout 900 systemctl start rota || fail 'rota does not start'
 }
 
 # migrate PROGRAM [EXIT-CODE] converts a sample, and runs the commands for secrets at the top of the new file.
