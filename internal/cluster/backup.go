@@ -59,7 +59,7 @@ func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, act
 	}
 	spec := s.state.Spec()
 	e := rota.Event{
-		Kind: rota.EventRestore, At: n.Now(), Actor: actor, Spec: &spec, LacksMarks: !s.state.Revision().KnowsMarks() || s.state.Revision().LacksMarks(),
+		Kind: rota.EventRestore, At: n.Now(), Actor: actor, Spec: &spec, LacksMarks: s.state.Revision().MarksFormat() < 7,
 		Reason: fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339)),
 	}
 	if s.header.Cluster == n.id.Cluster {

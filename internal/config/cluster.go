@@ -144,7 +144,7 @@ type vantageBuilder struct {
 // readVantage reads whose word counts, and how much of it is needed.
 func readVantage(in *input, v, cluster *node, c *Config) {
 	b := &vantageBuilder{input: in, c: c, alone: c.Cluster.Election != Raft && (cluster.get("election") != nil || !cluster.has("election"))}
-	q := rota.Quorum{Need: "majority", Of: "nodes", MaxAge: rota.DefaultMaxAge}
+	q := rota.Quorum{Need: "majority", Of: "nodes", MaxAge: rota.DefaultMaxAge, Dynamic: true}
 	b.readMap(vantageKeys, v, &q)
 	whole := b.agents(v)
 	c.NodesVote = true

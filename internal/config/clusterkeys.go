@@ -83,8 +83,14 @@ var clusterTLSKeys = certificateKeys(func(c *Cluster) *string { return &c.CertFi
 // vantageKeys say who votes. They are bound to the quorum, and to the configuration where the votes of some depend on others.
 var vantageKeys = []field{
 	{
-		key: "quorum", doc: "any, majority (default), all, a count or a share such as 60%; of all configured vantages.",
-		shape: scalar{want: "any, majority, all, a count or a share such as 60%", parse: parseQuorum}, bind: to(func(q *rota.Quorum) any { return &q.Need }),
+		key: "quorum", doc: "any, majority, all, a count or a share such as 60%; of all configured vantages. Default: a majority of those that can vote.",
+		shape: scalar{want: "any, majority, all, a count or a share such as 60%", parse: parseQuorum},
+		bind: by(func(_ *scope, n *node, q *rota.Quorum) { q.Need, q.Dynamic, q.Written = n.text, false, true }, func(q *rota.Quorum) any {
+			if q.Dynamic {
+				return unwritten("a majority of the vantages that can vote")
+			}
+			return q.Need
+		}),
 	},
 	{key: "of", doc: "nodes (default) or sites: one vote a site.", shape: word("nodes", "sites"), bind: to(func(q *rota.Quorum) any { return &q.Of })},
 	{

@@ -40,7 +40,7 @@ func TestHabitsThatAreErrors(t *testing.T) {
 		with("check: {type: tcp, method: GET}"):  "of type http/https",
 		with("check: {type: tcp, inter: 2s}"):    "(write interval)",
 		with("endpoints: [{address:192.0.2.1}]"): "a space after address",
-		with("policy: {nonsense: 1}"):            "(want pick, answers, slow_start, families, failback, expect_up, place, stay, balance or spill_above)",
+		with("policy: {nonsense: 1}"):            "(want pick, answers, slow_start, families, failback, without_leader, expect_up, place, stay, balance or spill_above)",
 	} {
 		if got := said(problems(t, in)); !strings.Contains(got, want) {
 			t.Errorf("%s: got\n%swant %s", in, got, want)

@@ -47,7 +47,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{rota.Policy{}, "policyKeys", policyKeys, nil},
 		{rota.Safety{}, "safetyKeys", safetyKeys, []string{"FailOpenBelowSet", "MaxChangeSet"}},
 		{rota.MaxChange{}, "maxChangeKeys", maxChangeKeys, nil},
-		{rota.Quorum{}, "vantageKeys", vantageKeys, nil},
+		{rota.Quorum{}, "vantageKeys", vantageKeys, []string{"Written"}},
 		{RateLimit{}, "rateLimitKeys", rateLimitKeys, nil},
 		{Ownership{}, "ownershipKeys", ownershipKeys, nil},
 		{Receiver{}, "receiverKeys", slices.Concat(receiverKeys, webhookKeys, []field{chatKey}, emailKeys, notifyCommandKeys), []string{"Type", "CommandUser"}},

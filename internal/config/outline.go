@@ -78,7 +78,7 @@ func outlineService(v rota.Service, define func(*rota.Check)) *mapping {
 }
 
 func (m *mapping) inLine() *mapping {
-	m.Style = yaml.FlowStyle
+	m.Style, m.HeadComment = yaml.FlowStyle, "" // a line has no room for what is unwritten
 	return m
 }
 

@@ -237,7 +237,7 @@ discover:
     networks: [192.0.2.0/24, "2001:db8::1"]
     endpoint: {weight: 2, priority: 3, site: ams, labels: {a: b}}
     checks: [ping, {type: https, cert_days: 3}, {type: tls, port: 853}, {type: http, host: "{}"}, {type: http, host: a.b}]
-    policy: {answers: 3, families: together, failback: manual, expect_up: 1}
+    policy: {answers: 3, families: together, failback: manual, without_leader: failover, expect_up: 1}
     safety: {min_published: 3}
     labels: {c: d}
     publish: [keys, mock]

@@ -156,6 +156,10 @@ var policyKeys = []field{
 		}, func(p *rota.Policy) any { return string(p.Failback) }),
 	},
 	{
+		key: "without_leader", doc: "failover: a node without a leader leaves what it finds down out of its own answers. keep: it keeps them. Default: failover; with failback: manual, keep.",
+		shape: word(string(rota.WithoutLeaderFailover), string(rota.WithoutLeaderKeep)), bind: to(func(p *rota.Policy) any { return &p.WithoutLeader }),
+	},
+	{
 		key: "expect_up", doc: "Number of endpoints of each address family that pass the checks when all is well, such as the 1 primary of a database. Default: all.",
 		shape: integer(1, rota.MaxEndpoints), bind: to(func(p *rota.Policy) any { return &p.ExpectUp }),
 	},

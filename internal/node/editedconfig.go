@@ -94,7 +94,7 @@ func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 	}
 	sum, marks := sha256.Sum256(b), sha256.Sum256(append(templates, services.Marks[:]...))
 	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
-	mark.Zones = zonesHash(cfg.DNS)
+	mark.Zones, mark.Quorum = zonesHash(cfg.DNS), fmt.Sprintf("written=%t", rest.Quorum.Written)
 	c.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
 }
@@ -159,13 +159,13 @@ type configDifference struct {
 	cfg      *config.Config
 	with     rota.Spec // in force, without services
 	services rota.ServiceList
-	lacks    bool // rota.Revision.LacksMarks
+	marks    int // rota.Revision.MarksFormat
 	text     string
 }
 
 // isOf reports whether the comparison was with the configuration in force of this state.
 func (d *configDifference) isOf(st *rota.State) bool {
-	return d.lacks == st.Revision().LacksMarks() && d.services.Same(st.Catalog().ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
+	return d.marks == st.Revision().MarksFormat() && d.services.Same(st.Catalog().ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
 }
 
 // isConfigured reports whether a file with services, or one that lets the API add them, is in force.
@@ -183,7 +183,7 @@ func (c *configFile) whyDiffers() string {
 	if d := c.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
 		return d.text
 	}
-	d := &configDifference{cfg: cfg, with: in, services: st.Catalog().ConfiguredServices(), lacks: st.Revision().LacksMarks()}
+	d := &configDifference{cfg: cfg, with: in, services: st.Catalog().ConfiguredServices(), marks: st.Revision().MarksFormat()}
 	rest, services := specOf(cfg)
 	rest.Vantages = in.Vantages
 	if same, err := st.Revision().HasInForce(rest, services); err == nil && !same {
@@ -253,12 +253,13 @@ func (n *Node) markWrittenKeys(ctx context.Context) error {
 		if !n.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
 			break
 		}
+		index, format := n.raft.State().Revision().Index(), n.raft.State().Format()
 		if err := n.appendMarks(ctx); err != nil && ctx.Err() == nil {
-			n.log.Warn("fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
+			n.log.Warn("quorum, fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
 			_ = clock.Pause(ctx, applyAgainAfter, nil) // lifecycle.AwaitState sees the end of ctx
 			continue
 		}
-		lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return !due(st) })
+		lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return !due(st) || st.Revision().Index() != index || st.Format() != format })
 	}
 	return nil
 }

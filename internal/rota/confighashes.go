@@ -11,14 +11,16 @@ import (
 type ConfigHashes struct {
 	Meaning string `json:"meaning"`
 	Files   string `json:"files"`
-	Marks   string `json:"marks,omitempty"` // a hash of the marks of written keys, which are not in Meaning; empty: from a version without them
-	Zones   string `json:"zones,omitempty"` // a hash of the static records; empty: from a version without it, or there are none
+	Marks   string `json:"marks,omitempty"`  // a hash of the marks of services, which are not in Meaning; empty: from a version without them
+	Quorum  string `json:"quorum,omitempty"` // the mark of the quorum, which is in no hash; empty: from a version without it
+	Zones   string `json:"zones,omitempty"`  // a hash of the static records; empty: from a version without it, or there are none
 }
 
 // EditedSince reports whether somebody edited the files since had. Then both hashes differ. If only Meaning differs, a newer version of rota
 // reads the same files in another way. All versions read static records alike, so other ones are an edit, also if they come from a variable.
 func (m ConfigHashes) EditedSince(had ConfigHashes) bool {
-	return (m.Meaning != had.Meaning || had.Marks != "" && m.Marks != had.Marks) && m.Files != had.Files || had.Zones != "" && m.Zones != had.Zones
+	changed := func(was, now string) bool { return was != "" && now != was }
+	return (m.Meaning != had.Meaning || changed(had.Marks, m.Marks) || changed(had.Quorum, m.Quorum)) && m.Files != had.Files || changed(had.Zones, m.Zones)
 }
 
 // NeverHadOtherNodes reports whether the cluster has one member and never had another. Then no other configuration file can be newer.

@@ -94,7 +94,7 @@ type Event struct {
 	Balances    []Balance      `json:"balances,omitempty"`
 	Frozen      *Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
 	Instructed  []Instructed   `json:"instructed,omitempty"`  // of restore: the releases in the backup
-	LacksMarks  bool           `json:"lacks_marks,omitempty"` // of restore: see Revision.LacksMarks
+	LacksMarks  bool           `json:"lacks_marks,omitempty"` // of restore: the backup lacks the marks of format 7
 }
 
 // Lead is the leader and its term. Terms only grow.

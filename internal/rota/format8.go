@@ -8,7 +8,7 @@ func needsFormat8(v Service) bool { return v.Policy.WithoutLeader != "" }
 func (v *Service) forgetFormat8() { v.Policy.WithoutLeader = "" }
 
 func (s *Spec) needsFormat8() bool {
-	return s.Quorum.Dynamic || slices.ContainsFunc(s.Services, needsFormat8) ||
+	return s.Quorum.marked() || slices.ContainsFunc(s.Services, needsFormat8) ||
 		slices.ContainsFunc(s.Registers, func(r RegisterTemplate) bool { return needsFormat8(r.Service) })
 }
 
@@ -18,6 +18,7 @@ func (x *SpecEdit) needsFormat8() bool {
 
 func (e *Event) needsFormat8() bool {
 	return e.Spec != nil && e.Spec.needsFormat8() ||
+		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat8(x.Service) }) ||
 		e.Edit != nil && e.Edit.needsFormat8() ||
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat8)
 }
@@ -37,7 +38,7 @@ func (t *transaction) forgetFormat8() error {
 
 // withoutFormat8 returns the configuration without the settings that older nodes do not know.
 func (c configuration) withoutFormat8() (configuration, error) {
-	c.spec.Quorum.Dynamic, c.spec.Registers = false, slices.Clone(c.spec.Registers)
+	c.spec.Quorum, c.spec.Registers = c.spec.Quorum.unmarked(), slices.Clone(c.spec.Registers)
 	for i := range c.spec.Registers {
 		c.spec.Registers[i].Service.forgetFormat8()
 	}

@@ -36,7 +36,7 @@ func (s *State) Revision() Revision {
 // EventFor returns an event that puts a configuration with these services in force, or nil if it is in force already. rest has no services. If another
 // configuration is put in force before the event is applied, the event may be refused with ErrSpecChanged.
 func (r Revision) EventFor(rest Spec, services ServiceList) (*Event, error) {
-	x, err := r.editTo(rest, services, r.KnowsMarks())
+	x, err := r.editTo(rest, services, r.format)
 	switch {
 	case err != nil || x.isEmpty():
 		return nil, err
@@ -54,14 +54,13 @@ type specDifference struct {
 	changes, set  int // services; of these, those that are not removed
 }
 
-// editTo compares a configuration, with or without its marks of written keys, with the one in force.
-func (r Revision) editTo(rest Spec, services ServiceList, marks bool) (*specDifference, error) {
+// editTo compares a configuration, without the marks of later formats, with the one in force.
+func (r Revision) editTo(rest Spec, services ServiceList, format int) (*specDifference, error) {
 	old, err := r.catalog.withoutResolved()
 	if err != nil {
 		return nil, err
 	}
-	if !marks {
-		rest = rest.Unmarked()
+	if rest = rest.withMarksOf(format); format < 7 {
 		if services, err = services.unmarked(); err != nil {
 			return nil, err
 		}

@@ -16,7 +16,7 @@ type State struct {
 
 	spec       *Catalog // nil: there is no configuration yet
 	specIndex  uint64   // of the event that put the configuration in force, for SpecEdit.Of
-	lacksMarks bool     // see Revision.LacksMarks
+	lacksMarks bool     // those of format 7: see Revision.MarksFormat
 	zones      SharedZones
 	signed     SignedZones
 	hosts      Hosts

@@ -20,6 +20,9 @@ type Quorum struct {
 	// Dynamic leaves the vantages out of the total that abstain, cannot probe the target, or are nodes out of contact. It is
 	// set if the configuration has no quorum. Otherwise all configured vantages count.
 	Dynamic bool `json:"dynamic,omitempty"`
+
+	// Written is set if the configuration has a quorum. One from before format 8 has neither mark: see Revision.LacksMarks.
+	Written bool `json:"written,omitempty"`
 }
 
 // DefaultMaxAge is how long a report counts by default.

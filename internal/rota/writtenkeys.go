@@ -2,9 +2,16 @@ package rota
 
 import "slices"
 
-// Safety.FailOpenBelowSet and MaxChangeSet mark keys that a person wrote. Files of earlier releases have such keys, so the marks cannot be refused like a new
-// key. Before format 7 they are left out, which changes nothing: no limit makes an exception then. When format 7 begins, a node whose file is the
-// configuration in force adds them.
+// Marks say whether a person wrote a key: Safety.FailOpenBelowSet and MaxChangeSet since format 7, Quorum.Dynamic and Written since format 8. Files of
+// earlier releases get marks, too, so these cannot be refused like a new key. Before their format they are left out, and the key means what it meant
+// then. When their format begins, a node whose file is the configuration in force adds them.
+
+func (q Quorum) marked() bool { return q.Dynamic || q.Written }
+
+func (q Quorum) unmarked() Quorum {
+	q.Dynamic, q.Written = false, false
+	return q
+}
 
 func (s Safety) marked() bool { return s.FailOpenBelowSet || s.MaxChangeSet }
 
@@ -32,9 +39,17 @@ func unmarkedServices(list []Service) []Service {
 }
 
 // Unmarked returns the spec without the marks of written keys.
-func (s Spec) Unmarked() Spec {
-	s.Services = unmarkedServices(s.Services)
-	s.Registers = unmarked(s.Registers, func(r *RegisterTemplate) *Service { return &r.Service })
+func (s Spec) Unmarked() Spec { return s.withMarksOf(1) }
+
+// withMarksOf returns the spec without the marks of later formats.
+func (s Spec) withMarksOf(format int) Spec {
+	if format < 8 {
+		s.Quorum = s.Quorum.unmarked()
+	}
+	if format < 7 {
+		s.Services = unmarkedServices(s.Services)
+		s.Registers = unmarked(s.Registers, func(r *RegisterTemplate) *Service { return &r.Service })
+	}
 	return s
 }
 
@@ -44,27 +59,39 @@ func (l ServiceList) unmarked() (ServiceList, error) {
 	return ServiceList{c.configured}, err
 }
 
-// KnowsMarks reports whether all nodes know the marks of written keys.
+// KnowsMarks reports whether all nodes know the marks of services.
 func (r Revision) KnowsMarks() bool { return r.format >= 7 }
 
-// LacksMarks reports whether the configuration in force is from before all nodes knew the marks of written keys, and they know them now.
-func (r Revision) LacksMarks() bool { return r.lacksMarks }
+// MarksFormat returns the newest format whose marks the configuration in force has.
+func (r Revision) MarksFormat() int {
+	switch {
+	case r.lacksMarks:
+		return 6
+	case !r.catalog.spec.Quorum.marked():
+		return min(r.format, 7)
+	}
+	return r.format
+}
+
+// LacksMarks reports whether the configuration in force is from before all nodes knew some marks, and they know them now.
+func (r Revision) LacksMarks() bool { return r.MarksFormat() < r.format }
 
 // ForAllNodes returns the event without the marks of written keys, zones and the conditions of Kubernetes, if a node does not know them. It does not change what e points to.
 func (r Revision) ForAllNodes(e Event) Event {
+	if e.Spec != nil {
+		e.Spec = new(e.Spec.withMarksOf(r.format))
+	}
+	if e.Edit != nil {
+		if e.Edit = new(*e.Edit); e.Edit.Rest != nil {
+			e.Edit.Rest = new(e.Edit.Rest.withMarksOf(r.format))
+		}
+	}
 	if r.KnowsMarks() {
 		return e
 	}
 	e.LacksMarks, e.Zones, e.SharedZones = false, nil, nil
-	if e.Spec != nil {
-		e.Spec = new(e.Spec.Unmarked())
-	}
 	if e.Edit != nil {
-		x := *e.Edit
-		if x.Services = unmarkedServices(x.Services); x.Rest != nil {
-			x.Rest = new(x.Rest.Unmarked())
-		}
-		e.Edit = &x
+		e.Edit.Services = unmarkedServices(e.Edit.Services)
 	}
 	if e.Discovered != nil {
 		d := *e.Discovered
@@ -91,27 +118,29 @@ func (r Revision) AssumeMarks(services []Service, template Safety) []Service {
 
 // HasInForce reports whether a configuration is the one in force, apart from marks that this one cannot have yet.
 func (r Revision) HasInForce(rest Spec, services ServiceList) (bool, error) {
-	x, err := r.editTo(rest, services, r.KnowsMarks() && !r.lacksMarks)
+	x, err := r.editTo(rest, services, r.MarksFormat())
 	return err == nil && x.isEmpty(), err
 }
 
+// withoutKeysOf has, for each format since the first marks, what a configuration loses when an older node becomes a member.
+var withoutKeysOf = [NewestFormat + 1]func(configuration) (configuration, error){7: configuration.withoutFormat7, 8: configuration.withoutFormat8}
+
 // EventForMarks returns the event that adds the marks of a configuration to the one in force, and the keys that it lost while an older node was a member. It is nil if none are missing, or if the two differ in more.
 func (r Revision) EventForMarks(rest Spec, services ServiceList) (*Event, error) {
-	if !r.lacksMarks {
+	if !r.LacksMarks() {
 		return nil, nil
 	}
-	plain, err := configuration{spec: rest, configured: services.list}.withoutFormat7()
-	if err != nil {
-		return nil, err
-	}
 	same, err := r.HasInForce(rest, services)
-	if !same && err == nil {
-		same, err = r.HasInForce(plain.spec, ServiceList{plain.configured})
+	plain := configuration{spec: rest, configured: services.list}
+	for format := NewestFormat; format > r.MarksFormat() && !same && err == nil; format-- {
+		if plain, err = withoutKeysOf[format](plain); err == nil {
+			same, err = r.HasInForce(plain.spec, ServiceList{plain.configured})
+		}
 	}
 	if !same {
 		return nil, err
 	}
-	x, err := r.editTo(rest, services, true)
+	x, err := r.editTo(rest, services, r.format)
 	if err != nil || x.isEmpty() {
 		return nil, err
 	}
