@@ -17,6 +17,6 @@
 //   - Raft and its messages: consensus.go, raft*.go, peertransport.go, duplicatenode.go
 //   - Appending events: append.go, eventformat.go
 //   - Members: member*.go, joiningvoter.go, addresschange.go
-//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stalls.go, standstill.go, clocks.go
+//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go
 //   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports.go, verdicts.go
 package cluster

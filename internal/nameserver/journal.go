@@ -14,6 +14,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -24,9 +25,11 @@ import (
 //	journalHead as JSON       only the first
 //	NAME <tab> storedName     as JSON; nothing if the name is gone. The last line of a name counts
 //	INDEX CHECKSUM            after each change: the last event, and the CRC-32 of all lines before
+//	local INDEX CHECKSUM      the same, if the node has decided alone since that event
 const (
 	journalFormat = 1 // grows only if an older version would give wrong answers
 	journalEnd    = "%d %08x\n"
+	journalLocal  = "local "
 	journalSlack  = 1 << 20 // bytes; a journal is written anew when it has twice its first size and this much more
 )
 
@@ -169,7 +172,11 @@ func (j *Journal) writeNames(w io.Writer, now liveNames, names []rota.Name, inde
 			return err
 		}
 	}
-	_, _ = fmt.Fprintf(out, journalEnd, index, j.sum.Sum32())
+	end := journalEnd
+	if now.state.IsLocal() {
+		end = journalLocal + end
+	}
+	_, _ = fmt.Fprintf(out, end, index, j.sum.Sum32())
 	return buffer.Flush()
 }
 
@@ -177,7 +184,7 @@ func (j *Journal) writeNames(w io.Writer, now liveNames, names []rota.Name, inde
 // serial lower than one that clients have seen.
 func readJournal(text []byte, index uint64, keys PrivateKeys) (*Server, error) {
 	end := bytes.LastIndexByte(bytes.TrimSuffix(text, []byte("\n")), '\n') + 1
-	if string(text[end:]) != fmt.Sprintf(journalEnd, index, crc32.ChecksumIEEE(text[:end])) {
+	if strings.TrimPrefix(string(text[end:]), journalLocal) != fmt.Sprintf(journalEnd, index, crc32.ChecksumIEEE(text[:end])) {
 		return nil, errors.New("the stored zones are damaged, or not those of the last event")
 	}
 	first, lines, _ := bytes.Cut(text, []byte("\n"))

@@ -25,6 +25,17 @@ type zoneVersion struct {
 	soa    *dns.SOA
 }
 
+// committed returns the source without what this node has decided alone, and then without prepared answers. A serial names the same records on all nodes.
+func (s *source) committed() *source {
+	if !s.state.IsLocal() {
+		return s
+	}
+	st := s.state.Committed()
+	index, changed, selected := s.index.update(s.state, st)
+	index.followNames(s.index, st, append(changed, selected...))
+	return &source{index: index, state: st}
+}
+
 // version returns a zone of a source, or why it must not be transferred.
 func (s *source) version(zone rota.Name) (zoneVersion, *refusal) {
 	v, signed := s.index.views[zone], s.index.signed.Get(zone)
@@ -82,7 +93,7 @@ func (z zoneVersion) since(serial uint32, differences []difference) []dns.RR {
 	return append(out, z.soa)
 }
 
-// catchUp returns the present source, and the differences up to it.
+// catchUp returns the present committed source, and the differences up to it.
 func (t *Transfers) catchUp(ctx context.Context) (*source, []difference) {
 	t.comparing.Lock()
 	defer t.comparing.Unlock()
@@ -91,6 +102,7 @@ func (t *Transfers) catchUp(ctx context.Context) (*source, []difference) {
 		t.last, t.differences = nil, nil
 		return now, nil
 	}
+	now = now.committed()
 	if t.last = now; before == nil || before.index == now.index {
 		return now, t.differences
 	}

@@ -133,7 +133,7 @@ func (u *Updates) carryOut(ctx context.Context, update rota.Update, may permissi
 		case try == updateTries || appending.Err() != nil:
 			return refusef(dns.RcodeServerFailure, "this node is behind the leader, or the zone changes too often for the prerequisites: try again")
 		}
-		checked, no := now.checkUpdate(update, may)
+		checked, no := now.committed().checkUpdate(update, may)
 		if no != nil {
 			return no
 		}

@@ -132,7 +132,7 @@ func TestLeaderWithoutServicesAnswersFromItsState(t *testing.T) {
 	defer raft.Close()
 	r, stored := new(replica), stateWithZones(t, 7, rota.StaticZone{Name: "a.test.", Hash: "1"})
 	r.followed.Store(&followed{state: stored})
-	r.leading.Store(&Node{freeze: &freezer{raft: raft}})
+	r.leading.Store(&Node{freeze: &freezer{state: raft.State}})
 	if r.State() == stored {
 		t.Error("the leader answers from the state of the last one")
 	}

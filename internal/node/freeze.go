@@ -119,7 +119,8 @@ type freezer struct {
 	log     *slog.Logger
 	dir     string // the data directory
 	raft    *cluster.Node
-	changed func() // called after each change
+	state   func() *rota.State // that the name server answers from without a freeze
+	changed func()             // called after each change
 
 	freezing sync.Mutex // held while the file is read
 	frozen   atomic.Pointer[frozenNode]
@@ -130,7 +131,7 @@ func (z *freezer) readFile() {
 	z.freezing.Lock()
 	defer z.freezing.Unlock()
 	was, now := z.frozen.Load(), ReadFreeze(z.dir)
-	st := z.raft.State()
+	st := z.state()
 	if now != nil && !now.Here && st.Frozen() != nil {
 		if err := RemoveFreeze(z.dir); err != nil {
 			z.log.Error("the cluster is frozen, and the file that freezes only this node cannot be removed", "file", filepath.Join(z.dir, FreezeFile), "err", err)
@@ -177,7 +178,7 @@ func (z *freezer) answeredState() *rota.State {
 	if f := z.frozen.Load(); f != nil && f.answers.ServiceList().Len() > 0 {
 		return f.answers
 	}
-	return z.raft.State()
+	return z.state()
 }
 
 // freeze, thaw and current are for the API: they freeze this node alone.

@@ -122,7 +122,7 @@ type answerer struct {
 	current          *currentConfig
 	file             *configFile
 	decisionsChanged *lifecycle.Signal
-	state            func() *rota.State                          // that the name server answers from
+	local            *localDecider
 	unread           func(*build.Kubernetes, *rota.State) string // see discovery.unread
 }
 
@@ -174,8 +174,18 @@ func (a *answerer) run(ctx context.Context) error {
 
 // refreshAnswers lets the name server answer from each new state.
 func (a *answerer) refreshAnswers(ctx context.Context) error {
-	lifecycle.FollowState(ctx, a.raft, a.dns.Refresh)
-	return nil
+	for decided := a.local.changed.Wait(); ; {
+		applied := a.raft.Changed()
+		a.dns.Refresh()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-applied:
+		case <-decided:
+			decided = a.local.changed.Wait()
+			a.decisionsChanged.Fire()
+		}
+	}
 }
 
 // hasAllServices reports whether the state has all configured services, and those of the Kubernetes clusters.

@@ -68,6 +68,9 @@ type Node struct {
 	notifier     *notifications
 	members      *membership.Members
 	freeze       *freezer
+	local        *localDecider
+	localFile    *localFile
+	localSync    *localSync
 	updates      *updates
 	answerer     *answerer
 	file         *configFile
@@ -166,7 +169,13 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		return nil, errors.Join(err, n.closeSockets())
 	}
 	n.members = membership.New(membership.Options{Node: n, Name: n.name, Dir: n.dir, Raft: n.raft, Network: n.net, Changed: &n.decisionsChanged, Log: log})
-	n.freeze = &freezer{log: log, dir: n.dir, raft: n.raft, changed: func() {
+	n.local = &localDecider{log: log, raft: n.raft, leaderStuck: n.members.LeaderStuck, report: &rota.Report{Vantage: n.name}}
+	n.localFile = &localFile{log: log, decider: n.local, turn: make(chan struct{}, 1)}
+	if cfg.DNS != nil && around.lease == nil {
+		n.localFile.path = filepath.Join(n.dir, localFileName)
+		n.localFile.resume()
+	}
+	n.freeze = &freezer{log: log, dir: n.dir, raft: n.raft, state: n.local.State, changed: func() {
 		if n.dns != nil {
 			n.dns.Refresh()
 		}
@@ -183,7 +192,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 func removeTemporaryFiles(dir string) error {
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
-		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*"} {
+		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*"} {
 			if left, _ := filepath.Match(pattern, f.Name()); !left {
 				continue
 			}
@@ -281,7 +290,12 @@ func (n *Node) makeParts() {
 		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &n.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
 	}
 
-	n.answerer = &answerer{log: log, dir: n.dir, raft: raft, dns: n.dns, current: current, file: n.file, decisionsChanged: changed, state: n.freeze.answeredState, unread: n.discovery.unread}
+	n.answerer = &answerer{log: log, dir: n.dir, raft: raft, dns: n.dns, current: current, file: n.file, decisionsChanged: changed, local: n.local, unread: n.discovery.unread}
+	n.localSync = &localSync{log: log, raft: raft, decider: n.local, leads: n.Leads, order: n.order}
+	n.localSync.ask = func(ctx context.Context, leader cluster.Member, targets []rota.TargetID) (c confirmation, err error) {
+		err = n.net.Call(ctx, leader.ID, http.MethodPost, membership.ConfirmPath, targets, &c)
+		return c, err
+	}
 	n.publishing = &publishing{
 		log: log, raft: raft, current: current, members: n.members, clustered: clustered, lease: n.environment.lease, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft),
@@ -322,6 +336,7 @@ func (n *Node) serve() error {
 	mux.HandleFunc("POST "+membership.SelfReportPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.reporting.takeSelfReport)))
 	mux.HandleFunc("POST "+membership.AnswersPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.updates.serveAnswers)))
 	mux.HandleFunc("POST "+membership.IndexPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.requests.serveIndex)))
+	mux.HandleFunc("POST "+membership.ConfirmPath, n.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, n.localSync.serveConfirm)))
 	mux.HandleFunc("GET "+membership.DNSReachPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.handover.tryDNS)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(n.members, n.keys))
 	n.members.Serve(mux, n.apiCertificate)
@@ -379,6 +394,13 @@ func (n *Node) Run(ctx context.Context) error {
 	parts.Add("vantage", n.reporting.followState)
 	parts.Add("self-check", n.reporting.runSelfCheck)
 	parts.Add("reports", n.reporting.sendReports)
+	if n.dns != nil {
+		parts.Add("file of local decisions", n.localFile.run)
+		parts.Add("local decisions", func(ctx context.Context) error {
+			return n.local.run(ctx, n.reporting.ownReport, n.reporting.reportChanged.Wait)
+		})
+		parts.Add("end of local decisions", n.localSync.run)
+	}
 	parts.Add("witness", n.dnsWatch.Run)
 	parts.Add("dns watch", n.dnsWatch.expect)
 	if n.net != nil {

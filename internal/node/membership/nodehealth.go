@@ -201,6 +201,12 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 	return ""
 }
 
+// LeaderStuck reports whether another node leads, and has said that its events are not stored.
+func (ms *Members) LeaderStuck() bool {
+	m, ok := ms.raft.Leader()
+	return ok && !m.Self && ms.net != nil && ms.net.otherNodes.get(m.ID).isStuck()
+}
+
 func (x otherNode) isStuck() bool { return x.silentSince.IsZero() && x.health.Stuck }
 
 func (ms *Members) whyLogsFull(s cluster.Status, members []cluster.Member) string {

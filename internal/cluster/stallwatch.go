@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// StallWatch finds out since when a node cannot commit, or gets no commits. The zero value is ready, for one goroutine at a time.
+type StallWatch struct {
+	since     time.Time
+	unwritten time.Time // when the log was last seen to fail
+	commits   progress
+}
+
+// Check returns the start of the stall, or zero. Call it about once a second. It waits for nothing. leaderStuck says that
+// the leader has reported Status.Stuck: its heartbeats do not show that.
+func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
+	s, now := n.Status(), time.Now()
+	if s.Unwritten {
+		w.unwritten = now
+	}
+	w.commits.check(s.Last > s.Commit, s.Commit)
+	var lasted time.Duration
+	switch noticed := 2 * n.timing.Heartbeat; {
+	case s.Stuck, leaderStuck, n.data.disk.hangingSince.Load() != nil:
+		lasted = stalledChecks * checkInterval
+	case !s.StaleSince.IsZero():
+		lasted = min(now.Sub(s.StaleSince), noticed) // after a change of roles it can be as old as the last event
+	case s.Last > s.Commit && now.Sub(w.commits.since) > noticed:
+		lasted = noticed
+	case !s.Unwritten:
+		// A full disk may take the small entries of each new election, and no verdicts. That is one stall.
+		if now.Sub(w.unwritten) > rota.LocalAfter {
+			w.since = time.Time{}
+		}
+		return time.Time{}
+	}
+	w.since = cmp.Or(w.since, now.Add(-min(lasted, now.Sub(n.startedAt))))
+	return w.since
+}

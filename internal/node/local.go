@@ -1,0 +1,135 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// localEvery is how often a node looks whether it can commit, and asks a leader while it has a copy.
+const localEvery = time.Second
+
+// localDecider drives rota.Local: it decides for the name server of this node while nothing can be committed. It waits for no disk and no other node;
+// localFile and localSync do that.
+type localDecider struct {
+	log         *slog.Logger
+	raft        *cluster.Node
+	leaderStuck func() bool
+
+	current atomic.Pointer[localCopy] // nil: there is none
+	changed lifecycle.Signal          // fired when current was replaced
+
+	mu           sync.Mutex // guards the fields below
+	local        rota.Local
+	watch        cluster.StallWatch
+	stalled      bool
+	report       *rota.Report
+	confirmation confirmation
+}
+
+// localCopy is the state of a node that decides alone.
+type localCopy struct {
+	state *rota.State
+	since time.Time
+}
+
+// State returns the copy, or else the committed state. It has all events that raft's state had before the call.
+func (l *localDecider) State() *rota.State {
+	committed, c := l.raft.State(), l.current.Load()
+	if c != nil && c.state.Committed() != committed {
+		l.decide(nil)
+		committed, c = l.raft.State(), l.current.Load()
+	}
+	if c == nil {
+		return committed
+	}
+	return c.state
+}
+
+// run decides until ctx ends. reported returns a channel that is closed when the report, the state or the leader may have changed.
+func (l *localDecider) run(ctx context.Context, report func() *rota.Report, reported func() <-chan struct{}) error {
+	for ctx.Err() == nil {
+		input := reported()
+		r := report()
+		r.At = l.raft.Clock()
+		wait := localEvery
+		if wake := l.decide(func() { l.report = r }); !wake.IsZero() {
+			wait = min(wait, wake.Sub(l.raft.Clock()))
+		}
+		if l.current.Load() == nil {
+			input = l.raft.LeaderChanged()
+		}
+		select {
+		case <-ctx.Done():
+		case <-input:
+		case <-time.After(wait):
+		}
+	}
+	return nil
+}
+
+// decide calls change, which may be nil, with mu held. Then it brings the copy up to date. The result is that of rota.Local.Next.
+func (l *localDecider) decide(change func()) (wake time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if change != nil {
+		change()
+	}
+	if !lifecycle.CaughtUp(l.raft) { // it has old events, and answers no queries
+		return time.Time{}
+	}
+	since := l.watch.Check(l.raft, l.leaderStuck())
+	in := rota.LocalInput{Committed: l.raft.State(), Report: l.report, Now: l.raft.Clock(), EventTime: l.raft.Now()}
+	if l.stalled = !since.IsZero(); l.stalled {
+		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
+	} else {
+		in.Confirmed = l.confirmation.covers(l.local.Disputed(), in.Committed)
+	}
+	wake = l.local.Next(in)
+	l.use(l.local.State(), in)
+	return wake
+}
+
+// use replaces the copy by next, which may be nil. The caller holds mu.
+func (l *localDecider) use(next *rota.State, in rota.LocalInput) {
+	switch was := l.current.Load(); {
+	case was == nil && next == nil, was != nil && was.state == next:
+		return
+	case was == nil:
+		l.current.Store(&localCopy{next, in.EventTime})
+		l.log.Warn("nothing can be committed, so this node decides alone for its own name server")
+		l.note(in.Committed, next, in)
+	case next == nil:
+		l.current.Store(nil)
+		l.log.Info("this node no longer decides alone")
+		l.note(was.state, in.Committed, in)
+	default:
+		l.current.Store(&localCopy{next, was.since})
+		l.note(was.state, next, in)
+	}
+	l.changed.Fire()
+}
+
+// note logs the changes of answers that no event has. The caller holds mu.
+func (l *localDecider) note(before, after *rota.State, in rota.LocalInput) {
+	r := rota.Record{Event: rota.Event{Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	for _, t := range rota.Transitions(before, after) {
+		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
+			r.Transitions = append(r.Transitions, t)
+		}
+	}
+	logAnswersOf(context.Background(), l.log.With("decided_alone", after.IsLocal()), r)
+}
+
+// decisions returns what this node has decided alone, and whether it still cannot commit.
+func (l *localDecider) decisions() (_ rota.LocalDecisions, stalled bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.local.Decisions(), l.stalled
+}

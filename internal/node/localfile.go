@@ -1,0 +1,109 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/files"
+)
+
+// localFileName has what a node has decided alone. It exists only until a leader has caught up with that.
+const localFileName = "local.json"
+
+type storedDecisions struct {
+	Cluster string `json:"cluster"`
+	rota.LocalDecisions
+}
+
+// localFile keeps the decisions of a localDecider for the next process.
+type localFile struct {
+	log     *slog.Logger
+	path    string // empty under a Lease
+	decider *localDecider
+
+	turn   chan struct{}       // has a token during a write
+	stored rota.LocalDecisions // guarded by turn
+}
+
+// resume gives the decider the decisions of the last process. Call it before the first answer.
+func (f *localFile) resume() {
+	var d storedDecisions
+	switch err := lifecycle.ReadJSON(f.path, &d); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		f.log.Warn("what this node had decided alone cannot be read: remove the file, and repeat orders with --here", "file", f.path, "err", err)
+	default:
+		f.stored = d.LocalDecisions
+		if l := f.decider; d.Cluster == l.raft.Cluster() && lifecycle.CaughtUp(l.raft) {
+			d.Orders = slices.Clone(d.Orders)
+			l.decide(func() { l.local = rota.ResumeLocal(d.LocalDecisions) })
+		}
+	}
+}
+
+// run stores each change until ctx ends. A stop does not wait for a disk that hangs.
+func (f *localFile) run(ctx context.Context) error {
+	return lifecycle.RunDetached(ctx, func() {
+		for last, failed := f.path == "", false; !last; {
+			changed := f.decider.changed.Wait()
+			last = ctx.Err() != nil
+			f.turn <- struct{}{}
+			err := f.write()
+			if err != nil && !failed {
+				f.log.Warn("what this node decides alone cannot be stored, so a restart would lose it", "err", err)
+			}
+			wait := time.Hour
+			if failed = err != nil; failed {
+				wait = storeAgainAfter
+			}
+			_ = clock.Pause(ctx, wait, changed) // the end of ctx leads to the last write
+		}
+	})
+}
+
+// store writes the present decisions for somebody who waits.
+func (f *localFile) store() error {
+	if f.path == "" {
+		return errors.New("under a Lease each leader starts with the state of the last one")
+	}
+	timeout, done := time.After(applyTimeout), make(chan error, 1)
+	for turn := f.turn; ; turn = nil {
+		select {
+		case turn <- struct{}{}:
+			go func() { done <- f.write() }()
+		case err := <-done:
+			return err
+		case <-timeout:
+			return errors.New("the disk does not answer")
+		}
+	}
+}
+
+// write ends the turn that its caller has taken.
+func (f *localFile) write() (err error) {
+	defer func() { <-f.turn }()
+	d, _ := f.decider.decisions()
+	switch {
+	case reflect.DeepEqual(d, f.stored):
+		return nil
+	case len(d.Verdicts)+len(d.Orders) == 0:
+		err = os.RemoveAll(f.path)
+	default:
+		err = lifecycle.WriteJSON(f.path, storedDecisions{f.decider.raft.Cluster(), d})
+	}
+	if err = cmp.Or(err, files.SyncDir(filepath.Dir(f.path))); err == nil {
+		f.stored = d
+	}
+	return err
+}
