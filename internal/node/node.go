@@ -152,7 +152,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir,
 		clock: clock.New(), environment: around,
 	}
-	n.prober = build.NewProber(probe.Options{Vantage: n.name, Log: log.With("component", "probe")}, n.current.config)
+	n.prober = build.NewProber(probe.Options{Vantage: n.name, Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile)}, n.current.config)
 	n.selfCheck = &selfcheck.Check{
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.raft.State().Targets() },
 		Prober: n.prober,
@@ -192,7 +192,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 func removeTemporaryFiles(dir string) error {
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
-		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*"} {
+		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + probe.SeenFile + "*"} {
 			if left, _ := filepath.Match(pattern, f.Name()); !left {
 				continue
 			}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -149,7 +150,8 @@ func (s *sites) set(agent, site string) {
 // runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
 // While it abstains its report says why, and the log has the begin and the end.
 func (rp *reporting) runSelfCheck(ctx context.Context) error {
-	uplink := probe.New(probe.Options{Vantage: rp.name, Log: rp.log.With("component", "uplink")})
+	seen := filepath.Join(rp.current.config().Node.DataDir, probe.SeenFile+"-uplink")
+	uplink := probe.New(probe.Options{Vantage: rp.name, Log: rp.log.With("component", "uplink"), Uplink: true, SeenFile: seen})
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { _ = uplink.Run(ctx) }) // returns only when ctx ends

@@ -24,6 +24,13 @@ func (r *run) classify(ctx context.Context, phase string, err error) finding {
 	if r.parent.Err() != nil {
 		return unknown(rota.ClassCancelled, "cancelled")
 	}
+	if mayMeanNoRoute(err) {
+		if local := r.from.localRouteError(r.addr); mayMeanNoRoute(local) {
+			return unroutable(phase, r.addr, local)
+		} else if local != nil {
+			err = local // such as no descriptor: it is not known who has reported the first error
+		}
+	}
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
 		switch errno {
@@ -34,15 +41,12 @@ func (r *run) classify(ctx context.Context, phase string, err error) finding {
 		case syscall.ETIMEDOUT:
 			return down(rota.ClassTimeout, "%s: timed out", phase)
 		case syscall.EHOSTUNREACH, syscall.EHOSTDOWN, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.ENOPROTOOPT, syscall.EPROTO:
-			if local := r.from.localRouteError(r.addr); local != nil {
-				return unroutable(phase, r.addr, local)
-			}
 			return down(rota.ClassUnreachable, "%s: %s", phase, describeUnreachable(errno))
 		case syscall.EACCES, syscall.EPERM:
 			if errno == syscall.EACCES && r.addr.Is6() && r.plan.check.Port != 0 && !r.from.deniedLocally(netip.AddrPortFrom(r.addr, r.plan.check.Port)) {
 				return down(rota.ClassUnreachable, "%s: prohibited (reported by the target's firewall or a router)", phase)
 			}
-			return unknown(rota.ClassPermission, "%s: not permitted here; a local firewall rule or route forbids it", phase)
+			return unknown(rota.ClassPermission, "%s: not permitted here; a local firewall rule forbids it", phase)
 		case syscall.EMFILE, syscall.ENFILE:
 			return unknown(rota.ClassResource, "%s: no descriptor left here; raise LimitNOFILE", phase)
 		case syscall.EADDRNOTAVAIL, syscall.EADDRINUSE:
@@ -50,7 +54,9 @@ func (r *run) classify(ctx context.Context, phase string, err error) finding {
 		case syscall.ENOBUFS, syscall.ENOMEM, syscall.EAGAIN, syscall.ENOSPC: // ENOSPC is from epoll_ctl: fs.epoll.max_user_watches
 			return unknown(rota.ClassResource, "%s: no memory left here (%s)", phase, errno.Error())
 		case syscall.EAFNOSUPPORT, syscall.EPROTONOSUPPORT, syscall.EINVAL, syscall.ENODEV, syscall.ENXIO:
-			return unroutable(phase, r.addr, errno)
+			f := unroutable(phase, r.addr, errno)
+			f.noRoute = false // the routing table has not said so
+			return f
 		}
 	}
 	if ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
@@ -67,21 +73,21 @@ func (r *run) classify(ctx context.Context, phase string, err error) finding {
 
 func unroutable(phase string, addr netip.Addr, err error) finding {
 	if addr.Is6() && addr.IsLinkLocalUnicast() && addr.Zone() == "" {
-		return unknown(rota.ClassUnroutable, "%s: %v is link-local; name its interface, as in %v%%eth0", phase, addr, addr)
+		return noRoute("%s: %v is link-local; name its interface, as in %v%%eth0", phase, addr, addr)
 	}
 	if addr.Zone() != "" {
 		if _, e := net.InterfaceByName(addr.Zone()); e != nil {
-			return unknown(rota.ClassUnroutable, "%s: this machine has no interface %s", phase, addr.Zone())
+			return noRoute("%s: this machine has no interface %s", phase, addr.Zone())
 		}
 	}
 	var errno syscall.Errno
 	switch {
 	case errors.Is(err, syscall.EAFNOSUPPORT) && addr.Is6():
-		return unknown(rota.ClassUnroutable, "%s: no route from here (this machine has no IPv6)", phase)
+		return noRoute("%s: no route from here (this machine has no IPv6)", phase)
 	case errors.As(err, &errno) && errno != syscall.ENETUNREACH && errno != syscall.EHOSTUNREACH:
-		return unknown(rota.ClassUnroutable, "%s: no route from here (%s)", phase, errno.Error())
+		return noRoute("%s: no route from here (%s)", phase, errno.Error())
 	}
-	return unknown(rota.ClassUnroutable, "%s: no route from here", phase)
+	return noRoute("%s: no route from here", phase)
 }
 
 // describeUnreachable returns a text that says who has reported that the target is unreachable.
@@ -93,16 +99,6 @@ func describeUnreachable(errno syscall.Errno) string {
 		return "network unreachable (reported by a router)"
 	}
 	return errno.Error()
-}
-
-// localRouteError says why this machine has no route to addr; nil: it has one. The same error number also arrives in
-// ICMP messages from routers. Connecting a UDP socket looks up the route and sends nothing, so it tells the two apart.
-func (o origin) localRouteError(addr netip.Addr) error {
-	c, err := o.dialUDP(context.Background(), netip.AddrPortFrom(addr, 9))
-	if err != nil {
-		return err
-	}
-	return c.Close()
 }
 
 // deniedLocally reports whether this machine itself forbids the connection. Over IPv6 an ICMP message of a remote

@@ -14,6 +14,7 @@ type finding struct {
 	sure          bool  // rota.Observation.Sure
 	weight        uint8 // rota.Observation.Weight
 	onlyThisCheck bool  // the result is unknown because this one check cannot run here; other checks can
+	noRoute       bool  // of unknown: the target is down if it had a route before; see applyLostRoute
 	limitStatus   int   // of down: the HTTP status, if servers use it to limit requests; see badStatus
 }
 
@@ -35,6 +36,13 @@ func unknown(class rota.Class, format string, args ...any) finding {
 	return finding{status: rota.Unknown, class: class, reason: rota.CleanReason(format, args...)}
 }
 
+// noRoute is the result when this machine has no route to the target.
+func noRoute(format string, args ...any) finding {
+	f := unknown(rota.ClassUnroutable, format, args...)
+	f.noRoute = true
+	return f
+}
+
 // missingLocally is the result when something that the check needs is missing on this machine: a secret, a certificate
 // or a command. It does not count as a loss of visibility, since other checks still work.
 func missingLocally(format string, args ...any) finding {
@@ -46,6 +54,7 @@ func missingLocally(format string, args ...any) finding {
 // applyOnError is for checks that ask an agent or a command about the target. f is a failure of the agent or the
 // command itself. The result is then unknown, unless on_error of the check is down.
 func (p *compiledCheck) applyOnError(f finding) finding {
+	f.noRoute = f.noRoute && p.check.OnError == rota.Down
 	if f.status == rota.Down && p.check.OnError != rota.Down {
 		return unknown(rota.ClassExporter, "%s", f.reason)
 	}

@@ -286,7 +286,7 @@ func validateExporterHead(h http.Header) error {
 // Failures of this machine stay unknown.
 func (p *compiledCheck) exporterFailure(f finding) finding {
 	if f.status == rota.Unknown && f.class != rota.ClassExporter {
-		return f
+		return p.applyOnError(f)
 	}
 	f.status, f.class, f.reason = rota.Unknown, rota.ClassExporter, rota.CleanReason("exporter: %s", f.reason)
 	if p.check.OnError == rota.Down {

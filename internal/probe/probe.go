@@ -23,6 +23,8 @@ type Options struct {
 	Roots       *x509.CertPool // trusted certificate authorities; nil: the system's
 	UserAgent   string         // in HTTP requests; empty: "rota"
 	History     int            // maximum of traces kept for all targets; 0: DefaultHistory
+	SeenFile    string         // tells the next process which targets this machine could probe; empty: nothing is stored
+	Uplink      bool           // the targets test the network of this machine, so they also fail if it has lost all routes
 
 	// Secret reads the secret at a place. It must refuse places that the configuration of this machine does not name.
 	// Nil: no secrets are read.
@@ -67,6 +69,8 @@ type Prober struct {
 	concurrency int
 	roots       *x509.CertPool
 	userAgent   string
+	seenFile    string
+	uplink      bool
 	secret      func(rota.SecretSource) ([]byte, error)
 	exec        func(context.Context, ExecCommand) (ExecResult, error)
 	probe       func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
@@ -81,6 +85,8 @@ type Prober struct {
 	chains     chainCache
 	interfaces interfaceCache
 
+	seenOutdated chan struct{} // has an element if seenFile must be written
+
 	mu         sync.Mutex             // guards what follows
 	edits      []pendingEdit          // not yet applied by the scheduler, oldest first
 	postFunc   func(func(*scheduler)) // runs a function on the scheduler's goroutine; nil: no scheduler runs
@@ -90,6 +96,7 @@ type Prober struct {
 	list       *targetList      // of the last Run
 	base       time.Time        // of the offsets in list
 	visibility visibilityCounts // sums over list
+	seen       seenTargets      // as in seenFile; replaced, never changed
 }
 
 // New returns a prober without targets. It does nothing before Run.
@@ -106,7 +113,7 @@ func New(o Options) *Prober {
 	p := &Prober{
 		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), uplink: o.Uplink, seenFile: o.SeenFile, seenOutdated: make(chan struct{}, 1),
 		history: newHistory(o.History), stats: newCounters(), list: &targetList{},
 		maxKeptConns: int64(max(DescriptorLimit()/4*3-o.Concurrency, 0)),
 	}
@@ -199,6 +206,14 @@ func (p *Prober) Run(ctx context.Context) error {
 		return errors.New("probe: already running")
 	}
 	defer p.running.Store(false)
+	if p.seenFile != "" {
+		p.readSeen()
+		var storing sync.WaitGroup
+		defer storing.Wait()
+		storeCtx, stop := context.WithCancel(ctx)
+		defer stop() // also if the scheduler panics
+		storing.Go(func() { p.storeSeen(storeCtx) })
+	}
 	ping := newPinger(p.log)
 	defer ping.close()
 	newScheduler(p, ping).run(ctx)

@@ -105,6 +105,9 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		Status: f.status, Class: f.class, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: end, Took: took,
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
+	if f.noRoute {
+		t.noRouteFrom = new(r.from)
+	}
 	return t
 }
 

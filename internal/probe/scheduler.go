@@ -63,6 +63,7 @@ type scheduler struct {
 	reportedAt        time.Time // time of the last report
 	damped            dampedFlapping
 	pacer             pacer
+	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
 	warnedNoKeepalive bool
 	editedAt          int64 // when targets were last applied
@@ -382,7 +383,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 	}
 	refused := false
 	if !ignored && !e.removed && !e.restarted {
-		o, refused = s.applyRateLimit(e, t, o, f.e != e)
+		o, refused = s.applyRateLimit(e, t, s.applyLostRoute(e, t, o), f.e != e)
 		t.Observation = o
 	}
 	s.p.stats.ended(t.Kind, o)
@@ -415,6 +416,9 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			o.Class = rota.ClassNone
 		}
 		if !ignored {
+			if e.visibility == neverSeen && o.Status != rota.Unknown {
+				s.p.noteSeen(e.id())
+			}
 			s.p.visibility.observe(e, c.offset(o.At), o)
 		}
 		if o.Status == rota.Up {

@@ -32,13 +32,15 @@ func probeFromSource(ctx context.Context, r *run) finding {
 		return missingLocally("source: %v", err)
 	}
 	if r.from = chooseOrigin(r.plan.check.Source, own, r.addr); r.from == (origin{}) {
-		return missingLocally("source: this machine has no usable address for %v among %s", r.addr, strings.Join(r.plan.check.Source, ", "))
+		f := missingLocally("source: this machine has no usable address for %v among %s", r.addr, strings.Join(r.plan.check.Source, ", "))
+		f.class = rota.ClassUnroutable // so the other vantages decide without this one
+		return f
 	}
 	r.ping = &pinger{log: r.p.log, open: r.from.openSocket} // the shared sockets are not bound
 	defer r.ping.close()
 	f := probeKind(ctx, r)
 	if (f.class == rota.ClassTimeout || f.class == rota.ClassUnreachable) && lacksRoute(r.from.device, r.addr) {
-		return missingLocally("source: %s has no route to %v; add one, or write an address as source", r.from.device, r.addr)
+		f = noRoute("source: %s has no route to %v; add one, or write an address as source", r.from.device, r.addr)
 	}
 	f.onlyThisCheck = f.status == rota.Unknown // checks without this source may still work
 	return f

@@ -70,13 +70,15 @@ func CutOff(down, checks, need int, which string) Abstention {
 
 // CannotProbe decides whether a vantage abstains because it cannot probe some of its targets any more. class is the problem on its own
 // machine: ClassResource, ClassPermission or ClassUnroutable. why is the reason of the latest probe. While the problem lasts, the text stays
-// the same, although the numbers change with every probe.
+// the same, although the numbers change with every probe. Missing routes count only if no target is left: a vantage that has lost IPv6 still votes on IPv4.
 func CannotProbe(last Abstention, class Class, unable, targets int, why string) Abstention {
 	cause := map[Class]AbstainCause{
 		ClassResource: AbstainResource, ClassPermission: AbstainPermission, ClassUnroutable: AbstainUnroutable,
 	}[class]
 	share := float64(unable) / math.Max(float64(targets), 1)
 	switch {
+	case class == ClassUnroutable && unable < targets:
+		return Abstention{}
 	case unable > 0 && last.Cause == cause && share >= unableShare/2:
 		return last
 	case unable < unableLeast || share < unableShare:

@@ -32,6 +32,7 @@ func TestUnable(t *testing.T) {
 		"says the same while it goes on": {lame, ClassResource, 250, 1000, lame},
 		"less than half of that share":   {lame, ClassResource, 249, 1000, Abstention{}},
 		"another cause, too few":         {lame, ClassPermission, 300, 1000, Abstention{}},
+		"routes to a few are left":       {Abstention{}, ClassUnroutable, 9, 10, Abstention{}},
 		"all of two":                     {Abstention{}, ClassUnroutable, 2, 2, Abstention{}},
 	} {
 		if got := CannotProbe(c.last, c.class, c.unable, c.targets, "no descriptor left here"); got != c.want {

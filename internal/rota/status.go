@@ -54,7 +54,7 @@ const (
 	ClassTimeout     Class = "timeout"
 	ClassRefused     Class = "refused"
 	ClassReset       Class = "reset"
-	ClassUnreachable Class = "unreachable" // an ICMP error from a router or the target
+	ClassUnreachable Class = "unreachable" // an ICMP error from a router or the target, or a route that is gone
 	ClassTLS         Class = "tls"         // handshake failed
 	ClassCertificate Class = "certificate" // not trusted, wrong name, expired, or expires soon
 	ClassStatus      Class = "status"

@@ -75,8 +75,13 @@ func Run(ctx context.Context, o Options, log *slog.Logger, logs *logging.Output)
 	if o.Sandbox {
 		sandbox.Enter(o.needs(), log.With("component", "sandbox"))
 	}
+	seen := ""
+	if dir := o.needs().DataDir; dir != "" {
+		seen = filepath.Join(dir, probe.SeenFile)
+	}
 	prober := probe.New(probe.Options{
-		Vantage: w.name, Log: log.With("component", "probe"), Secret: secrets(o.Secrets), Exec: build.ExecRunner(o.ExecDir.find, func() string { return o.ExecUser }),
+		SeenFile: seen,
+		Vantage:  w.name, Log: log.With("component", "probe"), Secret: secrets(o.Secrets), Exec: build.ExecRunner(o.ExecDir.find, func() string { return o.ExecUser }),
 	})
 	ready := make(chan struct{})
 	doubts := newSelfCheckedProber(prober, log.With("component", "vantage"), sync.OnceFunc(func() { close(ready) }))
