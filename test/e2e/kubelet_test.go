@@ -21,6 +21,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // This file stands in for the kubelet and the container runtime. It takes all that a pod has from the pod's spec and its image, and refuses what
@@ -95,7 +97,7 @@ func (w *worker) start(spec corev1.Pod) error {
 	link := fmt.Sprintf("pod%d", w.started)
 	p.machine = &machine{namespace: network, name: spec.Name + " on " + w.name, addr: fmt.Sprintf("%s.%d", w.pods, w.started)}
 	w.run(w.t, fmt.Sprintf("link add name %[1]s type veth peer name eth0 netns /proc/%[2]d/fd/%[3]d\naddr add %[4]s.254/32 dev %[1]s\nlink set %[1]s up\nroute add %[5]s dev %[1]s\n",
-		link, os.Getpid(), p.f.Fd(), w.pods, p.addr), "ip", "-batch", "-")
+		link, os.Getpid(), p.File.Fd(), w.pods, p.addr), "ip", "-batch", "-")
 	p.run(w.t, fmt.Sprintf("link set lo up\naddr add %s/32 dev eth0\nlink set eth0 up\nroute add default via %s.254 dev eth0 onlink\n", p.addr, w.pods), "ip", "-batch", "-")
 	if command != nil {
 		p.process = launch(w.t, p.machine, command)
@@ -114,12 +116,8 @@ func (w *worker) start(spec corev1.Pod) error {
 
 // podNetwork is newNamespace for a kubelet, which still works while the test cleans up.
 func podNetwork() (namespace, error) {
-	defer stay()()
-	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
-		return namespace{}, err
-	}
-	f, err := os.Open(thisNetwork)
-	return namespace{f}, err
+	n, err := peers.OpenNamespace()
+	return namespace(n), err
 }
 
 func (w *worker) reportPod(p *pod) error {

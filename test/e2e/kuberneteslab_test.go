@@ -93,7 +93,7 @@ func (w *testNetwork) startKubernetes(prefix string, nodes int) *kubernetes {
 				if w.stop(string(p.spec.UID), syscall.SIGKILL); t.Failed() && p.web == nil {
 					t.Logf("log of %s/%s:\n%s", p.spec.Namespace, p.name, p.log)
 				}
-				p.f.Close()
+				p.File.Close()
 			}
 		}
 	})

@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,71 +21,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
-	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// namespace is a network namespace without a name. Only its descriptor and the processes in it keep it, so nothing is left when the process of
-// the test ends.
-type namespace struct{ f *os.File }
+// namespace is the network of a machine, a pod or the router.
+type namespace peers.Namespace
 
-func newNamespace(t testing.TB) namespace {
-	t.Helper()
-	defer stay()()
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		testhelp.Missing(t, "a network of its own: %v (these tests run as root)", err)
-	}
-	f, err := os.Open(thisNetwork)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { f.Close() })
-	return namespace{f}
-}
+func newNamespace(t testing.TB) namespace { return namespace(peers.NewNamespace(t)) }
 
-const thisNetwork = "/proc/thread-self/ns/net"
+func (n namespace) within(f func()) { peers.Namespace(n).Within(f) }
 
-// stay locks the goroutine to its thread. The returned function returns the thread to its network and unlocks the goroutine.
-func stay() func() {
-	runtime.LockOSThread()
-	back, err := os.Open(thisNetwork)
-	if err != nil {
-		panic(err)
-	}
-	return func() {
-		enter(back)
-		back.Close()
-		runtime.UnlockOSThread()
-	}
-}
-
-func enter(f *os.File) {
-	if err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNET); err != nil {
-		panic(err) // the thread would continue in the wrong network
-	}
-}
-
-// within runs f on a thread in the namespace. Processes and sockets of f stay there; goroutines that it starts do not.
-func (n namespace) within(f func()) {
-	defer stay()()
-	enter(n.f)
-	f()
-}
-
-// run runs a command in the namespace and returns its output.
 func (n namespace) run(t testing.TB, stdin, name string, args ...string) string {
 	t.Helper()
-	c := exec.Command(name, args...)
-	var out bytes.Buffer
-	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(stdin), &out, &out
-	var err error
-	n.within(func() { err = c.Start() })
-	if err == nil {
-		err = c.Wait()
-	}
-	if err != nil {
-		t.Fatalf("%s %s: %v\n%s\n%s", name, strings.Join(args, " "), err, stdin, &out)
-	}
-	return out.String()
+	return peers.Namespace(n).Run(t, stdin, name, args...)
 }
 
 // machine is a namespace that simulates one machine. A router connects it to the others.
@@ -162,7 +108,7 @@ func (w *testNetwork) machine(name string) *machine {
 		prefix: fmt.Sprintf("10.77.%d.0/24", n), addr: fmt.Sprintf("10.77.%d.1", n),
 	}
 	c := exec.Command("ip", "-batch", "-")
-	c.ExtraFiles = []*os.File{p.f}
+	c.ExtraFiles = []*os.File{p.File}
 	c.Stdin = strings.NewReader(fmt.Sprintf(`link add name %[1]s type veth peer name road netns /proc/self/fd/3
 addr add 10.77.%[2]d.254/24 dev %[1]s
 link set dev %[1]s up

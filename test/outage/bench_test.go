@@ -7,151 +7,120 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"text/tabwriter"
 	"time"
 )
 
 var (
-	full = flag.Bool("full", false, "measure all outages, for three minutes; else two for a moment, to see that everything runs")
+	full = flag.Bool("full", false, "measure all outages, for four minutes; else two for a moment, to see that everything runs")
+	only = flag.String("only", "", "with -full: only the outages with this text in their name")
 	logs = flag.Bool("logs", false, "print how the answers changed, and what the nodes logged meanwhile")
 )
 
-// outage is a row of the table.
-type outage struct {
-	name     string
-	nodes    int
-	bind     bool // rota writes to BIND by RFC 2136, instead of answering itself
-	services []service
-	allowed  float64 // seconds: the share of clients that the outage hits at first, times 19 s
-}
-
-// service is one or several names with the same hosts.
-type service struct {
-	names  int
-	groups []group
-}
-
-// group is some hosts that are alike.
-type group struct {
-	hosts   int
-	site    string
-	standby bool
-	fate    fate
-}
-
-// fate is what happens to a host in the outage.
-type fate int
-
-const (
-	lives      fate = iota
-	dies            // it refuses all connections
-	failsCheck      // it refuses the connections of the check, and serves clients on another port
-)
-
-var outages = []outage{
-	{name: "one host of four", nodes: 3, allowed: 5, services: []service{
-		{1, []group{{hosts: 1, fate: dies}, {hosts: 3}}},
-	}},
-	{name: "the main site, 18 hosts; 2 stand by", nodes: 1, allowed: 19, services: []service{
-		{1, []group{{hosts: 18, site: "ams", fate: dies}, {hosts: 2, site: "fra", standby: true}}},
-	}},
-	{name: "the main site, 27 hosts; 3 stand by", nodes: 3, allowed: 19, services: []service{
-		{1, []group{{hosts: 27, site: "ams", fate: dies}, {hosts: 3, site: "fra", standby: true}}},
-	}},
-	{name: "the larger of two active sites, 12 of 20", nodes: 3, allowed: 11, services: []service{
-		{1, []group{{hosts: 12, site: "ams", fate: dies}, {hosts: 8, site: "fra"}}},
-	}},
-	{name: "another service's 30 hosts, and one of two here", nodes: 3, allowed: 10, services: []service{
-		{1, []group{{hosts: 30, fate: dies}}},
-		{1, []group{{hosts: 1, fate: dies}, {hosts: 1}}},
-	}},
-	{name: "one of three hosts that carry 20 names, in BIND", nodes: 1, bind: true, allowed: 6, services: []service{
-		{20, []group{{hosts: 1, fate: dies}, {hosts: 2}}},
-	}},
-	{name: "one of two sites that carry 20 names, in BIND", nodes: 1, bind: true, allowed: 10, services: []service{
-		{20, []group{{hosts: 2, site: "ams", fate: dies}, {hosts: 2, site: "fra"}}},
-	}},
-	{name: "the check of all 8 hosts fails, and they serve (missing)", nodes: 3, allowed: 10, services: []service{
-		{1, []group{{hosts: 8, fate: failsCheck}}},
-	}},
-}
-
-// onlyChecksFail reports whether all hosts go on serving. Then no client can be lost, and missing seconds count instead.
-func (o *outage) onlyChecksFail() bool {
-	return !slices.ContainsFunc(o.services, func(s service) bool {
-		return slices.ContainsFunc(s.groups, func(g group) bool { return g.fate == dies })
-	})
-}
-
-// BenchmarkOutages runs the outages side by side, each with its own hosts, nodes and gdnsd.
+// BenchmarkOutages runs the outages side by side, each in its own network.
 func BenchmarkOutages(b *testing.B) {
-	rows, calm, length := outages, 30*time.Second, 90*time.Second
+	calm, length, resolvers := ttl+rand.N(timing.Interval), 90*time.Second, 5 // an outage comes at any time between two probes
+	chosen := func(o outage) bool { return strings.Contains(o.name, *only) }
 	if !*full {
-		rows, calm, length = []outage{outages[0], outages[5]}, 0, time.Second
+		calm, length, resolvers = 0, time.Second, 1
+		chosen = func(o outage) bool { return o.name == ofHosts[5].name || o.name == ofSites[2].name }
 	}
+	var missed []string
+	b.Cleanup(func() { // after the servers have ended, or they would print their logs
+		if len(missed) > 0 {
+			b.Error(strings.Join(missed, "\n"))
+		}
+	})
 	binary := rotaBinary(b)
 	for range b.N {
-		var labs []*lab
-		for i := range rows {
-			labs = append(labs, newLab(b, binary, &rows[i], i))
-		}
-		for _, l := range labs {
-			l.awaitHealth()
-		}
-		var all sync.WaitGroup
-		for _, l := range labs {
-			all.Go(func() {
-				if *full { // an outage comes at any time between two probes
-					time.Sleep(calm + rand.N(timing.Interval))
+		byTable := make([][]*lab, len(tables))
+		for i, t := range tables {
+			for _, o := range t.outages {
+				if chosen(o) {
+					byTable[i] = append(byTable[i], newLab(b, binary, &o, t.check, resolvers))
 				}
-				l.run(length)
-			})
+			}
 		}
-		all.Wait()
-		report(labs, length)
-		if *full {
-			judge(b, labs)
+		run(slices.Concat(byTable...), calm, length)
+		for i, t := range tables {
+			t.report(byTable[i])
+			if *full {
+				missed = append(missed, t.judge(byTable[i])...)
+			}
 		}
 	}
 }
 
-func sums(labs []*lab) (rota, gdnsd float64) {
+func run(labs []*lab, calm, length time.Duration) {
 	for _, l := range labs {
-		rota, gdnsd = rota+l.seconds(l.rota), gdnsd+l.seconds(l.gdnsd)
+		l.prepare()
 	}
-	return rota, gdnsd
+	for _, l := range labs {
+		l.startClients(length)
+	}
+	time.Sleep(calm)
+	for _, l := range labs {
+		l.fail()
+	}
+	for _, l := range labs {
+		l.verifyHosts()
+	}
+	for _, l := range labs {
+		l.clients.Wait()
+	}
 }
 
-func report(labs []*lab, length time.Duration) {
+// figures are the lost seconds of a row, or of several.
+type figures struct{ rota, gdnsd, rotaCached, gdnsdCached float64 }
+
+func sum(labs ...*lab) (f figures) {
+	for _, l := range labs {
+		f.rota += l.seconds(l.reachedOf(l.rota)...)
+		f.gdnsd += l.seconds(l.reachedOf(l.gdnsd)...)
+		f.rotaCached += l.seconds(l.rota.resolvers...)
+		f.gdnsdCached += l.seconds(l.gdnsd.resolvers...)
+	}
+	return f
+}
+
+func (t table) report(labs []*lab) {
+	if len(labs) == 0 {
+		return
+	}
 	if *logs {
 		for _, l := range labs {
-			fmt.Printf("\n== %s, at %s\nrota: %v\ngdnsd: %v\n%s", l.name, l.began.Format(time.RFC3339Nano), l.rota, l.gdnsd, l.logged())
+			fmt.Printf("\n== %s, at %s\n", l.name, l.began.Format(time.RFC3339Nano))
+			for _, s := range slices.Concat(l.reachedOf(l.rota), l.rota.resolvers, l.reachedOf(l.gdnsd), l.gdnsd.resolvers) {
+				fmt.Printf("%s: %v\n", s.name, s.samples)
+			}
+			fmt.Print(l.logged())
 		}
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "\nlost seconds\tnodes\trota\tgdnsd\tallowed\twrong after %.0f s: rota\tgdnsd\n", length.Seconds())
-	for _, l := range labs {
-		fmt.Fprintf(w, "%s\t%d\t%.1f\t%.1f\t%.0f\t%.0f %%\t%.0f %%\n",
-			l.name, l.nodes, l.seconds(l.rota), l.seconds(l.gdnsd), l.allowed, 100*l.rota.wrongAtEnd(), 100*l.gdnsd.wrongAtEnd())
+	fmt.Fprintf(w, "\nlost seconds: %s\tnodes\trota\tgdnsd\tallowed\tbehind Unbound: rota\tgdnsd\n", t.name)
+	row := func(name string, nodes any, f figures, allowed float64) {
+		fmt.Fprintf(w, "%s\t%v\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\n", name, nodes, f.rota, f.gdnsd, allowed, f.rotaCached, f.gdnsdCached)
 	}
-	rota, gdnsd := sums(labs)
-	fmt.Fprintf(w, "sum\t\t%.1f\t%.1f\t%.1f\t\t\n", rota, gdnsd, gdnsd/3)
+	for _, l := range labs {
+		row(l.name, len(l.nodes), sum(l), l.allowed)
+	}
+	all := sum(labs...)
+	row("sum", "", all, t.part*all.gdnsd)
 	w.Flush()
 }
 
-func judge(b *testing.B, labs []*lab) {
-	var missed []string // one message, because a benchmark shows only its first lines
+// judge returns the bounds that rota has missed.
+func (t table) judge(labs []*lab) (missed []string) {
 	for _, l := range labs {
-		if got := l.seconds(l.rota); got > l.allowed || l.rota.wrongAtEnd() > 0 {
-			missed = append(missed, fmt.Sprintf("%s: %.1f s of %.0f that are allowed, and %.0f %% wrong at the end: %v", l.name, got, l.allowed, 100*l.rota.wrongAtEnd(), l.rota))
+		for _, s := range l.reachedOf(l.rota) {
+			if got := l.seconds(s); got > l.allowed || s.samples.wrongAtEnd() > 0 {
+				missed = append(missed, fmt.Sprintf("%s: %s: %.1f s of %.1f that are allowed, and %.0f %% wrong at the end: %v", l.name, s.name, got, l.allowed, 100*s.samples.wrongAtEnd(), s.samples))
+			}
 		}
 	}
-	if rota, gdnsd := sums(labs); rota > gdnsd/3 {
-		missed = append(missed, fmt.Sprintf("rota lost %.1f s in sum, which is more than a third of gdnsd's %.1f s", rota, gdnsd))
+	if all := sum(labs...); len(labs) == len(t.outages) && all.rota > t.part*all.gdnsd {
+		missed = append(missed, fmt.Sprintf("rota lost %.1f s in sum, which is more than %.0f %% of gdnsd's %.1f s", all.rota, 100*t.part, all.gdnsd))
 	}
-	if len(missed) > 0 {
-		b.Error(strings.Join(missed, "\n"))
-	}
+	return missed
 }

@@ -1,34 +1,40 @@
 package outage
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
-	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 const zone = "lb.example.org."
 
-// lab has the hosts of one outage, and the two installations that check them.
+// Hosts serve clients on one port, and are checked on another, so that a check can fail alone.
+const servicePort, checkPort, clusterPort = 80, 8080, 3648
+
+// lab has the hosts of one outage, the two installations that check them, and their clients.
 type lab struct {
 	*outage
-	b      *testing.B
-	binary string
+	*network
+	b             *testing.B
+	binary, check string
 
-	pools                  []pool
-	servicePort, checkPort int
-	failing                []net.Listener // the outage closes them
-	nodeDirs               []string
-	rotaDNS, gdnsdDNS      []string // addresses of name servers
+	pools       []pool
+	nodeDirs    []string
+	rota, gdnsd installation
 
-	began       time.Time
-	rota, gdnsd samples
+	faults  []func()      // what the outage does to hosts and processes
+	failed  chan struct{} // closed when began is set
+	began   time.Time
+	clients sync.WaitGroup
 }
 
 // pool is a service with its names and addresses.
@@ -42,22 +48,24 @@ type host struct {
 	group
 }
 
-// addresses returns those of the hosts that stand by, or of the others.
-func (p *pool) addresses(standby bool) (out []netip.Addr) {
+// addresses returns those of some hosts, in the family that clients use.
+func (l *lab) addresses(p pool, of func(host) bool) (out []netip.Addr) {
 	for _, h := range p.hosts {
-		if h.standby == standby {
+		if h.address.Is6() == l.ipv6 && of(h) {
 			out = append(out, h.address)
 		}
 	}
 	return out
 }
 
-// newLab starts everything. The hosts have addresses in 127.(100+row).0.0/16.
-func newLab(b *testing.B, binary string, o *outage, row int) *lab {
-	l := &lab{outage: o, b: b, binary: binary, servicePort: peers.FreePort(b)}
-	if l.checkPort = l.servicePort; o.onlyChecksFail() {
-		l.checkPort = peers.FreePort(b)
-	}
+// serves reports whether a host serves clients during the outage.
+func (l *lab) serves(h host) bool {
+	return l.reached(h.site) && (h.fate == lives || h.fate == failsCheck)
+}
+
+// newLab starts all servers.
+func newLab(b *testing.B, binary string, o *outage, check string, resolvers int) *lab {
+	l := &lab{outage: o, network: newNetwork(b, o.ipv6), b: b, binary: binary, check: check, failed: make(chan struct{})}
 	for i, s := range o.services {
 		var p pool
 		for n := range s.names {
@@ -65,49 +73,58 @@ func newLab(b *testing.B, binary string, o *outage, row int) *lab {
 		}
 		for _, g := range s.groups {
 			for range g.hosts {
-				h := host{netip.AddrFrom4([4]byte{127, byte(100 + row), byte(i), byte(1 + len(p.hosts))}), g}
-				checked := l.listen(h.address, l.checkPort)
-				if l.servicePort != l.checkPort {
-					l.listen(h.address, l.servicePort)
+				p.hosts = append(p.hosts, l.startHost(g, false))
+				if o.ipv6 {
+					p.hosts = append(p.hosts, l.startHost(g, true))
 				}
-				if g.fate != lives {
-					l.failing = append(l.failing, checked)
-				}
-				p.hosts = append(p.hosts, h)
 			}
 		}
 		l.pools = append(l.pools, p)
 	}
 	l.startRota()
-	l.startGdnsd()
+	for _, site := range o.nodes {
+		l.startGdnsd(site)
+	}
+	for range resolvers {
+		l.startUnbound(&l.rota)
+		l.startUnbound(&l.gdnsd)
+	}
 	return l
 }
 
-func hostPort(a netip.Addr, port int) string { return net.JoinHostPort(a.String(), strconv.Itoa(port)) }
-
-// listen accepts connections, and closes each at once.
-func (l *lab) listen(a netip.Addr, port int) net.Listener {
-	s, err := net.Listen("tcp", hostPort(a, port))
-	if err != nil {
-		l.b.Fatal(err)
-	}
-	l.b.Cleanup(func() { s.Close() })
-	go func() {
-		for {
-			c, err := s.Accept()
-			if err != nil {
-				return
+func (l *lab) startHost(g group, ipv6 bool) host {
+	site := cmp.Or(g.site, ams)
+	h := host{l.newAddress(site, ipv6), g}
+	for _, port := range []uint16{servicePort, checkPort} {
+		var broken atomic.Bool
+		web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if broken.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
 			}
-			c.Close()
+		})}
+		l.places[site].Within(func() {
+			socket, err := net.Listen("tcp", netip.AddrPortFrom(h.address, port).String())
+			if err != nil {
+				l.b.Fatal(err)
+			}
+			go web.Serve(socket)
+		})
+		stop := func() { web.Close() }
+		l.b.Cleanup(stop)
+		switch {
+		case g.fate == answers503:
+			l.faults = append(l.faults, func() { broken.Store(true) })
+		case g.fate == dies, g.fate == failsCheck && port == checkPort:
+			l.faults = append(l.faults, stop)
 		}
-	}()
-	return s
+	}
+	return h
 }
 
 // await waits until something that is needed before the outage has no error.
 func (l *lab) await(ready func() error) {
 	l.b.Helper()
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		err := ready()
 		if err == nil {
 			return
@@ -118,23 +135,45 @@ func (l *lab) await(ready func() error) {
 	}
 }
 
-// awaitHealth waits until all nodes vote, all endpoints are up, and each name server answers with the hosts that do not stand by.
-func (l *lab) awaitHealth() {
+// prepare waits until all nodes vote and all endpoints are up, and does what comes before the outage.
+func (l *lab) prepare() {
 	endpoints := 0
+	if l.fullDisk {
+		endpoints = len(spare)
+	}
 	for _, p := range l.pools {
 		endpoints += len(p.names) * len(p.hosts)
 	}
-	l.await(func() error { return l.lists("vantages", "state", "voting", l.nodes) })
+	l.await(func() error { return l.lists("vantages", "state", "voting", len(l.nodes)) })
 	l.await(func() error { return l.lists("endpoints", "verdict", "up", endpoints) })
+	for _, p := range l.pools {
+		for _, a := range l.addresses(p, func(h host) bool { return h.drained }) {
+			if _, err := l.command(0, "drain", a.String(), "--reason", "deploy"); err != nil {
+				l.b.Fatal(err)
+			}
+		}
+	}
 	l.await(l.answersAreRight)
+	for _, s := range slices.Concat(l.rota.resolvers, l.gdnsd.resolvers) {
+		l.await(func() error {
+			if len(s.ask("localhost.")) == 0 { // this leaves the cache empty
+				return fmt.Errorf("%s does not answer", s.name)
+			}
+			return nil
+		})
+	}
+	if l.fullDisk {
+		l.fillDisk()
+	}
 }
 
 func (l *lab) answersAreRight() error {
-	for _, server := range slices.Concat(l.rotaDNS, l.gdnsdDNS) {
+	for _, s := range slices.Concat(l.rota.servers, l.gdnsd.servers) {
 		for _, p := range l.pools {
+			want := l.addresses(p, func(h host) bool { return !h.standby && !h.drained })
 			for _, name := range p.names {
-				if got := ask(server, name); sharesOf(got, p.addresses(false)) != (shares{}) {
-					return fmt.Errorf("before the outage, %s answers %v for %s", server, got, name)
+				if got := s.ask(name); sharesOf(got, want) != (shares{}) {
+					return fmt.Errorf("before the outage, %s answers %v for %s", s.name, got, name)
 				}
 			}
 		}
@@ -142,38 +181,42 @@ func (l *lab) answersAreRight() error {
 	return nil
 }
 
-// run causes the outage and measures the answers. It may be called in any goroutine.
-func (l *lab) run(length time.Duration) {
+// fail begins the outage.
+func (l *lab) fail() {
+	if len(l.nodes) > 1 {
+		l.await(l.firstNodeLeads)
+	}
 	if err := l.answersAreRight(); err != nil {
 		l.b.Errorf("%s: %v", l.name, err)
 	}
+	l.lose(l.loss) // first, because a machine without power does not close its connections
 	l.began = time.Now()
-	for _, s := range l.failing {
-		s.Close()
+	for _, fault := range l.faults {
+		fault()
 	}
-	serving := map[string][]netip.Addr{} // without names that have no host left: no answer could help their clients
-	for _, p := range l.pools {
-		for _, h := range p.hosts {
-			c, err := net.Dial("tcp", hostPort(h.address, l.servicePort))
-			if err != nil {
-				continue
-			}
-			c.Close()
-			for _, name := range p.names {
-				serving[name] = append(serving[name], h.address)
-			}
-		}
-	}
-	var both sync.WaitGroup
-	both.Go(func() { l.rota = watch(l.rotaDNS, serving, l.began, length) })
-	both.Go(func() { l.gdnsd = watch(l.gdnsdDNS, serving, l.began, length) })
-	both.Wait()
+	close(l.failed)
 }
 
-// seconds returns the figure of the table.
-func (l *lab) seconds(of samples) float64 {
-	if l.onlyChecksFail() {
-		return of.seconds().missing
+// verifyHosts requests a page from each host, as a client. So the answers are judged by what really serves.
+func (l *lab) verifyHosts() {
+	for _, p := range l.pools {
+		for _, h := range p.hosts {
+			l.clients.Go(func() {
+				patience := time.Second
+				if l.serves(h) {
+					patience = time.Minute
+				}
+				var page []byte
+				c, err := l.dial("tcp", netip.AddrPortFrom(h.address, servicePort), patience)
+				if err == nil {
+					defer c.Close()
+					fmt.Fprint(c, "GET / HTTP/1.0\r\n\r\n")
+					page, err = io.ReadAll(c)
+				}
+				if strings.HasPrefix(string(page), "HTTP/1.0 200") != l.serves(h) {
+					l.b.Errorf("%s: %v should serve: %t, but a client gets %q, %v", l.name, h.address, l.serves(h), page, err)
+				}
+			})
+		}
 	}
-	return of.seconds().lost
 }

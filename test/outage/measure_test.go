@@ -8,12 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/miekg/dns"
 )
-
-// sampleEvery is how often each name server is asked for each name.
-const sampleEvery = 200 * time.Millisecond
 
 // shares says how wrong answers are, each from 0 to 1.
 type shares struct {
@@ -35,47 +30,13 @@ func sharesOf(answer, serving []netip.Addr) shares {
 	return shares{1 - float64(good)/float64(len(answer)), 1 - float64(good)/float64(len(serving))}
 }
 
-// sample is the mean of all answers at one time after the outage began.
+// sample is the mean of the answers of a server at one time after the outage began.
 type sample struct {
 	at time.Duration
 	shares
 }
 
 type samples []sample
-
-// watch asks the servers for all names until the time is over. serving has the hosts of each name that serve.
-func watch(servers []string, serving map[string][]netip.Addr, began time.Time, length time.Duration) (out samples) {
-	for tick := time.Tick(sampleEvery); ; <-tick {
-		s, n := sample{at: min(time.Since(began), length)}, float64(len(servers)*len(serving))
-		for _, server := range servers {
-			for name, hosts := range serving {
-				x := sharesOf(ask(server, name), hosts)
-				s.lost, s.missing = s.lost+x.lost/n, s.missing+x.missing/n
-			}
-		}
-		if out = append(out, s); s.at == length {
-			return out
-		}
-	}
-}
-
-// ask returns the addresses of a name. Like a resolver, it asks again if no answer comes.
-func ask(server, name string) (addresses []netip.Addr) {
-	q := new(dns.Msg).SetQuestion(name, dns.TypeA).SetEdns0(1232, false)
-	for range 3 {
-		in, _, err := (&dns.Client{Timeout: time.Second}).Exchange(q, server)
-		if err != nil {
-			continue
-		}
-		for _, rr := range in.Answer {
-			if a, ok := rr.(*dns.A); ok {
-				addresses = append(addresses, netip.AddrFrom4([4]byte(a.A.To4())))
-			}
-		}
-		break
-	}
-	return addresses
-}
 
 // seconds sums the shares over time. A sample counts until the next one, and the first one from the beginning.
 func (all samples) seconds() (sum shares) {
