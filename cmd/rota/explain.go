@@ -182,8 +182,10 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 				title = k.Asks + role
 			}
 			line("  check     %s", title)
+			need, voices := x.Need, x.Voices // older nodes have no numbers for each target
 			if n := current[k.Target]; n != nil {
 				writeVotes(line, *n, now)
+				need, voices = cmp.Or(n.Need, need), cmp.Or(n.Voices, voices)
 			}
 			trial := ""
 			if k.Trial {
@@ -193,7 +195,7 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 			if k.Verdict.Weight != 0 {
 				asks = fmt.Sprintf(", asks for %d %% of its weight", k.Verdict.Weight)
 			}
-			line("  verdict   %s%s%s, %d of %d needed to change it%s", humanize.Emphasized(k.Verdict.Status.String()), since(k.Verdict.Since, now), asks, x.Need, x.Voices, trial)
+			line("  verdict   %s%s%s, %d of %d needed to change it%s", humanize.Emphasized(k.Verdict.Status.String()), since(k.Verdict.Since, now), asks, need, voices, trial)
 		}
 		if len(e.Checks) == 0 && e.Cause != rota.CauseReplaced && e.Cause != rota.CauseRemoved {
 			line("  verdict   up: it has no check")

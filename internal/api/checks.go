@@ -9,11 +9,14 @@ import (
 // check returns a target and the services that use it.
 func (v *view) check(t rota.Target, traces bool) CheckView {
 	d := v.state.Verdict(t.ID)
+	votes := v.votes(t.ID)
+	count := v.state.Catalog().Count(t.ID, votes)
 	out := CheckView{
 		Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Services: []string{},
 		Interval: t.Check.Interval, Timeout: t.Check.Timeout, Verdict: d.Status, Since: d.Since,
-		Votes: v.voteViews(t.ID), Lazy: t.Lazy,
+		Votes: v.voteViews(t.ID, votes), Voices: count.Voices, Lazy: t.Lazy,
 	}
+	out.Need, _ = count.Needed(count.Voices)
 	for _, n := range v.state.Catalog().ServicesWith(t.ID) {
 		out.Services = append(out.Services, n.Short())
 		if v.state.Health().OnTrial(n, t.Check) {
@@ -30,8 +33,7 @@ func (v *view) check(t rota.Target, traces bool) CheckView {
 }
 
 // voteViews returns the votes on a target, and how long the probes take of the vantages whose reports this node has.
-func (v *evidence) voteViews(id rota.TargetID) []VoteView {
-	votes := v.votes(id)
+func (v *evidence) voteViews(id rota.TargetID, votes []rota.Vote) []VoteView {
 	out := make([]VoteView, len(votes))
 	for i, vote := range votes {
 		vote.Reason = rota.CleanReason("%s", vote.Reason)

@@ -44,10 +44,9 @@ func (v *view) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 	out.Trial = trial
 	out.Verdict, out.Since = worst.Status, worst.Since
 	votes := v.votes(worst.Target)
-	var q rota.Quorum
-	q, out.Votes.Of = v.state.Catalog().QuorumFor(worst.Target)
-	out.Votes.For = q.Agreeing(votes, worst.Status)
-	out.Votes.Need, _ = q.Needed(out.Votes.Of)
+	c := v.state.Catalog().Count(worst.Target, votes)
+	out.Votes.For, out.Votes.Of = c.Agreeing(c.Votes, worst.Status), c.Voices
+	out.Votes.Need, _ = c.Needed(c.Voices)
 	for _, vote := range votes {
 		if vote.Status != worst.Status && (worst.Status != rota.Down || vote.Status != rota.Draining) {
 			what := vote.Status.String()

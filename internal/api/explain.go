@@ -73,9 +73,8 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 		x.Endpoints[i].Why = withCause(x.Endpoints[i].Why, cause)
 	}
 	out := Explained{Explanation: x, State: v.state.Index(), At: v.state.At(), Now: []CheckView{}, Published: []PublisherAnswer{}}
-	spec := v.state.SpecWithoutServices()
-	out.Voices = spec.Quorum.VotesOf(spec.Vantages)
-	out.Need, _ = spec.Quorum.Needed(out.Voices)
+	vantages := v.vantages(nil)
+	out.Need, out.Voices = vantages.Need, vantages.Voices
 	if !v.hasAllReports {
 		out.Remembered = v.unknownReason()
 	}

@@ -84,9 +84,9 @@ func (v *evidence) undecidedReason(votes []checkVotes) string {
 			continue
 		}
 		d := v.state.Verdict(b.target)
-		q, of := v.state.Catalog().QuorumFor(b.target)
-		need, err := q.Needed(of)
-		if down := q.Agreeing(b.votes, rota.Down); err == nil && d.Status != rota.Down && down < need && q.CountVotes(b.votes, rota.Up) < need {
+		c := v.state.Catalog().Count(b.target, b.votes)
+		need, err := c.Needed(c.Voices)
+		if down := c.Agreeing(c.Votes, rota.Down); err == nil && d.Status != rota.Down && down < need && c.CountVotes(c.Votes, rota.Up) < need {
 			return rota.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", b.votes[i].Vantage, down, need, d.Status, b.votes[i].Reason)
 		}
 	}

@@ -87,7 +87,7 @@ type ServiceDetail struct {
 type VotesView struct {
 	For     int      `json:"for" doc:"Votes for the verdict."`
 	Need    int      `json:"need" doc:"Votes that a change of verdict needs."`
-	Of      int      `json:"of" doc:"All votes, including those of silent vantages."`
+	Of      int      `json:"of" doc:"The votes of which the quorum is taken. Unless vantage.quorum is written, vantages that cannot vote are left out."`
 	Against []string `json:"against,omitempty" doc:"Vantages that hold something else, and what."`
 }
 
@@ -143,6 +143,8 @@ type CheckView struct {
 	Trials   []string      `json:"on_trial,omitempty" doc:"Those of the services in which no endpoint has passed the check since it is new or asks something else: that it says down does not count there."`
 	Lazy     bool          `json:"lazy,omitempty" doc:"Nothing depends on it now, so that it is probed at its slow interval."`
 	Votes    []VoteView    `json:"votes" nullable:"false" doc:"What each vantage holds now; on a node that does not lead, what the others held when the verdict was taken."`
+	Need     int           `json:"need" doc:"Votes that a change of its verdict needs."`
+	Voices   int           `json:"voices" doc:"The votes of which its quorum is taken."`
 	Probes   *TargetProbes `json:"probes,omitempty" doc:"What this node remembers of it."`
 }
 

@@ -13,27 +13,27 @@ func (v *evidence) vantages(stats []rota.VantageStats) VantageList {
 	out := VantageList{
 		Index: v.state.Index(), At: v.state.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
 	}
-	out.Need, _ = spec.Quorum.Needed(out.Voices)
+	count := v.state.Ballot(v.reports, v.now).CountVantages()
+	out.Need, _ = count.Needed(count.Voices)
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
-	var voting []rota.Vote
 	for _, c := range spec.Vantages {
 		x := VantageView{Vantage: c.Name, Site: c.Site, Kind: v.kind(c.Name), State: "silent", Reason: "no report was heard"}
 		if !v.hasAllReports && c.Name != v.node {
 			x.State, x.Reason = "unknown", v.unknownReason()
 		}
-		vote := rota.Vote{Vantage: c.Name, Site: c.Site}
 		if r := v.reportOf(c.Name); r != nil {
 			x.Report, x.Seq, x.Checks, x.State, x.Reason = r.At, r.Seq, len(r.Opinions), "voting", ""
 			switch {
+			case r.OutOfContact && r.At.IsZero():
+				x.State, x.Reason = "silent", rota.OutOfContactReason
+			case r.OutOfContact:
+				x.State, x.Reason = "stale", rota.OutOfContactReason
 			case v.now.Sub(r.At) > maxAge:
 				x.State, x.Reason = "stale", "its report is older than "+maxAge.String()
 			case r.Abstain != "":
 				x.State, x.Reason = "abstaining", rota.CleanReason("%s", r.Abstain)
-			default:
-				vote.Status = rota.Up
 			}
 		}
-		voting = append(voting, vote)
 		if i := slices.IndexFunc(stats, func(s rota.VantageStats) bool { return s.Vantage == c.Name }); i >= 0 && v.hasAllReports {
 			s := stats[i]
 			x.From, x.Offset, x.Bytes, x.Taken, x.Refused, x.Twice = s.From, s.Offset, s.LastBytes, s.Accepted, s.Refused, s.DuplicateSeen
@@ -46,7 +46,7 @@ func (v *evidence) vantages(stats []rota.VantageStats) VantageList {
 		out.Voting, out.Ask = -1, v.leader
 		return out
 	}
-	out.Voting = spec.Quorum.CountVotes(voting, rota.Up)
+	out.Voting = count.CountVotes(count.Votes, rota.Up)
 	return out
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -17,14 +18,19 @@ type reportStore struct {
 	log *slog.Logger
 	fsm *fsm
 
-	mu     sync.Mutex             // held to write newest
+	mu     sync.Mutex             // held to write newest, and guards the fields after it
 	newest latest[[]*rota.Report] // sorted by vantage
+	term   uint64                 // in which the reports were read last
+	silent map[string]silence     // of the other nodes in this term, by name
 }
 
 // add replaces the report of a vantage. r must not be changed afterwards.
 func (s *reportStore) add(r *rota.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.silent[r.Vantage].outOfContact {
+		r = withContact(r, false)
+	}
 	old, _ := s.newest.load()
 	next := slices.Clone(old)
 	if i, held := findReport(next, r.Vantage); held {
@@ -55,9 +61,22 @@ func (s *reportStore) removable(rs []*rota.Report) int {
 	return gone
 }
 
-// Reports returns the newest report of each vantage since this node started, sorted. The caller must not change them.
+// load returns the reports, and a channel that is closed when they change. Each term begins without the silences of the last.
+func (s *reportStore) load(now time.Time) ([]*rota.Report, <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	term := s.fsm.state().Lead().Term
+	if s.term != 0 && s.term != term {
+		s.silent = nil
+		s.resume(now, func(vantage string) bool { return vantage != rota.OwnAgent })
+	}
+	s.term = term
+	return s.newest.load()
+}
+
+// Reports returns the newest report of each vantage that the leader has, sorted. The caller must not change them.
 func (n *Node) Reports() []*rota.Report {
-	rs, _ := n.reports.newest.load()
+	rs, _ := n.reports.load(n.clock())
 	return slices.Clone(rs)
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -14,9 +15,16 @@ const gatherReports = 5 * time.Millisecond
 // Judge is the main loop of the leader. It appends what rota.Leader says, and nothing else. It returns nil when ctx
 // ends, and the error of an Append. Run it inside Lead.
 func (n *Node) Judge(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !n.alone {
+		watching.Go(func() { n.watchContact(ctx) })
+	}
 	var leader rota.Leader
 	for {
-		reports, reported := n.reports.newest.load()
+		reports, reported := n.reports.load(n.clock())
 		changed := n.Changed()
 		state := n.State()
 		events, wake := leader.Next(state, reports, n.clock(), n.Now())

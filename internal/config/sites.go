@@ -157,6 +157,33 @@ func (b *siteBuilder) vantages(s *rota.Site, list *node, c *Config) {
 		s.Vantages = append(s.Vantages, n.text)
 	}
 	slices.Sort(s.Vantages)
+	if c.Spec.Quorum.Written && len(named) > 1 && isQuorum(c, s.Vantages, voters) {
+		unless := ""
+		if !complete {
+			unless = ", unless the cluster has enough other nodes"
+		}
+		b.warn(list.at, "remove vantage.quorum: then they decide only for the clients of this site",
+			"site %q: its vantages alone are a quorum%s, so an endpoint that only they cannot reach can be down for all clients", s.Name, unless)
+	}
+}
+
+// isQuorum reports whether the vantages of a region can decide against all other voters.
+func isQuorum(c *Config, region, voters []string) bool {
+	var all []rota.Vantage
+	var votes []rota.Vote
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(region, voters)))) {
+		v, status := rota.Vantage{Name: name}, rota.Up
+		if i := slices.IndexFunc(c.Spec.Vantages, func(o rota.Vantage) bool { return o.Name == name }); i >= 0 {
+			v = c.Spec.Vantages[i]
+		}
+		if slices.Contains(region, name) {
+			status = rota.Down
+		}
+		all, votes = append(all, v), append(votes, rota.Vote{Vantage: name, Site: v.Site, Status: status})
+	}
+	q := c.Spec.Quorum
+	need, err := q.Needed(q.VotesOf(all))
+	return err == nil && q.CountVotes(votes, rota.Down) >= need
 }
 
 // knownVoters returns the names of the vantages, and false if a cluster may have further nodes that vote.

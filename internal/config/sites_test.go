@@ -344,3 +344,21 @@ func BenchmarkLoadPlaces(b *testing.B) {
 		}
 	}
 }
+
+func TestWrittenQuorumAndRegions(t *testing.T) {
+	for vantage, warns := range map[string]bool{
+		"agents: {accept: [a, b]}":                                                                false,
+		"quorum: majority, agents: {accept: [a, b]}":                                              true,
+		"quorum: majority, agents: {accept: [a, b, c]}":                                           false,
+		"quorum: majority, of: sites, agents: {accept: [{name: a, site: x}, {name: b, site: x}]}": false,
+	} {
+		c := parse(t, "cluster: {election: raft}\nvantage: {"+vantage+"}\nsites: {lon: {serves: [default], vantages: [a, b]}}")
+		if got := said(c.Warnings); strings.Contains(got, "alone are a quorum") != warns {
+			t.Errorf("%s: warnings:\n%s", vantage, got)
+		}
+		q, outline := c.Spec.Quorum, Outline{Node: "n", NodesVote: true, Spec: rota.Spec{Quorum: c.Spec.Quorum}}
+		if q.Written != strings.Contains(vantage, "quorum") || q.Dynamic == q.Written || parse(t, string(outline.YAML())).Spec.Quorum != q {
+			t.Errorf("%s: %+v, with the outline\n%s", vantage, q, outline.YAML())
+		}
+	}
+}

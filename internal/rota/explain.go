@@ -415,8 +415,8 @@ func (v *explainedService) describeVotes(m Candidate) (full, brief string) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
 		}
-		q := v.catalog.spec.Quorum
-		agree, all := q.Agreeing(verdict.Votes, verdict.Status), q.VotesOf(voters(verdict.Votes))
+		c := v.catalog.Count(verdict.Target, verdict.Votes)
+		agree, all := c.Agreeing(c.Votes, verdict.Status), c.Voices
 		if reasons := agreeing(verdict); reasons != "" {
 			brief = ": " + reasons
 		}

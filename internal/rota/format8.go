@@ -23,16 +23,17 @@ func (e *Event) needsFormat8() bool {
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat8)
 }
 
-// forgetFormat8 removes from the state what older nodes do not know.
+// forgetFormat8 removes from the state what older nodes do not know. It decides no service again, because they do not either.
 func (t *transaction) forgetFormat8() error {
 	s, err := t.state.Catalog().withoutFormat8()
 	if err != nil {
 		return err
 	}
-	discovered := slices.Clone(t.state.Catalog().found)
+	discovered := slices.Clone(t.state.Catalog().foundWithAdded())
 	for i := range discovered {
 		discovered[i].Service.forgetFormat8()
 	}
+	discovered, s.added = splitAdded(discovered)
 	return t.useServices(s, discovered, nil)
 }
 

@@ -165,7 +165,11 @@ func oneOf[T any](t *rapid.T, values ...T) T {
 // drawSequence returns events that a leader may order in a format.
 func drawSequence(t *rapid.T, format int) (events []rota.Event) {
 	now, s := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), new(rota.State)
+	steered := format >= 7 && oneOf(t, true, false, false)
 	order := func(e rota.Event) {
+		if steered && e.Kind != rota.EventRestore { // that one shares its spec with the state
+			randomstate.Steer(t, &e)
+		}
 		if e.Format() > s.Format() {
 			return
 		}
@@ -231,6 +235,9 @@ func drawSites(t *rapid.T, format int) *rota.Spec {
 		v.Safety.MinHold = oneOf(t, 0, 30*time.Second, 30*time.Second)
 		v.Safety.MaxSites = oneOf(t, 0, 0, 0, 1)
 		v.Policy.SlowStart = oneOf(t, 0, time.Minute, 10*time.Minute)
+		if format < 7 {
+			v.Policy.Failback, v.Policy.ExpectUp = rota.FailbackAutomatic, 0
+		}
 		if format >= 4 {
 			v.Policy.Families = oneOf(t, "", "", rota.FamiliesTogether)
 		} else {
@@ -255,8 +262,10 @@ func drawSites(t *rapid.T, format int) *rota.Spec {
 // drawVerdicts returns the same verdict, with its votes, for all targets of some endpoints.
 func drawVerdicts(t *rapid.T, s *rota.State, status rota.Status, of func(*rota.Endpoint) bool) rota.Event {
 	var votes []rota.Vote
+	unreachable := false
 	if status == rota.Down {
 		class := oneOf(t, rota.ClassTimeout, rota.ClassRefused, rota.ClassStatus)
+		unreachable = s.Format() >= 7 && class.Unreachable()
 		votes = []rota.Vote{{Vantage: "a", Status: status, Class: class}, {Vantage: "b", Status: status, Class: class}}
 	}
 	e := rota.Event{Kind: rota.EventVerdicts}
@@ -264,7 +273,7 @@ func drawVerdicts(t *rapid.T, s *rota.State, status rota.Status, of func(*rota.E
 		for _, endpoint := range v.Endpoints {
 			for _, u := range endpoint.Checks {
 				if of(&endpoint) {
-					e.Verdicts = append(e.Verdicts, rota.Verdict{Target: endpoint.Target(u).ID, Status: status, Need: 2, Votes: votes})
+					e.Verdicts = append(e.Verdicts, rota.Verdict{Target: endpoint.Target(u).ID, Status: status, Need: 2, Votes: votes, Unreachable: unreachable})
 				}
 			}
 		}

@@ -172,7 +172,6 @@ type voter struct {
 	Vantage
 	opinions []*Opinion
 	why      string // why it has no vote
-	absent   bool   // Quorum.Dynamic leaves it out for all targets
 	next     int    // position after the opinion that was returned last
 }
 
@@ -189,16 +188,16 @@ func (s Spec) withReports(reports []*Report, now time.Time, local bool) []voter 
 	for _, v := range s.Vantages {
 		r := of[v.Name]
 		fresh := r != nil && now.Sub(r.At) <= maxAge
-		w := voter{Vantage: v, absent: r.absent(fresh) || local && r == nil}
+		w := voter{Vantage: v}
 		switch {
 		case local && r == nil, r != nil && r.OutOfContact && (s.Quorum.Dynamic || !fresh):
-			w.why = "out of contact"
+			w.why = OutOfContactReason
 		case r == nil:
 			w.why = "silent"
 		case !fresh:
 			w.why = "report is older than " + maxAge.String()
 		case r.Abstain != "":
-			w.why = "abstains: " + r.Abstain
+			w.why = abstainsPrefix + r.Abstain
 		default:
 			w.opinions = r.Opinions
 		}
@@ -392,7 +391,7 @@ func (b *Ballot) votesOn(id TargetID, buffer []Vote) ([]Vote, Count) {
 	if len(votes) > 1 {
 		b.discountLoneVote(votes)
 	}
-	return votes, b.count(votes)
+	return votes, b.catalog.count(Count{b.quorum, votes, b.voices})
 }
 
 // Judge returns the verdicts on these targets that change. It is fastest for sorted targets.

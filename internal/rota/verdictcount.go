@@ -2,6 +2,7 @@ package rota
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,6 +12,24 @@ const ContactTimeout = 5 * time.Second
 // absent reports whether the vantage of a report is known to have no vote at all. r may be nil.
 func (r *Report) absent(fresh bool) bool {
 	return r != nil && (r.OutOfContact || fresh && r.Abstain != "")
+}
+
+// Reasons of the votes of absent vantages. Verdicts store them, so that their votes can be counted again.
+const (
+	OutOfContactReason = "out of contact"
+	abstainsPrefix     = "abstains: "
+)
+
+// cannotVote reports whether a vote is missing for a known reason. A vantage that has not reported or probed yet stays in the
+// total, or the first report to a new leader would decide alone.
+func (v Vote) cannotVote() bool {
+	switch {
+	case v.Status != Unknown:
+		return false
+	case v.Class == ClassNone:
+		return v.Reason == OutOfContactReason || strings.HasPrefix(v.Reason, abstainsPrefix)
+	}
+	return v.Class.OwnFailure() && v.Class != ClassCancelled
 }
 
 // Count has the votes that count for one target.
@@ -26,37 +45,48 @@ func (b *Ballot) Count(id TargetID) Count {
 	return c
 }
 
-// count returns those of the votes of all vantages that count. With Quorum.Dynamic a vantage is left out only for a known
-// reason. One that has not reported or probed yet stays in the total, or the first report to a new leader would decide alone.
-func (b *Ballot) count(votes []Vote) Count {
-	if !b.quorum.Dynamic {
-		return Count{b.quorum, votes, b.voices}
-	}
-	counted := votes
-	for i, v := range slices.Backward(votes) {
-		if b.vantages[i].absent || v.Status == Unknown && v.Class.OwnFailure() && v.Class != ClassCancelled {
-			counted = slices.Concat(counted[:i], counted[i+1:])
+// CountVantages returns the count for a target that all vantages can probe and find up.
+func (b *Ballot) CountVantages() Count {
+	votes := make([]Vote, len(b.vantages))
+	for i, v := range b.vantages {
+		if votes[i] = (Vote{Vantage: v.Name, Site: v.Site, Reason: v.why}); v.why == "" {
+			votes[i].Status = Up
 		}
 	}
-	if counted = b.withoutRegionalFailure(counted); len(counted) == len(votes) {
-		return Count{b.quorum, votes, b.voices}
+	return b.catalog.count(Count{b.quorum, votes, b.voices})
+}
+
+// Count is Ballot.Count for the given votes of all vantages, such as those of a verdict.
+func (c *Catalog) Count(id TargetID, votes []Vote) Count {
+	q, _ := c.QuorumFor(id)
+	return c.count(Count{q, votes, q.VotesOf(voters(votes))})
+}
+
+// count leaves out the votes that do not count with Quorum.Dynamic. If nobody can vote, all stay, so that a quorum is missing.
+func (c *Catalog) count(all Count) Count {
+	if !all.Dynamic {
+		return all
 	}
-	return Count{b.quorum, counted, b.quorum.VotesOf(voters(counted))}
+	counted := c.withoutRegionalFailure(withoutFunc(all.Votes, Vote.cannotVote))
+	if len(counted) == len(all.Votes) || len(counted) == 0 {
+		return all
+	}
+	return Count{all.Quorum, counted, all.VotesOf(voters(counted))}
 }
 
 // withoutRegionalFailure leaves out the votes for down if all come from the vantages of one region, and most others find the
 // target up. Then they decide only for the clients of that region: see Verdict.UnreachableFrom.
-func (b *Ballot) withoutRegionalFailure(votes []Vote) []Vote {
+func (c *Catalog) withoutRegionalFailure(votes []Vote) []Vote {
 	isDown := func(v Vote) bool { return v.Status == Down }
 	if !slices.ContainsFunc(votes, isDown) {
 		return votes
 	}
-	for _, site := range b.catalog.SiteMap().Sites() {
+	for _, site := range c.SiteMap().Sites() {
 		if slices.ContainsFunc(votes, func(v Vote) bool { return isDown(v) && !slices.Contains(site.Vantages, v.Vantage) }) {
 			continue
 		}
 		others := slices.DeleteFunc(slices.Clone(votes), func(v Vote) bool { return slices.Contains(site.Vantages, v.Vantage) })
-		if 2*b.quorum.CountVotes(others, Up) > b.quorum.VotesOf(voters(others)) {
+		if q := c.spec.Quorum; 2*q.CountVotes(others, Up) > q.VotesOf(voters(others)) {
 			return others
 		}
 	}

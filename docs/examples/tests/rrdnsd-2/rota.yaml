@@ -1,5 +1,5 @@
 cluster: {election: raft}
-vantage: {quorum: majority} # the default
+# no vantage.quorum: by default a majority decides
 keys:
   ddns: {file: tsig.key}
 publish:
