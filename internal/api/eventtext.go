@@ -177,7 +177,14 @@ func EventText(r rota.Record) string {
 		}
 	case rota.EventResolve:
 		for _, r := range e.Resolved {
-			out = append(out, r.Name.Short()+" has "+strings.Join(humanize.Addresses(r.Addresses), " "))
+			switch {
+			case r.Failing:
+				out = append(out, r.Name.Short()+" does not resolve")
+			case len(r.Addresses) == 0:
+				out = append(out, r.Name.Short()+" has no known address")
+			default:
+				out = append(out, r.Name.Short()+" has "+strings.Join(humanize.Addresses(r.Addresses), " "))
+			}
 		}
 		out = []string{humanize.Few(out, "; ")}
 	case rota.EventJoin:

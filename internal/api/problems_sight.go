@@ -93,6 +93,8 @@ func (s *sight) sentence() string {
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
 	who := humanize.Names(s.by, maxNamed)
 	switch {
+	case s.reason == rota.NameFailsReason:
+		return them + ": " + s.reason
 	case slices.Equal(s.by, []string{rota.OwnAgent}):
 		return them + ": reported as down" + inBrackets(s.reason)
 	case len(s.by) == 0 || s.voices == 1:

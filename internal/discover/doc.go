@@ -4,6 +4,6 @@
 // # Files
 //
 //   - Targets: files.go, inputs.go, srv.go
-//   - Host names: names.go, search.go, dns64.go, memory.go
+//   - Host names: names.go, found.go, search.go, dns64.go, memory.go
 //   - Asking name servers: lookup.go, query.go
 package discover

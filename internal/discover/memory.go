@@ -63,7 +63,7 @@ func (m *memory) add(now time.Time, answer, before []netip.Addr, asked func(neti
 	var out []netip.Addr
 	for a, x := range m.lacking {
 		switch gone := now.Sub(x.since); {
-		case x.answers < leastLacks || gone < stay || !asked(a) && slices.Contains(before, a):
+		case x.answers == 0, slices.Contains(before, a) && (x.answers < leastLacks || gone < stay || !asked(a)):
 			out = append(out, a)
 		case gone > longestStay || len(m.lacking) > maxRemembered:
 			delete(m.lacking, a)
@@ -77,6 +77,11 @@ func (m *memory) add(now time.Time, answer, before []netip.Addr, asked func(neti
 		slices.SortFunc(out, netip.Addr.Compare)
 	}
 	return out
+}
+
+// former returns those of the addresses that the last answer lacked.
+func (m *memory) former(of []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(of), func(a netip.Addr) bool { return m.lacking[a].answers == 0 })
 }
 
 func rank(first []netip.Addr, a netip.Addr) int {

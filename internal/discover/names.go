@@ -19,6 +19,7 @@ const (
 	parallel      = 32                     // lookups at the same time
 	lookupTimeout = 10 * time.Second       // of one lookup
 	leastWait     = 5 * time.Second        // between two lookups of a name, whatever its TTL is
+	testWait      = time.Second            // instead, for a test of the resolver
 	longestWait   = 5 * time.Minute        //
 	unknownTTL    = 30 * time.Second       // of a name in /etc/hosts
 	collectTime   = 100 * time.Millisecond // new addresses within this time are one event
@@ -26,7 +27,7 @@ const (
 )
 
 // Names looks up the host names of endpoints. A name whose lookup fails keeps its addresses, however long that lasts, and also if the name does not exist any
-// more: the checks decide about them.
+// more: the checks decide about them. Only an alias is down then.
 type Names struct {
 	State   func() *rota.State
 	Changed func() <-chan struct{} // closed after the next change of the state
@@ -36,13 +37,7 @@ type Names struct {
 
 	mu    sync.Mutex // guards what follows
 	found map[rota.Name]*found
-}
-
-// found is the result of the lookups of one name.
-type found struct {
-	addresses []netip.Addr // sorted; nil: nothing was found
-	trouble   string       // why the last lookup failed, or which addresses were refused; empty: nothing is wrong
-	failed    bool         // the last lookup gave no address
+	test  chan struct{} // see nextTest
 }
 
 // Trouble is a host name that cannot be looked up, or that has addresses which cannot be used.
@@ -69,7 +64,7 @@ func (n *Names) Troubles() []Trouble {
 // Run looks up the host names of the state until ctx ends. Only the leader runs it.
 func (n *Names) Run(ctx context.Context) {
 	n.mu.Lock()
-	n.found = map[rota.Name]*found{}
+	n.found, n.test = map[rota.Name]*found{}, make(chan struct{})
 	n.mu.Unlock()
 	defer func() {
 		n.mu.Lock()
@@ -125,17 +120,38 @@ func (n *Names) Run(ctx context.Context) {
 	}
 }
 
-// difference returns the names whose addresses in the state are others than those found.
+// difference returns the names of which the state has something else than what was found.
 func (n *Names) difference(st *rota.State) []rota.ResolvedName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var out []rota.ResolvedName
-	for _, name := range st.Catalog().HostNames() {
-		if f := n.found[name]; f != nil && len(f.addresses) > 0 && !slices.Equal(f.addresses, st.Resolved().AddressesOf(name)) {
-			out = append(out, rota.ResolvedName{Name: name, Addresses: f.addresses})
+	return changedNames(st, n.found)
+}
+
+// resolvedSince reports whether the DNS gave addresses in the last lookup of some name, and that began at a time or later.
+func (n *Names) resolvedSince(t time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, f := range n.found {
+		if f.fromDNS && !f.began.Before(t) {
+			return true
 		}
 	}
-	return out
+	return false
+}
+
+// testResolver lets the names that resolve be looked up again, before their TTLs end.
+func (n *Names) testResolver() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	close(n.test)
+	n.test = make(chan struct{})
+}
+
+// nextTest returns a channel that the next testResolver closes.
+func (n *Names) nextTest() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.test
 }
 
 // set stores the result of a lookup, unless ctx has ended: then the name may be forgotten already.
@@ -170,17 +186,24 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 			return
 		case w.slots <- struct{}{}:
 		}
+		began, test, othersResolve := time.Now(), n.nextTest(), last.failed && n.resolvedSince(last.ended)
 		got, ttl, asked, err := resolve(ctx, w.lookup, name, n.State())
 		<-w.slots
 		if ctx.Err() != nil {
 			return
 		}
-		next := &found{addresses: last.addresses}
+		next := &found{addresses: last.addresses, former: last.former, began: began, ended: time.Now()}
 		if len(got) > 0 {
 			next.addresses = m.add(time.Now(), got, n.State().Resolved().AddressesOf(name), asked)
-			wait = ttl
+			next.former, next.fromDNS = m.former(next.addresses), ttl > 0
+			wait = min(max(orUnknown(ttl), leastWait), longestWait)
 		} else {
-			next.failed = true
+			next.failed, test = true, nil
+			if st := n.State(); !errors.Is(err, errOwnService) && st.Format() >= 8 && isAlias(st, name) {
+				if next.aliasFails = othersResolve; !othersResolve && !st.Resolved().Of(name).Failing {
+					n.testResolver()
+				}
+			}
 			wait = min(max(2*wait, leastWait), time.Minute)
 			if !last.failed {
 				wait = leastWait
@@ -200,8 +223,14 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 		case w.news <- struct{}{}:
 		default:
 		}
-		if !sleep(ctx, wait) {
+		if !sleep(ctx, testWait) {
 			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-test:
+		case <-time.After(wait - testWait):
 		}
 	}
 }
@@ -220,25 +249,27 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // errNoAddress says that a name has neither IPv4 nor IPv6 addresses.
 var errNoAddress = errors.New("it has no address")
 
-// resolve looks up both address families of a name once. It returns the addresses that can be used, when to look again, and for which
+// errOwnService ends the error for a name that leads to a service. Clients can resolve such a name.
+var errOwnService = errors.New("whose addresses rota chooses")
+
+// resolve looks up both address families of a name once. It returns the addresses that can be used, their TTL as in Answer, and for which
 // addresses there was an answer. The error says what is wrong, also if there are addresses.
 func resolve(ctx context.Context, lookup Lookup, name rota.Name, st *rota.State) (got []netip.Addr, ttl time.Duration, asked func(netip.Addr) bool, err error) {
 	if st.Service(name) != nil {
-		return nil, 0, nil, fmt.Errorf("%s is a service, whose addresses rota chooses", name.Short())
+		return nil, 0, nil, fmt.Errorf("%s is a service, %w", name.Short(), errOwnService)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	answers, errs := search(ctx, lookup, st, name, "ip4", "ip6")
-	ttl = longestWait
 	var refused []string
 	for i, a := range answers {
 		for _, alias := range a.Aliases {
 			if st.Service(alias) != nil {
-				return nil, 0, nil, fmt.Errorf("%s leads to the service %s, whose addresses rota chooses", name.Short(), alias.Short())
+				return nil, 0, nil, fmt.Errorf("%s leads to the service %s, %w", name.Short(), alias.Short(), errOwnService)
 			}
 		}
-		if errs[i] == nil {
-			ttl = min(ttl, max(leastWait, orUnknown(a.TTL)))
+		if errs[i] == nil && a.TTL > 0 && (ttl == 0 || a.TTL < ttl) {
+			ttl = a.TTL
 		}
 		for _, x := range a.Addresses {
 			if bad := rota.CheckPublishable(x); bad != nil {

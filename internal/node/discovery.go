@@ -129,16 +129,22 @@ const maxTroubles = 3
 
 // hostNameTrouble says which host names of endpoints the leader cannot look up.
 func (ds *discovery) hostNameTrouble() []string {
-	var failed, refused []string
+	var down, failed, refused []string
 	for _, t := range ds.hostNames.Troubles() {
 		text := t.Name.Short() + ": " + t.Text
-		if t.Failed {
+		switch {
+		case t.Failed && ds.raft.State().Resolved().Of(t.Name).Failing:
+			down = append(down, text)
+		case t.Failed:
 			failed = append(failed, text)
-		} else {
+		default:
 			refused = append(refused, text)
 		}
 	}
 	var out []string
+	if len(down) > 0 {
+		out = append(out, fmt.Sprintf("%s cannot be looked up while others can, so these aliases are down: %s", humanize.Count(len(down), "host name"), listed(down)))
+	}
 	if len(failed) > 0 {
 		out = append(out, fmt.Sprintf("%s cannot be looked up, so the known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
 	}

@@ -32,9 +32,7 @@ func probeFromSource(ctx context.Context, r *run) finding {
 		return missingLocally("source: %v", err)
 	}
 	if r.from = chooseOrigin(r.plan.check.Source, own, r.addr); r.from == (origin{}) {
-		f := missingLocally("source: this machine has no usable address for %v among %s", r.addr, strings.Join(r.plan.check.Source, ", "))
-		f.class = rota.ClassUnroutable // so the other vantages decide without this one
-		return f
+		return missingLocally("source: this machine has no usable address for %v among %s", r.addr, strings.Join(r.plan.check.Source, ", "))
 	}
 	r.ping = &pinger{log: r.p.log, open: r.from.openSocket} // the shared sockets are not bound
 	defer r.ping.close()

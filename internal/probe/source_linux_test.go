@@ -23,7 +23,7 @@ func TestSource(t *testing.T) {
 func TestMissingSourceIsUnknown(t *testing.T) {
 	for _, kind := range []rota.Kind{rota.KindTCP, rota.KindHTTPS, rota.KindUDP, rota.KindICMP} {
 		check := rota.Check{Kind: kind, Source: []string{"192.0.2.1", "missing0"}}
-		tr := expect(t, Options{}, nobody(t), check, "unknown unroutable: source: this machine has no usable address for 127.0.0.1 among 192.0.2.1, missing0")
+		tr := expect(t, Options{}, nobody(t), check, "unknown permission: source: this machine has no usable address for 127.0.0.1 among 192.0.2.1, missing0")
 		if !tr.onlyThisCheck {
 			t.Errorf("%s: the vantage would abstain for other checks too", kind)
 		}

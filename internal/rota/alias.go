@@ -37,7 +37,7 @@ func withAliasesJoined(v *Service, endpoints []endpointState, resolved ResolvedN
 				parts = append(parts, s)
 			}
 		}
-		out = append(out, joinAddresses(e, parts))
+		out = append(out, joinAddresses(new(resolved.withLookup(*e)), parts))
 	}
 	return out
 }
@@ -61,6 +61,9 @@ func joinAddresses(e *Endpoint, addresses []endpointState) endpointState {
 				out.unreachableFrom = append(out.unreachableFrom, site)
 			}
 		}
+	}
+	if e.Conditions.NameFails {
+		out.applyConditions()
 	}
 	return out
 }

@@ -9,17 +9,24 @@ import (
 // NodeLabel is the label with the Kubernetes node of an endpoint.
 const NodeLabel = "node"
 
-// Conditions are what Kubernetes says about an endpoint. They count beside its checks.
+// Conditions are what Kubernetes or the resolver says about an endpoint. They count beside its checks.
 type Conditions struct {
 	Unready  bool `json:"unready,omitempty"`  // the application has no ready pod that it could use: it is down, whatever its checks say
 	Draining bool `json:"draining,omitempty"` // it still serves, but should get no new clients
 	Lost     bool `json:"lost,omitempty"`     // its node is not ready. It may still serve, so the checks decide
 	Pending  bool `json:"pending,omitempty"`  // the status of its Service lacks it, so kube-proxy refuses connections there
+
+	NameFails bool `json:"name_fails,omitempty"` // it is an alias, and ResolvedName.Failing: it is down, whatever its checks say
 }
+
+// NameFailsReason is why an endpoint with Conditions.NameFails is down.
+const NameFailsReason = "the name of the alias does not resolve, while other names do"
 
 // overrule returns the health of an endpoint whose checks say checked. reason is empty if the checks decide.
 func (c Conditions) overrule(checked Status) (health Status, reason string) {
 	switch {
+	case c.NameFails:
+		return Down, NameFailsReason
 	case c.Unready:
 		return Down, "no pod of the application is ready there"
 	case c.Draining && checked != Down:
@@ -35,12 +42,12 @@ func (s *endpointState) applyConditions() {
 	}
 }
 
-// explainedByKubernetes reports whether Kubernetes gives a reason why the candidate at a position is down. Then its check is not at fault, and it counts
+// explainedByConditions reports whether its conditions give a reason why the candidate at a position is down. Then its check is not at fault, and it counts
 // on neither side of fail_open_below.
-func (f *family) explainedByKubernetes(i int) bool {
+func (f *family) explainedByConditions(i int) bool {
 	c := f.endpoints[i].endpoint.Conditions
 	opening := f.shared && f.candidates[i].New // its port is closed until the status has it, and its check notices the change later
-	return opening || c.Unready || c.Draining || c.Lost && f.safety.ExceptsLostSites()
+	return opening || c.NameFails || c.Unready || c.Draining || c.Lost && f.safety.ExceptsLostSites()
 }
 
 // noteConditions notes what later steps need of the conditions of an endpoint. One that has left the status for a known reason counts as new again.
@@ -50,7 +57,7 @@ func (f *family) noteConditions(m, old *Candidate, s *endpointState) {
 	if c.Pending && m.Health == Down && explained {
 		m.New = true
 	}
-	if c.Unready {
+	if c.Unready || c.NameFails {
 		if f.unready == nil {
 			f.unready = map[netip.Addr]bool{}
 		}

@@ -3,7 +3,10 @@ package rota
 import "slices"
 
 // needsFormat8 reports whether a service has settings that nodes before format 8 do not know.
-func needsFormat8(v Service) bool { return v.Policy.WithoutLeader != "" }
+func needsFormat8(v Service) bool {
+	nameFails := func(e Endpoint) bool { return e.Conditions.NameFails } // forgetFailingNames removes it
+	return v.Policy.WithoutLeader != "" || slices.ContainsFunc(v.Endpoints, nameFails) || slices.ContainsFunc(v.ByName, nameFails)
+}
 
 func (v *Service) forgetFormat8() { v.Policy.WithoutLeader = "" }
 
@@ -19,12 +22,16 @@ func (x *SpecEdit) needsFormat8() bool {
 func (e *Event) needsFormat8() bool {
 	return e.Spec != nil && e.Spec.needsFormat8() ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat8(x.Service) }) ||
+		slices.ContainsFunc(e.Resolved, isFailing) ||
 		e.Edit != nil && e.Edit.needsFormat8() ||
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat8)
 }
 
 // forgetFormat8 removes from the state what older nodes do not know. It decides no service again, because they do not either.
 func (t *transaction) forgetFormat8() error {
+	if err := t.forgetFailingNames(); err != nil {
+		return err
+	}
 	s, err := t.state.Catalog().withoutFormat8()
 	if err != nil {
 		return err

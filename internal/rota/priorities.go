@@ -94,7 +94,7 @@ func (f *family) countPriorities(parts []priorityState, health healthView, lost 
 func (f *family) countsAs(i int, health healthView, lost map[siteKey]bool) Status {
 	m := &f.candidates[i]
 	h := health(m)
-	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending || h == Down && (f.isLost(i, lost) || f.explainedByKubernetes(i)) {
+	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending || h == Down && (f.isLost(i, lost) || f.explainedByConditions(i)) {
 		return Unknown
 	}
 	return h

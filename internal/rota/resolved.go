@@ -14,10 +14,13 @@ const MaxResolved = 100
 // ResolvedName has the addresses of a host name that endpoints are configured by.
 type ResolvedName struct {
 	Name      Name         `json:"name"`
-	Addresses []netip.Addr `json:"addresses"` // at least one, sorted
+	Addresses []netip.Addr `json:"addresses"` // sorted; at least one, unless the name is or was failing
+
+	// Failing means that the name does not resolve while others do. Its addresses stay, but as an alias it is down, since clients must look it up themselves.
+	Failing bool `json:"failing,omitempty"`
 }
 
-// ResolvedNames are the host names of endpoints that have addresses, sorted by name.
+// ResolvedNames are the host names of endpoints that have addresses or are failing, sorted by name.
 type ResolvedNames []ResolvedName
 
 // Resolved returns the addresses of host names. They must not be changed.
@@ -27,12 +30,44 @@ func (s *State) Resolved() ResolvedNames { return s.resolved }
 func (c *Catalog) HostNames() []Name { return c.hostNames }
 
 // AddressesOf returns the addresses that a host name has in the state, sorted; nil: it was never resolved. The slice must not be changed.
-func (all ResolvedNames) AddressesOf(n Name) []netip.Addr {
+func (all ResolvedNames) AddressesOf(n Name) []netip.Addr { return all.Of(n).Addresses }
+
+// Of returns what the state has of a host name.
+func (all ResolvedNames) Of(n Name) ResolvedName {
 	i, ok := slices.BinarySearchFunc(all, n, func(r ResolvedName, n Name) int { return cmp.Compare(r.Name, n) })
 	if !ok {
-		return nil
+		return ResolvedName{Name: n}
 	}
-	return all[i].Addresses
+	return all[i]
+}
+
+func isFailing(r ResolvedName) bool { return r.Failing }
+
+// withLookup returns an endpoint that is configured by name, with the conditions that follow from its lookups.
+func (all ResolvedNames) withLookup(e Endpoint) Endpoint {
+	e.Conditions.NameFails = e.Alias && all.Of(e.Name).Failing
+	return e
+}
+
+// FailedAddresses returns the addresses that are down in a service with host names. Those with an override are left out: it would end with the endpoint.
+func FailedAddresses(s *State) map[netip.Addr]bool {
+	failed, overridden := map[netip.Addr]bool{}, []netip.Addr{}
+	for p := range s.Catalog().services.all() {
+		if !hasHostNames(&p.kind.like) {
+			continue
+		}
+		for _, m := range cmp.Or(s.Selection(p.name), &Selection{}).Candidates() {
+			if s.Override(EndpointID{p.name, m.Address}) != nil {
+				overridden = append(overridden, m.Address)
+			} else if m.Health == Down && m.Cause != CauseRemoved {
+				failed[m.Address] = true
+			}
+		}
+	}
+	for _, a := range overridden {
+		delete(failed, a)
+	}
+	return failed
 }
 
 // Unresolved returns the host names of a service that were never resolved.
@@ -54,19 +89,37 @@ func (t *transaction) resolve(found []ResolvedName) error {
 	if len(found) == 0 {
 		return errors.New("names no host")
 	}
+	return t.useResolved(found)
+}
+
+// forgetFailingNames lets the checks alone decide about aliases, as nodes before format 8 do.
+func (t *transaction) forgetFailingNames() error {
+	var found []ResolvedName
+	for _, r := range t.state.resolved {
+		if r.Failing {
+			found = append(found, ResolvedName{Name: r.Name, Addresses: r.Addresses})
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return t.useResolved(found)
+}
+
+func (t *transaction) useResolved(found []ResolvedName) error {
 	next := slices.Clone(t.state.resolved)
 	changed := map[Name]bool{}
 	for _, r := range found {
+		was := t.state.resolved.Of(r.Name)
+		mayBeEmpty := was.Addresses == nil && (r.Failing || was.Failing)
 		switch bad := slices.IndexFunc(r.Addresses, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() || a.Zone() != "" }); {
-		case r.Name == "" || len(r.Addresses) == 0 || len(r.Addresses) > MaxResolved:
+		case r.Name == "" || len(r.Addresses) == 0 && !mayBeEmpty || len(r.Addresses) > MaxResolved:
 			return fmt.Errorf("names %d addresses for host %q: want 1 to %d", len(r.Addresses), r.Name, MaxResolved)
 		case bad >= 0:
 			return fmt.Errorf("address %v of %s cannot be used", r.Addresses[bad], r.Name.Short())
 		}
 		changed[r.Name] = true
-		r.Addresses = slices.Clone(r.Addresses)
-		slices.SortFunc(r.Addresses, netip.Addr.Compare)
-		r.Addresses = slices.Compact(r.Addresses)
+		r.Addresses = slices.Compact(slices.SortedFunc(slices.Values(r.Addresses), netip.Addr.Compare))
 		i, known := slices.BinarySearchFunc(next, r.Name, func(r ResolvedName, n Name) int { return cmp.Compare(r.Name, n) })
 		if known {
 			next[i] = r
@@ -75,7 +128,7 @@ func (t *transaction) resolve(found []ResolvedName) error {
 		}
 	}
 	before := t.state.resolved
-	t.state.resolved = next
+	t.state.resolved = slices.DeleteFunc(next, func(r ResolvedName) bool { return r.Addresses == nil && !r.Failing })
 	services := map[Name]bool{}
 	names := func(v *Service) bool {
 		return slices.ContainsFunc(v.ByName, func(e Endpoint) bool { return changed[e.Name] })
@@ -109,6 +162,9 @@ func (t *transaction) resolve(found []ResolvedName) error {
 	for n := range services {
 		if was, v := t.before.service(n), t.state.Service(n); was != nil && v != nil && v.HasAliases() {
 			t.state.overrides.followAliases(was, v)
+			if slices.ContainsFunc(v.ByName, func(e Endpoint) bool { return before.Of(e.Name).Failing != t.state.resolved.Of(e.Name).Failing }) {
+				t.mustDecide(n) // an alias may have no endpoint of its own
+			}
 		}
 	}
 	return nil
@@ -150,10 +206,13 @@ func withAddressesAfter(t *transaction, before *Service, v Service, resolved Res
 			out = append(out, like)
 		}
 	}
-	for _, e := range v.ByName {
-		for _, a := range t.state.resolved.AddressesOf(e.Name) {
-			if !onlyGlobal || a.IsGlobalUnicast() {
-				add(e, a)
+	for _, failing := range []bool{false, true} { // an alias that fails must not take down an address that another name has too
+		for _, e := range v.ByName {
+			e = t.state.resolved.withLookup(e)
+			for _, a := range t.state.resolved.AddressesOf(e.Name) {
+				if e.Conditions.NameFails == failing && (!onlyGlobal || a.IsGlobalUnicast()) {
+					add(e, a)
+				}
 			}
 		}
 	}

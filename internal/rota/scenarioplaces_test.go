@@ -28,6 +28,10 @@ func (w *scenario) site(args []string) {
 func (w *scenario) resolve(args []string) error {
 	r := ResolvedName{Name: MustParseName(args[0])}
 	for _, a := range args[1:] {
+		if a == "failing" {
+			r.Failing = true
+			continue
+		}
 		r.Addresses = append(r.Addresses, netip.MustParseAddr(a))
 	}
 	return w.apply(Event{Kind: EventResolve, Resolved: []ResolvedName{r}})

@@ -31,7 +31,7 @@ func UnusualServices(s *State) map[Name]bool {
 	}
 	services := s.Catalog().services
 	incomplete := s.selections.len() < services.n
-	hasConditions := func(e Endpoint) bool { return e.Conditions.Unready || e.Conditions.Draining }
+	hasConditions := func(e Endpoint) bool { return e.Conditions.Unready || e.Conditions.Draining || e.Conditions.NameFails }
 	for p := range services.all() {
 		if v := &p.kind.like; incomplete || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions) {
 			out[p.name] = true

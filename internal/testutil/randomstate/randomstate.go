@@ -178,6 +178,7 @@ func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
 	case 19, 20:
 		return rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{
 			Name: rapid.SampledFrom(hostNames).Draw(t, "of"), Addresses: rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:3], pool[3:5], pool[5:6]}).Draw(t, "has"),
+			Failing: s.Format() >= 8 && rapid.Bool().Draw(t, "failing"),
 		}}}
 	case 15, 16, 17, 18:
 		if s.Format() >= 7 && rapid.Bool().Draw(t, "request") {

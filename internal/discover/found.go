@@ -1,0 +1,52 @@
+package discover
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// found is the result of the lookups of one name.
+type found struct {
+	addresses []netip.Addr // sorted; nil: nothing was found
+	former    []netip.Addr // those of them that the last answer lacked
+	trouble   string       // why the last lookup failed, or which addresses were refused; empty: nothing is wrong
+	failed    bool         // the last lookup gave no address
+	fromDNS   bool         // it gave addresses, and not from /etc/hosts, so the resolver worked
+
+	// aliasFails means that the name is an alias, its last two lookups failed, and another name resolved between them. A success only before or only after
+	// them also fits a resolver that has just failed or come back.
+	aliasFails bool
+
+	began, ended time.Time // of the last lookup
+}
+
+// changedNames returns the host names that the state must change, after these lookups.
+func changedNames(st *rota.State, all map[rota.Name]*found) []rota.ResolvedName {
+	names := st.Catalog().HostNames()
+	noneResolves := !slices.ContainsFunc(names, func(n rota.Name) bool { return all[n] == nil || all[n].fromDNS })
+	failed := sync.OnceValue(func() map[netip.Addr]bool { return rota.FailedAddresses(st) })
+	var out []rota.ResolvedName
+	for _, name := range names {
+		f, was := all[name], st.Resolved().Of(name)
+		if f == nil {
+			continue
+		}
+		next := was
+		next.Failing = f.failed && (f.aliasFails || was.Failing) && !noneResolves && st.Format() >= 8
+		// A former address stays only as long as it works. Otherwise a host that has moved would count as one more that has died.
+		gone := func(a netip.Addr) bool {
+			return slices.Contains(f.former, a) && (!slices.Contains(was.Addresses, a) || failed()[a])
+		}
+		if left := slices.DeleteFunc(slices.Clone(f.addresses), gone); len(left) > 0 {
+			next.Addresses = left
+		}
+		if next.Failing != was.Failing || !slices.Equal(next.Addresses, was.Addresses) {
+			out = append(out, next)
+		}
+	}
+	return out
+}

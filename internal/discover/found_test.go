@@ -1,0 +1,121 @@
+package discover
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+var connects = rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
+
+func (w *world) mustApply(e rota.Event) {
+	w.t.Helper()
+	if err := w.apply(e); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// twoNames returns a world in which www.test has a.test and b.test, with a check.
+func twoNames(t *testing.T, format int, alias bool) *world {
+	w, v := newWorld(t), rota.Service{Name: "www.test.", TTL: 30, Safety: rota.DefaultSafety()}
+	for _, n := range []rota.Name{"a.test.", "b.test."} {
+		v.ByName = append(v.ByName, rota.Endpoint{Name: n, Weight: 1, Alias: alias, Checks: []rota.Use{{Check: &connects}}})
+	}
+	w.mustApply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "n1", Term: 1, Format: format}})
+	w.mustApply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
+	w.set("a.test.", "192.0.2.1")
+	w.set("b.test.", "192.0.2.9")
+	return w
+}
+
+func TestFormerAddressThatFailsIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := twoNames(t, 7, false)
+		w.set("a.test.", "192.0.2.1 192.0.2.2 192.0.2.3")
+		w.run(func(*Names) {
+			time.Sleep(time.Second)
+			w.set("a.test.", "192.0.2.4")
+			time.Sleep(time.Minute)
+			w.mustApply(rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+				Endpoint: rota.EndpointID{Service: "www.test.", Address: netip.MustParseAddr("192.0.2.3")}, Action: rota.ActionDrain, Author: "ops", Reason: "work",
+				Set: time.Now(), Expires: time.Now().Add(time.Hour),
+			}}})
+			for _, a := range addresses("1 3 4") {
+				w.mustApply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(a, connects).ID, Status: rota.Down}}})
+			}
+			for _, wait := range []time.Duration{time.Second, 3 * time.Minute} {
+				time.Sleep(wait)
+				w.expect("2 has not failed, 3 is drained, and the name has 4", "192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.9")
+			}
+			w.set("a.test.", "192.0.2.1")
+			time.Sleep(time.Minute)
+			w.expect("it has moved back", "192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.9")
+		})
+	})
+}
+
+func TestAliasThatDoesNotResolve(t *testing.T) {
+	for _, failure := range []string{"fails", "hangs", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			w := twoNames(t, 8, true)
+			w.ttl = longestWait
+			after := func(wait time.Duration, when string, failing bool, wantEvents int) {
+				t.Helper()
+				_, _, before := w.counts()
+				time.Sleep(wait)
+				_, _, events := w.counts()
+				if got := w.names().State().Resolved(); got.Of("a.test.").Failing != failing || got.Of("b.test.").Failing || events-before != wantEvents {
+					t.Errorf("%q, %s: %v after %d events", failure, when, got, events-before)
+				}
+			}
+			w.run(func(*Names) {
+				after(time.Second, "both resolve", false, 1)
+				w.set("a.test.", failure)
+				after(longestWait+leastWait+2*lookupTimeout, "a fails", true, 1)
+			})
+			w.run(func(*Names) {
+				after(time.Hour, "a new leader", true, 0)
+				w.set("a.test.", "192.0.2.1")
+				after(2*time.Minute, "a is back", false, 1)
+				w.set("a.test.", failure)
+				w.set("b.test.", failure)
+				after(time.Hour, "the resolver fails", false, 0)
+				w.set("a.test.", "192.0.2.1")
+				w.set("b.test.", "192.0.2.9")
+				after(time.Hour, "the resolver is back", false, 0)
+				w.set("a.test.", failure)
+				after(time.Hour, "a fails again", true, 1)
+				w.set("b.test.", failure)
+				after(time.Hour, "b was only in the resolver's cache", false, 1)
+			})
+		})
+	}
+}
+
+func TestFailedLookupThatChangesNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		format  int
+		alias   bool
+		ttl     time.Duration
+		leadsTo rota.Name
+	}{
+		"no alias":                   {8, false, time.Minute, ""},
+		"older nodes":                {7, true, time.Minute, ""},
+		"the other is in /etc/hosts": {8, true, 0, ""},
+		"it leads to a service":      {8, true, time.Minute, "www.test."},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := twoNames(t, c.format, c.alias)
+			if w.ttl, w.aliases["a.test."] = c.ttl, c.leadsTo; c.leadsTo == "" {
+				w.set("a.test.", "fails")
+			}
+			w.run(func(*Names) { time.Sleep(time.Hour) })
+			if w.events != 1 {
+				t.Errorf("%s: %v after %d events", name, w.state.Resolved(), w.events)
+			}
+		})
+	}
+}
