@@ -114,14 +114,7 @@ func (t *transaction) apply(e Event) error {
 	case EventSpec:
 		return t.configure(e)
 	case EventVerdicts:
-		var decided []pentry[TargetID, *Verdict]
-		for i := range e.Verdicts {
-			if i > 0 && e.Verdicts[i].Target <= e.Verdicts[i-1].Target { // one may depend on an earlier one
-				t.state.health.verdicts, decided = t.state.health.verdicts.withAll(decided), nil
-			}
-			decided = t.applyVerdict(e.Verdicts[i], decided)
-		}
-		t.state.health.verdicts = t.state.health.verdicts.withAll(decided)
+		t.applyVerdicts(e.Verdicts)
 	case EventOverride:
 		return t.override(e)
 	case EventLift:
@@ -347,6 +340,17 @@ func (t *transaction) useSpec(e *edit) {
 		health.trials = health.trials.without(n)
 		t.advanceOf(t.before.service(n))
 	}
+}
+
+func (t *transaction) applyVerdicts(verdicts []Verdict) {
+	var decided []pentry[TargetID, *Verdict]
+	for i := range verdicts {
+		if i > 0 && verdicts[i].Target <= verdicts[i-1].Target { // one may depend on an earlier one
+			t.state.health.verdicts, decided = t.state.health.verdicts.withAll(decided), nil
+		}
+		decided = t.applyVerdict(verdicts[i], decided)
+	}
+	t.state.health.verdicts = t.state.health.verdicts.withAll(decided)
 }
 
 // applyVerdict adds a verdict to those that the event has decided.

@@ -17,11 +17,13 @@ const MaxLocalOrders = 100
 // Local decides for the name server of a node that cannot commit: it has no leader, or a log cannot be written. It does what
 // a leader does, with the node's own report and on a private copy of the committed state. The zero value is ready.
 type Local struct {
-	state     *State // nil: there is no copy
-	leader    Leader
-	orders    []Event   // oldest first
-	carried   []Verdict // for the next copy
-	commitsAt time.Time // since when the node commits again while it has a copy
+	state    *State // nil: there is no copy
+	outdated bool   // the copy has an order that was refused
+	leader   Leader
+	input    LocalInput // the last one
+	orders   []Event    // oldest first
+	resumed  []Verdict  // for the first copy
+	probedBy time.Time  // the earliest end of the copy; zero: the node does not commit yet
 }
 
 // LocalInput is what a node knows at one moment.
@@ -44,7 +46,7 @@ type LocalDecisions struct {
 }
 
 // ResumeLocal returns a Local that goes on from stored decisions at its first call of Next.
-func ResumeLocal(d LocalDecisions) Local { return Local{carried: d.Verdicts, orders: d.Orders} }
+func ResumeLocal(d LocalDecisions) Local { return Local{resumed: d.Verdicts, orders: d.Orders} }
 
 // Clone returns a Local that continues independently.
 func (l *Local) Clone() Local {
@@ -58,7 +60,7 @@ func (l *Local) State() *State { return l.state }
 
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
-	d := LocalDecisions{Verdicts: l.carried, Orders: slices.Clone(l.orders)}
+	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders)}
 	for _, id := range l.Disputed() {
 		d.Verdicts = append(d.Verdicts, l.state.Verdict(id))
 	}
@@ -83,63 +85,84 @@ func (l *Local) Disputed() (out []TargetID) {
 // Next begins, continues or ends the local copy. Call it again when its input has changed, and at wake unless that is zero.
 func (l *Local) Next(in LocalInput) (wake time.Time) {
 	stalled := !in.StalledSince.IsZero()
-	if l.state == nil && len(l.carried)+len(l.orders) == 0 {
-		if l.commitsAt = (time.Time{}); !stalled {
+	if l.state == nil && len(l.resumed)+len(l.orders) == 0 {
+		if !stalled {
 			return time.Time{}
 		}
 		if begin := in.StalledSince.Add(LocalAfter); in.Now.Before(begin) {
 			return begin
 		}
 	}
-	l.follow(in.Committed, in.EventTime)
+	l.follow(in)
 	wake = l.judge(in)
 	if stalled {
-		l.commitsAt = time.Time{}
+		l.probedBy = time.Time{}
 		return wake
 	}
-	// A leader's verdicts may rest on probes from before the failure, so the other vantages first get the time to notice it.
-	l.commitsAt = cmp.Or(l.commitsAt, in.Now)
-	disputed := l.Disputed()
-	switch noticed := l.commitsAt.Add(l.state.timeToNotice(disputed)); {
-	case len(l.orders) > 0:
-	case len(disputed) == 0, in.Confirmed && !in.Now.Before(noticed):
-		*l = Local{}
-		return time.Time{}
-	case in.Now.Before(noticed):
-		wake = earlier(wake, noticed)
+	// The votes of the other vantages may be from the time of the fault, so they first get the time for new probes.
+	if l.probedBy.IsZero() {
+		l.probedBy = in.Now.Add(l.state.timeToProbeAgain())
 	}
-	return wake
+	switch {
+	case in.Now.Before(l.probedBy):
+		return earlier(wake, l.probedBy)
+	case len(l.orders) > 0, l.state.awaitsRecovery(), !in.Confirmed && len(l.Disputed()) > 0:
+		return wake
+	}
+	*l = Local{}
+	return time.Time{}
 }
 
-// timeToNotice returns how long a vantage may need to find these targets down.
-func (s *State) timeToNotice(targets []TargetID) (longest time.Duration) {
-	for _, id := range targets {
-		if t, ok := s.Target(id); ok {
-			longest = max(longest, t.Check.Interval+time.Duration(t.Check.Fall)*(t.Check.FastInterval+t.Check.Timeout))
+// awaitsRecovery reports whether the leader keeps dead addresses of a locally decided service for a moment longer: see
+// family.awaitRecovery. It does so if it found nothing up while it was cut off.
+func (s *State) awaitsRecovery() bool {
+	for n := range s.Committed().waiting.all() {
+		if !s.DecidedLocally(n) {
+			continue
+		}
+		for _, t := range addressTypes {
+			if s.Committed().Selection(n).Family(t).Mode == ModeKeep && s.Selection(n).Family(t).Mode == ModeNormal {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// timeToProbeAgain returns how long a vantage may need to notice a change in the services that this node has failed over.
+func (s *State) timeToProbeAgain() (longest time.Duration) {
+	for n := range s.local.services.all() {
+		v := s.Service(n)
+		if !v.Policy.FailsOverLocally() {
+			continue
+		}
+		for _, e := range v.Endpoints {
+			for _, u := range e.Checks {
+				if t := u.Check.Timing; !u.Observe {
+					longest = max(longest, max(t.Interval, t.SlowInterval)+time.Duration(max(t.Fall, t.Rise))*(t.FastInterval+t.Timeout))
+				}
+			}
 		}
 	}
 	return longest
 }
 
 // follow makes a new copy if the committed state has changed, with the decisions of the old copy.
-func (l *Local) follow(committed *State, now time.Time) {
-	if l.state != nil && l.state.Committed() == committed {
+func (l *Local) follow(in LocalInput) {
+	if l.input = in; l.state != nil && l.state.Committed() == in.Committed && !l.outdated {
 		return
 	}
-	l.discardCopy()
+	l.state = newLocalCopy(in, l.Decisions().Verdicts, l.state)
+	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e Event) bool {
-		_, applied := committed.AppliedAt(e.ID)
+		_, applied := in.Committed.AppliedAt(e.ID)
 		return applied
 	})
-	l.state, _ = committed.applyLocally(Event{Kind: EventVerdicts, At: now, Verdicts: l.carried}) // verdicts are never refused
-	l.carried = nil
 	for _, e := range l.orders {
-		e.At = now
-		l.state, _ = l.state.applyLocally(committed.withKnownEndpoints(e)) // the leader will refuse it too, and that is reported
+		e.At = in.EventTime
+		l.state, _ = l.state.applyLocally(in.Committed.withKnownEndpoints(e)) // the leader will refuse it too, and that is reported
 	}
 }
-
-func (l *Local) discardCopy() { l.carried, l.state, l.leader = l.Decisions().Verdicts, nil, Leader{} }
 
 func (l *Local) judge(in LocalInput) time.Time {
 	for {
@@ -163,8 +186,9 @@ func (l *Local) Order(committed *State, e Event) error {
 	case len(l.orders) >= MaxLocalOrders:
 		return fmt.Errorf("%d orders wait for a leader on this node, which is the limit: start the missing nodes, or see `rota cluster recover`", len(l.orders))
 	}
-	next := l.Clone()
-	next.follow(committed, e.At)
+	next, in := l.Clone(), l.input
+	in.Committed, in.EventTime = committed, e.At
+	next.follow(in)
 	var err error
 	if next.state, err = next.state.applyLocally(e); err != nil {
 		return cmp.Or(errors.Unwrap(err), err) // without the number of the event, which no log has
@@ -188,7 +212,7 @@ func (l *Local) Proposal(committed *State, now time.Time) (Event, bool) {
 
 // Forget ends an order that the leader has refused. Call Next before State.
 func (l *Local) Forget(id string) {
-	l.discardCopy()
+	l.outdated = true
 	l.orders = slices.DeleteFunc(l.orders, func(e Event) bool { return e.ID == id })
 }
 

@@ -50,11 +50,47 @@ func (s *State) LocalServices() (out []Name) {
 	return out
 }
 
+// newLocalCopy copies the committed state. The node's report counts first, then its earlier verdicts, then the committed ones.
+// old is the copy that it replaces, or nil.
+func newLocalCopy(in LocalInput, earlier []Verdict, old *State) *State {
+	s := new(*in.Committed)
+	s.local.committed, s.at = in.Committed, in.EventTime.Round(0).UTC()
+	t := &transaction{state: s, before: s.Catalog(), now: s.at}
+	t.applyVerdicts(earlier)
+	t.applyVerdicts(s.Ballot([]*Report{in.Report}, in.Now).Judge(ChangedOpinions(nil, in.Report)))
+	if s.health.freeze != nil {
+		return s
+	}
+	if old != nil {
+		t.continueSelections(old)
+	}
+	t.decideServices()
+	s.serials = in.Committed.serials
+	return s
+}
+
+// continueSelections takes over the local selections of an older copy: they have the holds, and the last good answer for a
+// panic. Where the node has found nothing up, the committed selection is the better one.
+func (t *transaction) continueSelections(old *State) {
+	s, isUp := t.state, func(m Candidate) bool { return m.Health == Up }
+	for n := range old.local.services.all() {
+		v, was := s.Service(n), old.Selection(n)
+		if v == nil || s.Catalog().sitesOf(v) != old.Catalog().sitesOf(old.Service(n)) ||
+			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
+			continue
+		}
+		s.selections, s.local.services = s.selections.with(n, old.selections.value(n)), s.local.services.with(n, struct{}{})
+		if s.waiting = s.waiting.without(n); !was.Next.IsZero() {
+			s.waiting = s.waiting.with(n, was.Next)
+		}
+		t.mustDecide(n)
+	}
+}
+
 // applyLocally returns a local copy with an event applied.
 func (s *State) applyLocally(e Event) (*State, error) {
-	before := *s
-	before.local.committed, e.Index = s.Committed(), s.index+1
-	next, err := before.Apply(e)
+	e.Index = s.index + 1
+	next, err := s.Apply(e)
 	if err != nil {
 		return s, err
 	}

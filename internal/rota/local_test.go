@@ -1,0 +1,178 @@
+package rota
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// localNode is the node c of three. Its scenario has the committed state.
+type localNode struct {
+	*scenario
+	local Local
+	in    LocalInput
+	found map[string]Status // by address; others are up
+}
+
+const (
+	localMain, localStandby = "192.0.2.1", "192.0.2.2"
+	localName               = Name("www.example.org.")
+)
+
+// newLocalNode returns a node that has just lost its leader. attributes are those of the command `service`.
+func newLocalNode(t *testing.T, attributes string, change func(*Spec)) *localNode {
+	n := &localNode{scenario: &scenario{t: t, now: epoch, state: &State{}}, found: map[string]Status{}}
+	n.commit(fmt.Sprint("format ", NewestFormat), "vantages a b c", "service www.example.org 192.0.2.1,priority=1 192.0.2.2,priority=2 "+attributes)
+	if n.spec.Quorum.Dynamic = true; change != nil {
+		change(&n.spec)
+	}
+	n.commit("load", "verdict 192.0.2.1 up", "verdict 192.0.2.2 up")
+	n.in = LocalInput{StalledSince: epoch, Report: &Report{}}
+	return n
+}
+
+func (n *localNode) commit(lines ...string) {
+	n.t.Helper()
+	for _, line := range lines {
+		if err := n.do(line); err != nil {
+			n.t.Fatalf("%s: %v", line, err)
+		}
+	}
+}
+
+// answersAfter lets time pass, and compares the answer of the node.
+func (n *localNode) answersAfter(d time.Duration, want string) {
+	n.t.Helper()
+	n.now = n.now.Add(d)
+	report := &Report{Vantage: "c", At: n.now, Abstain: n.in.Report.Abstain}
+	for _, t := range n.state.Targets() {
+		status, ok := n.found[t.Address.String()]
+		if !ok {
+			status = Up
+		}
+		report.Opinions = append(report.Opinions, &Opinion{Target: t.ID, Status: status})
+	}
+	n.in.Committed, n.in.Report, n.in.Now, n.in.EventTime = n.state, report, n.now, n.now
+	before := snapshotBytes(n.t, n.state)
+	n.local.Next(n.in)
+	s := cmp.Or(n.local.State(), n.state)
+	if got := strings.Join(texts(s.Records(localName).Addresses()), " "); got != want {
+		n.t.Fatalf("at %v it answers %q, want %q", n.now.Sub(epoch), got, want)
+	}
+	if s.Index() != n.state.Index() || s.Serial() != n.state.Serial() || !slices.Equal(before, snapshotBytes(n.t, s.Committed())) {
+		n.t.Fatal("the index, the serial or the committed state has changed")
+	}
+}
+
+func (n *localNode) drain(address string) error {
+	return n.local.Order(n.state, Event{Kind: EventOverride, ID: address, At: n.now, Author: "ann", Guarded: true, Overrides: []Override{
+		{Endpoint: EndpointID{localName, netip.MustParseAddr(address)}, Action: ActionDrain, Author: "ann", Set: n.now, Expires: n.now.Add(time.Hour)},
+	}})
+}
+
+func (n *localNode) restartProcess() {
+	var stored LocalDecisions
+	if b, err := json.Marshal(n.local.Decisions()); err != nil || json.Unmarshal(b, &stored) != nil {
+		n.t.Fatal("the decisions cannot be stored")
+	}
+	n.local, n.in.StalledSince, n.found = ResumeLocal(stored), n.now, map[string]Status{localMain: Unknown, localStandby: Unknown}
+}
+
+func TestLocalFailover(t *testing.T) {
+	key := func(w WithoutLeader) func(*Spec) { return func(s *Spec) { s.Services[0].Policy.WithoutLeader = w } }
+	for name, c := range map[string]struct {
+		attributes string
+		change     func(*Spec)
+		prepare    func(*localNode)
+		want       string
+	}{
+		"by default":                {want: localStandby},
+		"one primary":               {attributes: "expect_up 1", want: localStandby},
+		"manual failback":           {attributes: "manual", want: localMain},
+		"manual failback, with key": {attributes: "manual", change: key(WithoutLeaderFailover), want: localStandby},
+		"keep":                      {change: key(WithoutLeaderKeep), want: localMain},
+		"a written quorum":          {change: func(s *Spec) { s.Quorum = Quorum{Need: "majority"} }, want: localMain},
+		"a written quorum of one":   {change: func(s *Spec) { s.Quorum = Quorum{Need: "any"} }, want: localStandby},
+		"a freeze":                  {prepare: func(n *localNode) { n.commit("freeze work") }, want: localMain},
+		"the node abstains":         {prepare: func(n *localNode) { n.in.Report.Abstain = "cut off" }, want: localMain},
+		"nothing is up":             {attributes: "on_all_down none", prepare: func(n *localNode) { n.found[localStandby] = Down }, want: localMain},
+		"an override has expired":   {prepare: func(n *localNode) { n.commit("force-up www.example.org/192.0.2.1 1s work") }, want: localMain},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newLocalNode(t, c.attributes, c.change)
+			if n.found[localMain] = Down; c.prepare != nil {
+				c.prepare(n)
+			}
+			n.answersAfter(LocalAfter-1, localMain)
+			n.answersAfter(1, c.want)
+			n.answersAfter(time.Hour, c.want)
+			n.restartProcess()
+			n.answersAfter(0, c.want)
+		})
+	}
+}
+
+func TestLocalNeitherEmptiesANameNorFailsBack(t *testing.T) {
+	n := newLocalNode(t, "on_all_down none", nil)
+	n.commit("verdict 192.0.2.1 down")
+	n.answersAfter(time.Minute, localStandby)
+	n.found[localStandby] = Down
+	n.answersAfter(time.Minute, localMain)
+	n.found[localMain] = Down
+	n.answersAfter(time.Hour, localMain)
+}
+
+func TestLocalEndsWhenTheLeaderHasConfirmed(t *testing.T) {
+	for _, confirmedAtOnce := range []bool{true, false} {
+		n := newLocalNode(t, "", nil)
+		n.found[localMain] = Down
+		n.answersAfter(time.Minute, localStandby)
+		n.commit("lead a 2")
+		n.in.StalledSince, n.in.Confirmed = time.Time{}, confirmedAtOnce
+		n.answersAfter(0, localStandby)
+		n.answersAfter(15*time.Second, localStandby)
+		if !confirmedAtOnce {
+			n.answersAfter(time.Hour, localStandby)
+		}
+		n.in.Confirmed = true
+		n.answersAfter(30*time.Second, localMain)
+	}
+}
+
+func TestLocalOrders(t *testing.T) {
+	for _, refused := range []bool{false, true} {
+		n := newLocalNode(t, "manual", nil)
+		if err := n.drain(localMain); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.drain(localStandby); !errors.Is(err, ErrHeld) {
+			t.Fatalf("draining the last address: %v", err)
+		}
+		n.answersAfter(0, localStandby)
+		n.restartProcess()
+		n.in.StalledSince, n.in.Confirmed = time.Time{}, true
+		n.answersAfter(0, localStandby)
+		n.commit("verdict 192.0.2.2 down") // the leader was cut off
+		if e, _ := n.local.Proposal(n.state, n.now.Add(time.Hour)); len(e.Overrides) > 0 {
+			t.Error("an expired override is proposed")
+		}
+		e, _ := n.local.Proposal(n.state, n.now)
+		want := localStandby
+		if refused {
+			n.local.Forget(e.ID)
+			want = localMain
+		} else if err := n.apply(e); err != nil {
+			t.Fatal(err)
+		}
+		n.commit("verdict 192.0.2.2 up")
+		if n.answersAfter(time.Second, want); n.local.State() != nil {
+			t.Error("the copy stays")
+		}
+	}
+}
