@@ -58,8 +58,8 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 func (l *limiter) haveFewCauses(removed []record, limit rota.MaxChange) bool {
 	sites, hosts := map[string]bool{}, map[netip.Addr]bool{}
 	for _, r := range removed {
-		// A host that answers and fails its check says nothing about its site.
-		if m, site := l.member(r), l.site(r); site != "" && (m.Unreachable || m.Health != rota.Down) {
+		// A host that answers and fails its check says nothing about its site, unless all there do.
+		if m, site := l.member(r), l.site(r); site != "" && (m.Unreachable || m.SiteLost || m.Health != rota.Down) {
 			sites[site] = true
 		} else {
 			hosts[m.Address] = true

@@ -75,8 +75,11 @@ var causes = [numCauses]struct {
 		if text := v.describeRegion(m); text != "" {
 			return text
 		}
-		if m.SiteLost {
+		switch {
+		case m.SiteLost && m.Unreachable:
 			return v.evidence(m, "down") + "; its site cannot be reached"
+		case m.SiteLost:
+			return v.evidence(m, "down") + "; its site fails a check that another site passes"
 		}
 		return v.evidence(m, "down")
 	}},

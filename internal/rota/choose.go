@@ -164,6 +164,7 @@ type family struct {
 
 	// Set by assess.
 	priorities []priorityState
+	checkWorks bool        // see countDrained
 	replaced   []Candidate // removed from the configuration, and still serving
 
 	emptied bool            // it is dead, and the other family serves: its addresses leave the answer
@@ -519,13 +520,13 @@ func (f *family) readmitDraining() {
 	}
 }
 
-// lastGood reports whether an endpoint belongs to the last good answer. Those of a lost site do not, if only draining ones are left;
+// lastGood reports whether an endpoint belongs to the last good answer. Those that are known to be dead do not, if only draining ones are left;
 // nor do those without a ready pod, if another one works; nor does a failed standby, if the main site works.
 func (f *family) lastGood(m *Candidate) bool {
 	switch {
 	case f.beforeTrouble != nil:
 		return f.beforeTrouble(m)
-	case m.SiteLost && f.up == 0, f.standbyFailed, f.unready[m.Address] && (f.up > 0 || f.stillWorks()):
+	case (m.SiteLost || f.checkWorks) && f.up == 0, f.standbyFailed, f.unready[m.Address] && (f.up > 0 || f.stillWorks()):
 		return false
 	}
 	old := f.before.find(m.Address)

@@ -2,8 +2,8 @@ package rota
 
 import "slices"
 
-// fail_open_below protects against a check that fails although the endpoints serve. If the same check passes at another site, and one site accepts no
-// connections, the check is right: that site is lost. Its endpoints leave the answer and count neither as up nor as down.
+// fail_open_below protects against a check that fails although the endpoints serve. If one site fails, and the same check passes at
+// another, the check is right: that site is lost. Its endpoints leave the answer and count neither as up nor as down.
 
 // siteKey names the endpoints of one priority at one site.
 type siteKey struct {
@@ -15,6 +15,7 @@ type siteKey struct {
 type siteState struct {
 	up, down    int
 	unreachable int  // of those that are down
+	errors      int  // of the other ones that are down: those whose checks pass elsewhere
 	draining    int  // they still work; also those that a person drains
 	wasLost     bool // in the last selection
 }
@@ -25,24 +26,28 @@ func (f *family) siteKey(i int) siteKey {
 
 // isLost reports whether the candidate at a position, if it is down, is down with its site.
 func (f *family) isLost(i int, lost map[siteKey]bool) bool {
-	return len(lost) > 0 && f.candidates[i].Unreachable && lost[f.siteKey(i)]
+	return len(lost) > 0 && (f.format >= 8 || f.candidates[i].Unreachable) && lost[f.siteKey(i)]
 }
 
-// lostSites returns the sites that are lost. Most endpoints of such a site are unreachable, another site reaches fail_open_below,
-// and one of these is true:
-//   - all its endpoints are unreachable;
-//   - another site of its priority has no failure at all, so a site that fails host by host causes no panic before its last host is gone;
-//   - it was lost before, so it stays lost while its first hosts return.
+// lostSites returns the sites that are lost. Another site reaches fail_open_below, and one of these is true:
+//   - all endpoints of the site fail;
+//   - most are unreachable, and another site of its priority has no failure at all, so a site that dies host by host causes no panic before its last host is gone;
+//   - most fail, and it was lost before, so it stays lost while its first hosts return. After errors they return only beside another site of their priority.
 func (f *family) lostSites(health healthView) map[siteKey]bool {
-	if f.format < 7 || !f.safety.ExceptsLostSites() ||
-		!slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Unreachable }) {
+	hasFailed := func(m Candidate) bool {
+		return m.Unreachable || f.format >= 8 && (m.Health == Down || !m.Left.IsZero())
+	}
+	if f.format < 7 || !f.safety.ExceptsLostSites() || !slices.ContainsFunc(f.candidates, hasFailed) {
 		return nil
 	}
 	sites := f.countSites(health)
-	workingSite, severalWork, hasFaultless := "", false, map[uint16]bool{}
+	workingSite, severalWork, hasWorking, hasFaultless := "", false, map[uint16]bool{}, map[uint16]bool{}
 	for k, x := range sites {
 		if f.safety.enoughUp(x.up+x.draining, x.down) {
 			workingSite, severalWork = k.site, severalWork || workingSite != "" && workingSite != k.site
+		}
+		if f.safety.enoughUp(x.up, x.down) {
+			hasWorking[k.priority] = true
 		}
 		if x.up > 0 && x.down == 0 {
 			hasFaultless[k.priority] = true
@@ -51,8 +56,10 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 	lost, names := map[siteKey]bool{}, map[string]bool{}
 	for k, x := range sites {
 		otherWorks := severalWork || workingSite != "" && workingSite != k.site
-		whole := x.up+x.draining == 0 && x.unreachable == x.down
-		if 2*x.unreachable > x.up+x.down && otherWorks && (whole || hasFaultless[k.priority] || x.wasLost) {
+		most := func(n int) bool { return 2*n > x.up+x.down }
+		whole := x.up+x.draining == 0 && x.down > 0 && x.unreachable+x.errors == x.down
+		returns := x.wasLost && (most(x.unreachable) || hasWorking[k.priority] && most(x.unreachable+x.errors))
+		if otherWorks && (whole || returns || most(x.unreachable) && hasFaultless[k.priority]) {
 			lost[k], names[k.site] = true, true
 		}
 	}
@@ -64,6 +71,7 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 
 func (f *family) countSites(health healthView) map[siteKey]siteState {
 	sites := map[siteKey]siteState{}
+	var passing checkSet // made when it is needed
 	for i := range f.candidates {
 		m, k := &f.candidates[i], f.siteKey(i)
 		if k.site == "" {
@@ -80,6 +88,11 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 			x.down++
 			if m.Unreachable {
 				x.unreachable++
+			} else if f.format >= 8 {
+				if passing == nil {
+					passing = f.passingChecks(health)
+				}
+				x.errors += oneIf(passing.hasAllOf(f.endpoints[i].endpoint))
 			}
 		}
 		if old := f.before.findAt(i, m.Address); old != nil && old.SiteLost {
@@ -88,6 +101,36 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 		sites[k] = x
 	}
 	return sites
+}
+
+// checkSet has checks without what differs from host to host, such as the Host header of an endpoint with a host name.
+type checkSet map[checkOutline]bool
+
+type checkOutline struct {
+	name, path string
+	kind       Kind
+}
+
+func outlineOf(c *Check) checkOutline { return checkOutline{c.Name, c.Path, c.Kind} }
+
+func (s checkSet) hasAllOf(e *Endpoint) bool {
+	return !slices.ContainsFunc(e.Checks, func(u Use) bool { return !u.Observe && !s[outlineOf(u.Check)] })
+}
+
+// passingChecks returns the required checks of the endpoints that are up, and not only by force.
+func (f *family) passingChecks(health healthView) checkSet {
+	out := checkSet{}
+	for i := range f.candidates {
+		if m := &f.candidates[i]; health(m) != Up || m.Cause == CauseForcedUp && m.Health != Up {
+			continue
+		}
+		for _, u := range f.endpoints[i].endpoint.Checks {
+			if !u.Observe {
+				out[outlineOf(u.Check)] = true
+			}
+		}
+	}
+	return out
 }
 
 // LostSites returns the sites that are lost in one address family of the service, sorted.

@@ -47,6 +47,26 @@ func (f *family) assessPriorities() {
 			x.free = withoutHeld[i].up > 0
 		}
 	}
+	f.countDrained()
+}
+
+// countDrained prevents a panic that there would not be without a drain: a drained endpoint that is up shows that the check
+// works. It takes no clients, so it does not keep a priority from failing over to one that has enough endpoints.
+func (f *family) countDrained() {
+	if f.format < 8 || !f.safety.ExceptsLostSites() || slices.ContainsFunc(f.priorities, func(x priorityState) bool { return x.enough }) {
+		return
+	}
+	drained := map[uint16]int{}
+	for i := range f.candidates {
+		if f.servesAsLast(i) {
+			drained[f.candidates[i].Priority]++
+		}
+	}
+	for i := range f.priorities {
+		if x := &f.priorities[i]; f.safety.enoughUp(x.up+drained[x.priority], x.down) {
+			x.enough, f.checkWorks = x.up > 0, true
+		}
+	}
 }
 
 // healthWithHolds is the healthView in which an endpoint that min_hold delays is still down.

@@ -48,7 +48,7 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	})
 	inTrouble := func(m *Candidate) bool { return m.Health == Down && !m.Fell.IsZero() }
 	if len(proven) > 0 {
-		began := troubleBegan(proven)
+		began := troubleBegan(proven, TroubleGap)
 		inTrouble = func(m *Candidate) bool {
 			return m.Health == Down && !m.New && !m.Fell.IsZero() && !m.Fell.Before(began)
 		}
@@ -65,12 +65,20 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 			return m.Health
 		}
 	}
-	// If one site still answers, though with errors, the checks do tell that another is lost.
-	if lost := f.lostSites(upIf(func(m *Candidate) bool { return inTrouble(m) && !m.Unreachable })); len(lost) > 0 {
-		gone, fell := map[netip.Addr]bool{}, inTrouble
-		for i := range f.candidates {
-			gone[f.candidates[i].Address] = f.isLost(i, lost)
-		}
+	// The checks do tell that a site or priority is dead if another still answers, though with errors, or has passed a whole
+	// round of probes since. So the clients of an overloaded standby stay there.
+	failedLast := func(*Candidate) bool { return false }
+	if f.format >= 8 && len(proven) > 0 {
+		began := troubleBegan(proven, probeRound(f.all))
+		failedLast = func(m *Candidate) bool { return !m.Fell.Before(began) }
+	}
+	answers := func(m *Candidate) bool { return inTrouble(m) && !m.Unreachable }
+	mayServe := upIf(answers)
+	if len(f.lostSites(mayServe)) == 0 {
+		mayServe = upIf(func(m *Candidate) bool { return answers(m) || inTrouble(m) && failedLast(m) })
+	}
+	if gone := f.deadGroups(mayServe); len(gone) > 0 {
+		fell := inTrouble
 		inTrouble = func(m *Candidate) bool { return fell(m) && !gone[m.Address] }
 	}
 	before := upIf(inTrouble)
@@ -79,6 +87,32 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 		return nil
 	}
 	return func(m *Candidate) bool { return m.Priority == choice.priority && inTrouble(m) }
+}
+
+// deadGroups returns the endpoints that are down with their site, or with their whole priority while another one can serve.
+func (f *family) deadGroups(health healthView) map[netip.Addr]bool {
+	lost, gone := f.lostSites(health), map[netip.Addr]bool{}
+	priorities := f.countPriorities(nil, health, lost)
+	_, otherServes := choosePriority(0, priorities)
+	otherServes = otherServes && f.format >= 8 && f.safety.ExceptsLostSites()
+	for i := range f.candidates {
+		if m := &f.candidates[i]; health(m) != Up && (f.isLost(i, lost) || otherServes && findPriority(priorities, m.Priority).up == 0) {
+			gone[m.Address] = true
+		}
+	}
+	return gone
+}
+
+// probeRound returns within which time the probes notice endpoints that fail at the same moment.
+func probeRound(endpoints []Endpoint) (longest time.Duration) {
+	for _, e := range endpoints {
+		for _, u := range e.Checks {
+			if !u.Observe {
+				longest = max(longest, u.Check.Interval+u.Check.Timeout)
+			}
+		}
+	}
+	return longest
 }
 
 // awaitRecovery reports whether a panic goes on although enough endpoints are up, and notes when to decide again. After a shared cause is mended, all
@@ -117,6 +151,8 @@ func (f *family) awaitRecovery() bool {
 func (f *family) noteRemoval(m *Candidate) {
 	switch m.Left = f.now; {
 	case !f.prev.Mode.Panic() || m.Health != Down || m.Fell.IsZero():
+	case f.noneWasUp && f.format >= 8 && m.Unreachable && (m.SiteLost || f.priorityKnown && m.Priority != f.choice.priority):
+		m.Left = time.Time{} // its group is dead while another passes
 	case f.noneWasUp:
 		m.Left, m.Fell = time.Time{}, f.now
 	default:
@@ -124,11 +160,11 @@ func (f *family) noteRemoval(m *Candidate) {
 	}
 }
 
-// troubleBegan returns the first failure of the trouble that has the last one. It sorts failures.
-func troubleBegan(failures []time.Time) time.Time {
+// troubleBegan returns the first failure from which on all follow each other within gap. It sorts failures.
+func troubleBegan(failures []time.Time, gap time.Duration) time.Time {
 	slices.SortFunc(failures, time.Time.Compare)
 	i := len(failures) - 1
-	for i > 0 && failures[i].Sub(failures[i-1]) <= TroubleGap {
+	for i > 0 && failures[i].Sub(failures[i-1]) <= gap {
 		i--
 	}
 	return failures[i]
