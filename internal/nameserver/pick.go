@@ -254,22 +254,3 @@ func drawOne(cs []share, rnd draw) int {
 	}
 	return len(cs) - 1 // not reached: x < sum
 }
-
-// FirstRecords returns the records of a type that a service's answers can have. The weight of each says how often it comes first.
-func FirstRecords(s *rota.Service, records rota.Records, t rota.Type) []rota.RR {
-	if t == rota.TypeCNAME {
-		return aliasesOf(s.Zone, s, records)
-	}
-	cs := candidates(addressesOf(records.Of(t), s.Name == s.Zone), s.Policy.Pick)
-	preferred := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return c.last })
-	if sticky(s) || s.Policy.Answers > 0 && s.Policy.Answers <= len(preferred) {
-		cs = preferred
-	}
-	out, byWeight := make([]rota.RR, len(cs)), len(cs) > 1 && weighted(cs, s.Policy.Pick)
-	for i, c := range cs {
-		if out[i] = (rota.RR{Address: c.addr, Weight: 1}); byWeight {
-			out[i].Weight = c.weight
-		}
-	}
-	return out
-}

@@ -32,6 +32,7 @@ type Record struct {
 	Type       rota.Type
 	Data, Site string
 	Share      float64 // how often it comes first among those of its type
+	Shuffled   float64 // the same behind a resolver that changes the order
 	Dead       bool    // clients fail there, whatever the verdict is
 }
 
@@ -44,25 +45,28 @@ func (a Answer) Data() []string {
 	return out
 }
 
-// Lost returns the share of clients that get no record, or a dead one first. Of two address families the worse counts.
+// Lost returns the share of clients that get no record, or a dead one. Some resolvers keep the order of an answer and
+// others shuffle it. The worse of both counts, and the worse of two address families.
 func (a Answer) Lost() (worst float64) {
 	if len(a.Records) == 0 || a.NoIPv4 {
 		return 1
 	}
 	for _, t := range answerTypes {
-		var dead, all float64
-		for _, r := range a.Records {
-			if r.Type == t {
-				if all += r.Share; r.Dead {
-					dead += r.Share
-				}
-			}
-		}
-		if dead > 0 {
-			worst = max(worst, dead/all)
-		}
+		worst = max(worst, a.deadShare(t, func(r Record) float64 { return r.Share }), a.deadShare(t, func(r Record) float64 { return r.Shuffled }))
 	}
 	return worst
+}
+
+func (a Answer) deadShare(t rota.Type, share func(Record) float64) float64 {
+	var dead, all float64
+	for _, r := range a.Records {
+		if r.Type == t {
+			if all += share(r); r.Dead {
+				dead += share(r)
+			}
+		}
+	}
+	return dead / cmp.Or(all, 1)
 }
 
 // Clients returns all that can get different answers for a service now. For a removed service they are those of the start.
@@ -88,7 +92,7 @@ func (o *Outage) Clients(n rota.Name) (out []Client) {
 			}
 			out = append(out, Client{Publisher: publisher, Place: p})
 			for _, node := range o.vantages {
-				if o.env.answersQueries(node) && node.state != newest {
+				if o.env.answersQueries(node) && node.answered() != newest {
 					out = append(out, Client{publisher, p, node.Name})
 				}
 			}
@@ -104,11 +108,19 @@ func (env *environment) answersQueries(v *vantage) bool {
 // stateAt returns the state from which Client.Node answers, or nil if it does not answer.
 func (o *Outage) stateAt(node string) (st *rota.State) {
 	for _, v := range o.vantages {
-		if (node == "" || node == v.Name) && o.env.answersQueries(v) && (st == nil || v.state.Index() > st.Index()) {
-			st = v.state
+		if (node == "" || node == v.Name) && o.env.answersQueries(v) && (st == nil || v.state.Index() > st.Index() || v.answered() == st.Committed()) {
+			st = v.answered()
 		}
 	}
 	return st
+}
+
+// StateFor returns the state that decides what a client gets.
+func (o *Outage) StateFor(c Client) *rota.State {
+	if c.Publisher == rota.Embedded {
+		return cmp.Or(o.stateAt(c.Node), o.state)
+	}
+	return o.state
 }
 
 // Answer returns what a client gets now.
@@ -164,7 +176,8 @@ func (o *Outage) answerOf(n rota.Name, c Client) (a Answer) {
 		set := o.Published(c.Publisher, rota.Key{Name: n, Type: t})
 		for _, data := range set.Data {
 			a.TTL = max(a.TTL, set.TTL)
-			a.Records = append(a.Records, o.record(n, c.Place, t, data, 1/float64(len(set.Data))))
+			share := 1 / float64(len(set.Data))
+			a.Records = append(a.Records, o.withTruth(n, c.Place, Record{Type: t, Data: data, Share: share, Shuffled: share}))
 		}
 	}
 	return a
@@ -185,16 +198,9 @@ func (o *Outage) ownAnswer(n rota.Name, c Client) (a Answer) {
 		records = nameserver.RecordsOfClient(st, v, f.ClientMap(st.Catalog().SiteMap()), f.Client)
 	}
 	for _, t := range answerTypes {
-		rrs, first, sum := nameserver.FirstRecords(v, records, t), len(a.Records), 0.0
-		for _, rr := range rrs {
-			sum += float64(rr.Weight)
-		}
-		for _, rr := range rrs {
-			share := 1 / float64(len(rrs))
-			if sum > 0 {
-				share = float64(rr.Weight) / sum
-			}
-			a.Records = append(a.Records, o.record(n, c.Place, t, rr.String(), share))
+		first := len(a.Records)
+		for _, s := range nameserver.Shares(v, records, t) {
+			a.Records = append(a.Records, o.withTruth(n, c.Place, Record{Type: t, Data: s.String(), Share: s.First, Shuffled: s.Shuffled}))
 		}
 		slices.SortFunc(a.Records[first:], func(x, y Record) int { return cmp.Compare(x.Data, y.Data) })
 	}
@@ -205,18 +211,18 @@ func (o *Outage) ownAnswer(n rota.Name, c Client) (a Answer) {
 func (o *Outage) Cached(n rota.Name, c Client, a Answer) Answer {
 	a.Records = slices.Clone(a.Records)
 	for i, r := range a.Records {
-		a.Records[i] = o.record(n, c.Place, r.Type, r.Data, r.Share)
+		a.Records[i] = o.withTruth(n, c.Place, r)
 	}
 	o.followFallbacks(nil, c, a.Records)
 	return a
 }
 
-// record adds the truth to a record. An alias is dead if all its addresses are. What is no endpoint is taken to work.
-func (o *Outage) record(n rota.Name, p rota.Place, t rota.Type, data string, share float64) Record {
-	r := Record{Type: t, Data: data, Share: share}
-	addresses := o.state.Resolved().AddressesOf(rota.Name(data))
-	if t != rota.TypeCNAME {
-		a, _ := netip.ParseAddr(data)
+// withTruth adds the truth to a record. An alias is dead if all its addresses are. What is no endpoint is taken to work.
+func (o *Outage) withTruth(n rota.Name, p rota.Place, r Record) Record {
+	r.Site, r.Dead = "", false
+	addresses := o.state.Resolved().AddressesOf(rota.Name(r.Data))
+	if r.Type != rota.TypeCNAME {
+		a, _ := netip.ParseAddr(r.Data)
 		addresses = []netip.Addr{a}
 	}
 	for _, a := range addresses {
@@ -234,10 +240,7 @@ const mostEndpointsExplained = 10
 
 // Why says why a client gets its answer: first what keeps decisions from it, then the reasons of `rota explain`.
 func (o *Outage) Why(n rota.Name, c Client) []string {
-	out, st := o.Obstacles(n, c), o.state
-	if c.Publisher == rota.Embedded {
-		st = cmp.Or(o.stateAt(c.Node), st)
-	}
+	out, st := o.Obstacles(n, c), o.StateFor(c)
 	if st.Service(n) == nil {
 		return append(out, n.Short()+" is not in the configuration")
 	}
@@ -249,7 +252,7 @@ func (o *Outage) Why(n rota.Name, c Client) []string {
 		var failing, others []string
 		for _, e := range x.Endpoints {
 			line := e.Address.String() + " " + e.Why
-			switch dead := o.record(n, c.Place, t, e.Address.String(), 0).Dead; {
+			switch dead := o.withTruth(n, c.Place, Record{Type: t, Data: e.Address.String()}).Dead; {
 			case dead && e.Health == rota.Up:
 				failing = append(failing, line+", but clients fail there")
 			case dead || !e.InAnswer:
@@ -274,7 +277,8 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 			out = append(out, fmt.Sprintf(format, args...))
 		}
 	}
-	add(o.term == nil, "no node leads, so nothing is decided")
+	alone := c.Publisher == rota.Embedded && o.FailsOverLocally(n)
+	add(o.term == nil && !alone, "no node leads, so nothing is decided")
 	have, need := o.Votes()
 	add(o.term != nil && have < need, "a verdict needs %d votes, and the leader gets %d", need, have)
 	p := o.publisher(c.Publisher)
@@ -282,7 +286,8 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 		st := o.stateAt(c.Node)
 		add(st == nil && c.Node == "", "no node answers queries")
 		add(st == nil && c.Node != "", "node %s answers no queries", c.Node)
-		add(st != nil && st != o.state, "the node that answers does not reach the leader, so it has an old state")
+		add(st != nil && st.IsLocal() && alone, "the node that answers has no leader, so it decides alone")
+		add(st != nil && st.Committed() != o.state, "the node that answers does not reach the leader, so it has an old state")
 		return out
 	}
 	add(o.env.publisherFaults[p.Name] == Down, "the DNS of publisher %s is down", p.Name)
@@ -298,15 +303,37 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 }
 
 // Votes returns how many votes reach the leader now, and how many a verdict needs.
-func (r *Run) Votes() (have, need int) {
-	spec := r.state.SpecWithoutServices()
-	votes := make([]rota.Vote, len(spec.Vantages))
-	for i, of := range spec.Vantages {
-		votes[i] = rota.Vote{Vantage: of.Name, Site: of.Site}
-		if v := r.vantage(of.Name); v.reachesLeader() && v.uplink.abstention.Text == "" {
-			votes[i].Status = rota.Up
+func (r *Run) Votes() (have, need int) { return r.votesIn(r.state, (*vantage).reachesLeader) }
+
+// votesIn counts the votes on a target that is up for all vantages that are heard.
+func (r *Run) votesIn(st *rota.State, heard func(*vantage) bool) (have, need int) {
+	up := &rota.Opinion{Target: "any", Status: rota.Up}
+	var reports []*rota.Report
+	for _, v := range r.vantages {
+		if heard(v) {
+			reports = append(reports, &rota.Report{Vantage: v.Name, At: r.Now(), Abstain: v.uplink.abstention.Text, Opinions: []*rota.Opinion{up}})
+		} else if !v.Agent {
+			reports = append(reports, &rota.Report{Vantage: v.Name, OutOfContact: true})
 		}
 	}
-	need, _ = spec.Quorum.Needed(spec.Quorum.VotesOf(spec.Vantages)) // the state has accepted the quorum
-	return spec.Quorum.CountVotes(votes, rota.Up), need
+	c := st.Ballot(reports, r.Now()).Count(up.Target)
+	need, _ = c.Needed(max(c.Voices, 1)) // the state has accepted the quorum
+	return c.CountVotes(c.Votes, rota.Up), need
+}
+
+// FailsOverLocally reports whether a node that has no leader now would leave a dead address of a service out of its answers.
+func (o *Outage) FailsOverLocally(n rota.Name) bool {
+	v := o.state.Service(n)
+	return v != nil && v.Policy.FailsOverLocally() && o.DecidesLocally()
+}
+
+// DecidesLocally reports whether a node answers queries whose own vote is enough for a verdict while it has no leader.
+func (o *Outage) DecidesLocally() bool {
+	return slices.ContainsFunc(o.vantages, func(node *vantage) bool {
+		if !o.env.answersQueries(node) || !node.answered().IsLocal() {
+			return false
+		}
+		have, need := o.votesIn(node.answered(), func(v *vantage) bool { return v == node })
+		return have >= need
+	})
 }

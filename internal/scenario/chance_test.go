@@ -7,7 +7,7 @@ import (
 )
 
 func TestVariants(t *testing.T) {
-	onePriority := strings.Replace(threeSites, ", priority: 2", "", 1)
+	onePriority := strings.NewReplacer(", priority: 2", "", "site: fra", "site: ams", "site: sto", "site: ams").Replace(threeSites)
 	needsAgent := threeSites + "vantage: {quorum: all, agents: {accept: [a]}}"
 	for _, tt := range []struct {
 		config, story string

@@ -8,6 +8,7 @@
 //
 //   - A run, its time and its events: scenario.go, timeline.go, chance.go, resume.go
 //   - Elections and the leader: leader.go, handover.go
+//   - A node that cannot commit: local.go
 //   - Probes and reports: vantage.go, uplink.go
 //   - Publishers: publisher.go
 //   - From a configuration to an outage: installation.go, outage.go

@@ -25,11 +25,11 @@ func (o *Outage) Next(limit time.Duration) (changed []rota.Name, ok bool) {
 }
 
 func (o *Outage) takeChanged() []rota.Name {
-	names := o.env.changed
+	names := slices.AppendSeq(o.env.changed, maps.Keys(o.changedAtNodes))
 	if o.seen != o.state {
 		names = slices.AppendSeq(names, rota.ChangedServices(o.seen, o.state))
 	}
-	if o.env.allChanged || o.seen.Lead().Term != o.state.Lead().Term { // a new leader brings nodes up to date
+	if o.env.allChanged {
 		names = slices.AppendSeq(names, o.state.ServiceList().Names())
 	}
 	for _, p := range o.publishers {
@@ -37,7 +37,7 @@ func (o *Outage) takeChanged() []rota.Name {
 			names, p.written = slices.AppendSeq(names, maps.Keys(p.written)), map[rota.Name]bool{}
 		}
 	}
-	o.seen, o.env.changed, o.env.allChanged = o.state, nil, false
+	o.seen, o.changedAtNodes, o.env.changed, o.env.allChanged = o.state, nil, nil, false
 	return o.env.endpoints().withDependents(sortedSet(names))
 }
 

@@ -36,27 +36,53 @@ func (r *Run) Leader() string {
 
 // lead does what the leader does after a change of the state or of a report.
 func (r *Run) lead() {
-	t, now := r.term, r.Now()
-	var reports []*rota.Report
-	for _, v := range r.vantages {
-		if report := t.reports[v.Name]; report != nil {
-			reports = append(reports, report)
-		}
-	}
+	t, now, reports := r.term, r.Now(), r.reportsAtLeader()
 	for {
-		r.orderMaintenance()
+		if r.orderMaintenance(); r.term != t {
+			return
+		}
 		events, wake := t.leader.Next(r.state, reports, now, now)
 		if len(events) == 0 {
 			r.leadAgain(wake)
 			break
 		}
 		for _, e := range events {
-			_ = r.apply(e) // verdicts and ticks are never refused
+			if r.apply(e) != nil { // verdicts and ticks are never refused, so the term has ended
+				return
+			}
 		}
 	}
 	t.confirmations.Update(r.state, reports, now)
 	for _, p := range r.publishers {
 		p.round()
+	}
+}
+
+func (r *Run) reportsAtLeader() (reports []*rota.Report) {
+	for _, v := range r.vantages {
+		if report := r.term.reports[v.Name]; report != nil {
+			reports = append(reports, report)
+		}
+	}
+	return reports
+}
+
+// watchContact lets the leader notice the nodes that do not answer it.
+func (r *Run) watchContact() {
+	t := r.term
+	for _, v := range r.vantages {
+		if t == nil || v.Agent || v.reachesLeader() {
+			continue
+		}
+		last := t.reports[v.Name]
+		r.after(rota.ContactTimeout, func() {
+			if r.term == t && t.reports[v.Name] == last && !v.reachesLeader() {
+				marked := *cmp.Or(last, &rota.Report{Vantage: v.Name})
+				marked.OutOfContact = true
+				t.reports[v.Name] = &marked
+				r.lead()
+			}
+		})
 	}
 }
 
@@ -95,9 +121,7 @@ func (r *Run) orderMaintenance() {
 // replicate gives the state to all who reach the leader.
 func (r *Run) replicate() {
 	for _, v := range r.vantages {
-		if v.reachesLeader() {
-			v.state = r.state
-		}
+		v.followLeader()
 	}
 }
 
@@ -137,22 +161,27 @@ func (r *Run) Reconnect(names ...string) {
 	r.checkLeader()
 }
 
-// canLead reports whether a vantage is a voter that reaches a majority.
+// canLead reports whether a vantage is a voter that can commit an event.
 func (r *Run) canLead(node *vantage) bool {
-	voters, reached := 0, 0
+	return node.voter && !node.diskFull && r.isMajority(func(v *vantage) bool { return v.reaches(node) && !v.diskFull })
+}
+
+// isMajority reports whether most voters are such.
+func (r *Run) isMajority(such func(*vantage) bool) bool {
+	voters, found := 0, 0
 	for _, v := range r.vantages {
 		if v.voter {
-			if voters++; v.reaches(node) {
-				reached++
+			if voters++; such(v) {
+				found++
 			}
 		}
 	}
-	return node.voter && 2*reached > voters
+	return 2*found > voters
 }
 
 // checkLeader ends the term of a leader that has lost its majority, and begins an election.
 func (r *Run) checkLeader() {
-	if r.term != nil && !r.canLead(r.term.node) {
+	if r.term != nil && !r.isMajority(r.term.node.reaches) {
 		r.term = nil
 	}
 	if r.term == nil && !r.electing {
@@ -160,6 +189,7 @@ func (r *Run) checkLeader() {
 		r.after(electionTime, r.elect)
 	}
 	r.replicate()
+	r.watchContact()
 	r.askForReports()
 	r.after(cmp.Or(r.state.SpecWithoutServices().Quorum.MaxAge, rota.DefaultMaxAge)+time.Second, r.askForReports) // the run is not quiet while old reports count
 }
@@ -184,5 +214,6 @@ func (r *Run) beginTerm(node *vantage) {
 	}
 	lead := rota.Lead{Node: r.Leader(), Term: r.state.Lead().Term + 1, Format: r.o.Format}
 	_ = r.Order(rota.Event{Kind: rota.EventLead, Lead: &lead}) // a higher term is never refused
+	r.watchContact()
 	r.askForReports()
 }

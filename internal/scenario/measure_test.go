@@ -1,49 +1,71 @@
 package scenario_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // The measure compares what clients get with what somebody would answer who knew the truth. It uses nothing that rota has decided.
 //
 // Lost is the share of clients that get an address which does not serve, while another one does. Missing is the share of the right answer that clients
-// do not get. Both are summed over time.
+// do not get. Both are summed over time, at every name server that clients reach. Clients take any address of an answer, because resolvers shuffle.
 
 const (
 	sampleEvery = 250 * time.Millisecond
 
 	// An outage may cost its first share for interval + fall × fast_interval + timeout + 3 s, and nothing after that.
 	noticeTime = 19 * time.Second
+
+	// This is added if the nodes lose their leader or a disk.
+	leaderLossTime = 6 * time.Second
 )
 
 // dns is one way in which clients get answers, with what they have lost there.
 type dns struct {
 	publisher     string
+	node          string  // whose name server it is; empty: it has what the leader has committed
 	lost, missing float64 // seconds
 	allowed       float64 // lost seconds
 	changes       int     // of the addresses of the first name
+
+	lostUntil, missingUntil, excusedUntil time.Time
+
+	limits   limits
+	limitsAt int // value of world.truths
 
 	now    shares
 	seenAt [3]any // what now was computed from
 	first  []netip.Addr
 }
 
+func (d *dns) String() string { return cmp.Or(d.node, d.publisher) }
+
 type shares struct {
 	lost, missing float64
 	drained       bool // clients get a host that a person has drained, while another one serves
 }
 
-// answer returns the weight of each address that clients get.
+// stateOf returns the state behind the answers of a DNS.
+func (w *world) stateOf(d *dns) *rota.State {
+	if d.node == "" {
+		return w.run.State()
+	}
+	return cmp.Or(w.run.Answered(d.node), w.run.State())
+}
+
+// answer returns a weight for each address that clients get behind a resolver.
 func (w *world) answer(d *dns, name rota.Name, t rota.Type) map[netip.Addr]float64 {
 	out := map[netip.Addr]float64{}
 	if d.publisher == rota.Embedded {
-		for _, rr := range w.run.State().RecordsFor(name, rota.DefaultPlace).Of(t).RRs {
-			out[rr.Address] = float64(rr.Weight)
+		st := w.stateOf(d)
+		for _, s := range nameserver.Shares(st.Service(name), st.RecordsFor(name, rota.DefaultPlace), t) {
+			out[s.Address] = s.Shuffled
 		}
 		return out
 	}
@@ -53,13 +75,15 @@ func (w *world) answer(d *dns, name rota.Name, t rota.Type) map[netip.Addr]float
 	return out
 }
 
-// right returns the hosts that should answer for a name: those that serve, of the best priority at which half do. The dead hosts of a site do not count
+const wholeSite = 1 - 1e-9
+
+// rightHosts returns the hosts that should answer for a name: those that serve, of the best priority at which half do. The failed hosts of a site do not count
 // if they are more than this share of it. believable is false if no priority has half: from outside, that looks like a broken check.
-func (w *world) right(s *service, siteDeadAbove float64) (right []*host, believable bool) {
+func (s *service) rightHosts(serves func(*host) bool, siteDeadAbove float64) (right []*host, believable bool) {
 	usable := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h.drained || h.removed || !h.Address.Is4() })
 	atSite, deadAtSite := map[string]float64{}, map[string]float64{}
 	for _, h := range usable {
-		if atSite[h.Site]++; h.fault == dead && h.Site != "" {
+		if atSite[h.Site]++; !serves(h) && h.Site != "" {
 			deadAtSite[h.Site]++
 		}
 	}
@@ -67,8 +91,8 @@ func (w *world) right(s *service, siteDeadAbove float64) (right []*host, believa
 		var serving []*host
 		count := 0
 		for _, h := range usable {
-			if h.Priority == priority && (h.fault != dead || deadAtSite[h.Site] <= siteDeadAbove*atSite[h.Site]) {
-				if count++; h.serves() {
+			if h.Priority == priority && (serves(h) || deadAtSite[h.Site] <= siteDeadAbove*atSite[h.Site]) {
+				if count++; serves(h) {
 					serving = append(serving, h)
 				}
 			}
@@ -85,29 +109,31 @@ func (w *world) right(s *service, siteDeadAbove float64) (right []*host, believa
 
 // sharesAt returns the shares of this moment, as the mean of all names that are measured.
 func (w *world) sharesAt(d *dns) shares {
-	key := [3]any{w.run.State(), 0, w.truths}
+	key := [3]any{w.stateOf(d), 0, w.truths}
 	if d.publisher != rota.Embedded {
 		key[0], key[1] = nil, w.run.Writes(d.publisher)
 	}
 	if key == d.seenAt {
 		return d.now
 	}
+	if c := w.dns[0]; key == c.seenAt { // a node that answers from the committed state
+		d.seenAt, d.now = key, c.now
+		d.noteFirst(c.first)
+		return d.now
+	}
 	d.seenAt, d.now = key, shares{}
 	for i, s := range w.measured {
 		got := w.answer(d, s.Name, rota.TypeA)
 		if i == 0 {
-			if addresses := sortedAddresses(got); !slices.Equal(addresses, d.first) {
-				d.first = addresses
-				d.changes++
-			}
+			d.noteFirst(sortedAddresses(got))
 		}
 		if len(got) == 0 && w.measuring && s.Safety.OnAllDown != rota.OnAllDownNone && s.Safety.OnAllDown != rota.OnAllDownFallback {
-			w.failf("%s: %s is empty", d.publisher, s.Name)
+			w.failf("%s: %s is empty", d, s.Name)
 		}
 		if s.rightAt != w.truths {
 			// If most of a site is dead, but not all, both are right: to go on without it, and to use the standby.
-			s.right, s.believable = w.right(s, 1-1e-9)
-			s.alsoRight, _ = w.right(s, 0.5)
+			s.right, s.believable = s.rightHosts((*host).serves, wholeSite)
+			s.alsoRight, _ = s.rightHosts((*host).serves, 0.5)
 			s.rightAt = w.truths
 		}
 		if len(s.right) == 0 {
@@ -141,6 +167,13 @@ func (w *world) sharesAt(d *dns) shares {
 	return d.now
 }
 
+func (d *dns) noteFirst(addresses []netip.Addr) {
+	if !slices.Equal(addresses, d.first) {
+		d.first = addresses
+		d.changes++
+	}
+}
+
 func sortedAddresses(of map[netip.Addr]float64) (out []netip.Addr) {
 	for a := range of {
 		out = append(out, a)
@@ -153,32 +186,9 @@ func sortedAddresses(of map[netip.Addr]float64) (out []netip.Addr) {
 func (w *world) wait(d time.Duration) {
 	for ; d > 0; d -= sampleEvery {
 		w.run.Advance(sampleEvery)
-		now := w.run.Now()
-		if w.excuse != nil && w.excuse() {
-			w.excusedUntil = now.Add(rota.DefaultTiming().SlowInterval + noticeTime) // until a host that was down for long is probed
-			w.expectMissing(w.returnTime())
-		}
-		if w.sharesAt(w.dns[0]); w.measuring && slices.ContainsFunc(w.measured, func(s *service) bool { return len(s.right) > 0 }) {
-			if w.watched += sampleEvery; now.Before(w.excusedUntil) {
-				w.excused += sampleEvery
-			}
-		}
+		excused := w.excuse != nil && w.excuse()
 		for _, dns := range w.dns {
-			s := w.sharesAt(dns)
-			if !w.measuring || now.Before(w.excusedUntil) {
-				continue
-			}
-			dns.lost += s.lost * sampleEvery.Seconds()
-			dns.missing += s.missing * sampleEvery.Seconds()
-			if s.lost > 0 && now.After(w.lostUntil) {
-				w.failf("%s: %.0f %% of clients are still lost", dns.publisher, 100*s.lost)
-			}
-			if s.drained && now.After(w.lostUntil) {
-				w.failf("%s: clients still get a drained host", dns.publisher)
-			}
-			if s.missing > 1e-9 && now.After(w.missingUntil) {
-				w.failf("%s: %.0f %% of the right answer are still missing", dns.publisher, 100*s.missing)
-			}
+			w.sample(dns, excused)
 		}
 		if w.always != nil && w.measuring {
 			w.always()
@@ -186,17 +196,65 @@ func (w *world) wait(d time.Duration) {
 	}
 }
 
+func (w *world) sample(d *dns, excused bool) {
+	s, now, limits := w.sharesAt(d), w.run.Now(), w.limitsOf(d)
+	if excused = excused || limits.cannotKnow; excused {
+		d.excusedUntil = now.Add(rota.DefaultTiming().SlowInterval + w.timeToNotice()) // until a host that was down for long is probed
+	}
+	if excused || limits.missesHosts {
+		extend(&d.missingUntil, now.Add(w.returnTime()))
+	}
+	if !w.measuring || !w.isReached(d) {
+		return
+	}
+	if d.node != "" && slices.ContainsFunc(w.measured, func(s *service) bool { return len(s.right) > 0 }) {
+		if w.watched += sampleEvery; now.Before(d.excusedUntil) {
+			w.excused += sampleEvery
+		}
+	}
+	if now.Before(d.excusedUntil) {
+		return
+	}
+	d.lost += s.lost * sampleEvery.Seconds()
+	d.missing += s.missing * sampleEvery.Seconds()
+	if now.Sub(w.cutAt) < w.returnTime() { // while a cut moves clients, a failure has no first share; it must still be noticed in time
+		d.allowed += s.lost * sampleEvery.Seconds()
+	}
+	if s.lost > 0 && now.After(d.lostUntil) {
+		w.failAt(d, "%s: %.0f %% of clients are still lost", d, 100*s.lost)
+	}
+	if s.drained && now.After(d.lostUntil) && (now.After(d.missingUntil) || !w.wasHit) {
+		w.failAt(d, "%s: clients still get a drained host", d)
+	}
+	if s.missing > 1e-9 && now.After(d.missingUntil) {
+		w.failAt(d, "%s: %.0f %% of the right answer are still missing", d, 100*s.missing)
+	}
+}
+
+func extend(until *time.Time, to time.Time) {
+	if to.After(*until) {
+		*until = to
+	}
+}
+
 // returnTime is how long a host may be missing after it serves again: until it is probed at the slow interval, or its hold ends. The hold is twice as
 // long for each failure that it had before.
 func (w *world) returnTime() time.Duration {
 	hold := min(rota.DefaultSafety().MinHold<<min(max(w.mostFailures-1, 0), 5), 10*time.Minute)
-	return max(rota.DefaultTiming().SlowInterval, hold) + noticeTime
+	return max(rota.DefaultTiming().SlowInterval, hold) + w.timeToNotice()
 }
 
 func (w *world) expectMissing(d time.Duration) {
-	if until := w.run.Now().Add(d); until.After(w.missingUntil) {
-		w.missingUntil = until
+	for _, dns := range w.dns {
+		extend(&dns.missingUntil, w.run.Now().Add(d))
 	}
+}
+
+// allowLoss lets a share of the clients of a DNS be lost from now on for some time.
+func (w *world) allowLoss(d *dns, share float64, within time.Duration) {
+	d.allowed += share * within.Seconds()
+	extend(&d.lostUntil, w.run.Now().Add(within))
+	extend(&d.missingUntil, w.run.Now().Add(within))
 }
 
 // change changes the truth. Clients that this makes lost may be so for the time to notice it.
@@ -214,27 +272,32 @@ func (w *world) change(do func()) {
 		if d.publisher == rota.Embedded {
 			own = share
 		}
-		d.allowed += max(share, own) * noticeTime.Seconds() // another DNS has only some of very many addresses
+		w.allowLoss(d, max(share, own), w.timeToNotice()) // another DNS has only some of very many addresses
 	}
-	w.lostUntil = w.run.Now().Add(noticeTime)
-	w.expectMissing(noticeTime)
 }
 
 // finish waits until all must be right, and compares the sums.
 func (w *world) finish() {
-	w.wait(max(w.missingUntil.Sub(w.run.Now()), w.excusedUntil.Sub(w.run.Now()), 0) + time.Minute)
+	end := w.run.Now()
+	for _, d := range w.dns {
+		extend(&end, d.missingUntil)
+		extend(&end, d.excusedUntil)
+	}
+	w.wait(end.Sub(w.run.Now()) + time.Minute)
 	for _, d := range w.dns {
 		if d.lost > d.allowed+1e-6 {
-			w.failf("%s: %.1f lost seconds, and %.1f are allowed", d.publisher, d.lost, d.allowed)
+			w.failAt(d, "%s: %.1f lost seconds, and %.1f are allowed", d, d.lost, d.allowed)
 		}
 	}
 }
 
-// failf notes the first failure.
-func (w *world) failf(format string, args ...any) {
+func (w *world) failf(format string, args ...any) { w.failAt(w.dns[0], format, args...) }
+
+// failAt notes the first failure.
+func (w *world) failAt(d *dns, format string, args ...any) {
 	if w.failure == "" {
 		w.failure = fmt.Sprintf("%v: ", w.sinceStart()) + fmt.Sprintf(format, args...)
-		x, _ := w.run.State().ExplainFor(w.measured[0].Name, rota.TypeA, rota.DefaultPlace)
+		x, _ := w.stateOf(d).ExplainFor(w.measured[0].Name, rota.TypeA, rota.DefaultPlace)
 		w.failure += "\nrota says: " + x.Summary
 		for _, e := range x.Endpoints[:min(len(x.Endpoints), 15)] {
 			w.failure += fmt.Sprintf("\n\t%v, priority %d: %s", e.Address, w.byAddress[e.Address].Priority, e.Why)

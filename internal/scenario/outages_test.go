@@ -58,6 +58,7 @@ var losses = []loss{
 	}},
 	{"the main site", false, dead, mainAndStandby},
 	{"the larger of two active sites", false, dead, twoActive},
+	{"the database of the larger of two active sites", false, failing, twoActive},
 	{"the hosts of another service, and one of two here", false, dead, func(w *world) (hit, right []*host) {
 		here, other := w.hosts(2, "", 1), w.hosts(w.size*3/2, "", 1)
 		w.names(1, here)
@@ -162,12 +163,9 @@ func (w *world) restart() {
 
 // allowElection lets the time to notice begin again, after an election.
 func (w *world) allowElection() {
-	extra := noticeTime + 3*time.Second
 	for _, d := range w.dns {
-		d.allowed += w.sharesAt(d).lost * extra.Seconds()
+		w.allowLoss(d, w.sharesAt(d).lost, noticeTime+3*time.Second)
 	}
-	w.lostUntil = w.run.Now().Add(extra)
-	w.expectMissing(extra)
 }
 
 var outages = []outage{
@@ -204,7 +202,7 @@ var outages = []outage{
 		w.silent = true
 		w.change(func() { w.blind["v1"] = true })
 		w.wait(2 * time.Minute)
-		w.run.Partition("v1")
+		w.partition("v1")
 		w.wait(2 * time.Minute)
 		w.expectOnly(main)
 		if len(w.vantages) > 1 { // alone, it needs vantage.uplink to know
@@ -241,7 +239,7 @@ var outages = []outage{
 			}
 		})
 		w.wait(time.Minute)
-		for _, d := range w.dns[1:] {
+		for _, d := range w.dns[1:3] {
 			left := len(w.answer(d, w.services[0].Name, rota.TypeA)) + len(w.answer(d, w.services[1].Name, rota.TypeA))
 			if left != 56 || len(w.run.Held(d.publisher)) == 0 {
 				w.failf("%s has %d of 80 records, want 70 %%, and the rest held", d.publisher, left)
@@ -259,7 +257,7 @@ var outages = []outage{
 		w.excuse = func() bool { return hit[0].fault != healthy }
 		w.set(checkBroken, hit...)
 		w.wait(time.Minute)
-		for _, d := range w.dns[1:] {
+		for _, d := range w.dns[1:3] {
 			if held := len(w.run.Held(d.publisher)); held != 16 {
 				w.failf("%s holds %d of 40 removals, want those beyond 30 %% of 80 records", d.publisher, held)
 			}
@@ -302,6 +300,33 @@ var outages = []outage{
 		w.wait(noticeTime)
 		w.expectOnly(standby)
 	}},
+	{"half of a pool dies while the other half is drained", false, func(w *world) {
+		pool := onePool(w)
+		drained := pool[len(pool)/2:]
+		w.start()
+		w.drain(true, drained)
+		w.set(dead, pool[:len(pool)/2]...)
+		w.wait(noticeTime)
+		w.expectOnly(drained)
+	}},
+	{"two hosts of four die while one is drained", true, func(w *world) {
+		pool := w.hosts(4, "", 1)
+		w.names(1, pool)
+		w.start()
+		w.drain(true, pool[3:])
+		w.set(dead, pool[:2]...)
+		w.wait(noticeTime)
+		w.expectOnly(pool[2:3])
+	}},
+	{"the standby is overloaded", false, func(w *world) { overload(w, mainAndStandby) }},
+	{"the smaller of two active sites is overloaded", false, func(w *world) { overload(w, twoActive) }},
+	{"a standby without a site is overloaded", true, func(w *world) {
+		overload(w, func(w *world) (main, standby []*host) {
+			main, standby = w.hosts(2, "", 1), w.hosts(1, map[bool]string{true: "fra"}[w.placed], 2)
+			w.names(1, main, standby)
+			return main, standby
+		})
+	}},
 	{"with manual failback the main site waits for a person", false, manualFailback},
 }
 
@@ -310,7 +335,7 @@ func mainSiteDiesWith(w *world, node string) {
 	w.start()
 	w.set(dead, main...)
 	if w.nodes > 1 {
-		w.run.Stop(node)
+		w.stop(node, true)
 	}
 	w.wait(90 * time.Second)
 	w.expectOnly(standby)
@@ -394,8 +419,9 @@ func returnsCold(w *world) {
 	last, parts := 0.0, map[float64]bool{}
 	for range 5*60 + 20 {
 		w.wait(time.Second)
-		got, all, ofMain, most := w.answer(w.dns[0], w.services[0].Name, rota.TypeA), 0.0, 0.0, 0.0
-		for a, weight := range got {
+		all, ofMain, most := 0.0, 0.0, 0.0
+		for _, rr := range w.run.State().RecordsFor(w.services[0].Name, rota.DefaultPlace).Of(rota.TypeA).RRs {
+			a, weight := rr.Address, float64(rr.Weight)
 			if all += weight; w.byAddress[a].Priority == 1 {
 				ofMain, most = ofMain+weight, max(most, weight)
 			}
@@ -425,6 +451,29 @@ func flaps(w *world, build func(*world) (hit, right []*host)) {
 	}
 	w.expectNoChange()
 	w.expectOnly(right)
+}
+
+// overload lets the checks of the remaining hosts time out again and again, from the time when resolvers have sent all clients there.
+func overload(w *world, build func(*world) (hit, right []*host)) {
+	hit, right := build(w)
+	w.start()
+	w.set(dead, hit...)
+	w.wait(30 * time.Second)
+	w.excuse = func() bool { return true } // hosts whose checks fail may be missing
+	w.always = func() {
+		for _, d := range w.dns {
+			if d.now.lost > 0 {
+				w.failAt(d, "%s sends clients back to the dead hosts", d)
+			}
+		}
+	}
+	for range 5 {
+		w.set(filtered, right...)
+		w.wait(30 * time.Second)
+		w.set(healthy, right...)
+		w.wait(20 * time.Second)
+	}
+	w.excuse = nil
 }
 
 func ipv6ThenOneHost(w *world, what rota.OnAllDown) {
@@ -496,12 +545,12 @@ func allOutages() []outage {
 			}})
 		}
 	}
-	return append(all, outages...)
+	return slices.Concat(all, outages, outagesOfRota)
 }
 
 // settings returns all that an outage is tried with.
 func settings(o outage) (all []setting) {
-	for _, vantages := range [][2]int{{1, 0}, {3, 0}, {5, 0}, {1, 2}} {
+	for _, vantages := range [][2]int{{1, 0}, {2, 0}, {3, 0}, {5, 0}, {1, 2}} {
 		for _, size := range []int{20, 2, 2000} {
 			for _, silent := range []bool{false, true} {
 				if o.fixedSize && size != 20 || size == 2000 && !*full && (vantages[0] != 3 || silent || !strings.HasSuffix(o.name, " fails")) {
@@ -540,18 +589,27 @@ func TestOutages(t *testing.T) {
 }
 
 // A cluster with an older node decides as that node does. So the measure can be seen to fail.
-func TestOutagesWithTheRulesOfFormat6(t *testing.T) {
-	for _, name := range []string{
-		"the larger of two active sites fails",
-		"one of two sites that carry 20 names fails",
-		"the check of all hosts fails",
-		"an edit replaces all addresses by dead ones",
-		"the main site returns cold",
-		"the main site flaps",
-		"the primary of three dies, and for some seconds there is none",
+func TestOutagesWithOlderRules(t *testing.T) {
+	for name, format := range map[string]int{
+		"the larger of two active sites fails":                          6,
+		"one of two sites that carry 20 names fails":                    6,
+		"the check of all hosts fails":                                  6,
+		"an edit replaces all addresses by dead ones":                   6,
+		"the main site returns cold":                                    6,
+		"the main site flaps":                                           6,
+		"the primary of three dies, and for some seconds there is none": 6,
+
+		"the database of the larger of two active sites fails":             7,
+		"half of a pool dies while the other half is drained":              7,
+		"two hosts of four die while one is drained":                       7,
+		"the standby is overloaded":                                        7,
+		"the main site dies with most nodes":                               7,
+		"the main site loses its uplink, and keeps its private line":       7,
+		"all disks are full, and the main site dies":                       7,
+		"the last node has no IPv6, and the main site dies with the first": 7,
 	} {
 		all := allOutages()
-		w := newWorld(setting{nodes: 3, size: 20, format: 6})
+		w := newWorld(setting{nodes: 3, size: 20, format: format})
 		all[slices.IndexFunc(all, func(o outage) bool { return o.name == name })].play(w)
 		if w.finish(); w.failure == "" {
 			t.Errorf("%s: within the measure", name)

@@ -21,7 +21,6 @@ type randomOutage struct {
 	sites  [][]*host
 	all    []*host
 
-	stopped    map[string]bool // vantages
 	frozen     bool
 	lastChange time.Time // of what probes find, other than by the broken check
 	brokenAt   time.Time // since when the check of all hosts fails; zero: it does not
@@ -31,8 +30,8 @@ func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 
 func newRandomOutage(seed uint64, format int) *randomOutage {
 	r := rand.New(rand.NewPCG(seed, 1))
-	o := &randomOutage{random: r, stopped: map[string]bool{}}
-	o.world = newWorld(setting{nodes: oneOf(r, 1, 3, 3, 5), agents: oneOf(r, 0, 0, 2), silent: r.IntN(2) == 0, seed: seed, format: format})
+	o := &randomOutage{random: r}
+	o.world = newWorld(setting{nodes: oneOf(r, 1, 2, 3, 3, 5), agents: oneOf(r, 0, 0, 2), silent: r.IntN(2) == 0, seed: seed, format: format})
 	two, three := []string{"ams", "fra"}, []string{"ams", "fra", "nyc"}
 	siteNames := oneOf(r, []string{""}, []string{"ams"}, two, two, two, three, three, three)
 	pools := make([][]*host, oneOf(r, 1, 1, 1, 2, 5))
@@ -48,47 +47,31 @@ func newRandomOutage(seed uint64, format int) *randomOutage {
 	for _, pool := range pools {
 		o.names(oneOf(r, 1, 1, 2, 10/len(pools)), pool)
 	}
+	places := oneOf(r, 1, 2, 2, 3, 3)
+	for i := range o.vantages {
+		o.vantages[i].Site = three[i%places]
+	}
+	o.uplink = r.IntN(3) == 0
 	o.size, o.excuse = len(o.all), o.nobodyCouldKnow
 	return o
 }
 
-// nobodyCouldKnow has the cases that docs/start/decisions.md names, and the freeze. It looks only at the truth.
+// nobodyCouldKnow has the cases that docs/start/decisions.md names, and the freeze. It looks only at the truth. See also limitsOf.
 func (o *randomOutage) nobodyCouldKnow() bool {
-	voting, nodes := 0, 0
-	for _, v := range o.vantages {
-		if !o.stopped[v.Name] && !o.blind[v.Name] {
-			voting++
-		}
-		if !o.stopped[v.Name] && !v.Agent {
-			nodes++
-		}
-	}
-	noMajority := 2*voting <= len(o.vantages) || 2*nodes <= o.nodes
 	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-rota.TroubleGap-noticeTime))
-	return o.frozen || noMajority || hiddenChange || o.looksLikeBrokenCheck()
+	return o.frozen || hiddenChange || o.looksLikeBrokenCheck()
 }
 
 func (o *randomOutage) with(f fault, of []*host) []*host {
 	return slices.DeleteFunc(slices.Clone(of), func(h *host) bool { return h.fault != f })
 }
 
-// stop stops a vantage, or starts it again.
-func (o *randomOutage) stop(name string, stopped bool) {
-	o.tell("%s is stopped: %v", name, stopped)
-	if o.stopped[name] = stopped; stopped {
-		o.run.Stop(name)
-	} else {
-		o.run.Restart(name)
-	}
-	o.allowElection()
-}
-
 func (o *randomOutage) step() {
 	r := o.random
 	at := r.IntN(len(o.sites))
 	site, vantage := o.sites[at], oneOf(r, o.vantages...).Name
-	canOrder, kind := o.run.Leader() != "", r.IntN(14)
-	if kind <= 8 || kind == 11 || !o.brokenAt.IsZero() {
+	canOrder, kind := o.canOrder(), r.IntN(20)
+	if kind <= 8 || kind == 11 || kind >= 14 || !o.brokenAt.IsZero() {
 		o.lastChange = o.run.Now()
 		defer func() { o.lastChange = o.run.Now() }() // some steps take time
 	}
@@ -99,19 +82,16 @@ func (o *randomOutage) step() {
 	switch kind {
 	case 0, 1:
 		o.set(oneOf(r, dead, dead, failing), oneOf(r, o.all...))
-	case 2, 3:
+	case 2:
+		o.set(oneOf(r, dead, failing), site...)
+	case 3, 4: // with the nodes and agents that stand there
 		o.set(dead, site...)
-	case 4: // with the nodes and agents that stand there
-		o.set(dead, site...)
-		for i, v := range o.vantages {
-			if len(o.sites) > 1 && i%3 == at {
-				o.stop(v.Name, true)
-			}
-		}
+		o.stopSite(site[0].Site, true)
 	case 5:
 		o.oneByOne(dead, oneOf(r, 20*time.Second, 2*time.Minute), site)
 	case 6:
 		o.set(working, o.with(dead, site)...)
+		o.stopSite(site[0].Site, false)
 	case 7:
 		o.oneByOne(working, 30*time.Second, slices.Concat(o.with(dead, o.all), o.with(failing, o.all)))
 	case 8:
@@ -127,14 +107,7 @@ func (o *randomOutage) step() {
 			o.brokenAt = time.Time{}
 		}
 	case 11:
-		o.blind[vantage] = !o.blind[vantage]
-		if o.blind[vantage] && len(o.vantages) == 1 { // all hosts seem to fail
-			for _, h := range o.all {
-				h.failures++
-				o.mostFailures = max(o.mostFailures, h.failures)
-			}
-		}
-		o.tell("%s reaches no host: %v", vantage, o.blind[vantage])
+		o.setBlind(vantage, !o.blind[vantage])
 	case 12:
 		o.stop(vantage, !o.stopped[vantage] && r.IntN(2) == 0)
 	case 13:
@@ -142,19 +115,41 @@ func (o *randomOutage) step() {
 			o.order(rota.Event{Kind: map[bool]rota.EventKind{false: rota.EventFreeze, true: rota.EventThaw}[o.frozen], Actor: "operator", Reason: "work"})
 			o.frozen = !o.frozen
 		}
+	case 14, 15:
+		node := o.vantages[r.IntN(o.nodes)].Name
+		o.fillDisk(node, !o.diskFull[node])
+	default:
+		switch {
+		case o.cut != "" || len(o.apart) > 0:
+			o.heal()
+		case kind == 16 || site[0].Site == "":
+			o.partition(vantage)
+		default:
+			o.cutSite(site[0].Site, r.IntN(2) == 0)
+		}
 	}
 }
 
 func (o *randomOutage) play() {
 	o.start()
-	for range 1 + o.random.IntN(5) {
+	for range 1 + o.random.IntN(7) {
 		o.step()
 		o.wait(oneOf(o.random, time.Second, 7*time.Second, 30*time.Second, 100*time.Second, 200*time.Second))
 	}
 	o.finish()
 	// Whatever has happened: when all is mended, all is right again.
-	clear(o.blind)
+	if o.cut != "" || len(o.apart) > 0 {
+		o.lastChange = o.run.Now()
+		o.heal()
+		o.wait(time.Minute)
+	}
 	for _, v := range o.vantages {
+		if o.blind[v.Name] {
+			o.setBlind(v.Name, false)
+		}
+		if o.diskFull[v.Name] {
+			o.fillDisk(v.Name, false)
+		}
 		if o.stopped[v.Name] {
 			o.stop(v.Name, false)
 		}
@@ -170,6 +165,7 @@ func (o *randomOutage) play() {
 		o.drain(false, drained)
 	}
 	o.finish()
+	o.expectAgreement()
 }
 
 func TestRandomOutages(t *testing.T) {

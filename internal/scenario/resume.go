@@ -89,6 +89,7 @@ func (r *Run) fork() *Run {
 	if t := r.term; t != nil {
 		out.term = &term{node: out.vantage(t.node.Name), leader: t.leader.Clone(), confirmations: t.confirmations.Clone(), reports: maps.Clone(t.reports)}
 		out.after(0, out.term.node.report)
+		out.watchContact()
 	} else {
 		out.checkLeader()
 	}
@@ -104,7 +105,8 @@ func forkVantage(v vantage, r *Run) *vantage {
 		v.opinions = slices.Clone(old.opinions)
 		v.reportSoon()
 	}
-	v.uplink = old.uplink
+	v.uplink, v.local, v.stalledSince = old.uplink, old.local.Clone(), old.stalledSince
+	v.after(0, v.decideLocally)
 	if v.uplink.planned = false; old.uplink.planned {
 		v.wakeUplink()
 	}

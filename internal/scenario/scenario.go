@@ -78,6 +78,8 @@ type Run struct {
 
 	term     *term // nil: there is no leader
 	electing bool
+
+	changedAtNodes map[rota.Name]bool // see noteAnswers
 }
 
 // New starts all vantages, with a first configuration and an empty state.
@@ -147,6 +149,11 @@ func (r *Run) Order(e rota.Event) error {
 }
 
 func (r *Run) apply(e rota.Event) error {
+	if r.term == nil || !r.canLead(r.term.node) { // a full disk
+		r.term = nil
+		r.checkLeader()
+		return ErrNoLeader
+	}
 	e.Index, e.At = r.state.Index()+1, r.Now()
 	before := r.state
 	next, err := before.Apply(e)

@@ -17,7 +17,9 @@ type vantage struct {
 	voter     bool        // in elections
 	partition int         // it reaches the vantages that have the same
 	state     *rota.State // the last one that it got
-	*process              // nil: it is stopped
+	diskFull  bool
+	stored    rota.LocalDecisions
+	*process  // nil: it is stopped
 }
 
 // process is what a vantage loses when it stops.
@@ -30,6 +32,10 @@ type process struct {
 	reported  time.Time
 	retryAt   time.Time // it sends no report before
 	uplink    uplink
+
+	local        rota.Local
+	stalledSince time.Time // as in rota.LocalInput
+	localWake    time.Time
 }
 
 // probed is a target of one vantage.
@@ -56,6 +62,8 @@ func (v *vantage) start() {
 	v.startWith(nil)
 	v.editTargets(rota.TargetEdit{Set: v.run.state.Targets()})
 	v.wakeUplink()
+	v.local, v.stalledSince = rota.ResumeLocal(v.stored), v.run.Now()
+	v.decideLocally()
 }
 
 // startWith starts a process that has opinions already, and probes nothing yet.
@@ -261,9 +269,12 @@ func (v *vantage) report() {
 		v.deliverReport()
 		v.run.lead()
 	}
+	v.decideLocally()
 }
 
-func (v *vantage) deliverReport() {
+func (v *vantage) deliverReport() { v.run.term.reports[v.Name] = v.ownReport() }
+
+func (v *vantage) ownReport() *rota.Report {
 	v.shared = true
-	v.run.term.reports[v.Name] = &rota.Report{Vantage: v.Name, At: v.run.Now(), Abstain: v.uplink.abstention.Text, Opinions: v.opinions}
+	return &rota.Report{Vantage: v.Name, At: v.run.Now(), Abstain: v.uplink.abstention.Text, Opinions: v.opinions}
 }

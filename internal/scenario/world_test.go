@@ -30,9 +30,10 @@ type host struct {
 	fault            fault
 	failures         int
 	drained, removed bool
+	offline          bool // its site has no uplink
 }
 
-func (h *host) serves() bool { return h.fault != dead && h.fault != failing }
+func (h *host) serves() bool { return h.fault != dead && h.fault != failing && !h.offline }
 
 type service struct {
 	rota.Service
@@ -71,28 +72,33 @@ type world struct {
 	regions   map[string][]string // as in Site.Vantages, by site
 	uplink    bool                // vantages have uplink checks
 	story     []string
+	rotaFaults
 
 	truths       int // grows with each change of the truth
 	mostFailures int // of one host
 
-	dns                                   []*dns
-	measuring                             bool
-	lostUntil, missingUntil, excusedUntil time.Time
-	watched, excused                      time.Duration
-	excuse                                func() bool // whether nobody could know the truth now; may be nil
-	always                                func()      // is called at each sample; may be nil
-	failure                               string
+	dns              []*dns // the committed state, which secondaries get; two publishers; the name server of each node
+	measuring        bool
+	watched, excused time.Duration
+	excuse           func() bool // whether nobody could know the truth now; may be nil
+	always           func()      // is called at each sample; may be nil
+	failure          string
 }
 
 var testCheck = rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Timing: rota.DefaultTiming()}
 
 func newWorld(s setting) *world {
 	w := &world{setting: s, byAddress: map[netip.Addr]*host{}, blind: map[string]bool{}, truths: 1}
+	w.rotaFaults = rotaFaults{stopped: map[string]bool{}, diskFull: map[string]bool{}, apart: map[string]bool{}}
+	w.quorum.Dynamic = s.format == 0
 	for i := range s.nodes + s.agents {
 		w.vantages = append(w.vantages, rota.Vantage{Name: fmt.Sprint("v", i+1), Agent: i >= s.nodes})
 	}
 	for _, p := range []string{rota.Embedded, "rfc2136", "provider"} {
 		w.dns = append(w.dns, &dns{publisher: p})
+	}
+	for _, v := range w.vantages[:s.nodes] {
+		w.dns = append(w.dns, &dns{publisher: rota.Embedded, node: v.Name})
 	}
 	return w
 }
@@ -166,8 +172,9 @@ func (w *world) boot() {
 		{Name: "provider", Records: records, WriteTime: time.Second}, // it has to read and compare first
 	}}
 	if w.uplink {
-		o.Uplink = func(v string) bool { return !w.blind[v] }
+		o.Uplink = func(v string) bool { return !w.blind[v] && !w.isOffline(v) }
 	}
+	o.Accepts = func(string) bool { return w.run == nil || !w.isOffline(w.run.Leader()) }
 	var err error
 	if w.run, err = scenario.New(o); err != nil {
 		panic(err)
@@ -192,7 +199,9 @@ func (w *world) beginMeasuring() {
 
 func (w *world) probe(vantage string, t rota.Target) rota.Observation {
 	switch h := w.byAddress[t.Address]; {
-	case w.blind[vantage], h.Site != "" && w.cutFrom[vantage] == h.Site, w.silent && (h.fault == dead || h.fault == filtered):
+	case t.Address.Is6() && vantage == w.withoutIPv6:
+		return rota.Observation{Class: rota.ClassUnroutable, Reason: "no route"}
+	case w.blind[vantage], w.isHidden(h, vantage), h.Site != "" && w.cutFrom[vantage] == h.Site, w.silent && (h.fault == dead || h.fault == filtered):
 		return rota.Observation{Status: rota.Down, Class: rota.ClassTimeout, Reason: "timeout", Took: t.Check.Timeout}
 	case h.fault == dead, h.fault == filtered:
 		return rota.Observation{Status: rota.Down, Class: rota.ClassRefused, Reason: "refused"}
@@ -304,6 +313,9 @@ func addresses(hosts ...[]*host) (out []netip.Addr) {
 func (w *world) expectOnly(hosts ...[]*host) {
 	want := addresses(hosts...)
 	for _, d := range w.dns {
+		if !w.isReached(d) || w.needsLeader(d) {
+			continue
+		}
 		got, room := sortedAddresses(w.answer(d, w.measured[0].Name, rota.TypeA)), len(want)
 		if d.publisher != rota.Embedded {
 			room = min(room, rota.MaxAnswer)
@@ -313,7 +325,7 @@ func (w *world) expectOnly(hosts ...[]*host) {
 			return !ok
 		})
 		if foreign || len(got) != room {
-			w.failf("%s has %d addresses, want %d; others than wanted: %v", d.publisher, len(got), room, foreign)
+			w.failf("%s has %d addresses, want %d; others than wanted: %v", d, len(got), room, foreign)
 		}
 	}
 }
@@ -321,7 +333,7 @@ func (w *world) expectOnly(hosts ...[]*host) {
 func (w *world) expectNoChange() {
 	for _, d := range w.dns {
 		if d.changes > 0 {
-			w.failf("%s: the answer changed %d times", d.publisher, d.changes)
+			w.failf("%s: the answer changed %d times", d, d.changes)
 		}
 	}
 }
@@ -330,7 +342,7 @@ func (w *world) expectNoChange() {
 func (w *world) expectSums(lost, missing float64) {
 	for _, d := range w.dns {
 		if d.lost > lost || d.missing > missing {
-			w.failf("%s: %.1f lost and %.1f missing seconds, want at most %.1f and %.1f", d.publisher, d.lost, d.missing, lost, missing)
+			w.failf("%s: %.1f lost and %.1f missing seconds, want at most %.1f and %.1f", d, d.lost, d.missing, lost, missing)
 		}
 	}
 }

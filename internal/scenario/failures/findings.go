@@ -58,7 +58,32 @@ func (t *trial) lostMajority() *Finding {
 	if t.after.Leader() != "" {
 		have, need := t.after.Votes()
 		f.Position = cmp.Or(at("vantage", "quorum"), at("vantage"), f.Position)
-		f.Text, f.Cure = fmt.Sprintf("a verdict needs %d votes and gets only %d", need, have), "use `quorum: majority`, with less than half of the vantages in each site"
+		f.Text, f.Cure = fmt.Sprintf("a verdict needs %d votes and gets only %d", need, have), "use the default quorum, with less than half of the vantages in each site"
+		return f
+	}
+	return t.withoutLeader(f)
+}
+
+// withoutLeader adds to a finding what keeps the remaining nodes from deciding alone. It returns nil if nothing does.
+func (t *trial) withoutLeader(f *Finding) *Finding {
+	published, waits := false, false
+	for _, v := range t.services {
+		published = published || slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded })
+		waits = waits || !v.Policy.FailsOverLocally()
+	}
+	switch {
+	case !t.after.DecidesLocally():
+		if !t.in.Spec.Quorum.Dynamic && !published && len(t.in.Nodes) > 1 {
+			f.Cure += "; or remove `vantage.quorum`, so that a node can decide alone"
+		}
+	case published:
+		f.Text += ", and only a leader writes to another DNS"
+		f.Cure += "; or delegate the names to rota's own name server"
+	case waits:
+		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover --here`"
+		f.Cure += "; or write `policy: {without_leader: failover}`"
+	default:
+		return nil
 	}
 	return f
 }
@@ -113,7 +138,7 @@ func (t *trial) describeNoSpare(f *Finding, e scenario.Effect, family rota.Type)
 
 func (t *trial) panicCure(v *rota.Service, e scenario.Effect, family rota.Type) (keys []string, cure string) {
 	left, misjudged := 0, false
-	for _, m := range t.after.State().SelectionFor(v.Name, e.Client.Place).Family(family).Candidates {
+	for _, m := range t.after.StateFor(e.Client).SelectionFor(v.Name, e.Client.Place).Family(family).Candidates {
 		if t.survives(m) {
 			left, misjudged = left+1, misjudged || m.Health == rota.Down
 		}

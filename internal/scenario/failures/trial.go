@@ -109,7 +109,7 @@ func (t *trial) cause(e scenario.Effect) (Kind, rota.Type) {
 	case works(e.After):
 		return "", rota.TypeA
 	}
-	selection := t.after.State().SelectionFor(e.Name, e.Client.Place)
+	selection := t.after.StateFor(e.Client).SelectionFor(e.Name, e.Client.Place)
 	family := lostFamily(e.After, selection)
 	switch pick := selection.Family(family); {
 	case t.services[e.Name].Disabled:
@@ -120,7 +120,7 @@ func (t *trial) cause(e scenario.Effect) (Kind, rota.Type) {
 		return noServer, family
 	case len(t.in.Nodes) == 1 && t.after.Leader() == "":
 		return noNode, family
-	case !t.decides():
+	case !t.decidesFor(e.Name, e.Client.Publisher):
 		return NoMajority, family
 	case slices.ContainsFunc(t.failure, func(p *part) bool { return p.target == "publisher:"+e.Client.Publisher }):
 		return notWritten, family
@@ -132,10 +132,8 @@ func (t *trial) cause(e scenario.Effect) (Kind, rota.Type) {
 
 func isDead(r scenario.Record) bool { return r.Dead }
 
-// works reports whether all clients get something that works. A dead address that comes last counts, too, because resolvers change the order.
-func works(a scenario.Answer) bool {
-	return a.Lost() == 0 && !slices.ContainsFunc(a.Records, isDead)
-}
+// works reports whether all clients get something that works.
+func works(a scenario.Answer) bool { return a.Lost() == 0 }
 
 // lostFamily returns the address family in which an answer loses clients; IPv4 if it does in both.
 func lostFamily(a scenario.Answer, s *rota.Selection) rota.Type {
@@ -150,6 +148,11 @@ func lostFamily(a scenario.Answer, s *rota.Selection) rota.Type {
 func (t *trial) decides() bool {
 	have, need := t.after.Votes()
 	return t.after.Leader() != "" && have >= need
+}
+
+// decidesFor reports whether verdicts can still change what one DNS answers for a service.
+func (t *trial) decidesFor(n rota.Name, publisher string) bool {
+	return t.decides() || t.after.Leader() == "" && publisher == rota.Embedded && t.after.FailsOverLocally(n)
 }
 
 func (t *trial) newCase(e scenario.Effect, cause Kind) Case {

@@ -87,8 +87,9 @@ func TestExpectations(t *testing.T) {
 		{"0s: {GEO, client: 10.1.1.1, answer: site:fra}; 0s: {GEO, client: 81.2.69.1, answer: site:fra}; 0s: {GEO, client: site:fra, answer: site:fra}", passed},
 		{"0s: refuse publisher:bind; 0s: down site:ams; 1m: {WWW, client: DE, answer: site:fra}", "publisher bind refuses writes"},
 		{"0s: refuse publisher:bind; 0s: down site:ams; 1m: {WWW, publisher: dns, answer: site:fra}", passed},
-		{"0s: partition node:n3; 0s: down 192.0.2.10; 1m: {WWW, max_lost: 0%}", "(publisher dns, node n3)"},
-		{"0s: partition node:n3; 0s: down 192.0.2.10; 1m: {WWW, node: n2, max_lost: 0%}; 1m: {WWW, node: n3, answer: site:ams}", passed},
+		{"0s: partition node:n3; 0s: down 192.0.2.10; 1m: {WWW, max_lost: 0%}", passed},
+		{"0s: partition node:n3; 0s: drain 192.0.2.10; 1m: {WWW, answer: site:fra}", "(publisher dns, node n3)"},
+		{"0s: partition node:n3; 0s: drain 192.0.2.10; 1m: {WWW, node: n2, answer: site:fra}; 1m: {WWW, node: n3, answer: site:ams}", passed},
 		{"0s: down node:n3; 0s: {GEO, node: n3, answer: []}", "no name server answers"},
 		{`0s: down *; 1m: {expect: "*", max_lost: 50%}`, "also  www.example.org"},
 

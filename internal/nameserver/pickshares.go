@@ -1,0 +1,58 @@
+package nameserver
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// RecordShare is a record with the share of clients that use it.
+type RecordShare struct {
+	rota.RR
+	First    float64 // if resolvers keep the order of an answer
+	Shuffled float64 // if they do not
+}
+
+// Shares returns the records of a type that a service's answers can have.
+func Shares(s *rota.Service, records rota.Records, t rota.Type) []RecordShare {
+	if t == rota.TypeCNAME {
+		return sharesOf(aliasesOf(s.Zone, s, records), 1)
+	}
+	cs := candidates(addressesOf(records.Of(t), s.Name == s.Zone), s.Policy.Pick)
+	preferred := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return c.last })
+	if sticky(s) || s.Policy.Answers > 0 && s.Policy.Answers <= len(preferred) {
+		cs = preferred
+	}
+	rrs, byWeight := make([]rota.RR, len(cs)), len(cs) > 1 && weighted(cs, s.Policy.Pick)
+	for i, c := range cs {
+		if rrs[i] = (rota.RR{Address: c.addr, Weight: 1}); byWeight {
+			rrs[i].Weight = c.weight
+		}
+	}
+	return sharesOf(rrs, min(s.Policy.MaxInAnswer(), len(rrs)))
+}
+
+// sharesOf returns the shares in answers with k records, which are drawn as in drawMembers.
+func sharesOf(rrs []rota.RR, k int) []RecordShare {
+	out, sum := make([]RecordShare, len(rrs)), uint64(0)
+	for i, rr := range rrs {
+		out[i].RR, sum = rr, sum+rr.Weight
+	}
+	part := func(weight, of uint64, among int) float64 {
+		if of == 0 {
+			return 1 / float64(among)
+		}
+		return float64(weight) / float64(of)
+	}
+	slices.SortStableFunc(out, func(a, b RecordShare) int { return cmp.Compare(b.Weight, a.Weight) })
+	places, rest, among := k, sum, len(out) // without the records that are in each answer
+	for i := range out {
+		s := &out[i]
+		inAnswer := min(1, float64(places)*part(s.Weight, rest, among))
+		if s.First, s.Shuffled = part(s.Weight, sum, len(out)), inAnswer/float64(k); inAnswer == 1 {
+			places, rest, among = places-1, rest-s.Weight, among-1
+		}
+	}
+	return out
+}
