@@ -286,7 +286,7 @@ func TestConfigDifferenceIsOfOneConfiguration(t *testing.T) {
 		return next
 	}
 	st := apply(new(rota.State))
-	d := configDifference{with: st.SpecWithoutServices(), services: st.Catalog().ConfiguredServices()}
+	d := configDifference{with: st.SpecWithoutServices(), marks: st.Revision().MarksFormat(), services: st.Catalog().ConfiguredServices()}
 	if !d.isOf(st) {
 		t.Error("the same configuration is compared again")
 	}

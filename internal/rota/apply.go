@@ -280,7 +280,9 @@ func (t *transaction) useConfiguration(s configuration) error {
 			t.mustDecide(p.name)
 		}
 	}
-	t.decideDue()
+	if addsMark := s.spec.Quorum.marked() && !t.before.spec.Quorum.marked(); !addsMark { // that follows an upgrade, which must change no answer
+		t.decideDue()
+	}
 	return nil
 }
 

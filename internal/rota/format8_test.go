@@ -2,7 +2,9 @@ package rota
 
 import (
 	"encoding/json"
+	"net/netip"
 	"testing"
+	"time"
 )
 
 func TestQuorumIsMarkedAfterAnUpgrade(t *testing.T) {
@@ -69,5 +71,23 @@ func TestWritingTheQuorumIsAnEdit(t *testing.T) {
 		if got := (ConfigHashes{Files: "new", Quorum: "written=true"}).EditedSince(ConfigHashes{Files: "old", Quorum: had}); got != want {
 			t.Errorf("after %q: edited %v", had, got)
 		}
+	}
+}
+
+// Since format 2 a drained endpoint serves if no other is up, so a new decision would change this answer.
+func TestMarkOfTheQuorumChangesNoAnswer(t *testing.T) {
+	s, _ := counting(t, Quorum{}, "up")
+	spec := s.Spec()
+	v, drained := &spec.Services[0], netip.MustParseAddr("192.0.2.2")
+	spec.Sites, v.Endpoints = nil, append(v.Endpoints, Endpoint{Address: drained, Weight: 1})
+	verdict := func(status Status) Event {
+		return Event{Kind: EventVerdicts, Verdicts: []Verdict{{Target: s.Targets()[0].ID, Status: status}}}
+	}
+	drain := Override{Endpoint: EndpointID{v.Name, drained}, Action: ActionDrain, Author: "tom", Reason: "work", Set: epoch, Expires: epoch.Add(time.Hour)}
+	s = afterEvents(t, new(State), Event{Kind: EventSpec, Spec: &spec}, verdict(Up), Event{Kind: EventOverride, Overrides: []Override{drain}}, verdict(Down),
+		Event{Kind: EventLead, Lead: &Lead{Format: 8}})
+	spec.Quorum.Dynamic = true
+	if got := afterEvents(t, s, Event{Kind: EventSpec, Spec: &spec}).Selection(v.Name); !got.equal(s.Selection(v.Name)) {
+		t.Errorf("the answer is now %v", got.V4.Published())
 	}
 }
