@@ -37,6 +37,8 @@ func (w *waitFlags) check(c *cobra.Command, dryRun bool, other string) error {
 		return exitcode.Usagef("--wait prints text and cannot be used with -o; `%s -o json` shows the same data", other)
 	case w.timeout != 0 && !w.wait:
 		return exitcode.Usagef("--timeout can only be used with --wait")
+	case w.wait && c.Flags().Changed("here"):
+		return exitcode.Usagef("--here may change only one name server, so --wait cannot be used with it")
 	case w.wait && dryRun:
 		return exitcode.Usagef("--dry-run changes nothing, so --wait cannot be used with it")
 	}
@@ -84,7 +86,7 @@ func newDrainCommand(ui *console, g *globals) *cobra.Command {
 
 func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	var reason, by string
-	var everyone, dryRun bool
+	var everyone, dryRun, here bool
 	var w waitFlags
 	c := &cobra.Command{
 		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
@@ -93,6 +95,7 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			"Overrides of other authors stay. Give scripts their own --author: then they never end yours." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
+	c.Flags().BoolVar(&here, "here", false, hereHelp)
 	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
 	w.add(c, "wait until new checks find the endpoints up, and the DNS of every publisher has them")
 	c.Flags().StringVar(&reason, "reason", "", "why")
@@ -107,6 +110,9 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 		}
 		if everyone {
 			q.Set("everyone", "true")
+		}
+		if here {
+			q.Set("here", "true")
 		}
 		if dryRun {
 			q.Set("dry_run", "true")

@@ -24,6 +24,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required without --back")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&req.Partial, "partial", false, "skip services without a standby that is up")
+	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
 	c.MarkFlagsMutuallyExclusive("back", "for")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) (err error) {
 		var reply api.OverrideReply
@@ -31,6 +32,9 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 		case *back:
 			q := orderQuery(req.Reason, req.DryRun)
 			q.Set("match", args[0])
+			if req.Here {
+				q.Set("here", "true")
+			}
 			err = g.ask(cmd.Context(), http.MethodDelete, "/api/v1/failover", q, nil, &reply)
 		case strings.TrimSpace(req.Reason) == "" && !req.DryRun:
 			err = errNoReason

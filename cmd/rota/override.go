@@ -30,6 +30,8 @@ var errNoReason = exitcode.Usagef("--reason is missing: say why, so that others 
 
 const authorHelp = "whose override, such as deploy (default: the current user)"
 
+const hereHelp = "if there is no leader: change the answers of this node now, and tell the next leader"
+
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return rota.CleanReason("%s", reason) }
 
@@ -49,6 +51,7 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default 24h)")
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required")
+	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
 	c.Flags().BoolVar(&req.Force, "force", false, force)
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what the override would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
@@ -60,10 +63,10 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/overrides", nil, req, &reply); err != nil {
 			return err
 		}
-		if req.DryRun {
+		if req.DryRun && !req.Here { // a forecast begins with the committed state
 			return showOverrideForecast(cmd.Context(), ui, g, f, req, reply)
 		}
-		return ui.show(f, reply, func(b *strings.Builder) { writeOverrides(b, reply, nil, false) })
+		return ui.show(f, reply, func(b *strings.Builder) { writeOverrides(b, reply, nil, req.DryRun) })
 	})
 	return c
 }
@@ -157,6 +160,21 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 		}
 		fmt.Fprintf(b, "STILL ANSWERED: %s (no other endpoint can serve %s; with on_all_down: none the name would be empty)\n", humanize.Few(addrs, " "), service.Short())
 	}
+	writeLocalOrder(b, reply.Local)
+}
+
+// writeLocalOrder says where an order counts that could not be committed. o may be nil.
+func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
+	if o == nil {
+		return
+	}
+	fmt.Fprintf(b, "ONLY HERE: until a leader takes this order, it counts only for the name server of %s. Repeat it on the other nodes that clients reach.\n", o.Node)
+	if o.NotStored != "" {
+		fmt.Fprintf(b, "NOT STORED: repeat it after a restart of this node (%s)\n", o.NotStored)
+	}
+	if o.Frozen {
+		b.WriteString("FROZEN: the answers of this node change after `rota thaw --here`\n")
+	}
 }
 
 func newFailbackCommand(ui *console, g *globals) *cobra.Command {
@@ -169,6 +187,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
 	}
 	c.Flags().StringVar(&req.Reason, "reason", "", "why")
+	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would happen, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Services, req.Author, req.Reason = args, client.Author(), cleanReason(req.Reason)
@@ -181,6 +200,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 			}
 			writeFailbacks(b, reply.Services)
+			writeLocalOrder(b, reply.Local)
 		})
 	})
 	return c

@@ -37,6 +37,13 @@ type Options struct {
 	// there is no leader.
 	Append func(ctx context.Context, e rota.Event) (rota.Event, error)
 
+	// AppendHere is Append while events are committed. Otherwise it applies the event to LocalState, and returns a LocalOrder. nil: the node never decides alone.
+	AppendHere func(ctx context.Context, e rota.Event) (rota.Event, *LocalOrder, error)
+	// LocalState returns the copy of a node that decides alone, or else the state of Source.
+	LocalState func() *rota.State
+	// LocalRecords returns the last changes of answers that the node has made alone, oldest first. Each has the index of the event before it.
+	LocalRecords func() []rota.Record
+
 	// Records returns the events after an index, oldest first; with a limit above 0, only that many of the newest.
 	// Indexes have gaps. An event is returned here before Source reports the change of state.
 	Records func(after uint64, limit int) []rota.Record
@@ -166,6 +173,12 @@ func newServer(o Options) (*Server, error) {
 	if o.Records == nil {
 		o.Records = func(uint64, int) []rota.Record { return nil }
 	}
+	if o.LocalState == nil {
+		o.LocalState = func() *rota.State { return o.Source.State() }
+	}
+	if o.LocalRecords == nil {
+		o.LocalRecords = func() []rota.Record { return nil }
+	}
 	if o.Reports == nil {
 		o.Reports = func() []*rota.Report { return nil }
 	}
@@ -192,7 +205,7 @@ func newServer(o Options) (*Server, error) {
 	s.Reader = &Reader{o: o}
 	s.Writer = &Writer{
 		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.view, frozen: s.Reader.frozen, cluster: o.Cluster,
-		freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
+		appendHere: o.AppendHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
 	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: rateLimit[string]{burst: hostBurst, every: hostEvery}}
 	s.Diagnostics = &Diagnostics{

@@ -33,9 +33,13 @@ func changes(records []rota.Record) []ChangeView {
 }
 
 func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
+	why := t.Why
+	if e.Kind == EventLocal {
+		why = append([]string{e.Reason}, why...)
+	}
 	return ChangeView{
 		Event: e.Index, At: e.At, What: "answer", Service: t.Service.Short(), Type: t.Type,
-		Before: t.Before, After: t.After, Mode: t.Mode, Was: t.Was, Why: t.Why,
+		Before: t.Before, After: t.After, Mode: t.Mode, Was: t.Was, Why: why,
 	}
 }
 

@@ -27,6 +27,12 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 		}
 		z := v.publishers.zoneOf(publisher, svc)
 		have := z.recordsOf(svc.Name)
+		if v.state.DecidedLocally(svc.Name) && !v.hasAllReports {
+			have = nil
+			for _, w := range wantsOf(v.state.Committed(), svc, publisher) {
+				have = append(have, w.Set)
+			}
+		}
 		state, why := v.obstacle(publisher, z, svc, have)
 		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
 			if out.Blocked, out.Obstacle = state, why; state != "standby" {

@@ -143,12 +143,17 @@ type outlet struct {
 	publisher string
 	zone      *PublishedZone // nil: rota's own name server, or it is not known
 	has       map[string]bool
-	known     bool // has is what clients get; otherwise they get the answer
+	known     bool   // has is what clients get; otherwise they get the answer
+	lags      string // why it lacks what this node has decided alone, after "because"
 }
 
 func (v *view) outlets(svc *rota.Service) []outlet {
 	out := make([]outlet, len(svc.Publish))
 	for i, publisher := range svc.Publish {
+		if publisher != rota.Embedded && v.state.DecidedLocally(svc.Name) {
+			out[i] = v.committedOutlet(svc, publisher, "only a leader writes to "+publisher)
+			continue
+		}
 		o := outlet{publisher: publisher}
 		var data []string
 		if publisher != rota.Embedded {
@@ -173,6 +178,9 @@ func (v *view) outlets(svc *rota.Service) []outlet {
 			o.has[d] = true
 		}
 		out[i] = o
+	}
+	if v.state.DecidedLocally(svc.Name) && isTransferred(v.state, svc) {
+		out = append(out, v.committedOutlet(svc, rota.Embedded, "secondaries get only what a leader decides"))
 	}
 	return out
 }
@@ -204,6 +212,8 @@ func (v *view) keeperInSelection(svc *rota.Service, sel *rota.Selection, panicke
 		k.why = cmp.Or(v.undecided, tooFewVotes)
 	case v.state.Health().OnTrial(svc.Name, f.check):
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
+	case v.whyWaits(svc, m) != "":
+		k.why = v.whyWaits(svc, m)
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
 	case p != nil && p.Up == 0:
@@ -224,6 +234,9 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	z := o.zone
 	if v.nodeFreeze != nil {
 		return keeper{why: cmp.Or(v.nodeFreeze.Actor, "somebody") + " froze this node", next: "rota thaw", ends: true}, false
+	}
+	if o.lags != "" {
+		return keeper{why: o.lags, advice: "Unless another node leads, the record stays there until the cluster decides again.", next: "rota cluster status"}, false
 	}
 	if z == nil {
 		return keeper{}, true
@@ -250,7 +263,10 @@ func (v *view) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 // against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
 func (v *view) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selection, wanted []netip.Addr, outlets []outlet) {
 	if v.takesNoOrders {
-		d.next, d.advice = "rota cluster status", "No command can change an answer until the cluster decides again."
+		d.next, d.advice = "rota cluster status", "This lasts until the cluster decides again, or an endpoint is repaired."
+		if command := v.remedyHere(svc, sel, wanted); command != "" {
+			d.next, d.advice = command, "Make sure that it is really down, and not only cut off from this node. Then run this on each node that clients reach."
+		}
 		return
 	}
 	drained := map[netip.Addr]bool{}

@@ -16,7 +16,7 @@
 //   - The view of one moment: view.go, vantages.go, reasons.go, checks.go, endpoints.go, services.go, explain*.go, zones.go, clients.go, deadanswer.go,
 //     places.go, aliases.go
 //   - Problems: problems*.go
-//   - Writer, Hosts and changes of the cluster: writer.go, overrides.go, failover.go, failback.go, register.go, say.go, cluster.go, authority.go,
+//   - Writer, Hosts and changes of the cluster: writer.go, overrides.go, failover.go, local.go, failback.go, register.go, say.go, cluster.go, authority.go,
 //     definitions.go, etag.go
 //   - Diagnostics, Forecaster, and signed zones: diagnostics.go, plan.go, whatif.go, forecast.go, dnssec.go
 //   - Streams and past events: event*.go, changes.go, latestchanges.go, replay.go

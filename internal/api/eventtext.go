@@ -89,6 +89,8 @@ func EventText(r rota.Record) string {
 			out = append(out, addedText(&e.Added[i]))
 		}
 		out = []string{humanize.Few(out, "; ")}
+	case EventLocal:
+		out = append(out, e.Reason)
 	case rota.EventVantages:
 		out = append(out, humanize.Count(len(e.Vantages), "vantage"))
 	case rota.EventNodes:

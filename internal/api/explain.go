@@ -72,10 +72,13 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 		}
 		x.Endpoints[i].Why = withCause(x.Endpoints[i].Why, cause)
 	}
+	if note := v.aloneNote(svc); note != "" {
+		x.Summary, x.Index = x.Summary+"; "+note, min(x.Index, v.state.Index())
+	}
 	out := Explained{Explanation: x, State: v.state.Index(), At: v.state.At(), Now: []CheckView{}, Published: []PublisherAnswer{}}
 	vantages := v.vantages(nil)
 	out.Need, out.Voices = vantages.Need, vantages.Voices
-	if !v.hasAllReports {
+	if !v.hasAllReports && !v.alone {
 		out.Remembered = v.unknownReason()
 	}
 	seen := map[rota.TargetID]bool{}

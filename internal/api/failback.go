@@ -16,12 +16,14 @@ type FailbackRequest struct {
 	Reason   string   `json:"reason,omitempty" maxLength:"200"`
 	Author   string   `json:"author,omitempty" maxLength:"64"`
 	DryRun   bool     `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
+	Here     bool     `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
 // FailbackReply says what a failback does.
 type FailbackReply struct {
 	Event    uint64       `json:"event,omitempty" doc:"Index of the event. Absent: a dry run, or none of the services has manual failback."`
 	Services []FailedBack `json:"services" nullable:"false" doc:"Those of the services that have manual failback; if none has, all."`
+	Local    *LocalOrder  `json:"local,omitempty" doc:"Present if the order counts only on this node. Then there is no event."`
 }
 
 // FailedBack is what a failback does to one service.
@@ -54,7 +56,7 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.author(in.Author))
 		e := rota.Event{At: v.now.UTC().Round(0), Kind: rota.EventFailback, Actor: c.actor, Reason: reason, Failback: names}
 		if after, err = v.after(e); err == nil && !in.DryRun {
-			e, err = s.append(ctx, e)
+			e, out.Local, err = s.order(ctx, e, in.Here)
 			out.Event = e.Index
 		}
 		if err != nil {

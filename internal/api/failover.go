@@ -22,6 +22,7 @@ type FailoverRequest struct {
 	Author  string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 	Partial bool   `json:"partial,omitempty" doc:"Skip the services without a standby that is up, and move the others."`
 	DryRun  bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
+	Here    bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
 type endFailoverInput struct {
@@ -29,6 +30,7 @@ type endFailoverInput struct {
 	Reason string `query:"reason" maxLength:"200"`
 	Author string `query:"author" maxLength:"64"`
 	DryRun bool   `query:"dry_run" doc:"Change nothing, and answer what would be."`
+	Here   bool   `query:"here" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
 // failoverMatch returns the endpoints that a failover or its end names, if the caller can order that here. They are sorted, and include more.
@@ -78,7 +80,7 @@ func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideRep
 	if others := len(e.Overrides) > 0; !others || len(lacking) > 0 && !in.Partial {
 		return nil, noStandby(lacking, others)
 	}
-	out, err := s.setOverrides(ctx, v, e, in.DryRun)
+	out, err := s.setOverrides(ctx, v, e, in.DryRun, in.Here)
 	if err == nil {
 		out.Skipped = shortNames(lacking)
 	}
@@ -152,7 +154,7 @@ func (s *Writer) endFailover(ctx context.Context, in *endFailoverInput) (*Overri
 		return nil, err
 	}
 	reason := rota.CleanReason("%s: %s", c.author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
-	out, err := s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun)
+	out, err := s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
 	if err == nil {
 		out.Lifted = overriddenBy(v.state, ids, rota.FailoverAuthor)
 	}

@@ -122,6 +122,8 @@ func eventCause(e *rota.Event) string {
 	case e.Kind == rota.EventOverride && len(e.Overrides) > 0:
 		o := &e.Overrides[0]
 		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")
+	case e.Kind == EventLocal:
+		return e.Reason
 	case e.Kind == rota.EventService:
 		return "changed by " + ActorText(cmp.Or(e.Actor, "the configuration"))
 	case e.Kind == rota.EventLift:

@@ -61,7 +61,7 @@ func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 	if err != nil {
 		return nil, err
 	}
-	return s.setOverrides(ctx, v, e, req.DryRun)
+	return s.setOverrides(ctx, v, e, req.DryRun, req.Here)
 }
 
 // requestedOverride returns the event for a request, or why the request is refused.
@@ -106,7 +106,7 @@ func overrideEvent(st *rota.State, c caller, o rota.Override, ids []rota.Endpoin
 }
 
 // setOverrides appends an event of overrideEvent, and says what it has done.
-func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun bool) (*OverrideReply, error) {
+func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun, here bool) (*OverrideReply, error) {
 	overrides, author, action, now := e.Overrides, e.Overrides[0].Author, e.Overrides[0].Action, e.At
 	ids := make([]rota.EndpointID, len(overrides))
 	for i, o := range overrides {
@@ -127,7 +127,7 @@ func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun
 		}
 		return reply(after, 0), nil
 	}
-	e, err := s.append(ctx, e)
+	e, local, err := s.order(ctx, e, here)
 	if errors.Is(err, rota.ErrHeld) { // another override was set at the same time
 		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().state, e, now), "held: no address that serves would be left; with --force they are taken out"))
 	}
@@ -137,7 +137,9 @@ func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun
 	if s.source.State().Index() < e.Index { // this node does not have the event yet, so it does not know the new answers
 		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []ServiceView{}}, nil
 	}
-	return reply(s.view(), e.Index), nil
+	out := reply(s.view(), e.Index)
+	out.Local = local
+	return out, nil
 }
 
 // keepsEachAuthor reports whether an endpoint can have an override of each author, which needs the new format on all
@@ -284,6 +286,7 @@ type LiftRequest struct {
 	Author   string `query:"author" maxLength:"64"`
 	Everyone bool   `query:"everyone" doc:"Also what others said."`
 	DryRun   bool   `query:"dry_run" doc:"Change nothing, and answer what would be."`
+	Here     bool   `query:"here" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
 // LiftOverride ends overrides in the name of the request's caller.
@@ -324,23 +327,24 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		}
 	}
 	reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
-	return s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun)
+	return s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
 }
 
 // lift appends e as an EventLift, and says what it has done.
-func (s *Writer) lift(ctx context.Context, v *view, e rota.Event, dryRun bool) (_ *OverrideReply, err error) {
+func (s *Writer) lift(ctx context.Context, v *view, e rota.Event, dryRun, here bool) (_ *OverrideReply, err error) {
 	e.At, e.Kind = v.now.UTC().Round(0), rota.EventLift
 	ids, whose := e.Lift, e.Author
 	var after *view
+	var local *LocalOrder
 	if dryRun {
 		after, err = v.after(e)
-	} else if e, err = s.append(ctx, e); err == nil {
+	} else if e, local, err = s.order(ctx, e, here); err == nil {
 		after = s.view()
 	}
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	out := &OverrideReply{Event: e.Index, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: after.servicesOf(ids)}
+	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: after.servicesOf(ids)}
 	for _, id := range ids {
 		for _, o := range v.state.OverrideRules().Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)

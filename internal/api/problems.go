@@ -30,6 +30,7 @@ type Problem struct {
 	Node      string    `json:"node,omitempty"`
 	OnlyPlace bool      `json:"only_place,omitempty" doc:"Failover works, but clients may not get the best site."`
 	Bogus     bool      `json:"bogus,omitempty" doc:"Resolvers that validate DNSSEC answer SERVFAIL for the whole zone. Such problems come first, too."`
+	Alone     bool      `json:"alone,omitempty" doc:"The node decides alone for its own name server, so the verdicts are its own."`
 }
 
 // The kinds of problems.
@@ -66,12 +67,15 @@ func (p *Problem) Word() string {
 	case problemUnexpected:
 		return "too many up"
 	case problemUndecided:
+		if p.Alone {
+			return "alone"
+		}
 		return "no decision"
 	}
 	return p.Kind
 }
 
-// StopsVerdicts reports whether the problem means that verdicts are only remembered, whatever the checks find now.
+// StopsVerdicts reports whether the problem means that verdicts are only remembered, whatever the checks find now; or with Alone, that they are only those of this node.
 func (p *Problem) StopsVerdicts() bool {
 	return p.Kind == problemOutdated || p.Kind == problemUndecided
 }

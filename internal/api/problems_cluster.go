@@ -108,6 +108,8 @@ func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) (_ 
 		p.Text = cmp.Or(twoClusters, "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use "+humanize.Names(c.YieldsTo, maxNamed)+".")
 	case c.TwoClusters:
 		p.Kind, p.Subject, p.Text = problemNode, "the cluster", cmp.Or(twoClusters, "There are two clusters with the same id.")
+	case !c.AloneSince.IsZero():
+		return aloneProblem(c, silent), false
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
 		p.Kind = problemOutdated
 		p.Text = fmt.Sprintf("%s reaches no other node: it is cut off, or the others have stopped. Nothing can be decided here. %s", c.Node, old)

@@ -126,7 +126,7 @@ func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
 // checked returns ImpactNone if some vantage votes on each check of the endpoints in the answer. Verdicts do not tell, because they stay when votes end.
 func (v *evidence) checked(svc *rota.Service) Impact {
 	sel := v.state.Selection(svc.Name)
-	if sel == nil || !v.hasAllReports && v.leader == "" {
+	if sel == nil || !v.hasAllReports && v.leader == "" && !v.alone {
 		return ImpactUnknown
 	}
 	out := ImpactUnchecked

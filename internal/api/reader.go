@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -136,7 +137,7 @@ func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[Publi
 // Changes returns changes of answers and of DNS, oldest first.
 func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[ChangeView], error) {
 	v := s.view()
-	out := changes(s.o.Records(in.After, 0))
+	out := changes(s.withLocalRecords(in.After))
 	return list(v.state, out[max(0, len(out)-in.Limit):]), nil
 }
 
@@ -200,10 +201,13 @@ func (s *Reader) getConfig(context.Context, *noInput) (*configOutput, error) {
 }
 
 // Records returns the remembered events with their effects, oldest first.
-func (s *Reader) Records() []rota.Record { return s.o.Records(0, 0) }
+func (s *Reader) Records() []rota.Record { return s.withLocalRecords(0) }
 
 // StateIndex returns the index of the last event in the state.
 func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
+
+// StateTime returns the time of the last change of the state, also of one that this node has made alone.
+func (s *Reader) StateTime() time.Time { return s.o.LocalState().At() }
 
 func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
 	v := s.view()

@@ -63,6 +63,7 @@ func (v *view) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 		out.Dead = d.addresses()
 		note("clients get " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
+	note(v.aloneNote(svc))
 	panicked := panicOf(v.state, svc, sel)
 	out.PanicFor = panicked.who
 	note(svc.PanicKey(panicked.sel))

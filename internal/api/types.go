@@ -317,6 +317,8 @@ type ClusterHealth struct {
 	Advice      []string `json:"advice,omitempty" doc:"What could be better about this node, and is no trouble."`
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 
+	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone for its own name server; absent: it does not."`
+
 	Members []rota.ClusterMember `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
 
 	Troubles []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
@@ -366,6 +368,7 @@ type OverrideRequest struct {
 	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
 	Force  bool   `json:"force,omitempty" doc:"Even if a service then has no address of a family left, or none that is up. The last answer is kept until another endpoint serves, unless on_all_down is none."`
+	Here   bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
 // OverrideReply is the result of setting or lifting overrides.
@@ -381,4 +384,6 @@ type OverrideReply struct {
 
 	Skipped       []string          `json:"skipped,omitempty" doc:"Services that a partial failover has not moved."`
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
+
+	Local *LocalOrder `json:"local,omitempty" doc:"Present if the order counts only on this node. Then there is no event."`
 }

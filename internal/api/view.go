@@ -21,6 +21,7 @@ type evidence struct {
 	leader        string // the node that does, if it is another one; empty: there is no leader
 	removed       bool   // this node was removed from the cluster
 	undecided     string // why no new verdict reaches this node, after "because"; empty: they do
+	alone         bool   // this node decides alone, so the former votes of others do not count
 	takesNoOrders bool   // with undecided: overrides do not reach it either
 }
 
@@ -30,6 +31,7 @@ type view struct {
 	publishers publishers
 	probes     func(rota.TargetID) (TargetProbes, bool)
 	agreement  func(rota.Name) rota.Agreement
+	ordersHere bool // this node takes orders with --here
 
 	nodeFreeze *rota.Freeze // of this node alone
 	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
@@ -37,8 +39,8 @@ type view struct {
 
 func (s *Reader) view() *view {
 	v := &view{
-		evidence:   evidence{state: s.o.Source.State(), now: s.o.Now(), reports: s.o.Reports(), node: s.o.Node},
-		publishers: s.o.Publishers(), probes: s.o.Probes, agreement: s.o.Agreement,
+		evidence:   evidence{state: s.o.LocalState(), now: s.o.Now(), reports: s.o.Reports(), node: s.o.Node},
+		publishers: s.o.Publishers(), probes: s.o.Probes, agreement: s.o.Agreement, ordersHere: s.o.AppendHere != nil,
 	}
 	v.readCluster(s.o.Cluster)
 	if s.o.Frozen != nil && s.o.Answered != nil {
@@ -58,6 +60,7 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	}
 	c := cluster()
 	v.hasAllReports, v.removed = c.Leading, c.Removed
+	v.alone = !c.AloneSince.IsZero()
 	if c.Leader != c.Node {
 		v.leader = c.Leader
 	}
@@ -92,7 +95,7 @@ func (v *evidence) hearsFrom(vantage string) bool { return v.hasAllReports || va
 // returns the other votes as they were at the time of the verdict.
 func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	out := v.state.Ballot(v.reports, v.now).Votes(id)
-	if v.hasAllReports {
+	if v.hasAllReports || v.alone {
 		return out
 	}
 	then := v.state.Verdict(id).Votes

@@ -105,7 +105,7 @@ func (in WhatIfRequest) check(c caller) error {
 
 func (s *Forecaster) question(c caller, in WhatIfRequest) (Question, error) {
 	v := s.reader.view()
-	q := Question{State: v.state, Reload: in.Reload, Limited: c.names != nil}
+	q := Question{State: v.state.Committed(), Reload: in.Reload, Limited: c.names != nil}
 	for _, step := range in.If {
 		if verb, rest, ok := strings.Cut(step, "="); ok && !strings.Contains(verb, " ") { // a label has an equals sign, too
 			step = verb + " " + rest

@@ -18,6 +18,7 @@ import (
 type Writer struct {
 	source     Source
 	append     func(context.Context, rota.Event) (rota.Event, error)
+	appendHere func(context.Context, rota.Event) (rota.Event, *LocalOrder, error)
 	now        func() time.Time
 	view       func() *view
 	frozen     func() *FreezeView
@@ -42,6 +43,9 @@ func (s *Writer) takesOrders() error {
 
 // appendProblem returns the API's error for an event that was not appended.
 func appendProblem(err error) error {
+	if advised, ok := errors.AsType[advisedError](err); ok {
+		return advised.problem()
+	}
 	switch {
 	case errors.Is(err, ErrNoLeader):
 		return retryLater(problem(http.StatusServiceUnavailable, "%v; nothing was changed, try again", err))

@@ -22,12 +22,19 @@ func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
 		w.unwritten = now
 	}
 	w.commits.check(s.Last > s.Commit, s.Commit)
+	hanging := n.data.disk.hangingSince.Load()
 	var lasted time.Duration
 	switch noticed := 2 * n.timing.Heartbeat; {
-	case s.Stuck, leaderStuck, n.data.disk.hangingSince.Load() != nil:
+	case hanging != nil:
+		lasted = now.Sub(*hanging)
+	case s.Stuck, leaderStuck:
 		lasted = stalledChecks * checkInterval
 	case !s.StaleSince.IsZero():
 		lasted = min(now.Sub(s.StaleSince), noticed) // after a change of roles it can be as old as the last event
+		// Votes and the heartbeats of a leader that commits nothing move StaleSince forward.
+		if d := now.Sub(n.consensus.transport.lastUpToDate(s.Commit)); d < 2*noticed {
+			lasted = max(lasted, d)
+		}
 	case s.Last > s.Commit && now.Sub(w.commits.since) > noticed:
 		lasted = noticed
 	case !s.Unwritten:

@@ -122,7 +122,7 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 		found(Unknown, "no endpoint has a verdict yet")
 	case ready == 0:
 		found(Critical, "no endpoint accepts clients (%s)", failing)
-	case down > 0:
+	case down > 0 && failing != "": // a service that waits for a person has only a dead address
 		found(Warning, "%s", failing)
 	}
 	if unknown > 0 && ready > 0 && v.Status != "disabled" {
@@ -170,8 +170,10 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 			found(Warning, "%s: %s", p.Subject, strings.TrimSuffix(p.Text, "."))
 		}
 	}
-	stops := slices.IndexFunc(w.Problems, func(p api.Problem) bool { return p.StopsVerdicts() })
+	stops := slices.IndexFunc(w.Problems, func(p api.Problem) bool { return p.StopsVerdicts() && !p.Alone })
 	switch c := w.Cluster; {
+	case c != nil && !c.AloneSince.IsZero():
+		found(Warning, "%s", strings.Join(append([]string{"this node decides alone, only for its own name server"}, c.Trouble...), "; "))
 	case c != nil && c.Leader == "":
 		found(Warning, "no node leads, so that nothing changes")
 	case c != nil && !c.StaleSince.IsZero():

@@ -73,6 +73,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		o.Operator = n.members
 	}
 	if n.dns != nil {
+		o.LocalState, o.LocalRecords, o.AppendHere = n.local.State, n.local.Records, n.orderHere
 		o.NameServer = func() api.NameServer {
 			d := n.current.config().DNS
 			ns := api.NameServer{Zones: zoneNames(d), ECS: d.ECS}

@@ -27,6 +27,7 @@ type dnsWatch struct {
 	*witness.Witness
 	log     *slog.Logger
 	raft    *cluster.Node
+	local   *localDecider
 	dns     *nameserver.Server // nil: none
 	current *currentConfig
 	leads   func() bool
@@ -62,11 +63,11 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 	var at time.Time
 	var took time.Duration
 	for {
-		changed, now := w.raft.Changed(), w.current.Load()
-		st := w.raft.State()
+		changed, decided, now := w.raft.Changed(), w.local.changed.Wait(), w.current.Load()
+		st := w.local.State()
 		var later <-chan time.Time
 		wait := expectShare*took - time.Since(at)
-		if last != nil && st.SameServices(last) {
+		if last != nil && st.SameServices(last) && !st.IsLocal() && !last.IsLocal() { // no event has the changes of a local copy
 			wait = max(wait, expectEvery-time.Since(at))
 		}
 		switch {
@@ -84,7 +85,7 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 			f.someNotFollowed = f.someNotFollowed || r.Omitted.Transitions > 0
 		}
 		// Changes that are not followed only matter if the services are others: then correct answers would seem to be wrong.
-		if newest := w.raft.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
+		if newest := w.local.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
 			w.Set(f.subjects(newest, now))
 			last = newest
 		}
@@ -94,6 +95,7 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
+		case <-decided:
 		case <-now.replaced:
 		case <-later:
 		case <-compare.C:
@@ -134,7 +136,7 @@ func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.
 			continue
 		}
 		byZone := map[rota.Name][]witness.Expect{}
-		for _, w := range running.Wants(st) {
+		for _, w := range running.Wants(st.Committed()) {
 			zone, ok := w.Zone, w.Zone != ""
 			if !ok {
 				zone, ok = rota.LongestZone(w.Service, f.zones[p.Name])

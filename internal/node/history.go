@@ -39,6 +39,7 @@ type historyKeeper struct {
 	name             string // of the node
 	dir              string // the data directory
 	raft             *cluster.Node
+	local            *localDecider
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	reports          func() []*rota.Report
@@ -100,7 +101,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 	var looked time.Time
 	for {
 		changed, began := k.decisionsChanged.Wait(), time.Now()
-		r.record(k.raft.State(), k.reports(), k.leads(), k.raft.Now())
+		r.record(k.local.State(), k.reports(), k.leads(), k.raft.Now())
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
 			k.pauseIfOutdated()
@@ -114,7 +115,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 
 // pauseIfOutdated stops recording while this node's state may be outdated.
 func (k *historyKeeper) pauseIfOutdated() {
-	if since := k.raft.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated {
+	if since := k.raft.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated && k.local.aloneSince().IsZero() {
 		k.Pause()
 	} else {
 		k.Resume()

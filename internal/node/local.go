@@ -3,10 +3,12 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
@@ -15,6 +17,8 @@ import (
 // localEvery is how often a node looks whether it can commit, and asks a leader while it has a copy.
 const localEvery = time.Second
 
+const maxLocalRecords = 100
+
 // localDecider drives rota.Local: it decides for the name server of this node while nothing can be committed. It waits for no disk and no other node;
 // localFile and localSync do that.
 type localDecider struct {
@@ -22,8 +26,9 @@ type localDecider struct {
 	raft        *cluster.Node
 	leaderStuck func() bool
 
-	current atomic.Pointer[localCopy] // nil: there is none
-	changed lifecycle.Signal          // fired when current was replaced
+	current atomic.Pointer[localCopy]     // nil: there is none
+	records atomic.Pointer[[]rota.Record] // see Records
+	changed lifecycle.Signal              // fired when current was replaced
 
 	mu           sync.Mutex // guards the fields below
 	local        rota.Local
@@ -37,6 +42,13 @@ type localDecider struct {
 type localCopy struct {
 	state *rota.State
 	since time.Time
+	acts  bool // the vote of this node is enough for a verdict, or an order has changed an answer
+}
+
+func newLocalCopy(st *rota.State, since time.Time) *localCopy {
+	spec := st.SpecWithoutServices()
+	need, _ := spec.Quorum.Needed(spec.Quorum.VotesOf(spec.Vantages))
+	return &localCopy{st, since, spec.Quorum.Dynamic || need == 1 || len(st.LocalServices()) > 0}
 }
 
 // State returns the copy, or else the committed state. It has all events that raft's state had before the call.
@@ -50,6 +62,26 @@ func (l *localDecider) State() *rota.State {
 		return committed
 	}
 	return c.state
+}
+
+// Changed is that of raft. With State it makes an api.Source, whose users wait only for events.
+func (l *localDecider) Changed() <-chan struct{} { return l.raft.Changed() }
+
+// aloneSince returns since when this node decides alone, or zero. A copy does not count while a written quorum keeps it from changing.
+func (l *localDecider) aloneSince() time.Time {
+	c := l.current.Load()
+	if c == nil || !c.acts {
+		return time.Time{}
+	}
+	return c.since
+}
+
+// Records is api.Options.LocalRecords.
+func (l *localDecider) Records() []rota.Record {
+	if all := l.records.Load(); all != nil {
+		return *all
+	}
+	return nil
 }
 
 // run decides until ctx ends. reported returns a channel that is closed when the report, the state or the leader may have changed.
@@ -98,33 +130,46 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 
 // use replaces the copy by next, which may be nil. The caller holds mu.
 func (l *localDecider) use(next *rota.State, in rota.LocalInput) {
+	wasAlone := !l.aloneSince().IsZero()
 	switch was := l.current.Load(); {
 	case was == nil && next == nil, was != nil && was.state == next:
 		return
 	case was == nil:
-		l.current.Store(&localCopy{next, in.EventTime})
-		l.log.Warn("nothing can be committed, so this node decides alone for its own name server")
+		l.current.Store(newLocalCopy(next, in.EventTime))
 		l.note(in.Committed, next, in)
 	case next == nil:
 		l.current.Store(nil)
-		l.log.Info("this node no longer decides alone")
 		l.note(was.state, in.Committed, in)
 	default:
-		l.current.Store(&localCopy{next, was.since})
+		l.current.Store(newLocalCopy(next, was.since))
 		l.note(was.state, next, in)
+	}
+	switch alone := !l.aloneSince().IsZero(); {
+	case alone && !wasAlone:
+		l.log.Warn("nothing can be committed, so this node decides alone for its own name server")
+	case wasAlone && !alone:
+		l.log.Info("this node no longer decides alone")
 	}
 	l.changed.Fire()
 }
 
-// note logs the changes of answers that no event has. The caller holds mu.
+// note logs and remembers the changes of answers that no event has. The caller holds mu.
 func (l *localDecider) note(before, after *rota.State, in rota.LocalInput) {
-	r := rota.Record{Event: rota.Event{Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	r := rota.Record{Event: rota.Event{Kind: api.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
 	for _, t := range rota.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
 			r.Transitions = append(r.Transitions, t)
 		}
 	}
+	if r.Transitions == nil {
+		return
+	}
 	logAnswersOf(context.Background(), l.log.With("decided_alone", after.IsLocal()), r)
+	if r.Event.Reason = "decided by " + l.report.Vantage + " alone"; !after.IsLocal() {
+		r.Event.Reason = "the leader decides again"
+	}
+	kept := l.Records()
+	l.records.Store(new(append(slices.Clone(kept[max(0, len(kept)-maxLocalRecords+1):]), r.Shortened())))
 }
 
 // decisions returns what this node has decided alone, and whether it still cannot commit.

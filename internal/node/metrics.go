@@ -55,6 +55,7 @@ func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	if r.n.net != nil {
 		portMetrics(m, r.n.net.Port.Stats(), r.n.net.Credentials.Expires(), r.n.net.Credentials.RenewAt())
 	}
+	m.Bool("rota_deciding_alone", "1 while this node decides alone for its own name server.", !r.n.local.aloneSince().IsZero())
 	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", r.n.freeze.frozen.Load() != nil, "scope", "node")
 	frozen := r.n.raft.State().Frozen() != nil && !r.n.raft.Status().Removed
 	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", frozen, "scope", "cluster")

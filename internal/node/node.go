@@ -119,6 +119,7 @@ type environment struct {
 	lookup   discover.Lookup                                                          // finds the addresses of host names
 	exchange witness.Exchange                                                         // asks name servers as any client does; nil: over the network
 	sender   func(*config.Receiver) notify.Sender                                     // connects to a receiver of notifications
+	disk     func(cluster.Store) cluster.Store                                        // see cluster.Options.Disk
 	lease    *underLease                                                              // nil: the node does not lead under a Lease
 	access   *kubernetesAccess                                                        // of the replica; nil: the node makes its own
 	keys     *zonekeys.Store                                                          // of the replica; nil: the node opens its own
@@ -157,7 +158,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.raft.State().Targets() },
 		Prober: n.prober,
 	}
-	o := cluster.Options{Dir: n.dir, Node: n.name, Log: log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services}
+	o := cluster.Options{Dir: n.dir, Node: n.name, Log: log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services, Disk: around.disk}
 	if cfg.Cluster.Election == config.Raft {
 		if n.net, err = membership.NewNetwork(cfg, log); err != nil {
 			return nil, err
@@ -258,7 +259,7 @@ func (n *Node) open(built *build.Built) (err error) {
 	if err := errors.Join(n.openHealthd(cfg), n.openRaftadmin(cfg.Cluster.RaftAdmin)); err != nil {
 		return err
 	}
-	n.collector = api.NewCollector(api.CollectorOptions{Source: n.raft, Records: n.raft.Records, Reports: n.reporting.knownReports, Cluster: n.clusterStatus, VantageStats: n.reporting.vantageStats, Node: n.name, Version: build.Version(), Now: n.raft.Now})
+	n.collector = api.NewCollector(api.CollectorOptions{Source: n.local, Records: n.raft.Records, Reports: n.reporting.knownReports, Cluster: n.clusterStatus, VantageStats: n.reporting.vantageStats, Node: n.name, Version: build.Version(), Now: n.raft.Now})
 	if cfg.API.AutoTLS {
 		_ = n.apiCertificate.RenewIfDue(lifecycle.Ended) // do not ask other nodes before this one runs
 	}
@@ -309,12 +310,12 @@ func (n *Node) makeParts() {
 	n.handover = &handover{raft: raft, net: n.net, current: current}
 	n.dnsWatch = &dnsWatch{
 		Witness: witness.New(witness.Options{Exchange: n.environment.exchange, Log: log.With("component", "witness")}),
-		log:     log, raft: raft, dns: n.dns, current: current, leads: n.Leads,
+		log:     log, raft: raft, local: n.local, dns: n.dns, current: current, leads: n.Leads,
 	}
 
-	n.history = &historyKeeper{Store: history.New(raft.Now), log: log, name: n.name, dir: n.dir, raft: raft, leads: n.Leads, decisionsChanged: changed, reports: n.reporting.knownReports}
+	n.history = &historyKeeper{Store: history.New(raft.Now), log: log, name: n.name, dir: n.dir, raft: raft, local: n.local, leads: n.Leads, decisionsChanged: changed, reports: n.reporting.knownReports}
 	n.notifier = &notifications{
-		log: log, name: n.name, dir: n.dir, raft: raft, current: current, leadingTerm: &n.leadingTerm, findings: func() []api.Finding { return n.api.Reader.Findings() },
+		log: log, name: n.name, dir: n.dir, raft: raft, local: n.local, current: current, leadingTerm: &n.leadingTerm, findings: func() []api.Finding { return n.api.Reader.Findings() },
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
 }

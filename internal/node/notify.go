@@ -23,7 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, and the dead addresses that stay in its answers. What receivers
+// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, what it has decided alone, and the dead addresses that stay in its answers. What receivers
 // know from it is in a file, because it can order no event.
 
 // toldFile has what receivers know from this node alone: memories by receiver.
@@ -39,6 +39,7 @@ type notifications struct {
 	name        string // of the node
 	dir         string // the data directory
 	raft        *cluster.Node
+	local       *localDecider
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
 	findings    func() []api.Finding
@@ -59,16 +60,28 @@ func (n *notifications) view() notify.View {
 	if term != 0 {
 		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.raft.State().Told, Store: n.storeTold}
 	}
+	stalled := s.StaleSince
+	if since := n.local.aloneSince(); !since.IsZero() && s.Unwritten { // on a full disk StaleSince begins anew with each election
+		stalled = time.Now().Add(since.Sub(v.Now) - rota.LocalAfter)
+	}
 	v.Own = notify.Topic{
 		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
-		Muted: term != 0 || s.StaleSince.IsZero() || time.Since(s.StaleSince) < electedWithin,
-		Problems: func() []notify.Problem {
-			return slices.DeleteFunc(slices.Clone(all()), func(p notify.Problem) bool {
-				return p.Kind != "undecided" && p.Kind != "outdated" && (p.Kind != "dead" || p.Services == nil)
-			})
-		},
+		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin,
+		Problems: func() []notify.Problem { return ownProblems(all(), n.local.State()) },
 	}
 	return v
+}
+
+// ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.
+func ownProblems(all []notify.Problem, st *rota.State) (out []notify.Problem) {
+	alone := func(service string) bool { return st.DecidedLocally(rota.Name(service + ".")) }
+	for _, p := range all {
+		if p.Services != nil || p.Kind == "undecided" || p.Kind == "outdated" {
+			p.Muted = p.Services != nil && p.Kind != "dead" && !slices.ContainsFunc(p.Services, alone)
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 func (n *notifications) problemsToTell() []notify.Problem {

@@ -46,6 +46,8 @@ type quickCluster struct {
 	begun time.Time
 	more  func() prometheus.Collector // more metrics of the first node
 
+	realTiming bool // of raft, which makes long tests slow. Only with it do nodes decide alone
+
 	mu      sync.Mutex // guards the fields below
 	text    string     // the part of the configuration that all nodes share
 	servers map[string]*madeUpServer
@@ -128,6 +130,7 @@ type quickNode struct {
 	text    string // its configuration, in place of the shared one; guarded by the mu of the cluster
 
 	running atomic.Pointer[Node] // nil: it is stopped
+	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs
 	stop    context.CancelFunc
 	parts   sync.WaitGroup
 	metrics *prometheus.Registry
@@ -137,7 +140,7 @@ const quickZone = "example.test"
 
 // newQuickCluster starts the nodes. text is the configuration that they share, apart from the publishers bind, slow and
 // trial.
-func newQuickCluster(t *testing.T, dir, text string, more func() prometheus.Collector) *quickCluster {
+func newQuickCluster(t *testing.T, dir, text string, more func() prometheus.Collector, options ...func(*quickCluster)) *quickCluster {
 	t.Helper()
 	c := &quickCluster{t: t, dir: dir, net: sim.NewNetwork(1), text: text, more: more, servers: map[string]*madeUpServer{}, ill: map[string]rota.Status{}, hosts: map[string]string{}, asked: map[string]int{}}
 	zones := filepath.Join(dir, "zones")
@@ -154,6 +157,9 @@ func newQuickCluster(t *testing.T, dir, text string, more func() prometheus.Coll
 	}
 	for i, name := range []string{"a", "b", "c"} {
 		c.nodes = append(c.nodes, &quickNode{c: c, name: name, address: fmt.Sprintf("192.0.2.%d:3648", 101+i), dir: filepath.Join(dir, name)})
+	}
+	for _, set := range options {
+		set(c)
 	}
 	c.bootstrap()
 	c.read, c.begun = newScrapes(time.Minute), time.Now()
@@ -233,12 +239,17 @@ func (m *quickNode) surroundings() environment {
 			o.Transport = func(cluster.Identity) (raft.Transport, error) {
 				return m.c.net.Transport(m.address), nil
 			}
-			o.Timing = cluster.Timing{Heartbeat: 5 * time.Second, Commit: 5 * time.Second}
+			if !m.c.realTiming {
+				o.Timing = cluster.Timing{Heartbeat: 5 * time.Second, Commit: 5 * time.Second}
+			}
 			o.Forward = func(ctx context.Context, leader cluster.Member, e rota.Event) (out rota.Event, err error) {
 				err = m.call(ctx, leader.Address, func(ctx context.Context, n *Node) (err error) {
 					out, err = n.raft.AppendLocal(ctx, e)
 					return err
 				})
+				if err != nil && strings.HasSuffix(err.Error(), ": no answer") {
+					err = membership.NoAnswerError(err)
+				}
 				return out, err
 			}
 			o.Format = nil // all nodes have this version
@@ -261,6 +272,7 @@ func (m *quickNode) surroundings() environment {
 		backend: func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
 			return madeUpBackend{m.c.servers[p.Name], m.name}, nil
 		},
+		disk:     func(s cluster.Store) cluster.Store { return smallDisk{s, &m.room} },
 		exchange: m.c.exchange,
 		sender:   func(*config.Receiver) notify.Sender { return madeUpReceiver{m} },
 		lookup:   m.lookup,
@@ -373,6 +385,9 @@ func (m *quickNode) start() {
 		n.freeze.watchFile, n.collector.Run, n.reporting.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.dnsWatch.expect, n.applyEditedFile, n.discovery.watchSourceEdits, n.lead, n.notifier.Run,
 	} {
 		m.parts.Go(func() { _ = part(ctx) }) // returns only when ctx ends
+	}
+	if m.c.realTiming {
+		m.startLocalParts(ctx, n)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // replay writes a part of what this node remembers as a test.
 func (n *Node) replay(q api.ReplayQuery) (api.Replay, error) {
 	cfg := n.current.config()
-	p := replay.Past{Config: cfg, State: n.raft.State(), Records: n.raft.Records(0, 0), WasDown: n.history.wasDown}
+	p := replay.Past{Config: cfg, State: n.raft.State(), Records: n.raft.Records(0, 0), Local: n.local.Records(), WasDown: n.history.wasDown}
 	for _, m := range n.members.List() {
 		p.Nodes = append(p.Nodes, scenario.Node{Name: m.Label(), Site: m.Site, Nonvoter: !m.Voter})
 	}

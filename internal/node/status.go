@@ -32,7 +32,7 @@ func (n *Node) clusterStatus() api.ClusterStatus {
 		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": " + undecided})
 	}
 	out := api.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: api.ClusterHealth{
-		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(),
+		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(), AloneSince: n.local.aloneSince(),
 		TwoClusters: n.members.Others.Trouble() != "", YieldsTo: n.members.Others.YieldsTo(),
 	}}
 	out.SetTroubles(trouble, others)

@@ -78,7 +78,7 @@ func firingAlerts(m Message) []alert {
 		a.StartsAt, a.Annotations["summary"] = o.Since, phrase(o.Name, o.Kind)
 		if p, ok := listed[o.ID]; ok {
 			a.StartsAt = cmp.Or(p.Since, o.Since)
-			a.Annotations = map[string]string{"summary": phrase(p.Subject, p.Kind), "description": p.Text, "command": p.Next}
+			a.Annotations = map[string]string{"summary": p.phrase(), "description": p.Text, "command": p.Next}
 		} else if o.away {
 			a.Annotations["description"] = "It is not known to be over."
 		}

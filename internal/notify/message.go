@@ -28,6 +28,7 @@ type Detail struct {
 	Node      string    `json:"node,omitempty"`
 	OnlyPlace bool      `json:"only_place,omitempty"`
 	Bogus     bool      `json:"bogus,omitempty"`
+	Alone     bool      `json:"alone,omitempty"`
 }
 
 // Listed is a problem in a message.
@@ -98,6 +99,13 @@ func phrase(subject, kind string) string {
 	return subject + ": " + kind
 }
 
+func (d *Detail) phrase() string {
+	if d.Alone {
+		return d.Subject + " decides alone"
+	}
+	return phrase(d.Subject, d.Kind)
+}
+
 func (p *Past) phrase() string {
 	words, ok := phrases[p.Kind]
 	switch {
@@ -129,7 +137,7 @@ func compose(now time.Time, n *News, found []Problem, own bool) Message {
 	switch {
 	case len(n.New) > 0:
 		m.Event = EventProblem
-		m.Title = phrase(m.Problems[0].Subject, m.Problems[0].Kind)
+		m.Title = m.Problems[0].phrase()
 		if n.Better {
 			m.Title = "Better: " + m.Title
 		} else if n.Times > 2 {
@@ -141,7 +149,7 @@ func compose(now time.Time, n *News, found []Problem, own bool) Message {
 		m.Title = "Over: " + m.Over[0].phrase() + andMore(len(m.Over)-1, "other problem")
 	default:
 		m.Event = EventReminder
-		m.Title = "Still: " + phrase(m.Problems[0].Subject, m.Problems[0].Kind) + andMore(len(n.Known)-1, "other problem")
+		m.Title = "Still: " + m.Problems[0].phrase() + andMore(len(n.Known)-1, "other problem")
 	}
 	m.Title = rota.CleanText(m.Title)
 	m.Text = m.write(maxWritten, maxNames)
@@ -209,13 +217,13 @@ func (m *Message) write(detailed, named int) string {
 			case p.New != part.isNew:
 				continue
 			case written == detailed:
-				rest = append(rest, phrase(p.Subject, p.Kind))
+				rest = append(rest, p.phrase())
 				continue
 			}
 			written++
 			b.WriteString(title)
 			title = ""
-			b.WriteString(phrase(p.Subject, p.Kind) + since(m.At, p.Since) + ".\n  " + cut(p.Text, maxDetail) + "\n")
+			b.WriteString(p.phrase() + since(m.At, p.Since) + ".\n  " + cut(p.Text, maxDetail) + "\n")
 			if p.Ends {
 				b.WriteString("  To end it: " + p.Next + "\n")
 			} else if p.Next != "" {

@@ -283,7 +283,7 @@ func (to *Receiver) judge(v *View, topic *Topic) []Problem {
 		p := &out[i]
 		matches := services == nil || slices.ContainsFunc(p.Services, func(s string) bool { return services[s] })
 		wanted := slices.Contains(to.Kinds, p.Kind) || (p.LostSite || p.Bogus) && slices.Contains(to.Kinds, "down")
-		p.Muted = topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
+		p.Muted = p.Muted || topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out
 }

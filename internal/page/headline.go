@@ -98,6 +98,9 @@ func troubleHeadings(s *api.Summary) []heading {
 			harm = append(harm, alarm(deadAddressTitle))
 		}
 		if h, ok := systemHeadings[p.Kind]; ok && len(system) == 0 {
+			if p.Alone {
+				h = warning("This node decides alone")
+			}
 			system = append(system, h)
 		}
 	}
@@ -174,7 +177,7 @@ func counted(n int, noun, one, many string) string {
 // totals returns the numbers that `rota status` begins with.
 func totals(s *api.Summary) []sum {
 	old := ""
-	if slices.ContainsFunc(s.Problems, func(p api.Problem) bool { return p.StopsVerdicts() }) {
+	if slices.ContainsFunc(s.Problems, func(p api.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
 		old = ", last known"
 	}
 	services, endpoints := api.Totals(s.Services)

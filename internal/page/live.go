@@ -20,7 +20,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 	enc := json.NewEncoder(h)
 	ctx := r.Context()
 	if c, err := s.api.Reader.Cluster(ctx, nil); err == nil {
-		_ = enc.Encode([]any{c.Leader, c.Term, c.Decides, c.Trouble, c.Others, c.StaleSince.IsZero()})
+		_ = enc.Encode([]any{c.Leader, c.Term, c.Decides, c.Trouble, c.Others, c.StaleSince.IsZero(), c.AloneSince, s.api.Reader.StateTime()})
 	}
 	if list, err := s.api.Reader.Publishers(ctx, nil); err == nil {
 		for _, x := range list.Items {

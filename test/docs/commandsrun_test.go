@@ -57,7 +57,7 @@ func TestCommandsAreRun(t *testing.T) {
 			}
 		}
 	}
-	for _, p := range files(t, labs, startPages) {
+	for _, p := range files(t, labs, twoSitesPage, startPages) {
 		for _, b := range blocks(t, p) {
 			if b.lang != "console" {
 				continue

@@ -21,14 +21,15 @@ import (
 
 // The pages whose console blocks are run.
 const (
-	labs       = "test/docs/sessions/*.md"
-	startPages = "docs/start/*-name-server.md"
+	labs         = "test/docs/sessions/*.md"
+	twoSitesPage = "docs/guides/two-sites.md"
+	startPages   = "docs/start/*-name-server.md"
 )
 
 // Each lab runs in an empty folder and a network of its own.
 func TestSessions(t *testing.T) {
 	t.Parallel()
-	for _, page := range files(t, labs) {
+	for _, page := range files(t, labs, twoSitesPage) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
 			begin(t).follow(t, page)
@@ -64,7 +65,7 @@ func TestStart(t *testing.T) {
 
 func TestEveryConsoleBlockIsRun(t *testing.T) {
 	each(t, "console", func(t *testing.T, b block) {
-		if !slices.Contains(files(t, startPages), b.page) {
+		if !slices.Contains(files(t, startPages, twoSitesPage), b.page) {
 			t.Errorf("no test runs this block: write it as sh, and run its commands in %s", labs)
 		}
 	})

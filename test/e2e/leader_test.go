@@ -123,7 +123,7 @@ func TestWritesGoOn(t *testing.T) {
 	c.same()
 }
 
-// L4: without a majority nothing is decided or written. Every node still answers, and reports the problem.
+// L4: without a majority nothing is committed or written. The last node decides its own answers, and reports the problem.
 func TestMajorityLost(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
@@ -135,7 +135,10 @@ func TestMajorityLost(t *testing.T) {
 	}
 	serial := c.bind.Serial(zoneName + ".")
 	c.hold(c.all...)
+	c.byNode[last].hold()
 	e[0].kill()
+	c.until("the last node decides alone", c.without(e[0]), c.byNode[last])
+	c.byNode[last].hold(c.without(e[0])...)
 	eventually(t, "an operator is told that there is no leader", func() bool { return refused(last.override(e[1], "drain", "alone")) })
 	s, err := last.status()
 	if err != nil || s.Healthy || s.Since.IsZero() || s.Leader != "" {
@@ -146,11 +149,13 @@ func TestMajorityLost(t *testing.T) {
 		t.Errorf("the BIND was written to without a majority: serial %d, was %d", now, serial)
 	}
 	c.hold()
+	c.byNode[last].hold(c.without(e[0])...)
 	for _, n := range gone {
 		c.restart(n)
 	}
 	c.healthy(c.nodes...)
 	c.until("what happened meanwhile is decided", c.without(e[0]))
+	c.hold()
 	e[0].start()
 	c.until("all is well again", c.all)
 	c.same()

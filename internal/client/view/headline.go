@@ -188,7 +188,11 @@ func (h *Headline) clientsText(concerned []api.ServiceView, named bool) string {
 	case len(other) > 0:
 		concerned = other
 	case !named && len(concerned) > 1 && len(concerned) == len(h.services):
-		return fmt.Sprintf("all %d services: clients get the last answers", api.CountServices(concerned))
+		answers := "the last answers"
+		if slices.ContainsFunc(h.problems, func(p api.Problem) bool { return p.Alone }) {
+			answers = "what this node decides"
+		}
+		return fmt.Sprintf("all %d services: clients get %s", api.CountServices(concerned), answers)
 	}
 	worst := slices.MinFunc(concerned, compareTrouble)
 	text := worst.Service + ": " + clientsGet(&worst)

@@ -90,6 +90,8 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 		votes, inSync = "votes received", "in sync"
 	}
 	switch vs := o.Vantages; {
+	case vs.Voting < 0 && vs.Ask == "" && o.Cluster != nil && !o.Cluster.AloneSince.IsZero():
+		b.WriteString("vantages: NO LEADER receives their reports, so only the vote of this node counts here\n")
 	case vs.Voting < 0 && vs.Ask == "":
 		fmt.Fprintf(b, "vantages: NO LEADER receives their reports, so verdicts do not change\n")
 	case vs.Voting < 0:

@@ -66,6 +66,9 @@ func wrapped(text string, width int) []string {
 
 // RememberedText is what to write before numbers of endpoints that are up, if a problem makes them outdated.
 func RememberedText(problems []api.Problem) string {
+	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Alone }) {
+		return "AS THIS NODE SEES IT: "
+	}
 	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.StopsVerdicts() }) {
 		return "LAST KNOWN, may be wrong now: "
 	}

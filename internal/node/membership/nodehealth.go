@@ -187,7 +187,7 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 	case s.Leader == "" && ms.net != nil && ms.net.Credentials.CertificateError() != nil:
 		return "other nodes refuse connections of this node: use another node"
 	case s.Leader == "":
-		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost, run `rota cluster recover` on a remaining node"
+		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost permanently, run `rota cluster recover` on a remaining node"
 	}
 	members := ms.raft.Members()
 	if why := ms.whyLogsFull(s, members); why != "" {

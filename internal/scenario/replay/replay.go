@@ -29,6 +29,7 @@ type Past struct {
 	Config   *config.Config
 	State    *rota.State   // of now
 	Records  []rota.Record // oldest first
+	Local    []rota.Record // changes of answers that the node has made alone
 	Nodes    []scenario.Node
 	Contacts []Contact
 
@@ -70,6 +71,9 @@ func Write(p Past, o Options) (Files, error) {
 		return Files{}, err
 	}
 	r.noteOmitted()
+	if i := slices.IndexFunc(p.Local, func(x rota.Record) bool { return r.covers(x.Event.At) }); i >= 0 {
+		r.note("At %s the node changed answers alone, because nothing could be committed. The test has only what the cluster decided.", stamp(p.Local[i].Event.At))
+	}
 	if err := r.chooseServices(); err != nil {
 		return Files{}, err
 	}

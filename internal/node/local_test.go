@@ -1,0 +1,324 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
+)
+
+const (
+	mainSite, standbySite = "192.0.2.1", "192.0.2.2"
+	twoSites              = `dns: {listen: "127.0.0.1:0", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
+notify: [{type: webhook, url: "https://hooks.example.test"}]
+services:
+  www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns}
+  db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
+  other.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:82", publish: bind}
+`
+	untilAlone = rota.LocalAfter + 2*time.Second
+)
+
+const diskHangs = -1
+
+type smallDisk struct {
+	cluster.Store
+	room *atomic.Int64
+}
+
+func (d smallDisk) hang() {
+	for d.room.Load() == diskHangs {
+		time.Sleep(time.Second)
+	}
+}
+
+func (d smallDisk) SetUint64(key []byte, v uint64) error {
+	d.hang()
+	return d.Store.SetUint64(key, v)
+}
+
+func (d smallDisk) StoreLogs(logs []*raft.Log) error {
+	d.hang()
+	if room := int(d.room.Load()); room > 0 && slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) >= room }) {
+		return syscall.ENOSPC
+	}
+	return d.Store.StoreLogs(logs)
+}
+
+func (m *quickNode) startLocalParts(ctx context.Context, n *Node) {
+	n.localSync.ask = func(ctx context.Context, leader cluster.Member, targets []rota.TargetID) (confirmation, error) {
+		answer := make(chan confirmation, 1)
+		if err := m.call(ctx, leader.Address, func(ctx context.Context, to *Node) error {
+			c, err := to.localSync.serveConfirm(ctx, link.Identity{}, targets)
+			answer <- c
+			return err
+		}); err != nil {
+			return confirmation{}, err
+		}
+		return <-answer, nil
+	}
+	report := func() *rota.Report { return &rota.Report{Vantage: m.name, Opinions: m.probeResults(n).Opinions} }
+	m.parts.Go(func() { _ = n.local.run(ctx, report, m.c.looked.Wait) })
+	m.parts.Go(func() { _ = n.localFile.run(ctx) })
+	m.parts.Go(func() { _ = n.localSync.run(ctx) })
+}
+
+// inTwoSites runs a test with so many nodes. last is the one at the standby site.
+func inTwoSites(t *testing.T, nodes int, test func(t *testing.T, c *quickCluster, last *quickNode)) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := newQuickCluster(t, dir, twoSites, nil, func(c *quickCluster) { c.realTiming, c.nodes = true, c.nodes[:nodes] })
+		defer c.end()
+		time.Sleep(15 * time.Second)
+		c.agree("www", mainSite)
+		test(t, c, c.nodes[nodes-1])
+	})
+}
+
+// answers checks the answer of a node now, and for some time.
+func (m *quickNode) answers(service, want string, lasting time.Duration) {
+	m.c.t.Helper()
+	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		if got := m.running.Load().freeze.answeredState().Records(rota.Name(service + ".lb.test.")).Addresses(); fmt.Sprint(got) != "["+want+"]" {
+			m.c.t.Fatalf("after %v, %s answers %v for %s, want %s", time.Since(begun), m.name, got, service, want)
+		}
+		if time.Since(begun) >= lasting {
+			return
+		}
+	}
+}
+
+// agree checks that all nodes have an answer in the committed state, and nothing of their own.
+func (c *quickCluster) agree(service, want string) {
+	c.t.Helper()
+	for _, m := range c.nodes {
+		m.answers(service, want, 0)
+		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || m.running.Load().local.State().IsLocal() {
+			c.t.Fatalf("%s still decides alone; its file: %v", m.name, err)
+		}
+	}
+}
+
+func (m *quickNode) cutOff() {
+	for _, other := range m.c.nodes {
+		m.c.net.Partition([]string{m.address}, []string{other.address})
+	}
+}
+
+func (m *quickNode) drain(service string, here bool) (*api.OverrideReply, error) {
+	return m.running.Load().api.Writer.SetOverride(m.c.t.Context(), api.OverrideRequest{Match: service + ".lb.test/" + mainSite, Action: "drain", Reason: "a test", Here: here})
+}
+
+func TestLastNodeDecidesAlone(t *testing.T) {
+	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
+		c.nodes[0].cutOff()
+		c.nodes[1].cutOff()
+		c.setStatus(rota.Down, "c "+mainSite)
+		last.answers("www", mainSite, rota.LocalAfter-time.Second)
+		c.nodes[0].end()
+		c.nodes[1].end()
+		time.Sleep(2 * time.Second)
+		last.answers("www", standbySite, time.Minute)
+		last.answers("db", mainSite, 0)
+
+		n := last.running.Load()
+		problems, _ := n.api.Reader.Problems(t.Context(), nil)
+		changes, _ := n.api.Reader.Changes(t.Context(), &api.LimitInput{Limit: 1})
+		replayed, err := n.replay(api.ReplayQuery{Since: c.begun, Until: time.Now()})
+		c.mu.Lock()
+		said := fmt.Sprint(problems.Items, changes.Items, replayed.Notes, err, c.told)
+		c.mu.Unlock()
+		for _, want := range []string{"c decides alone for", "rota failover db.lb.test --here", "only a leader writes to bind", "decided by c alone", "changed answers alone", "[c: "} {
+			if !strings.Contains(said, want) {
+				t.Errorf("%q is missing in %s", want, said)
+			}
+		}
+
+		c.setStatus(rota.Unknown, "c "+mainSite, "c "+standbySite) // no probe has ended yet
+		last.end()
+		last.start()
+		last.answers("www", standbySite, 10*time.Second)
+
+		c.setStatus(rota.Unknown, mainSite)
+		c.net.RepairAll()
+		c.nodes[0].start()
+		c.nodes[1].start()
+		last.answers("www", standbySite, time.Minute) // the leader has only its old verdict
+		c.setStatus(rota.Down, mainSite)
+		last.answers("www", standbySite, 5*time.Second)
+		c.agree("www", standbySite)
+	})
+}
+
+func TestLeaderOverrulesNodeThatWasCutOff(t *testing.T) {
+	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
+		c.setStatus(rota.Down, "c "+mainSite)
+		c.nodes[0].end()
+		c.nodes[0].start()
+		last.answers("www", mainSite, 20*time.Second) // another leader is no reason to decide alone
+		last.cutOff()
+		c.nodes[0].answers("www", mainSite, untilAlone)
+		last.answers("www", standbySite, 0)
+		c.net.RepairAll()
+		c.nodes[0].answers("www", mainSite, 45*time.Second)
+		c.agree("www", mainSite)
+	})
+}
+
+func TestFullDiskDoesNotStopFailover(t *testing.T) {
+	const onlyElections = 250 // bytes
+	for name, room := range map[string][]int64{
+		"only node": {1}, "only node, elected again and again": {onlyElections}, "follower": {0, 0, 1}, "the other of two": {0, 1}, "leader of two": {1, 0}, "majority": {1, 1, 0},
+		"only node hangs": {diskHangs}, "the other of two hangs": {0, diskHangs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inTwoSites(t, len(room), func(t *testing.T, c *quickCluster, last *quickNode) {
+				for i, m := range c.nodes {
+					m.room.Store(room[i])
+					defer m.room.Store(0)
+				}
+				c.setStatus(rota.Down, mainSite)
+				time.Sleep(untilAlone + 2*cluster.DefaultHeartbeat) // a follower may write nothing before the next election
+				for _, m := range c.nodes {
+					m.answers("www", standbySite, 0)
+				}
+				last.answers("www", standbySite, 30*time.Second)
+				for _, m := range c.nodes {
+					m.room.Store(0)
+				}
+				last.answers("www", standbySite, 40*time.Second)
+				c.agree("www", standbySite)
+			})
+		})
+	}
+}
+
+func TestStartWithoutLeader(t *testing.T) {
+	inTwoSites(t, 2, func(t *testing.T, c *quickCluster, last *quickNode) {
+		c.end()
+		c.setStatus(rota.Down, mainSite)
+		last.start()
+		time.Sleep(untilAlone)
+		last.answers("www", standbySite, 0)
+
+		n := last.running.Load()
+		if err := n.freeze.freeze(rota.Freeze{}, true); err != nil {
+			t.Fatal(err)
+		}
+		c.setStatus(rota.Up, mainSite)
+		c.setStatus(rota.Down, standbySite)
+		last.answers("www", standbySite, 10*time.Second)
+	})
+}
+
+func TestOrdersHere(t *testing.T) {
+	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
+		if r, err := last.drain("www", true); err != nil || r.Event == 0 || r.Local != nil {
+			t.Fatalf("with a leader: %+v, %v", r, err)
+		}
+		last.cutOff() // and it does not know that yet
+		if r, err := last.drain("db", true); err != nil || r.Local == nil || r.Local.NotStored != "" || r.Answers[0].Answer[0] != standbySite {
+			t.Fatalf("without a leader: %+v, %v", r, err)
+		}
+		if _, err := last.drain("db", false); err == nil || !strings.Contains(err.Error(), "--here") {
+			t.Errorf("without here: %v", err)
+		}
+		last.end()
+		last.start()
+		last.answers("db", standbySite, time.Second)
+		c.nodes[0].answers("db", mainSite, 0)
+
+		file := filepath.Join(last.dir, localFileName)
+		if os.Remove(file) != nil || os.Mkdir(file, 0o700) != nil {
+			t.Fatal("the file can still be written")
+		}
+		r, err := last.running.Load().api.Writer.LiftOverride(t.Context(), api.LiftRequest{Match: "www.lb.test", Here: true})
+		if err != nil || r.Local.NotStored == "" {
+			t.Fatalf("without a disk: %+v, %v", r, err)
+		}
+		last.answers("www", mainSite, 0)
+
+		c.net.RepairAll()
+		last.answers("db", standbySite, 30*time.Second)
+		c.agree("db", standbySite)
+		c.agree("www", mainSite)
+	})
+}
+
+// An order that can no longer count must not keep the node from following the leader.
+func TestOrderHereThatHasExpired(t *testing.T) {
+	inTwoSites(t, 2, func(t *testing.T, c *quickCluster, last *quickNode) {
+		last.cutOff()
+		time.Sleep(untilAlone)
+		if _, err := last.running.Load().api.Writer.SetOverride(t.Context(), api.OverrideRequest{Match: mainSite, Action: "drain", Reason: "a test", For: "5s", Here: true}); err != nil {
+			t.Fatal(err)
+		}
+		last.answers("www", standbySite, 10*time.Second)
+		c.net.RepairAll()
+		time.Sleep(30 * time.Second)
+		c.agree("www", mainSite)
+	})
+}
+
+func TestRefusedOrderHereEnds(t *testing.T) {
+	inTwoSites(t, 1, func(t *testing.T, c *quickCluster, last *quickNode) {
+		l := last.running.Load().local
+		l.decide(func() {
+			l.local = rota.ResumeLocal(rota.LocalDecisions{Orders: []rota.Event{{ID: "1", Kind: "of a later version"}}})
+		})
+		time.Sleep(5 * time.Second)
+		c.agree("www", mainSite)
+	})
+}
+
+// With real ports and probes: a node can ask the leader, and without one it says that secondaries keep the dead address.
+func TestSecondariesOfNodeThatDecidesAlone(t *testing.T) {
+	t.Parallel()
+	port, key, secondary := peers.FreePort(t, "127.0.0.2"), peers.KeyFile(t), fmt.Sprint("127.0.0.1:", peers.FreePort(t))
+	var endpoint net.Listener
+	for _, host := range []string{"127.0.0.1", "127.0.0.2"} {
+		var err error
+		if endpoint, err = net.Listen("tcp", fmt.Sprint(host, ":", port)); err != nil {
+			t.Fatal(err)
+		}
+		defer endpoint.Close()
+	}
+	f := newFleet(t, 2, func(int) string {
+		return transferConfig(0, key, "note", secondary) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s}
+services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0.0.2]}}`, port)
+	})
+	f.signedPrimaries()
+	last := f.follower()
+	f.await("the leader confirms its verdicts", func() bool {
+		leader, _ := last.raft.Leader()
+		targets := last.State().Targets()
+		c, err := last.localSync.ask(t.Context(), leader, []rota.TargetID{targets[0].ID, targets[1].ID})
+		return err == nil && c.covers(nil, last.State())
+	})
+	f.members[1-last.index].end()
+	endpoint.Close()
+	f.await("the status names the secondaries", func() bool {
+		return slices.ContainsFunc(last.api.Reader.Findings(), func(f api.Finding) bool { return strings.Contains(f.Complete().Text, "because secondaries get only") })
+	})
+	last.dns.Refresh()
+	if zone := fmt.Sprint(peers.Transfer(t, last.dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {
+		t.Errorf("the copy was transferred: %s", zone)
+	}
+}

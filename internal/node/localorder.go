@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// orderHere is api.Options.AppendHere. The event has one id for all tries, so it counts once even if a leader has stored it without an answer.
+func (n *Node) orderHere(ctx context.Context, e rota.Event) (rota.Event, *api.LocalOrder, error) {
+	if !lifecycle.CaughtUp(n.raft) {
+		return e, nil, fmt.Errorf("%w: %w", api.ErrNoLeader, membership.ErrStateIncomplete)
+	}
+	e.ID = cluster.NewID()
+	if !n.local.takesOrders() {
+		within, cancel := context.WithTimeout(ctx, rota.LocalAfter)
+		defer cancel()
+		done, err := n.order(within, e)
+		unconfirmed := errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
+		if err == nil || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
+			return done, nil, err
+		}
+	}
+	if err := n.local.order(e); err != nil {
+		return e, nil, err
+	}
+	n.dns.Refresh()
+	n.log.Warn("an order counts only on this node until a leader takes it", "kind", e.Kind, "by", e.Actor, "reason", e.Reason)
+	out := &api.LocalOrder{Node: n.name, Frozen: n.freeze.current() != nil}
+	if err := n.localFile.store(); err != nil {
+		out.NotStored = err.Error()
+	}
+	return e, out, nil
+}
+
+// takesOrders reports whether an order with --here must go to the copy: nothing is committed, or it would overtake an earlier one.
+func (l *localDecider) takesOrders() bool {
+	l.decide(nil)
+	d, stalled := l.decisions()
+	return stalled || len(d.Orders) > 0
+}
+
+// order applies an event to the copy.
+func (l *localDecider) order(e rota.Event) (err error) {
+	l.decide(func() {
+		e.At = l.raft.Now().UTC().Round(0)
+		if err = l.local.Order(l.raft.State(), e); errors.Is(err, rota.ErrDuplicate) {
+			err = nil
+		}
+	})
+	return err
+}
