@@ -64,7 +64,7 @@ defaults: {fall: 1, rise: 1}
 `
 
 const healthagents = `
-vantage: {nodes: false, max_age: 45s, agents: {accept: [a, b, c], healthagent: {listen: ":443", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}}}
+vantage: {quorum: majority, nodes: false, max_age: 45s, agents: {accept: [a, b, c], healthagent: {listen: ":443", tls: {cert: healthd.crt, key: healthd.key, client_ca: ca.crt}}}}
 `
 
 // Each old configuration means the same as the new one beside it.
@@ -181,7 +181,7 @@ lb:
 `, fromNect + `
 node: {name: fra1, data_dir: /var/lib/rota}
 cluster: {election: raft, advertise: "192.0.2.7:4000", listen: ":4000"}
-vantage: {nodes: false, agents: {accept: [a]}}
+vantage: {quorum: majority, nodes: false, agents: {accept: [a]}}
 publish: {mockjson: {type: mockjson, zones: zones.yaml, state: state.json, read_every: 1h, min_gap: 10s}}
 services:
   www.example.org: {publish: mockjson, endpoints: [{address: 192.0.2.1, checks: ["tcp://{}:443", "http://{}:80/healthz"]}, "tcp://192.0.2.2:443"]}

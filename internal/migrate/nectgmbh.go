@@ -317,7 +317,7 @@ func (n *nect) agents(election string) bool {
 		d.change("the healthagents stay as they are, and report to rota instead of healthd: let their -upstream name rota. Copy healthd's certificate, key and CA beside this file.")
 	}
 	d.fields.add("vantage", object{
-		{"nodes", scalar("false"), "only agents vote"}, {"max_age", scalar("45s"), ""}, {"agents", agents, ""},
+		{"nodes", scalar("false"), "only agents vote"}, {"quorum", scalar("majority"), ""}, {"max_age", scalar("45s"), ""}, {"agents", agents, ""},
 	}, "")
 	return election != "raft"
 }

@@ -6,6 +6,7 @@
 api: {listen: ":8080"}  # -port
 vantage:
   nodes: false  # only agents vote
+  quorum: majority
   max_age: 45s
   agents:
     accept: [ams, fra, sto]
