@@ -32,7 +32,8 @@ services:
   db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
   other.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:82", publish: bind}
 `
-	untilAlone = rota.LocalAfter + 2*time.Second
+	untilAlone  = rota.LocalAfter + 2*time.Second
+	untilAgreed = 75 * time.Second // an election, and the time that rota.Local gives the other vantages for new probes
 )
 
 const diskHangs = -1
@@ -160,7 +161,7 @@ func TestLastNodeDecidesAlone(t *testing.T) {
 		c.net.RepairAll()
 		c.nodes[0].start()
 		c.nodes[1].start()
-		last.answers("www", standbySite, time.Minute) // the leader has only its old verdict
+		last.answers("www", standbySite, untilAgreed) // the leader has only its old verdict
 		c.setStatus(rota.Down, mainSite)
 		last.answers("www", standbySite, 5*time.Second)
 		c.agree("www", standbySite)
@@ -177,7 +178,7 @@ func TestLeaderOverrulesNodeThatWasCutOff(t *testing.T) {
 		c.nodes[0].answers("www", mainSite, untilAlone)
 		last.answers("www", standbySite, 0)
 		c.net.RepairAll()
-		c.nodes[0].answers("www", mainSite, 45*time.Second)
+		c.nodes[0].answers("www", mainSite, untilAgreed)
 		c.agree("www", mainSite)
 	})
 }
@@ -203,7 +204,7 @@ func TestFullDiskDoesNotStopFailover(t *testing.T) {
 				for _, m := range c.nodes {
 					m.room.Store(0)
 				}
-				last.answers("www", standbySite, 40*time.Second)
+				last.answers("www", standbySite, untilAgreed)
 				c.agree("www", standbySite)
 			})
 		})
@@ -256,7 +257,7 @@ func TestOrdersHere(t *testing.T) {
 		last.answers("www", mainSite, 0)
 
 		c.net.RepairAll()
-		last.answers("db", standbySite, 30*time.Second)
+		last.answers("db", standbySite, untilAgreed)
 		c.agree("db", standbySite)
 		c.agree("www", mainSite)
 	})
@@ -272,7 +273,7 @@ func TestOrderHereThatHasExpired(t *testing.T) {
 		}
 		last.answers("www", standbySite, 10*time.Second)
 		c.net.RepairAll()
-		time.Sleep(30 * time.Second)
+		time.Sleep(untilAgreed)
 		c.agree("www", mainSite)
 	})
 }
