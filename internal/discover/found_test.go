@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -93,6 +94,22 @@ func TestAliasThatDoesNotResolve(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNodeThatAbstainsTakesNoAliasDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := twoNames(t, 8, true)
+		w.ttl = time.Minute
+		w.run(func(*Names) { time.Sleep(time.Second) })
+		w.set("a.test.", "fails")
+		names := w.names()
+		names.Abstains = func() bool { return true }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if names.Run(ctx); w.state.Resolved().Of("a.test.").Failing {
+			t.Error("the alias is down")
+		}
+	})
 }
 
 func TestFailedLookupThatChangesNothing(t *testing.T) {

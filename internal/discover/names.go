@@ -35,6 +35,9 @@ type Names struct {
 	Lookup  Lookup
 	Log     *slog.Logger
 
+	// Abstains reports whether this node has a fault of its own. Then a failed lookup says nothing about an alias. It may be nil.
+	Abstains func() bool
+
 	mu    sync.Mutex // guards what follows
 	found map[rota.Name]*found
 	test  chan struct{} // see nextTest
@@ -199,7 +202,9 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 			wait = min(max(orUnknown(ttl), leastWait), longestWait)
 		} else {
 			next.failed, test = true, nil
-			if st := n.State(); !errors.Is(err, errOwnService) && st.Format() >= 8 && isAlias(st, name) {
+			if st := n.State(); n.Abstains != nil && n.Abstains() {
+				next.aliasFails = last.aliasFails
+			} else if !errors.Is(err, errOwnService) && st.Format() >= 8 && isAlias(st, name) {
 				if next.aliasFails = othersResolve; !othersResolve && !st.Resolved().Of(name).Failing {
 					n.testResolver()
 				}

@@ -283,6 +283,7 @@ func (n *Node) makeParts() {
 	}
 	n.discovery.hostNames = &discover.Names{
 		State: raft.State, Changed: raft.Changed, Lookup: n.environment.lookup, Apply: n.discovery.orderAddresses, Log: log.With("component", "discover"),
+		Abstains: func() bool { return n.selfCheck.Abstention().Cause != "" },
 	}
 
 	n.vantages = &vantageList{name: n.name, raft: raft, members: n.members, current: current, decisionsChanged: changed}
