@@ -49,6 +49,7 @@ type decision struct {
 	index    uint64
 	format   int  // of the events, because all nodes must choose the same
 	frozen   bool // health does not change
+	local    bool // as in State.IsLocal
 	released bool // a person lets publishers write what they hold back
 	failback bool // a person lets the service return to its best priority
 }
@@ -192,6 +193,10 @@ func newFamily(v *Service, prev *FamilyPick, d decision) *family {
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == Up })
 	if d.format < 7 {
 		f.policy.Failback, f.policy.ExpectUp = FailbackAutomatic, 0
+	}
+	// A node that finds nothing up may have lost its own network, so alone it takes no family out of the answer.
+	if d.local && f.safety.OnAllDown != OnAllDownAll && !prev.Mode.withholdsAddresses() {
+		f.safety.OnAllDown = OnAllDownKeep
 	}
 	if f.policy.ExpectUp > 0 {
 		f.safety.FailOpenBelow, f.safety.MinPublished = 0, 1
@@ -378,7 +383,7 @@ func (f *family) chooseMode(againstFallback int) Mode {
 	switch {
 	case safety.OnAllDown == OnAllDownFallback && againstFallback == 0:
 		return ModeFallback
-	case safety.OnAllDown == OnAllDownNone && f.up == 0, f.emptied:
+	case safety.OnAllDown == OnAllDownNone && f.up == 0, safety.OnAllDown == OnAllDownFallback && f.emptied:
 		return ModeNone
 	case safety.OnAllDown == OnAllDownNone:
 		return ModeNormal

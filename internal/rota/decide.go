@@ -64,7 +64,7 @@ func (t *transaction) keepsRecords(was, v *Service) bool {
 }
 
 func (t *transaction) decision(n Name) decision {
-	d := decision{now: t.now, index: t.state.index, format: t.state.Format(), failback: t.failingBack[n], released: t.releasing[n]}
+	d := decision{now: t.now, index: t.state.index, format: t.state.Format(), local: t.state.IsLocal(), failback: t.failingBack[n], released: t.releasing[n]}
 	if t.state.health.freeze != nil {
 		d.now, d.frozen = t.state.health.freeze.At, true
 	}

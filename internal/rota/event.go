@@ -63,6 +63,7 @@ type Event struct {
 	Verdicts  []Verdict    `json:"verdicts,omitempty"`
 	Overrides []Override   `json:"overrides,omitempty"`
 	Lift      []EndpointID `json:"lift,omitempty"`
+	Ends      []Override   `json:"ends,omitempty"`    // of lift: it ends no others, so it may come late or twice; empty: no limit
 	Author    string       `json:"author,omitempty"`  // of override and lift: whose overrides are replaced or ended; empty: those of all people
 	Guarded   bool         `json:"guarded,omitempty"` // of override: refuse it (ErrHeld) if a service would lose its last serving address
 	Planned   bool         `json:"planned,omitempty"` // of lift: no planned maintenance has the endpoints any more; otherwise a person ended them

@@ -43,7 +43,7 @@ import (
 //	   Override.Match; a weaker override does not replace a stricter one of its author, and is lifted first
 //	   Spec.Sites, Policy.Place and Stay, Verdict.UnreachableFrom; PickSticky; Endpoint.Alias; Service.Records
 //	   Event.Zones and SharedZones: static records
-//	8  Quorum.Dynamic and Written; Policy.WithoutLeader
+//	8  Quorum.Dynamic and Written; Policy.WithoutLeader; Event.Ends
 //	   ResolvedName.Failing and Conditions.NameFails
 //	   a site that answers with errors can be lost; a drained endpoint that is up counts against a panic;
 //	   endpoints that were unreachable before the others failed stay out when none is up

@@ -20,7 +20,8 @@ func (x *SpecEdit) needsFormat8() bool {
 }
 
 func (e *Event) needsFormat8() bool {
-	return e.Spec != nil && e.Spec.needsFormat8() ||
+	return len(e.Ends) > 0 ||
+		e.Spec != nil && e.Spec.needsFormat8() ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat8(x.Service) }) ||
 		slices.ContainsFunc(e.Resolved, isFailing) ||
 		e.Edit != nil && e.Edit.needsFormat8() ||

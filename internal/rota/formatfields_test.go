@@ -31,7 +31,7 @@ var fieldFormats = map[string]map[int]string{
 	"EndedByPerson":     {4: "endpoint at"},
 	"Endpoint":          {1: "address monitor weight priority site labels agent checks", 4: "name", 7: "conditions alias"},
 	"EndpointID":        {1: "service address"},
-	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones"},
+	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "ends"},
 	"FamilyPick":        {1: "mode since members", 7: "failed_over_to"},
 	"Freeze":            {1: "at actor reason"},
 	"HTTPSRecord":       {7: "alpn port hints"},

@@ -106,7 +106,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	switch {
 	case in.Now.Before(l.probedBy):
 		return earlier(wake, l.probedBy)
-	case len(l.orders) > 0, l.state.awaitsRecovery(), !in.Confirmed && len(l.Disputed()) > 0:
+	case len(l.orders) > 0, l.state.awaitsRecovery(), l.state.awaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake
 	}
 	*l = Local{}
@@ -127,6 +127,13 @@ func (s *State) awaitsRecovery() bool {
 		}
 	}
 	return false
+}
+
+// awaitsThaw reports whether the end of the copy would change an answer during a freeze.
+func (s *State) awaitsThaw() bool {
+	return s.Frozen() != nil && slices.ContainsFunc(s.LocalServices(), func(n Name) bool {
+		return !slices.Equal(s.Records(n).Addresses(), s.Committed().Records(n).Addresses())
+	})
 }
 
 // timeToProbeAgain returns how long a vantage may need to notice a change in the services that this node has failed over.
@@ -160,7 +167,7 @@ func (l *Local) follow(in LocalInput) {
 	})
 	for _, e := range l.orders {
 		e.At = in.EventTime
-		l.state, _ = l.state.applyLocally(in.Committed.withKnownEndpoints(e)) // the leader will refuse it too, and that is reported
+		l.state, _ = l.state.applyLocally(l.state.adaptOrder(e)) // the leader will refuse it too, and that is reported
 	}
 }
 
@@ -189,11 +196,18 @@ func (l *Local) Order(committed *State, e Event) error {
 	next, in := l.Clone(), l.input
 	in.Committed, in.EventTime = committed, e.At
 	next.follow(in)
+	for _, id := range e.Lift { // a person repeats the order on each node
+		for _, o := range next.state.OverrideRules().Lifts(id, e.Author) {
+			e.Ends = append(e.Ends, *o)
+		}
+	}
+	if len(e.Ends) == 0 {
+		e.Lift = nil
+	}
 	var err error
 	if next.state, err = next.state.applyLocally(e); err != nil {
 		return cmp.Or(errors.Unwrap(err), err) // without the number of the event, which no log has
 	}
-	e.Guarded = false // it has passed the guard, and a leader that was cut off may still think that the remaining endpoints are down
 	next.orders = append(next.orders, e)
 	*l = next
 	return nil
@@ -205,9 +219,12 @@ func (l *Local) Proposal(committed *State, now time.Time) (Event, bool) {
 	if len(l.orders) == 0 {
 		return Event{}, false
 	}
-	e := committed.withKnownEndpoints(l.orders[0])
-	e.At, e.Overrides = now, slices.DeleteFunc(e.Overrides, func(o Override) bool { return !o.ActiveAt(now) })
-	return e, true
+	e := l.orders[0]
+	e.At, e.Overrides = now, slices.DeleteFunc(slices.Clone(e.Overrides), func(o Override) bool { return !o.ActiveAt(now) })
+	if committed.Format() < 8 {
+		e.Ends = nil
+	}
+	return committed.adaptOrder(e), true
 }
 
 // Forget ends an order that the leader has refused. Call Next before State.
@@ -216,9 +233,13 @@ func (l *Local) Forget(id string) {
 	l.orders = slices.DeleteFunc(l.orders, func(e Event) bool { return e.ID == id })
 }
 
-// withKnownEndpoints returns an order without the endpoints and services that were removed since it was given.
-func (s *State) withKnownEndpoints(e Event) Event {
+// adaptOrder returns an earlier order for this state, without the endpoints and services that were removed since.
+func (s *State) adaptOrder(e Event) Event {
 	e.Overrides = slices.DeleteFunc(slices.Clone(e.Overrides), func(o Override) bool { return !s.Catalog().hasEndpoint(o.Endpoint) })
 	e.Failback = slices.DeleteFunc(slices.Clone(e.Failback), func(n Name) bool { return !s.ServiceList().Has(n) })
+	// A leader that was cut off may still think that the remaining endpoints are down. But orders at two nodes must not take out all.
+	if r := s.OverrideRules(); len(r.OnlyDownLeft(e.Overrides, e.Author, e.At)) > 0 && len(r.AllTakenOut(e.Overrides, e.Author, e.At)) == 0 {
+		e.Guarded = false
+	}
 	return e
 }

@@ -119,8 +119,9 @@ func TestLocalFailover(t *testing.T) {
 }
 
 func TestLocalNeitherEmptiesANameNorFailsBack(t *testing.T) {
-	n := newLocalNode(t, "on_all_down none", nil)
-	n.commit("verdict 192.0.2.1 down")
+	n := newLocalNode(t, "2001:db8::1 on_all_down none", nil)
+	n.found["2001:db8::1"] = Down
+	n.commit("verdict 2001:db8::1 up", "verdict 2001:db8::1 down", "verdict 192.0.2.1 down")
 	n.answersAfter(time.Minute, localStandby)
 	n.found[localStandby] = Down
 	n.answersAfter(time.Minute, localMain)
@@ -174,5 +175,49 @@ func TestLocalOrders(t *testing.T) {
 		if n.answersAfter(time.Second, want); n.local.State() != nil {
 			t.Error("the copy stays")
 		}
+	}
+}
+
+func TestFreezeKeepsLocalAnswers(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.found[localMain] = Down
+	n.answersAfter(time.Minute, localStandby)
+	n.commit("freeze work", "verdict 192.0.2.1 down")
+	n.in.StalledSince, n.in.Confirmed = time.Time{}, true
+	n.answersAfter(0, localStandby)
+	n.commit("tick")
+	n.answersAfter(time.Hour, localStandby)
+	n.commit("thaw")
+	if n.answersAfter(0, localStandby); n.local.State() != nil {
+		t.Error("the copy stays")
+	}
+}
+
+func TestOrdersAtTwoNodesEmptyNoName(t *testing.T) {
+	n := newLocalNode(t, "on_all_down none", nil)
+	if err := n.drain(localMain); err != nil {
+		t.Fatal(err)
+	}
+	n.commit("drain www.example.org/192.0.2.2 1h by the other node")
+	if e, _ := n.local.Proposal(n.state, n.now); !errors.Is(n.apply(e), ErrHeld) {
+		t.Error("the second drain is not refused")
+	}
+	n.answersAfter(0, localMain)
+}
+
+func TestLiftAtTwoNodesCountsOnce(t *testing.T) {
+	n, id := newLocalNode(t, "", nil), EndpointID{localName, netip.MustParseAddr(localMain)}
+	var errs []error
+	for _, a := range []Action{ActionMaintenance, ActionDrain} {
+		o := Override{Endpoint: id, Action: a, Author: "ann", Set: n.now, Expires: n.now.Add(time.Hour)}
+		errs = append(errs, n.apply(Event{Kind: EventOverride, Author: "ann", Overrides: []Override{o}}))
+	}
+	errs = append(errs, n.local.Order(n.state, Event{Kind: EventLift, ID: "here", At: n.now, Author: "ann", Lift: []EndpointID{id}}))
+	e, _ := n.local.Proposal(n.state, n.now)
+	for _, e.ID = range []string{"here", "there"} {
+		errs = append(errs, n.apply(e))
+	}
+	if left := n.state.OverridesOf(id); errors.Join(errs...) != nil || len(left) != 1 || left[0].Action != ActionMaintenance {
+		t.Errorf("%v is left: %v", left, errs)
 	}
 }

@@ -59,7 +59,7 @@ func newLocalCopy(in LocalInput, earlier []Verdict, old *State) *State {
 	t.applyVerdicts(earlier)
 	t.applyVerdicts(s.Ballot([]*Report{in.Report}, in.Now).Judge(ChangedOpinions(nil, in.Report)))
 	if s.health.freeze != nil {
-		return s
+		clear(t.undecided)
 	}
 	if old != nil {
 		t.continueSelections(old)
@@ -83,6 +83,13 @@ func (t *transaction) continueSelections(old *State) {
 		if s.waiting = s.waiting.without(n); !was.Next.IsZero() {
 			s.waiting = s.waiting.with(n, was.Next)
 		}
+		if s.health.freeze != nil { // it keeps what this node answered
+			for _, id := range slices.Concat(s.Catalog().asked(n)...) {
+				if verdict, ok := old.health.verdictsInForce().get(id); ok {
+					s.health.frozenVerdicts = s.health.frozenVerdicts.with(id, verdict)
+				}
+			}
+		}
 		t.mustDecide(n)
 	}
 }
@@ -98,7 +105,7 @@ func (s *State) applyLocally(e Event) (*State, error) {
 	return next, nil
 }
 
-// decidesLocally reports whether a local copy decides a service now, and returns the endpoints to choose from. It may change v.
+// decidesLocally reports whether a local copy decides a service now, and returns the endpoints to choose from.
 func (t *transaction) decidesLocally(v *Service, p *packedService, prev *Selection) ([]endpointState, bool) {
 	s, automatic := t.state, v.Policy.FailsOverLocally()
 	health := &s.health
@@ -110,10 +117,6 @@ func (t *transaction) decidesLocally(v *Service, p *packedService, prev *Selecti
 		return nil, false
 	}
 	s.local.services = s.local.services.with(v.Name, struct{}{})
-	// A node that finds nothing up may have lost its own network, so on_all_down counts only where the cluster has applied it.
-	if c := s.Committed().Selection(v.Name); c == nil || !c.V4.Mode.withholdsAddresses() && !c.V6.Mode.withholdsAddresses() {
-		v.Safety.OnAllDown = OnAllDownKeep
-	}
 	return endpoints, true
 }
 

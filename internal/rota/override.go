@@ -63,6 +63,11 @@ type Override struct {
 // ActiveAt reports whether there is an override and it has not expired.
 func (o *Override) ActiveAt(now time.Time) bool { return o != nil && now.Before(o.Expires) }
 
+// sameOrder reports whether one command has set both.
+func (o *Override) sameOrder(other Override) bool {
+	return o.Action == other.Action && o.Author == other.Author && o.Set.Equal(other.Set)
+}
+
 // out reports whether the override removes the endpoint from the answer.
 func (o *Override) out() bool { return o != nil && o.Action != ActionForceUp }
 
@@ -199,7 +204,12 @@ func (r OverrideRules) overridesWith(o Override, author string) []*Override {
 // lift ends overrides, under all names of their services.
 func (t *transaction) lift(e Event) {
 	done := map[EndpointID]bool{} // the event may have several of the names, and a second lift would end a second override
+	ends := map[EndpointID][]Override{}
+	for _, o := range e.Ends {
+		ends[o.Endpoint] = append(ends[o.Endpoint], o)
+	}
 	for _, id := range e.Lift {
+		meant := ends[id]
 		for _, n := range t.state.Catalog().NamesOf(id.Service) {
 			if id.Service = n; done[id] {
 				continue
@@ -209,6 +219,9 @@ func (t *transaction) lift(e Event) {
 				t.state.overrides.rememberEnded(id, t.now)
 			}
 			ended := t.state.OverrideRules().Lifts(id, e.Author)
+			if len(e.Ends) > 0 {
+				ended = slices.DeleteFunc(ended, func(o *Override) bool { return !slices.ContainsFunc(meant, o.sameOrder) })
+			}
 			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *Override) bool { return slices.Contains(ended, o) }))
 			t.mustDecide(n)
 		}

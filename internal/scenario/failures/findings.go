@@ -81,7 +81,7 @@ func (t *trial) withoutLeader(f *Finding) *Finding {
 		f.Cure += "; or delegate the names to rota's own name server"
 	case waits:
 		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover --here`"
-		f.Cure += "; or write `policy: {without_leader: failover}`"
+		f.Cure += "; or write `policy: {without_leader: failover}`, if they may run at two sites and return without a person"
 	default:
 		return nil
 	}
