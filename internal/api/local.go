@@ -121,9 +121,9 @@ func (v *view) whyWaits(svc *rota.Service, m *rota.Candidate) string {
 	case !v.state.IsLocal() || m.Health == rota.Down:
 		return ""
 	case svc.Policy.WithoutLeader == rota.WithoutLeaderKeep:
-		return "nothing can be committed, and the service has without_leader: keep"
+		return "no leader decides, and the service has without_leader: keep"
 	case !svc.Policy.FailsOverLocally():
-		return "nothing can be committed, and the service has failback: manual"
+		return "no leader decides, and the service has failback: manual"
 	}
 	return "this node decides alone, and finds no other endpoint up"
 }

@@ -14,7 +14,7 @@ import (
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
 	kind     string
-	lostSite bool // the cause is that sites cannot be reached
+	lostSite bool // the cause is that sites are lost
 	since    time.Time
 	services []serviceTrouble // at least one
 }
@@ -146,7 +146,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	case p.Kind == problemDead:
 		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(in.view.deadSights(first.dead)) + first.dead.advice
 	case g.lostSite:
-		p.Text = fmt.Sprintf("No connection to %s: %s down, and %s. %s", p.Subject,
+		p.Text = fmt.Sprintf("Outage of %s: %s down, and %s. %s", p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), "clients get the other endpoints"),
 			sightsText(in.view.sights(first.Name, first.failing)))
 	case len(first.failing) == 0:

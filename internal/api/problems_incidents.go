@@ -181,7 +181,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	}
 	cause := sightsText(groupSights(distinctFaults(seen)))
 	if slices.Sort(sites); len(sites) > 0 {
-		cause = sentence(sitesText(slices.Compact(sites))+" cannot be reached") + " " + cause
+		cause = sentence(sitesText(slices.Compact(sites))+" failed") + " " + cause
 	}
 	out := Incident{Cause: rota.CleanText(strings.TrimSpace(cause))}
 	for _, g := range groups {

@@ -81,7 +81,7 @@ func (v *view) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 		note(lostFamilyText(sel))
 	}
 	if sites := svc.LostSitesOf(sel); len(sites) > 0 {
-		note(sitesText(sites) + " cannot be reached")
+		note(sitesText(sites) + " failed")
 	}
 	var standby []string
 	for _, m := range sel.Candidates() {

@@ -350,7 +350,7 @@ func (v *explainedService) summary(p *FamilyPick) string {
 		count += fmt.Sprintf(", %d expected", n)
 	}
 	if sites := v.LostSites(p); len(sites) > 0 {
-		count += "; cannot be reached, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
+		count += "; down, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
 	}
 	if p.FailedOverTo != 0 {
 		count += v.describeFailover(p)

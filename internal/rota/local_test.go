@@ -112,6 +112,10 @@ func TestLocalFailover(t *testing.T) {
 			n.answersAfter(LocalAfter-1, localMain)
 			n.answersAfter(1, c.want)
 			n.answersAfter(time.Hour, c.want)
+			s := n.local.State()
+			if got, _ := s.CountEndpoints(s.Service(localName), n.now); c.prepare == nil && n.spec.Quorum.Dynamic && got.Down != 1 {
+				t.Errorf("it counts %+v", got)
+			}
 			n.restartProcess()
 			n.answersAfter(0, c.want)
 		})

@@ -38,11 +38,18 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 	health.TooFew = expected.Missing() > 0
 	for _, all := range [][]Candidate{sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable} {
 		for i := range all {
-			if endpoints.findAt(i, all[i].Address) == nil { // it is no longer configured
+			e := endpoints.findAt(i, all[i].Address)
+			if e == nil { // it is no longer configured
 				continue
 			}
-			health.Add(all[i].Health)
-			health.ExpectedDown += oneIf(expected.Down(&all[i]))
+			m := all[i]
+			if s.IsLocal() && s.Frozen() == nil && !v.Disabled { // the selection may be the committed one
+				if own, onTrial, _ := s.DecidingVerdict(v.Name, e); own.Status != Unknown && !onTrial {
+					m.Health = own.Status
+				}
+			}
+			health.Add(m.Health)
+			health.ExpectedDown += oneIf(expected.Down(&m))
 			if s.overrides.strictest.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++
 			}

@@ -80,7 +80,7 @@ func (t *trial) withoutLeader(f *Finding) *Finding {
 		f.Text += ", and only a leader writes to another DNS"
 		f.Cure += "; or delegate the names to rota's own name server"
 	case waits:
-		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover --here`"
+		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover NAME --here`"
 		f.Cure += "; or write `policy: {without_leader: failover}`, if they may run at two sites and return without a person"
 	default:
 		return nil
