@@ -56,7 +56,7 @@ bench-probe: ## probes a second, memory a target and 100,000 targets beside HAPr
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
 	$(TEST) ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
 
-bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 4 minutes)
+bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 3 to 8 minutes)
 	$(TEST) ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)

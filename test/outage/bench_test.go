@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	full = flag.Bool("full", false, "measure all outages, for four minutes; else two for a moment, to see that everything runs")
+	full = flag.Bool("full", false, "measure all outages, for some minutes; else two for a moment, to see that everything runs")
 	only = flag.String("only", "", "with -full: only the outages with this text in their name")
 	logs = flag.Bool("logs", false, "print how the answers changed, and what the nodes logged meanwhile")
 )
