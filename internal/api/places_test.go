@@ -109,7 +109,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 		x := withSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Failback = rota.FailbackManual })
 		x.says("up", "", nil)
 		x.fail(time.Minute, atLon, "connect: refused", "ams", "fra", "nyc")
-		mentions(t, x.list(), "The clients of site lon now go to fra.")
+		mentions(t, x.list(), "the clients of site lon now go to fra.")
 		x.recover(2*time.Minute, atLon)
 		x.fail(3*time.Minute, atNYC, "connect: refused", "ams", "fra", "nyc") // so lon serves, but not its own clients
 		mentions(t, x.list(), "for 8m0s: A nearer site is up again", "site fra serves", "!priority")
