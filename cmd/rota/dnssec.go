@@ -29,9 +29,9 @@ const (
 func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "dnssec", Short: "Show and change the keys of signed zones", Args: cobra.NoArgs,
-		RunE: usageError("a command is missing: status, ds, roll, confirm or export; see `rota dnssec --help`"),
+		RunE: usageError("a command is missing: status, ds, roll, confirm, start or export; see `rota dnssec --help`"),
 	}
-	c.AddCommand(newDNSSECStatusCommand(ui, g), newDSCommand(ui, g), newRollCommand(ui, g), newConfirmCommand(ui, g), newExportCommand(ui, g))
+	c.AddCommand(newDNSSECStatusCommand(ui, g), newDSCommand(ui, g), newRollCommand(ui, g), newConfirmCommand(ui, g), newStartSigningCommand(ui, g), newExportCommand(ui, g))
 	return c
 }
 
@@ -65,12 +65,12 @@ func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 func newDSCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ds [ZONE]", Short: "Print the DS record that the parent should have now", Args: cobra.MaximumNArgs(1),
-		Long: "Print the DS record that the parent should have now. The exit code is 4 while it should have none.",
+		Long: "Print the DS record that the parent should have now, and those of other providers that sign the zone. The exit code is 4 while it should get none.",
 	}
 	dnskey := c.Flags().Bool("dnskey", false, "print the DNSKEY record, which some registrars want")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		var zones api.List[api.SignedZoneView]
-		if err := g.ask(cmd.Context(), http.MethodGet, dnssecPath, url.Values{"zone": args}, nil, &zones); err != nil {
+		if err := g.ask(cmd.Context(), http.MethodGet, dnssecPath, url.Values{"zone": args, "ask_parent": {"true"}}, nil, &zones); err != nil {
 			return err
 		}
 		if len(zones.Items) == 0 {
@@ -87,12 +87,14 @@ func newDSCommand(ui *console, g *globals) *cobra.Command {
 			if i < len(z.Keys)-1 || len(z.Keys) == 1 && z.WaitsFor != "" {
 				ui.say("%s: this is still the old key: rota waits for %s", z.Zone, z.WaitsFor)
 			}
-			record := "DS " + z.Keys[i].DS
+			kind, records := "DS", append([]string{z.Keys[i].DS}, z.Keep...)
 			if *dnskey {
-				record = "DNSKEY " + z.Keys[i].DNSKEY
+				kind, records = "DNSKEY", append([]string{z.Keys[i].DNSKEY}, z.KeepKeys...)
 			}
-			if err := ui.println(strings.TrimSuffix(z.Zone, ".") + ". IN " + record); err != nil {
-				return err
+			for _, data := range records {
+				if err := ui.printf("%s. IN %s %s\n", strings.TrimSuffix(z.Zone, "."), kind, data); err != nil {
+					return err
+				}
 			}
 		}
 		return exitIf(held, exitcode.Held)
@@ -113,10 +115,25 @@ func newRollCommand(ui *console, g *globals) *cobra.Command {
 	}
 }
 
+func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
+	const short = "Sign and transfer a zone without the key that resolvers may expect"
+	return &cobra.Command{
+		Use: "start ZONE", Short: short, Args: cobra.ExactArgs(1),
+		Long: short + ". Keys that no node has are given up. Resolvers that have only their DS record refuse the answers of rota and its secondaries.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var z api.SignedZoneView
+			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
+				return err
+			}
+			return ui.printf("%s goes on with the keys that the nodes have, or a new one. `rota dnssec status %s` says what to do next.\n", z.Zone, rota.ShellWord(z.Zone))
+		},
+	}
+}
+
 func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 	var r api.ConfirmRequest
-	c := &cobra.Command{Use: "confirm ZONE", Short: "Say that the parent has changed the DS record, if rota cannot ask", Args: cobra.ExactArgs(1)}
-	c.Flags().StringVar(&r.TTL, "ttl", "", "TTL of the old DS record, such as 2d (required)")
+	c := &cobra.Command{Use: "confirm ZONE", Short: "Say that DS record, trust anchors or delegated servers are ready, if rota cannot ask", Args: cobra.ExactArgs(1)}
+	c.Flags().StringVar(&r.TTL, "ttl", "", "TTL of the old DS or NS records, such as 2d (required)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.TTL == "" {
 			return exitcode.Usagef("--ttl is missing: the old key must sign until caches have lost the old DS record")
@@ -132,7 +149,8 @@ func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 }
 
 func newExportCommand(ui *console, g *globals) *cobra.Command {
-	return &cobra.Command{
+	var retired bool
+	c := &cobra.Command{
 		Use: "export ZONE DIRECTORY", Short: "Copy the private keys from the data directory, as BIND's key files", Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			zone, err := rota.ParseName(args[0])
@@ -143,7 +161,11 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%w; private keys never pass the API, so run this on a node", err)
 			}
-			keys, err := zonekeys.Export(data, zone)
+			export := zonekeys.Export
+			if retired {
+				export = zonekeys.ExportRetired
+			}
+			keys, err := export(data, zone)
 			if err != nil {
 				return err
 			}
@@ -162,4 +184,6 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
+	c.Flags().BoolVar(&retired, "retired", false, "copy the keys that sign no more")
+	return c
 }

@@ -617,7 +617,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/problems": AccessRead, "GET /api/v1/proof": AccessRead, "GET /api/v1/propagation": AccessKnown,
 		"GET /api/v1/freeze": AccessRead, "GET /api/v1/instructions": AccessRead,
 		"GET /api/v1/maintenance": AccessRead, "POST /api/v1/failback": AccessOperator,
-		"GET /api/v1/dnssec": AccessKnown, "POST /api/v1/dnssec/roll": AccessAdmin, "POST /api/v1/dnssec/confirm": AccessAdmin,
+		"GET /api/v1/dnssec": AccessKnown, "POST /api/v1/dnssec/roll": AccessAdmin, "POST /api/v1/dnssec/start": AccessAdmin, "POST /api/v1/dnssec/confirm": AccessAdmin,
 		"GET /api/v1/records": AccessKnown, "GET /api/v1/drift": AccessKnown,
 		"POST /api/v1/instructions": AccessOperator, "POST /api/v1/freeze": AccessOperator, "DELETE /api/v1/freeze": AccessOperator,
 		"POST /api/v1/opinions": AccessAgent, "GET /api/v1/whoami": AccessPublic, "POST /api/v1/logins": AccessOperator, "POST /api/v1/probes": AccessOperator,

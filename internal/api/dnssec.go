@@ -19,8 +19,11 @@ type SignedZoneView struct {
 	Zone     string             `json:"zone"`
 	Trust    rota.Trust         `json:"trust" enum:"secure,no-ds,wrong-ds,no-parent,unknown" doc:"The worst among the parent's servers that answered. no-ds: resolvers ignore the signatures; wrong-ds: they refuse the answers; no-parent: the zone is not delegated."`
 	Keys     []ZoneKeyView      `json:"keys" nullable:"false" doc:"The newest last."`
+	Keep     []string           `json:"keep,omitempty" doc:"Data of the DS records of other providers, which the parent needs beside the wanted one; only with ask_parent."`
+	KeepKeys []string           `json:"keep_keys,omitempty" doc:"Data of their DNSKEY records."`
 	Expires  time.Time          `json:"expires,omitzero" doc:"No signature expires earlier. Absent: the zone is not signed yet."`
 	Parent   []ParentServerView `json:"parent" nullable:"false"`
+	Servers  []ZoneServerView   `json:"servers,omitempty" doc:"The servers in the delegation; only with ask_parent."`
 	Unknown  string             `json:"unknown,omitempty" doc:"Why the parent may have further servers."`
 	WaitsFor string             `json:"waits_for,omitempty" doc:"What the next step of the keys waits for. Absent: no step follows."`
 	Advice   string             `json:"advice,omitempty" doc:"What a person must do now; only with ask_parent."`
@@ -30,9 +33,16 @@ type SignedZoneView struct {
 type ZoneKeyView struct {
 	Tag    uint16       `json:"tag"`
 	Step   rota.KeyStep `json:"step" enum:"new,published,active,retiring" doc:"From published on, it signs."`
-	Wanted bool         `json:"wanted" doc:"The parent should have its DS record now."`
+	Wanted bool         `json:"wanted" doc:"The parent should have its DS record now. With ask_parent it is false while a delegated server answers without the key."`
 	DS     string       `json:"ds" doc:"Data of the record, as in a zone file."`
 	DNSKEY string       `json:"dnskey" doc:"Data of the record, as in a zone file."`
+}
+
+// ZoneServerView is the answer of one address in the delegation.
+type ZoneServerView struct {
+	Server  string   `json:"server"`
+	Signers []uint16 `json:"signers,omitempty" doc:"Tags of the keys that sign its DNSKEY records."`
+	Error   string   `json:"error,omitempty"`
 }
 
 // ParentServerView is the answer of one address of the parent's servers.
@@ -49,14 +59,26 @@ func signedZoneView(st *rota.State, z *rota.SignedZone, p rota.ParentView) Signe
 	if len(z.Signing()) > 0 {
 		out.Expires = z.Expires()
 	}
+	offer := z.Offer(p)
+	dnskey := func(k rota.PublicKey) string { return fmt.Sprintf("%d 3 %d %s", rota.KeyFlags, k.Algorithm, k.Key) }
+	for _, k := range offer[min(1, len(offer)):] {
+		out.Keep, out.KeepKeys = append(out.Keep, k.DS(z.Name).String()), append(out.KeepKeys, dnskey(k))
+	}
+	for _, s := range p.Serving {
+		server := ZoneServerView{Server: s.Name, Error: s.Silent}
+		for _, k := range s.Signers {
+			server.Signers = append(server.Signers, k.Tag())
+		}
+		out.Servers = append(out.Servers, server)
+	}
 	for _, k := range z.Keys {
 		out.Keys = append(out.Keys, ZoneKeyView{
-			Tag: k.Tag(), Step: k.Step, Wanted: slices.Contains(z.CDS(), k.PublicKey),
-			DS: k.DS(z.Name).String(), DNSKEY: fmt.Sprintf("%d 3 %d %s", rota.KeyFlags, k.Algorithm, k.Key),
+			Tag: k.Tag(), Step: k.Step, Wanted: slices.Contains(offer, k.PublicKey),
+			DS: k.DS(z.Name).String(), DNSKEY: dnskey(k.PublicKey),
 		})
 	}
 	for _, s := range p.Servers {
-		server := ParentServerView{Server: s.Name, Trust: z.TrustAt(s), TTL: s.TTL, Error: s.Silent}
+		server := ParentServerView{Server: s.Name, Trust: z.TrustAt(s, p), TTL: s.TTL, Error: s.Silent}
 		for _, ds := range s.DS {
 			server.DS = append(server.DS, ds.String())
 		}
@@ -138,14 +160,21 @@ type KeysRequest struct {
 	Author string `json:"author,omitempty" maxLength:"64"`
 }
 
-// ConfirmRequest says that all servers of the parent have the DS records that the zone waits for.
+// ConfirmRequest says that the servers or resolvers which a zone waits for are as it needs them.
 type ConfirmRequest struct {
 	KeysRequest
-	TTL string `json:"ttl" minLength:"1" maxLength:"20" doc:"Of the old DS record, such as 1h or 2d. The old key signs for so long."`
+	TTL string `json:"ttl" minLength:"1" maxLength:"20" doc:"Of the old DS or NS records, such as 1h or 2d. The next step waits for so long."`
 }
 
 func (s *Writer) rollKey(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {
-	return s.changeKeys(ctx, in, "rollover ordered", rota.SignedZone.Rolled)
+	return s.changeKeys(ctx, in, "rollover ordered", func(z rota.SignedZone) (rota.SignedZone, error) {
+		z, err := z.Rolled()
+		return z.InFormat(s.source.State().Format()), err
+	})
+}
+
+func (s *Writer) startSigning(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {
+	return s.changeKeys(ctx, in, "missing keys given up", func(z rota.SignedZone) (rota.SignedZone, error) { return z.Started(), nil })
 }
 
 func (s *Writer) confirmParent(ctx context.Context, in ConfirmRequest) (*SignedZoneView, error) {

@@ -338,6 +338,23 @@ func TestCompactLimit(t *testing.T) {
 	})
 }
 
+func TestOnlyKeyWithDSIsNeeded(t *testing.T) {
+	st := signedExample(t, edKey, false)
+	s := serverOf(t, Options{State: func() *rota.State { return st }, PrivateKeys: func(public []byte) crypto.Signer {
+		if string(public) == "new" {
+			return nil
+		}
+		return edPrivate
+	}})
+	for _, noDS := range []bool{true, false, true} {
+		st = withSigning(t, st, func(z *rota.SignedZone) {
+			z.Keys = []rota.ZoneKey{z.Keys[0], {PublicKey: rota.PublicKey{Algorithm: dns.ED25519, Key: "bmV3"}, Step: rota.KeyPublished, NoDS: noDS}}
+		})
+		s.Refresh()
+		diff(t, "it answers", answerFor(t, s, "ns A", "") != "SERVFAIL", noDS)
+	}
+}
+
 // TestNoAnswerWithoutKey: no record of a signed zone is given until its key has arrived. Other zones are answered, also during a restart.
 func TestNoAnswerWithoutKey(t *testing.T) {
 	var key crypto.Signer

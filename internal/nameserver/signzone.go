@@ -29,6 +29,7 @@ type zoneSigner struct {
 	days    rota.SigningDays
 	compact bool
 	keyless bool // a private key is missing, so all answers are SERVFAIL
+	partial bool // it signs without a key that no DS names, so other nodes may have other records
 	keys    []signingKey
 
 	kept     *keptSignatures
@@ -44,17 +45,16 @@ type signingKey struct {
 
 // signerOf returns the signer of a zone by the present clock. That is the one it had, if nothing has changed. was may be nil.
 func (s *Server) signerOf(of *rota.SignedZone, was *signedZone) *zoneSigner {
-	days := of.DaysAt(time.Now())
-	same := was != nil && was.days == days && was.of.SignsLike(of)
+	days, whole := of.DaysAt(time.Now()), of
+	of, _ = of.OnNode(func(k rota.PublicKey) bool { return s.privateKey(k) != nil })
+	partial := of != whole
+	same := was != nil && was.partial == partial && was.days == days && was.of.SignsLike(of)
 	if same && !was.keyless {
 		return was.zoneSigner
 	}
-	z := &zoneSigner{of: *of, days: days, compact: of.Policy.Compact, kept: new(keptSignatures), passing: &s.passing, counters: s.counters}
+	z := &zoneSigner{of: *of, days: days, partial: partial, compact: of.Policy.Compact, kept: new(keptSignatures), passing: &s.passing, counters: s.counters}
 	for _, k := range of.Signing() {
-		key := signingKey{PublicKey: k, tag: k.Tag()}
-		if public, err := base64.StdEncoding.DecodeString(k.Key); err == nil && s.opts.PrivateKeys != nil {
-			key.private = s.opts.PrivateKeys(public)
-		}
+		key := signingKey{PublicKey: k, tag: k.Tag(), private: s.privateKey(k)}
 		z.keys, z.keyless = append(z.keys, key), z.keyless || key.private == nil
 	}
 	if same && z.keyless {
@@ -65,6 +65,14 @@ func (s *Server) signerOf(of *rota.SignedZone, was *signedZone) *zoneSigner {
 		z.kept.dropRenewed(days)
 	}
 	return z
+}
+
+func (s *Server) privateKey(k rota.PublicKey) crypto.Signer {
+	public, err := base64.StdEncoding.DecodeString(k.Key)
+	if err != nil || s.opts.PrivateKeys == nil {
+		return nil
+	}
+	return s.opts.PrivateKeys(public)
 }
 
 // signZones makes the signed zones of a new index.

@@ -76,6 +76,9 @@ func (p *primary) edit(text, below string) {
 		zones = append(zones, rota.StaticZone{Name: "sub." + primaryZone, Hash: below, Records: wireOf(zoneOf("sub."+primaryZone, below))})
 	}
 	p.apply(rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Node: p.node, Edited: true, Zones: zones}})
+	if z := p.st.Load().Revision().Signed().Zone(primaryZone); z.HoldsTransfers() {
+		p.apply(rota.Event{Kind: rota.EventDNSSEC, Signed: rota.SignedZones{z.Started()}})
+	}
 }
 
 func (p *primary) configure(services ...rota.Service) {

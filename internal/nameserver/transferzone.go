@@ -44,7 +44,9 @@ func (s *source) version(zone rota.Name) (zoneVersion, *refusal) {
 	switch apex := s.state.Service(zone); {
 	case v == nil || v.minSerial != 0 || !inState.Transferred || inState.Hash != v.source.Hash:
 		why = "the cluster has not stored the zone with transfer: upgrade all nodes, and give them the same zone in their files"
-	case signed != nil && signed.keyless:
+	case s.state.Revision().Signed().Zone(zone).HoldsTransfers():
+		why = "resolvers may expect a DNSSEC key that rota lacks: see `rota dnssec status`"
+	case signed != nil && (signed.keyless || signed.partial):
 		why = "this node lacks a private key of the zone"
 	case signed != nil && signed.days != (rota.SigningDays{From: signed.of.Day, To: signed.of.Day}):
 		why = "this node renews signatures by its own clock: the cluster has no leader, or a clock is wrong"

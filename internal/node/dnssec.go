@@ -57,7 +57,7 @@ func (n *Node) keepKeys(ctx context.Context) error {
 func (n *Node) leadKeys(ctx context.Context) error {
 	l := zonekeys.Leader{
 		Keeper: n.keys, Name: n.name, Log: n.log.With("component", "dnssec"), Append: n.raft.Append,
-		Parent: n.dnsWatch.parentDS, Lagging: n.dnsWatch.lagging,
+		Parent: n.parentForLeader, Lagging: n.dnsWatch.lagging,
 		Frozen: func() bool { return n.freeze.current() != nil },
 	}
 	return l.Run(ctx)

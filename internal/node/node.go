@@ -193,7 +193,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 func removeTemporaryFiles(dir string) error {
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
-		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + probe.SeenFile + "*"} {
+		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + zonekeys.RetiredFile + ".*", "." + probe.SeenFile + "*"} {
 			if left, _ := filepath.Match(pattern, f.Name()); !left {
 				continue
 			}
@@ -340,6 +340,7 @@ func (n *Node) serve() error {
 	mux.HandleFunc("POST "+membership.IndexPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.requests.serveIndex)))
 	mux.HandleFunc("POST "+membership.ConfirmPath, n.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, n.localSync.serveConfirm)))
 	mux.HandleFunc("GET "+membership.DNSReachPath, n.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.handover.tryDNS)))
+	mux.HandleFunc("POST "+parentPath, n.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(n.members, n.keys))
 	n.members.Serve(mux, n.apiCertificate)
 	return nil

@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"net/http"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -13,6 +16,30 @@ import (
 // parentDS asks every server of a zone's parent for its DS records now.
 func (w *dnsWatch) parentDS(ctx context.Context, zone rota.Name) rota.ParentView {
 	return w.AskDS(ctx, zone, w.dsSource(w.current.config(), zone))
+}
+
+// parentPath is where the leader lets another node ask the parent of a zone.
+const parentPath = "/v1/zone-parent"
+
+// parentForLeader is parentDS, by a node that serves the zone: only its file says whom to ask.
+func (n *Node) parentForLeader(ctx context.Context, zone rota.Name) (view rota.ParentView) {
+	for _, z := range n.raft.State().Revision().Zones() {
+		if z.Name != zone || n.net == nil || slices.Contains(z.Nodes, n.raft.ID()) {
+			continue
+		}
+		for _, id := range z.Nodes {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			err := n.net.Call(ctx, id, http.MethodPost, parentPath, zone, &view)
+			if cancel(); err == nil {
+				return view
+			}
+		}
+	}
+	return n.dnsWatch.parentDS(ctx, zone)
+}
+
+func (n *Node) serveParent(ctx context.Context, _ link.Identity, zone rota.Name) (rota.ParentView, error) {
+	return n.dnsWatch.parentDS(ctx, zone), nil
 }
 
 // parentDSForPerson is parentDS for somebody who may just have changed the records, and expects that the findings follow.
@@ -44,11 +71,13 @@ func dsSource(zones []config.Zone, name rota.Name, own []netip.AddrPort, reachab
 			above = z
 		}
 	}
-	switch {
-	case zone == nil:
+	if zone == nil {
 		return unknownParent("the zone is not in the configuration file of this node")
+	}
+	const onLoopback = "rota listens only on loopback, so it does not look for the parent: write parent_servers or delegated: false at the zone"
+	switch trial := !reachable && zone.Transfer == nil && !slices.ContainsFunc(zone.ParentServers, onOtherMachine); {
 	case len(zone.ParentServers) > 0:
-		return witness.DSSource{Servers: zone.ParentServers}
+		return witness.DSSource{Servers: zone.ParentServers, OnlyDS: trial}
 	case above != nil && len(own) > 0:
 		servers := []string{own[0].String()}
 		if above.Transfer != nil {
@@ -56,15 +85,26 @@ func dsSource(zones []config.Zone, name rota.Name, own []netip.AddrPort, reachab
 				servers = append(servers, at.String())
 			}
 		}
-		return witness.DSSource{Servers: servers}
+		return witness.DSSource{Servers: servers, OnlyDS: true}
 	case zone.Undelegated, name == ".":
-		return witness.DSSource{Fixed: &rota.ParentView{Complete: true}}
-	case !reachable: // a trial or a hidden primary, which cannot be told apart
-		return unknownParent("rota listens only on loopback, so it does not look for the parent: write parent_servers or delegated: false at the zone")
+		out := witness.DSSource{Fixed: &rota.ParentView{Complete: true}}
+		if zone.Transfer != nil {
+			out.Secondaries = zone.Transfer.Notify
+		}
+		return out
+	case trial:
+		return witness.DSSource{Fixed: &rota.ParentView{Unknown: onLoopback, Trial: true}}
+	case !reachable:
+		return unknownParent(onLoopback)
 	}
 	return witness.DSSource{}
 }
 
+func onOtherMachine(server string) bool {
+	at, err := netip.ParseAddrPort(server)
+	return err != nil || !at.Addr().IsLoopback()
+}
+
 func unknownParent(why string) witness.DSSource {
-	return witness.DSSource{Fixed: &rota.ParentView{Unknown: why}}
+	return witness.DSSource{Fixed: &rota.ParentView{Unknown: why, Serving: rota.UnknownDelegation("the parent was not asked")}}
 }

@@ -139,6 +139,12 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 	f := newFleet(t, 1, func(int) string { return withDNSSEC(value.Load().(string)) })
 	m, path := f.members[0], filepath.Join(t.TempDir(), "key")
 	key, private := m.firstKey()
+	f.await("the key may be a trust anchor", func() bool {
+		z := m.State().Revision().Signed()[0]
+		z.Keys, z.Wait = []rota.ZoneKey{{PublicKey: key, Step: rota.KeyActive}}, 0
+		_, err := m.raft.Append(t.Context(), rota.Event{Kind: rota.EventDNSSEC, Signed: rota.SignedZones{z}})
+		return err == nil
+	})
 	m.end()
 	if err := errors.Join(os.Truncate(filepath.Join(m.dir, zonekeys.KeysFile), 40), os.WriteFile(path, []byte(private), 0o600)); err != nil {
 		t.Fatal(err)
@@ -156,6 +162,15 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.await("the key signs again", func() bool { return m.signsWith(key) })
+}
+
+// Only the file of the other node says whom to ask for the DS record.
+func TestLeaderWithoutTheZoneMakesItsKey(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 2, func(i int) string {
+		return strings.Replace(withDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
+	})
+	f.await("a key signs", func() bool { return f.members[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
 }
 
 // Beside an older node, the state has neither zones nor keys.

@@ -17,6 +17,8 @@ type SignedZone struct {
 	Policy   DNSSECPolicy `json:"policy"`             // the last one that was configured
 	Removing bool         `json:"removing,omitempty"` // the configuration has no dnssec any more
 	Roll     bool         `json:"roll,omitempty"`     // a person asked for a new key, which the leader has not made yet
+	GiveUp   bool         `json:"give_up,omitempty"`  // a person gave up the keys that no node has, and the leader has not looked for them yet
+	Hold     KeyHold      `json:"hold,omitempty"`
 
 	Keys []ZoneKey `json:"keys,omitempty"` // the last one replaces the others
 	Day  Day       `json:"day"`            // of the last renewal
@@ -24,10 +26,14 @@ type SignedZone struct {
 	// The leader counts durations down by its monotonic clock, so no wrong clock ends a wait early.
 	Wait      time.Duration `json:"wait_ns,omitempty"`       // until caches allow the next step; 0: no such wait has begun
 	TTL       time.Duration `json:"ttl_ns,omitempty"`        // the largest in the zone
-	FormerTTL time.Duration `json:"former_ttl_ns,omitempty"` // what is left of a larger one
+	FormerTTL time.Duration `json:"former_ttl_ns,omitempty"` // what is left of a larger one, or of OthersTTL
 	DSTTL     time.Duration `json:"ds_ttl_ns,omitempty"`     // the largest that was seen at the parent
 
 	Lacking []string `json:"lacking,omitempty"` // names of the nodes and secondaries that the next step waits for
+
+	// Until the first key is active:
+	Others    []string      `json:"others,omitempty"`        // delegated servers that answer without rota's signatures
+	OthersTTL time.Duration `json:"others_ttl_ns,omitempty"` // how long caches have their answers after they have left the delegation
 }
 
 // SignedZones are sorted by name, and never change.
@@ -78,6 +84,28 @@ func (z *SignedZone) keysAt(steps ...KeyStep) (out []PublicKey) {
 	return out
 }
 
+// OnNode returns the zone as a node signs it that has only some private keys: without the others, if no DS record may name them. Otherwise it returns z and
+// the keys without which the node must not answer. z may be nil.
+func (z *SignedZone) OnNode(has func(PublicKey) bool) (_ *SignedZone, missing []PublicKey) {
+	lacks := slices.DeleteFunc(z.Signing(), has)
+	if len(lacks) == 0 || len(lacks) == len(z.Signing()) {
+		return z, lacks
+	}
+	out := *z
+	out.Keys = nil
+	for _, k := range z.Keys {
+		if !slices.Contains(lacks, k.PublicKey) {
+			out.Keys = append(out.Keys, k)
+		} else if k.needed() {
+			missing = append(missing, k.PublicKey)
+		}
+	}
+	if missing != nil {
+		return z, missing
+	}
+	return &out, nil
+}
+
 // SignsLike reports whether two versions of a zone give the same DNSSEC records. Both may be nil.
 func (z *SignedZone) SignsLike(o *SignedZone) bool {
 	return slices.Equal(z.Signing(), o.Signing()) && slices.Equal(z.CDS(), o.CDS()) &&
@@ -92,7 +120,7 @@ func (t *transaction) applyKeys(changed SignedZones) error {
 		if was == nil || was.Version != z.Version {
 			return fmt.Errorf("zone %s: %w", z.Name.Short(), ErrKeysChanged)
 		}
-		if !was.SignsLike(&z) {
+		if !was.SignsLike(&z) || was.HoldsTransfers() != z.HoldsTransfers() {
 			t.advanceSerial(z.Name)
 		}
 		for _, n := range t.state.signed.followersOfCDS(was, &z) {
@@ -115,7 +143,7 @@ func (all SignedZones) followersOfCDS(was, z *SignedZone) (out []Name) {
 	return out
 }
 
-func (z SignedZone) removed() bool { return z.Removing && len(z.Signing()) == 0 }
+func (z SignedZone) removed() bool { return z.Removing && len(z.Signing()) == 0 && !z.HoldsTransfers() }
 
 // followPolicies notes what the zones ask for after an edit or a restore. No key of a zone that is still served goes by that: the parent may have its DS.
 // file may be nil.
@@ -123,10 +151,17 @@ func (t *transaction) followPolicies(before SharedZones, file *NodeZones) {
 	var next SignedZones
 	for _, view := range t.state.zones {
 		was, policy := t.state.signed.Zone(view.Name), view.DNSSEC
-		if was == nil && policy == nil || next.Zone(view.Name) != nil {
+		arrives := t.state.Format() >= 8 && len(before.named(view.Name)) == 0
+		wasSigned := was != nil || arrives && file != nil && len(file.Keys[view.Name]) > 0
+		if !wasSigned && policy == nil || next.Zone(view.Name) != nil {
 			continue
 		}
 		z := *cmp.Or(was, &SignedZone{Name: view.Name, Day: DayOf(t.now)})
+		if arrives {
+			z.Hold = HoldTransfers
+		} else if was == nil && t.state.Format() >= 8 {
+			z.Hold = HoldKey
+		}
 		z.Policy, z.Removing = *cmp.Or(policy, &z.Policy), policy == nil
 		z.Policy.Compact = z.Policy.Compact && !view.Transferred
 		if file != nil && len(z.Keys) == 0 && view.has(file.Node) && before.named(z.Name).Of(file.Node) == nil {

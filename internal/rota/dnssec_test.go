@@ -124,7 +124,7 @@ func TestRolloversKeepCachesValid(t *testing.T) {
 				}
 			}
 			z := k.zone()
-			f := KeyFacts{Now: Day(20000 + now/200%2*900).Time(), TTL: time.Duration(ttl) * time.Minute, Parent: ParentView{Complete: true}}
+			f := KeyFacts{Format: NewestFormat, Now: Day(20000 + now/200%2*900).Time(), TTL: time.Duration(ttl) * time.Minute, Parent: ParentView{Complete: true}}
 			for i := range nodes {
 				n := NodeKeys{Name: fmt.Sprint(i), Answered: now >= nodeBack[i]}
 				if n.Answered {
@@ -160,11 +160,13 @@ func TestRolloversKeepCachesValid(t *testing.T) {
 			switch configured, ok := z.Policy.ConfiguredKey(); {
 			case z.NeedsKey() && ok:
 				k.store(z.WithKey(configured))
-			case z.NeedsKey():
+			case z.NeedsKey() && z.Hold == "":
 				k.store(z.WithKey(numberedKey(z.Policy.Algorithm, now)))
 			default:
 				if next, due := z.Next(f); due {
 					k.store(next)
+				} else if confirmed, err := z.Confirmed(dsTTL * time.Minute); err == nil && z.Wait == 0 && z.needsAnchors(f.Parent) {
+					k.store(confirmed)
 				}
 			}
 		}
@@ -176,7 +178,7 @@ func TestRolloversKeepCachesValid(t *testing.T) {
 
 func TestStepsOfKeys(t *testing.T) {
 	a, b := numberedKey(13, 1), numberedKey(13, 2)
-	fetching, signing, rolling := []ZoneKey{{a, KeyActive}, {b, KeyNew}}, []ZoneKey{{a, KeyActive}, {b, KeyPublished}}, []ZoneKey{{a, KeyRetiring}, {b, KeyActive}}
+	fetching, signing, rolling := []ZoneKey{{a, KeyActive, false}, {b, KeyNew, false}}, []ZoneKey{{a, KeyActive, false}, {b, KeyPublished, false}}, []ZoneKey{{a, KeyRetiring, false}, {b, KeyActive, false}}
 	node := func(has ...PublicKey) NodeKeys { return NodeKeys{"n1", true, has, has} }
 	parent := func(ds ...DS) ParentView {
 		return ParentView{Complete: true, Servers: []ParentServer{{Name: "p", DS: ds}}}
@@ -192,8 +194,9 @@ func TestStepsOfKeys(t *testing.T) {
 		waits string
 	}{
 		"only a silent node may have it": {fetching, 0, KeyFacts{Nodes: []NodeKeys{node(a), {Name: "n2"}}}, 2, fmt.Sprintf("every node to have key %d; not yet at n1, n2", b.Tag())},
-		"the new key is lost":            {fetching, 0, KeyFacts{Nodes: []NodeKeys{node(a)}}, 2, "the leader to add a key"},
-		"the old key is lost":            {fetching, 0, KeyFacts{Nodes: []NodeKeys{node(b)}}, 1, fmt.Sprint("every name server to answer with key ", b.Tag())},
+		"the new key is lost":            {fetching, 0, KeyFacts{Nodes: []NodeKeys{node(a)}}, 1, "the leader to add a key"},
+		"the old key is lost":            {fetching, 0, KeyFacts{Nodes: []NodeKeys{node(b)}}, 2, fmt.Sprint("every name server to answer with key ", b.Tag())},
+		"a key without a DS is lost":     {[]ZoneKey{{b, KeyRetiring, true}, {a, KeyActive, false}}, 0, KeyFacts{Nodes: []NodeKeys{node(a)}}, 1, ""},
 		"a secondary lags":               {signing, 0, KeyFacts{Lagging: []string{"s"}}, 2, fmt.Sprintf("every name server to answer with key %d; not yet at s", b.Tag())},
 		"unknown servers":                {rolling, 0, KeyFacts{}, 2, onlyNew},
 		"no parent":                      {rolling, 0, KeyFacts{Parent: ParentView{Complete: true}}, 2, fmt.Sprintf("`rota dnssec confirm`, when all resolvers have key %d as a trust anchor", b.Tag())},
@@ -208,6 +211,59 @@ func TestStepsOfKeys(t *testing.T) {
 		if got := z.WaitsFor(c.facts.Parent, c.facts.Frozen); got != c.waits || len(z.Keys) != c.count || z.Day != 20000 {
 			t.Errorf("%s: %v waits for %q", name, z, got)
 		}
+	}
+}
+
+func TestLostKeyIsGivenUpByAPerson(t *testing.T) {
+	z := SignedZone{Policy: DNSSECPolicy{Algorithm: 13}, Keys: []ZoneKey{{numberedKey(13, 1), KeyActive, false}}}
+	rolled, _ := z.Rolled()
+	for i, z := range []SignedZone{z, rolled, z.Started()} {
+		for _, answered := range []bool{false, true} {
+			z, _ = z.Next(KeyFacts{Format: NewestFormat, Nodes: []NodeKeys{{Answered: answered}}})
+			if len(z.Keys) == 0 != (i > 0 && answered) {
+				t.Errorf("%d, the node answers: %t: %v", i, answered, z)
+			}
+		}
+	}
+}
+
+func TestHoldEndsOnlyWithAnAnswer(t *testing.T) {
+	key := numberedKey(13, 1)
+	parent := func(s ParentServer) ParentView { return ParentView{Complete: true, Servers: []ParentServer{s}} }
+	signed := parent(ParentServer{DS: []DS{key.DS(keyedName)}})
+	for i, c := range []struct {
+		parent ParentView
+		found  []PublicKey
+		holds  bool
+	}{
+		{ParentView{}, nil, true},
+		{ParentView{Unknown: "no resolver"}, nil, true},
+		{parent(ParentServer{Silent: "timeout"}), nil, true},
+		{signed, nil, true},
+		{signed, []PublicKey{key}, false},
+		{parent(ParentServer{}), nil, false},
+		{ParentView{Unknown: "loopback", Trial: true}, nil, false},
+	} {
+		z, _ := newKeyedZone(t, &DNSSECPolicy{Algorithm: 13}).zone().Next(KeyFacts{Format: NewestFormat, Parent: c.parent, Found: c.found})
+		if z.HoldsTransfers() != c.holds || c.holds && z.Advice(c.parent) == "" {
+			t.Errorf("%d: %v", i, z)
+		}
+	}
+}
+
+// Resolvers ask a former server for the TTL of the delegation, and keep its last answers.
+func TestDSWaitsForFormerServers(t *testing.T) {
+	key := numberedKey(13, 1)
+	own := ZoneServer{Name: "rota", Keys: []DNSKEY{key.Record()}, Signers: []DNSKEY{key.Record()}}
+	z := SignedZone{Keys: []ZoneKey{{key, KeyPublished, true}}}
+	for _, serving := range [][]ZoneServer{{own, {Name: "old", TTL: 60}}, {own, {Name: "old", Silent: "timeout"}}, {own}} {
+		if z.Wait != 0 {
+			t.Fatalf("the wait has begun before %v", serving)
+		}
+		z, _ = z.Next(KeyFacts{Format: NewestFormat, Parent: ParentView{Complete: true, Servers: []ParentServer{{}}, Serving: serving, NSTTL: 3600}})
+	}
+	if z.Wait != time.Hour+time.Minute+keyMargin {
+		t.Errorf("it waits for %v", z.Wait)
 	}
 }
 

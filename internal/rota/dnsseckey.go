@@ -22,7 +22,26 @@ type PublicKey struct {
 type ZoneKey struct {
 	PublicKey
 	Step KeyStep `json:"step"`
+	NoDS bool    `json:"no_ds,omitempty"` // the parent was watched since the key was new, and never had its DS record
 }
+
+// needed reports whether a DS record or a trust anchor may name the key.
+func (k ZoneKey) needed() bool { return k.Step == KeyActive || k.Step != KeyNew && !k.NoDS }
+
+// DNSKEY is the data of a DNSKEY record, also of another signer.
+type DNSKEY struct {
+	PublicKey
+	Flags uint16
+}
+
+// Record returns the key as rota publishes it.
+func (k PublicKey) Record() DNSKEY { return DNSKEY{k, KeyFlags} }
+
+// Tag is DNSKEY.Tag.
+func (k PublicKey) Tag() uint16 { return k.Record().Tag() }
+
+// In is DNSKEY.In.
+func (k PublicKey) In(zone Name, records []DS) bool { return k.Record().In(zone, records) }
 
 // KeyStep says how a key is used.
 type KeyStep string
@@ -41,13 +60,13 @@ func (p DNSSECPolicy) ConfiguredKey() (PublicKey, bool) {
 }
 
 // rdata returns the data of the DNSKEY record (RFC 4034 §2.1).
-func (k PublicKey) rdata() []byte {
-	out, _ := base64.StdEncoding.AppendDecode([]byte{KeyFlags >> 8, KeyFlags & 0xff, 3, k.Algorithm}, []byte(k.Key))
+func (k DNSKEY) rdata() []byte {
+	out, _ := base64.StdEncoding.AppendDecode([]byte{byte(k.Flags >> 8), byte(k.Flags), 3, k.Algorithm}, []byte(k.Key))
 	return out
 }
 
 // Tag returns the key tag (RFC 4034, appendix B). Two keys may have the same.
-func (k PublicKey) Tag() uint16 {
+func (k DNSKEY) Tag() uint16 {
 	var sum uint32
 	for i, b := range k.rdata() {
 		sum += uint32(b) << (8 * (1 - i%2))
@@ -67,11 +86,11 @@ const digestSHA256, digestSHA384 = 2, 4
 
 // DS returns the record that the parent needs.
 func (k PublicKey) DS(zone Name) DS {
-	return DS{k.Tag(), k.Algorithm, digestSHA256, strings.ToUpper(k.digest(zone, digestSHA256))}
+	return DS{k.Tag(), k.Algorithm, digestSHA256, strings.ToUpper(k.Record().digest(zone, digestSHA256))}
 }
 
 // digest is that of RFC 4034 §5.1.4, or empty if the type is unknown.
-func (k PublicKey) digest(zone Name, digestType uint8) string {
+func (k DNSKEY) digest(zone Name, digestType uint8) string {
 	switch data := append(wireName(zone), k.rdata()...); digestType {
 	case digestSHA256:
 		return hex.EncodeToString(new(sha256.Sum256(data))[:])
@@ -82,7 +101,7 @@ func (k PublicKey) digest(zone Name, digestType uint8) string {
 }
 
 // In reports whether one of the records is for the key. With other digests than SHA-256 and SHA-384, tag and algorithm decide.
-func (k PublicKey) In(zone Name, records []DS) bool {
+func (k DNSKEY) In(zone Name, records []DS) bool {
 	return slices.ContainsFunc(records, func(d DS) bool {
 		digest := k.digest(zone, d.DigestType)
 		return d.Tag == k.Tag() && d.Algorithm == k.Algorithm && (digest == "" || strings.EqualFold(digest, d.Digest))

@@ -10,27 +10,12 @@ import (
 	"time"
 )
 
-// ParentView is what the servers of the parent zone said about the DS records of a zone. The zero value proves nothing.
-type ParentView struct {
-	Complete bool   // Servers has all of them; none if the zone is not delegated
-	Unknown  string // why it is not complete
-	Servers  []ParentServer
-}
-
-// ParentServer is the answer of one server of the parent.
-type ParentServer struct {
-	Name   string
-	Silent string // why there is no answer that counts; empty: there is one
-	DS     []DS
-	TTL    uint32 // of DS
-}
-
 // NodeKeys is what a node said about its keys of one zone.
 type NodeKeys struct {
 	Name     string
 	Answered bool
 	Has      []PublicKey // their private parts are on its disk
-	Signs    []PublicKey // SignedZone.Signing in the state that it answers from
+	Signs    []PublicKey // those of SignedZone.Signing that it has, in the state that it answers from
 }
 
 // KeyFacts are what the leader has found out since it saw a version of a SignedZone.
@@ -38,10 +23,12 @@ type KeyFacts struct {
 	Elapsed time.Duration // since then
 	Now     time.Time     // by the wall clock
 	Frozen  bool
+	Format  int           // of the state
 	TTL     time.Duration // see LargestTTLs
-	Nodes   []NodeKeys    // all nodes
+	Nodes   []NodeKeys    // all nodes; none if they were not asked
 	Lagging []string      // secondaries that were not seen with the keys that sign
 	Parent  ParentView
+	Found   []PublicKey // during a hold: keys that the parent names and the leader has
 }
 
 const (
@@ -73,54 +60,88 @@ func (z *SignedZone) wantsOtherKey() bool {
 
 // WithKey returns the zone with a key that will replace the others. It may be one of them.
 func (z SignedZone) WithKey(key PublicKey) SignedZone {
-	step := KeyNew
-	switch {
-	case slices.Contains(z.keysAt(KeyActive), key):
-		step = KeyActive
-	case slices.Contains(z.Signing(), key):
-		step = KeyPublished
+	next := ZoneKey{PublicKey: key, Step: KeyNew, NoDS: true}
+	var others []ZoneKey
+	for _, k := range z.Keys {
+		if k.PublicKey == key {
+			next = k
+		} else if k.Step != KeyNew {
+			others = append(others, k)
+		}
 	}
-	others := slices.DeleteFunc(slices.Clone(z.Keys), func(k ZoneKey) bool { return k.PublicKey == key || k.Step == KeyNew })
-	z.Keys, z.Roll, z.Wait, z.Lacking = append(others, ZoneKey{key, step}), false, 0, nil
+	z.Keys, z.Roll, z.Wait, z.Lacking = append(others, next), false, 0, nil
+	z.resume()
 	return z
+}
+
+// resume offers the newest key again if it was retiring. That needs no wait, since it has signed all that caches have.
+func (z *SignedZone) resume() {
+	if z.newest().Step != KeyRetiring {
+		return
+	}
+	for i, k := range z.Keys {
+		if k.Step == KeyActive {
+			z.Keys[i].Step = KeyRetiring
+		}
+	}
+	z.newest().Step = KeyActive
 }
 
 // WithFormerKeys returns a zone without keys with those that it had before the state lost them, the newest last. They sign at once, since the parent may have a DS.
 func (z SignedZone) WithFormerKeys(keys []PublicKey) SignedZone {
 	z.Keys = nil
 	for _, k := range keys[max(0, len(keys)-maxZoneKeys):] {
-		z.Keys = append(z.Keys, ZoneKey{k, KeyPublished})
+		z.Keys = append(z.Keys, ZoneKey{PublicKey: k, Step: KeyPublished})
 	}
 	return z
 }
 
-// Rolled returns the zone after a person has asked for a new key.
+// Rolled returns the zone after a person has asked for a new key. It also replaces one that is lost.
 func (z SignedZone) Rolled() (SignedZone, error) {
 	switch {
 	case z.Removing:
 		return z, errors.New("the configuration has no dnssec for it any more")
 	case z.Policy.PublicKey != "":
 		return z, errors.New("its key comes from the configuration: write the file of a new key at dnssec.key")
+	case z.Hold != "":
+		return z, errors.New("resolvers may expect a key that rota lacks: see `rota dnssec status`")
 	case z.wantsOtherKey() || len(z.Keys) > 1 || z.newest().Step == KeyNew:
 		return z, errors.New("it is getting a new key already: see `rota dnssec status`")
 	}
-	z.Roll = true
+	z.Roll, z.GiveUp = true, true
 	return z, nil
 }
 
-// Confirmed returns the zone after a person has said that all servers of the parent are as the zone needs them, and which TTL the old DS had. That replaces
-// answers that rota cannot get. An answer that says otherwise still counts.
+// Confirmed returns the zone after a person has said that the servers or resolvers which it waits for are as it needs them, and which TTL the old DS or NS
+// records had. That replaces answers that rota cannot get. An answer that says otherwise still counts.
 func (z SignedZone) Confirmed(ttl time.Duration) (SignedZone, error) {
-	if len(z.leaving()) == 0 {
+	switch {
+	case len(z.leaving()) > 0:
+		z.Wait = z.retireAfter(max(z.DSTTL, ttl))
+	case z.awaitsServers() && len(z.Lacking) == 0:
+		z.Wait = ttl + z.cached() + keyMargin
+	default:
 		return z, errors.New("it does not wait for its parent: see `rota dnssec status`")
 	}
-	z.Wait = max(z.DSTTL, ttl) + keyMargin
 	return z, nil
+}
+
+// cached returns how long answers that were given until now stay in caches.
+func (z *SignedZone) cached() time.Duration { return max(z.TTL, z.FormerTTL) }
+
+// retireAfter returns how long keys sign after the end of their DS records. A resolver may validate the DNSKEY records in the last second of the DS, and then
+// expects signatures for their whole TTL. In a rollover the new key makes these.
+func (z *SignedZone) retireAfter(dsTTL time.Duration) time.Duration {
+	if z.Removing {
+		dsTTL += z.cached()
+	}
+	return dsTTL + keyMargin
 }
 
 // leaving returns the keys that only wait for the end of their DS records.
 func (z *SignedZone) leaving() []PublicKey {
 	switch {
+	case z.Hold != "":
 	case z.Removing:
 		return z.Signing()
 	case z.newest().Step == KeyActive:
@@ -136,7 +157,12 @@ func (z *SignedZone) Settled() bool {
 
 // AwaitsNodes reports whether Next needs KeyFacts.Nodes and Lagging.
 func (z *SignedZone) AwaitsNodes() bool {
-	return !z.Removing && z.Wait == 0 && (z.newest().Step == KeyNew || z.newest().Step == KeyPublished)
+	return z.GiveUp || z.awaitsServers() || !z.Removing && z.newest().Step == KeyNew
+}
+
+// awaitsServers reports whether the newest key signs, and was not yet seen on all servers.
+func (z *SignedZone) awaitsServers() bool {
+	return !z.Removing && z.Hold == "" && z.Wait == 0 && z.newest().Step == KeyPublished
 }
 
 // Next returns the zone after the renewal and the step that are due, and whether that is worth an event. It is the rollover with double signatures of
@@ -155,30 +181,59 @@ func (z *SignedZone) Next(f KeyFacts) (SignedZone, bool) {
 	if next.TTL = f.TTL; f.TTL < z.TTL {
 		next.FormerTTL = max(next.FormerTTL, z.TTL)
 	}
-	for _, s := range f.Parent.Servers {
-		if len(s.DS) > 0 {
-			next.DSTTL = max(next.DSTTL, cacheTime(s.TTL))
-		}
+	if f.Parent.asked() {
+		next.observe(f.Parent)
 	}
-	switch waited := z.Wait > 0 && f.Elapsed >= z.Wait && !f.Frozen; {
+	switch waited := z.Wait > 0 && f.Elapsed >= z.Wait && !f.Frozen && f.Parent.asked(); {
+	case next.dropLost(f.Nodes):
+	case z.Hold != "":
+		next.publish(f.Nodes)
+		next.release(f, waited)
 	case len(z.leaving()) > 0:
 		next.retire(f.Parent, waited)
-	case z.newest().Step == KeyNew:
-		next.publish(f.Nodes)
 	case z.newest().Step == KeyPublished:
 		next.activate(f, waited)
+	default:
+		next.publish(f.Nodes)
 	}
+	next = next.InFormat(f.Format)
 	return next, !reflect.DeepEqual(next, aged) || aged.Wait != z.Wait && f.Elapsed >= storeWaitEvery
 }
 
-// publish lets the newest key sign when every node has it.
-func (z *SignedZone) publish(nodes []NodeKeys) {
-	lost := func(k ZoneKey) bool {
-		return !slices.ContainsFunc(nodes, func(n NodeKeys) bool { return !n.Answered || slices.Contains(n.Has, k.PublicKey) })
+// dropLost removes the keys that no node has, and reports whether there were any. One that a DS record may name stays until a person gives it up.
+func (z *SignedZone) dropLost(nodes []NodeKeys) bool {
+	if len(nodes) == 0 {
+		return false
 	}
+	configured, _ := z.Policy.ConfiguredKey()
+	silent, undecided := slices.ContainsFunc(nodes, func(n NodeKeys) bool { return !n.Answered }), false
+	var kept []ZoneKey
+	for _, k := range z.Keys {
+		switch {
+		case slices.ContainsFunc(nodes, func(n NodeKeys) bool {
+			return slices.Contains(n.Has, k.PublicKey) || slices.Contains(n.Signs, k.PublicKey)
+		}):
+		case k.Step == KeyNew && k.PublicKey == configured, k.needed() && !z.GiveUp:
+		case silent:
+			undecided = true
+		default:
+			z.Roll = z.Roll || k == *z.newest() && len(kept) > 0 && configured.Key == ""
+			continue
+		}
+		kept = append(kept, k)
+	}
+	if z.GiveUp = z.GiveUp && undecided; len(kept) == len(z.Keys) {
+		return false
+	}
+	z.Keys, z.Wait = kept, 0
+	z.resume()
+	return true
+}
+
+// publish lets a new key sign when every node has it.
+func (z *SignedZone) publish(nodes []NodeKeys) {
 	key := z.newest()
-	if lost(*key) && z.Policy.PublicKey == "" { // its only copy was on a node that was removed
-		z.Roll = true
+	if key.Step != KeyNew || z.Removing {
 		return
 	}
 	for _, n := range nodes {
@@ -188,47 +243,51 @@ func (z *SignedZone) publish(nodes []NodeKeys) {
 	}
 	if len(z.Lacking) == 0 {
 		key.Step = KeyPublished
-		z.Keys = slices.DeleteFunc(z.Keys, lost) // no node can answer while such a key should sign
 	}
 }
 
 // activate asks the parent for the newest key when all that caches have is signed by it, the DNSKEY records too (RFC 7583 §3.3).
 func (z *SignedZone) activate(f KeyFacts, waited bool) {
-	switch key := z.newest(); {
+	key := z.newest()
+	switch differ, silent := z.serversLack(key.PublicKey, f.Parent); {
+	case z.Wait == 0:
+		for _, n := range f.Nodes {
+			if slices.ContainsFunc(z.Signing(), func(k PublicKey) bool { return !slices.Contains(n.Signs, k) }) {
+				z.Lacking = append(z.Lacking, n.Name)
+			}
+		}
+		if z.Lacking = append(z.Lacking, f.Lagging...); f.Parent.asked() && len(z.Lacking)+len(differ)+len(silent) == 0 {
+			z.Wait = max(z.cached(), f.Parent.servedTTL()) + keyMargin
+		}
+	case len(differ) > 0:
+		z.Wait = 0
 	case waited:
 		for i := range z.Keys {
 			z.Keys[i].Step = KeyRetiring
 		}
-		key.Step, z.Wait = KeyActive, 0
-	case z.Wait == 0:
-		for _, n := range f.Nodes {
-			if !slices.Contains(n.Signs, key.PublicKey) {
-				z.Lacking = append(z.Lacking, n.Name)
-			}
-		}
-		if z.Lacking = append(z.Lacking, f.Lagging...); len(z.Lacking) == 0 {
-			z.Wait = max(z.TTL, z.FormerTTL) + keyMargin
-		}
+		key.Step, key.NoDS = KeyActive, key.NoDS && len(z.Keys) > 1 // a first key may become a trust anchor
+		z.Wait, z.Others, z.OthersTTL = 0, nil, 0
 	}
 }
 
 // retire removes keys when no cache has their DS records.
 func (z *SignedZone) retire(p ParentView, waited bool) {
-	switch differ, silent := z.parentLacks(p); {
+	switch differ, _ := z.parentLacks(p); {
 	case len(differ) > 0:
 		z.Wait = 0
 	case waited && z.Removing:
 		z.Keys, z.Wait = nil, 0
 	case waited:
 		z.Keys, z.Wait = z.Keys[len(z.Keys)-1:], 0
-	case z.Wait == 0 && p.Complete && len(silent) == 0 && !z.needsAnchors(p):
-		z.Wait = z.DSTTL + keyMargin
+	case z.Wait == 0 && p.sawAll() && !z.needsAnchors(p):
+		z.Wait = z.retireAfter(z.DSTTL)
 	}
 }
 
-// needsAnchors reports whether the zone stays signed and has no parent. Then resolvers have its key in their configuration, which only a person can see.
+// needsAnchors reports whether no change of a DS record can show that the leaving keys may go. Resolvers may have them in their configuration, which only a
+// person can see.
 func (z *SignedZone) needsAnchors(p ParentView) bool {
-	return !z.Removing && p.Complete && len(p.Servers) == 0
+	return p.noParent() || z.Removing && p.sawAll() && z.neverHadDS(p)
 }
 
 // parentLacks returns the servers whose DS records do not let the leaving keys go, and those without an answer. A second provider's records do not matter.
@@ -245,7 +304,7 @@ func (z *SignedZone) parentLacks(p ParentView) (differ, silent []string) {
 	return differ, silent
 }
 
-// WaitsFor says what the next step waits for, as the end of "it waits for …". It is empty if the zone is Settled.
+// WaitsFor says what the next step waits for, as the end of "it waits for …". It is empty if the zone is Settled and its DS is offered.
 func (z *SignedZone) WaitsFor(p ParentView, frozen bool) string {
 	key, until := z.newest(), z.At.Add(z.Wait).UTC().Format(time.DateTime+"Z")
 	list := func(what string, names []string) string {
@@ -254,21 +313,32 @@ func (z *SignedZone) WaitsFor(p ParentView, frozen bool) string {
 		}
 		return "; " + what + " " + strings.Join(names, ", ")
 	}
+	without, unseen := z.serversLack(key.PublicKey, p)
+	held := "; until then rota makes no key"
+	if z.HoldsTransfers() {
+		held += " and transfers nothing"
+	}
 	switch leaving := len(z.leaving()) > 0; {
-	case z.Settled():
+	case z.Settled() && len(without) == 0:
 		return ""
-	case z.NeedsKey():
+	case z.Hold != "" && z.ExpectsOtherKey(p):
+		return "the key that resolvers expect" + list("not yet at", z.Lacking) + held
+	case z.Hold != "" && z.Wait == 0:
+		return "the parent to show that it has no DS record of another key" + held
+	case z.Hold == "" && z.NeedsKey():
 		return "the leader to add a key"
 	case z.Wait > 0 && frozen:
 		return "the end of the freeze"
-	case z.Wait > 0 && leaving:
+	case z.Wait > 0 && (leaving || z.Hold != ""):
 		return "the old DS record to expire in caches, at about " + until
 	case z.Wait > 0:
 		return fmt.Sprintf("answers without key %d to expire in caches, at about %s", key.Tag(), until)
 	case !leaving && key.Step == KeyNew:
 		return fmt.Sprintf("every node to have key %d%s", key.Tag(), list("not yet at", z.Lacking))
-	case !leaving:
-		return fmt.Sprintf("every name server to answer with key %d%s", key.Tag(), list("not yet at", z.Lacking))
+	case !leaving, !z.Removing && len(without) > 0:
+		return fmt.Sprintf("every name server to answer with key %d", key.Tag()) + list("not yet at", slices.Concat(z.Lacking, without)) + list("no answer from", unseen)
+	case z.needsAnchors(p) && z.Removing:
+		return "`rota dnssec confirm`, when no resolver has a trust anchor for the zone"
 	case z.needsAnchors(p):
 		return fmt.Sprintf("`rota dnssec confirm`, when all resolvers have key %d as a trust anchor", key.Tag())
 	}
@@ -288,6 +358,9 @@ func (z SignedZone) String() string {
 	var parts []string
 	for _, k := range z.Keys {
 		parts = append(parts, fmt.Sprintf("key %d %s", k.Tag(), k.Step))
+	}
+	if z.Hold != "" {
+		parts = append(parts, "waits for its parent")
 	}
 	if z.Roll {
 		parts = append(parts, "new key requested")

@@ -3,6 +3,7 @@ package rota
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,15 +12,33 @@ type Trust string
 
 // The values of Trust.
 const (
-	TrustSecure   Trust = "secure"    // each server that answered has the DS of a key that signs
+	TrustSecure   Trust = "secure"    // each server that answered has the DS of a key that signs, for each delegated server
 	TrustNoDS     Trust = "no-ds"     // a server has none, so the signatures are ignored
 	TrustWrongDS  Trust = "wrong-ds"  // a server has only those of other keys, so the answers are refused
 	TrustNoParent Trust = "no-parent" // the zone is not delegated
 	TrustUnknown  Trust = "unknown"
 )
 
-// TrustAt returns what follows from the answer of one server.
-func (z *SignedZone) TrustAt(s ParentServer) Trust {
+// TrustAt returns what follows from the answer of one server of the parent. rota's own keys count only if no delegated server has answered.
+func (z *SignedZone) TrustAt(s ParentServer, p ParentView) Trust {
+	switch refused, silent := p.Refused(z.Name, s); {
+	case len(s.DS) == 0, len(silent) == len(p.Serving):
+		return z.ownTrust(s)
+	case len(refused) > 0:
+		return TrustWrongDS
+	}
+	return TrustSecure
+}
+
+// Refused returns the delegated servers that sign with no key of a server's DS records, and those without an answer.
+func (p ParentView) Refused(zone Name, by ParentServer) (refused, silent []string) {
+	return p.serving(func(s ZoneServer) bool {
+		return !slices.ContainsFunc(s.Signers, func(k DNSKEY) bool { return k.In(zone, by.DS) })
+	})
+}
+
+// ownTrust returns what follows for rota's answers.
+func (z *SignedZone) ownTrust(s ParentServer) Trust {
 	switch {
 	case s.Silent != "":
 		return TrustUnknown
@@ -34,11 +53,11 @@ func (z *SignedZone) TrustAt(s ParentServer) Trust {
 // Trust returns the worst result among the servers that answered, since a resolver may ask any of them.
 func (z *SignedZone) Trust(p ParentView) Trust {
 	for _, t := range []Trust{TrustWrongDS, TrustNoDS, TrustSecure} {
-		if slices.ContainsFunc(p.Servers, func(s ParentServer) bool { return z.TrustAt(s) == t }) {
+		if slices.ContainsFunc(p.Servers, func(s ParentServer) bool { return z.TrustAt(s, p) == t }) {
 			return t
 		}
 	}
-	if p.Complete && len(p.Servers) == 0 {
+	if p.noParent() {
 		return TrustNoParent
 	}
 	return TrustUnknown
@@ -46,22 +65,32 @@ func (z *SignedZone) Trust(p ParentView) Trust {
 
 // Advice says what a person must do now. It is empty if rota goes on by itself.
 func (z *SignedZone) Advice(p ParentView) string {
-	zone, trust := ShellWord(z.Name.Short()), z.Trust(p)
-	record := fmt.Sprintf("the record from `rota dnssec ds %s`", zone)
-	change := "replace the DS record at the parent by " + record
-	if len(z.CDS()) == 0 {
-		change = "remove the DS record at the parent"
+	if z.Hold != "" {
+		return z.holdAdvice(p)
 	}
-	differ, silent := z.parentLacks(p)
-	switch held := len(z.leaving()) > 0 && z.Wait == 0; {
-	case trust == TrustNoDS && len(z.CDS()) > 0:
+	zone, trust, offered := ShellWord(z.Name.Short()), z.Trust(p), len(z.Offer(p)) > 0
+	record, confirm := fmt.Sprintf("the record from `rota dnssec ds %s`", zone), fmt.Sprintf("run `rota dnssec confirm %s --ttl ", zone)
+	change := "remove the DS record at the parent"
+	if offered {
+		change = "replace the DS record at the parent by " + record
+	}
+	differ, _ := z.parentLacks(p)
+	without, unseen := z.serversLack(z.newest().PublicKey, p)
+	switch due := len(z.leaving()) > 0 && z.Wait == 0 && (offered || z.Removing); {
+	case trust == TrustNoDS && offered:
 		return "give the parent " + record
-	case held && trust == TrustNoParent && !z.Removing:
-		return fmt.Sprintf("give all resolvers %s as trust anchor, then run `rota dnssec confirm %s --ttl 1s`", record, zone)
-	case trust == TrustWrongDS, held && len(differ) > 0:
+	case due && z.needsAnchors(p) && z.Removing:
+		return "remove the zone's trust anchor from all resolvers that have one, then " + confirm + "TTL`, with the TTL of a former DS record or 1s"
+	case due && z.needsAnchors(p):
+		return "give all resolvers " + record + " as trust anchor, then " + confirm + "1s`"
+	case trust == TrustWrongDS && !offered && !z.ExpectsOtherKey(p):
+		return "let every delegated server answer with the signed zone, or take the others out of the delegation"
+	case trust == TrustWrongDS, due && len(differ) > 0, offered && z.ExpectsOtherKey(p):
 		return change
-	case held && (!p.Complete || len(silent) > 0):
-		return fmt.Sprintf("%s; when you have seen that at all its servers, run `rota dnssec confirm %s --ttl TTL`", change, zone)
+	case due && !p.sawAll():
+		return change + "; when you have seen that at all its servers, " + confirm + "TTL`"
+	case z.awaitsServers() && len(z.Lacking)+len(without) == 0 && len(unseen) > 0:
+		return fmt.Sprintf("when you have seen key %d at %s, %sTTL`, with the TTL of former NS records or 1s", z.newest().Tag(), strings.Join(unseen, ", "), confirm)
 	}
 	return ""
 }

@@ -24,6 +24,7 @@ func (e *Event) needsFormat8() bool {
 		e.Spec != nil && e.Spec.needsFormat8() ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat8(x.Service) }) ||
 		slices.ContainsFunc(e.Resolved, isFailing) ||
+		slices.ContainsFunc(e.Signed, SignedZone.needsFormat8) ||
 		e.Edit != nil && e.Edit.needsFormat8() ||
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat8)
 }
@@ -33,6 +34,7 @@ func (t *transaction) forgetFormat8() error {
 	if err := t.forgetFailingNames(); err != nil {
 		return err
 	}
+	t.state.signed = t.state.signed.withoutFormat8()
 	s, err := t.state.Catalog().withoutFormat8()
 	if err != nil {
 		return err
@@ -52,4 +54,26 @@ func (c configuration) withoutFormat8() (configuration, error) {
 		c.spec.Registers[i].Service.forgetFormat8()
 	}
 	return c.edit(func(v *Service) bool { return needsFormat8(*v) }, (*Service).forgetFormat8)
+}
+
+func (z SignedZone) needsFormat8() bool {
+	return z.GiveUp || z.Hold != "" || len(z.Others) > 0 || z.OthersTTL != 0 || slices.ContainsFunc(z.Keys, func(k ZoneKey) bool { return k.NoDS })
+}
+
+// InFormat returns the zone without what nodes of a format do not know.
+func (z SignedZone) InFormat(format int) SignedZone {
+	if format < 8 {
+		z.GiveUp, z.Hold, z.Others, z.OthersTTL, z.Keys = false, "", nil, 0, slices.Clone(z.Keys)
+		for i := range z.Keys {
+			z.Keys[i].NoDS = false
+		}
+	}
+	return z
+}
+
+func (all SignedZones) withoutFormat8() (out SignedZones) {
+	for _, z := range all {
+		out = append(out, z.InFormat(7))
+	}
+	return out
 }

@@ -67,7 +67,7 @@ var fieldFormats = map[string]map[int]string{
 	"Safety":            {1: "min_published fail_open_below on_all_down fallback min_hold_ns max_change max_sites", 7: "fail_open_below_set max_change_set"},
 	"Selection":         {1: "service at index v4 v6 hidden next alias pinned", 7: "places"},
 	"Service":           {1: "name ttl endpoints publish zone safety policy labels disabled", 3: "same_as", 4: "by_name", 7: "namespace shared removal_delay_ns records"},
-	"SignedZone":        {7: "name version at policy removing roll keys day wait_ns ttl_ns former_ttl_ns ds_ttl_ns lacking"},
+	"SignedZone":        {7: "name version at policy removing roll keys day wait_ns ttl_ns former_ttl_ns ds_ttl_ns lacking", 8: "give_up hold others others_ttl_ns"},
 	"SharedZone":        {7: "nodes former"},
 	"Shift":             {7: "run seconds"},
 	"Site":              {7: "name networks areas next vantages publishers"},
@@ -94,7 +94,7 @@ var fieldFormats = map[string]map[int]string{
 	"Verdict":           {1: "target status since need votes weight awaited", 7: "unreachable unreachable_from"},
 	"Vote":              {1: "vantage site status class reason since weight"},
 	"Window":            {4: "match from for_ns every_ns action reason", 7: "time_zone shifts"},
-	"ZoneKey":           {7: "step"},
+	"ZoneKey":           {7: "step", 8: "no_ds"},
 	"ZoneSerial":        {4: "zone serial"},
 }
 

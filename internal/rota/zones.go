@@ -55,7 +55,7 @@ type NodeZones struct {
 	Zones  []StaticZone `json:"zones,omitempty"`  // sorted by name
 	Known  []Name       `json:"known,omitempty"`  // zones whose records are left out because the state has them, sorted
 
-	Keys map[Name][]PublicKey `json:"keys,omitempty"` // of zones with dnssec: those on the disk of the node, the newest last
+	Keys map[Name][]PublicKey `json:"keys,omitempty"` // those on the disk of the node that have not retired, the newest last
 }
 
 // KnowsZones reports whether the state can have zones.

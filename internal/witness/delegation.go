@@ -325,11 +325,15 @@ func (s *search) addGlue(extra []dns.RR, zone rota.Name) {
 		if !rota.Name(name).In(zone) || !slices.Contains(s.found.NS, name) || len(s.glue[name]) >= maxAddresses {
 			continue
 		}
+		var a netip.Addr
 		switch rr := rr.(type) {
 		case *dns.A:
-			s.glue[name] = append(s.glue[name], address(rr.A.To4()))
+			a = address(rr.A.To4())
 		case *dns.AAAA:
-			s.glue[name] = append(s.glue[name], address(rr.AAAA.To16()))
+			a = address(rr.AAAA.To16())
+		}
+		if a.IsValid() && !slices.Contains(s.glue[name], a) {
+			s.glue[name] = append(s.glue[name], a)
 		}
 	}
 }

@@ -10,7 +10,7 @@
 // # Files
 //
 //   - The loops: witness.go, zone.go
-//   - Finding the name servers: delegation.go, parent.go, ds.go
+//   - Finding the name servers: delegation.go, parent.go, ds.go, dnskey.go
 //   - Asking them: query.go, queryround.go, wildcard.go
 //   - Comparing answers: agreement.go, disagreement.go
 //   - Following changes: changes.go, propagation.go

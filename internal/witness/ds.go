@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -16,23 +17,56 @@ import (
 
 // DSSource says who is asked for the DS records of a zone. The zero value means all servers of the parent, as the system's resolvers find them.
 type DSSource struct {
-	Servers []string         // as host:port; only these are asked
-	Fixed   *rota.ParentView // the result; nobody is asked
+	Servers []string // as host:port; only these are asked
+	OnlyDS  bool     // the servers in the delegation are not asked
+
+	Fixed       *rota.ParentView // the result; no parent is asked
+	Secondaries []netip.AddrPort // asked for their keys beside Fixed
 }
 
-// AskDS asks every address of the parent's servers for the DS records of a zone.
+// AskDS asks every address of the parent's servers for the DS records of a zone, and every address in the delegation for its keys.
 func (w *Witness) AskDS(ctx context.Context, zone rota.Name, from DSSource) rota.ParentView {
-	if from.Fixed != nil {
-		return *from.Fixed
-	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	s := w.newSearch(nil)
+	if from.Fixed != nil {
+		out := *from.Fixed
+		out.Serving = slices.Concat(out.Serving, s.askSecondaries(ctx, zone, from.Secondaries))
+		return out
+	}
 	servers := s.allParentServers(ctx, zone, from.Servers)
+	out := rota.ParentView{Complete: len(s.found.Blind) == 0, Unknown: humanize.Few(s.found.Blind, "; ")}
+	var answering []Server
+	for _, r := range s.askEach(ctx, servers, question(zone, dns.TypeDS)) {
+		server := rota.ParentServer{Name: r.from.String(), Silent: r.silent}
+		if r.silent == "" {
+			server = readDS(r.from, r.answer, zone)
+		}
+		if out.Servers = append(out.Servers, server); server.Silent == "" {
+			answering = append(answering, r.from)
+		}
+	}
+	if !from.OnlyDS {
+		out.Serving, out.NSTTL = s.askServing(ctx, zone, answering)
+	}
+	return out
+}
+
+// serverReply is the answer of one address, or why there is none.
+type serverReply struct {
+	from   Server
+	answer *dns.Msg
+	silent string
+}
+
+// askEach asks all addresses at the same time.
+func (s *search) askEach(ctx context.Context, servers []Server, m *dns.Msg) (out []serverReply) {
 	answers, errs := make([]*dns.Msg, len(servers)), make([]error, len(servers))
 	var wg sync.WaitGroup
 	for i, at := range servers {
-		wg.Go(func() { answers[i], errs[i] = s.exchange(ctx, at.Addr, question(zone, dns.TypeDS)) })
+		own := m.Copy()
+		own.Id = dns.Id()
+		wg.Go(func() { answers[i], errs[i] = s.exchange(ctx, at.Addr, own) })
 	}
 	wg.Wait()
 
@@ -42,14 +76,13 @@ func (w *Witness) AskDS(ctx context.Context, zone rota.Name, from DSSource) rota
 			names[at.Name], families[at.Addr.Addr().Is6()] = at.Name != "", true
 		}
 	}
-	out := rota.ParentView{Complete: len(s.found.Blind) == 0, Unknown: humanize.Few(s.found.Blind, "; ")}
 	for i, at := range servers {
 		switch {
 		case errs[i] == nil:
-			out.Servers = append(out.Servers, readDS(at, answers[i], zone))
+			out = append(out, serverReply{from: at, answer: answers[i]})
 		case names[at.Name] && !families[at.Addr.Addr().Is6()]: // this machine lacks IPv6 or IPv4, and the server was seen over the other
 		default:
-			out.Servers = append(out.Servers, rota.ParentServer{Name: at.String(), Silent: rota.CleanReason("%s", humanize.NetworkError(errs[i]))})
+			out = append(out, serverReply{from: at, silent: rota.CleanReason("%s", humanize.NetworkError(errs[i]))})
 		}
 	}
 	return out
@@ -101,7 +134,13 @@ func DSRecords(answer *dns.Msg, zone rota.Name) (out []rota.DS, ttl uint32) {
 // addDS adds what the DS records mean for a zone that rota signs.
 func (r *parentResult) addDS(z *rota.SignedZone, p rota.ParentView) {
 	r.trust = z.Trust(p)
-	wrong := slices.IndexFunc(p.Servers, func(s rota.ParentServer) bool { return z.TrustAt(s) == rota.TrustWrongDS })
+	for c, d := range r.problems {
+		if c.code == CodeDelegation && (z.Hold != "" || z.ExpectsOtherKey(p)) {
+			d.advice = "do not delegate to rota yet, because resolvers may expect a DNSSEC key that it lacks: see `rota dnssec status`"
+			r.problems[c] = d
+		}
+	}
+	wrong := slices.IndexFunc(p.Servers, func(s rota.ParentServer) bool { return z.TrustAt(s, p) == rota.TrustWrongDS })
 	switch advice := z.Advice(p); {
 	case wrong >= 0:
 		if r.problems == nil {
@@ -109,8 +148,11 @@ func (r *parentResult) addDS(z *rota.SignedZone, p rota.ParentView) {
 		}
 		s := p.Servers[wrong]
 		what := fmt.Sprintf("%d, and none for a key that signs", s.DS[0].Tag)
+		if refused, _ := p.Refused(z.Name, s); len(refused) > 0 {
+			what += " at " + humanize.Few(refused, ", ")
+		}
 		for _, k := range z.Signing() {
-			if slices.ContainsFunc(s.DS, func(d rota.DS) bool { return d.Tag == k.Tag() && d.Algorithm == k.Algorithm }) {
+			if !k.In(z.Name, s.DS) && slices.ContainsFunc(s.DS, func(d rota.DS) bool { return d.Tag == k.Tag() && d.Algorithm == k.Algorithm }) {
 				what = fmt.Sprintf("%d, but its digest differs", k.Tag())
 			}
 		}

@@ -23,6 +23,7 @@ var ranByGo = map[string]string{
 	"dnssec ds":            "e2e.TestDNSSECCommands",
 	"dnssec export":        "e2e.TestDNSSECCommands",
 	"dnssec roll":          "e2e.TestDNSSECCommands",
+	"dnssec start":         "e2e.TestDNSSECCommands",
 	"dnssec status":        "e2e.TestDNSSECCommands",
 	"doctor":               "cmd.TestDoctor",
 	"drain --timeout":      "cmd.TestDrainWaits",

@@ -160,9 +160,13 @@ func begin(t *testing.T) *session {
 	if os.Getuid() != 0 {
 		shell.Args = slices.Insert(shell.Args, 1, "--map-root-user")
 	}
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
 	shell.Dir = t.TempDir()
 	shell.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin", "LC_ALL=C.UTF-8",
-		"NO_COLOR=1", "HOME="+shell.Dir)
+		"NO_COLOR=1", "HOME="+shell.Dir, "LABS="+here)
 	s := startShell(t, shell)
 	s.must(t, "a network of its own", `ip link set lo up && save() { install -D -m 0600 /dev/stdin "$1"; }`)
 	// A process has its ports and writes its files until it has ended. On a busy machine that takes longer than the next commands.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -26,6 +27,8 @@ dns:
     cached.test: {ns: [ns1.example.test], dnssec: true, delegated: false}
 `, parent.Addr()))
 	n.start()
+	awaitOutput(t, n, "dnssec status", "rota makes no key", "remove the DS record")
+	n.rota("dnssec", "start", signedChild)
 	awaitOutput(t, n, "status", "has a DS record for key 1, and none for a key that signs", "rota dnssec ds")
 	doctor := fmt.Sprintf("doctor -c %s --resolver %s", n.config, parent.Addr())
 	for _, c := range []struct {
@@ -69,4 +72,5 @@ dns:
 	awaitOutput(t, n, "dnssec status", "no answer from "+parent.Addr(), "rota dnssec confirm")
 	n.rota("dnssec", "confirm", signedChild, "--ttl", "1s")
 	awaitCommand(t, n, "dnssec status", func(out string) bool { return strings.Contains(out, "active") && !strings.Contains(out, "retiring") })
+	awaitOutput(t, n, "dnssec export --retired "+signedChild+" "+t.TempDir(), filepath.Base(paths[1]))
 }

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,8 +49,22 @@ func WriteSignedZone(b *strings.Builder, z api.SignedZoneView) {
 	if !strings.Contains(z.WaitsFor, z.Unknown) {
 		line("parent", z.Unknown)
 	}
+	for _, s := range z.Servers {
+		line("server", s.Server+": "+serverAnswer(s))
+	}
 	line("waits for", z.WaitsFor)
 	line("to do", z.Advice)
+}
+
+func serverAnswer(s api.ZoneServerView) string {
+	var tags []string
+	for _, tag := range s.Signers {
+		tags = append(tags, fmt.Sprint(tag))
+	}
+	if len(tags) == 0 {
+		return cmp.Or(s.Error, "unsigned")
+	}
+	return "signs with key " + strings.Join(tags, " and ")
 }
 
 func parentAnswer(s api.ParentServerView, keys []api.ZoneKeyView) string {
@@ -58,7 +73,7 @@ func parentAnswer(s api.ParentServerView, keys []api.ZoneKeyView) string {
 		tag, rest, _ := strings.Cut(ds, " ")
 		algorithm, _, _ := strings.Cut(rest, " ")
 		switch i := slices.IndexFunc(keys, func(k api.ZoneKeyView) bool { return fmt.Sprint(k.Tag) == tag && k.Step != rota.KeyNew }); {
-		case i < 0 || s.Trust != rota.TrustWrongDS:
+		case i < 0 || s.Trust != rota.TrustWrongDS || keys[i].DS == ds:
 		case strings.HasPrefix(keys[i].DS, tag+" "+algorithm+" "):
 			tag += " (its digest differs from the key's)"
 		default:

@@ -60,7 +60,7 @@ type Keeper struct {
 func (k *Keeper) Reply(r Request) Reply {
 	out, answered := Reply{}, k.Answers().Revision().Signed()
 	for _, zone := range r.Zones {
-		z := zoneReply{Has: k.has(zone), Signs: answered.Zone(zone).Signing()}
+		z := zoneReply{Has: k.has(zone), Signs: slices.DeleteFunc(answered.Zone(zone).Signing(), k.lacks)}
 		for _, public := range k.signed().Zone(zone).PublicKeys() {
 			if private, ok := k.find(public.Key); ok && r.Private {
 				z.Private = append(z.Private, private)
@@ -72,6 +72,8 @@ func (k *Keeper) Reply(r Request) Reply {
 }
 
 func (k *Keeper) signed() rota.SignedZones { return k.Source.State().Revision().Signed() }
+
+func (k *Keeper) lacks(public rota.PublicKey) bool { return !k.knows(public) }
 
 // Run follows the state until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
@@ -96,8 +98,8 @@ func (k *Keeper) fetch(ctx context.Context, zones rota.SignedZones) bool {
 	var lacking []rota.Name
 	for _, z := range zones {
 		for _, public := range z.PublicKeys() {
-			if _, ok := k.find(public.Key); !ok {
-				k.readBeside(z.Name, public)
+			if k.lacks(public) {
+				k.readBeside(z.Name, public.DS(z.Name))
 				lacking = append(lacking, z.Name)
 			}
 		}

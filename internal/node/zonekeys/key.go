@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"path/filepath"
 
 	"github.com/miekg/dns"
 
@@ -74,18 +75,27 @@ func (k *key) UnmarshalText(text []byte) error {
 type File struct{ Name, Text string }
 
 // fileName returns the name of a key's files without ".key" or ".private".
-func fileName(zone rota.Name, k rota.PublicKey) string {
-	return fmt.Sprintf("K%s+%03d+%05d", url.PathEscape(zone.String()), k.Algorithm, k.Tag())
+func fileName(zone rota.Name, ds rota.DS) string {
+	return fmt.Sprintf("K%s+%03d+%05d", url.PathEscape(zone.String()), ds.Algorithm, ds.Tag)
 }
 
 // Export returns the public and the private file of each key of a zone in a data directory, the newest last.
-func Export(dir string, zone rota.Name) (out []File, err error) {
-	s, err := Open(dir)
+func Export(dir string, zone rota.Name) ([]File, error) {
+	return export(filepath.Join(dir, KeysFile), zone)
+}
+
+// ExportRetired is Export for the keys that sign no more.
+func ExportRetired(dir string, zone rota.Name) ([]File, error) {
+	return export(filepath.Join(dir, RetiredFile), zone)
+}
+
+func export(path string, zone rota.Name) (out []File, err error) {
+	s, err := openFile(path)
 	if err != nil {
 		return nil, err
 	}
 	for _, k := range s.onDisk()[zone] {
-		name, record := fileName(zone, k.public), dns.DNSKEY{Algorithm: k.public.Algorithm}
+		name, record := fileName(zone, k.public.DS(zone)), dns.DNSKEY{Algorithm: k.public.Algorithm}
 		out = append(out,
 			File{name + ".key", fmt.Sprintf("%s IN DNSKEY %d 3 %d %s\n", zone, rota.KeyFlags, k.public.Algorithm, k.public.Key)},
 			File{name + ".private", record.PrivateKeyString(k.signer)})

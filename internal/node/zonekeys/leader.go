@@ -84,7 +84,7 @@ func (l *Leader) step(ctx context.Context, st *rota.State) (wait time.Duration, 
 	maps.DeleteFunc(l.made, func(n rota.Name, k rota.PublicKey) bool {
 		return zones.Zone(n) == nil || slices.Contains(zones.Zone(n).PublicKeys(), k)
 	})
-	changed, err := l.addKeys(zones) // other steps go on without them
+	changed, err := l.addKeys(zones, st.Format()) // other steps go on without them
 	nodes := l.askNodes(ctx, zones)
 	added, wait := changed, lookEvery
 	for _, z := range zones {
@@ -101,8 +101,12 @@ func (l *Leader) step(ctx context.Context, st *rota.State) (wait time.Duration, 
 		}
 		f := rota.KeyFacts{
 			Elapsed: time.Since(w.since), Now: time.Now(), Frozen: st.Frozen() != nil || l.Frozen(), TTL: ttls[z.Name], Parent: l.parentView(ctx, &z, w),
+			Format: st.Format(),
 		}
-		if z.AwaitsNodes() {
+		if z.Hold != "" { // never later: a forged answer could bring back a key that was stolen
+			f.Found = l.namedBy(z.Name, f.Parent)
+		}
+		if nodes[z.Name] != nil {
 			f.Nodes, f.Lagging, wait = nodes[z.Name], l.Lagging(z.Name, w.serial), 0
 		}
 		if z.Wait > 0 {
@@ -135,7 +139,7 @@ func (l *Leader) order(ctx context.Context, zones, changed rota.SignedZones) err
 }
 
 // addKeys returns the zones that need a key, with it. A key that is made here is on the disk before any event names it.
-func (l *Leader) addKeys(zones rota.SignedZones) (out rota.SignedZones, err error) {
+func (l *Leader) addKeys(zones rota.SignedZones, format int) (out rota.SignedZones, err error) {
 	for _, z := range zones {
 		if !z.NeedsKey() {
 			continue
@@ -146,6 +150,8 @@ func (l *Leader) addKeys(zones rota.SignedZones) (out rota.SignedZones, err erro
 			z = z.WithFormerKeys(l.has(z.Name))
 		case isConfigured:
 			z = z.WithKey(configured)
+		case z.Hold != "":
+			continue
 		case made.Algorithm == z.Policy.Algorithm:
 			z = z.WithKey(made)
 		default:
@@ -156,7 +162,7 @@ func (l *Leader) addKeys(zones rota.SignedZones) (out rota.SignedZones, err erro
 			l.learn(k)
 			z, l.made[z.Name] = z.WithKey(k.public), k.public
 		}
-		out = append(out, z)
+		out = append(out, z.InFormat(format))
 	}
 	if len(out) > 0 {
 		if err := l.save(nil, out, nil); err != nil {
@@ -166,13 +172,13 @@ func (l *Leader) addKeys(zones rota.SignedZones) (out rota.SignedZones, err erro
 	return out, nil
 }
 
-// askNodes returns what all nodes say about the zones that wait for them.
+// askNodes returns what all nodes say about the zones that wait for them, or that may have lost a key.
 func (l *Leader) askNodes(ctx context.Context, zones rota.SignedZones) map[rota.Name][]rota.NodeKeys {
 	all := append(l.Peers(), Peer{l.Name, func(_ context.Context, r Request) (Reply, error) { return l.Reply(r), nil }})
 	out := map[rota.Name][]rota.NodeKeys{}
 	for _, z := range zones {
 		for _, p := range all {
-			if z.AwaitsNodes() {
+			if z.AwaitsNodes() || slices.ContainsFunc(z.Signing(), l.lacks) {
 				out[z.Name] = append(out[z.Name], rota.NodeKeys{Name: p.Name})
 			}
 		}
@@ -196,10 +202,13 @@ func (l *Leader) parentView(ctx context.Context, z *rota.SignedZone, w *watch) (
 		if z.Settled() && z.DSTTL > 0 {
 			pause = parentIdle
 		}
+		if left := z.Wait - time.Since(w.since); left > 0 { // a wait ends only with a new view
+			pause = min(pause, left)
+		}
 		w.view, w.askAt = nil, time.Now().Add(pause)
 	default:
 	}
-	if w.view == nil && !time.Now().Before(w.askAt) && len(z.Signing()) > 0 {
+	if w.view == nil && !time.Now().Before(w.askAt) && (len(z.Signing()) > 0 || z.Hold != "") {
 		result, zone := make(chan rota.ParentView, 1), z.Name
 		w.view = result
 		l.asking.Go(func() {

@@ -26,6 +26,9 @@ import (
 // KeysFile in the data directory has the private keys of all zones.
 const KeysFile = "dnssec-keys.json"
 
+// RetiredFile beside it has the keys that sign no more. Only a person uses them again or deletes them.
+const RetiredFile = "dnssec-keys-retired.json"
+
 // Store has the private keys of a node.
 type Store struct {
 	path       string
@@ -58,8 +61,10 @@ func OpenForNode(dir string, log *slog.Logger) (*Store, error) {
 }
 
 // Open reads the keys of a data directory.
-func Open(dir string) (*Store, error) {
-	s := &Store{path: filepath.Join(dir, KeysFile)}
+func Open(dir string) (*Store, error) { return openFile(filepath.Join(dir, KeysFile)) }
+
+func openFile(path string) (*Store, error) {
+	s := &Store{path: path}
 	s.stored.Store(new(keysByZone))
 	if err := lifecycle.ReadJSON(s.path, s.stored.Load()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if !errors.As(err, new(*fs.PathError)) {
@@ -85,6 +90,11 @@ func (s *Store) find(public string) (key, bool) {
 	return k, ok
 }
 
+func (s *Store) knows(public rota.PublicKey) bool {
+	_, ok := s.find(public.Key)
+	return ok
+}
+
 // Signer returns the private key for the key field of a DNSKEY record, or nil. It never waits for the disk.
 func (s *Store) Signer(public []byte) crypto.Signer {
 	k, _ := s.find(base64.StdEncoding.EncodeToString(public))
@@ -104,25 +114,38 @@ func (s *Store) Configure(d *config.DNS) {
 	}
 }
 
-// readBeside looks for a key in the directory of the configured one. A rollover needs two, and replicas under a Lease cannot ask each other.
-func (s *Store) readBeside(zone rota.Name, public rota.PublicKey) {
+// readBeside looks for the key of a DS record in the directory of the configured one. A rollover needs two, and replicas under a Lease cannot ask each other.
+func (s *Store) readBeside(zone rota.Name, ds rota.DS) (found []rota.PublicKey) {
 	zones := cmp.Or(s.configured.Load(), new(config.DNS)).Zones
 	i := slices.IndexFunc(zones, func(z config.Zone) bool { return z.Name == zone && z.DNSSEC != nil })
 	if i < 0 {
-		return
+		return nil
 	}
 	path, isFile := strings.CutPrefix(zones[i].DNSSEC.Key.Source(), "file:")
 	if !isFile {
-		return
+		return nil
 	}
-	name := fileName(zone, public) + ".private"
+	name := fileName(zone, ds) + ".private"
 	for _, name := range []string{name, strings.ReplaceAll(name, "+", "_")} { // a Secret of Kubernetes has no names with "+"
 		text, _ := os.ReadFile(filepath.Join(filepath.Dir(path), name)) // Missing reports the key
 		read, _ := config.ParseSigningKey(string(text))
 		if k, err := keyOf(read.Signer); err == nil {
 			s.learn(k)
+			found = append(found, k.public)
 		}
 	}
+	return found
+}
+
+// namedBy returns the keys on the disk and beside the configured one for which the parent has a DS record.
+func (s *Store) namedBy(zone rota.Name, p rota.ParentView) []rota.PublicKey {
+	keys := s.has(zone)
+	for _, server := range p.Servers {
+		for _, ds := range server.DS {
+			keys = append(keys, s.readBeside(zone, ds)...)
+		}
+	}
+	return slices.DeleteFunc(keys, func(k rota.PublicKey) bool { return !p.Names(zone, k) })
 }
 
 // has returns the keys of a zone that are on the disk, the newest last.
@@ -140,8 +163,8 @@ func (s *Store) Zones(node string, d *config.DNS) rota.NodeZones {
 		out.Zones = d.Packed
 	}
 	for _, z := range out.Zones {
-		if z.DNSSEC != nil {
-			out.Keys[z.Name] = s.has(z.Name)
+		if keys := s.has(z.Name); keys != nil {
+			out.Keys[z.Name] = keys
 		}
 	}
 	return out
@@ -152,11 +175,11 @@ func (s *Store) Answered(node string, st *rota.State) *rota.State {
 	return rota.SignedByFile(st, s.Zones(node, s.configured.Load()), time.Now())
 }
 
-// save stores the known keys of zones, and deletes those that have retired since before.
+// save stores the known keys of zones, and moves those that have retired since before to RetiredFile.
 func (s *Store) save(before, zones rota.SignedZones, served rota.SharedZones) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := keysByZone{}
+	next, retired := keysByZone{}, keysByZone{}
 	maps.Copy(next, s.onDisk())
 	for _, z := range zones {
 		for _, public := range z.PublicKeys() {
@@ -171,13 +194,15 @@ func (s *Store) save(before, zones rota.SignedZones, served rota.SharedZones) er
 		if len(z.Signing()) == 0 && !removed {
 			continue // the state has lost the whole zone, by a wrong file or a downgrade, and the parent may still have its DS
 		}
-		next[was.Name] = slices.DeleteFunc(slices.Clone(next[was.Name]), func(k key) bool {
-			return slices.Contains(was.PublicKeys(), k.public) && !slices.Contains(z.PublicKeys(), k.public)
-		})
+		for _, k := range next[was.Name] {
+			if slices.Contains(was.PublicKeys(), k.public) && !slices.Contains(z.PublicKeys(), k.public) {
+				next[was.Name], retired[was.Name] = slices.DeleteFunc(slices.Clone(next[was.Name]), k.equal), append(retired[was.Name], k)
+			}
+		}
 	}
 	maps.DeleteFunc(next, func(_ rota.Name, keys []key) bool { return len(keys) == 0 })
 	if !maps.EqualFunc(next, s.onDisk(), func(a, b []key) bool { return slices.EqualFunc(a, b, key.equal) }) {
-		if err := cmp.Or(lifecycle.WriteJSON(s.path, next), files.SyncDir(filepath.Dir(s.path))); err != nil {
+		if err := s.write(next, retired); err != nil {
 			err = fmt.Errorf("the DNSSEC keys cannot be stored in %s: %w", s.path, err)
 			s.failed.Store(&err)
 			return err
@@ -188,16 +213,33 @@ func (s *Store) save(before, zones rota.SignedZones, served rota.SharedZones) er
 	return nil
 }
 
+// write replaces the file. Retired keys are stored first, so that a crash loses none.
+func (s *Store) write(keys, retired keysByZone) error {
+	dir := filepath.Dir(s.path)
+	if len(retired) > 0 {
+		old, err := openFile(filepath.Join(dir, RetiredFile))
+		if err != nil {
+			return err
+		}
+		for zone, earlier := range old.onDisk() {
+			again := func(k key) bool { return slices.ContainsFunc(retired[zone], k.equal) }
+			retired[zone] = append(slices.DeleteFunc(earlier, again), retired[zone]...)
+		}
+		if err := old.write(retired, nil); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(lifecycle.WriteJSON(s.path, keys), files.SyncDir(dir))
+}
+
 func (k key) equal(o key) bool { return k.public == o.public }
 
-// Missing returns an error if the node lacks a key that signs in a state.
+// Missing returns an error if the node lacks a key without which it must not answer.
 func (s *Store) Missing(st *rota.State) error {
 	for _, z := range st.Revision().Signed() {
-		for _, public := range z.Signing() {
-			if _, ok := s.find(public.Key); !ok {
-				return fmt.Errorf("zone %s gets SERVFAIL, because this node lacks its DNSSEC key %d: start a node that has it, or write its file at dnssec.key",
-					z.Name.Short(), public.Tag())
-			}
+		if _, missing := z.OnNode(s.knows); len(missing) > 0 {
+			return fmt.Errorf("zone %s gets SERVFAIL, because this node lacks its DNSSEC key %d: start a node that has it, or write its file at dnssec.key",
+				z.Name.Short(), missing[0].Tag())
 		}
 	}
 	return nil
@@ -207,6 +249,11 @@ func (s *Store) Missing(st *rota.State) error {
 func (s *Store) Trouble(st *rota.State) (out []string) {
 	if err := s.Missing(st); err != nil {
 		out = append(out, err.Error())
+	}
+	for _, z := range st.Revision().Signed() {
+		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && z.DSTTL > 0 {
+			out = append(out, fmt.Sprintf("the secondaries of zone %s get no changes, because rota lacks the key of its DS record: see `rota dnssec status`", z.Name.Short()))
+		}
 	}
 	if st.Index() > 0 && !st.Revision().KnowsZones() && len(s.onDisk()) > 0 {
 		out = append(out, "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers: upgrade or remove it")

@@ -167,9 +167,12 @@ func TestLifeOfAZone(t *testing.T) {
 		c.configure(nil)
 		c.lead(0, 48*time.Hour, rota.KeyActive)
 		c.setDS(nil)
-		c.lead(1, 24*time.Hour, rota.KeyActive)
+		c.lead(1, 25*time.Hour, rota.KeyActive)
 		c.lead(2, time.Hour)
 		c.checkFiles()
+		if kept, err := ExportRetired(filepath.Dir(c.nodes[0].path), zone); len(kept) != 4 {
+			t.Errorf("%d files for two retired keys: %v", len(kept), err)
+		}
 	})
 }
 
@@ -238,8 +241,7 @@ func TestExportedKeys(t *testing.T) {
 		must(0, os.WriteFile(filepath.Join(dir, strings.ReplaceAll(exported[1].Name, "+", "_")), []byte(exported[1].Text), 0o600))
 		replica := must(Open(t.TempDir()))
 		replica.Configure(&config.DNS{Zones: []config.Zone{{Name: zone, DNSSEC: &config.DNSSEC{Key: rota.NewSecret("", "file:"+dir+"/other")}}}})
-		replica.readBeside(zone, k.public)
-		if _, ok := replica.find(k.public.Key); !ok {
+		if found := replica.namedBy(zone, rota.ParentView{Servers: []rota.ParentServer{{DS: []rota.DS{k.public.DS(zone)}}}}); len(found) != 1 || !replica.knows(k.public) {
 			t.Errorf("%s was not found", exported[1].Name)
 		}
 		must(0, os.Truncate(s.path, 40))
