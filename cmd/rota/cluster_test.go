@@ -139,7 +139,7 @@ func answering(t *testing.T, o api.Options) func(in io.Reader, args ...string) (
 func TestClusterWithoutALeader(t *testing.T) {
 	c := &crew{}
 	c.err = fmt.Errorf("%w: 1 of 3 voters reach each other", api.ErrNoLeader)
-	rota := answering(t, api.Options{Operator: c, Node: "ams1", Cluster: func() api.ClusterStatus {
+	rota := answering(t, api.Options{Operator: c, Backups: c, Node: "ams1", Cluster: func() api.ClusterStatus {
 		s := c.status()
 		s.Leader, s.Leading, s.Raft, s.StaleSince, s.Behind, s.Removed, s.Trouble = "", false, "follower", t0, 7, true, []string{"clock"}
 		for i := range s.Members {
@@ -226,7 +226,7 @@ PROBLEM: nyc1 holds another state
 // An incomplete snapshot does not change the file. A restore needs a confirmation.
 func TestSnapshotFiles(t *testing.T) {
 	c := &crew{}
-	rota := answering(t, api.Options{Operator: c})
+	rota := answering(t, api.Options{Backups: c})
 	dir := t.TempDir()
 	file := filepath.Join(dir, "state")
 	if code, out, errs := rota(nil, "cluster", "snapshot", "save", file); code != 0 || !strings.Contains(out, "7 bytes") {

@@ -29,9 +29,10 @@ const (
 func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "dnssec", Short: "Show and change the keys of signed zones", Args: cobra.NoArgs,
-		RunE: usageError("a command is missing: status, ds, roll, confirm, start or export; see `rota dnssec --help`"),
+		RunE: usageError("a command is missing: status, ds, roll, confirm, start, save, restore or export; see `rota dnssec --help`"),
 	}
 	c.AddCommand(newDNSSECStatusCommand(ui, g), newDSCommand(ui, g), newRollCommand(ui, g), newConfirmCommand(ui, g), newStartSigningCommand(ui, g), newExportCommand(ui, g))
+	c.AddCommand(newSaveKeysCommand(ui, g), newRestoreKeysCommand(ui, g))
 	return c
 }
 
@@ -151,7 +152,7 @@ func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 func newExportCommand(ui *console, g *globals) *cobra.Command {
 	var retired bool
 	c := &cobra.Command{
-		Use: "export ZONE DIRECTORY", Short: "Copy the private keys from the data directory, as BIND's key files", Args: cobra.ExactArgs(2),
+		Use: "export ZONE DIRECTORY|-", Short: "Copy the private keys from the data directory, as BIND's key files", Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			zone, err := rota.ParseName(args[0])
 			if err != nil {
@@ -159,7 +160,7 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			}
 			data, err := g.LocalDirectory()
 			if err != nil {
-				return fmt.Errorf("%w; private keys never pass the API, so run this on a node", err)
+				return fmt.Errorf(keysAreLocal, err)
 			}
 			export := zonekeys.Export
 			if retired {
@@ -168,6 +169,9 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			keys, err := export(data, zone)
 			if err != nil {
 				return err
+			}
+			if args[1] == "-" {
+				return printPrivateKeys(ui, keys)
 			}
 			if err := os.MkdirAll(args[1], 0o700); err != nil {
 				return err

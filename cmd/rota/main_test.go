@@ -150,6 +150,7 @@ func nightOptions() (api.Options, *fold) {
 			return s
 		},
 		Operator: new(crew),
+		Backups:  new(crew),
 		Config:   func() []byte { return []byte("version: 1\n") }, Reload: func(context.Context) error { return nil },
 		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) { return &api.Forecast{}, nil },
 		Now:    func() time.Time { return t0.Add(time.Minute) },

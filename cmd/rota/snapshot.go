@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -28,9 +29,9 @@ func newSnapshotCommand(ui *console, g *globals) *cobra.Command {
 
 func newSaveCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "save FILE|-", Short: "Save the state of the cluster to a file", Args: cobra.ExactArgs(1),
-		Long: "Save the state of the cluster to a file, or with - to the standard output.\n\nIt contains the overrides, the verdicts, the\n" +
-			"names of the nodes, and the parts of the configuration that decisions depend on.",
+		Use: "save FILE|-", Short: "Save the state to a file", Args: cobra.ExactArgs(1),
+		Long: "Save the state of a single node or a cluster to a file, or with - to the standard output.\n\n" +
+			"If the node cannot confirm that it has all changes, the command fails and the file stays as it is.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := g.client()
 			if err != nil {
@@ -43,19 +44,9 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 			defer func() { _ = resp.Body.Close() }()
 			var signed api.List[api.SignedZoneView]
 			if cl.Call(cmd.Context(), http.MethodGet, dnssecPath, nil, nil, &signed) == nil && len(signed.Items) > 0 { // an older node lacks the path
-				ui.say("A snapshot has no private DNSSEC keys: save them with `rota dnssec export ZONE DIRECTORY`.")
+				ui.say("A snapshot has no private DNSSEC keys: save them with `rota dnssec save FILE`.")
 			}
-			if args[0] == "-" {
-				if _, err := io.Copy(ui.out, resp.Body); err != nil {
-					return fmt.Errorf("%s: the snapshot is incomplete: %w", cl.Where, err)
-				}
-				return nil
-			}
-			n, err := files.Write(args[0], resp.Body)
-			if err != nil {
-				return fmt.Errorf("%s was not written: %w", args[0], err)
-			}
-			return ui.printf("saved to %s, %d bytes\n", args[0], n)
+			return writeSavedFile(ui, args[0], resp.Body)
 		},
 	}
 }
@@ -63,31 +54,26 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 	var foreign, yes bool
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Restore the configuration and the overrides from a snapshot", Args: cobra.ExactArgs(1),
-		Long: "Replace the configuration and the overrides of the cluster by those of a snapshot, in one event.\n\nExpired overrides are not\n" +
-			"restored. The present verdicts stay, and serials continue to grow. On a terminal the command asks for a confirmation.",
+		Use: "restore FILE|-", Short: "Restore the state from a snapshot", Args: cobra.ExactArgs(1),
+		Long: "Replace the state by a snapshot from a file, or with - from the standard input.\n\n" +
+			"Members, keys and present verdicts stay, and serials continue to grow. On a terminal the command asks for a confirmation.",
 	}
-	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster")
+	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster, or of a lost data directory")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := os.Open(args[0])
+		content, name, err := readSavedFile(cmd, args[0])
 		if err != nil {
 			return err
 		}
-		defer func() { _ = f.Close() }()
-		info, err := f.Stat()
-		if err != nil {
-			return err
-		}
-		if !info.Mode().IsRegular() || info.Size() == 0 {
-			return fmt.Errorf("%s is not a snapshot: want a file from `rota cluster snapshot save`", args[0])
+		if len(content) == 0 {
+			return fmt.Errorf("%s is not a snapshot: want a file from `rota cluster snapshot save`", name)
 		}
 		cl, err := g.client()
 		if err != nil {
 			return err
 		}
 		if !yes {
-			question := fmt.Sprintf("This replaces the configuration and the overrides of the cluster at %s by those in %s.", cl.Where, args[0])
+			question := fmt.Sprintf("This replaces the state at %s by the snapshot from %s.", cl.Where, name)
 			if err := ui.confirm(question, "restore"); err != nil {
 				return err
 			}
@@ -96,7 +82,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 		if foreign {
 			q.Set("foreign", "true")
 		}
-		resp, err := cl.Send(cmd.Context(), http.MethodPost, clusterPath+"/snapshot", q, f, info.Size(), "Content-Type", "application/octet-stream")
+		resp, err := cl.Send(cmd.Context(), http.MethodPost, clusterPath+"/snapshot", q, bytes.NewReader(content), int64(len(content)), "Content-Type", "application/octet-stream")
 		if err != nil {
 			return err
 		}
@@ -112,17 +98,54 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 
 func newInspectCommand(ui *console) *cobra.Command {
 	return &cobra.Command{
-		Use:   "inspect FILE",
+		Use:   "inspect FILE|-",
 		Short: "Show what a snapshot contains",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			b, err := cluster.InspectBackup(args[0])
+		RunE: func(cmd *cobra.Command, args []string) error {
+			content, name, err := readSavedFile(cmd, args[0])
 			if err != nil {
 				return err
+			}
+			b, err := cluster.DescribeBackup(content)
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
 			}
 			fmt.Fprintf(ui.out, "cluster    %s\nnode       %s\nindex      %d\nterm       %d\nat         %s\nserial     %d\nservices   %d\noverrides  %d\nnodes      %d\n",
 				b.Cluster, b.Node, b.Index, b.Term, b.At.UTC().Format(time.RFC3339), b.Serial, b.Services, b.Overrides, b.Nodes)
 			return nil
 		},
 	}
+}
+
+// writeSavedFile replaces a file once all of its content has arrived. For "-" it writes to the standard output.
+func writeSavedFile(ui *console, path string, content io.Reader) error {
+	if path == "-" {
+		if _, err := io.Copy(ui.out, content); err != nil {
+			return fmt.Errorf("the output is incomplete: %w", err)
+		}
+		return nil
+	}
+	n, err := files.Write(path, content)
+	if err != nil {
+		return fmt.Errorf("%s was not written: %w", path, err)
+	}
+	return ui.printf("saved to %s, %d bytes\n", path, n)
+}
+
+// readSavedFile returns the content of a file, or for "-" of the standard input, and its name for messages.
+func readSavedFile(cmd *cobra.Command, path string) (content []byte, name string, err error) {
+	in, name := cmd.InOrStdin(), "the standard input"
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, path, err
+		}
+		defer func() { _ = f.Close() }()
+		in, name = f, path
+	}
+	const limit = 1 << 30 // as in the API
+	if content, err = io.ReadAll(io.LimitReader(in, limit+1)); len(content) > limit {
+		err = fmt.Errorf("%s has more than 1 GiB", name)
+	}
+	return content, name, err
 }

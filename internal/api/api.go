@@ -54,6 +54,7 @@ type Options struct {
 	Plan         PlanFunc                                       // what publishers would write now; reads the DNS
 	NameServer   func() NameServer                              // rota's own name server; nil: there is none
 	Cluster      func() ClusterStatus                           // nil: this node is not in a cluster
+	Backups      Backups                                        // nil: none
 	Operator     Operator                                       // changes the cluster; nil: this node runs alone
 	Probes       func(id rota.TargetID) (TargetProbes, bool)    // this node's last probes of a target
 	ProbeOnce    func(ctx context.Context, t rota.Target) Probe // probes once, independently of the schedule; nil: this node probes nothing
@@ -215,7 +216,7 @@ func newServer(o Options) (*Server, error) {
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, override: s.Writer.requestedOverride, simulate: o.WhatIf, running: make(chan struct{}, 1)}
 	s.Streams = &Streams{source: o.Source, records: o.Records, now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{})}
-	s.admin = &clusterAdmin{operator: o.Operator, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
+	s.admin = &clusterAdmin{operator: o.Operator, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	a := s.newAPI()
 	s.routes(a)
 	if s.openapi, err = document(a); err != nil {

@@ -37,10 +37,13 @@ type Operator interface {
 
 	// Verify asks all members for their state and compares the answers.
 	Verify(ctx context.Context) (ClusterVerification, error)
+}
 
-	// Save writes a snapshot of this node's state. It must check all that can fail at once before its first write.
+// Backups saves and restores the state, also on a node that runs alone. Its errors are like those of an Operator.
+type Backups interface {
+	// Save writes a snapshot of the confirmed state. It must check all that can fail at once before its first write.
 	Save(ctx context.Context, w io.Writer) error
-	// Restore replaces the configuration and the overrides by those of a snapshot and returns the index of the event.
+	// Restore replaces the state by a snapshot and returns the index of the event.
 	// It refuses the snapshot of another cluster with ErrConflict, unless foreign is set. It reads r only once; r may
 	// fail at any point.
 	Restore(ctx context.Context, r io.Reader, foreign bool, author string) (index uint64, err error)
@@ -200,6 +203,7 @@ const (
 // clusterAdmin passes requests to the Operator, and logs them.
 type clusterAdmin struct {
 	operator Operator // nil: this node runs alone
+	backups  Backups
 	source   Source
 	now      func() time.Time
 	log      *slog.Logger
@@ -249,10 +253,10 @@ func (s *Server) clusterRoutes(a huma.API) {
 	registerAdmin(s, a, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.admin.authority)
 	registerAdmin(s, a, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.admin.verify)
 
-	save := s.operation(admin(http.MethodGet, "snapshot", "save-snapshot", "The state of this node, to be kept and restored"))
+	save := s.operation(admin(http.MethodGet, "snapshot", "save-snapshot", "The confirmed state, to be kept and restored"))
 	save.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{octetStream: {Schema: binary()}}}}
 	huma.Register(a, save, s.admin.saveSnapshot)
-	load := admin(http.MethodPost, "snapshot", "restore-snapshot", "Make configuration and overrides those of a saved state")
+	load := admin(http.MethodPost, "snapshot", "restore-snapshot", "Replace the state by a saved one")
 	load.errors = append(load.errors, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
 	s.uploads[load.method+" "+load.path] = true
 	op := s.operation(load)
@@ -391,8 +395,8 @@ func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerifica
 }
 
 func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, error) {
-	if err := s.available(); err != nil {
-		return nil, err
+	if s.backups == nil {
+		return nil, problem(http.StatusNotImplemented, "this server has no backups")
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		r, w := humago.Unwrap(c)
@@ -405,7 +409,7 @@ func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResp
 		ctx, end := s.auth.whileAdmitted(r)
 		defer end()
 		out := &snapshotWriter{ctx: ctx, w: w, rc: http.NewResponseController(w)}
-		err = s.operator.Save(ctx, out)
+		err = s.backups.Save(ctx, out)
 		s.audit(r.Context(), "save snapshot", callerOf(r.Context()).actor, err, "bytes", out.n)
 		switch {
 		case err == nil:
@@ -455,8 +459,8 @@ func (s *snapshotWriter) Write(b []byte) (int, error) {
 }
 
 func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*RestoreReply, error) {
-	if err := s.available(); err != nil {
-		return nil, err
+	if s.backups == nil {
+		return nil, problem(http.StatusNotImplemented, "this server has no backups")
 	}
 	if in.request.ContentLength > maxSnapshot {
 		return nil, tooLarge()
@@ -472,7 +476,7 @@ func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	from := &snapshotReader{ctx: ctx, r: in.request.Body, rc: http.NewResponseController(in.writer), onEnd: func() { time.AfterFunc(operationTimeout, cancel) }}
-	index, err := s.operator.Restore(ctx, from, in.Foreign, author)
+	index, err := s.backups.Restore(ctx, from, in.Foreign, author)
 	s.audit(ctx, "restore snapshot", author, err, "foreign", in.Foreign, "event", index, "bytes", from.n)
 	if err != nil {
 		return nil, operatorProblem(err)

@@ -140,7 +140,7 @@ func TestClusterChanges(t *testing.T) {
 func TestOperatorProblems(t *testing.T) {
 	c := &crew{}
 	o := options(t, night(t))
-	o.Operator = c
+	o.Operator, o.Backups = c, c
 	s := server(t, o)
 	for _, x := range []struct {
 		err   error
@@ -172,7 +172,7 @@ func TestOperatorProblems(t *testing.T) {
 	}
 	o.Operator = nil
 	s = server(t, o)
-	for _, p := range []string{"POST leave", "POST transfer", "GET tokens", "GET verify", "GET snapshot", "POST snapshot", "DELETE members/x"} {
+	for _, p := range []string{"POST leave", "POST transfer", "GET tokens", "GET verify", "DELETE members/x"} {
 		method, path, _ := strings.Cut(p, " ")
 		if w := send(s, method, "/api/v1/cluster/"+path, "", ""); w.Code != 501 || !strings.Contains(w.Body.String(), "this node runs alone") {
 			t.Errorf("%s alone: %d %s", p, w.Code, w.Body)
@@ -221,7 +221,7 @@ func TestTokens(t *testing.T) {
 func TestSnapshots(t *testing.T) {
 	c := &crew{saved: "state of three"}
 	o := options(t, night(t))
-	o.Operator = c
+	o.Operator, o.Backups = c, c
 	s := server(t, o)
 	const path = "/api/v1/cluster/snapshot"
 	if w := get(s, path); w.Code != 200 || w.Body.String() != c.saved || w.Header().Get("Content-Type") != octetStream {
@@ -450,7 +450,7 @@ func TestSlowUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &crew{}
 		o := options(t, night(t))
-		o.Operator = c
+		o.Operator, o.Backups = c, c
 		s := server(t, o)
 		srv := s.httpServer()
 		client, conn := net.Pipe()
@@ -506,7 +506,7 @@ func (w *waits) Restore(ctx context.Context, r io.Reader, _ bool, _ string) (uin
 func TestOperationsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(t, night(t))
-		o.Operator = &waits{}
+		o.Operator, o.Backups = &waits{}, &waits{}
 		s := server(t, o)
 		for _, path := range []string{"leave", "snapshot"} {
 			begun := time.Now()

@@ -92,7 +92,7 @@ func (a *appender) appendOnce(ctx context.Context, e rota.Event) (rota.Event, er
 	}
 	defer a.consensus.calls.leave()
 	wait := enqueueTimeout
-	if e.Spec != nil || e.Edit != nil || e.Zones != nil {
+	if e.Spec != nil || e.Edit != nil || e.Zones != nil || e.Backup != nil {
 		wait = forwardConfigTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -168,7 +168,7 @@ func (a *appender) appendLocal(ctx context.Context, e rota.Event) (rota.Event, e
 	if err != nil {
 		return e, err
 	}
-	e.Spec, e.Edit, e.Zones, e.SharedZones = nil, nil, nil, nil // the state machine decodes its own, and 100,000 services take 60 MB
+	e.Spec, e.Edit, e.Zones, e.SharedZones, e.Backup = nil, nil, nil, nil, nil // the state machine decodes its own, and 100,000 services take 60 MB
 	if err := ctx.Err(); err != nil {
 		return e, err
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -37,6 +38,15 @@ func InspectBackup(path string) (Backup, error) {
 	return s.backup(), nil
 }
 
+// DescribeBackup is InspectBackup for the content of a file.
+func DescribeBackup(content []byte) (Backup, error) {
+	s, err := readChecked(bytes.NewReader(content), int64(len(content)), "it", rota.ServiceList{})
+	if err != nil {
+		return Backup{}, err
+	}
+	return s.backup(), nil
+}
+
 func (s *storedState) backup() Backup {
 	return Backup{
 		Cluster: s.header.Cluster, Node: s.header.Node, Index: s.header.Index, Term: s.header.Term, At: s.state.At(),
@@ -44,40 +54,28 @@ func (s *storedState) backup() Backup {
 	}
 }
 
-// RestoreBackup replaces the configuration, what the API has added, and the overrides of the cluster by those of a backup, with one event.
-// Verdicts stay as they are measured now, and serials and terms go on growing. Expired overrides are left out. Removed
-// nodes and registered hosts of the backup are added to the current ones. If the backup is frozen, the cluster is
-// frozen afterwards, but for the zones that were released then. A backup of another cluster is refused with
-// ErrOtherCluster unless foreign is true.
-func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, actor string) (rota.Event, error) {
-	s, err := loadState(path, rota.ServiceList{})
+// RestoreBackup puts a backup in force by events, so that serials and terms go on growing. order appends one, as Append does. A backup of another
+// cluster is refused with ErrOtherCluster unless foreign is true.
+func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, actor string,
+	order func(context.Context, rota.Event) (rota.Event, error),
+) (last rota.Event, err error) {
+	s, err := loadState(path, n.State().Catalog().ConfiguredServices())
 	if err != nil {
-		return rota.Event{}, fmt.Errorf("%s: %w", path, err)
+		return last, fmt.Errorf("the snapshot cannot be read: %w", err)
 	}
-	if s.header.Cluster != n.id.Cluster && !foreign {
-		return rota.Event{}, fmt.Errorf("%s is %w: %s; this is %s", path, ErrOtherCluster, s.header.Cluster, n.id.Cluster)
+	own := s.header.Cluster == n.id.Cluster
+	if !own && !foreign {
+		return last, fmt.Errorf("the snapshot is %w: %s; this is %s", ErrOtherCluster, s.header.Cluster, n.id.Cluster)
 	}
-	spec := s.state.Spec()
-	e := rota.Event{
-		Kind: rota.EventRestore, At: n.Now(), Actor: actor, Spec: &spec, LacksMarks: s.state.Revision().MarksFormat() < 7,
-		Reason: fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339)),
+	events, err := rota.RestoreEvents(n.State(), s.state, own)
+	if err != nil {
+		return last, fmt.Errorf("the snapshot cannot be used: %w", err)
 	}
-	if s.header.Cluster == n.id.Cluster {
-		e.Removed = s.state.Members().Removed()
-	}
-	e.SharedZones, e.Updated = s.state.Revision().Zones(), rota.UpdatesOf(s.state).Records
-	e.Frozen, e.Instructed = s.state.Frozen(), s.state.Publishing().Instructed()
-	for a := range s.state.Catalog().Added().All() {
-		e.Added = append(e.Added, rota.AddedChange{Added: *a})
-	}
-	for _, r := range s.state.Hosts().Registrations() {
-		e.Registrations = append(e.Registrations, r.Registration)
-	}
-	for _, o := range s.state.Overrides() {
-		counts := *s.state.Override(o.Endpoint) == o
-		if o.ActiveAt(e.At) && (counts || n.State().Format() > 1) {
-			e.Overrides = append(e.Overrides, o)
+	for _, e := range events {
+		e.Actor, e.Reason = actor, fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339))
+		if last, err = order(ctx, e); err != nil {
+			break
 		}
 	}
-	return n.Append(ctx, e)
+	return last, err
 }

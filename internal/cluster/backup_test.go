@@ -97,7 +97,7 @@ func TestBackup(t *testing.T) {
 		}
 		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(1, 1)})
 		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventThaw})
-		if _, err := m.follower().RestoreBackup(t.Context(), path, false, "me"); err != nil {
+		if _, err := m.follower().RestoreBackup(t.Context(), path, false, "me", m.follower().Append); err != nil {
 			t.Fatal(err)
 		}
 		s := m.settle()
@@ -112,7 +112,7 @@ func TestBackup(t *testing.T) {
 			t.Error("a forged backup was read")
 		}
 		edit(t, path, truncateHalf)
-		if _, err := m.leader().RestoreBackup(t.Context(), path, false, "me"); err == nil || !strings.Contains(err.Error(), path) {
+		if _, err := m.leader().RestoreBackup(t.Context(), path, false, "me", m.leader().Append); err == nil || !strings.Contains(err.Error(), "cut off") {
 			t.Errorf("half a backup: %v", err)
 		}
 		other, err := Open(Options{Dir: m.dirs["other"], Node: "x"})
@@ -124,7 +124,7 @@ func TestBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustClose(t, other)
-		if _, err := m.leader().RestoreBackup(t.Context(), path, false, "me"); !errors.Is(err, ErrOtherCluster) {
+		if _, err := m.leader().RestoreBackup(t.Context(), path, false, "me", m.leader().Append); !errors.Is(err, ErrOtherCluster) {
 			t.Errorf("a backup of another cluster: %v", err)
 		}
 	}, "a", "b", "c")

@@ -98,7 +98,7 @@ var compressors = sync.Pool{New: func() any {
 // hasLongLists reports whether the JSON of an event may take megabytes.
 func hasLongLists(e *rota.Event) bool {
 	const long = 1000
-	return len(e.Verdicts) > long || e.Spec != nil && len(e.Spec.Services) > long || e.Edit != nil && len(e.Edit.Services) > long
+	return e.Backup != nil || len(e.Verdicts) > long || e.Spec != nil && len(e.Spec.Services) > long || e.Edit != nil && len(e.Edit.Services) > long
 }
 
 // newerVersionError means that a newer version has written the data.

@@ -41,9 +41,9 @@ func identityFromState(dir string) (identity, bool) {
 			continue
 		}
 		var h header
-		err = checkSum(f)
+		info, err := f.Stat()
 		if err == nil {
-			_, err = f.Seek(0, io.SeekStart)
+			err = checkSum(f, info.Size())
 		}
 		if err == nil {
 			err = json.NewDecoder(bufio.NewReader(f)).Decode(&h)

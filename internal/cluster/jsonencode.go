@@ -35,7 +35,7 @@ func (w withoutNewline) Write(b []byte) (int, error) {
 }
 
 // streamedPointers are the pointers whose structs may have long lists.
-var streamedPointers = map[reflect.Type]bool{reflect.TypeFor[*rota.Spec](): true, reflect.TypeFor[*rota.SpecEdit](): true}
+var streamedPointers = map[reflect.Type]bool{reflect.TypeFor[*rota.Spec](): true, reflect.TypeFor[*rota.SpecEdit](): true, reflect.TypeFor[*rota.Snapshot](): true}
 
 // write writes the value that a pointer points to.
 func (s *streamEncoder) write(pointer any) error {

@@ -121,34 +121,34 @@ func loadState(path string, known rota.ServiceList) (*storedState, error) {
 		return nil, err
 	}
 	defer f.Close()
-	if err := checkSum(f); err != nil {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return readChecked(f, info.Size(), path, known)
+}
+
+// readChecked is loadState for a file that is open.
+func readChecked(f io.ReaderAt, size int64, name string, known rota.ServiceList) (*storedState, error) {
+	content := io.NewSectionReader(f, 0, size)
+	if err := checkSum(f, size); err != nil {
 		// This version may only understand the header of a newer one.
-		if _, e := f.Seek(0, io.SeekStart); e == nil {
-			var h header
-			if e := json.NewDecoder(bufio.NewReader(f)).Decode(&h); e == nil && h.Format > stateFormat {
-				return nil, &newerVersionError{path}
-			}
+		var h header
+		if e := json.NewDecoder(bufio.NewReader(content)).Decode(&h); e == nil && h.Format > stateFormat {
+			return nil, &newerVersionError{name}
 		}
 		return nil, err
 	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, err
-	}
-	s, err := readSaved(f, known)
+	s, err := readSaved(content, known)
 	if newer := (*newerVersionError)(nil); errors.As(err, &newer) {
-		return nil, &newerVersionError{path}
+		return nil, &newerVersionError{name}
 	}
 	return s, err
 }
 
 // checkSum compares a state file with the checksum in its trailer.
-func checkSum(f *os.File) error {
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
+func checkSum(f io.ReaderAt, size int64) error {
 	const most = 128 // larger than any trailer
-	size := info.Size()
 	if size == 0 {
 		return errors.New("it is empty")
 	}

@@ -275,6 +275,8 @@ type Zone struct {
 	Minimum uint32      // how long "no such name" is kept (RFC 2308 §4); default 5 or the smallest service TTL, whichever is less
 	TTL     uint32      // of SOA, NS and static records that say nothing; default 3600
 
+	Serial uint32 // of an SOA among the records: rota uses higher ones; 0: none
+
 	ApexTTLs map[rota.Type]uint32 // of SOA and NS, if they are written with another TTL than that
 
 	Records []rota.RRset // static records without the apex' SOA and NS, sorted by name and type, data in canonical form

@@ -235,18 +235,19 @@ func (z Zone) header(t uint16) dns.RR_Header {
 	return dns.RR_Header{Name: z.Name.String(), Rrtype: t, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// hasOwnTTL reports whether the zone's SOA or NS records have a TTL that the keys of a zone cannot say.
-func (z Zone) hasOwnTTL(t uint16) bool {
+// standsInRecords reports whether the zone's SOA or NS records have a TTL or a serial that the keys of a zone cannot say.
+func (z Zone) standsInRecords(t uint16) bool {
 	ttl, ok := z.ApexTTLs[rota.Type(t)]
-	return ok && (t != dns.TypeSOA || ttl != z.TTL)
+	return ok && (t != dns.TypeSOA || ttl != z.TTL) || t == dns.TypeSOA && z.Serial != 0
 }
 
-// apexText returns the zone's SOA and NS records as a zone file has them, if they have a TTL of their own.
+// apexText returns the zone's SOA and NS records as a zone file has them, if keys cannot say them.
 func (z Zone) apexText() string {
 	soa := z.SOA()
+	soa.Serial = z.Serial
 	var b strings.Builder
 	for _, rr := range append([]dns.RR{&soa}, z.Answers()[:len(z.NS)]...) {
-		if z.hasOwnTTL(rr.Header().Rrtype) {
+		if z.standsInRecords(rr.Header().Rrtype) {
 			b.WriteString(strings.ReplaceAll(rr.String(), "\t", " ") + "\n")
 		}
 	}
@@ -294,7 +295,7 @@ func (b *zoneBuilder) apex(z *zone, n *node) {
 				haveSOA = true
 				z.MName, _ = parseName(rr.Ns)
 				z.RName, _ = parseName(rr.Mbox)
-				z.Refresh, z.Retry, z.Expire = rr.Refresh, rr.Retry, rr.Expire
+				z.Serial, z.Refresh, z.Retry, z.Expire = rr.Serial, rr.Refresh, rr.Retry, rr.Expire
 				z.Minimum, z.ApexTTLs[rota.TypeSOA] = rr.Minttl, rr.Hdr.Ttl
 				if !n.has("ttl") {
 					z.TTL = rr.Hdr.Ttl

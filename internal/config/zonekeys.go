@@ -81,7 +81,7 @@ var zoneKeys = []field{
 	{
 		key: "ns", doc: "Names of the zone's name servers.", shape: list{of: host, single: true, least: 1},
 		bind: by(func(s *scope, n *node, z *zone) { nameServers(s.report, n, z) }, func(z *zone) any {
-			if z.hasOwnTTL(dns.TypeNS) {
+			if z.standsInRecords(dns.TypeNS) {
 				return nil // they stand in the records
 			}
 			return z.NS
@@ -90,7 +90,7 @@ var zoneKeys = []field{
 	{
 		key: "soa", doc: "Fields of the zone's SOA record.", shape: object{fields: soaKeys}, // read after the records, which may have one
 		bind: byHand(func(z *zone) any {
-			if z.hasOwnTTL(dns.TypeSOA) {
+			if z.standsInRecords(dns.TypeSOA) {
 				return nil // it stands in the records
 			}
 			return mapOf().write(soaKeys, &z.Zone)

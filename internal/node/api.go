@@ -50,6 +50,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 				return context.DeadlineExceeded
 			}
 		},
+		Backups:       backups{n.requests, n.dir},
 		WhatIf:        n.whatIf,
 		ChangeService: n.requests.change,
 		Definition:    config.DefinitionOf,

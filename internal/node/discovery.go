@@ -47,8 +47,8 @@ type discovery struct {
 // may name the same services, as when a block gets another name. A source of which another node has had a newer block is left alone.
 func (ds *discovery) run(ctx context.Context) error {
 	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
-		marks := ds.raft.State().Revision().KnowsMarks()
-		g.Go(func() error { return ds.untilMarksChange(ctx, marks) })
+		begun := ds.raft.State()
+		g.Go(func() error { return ds.untilOutdated(ctx, begun) })
 		if err := ds.noteBlocks(); err != nil {
 			g.Go(func() error { return err })
 			return
@@ -88,9 +88,16 @@ func (ds *discovery) run(ctx context.Context) error {
 	})
 }
 
-// untilMarksChange returns errReplaced when it changes whether all nodes know the marks of written keys. Sources then send their services again.
-func (ds *discovery) untilMarksChange(ctx context.Context, known bool) error {
-	if lifecycle.AwaitState(ctx, ds.raft, func(st *rota.State) bool { return st.Revision().KnowsMarks() != known }) {
+// untilOutdated returns errReplaced when sources have to send their services again: a backup was restored, or it has changed whether all nodes know
+// the marks of written keys.
+func (ds *discovery) untilOutdated(ctx context.Context, seen *rota.State) error {
+	isRestore := func(r rota.Record) bool { return r.Event.Kind == rota.EventRestore }
+	outdated := func(st *rota.State) bool {
+		was, is, since := seen.Revision(), st.Revision(), seen.Index()
+		seen = st
+		return is.KnowsMarks() != was.KnowsMarks() || is.Index() != was.Index() && slices.ContainsFunc(ds.raft.Records(since, 0), isRestore)
+	}
+	if lifecycle.AwaitState(ctx, ds.raft, outdated) {
 		return errReplaced
 	}
 	return nil

@@ -4,7 +4,7 @@
 // # Files
 //
 //   - Start, stop, and the tasks of the leader: node.go, leader.go
-//   - Answers during a restart: restart.go, storedzones.go
+//   - Restarts and backups: restart.go, storedzones.go, backup.go
 //   - The configuration in force: reload.go, editedconfig.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go

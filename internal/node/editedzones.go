@@ -26,7 +26,12 @@ func zonesID(raft *cluster.Node, clustered bool) string {
 // zones returns the zones of a file, for an event.
 func (c *configFile) zones(cfg *config.Config, edited bool) rota.NodeZones {
 	out := c.keys.Zones(zonesID(c.raft, c.clustered), cfg.DNS)
-	out.Edited = edited
+	for _, z := range cmp.Or(cfg.DNS, new(config.DNS)).Zones {
+		if z.Serial != 0 {
+			out.Serials = append(out.Serials, rota.ZoneSerial{Zone: z.Name, Serial: z.Serial})
+		}
+	}
+	out.Edited, out.Serials = edited, rota.SerialsAhead(c.raft.State(), out.Serials)
 	return out
 }
 

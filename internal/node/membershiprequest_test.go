@@ -34,7 +34,11 @@ func TestRequestMembership(t *testing.T) {
 	}
 	first.end()
 	m.start()
-	if _, err := m.members.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
+	b := backups{m.requests, m.dir}
+	if saved := new(strings.Builder); b.Save(t.Context(), saved) == nil || saved.Len() > 0 {
+		t.Error("a node without a state has made a backup")
+	}
+	if _, err := b.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
 		t.Error("nonsense was restored")
 	}
 	first.start()

@@ -193,7 +193,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 func removeTemporaryFiles(dir string) error {
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
-		for _, pattern := range []string{membership.RestoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + zonekeys.RetiredFile + ".*", "." + probe.SeenFile + "*"} {
+		for _, pattern := range []string{restoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + zonekeys.RetiredFile + ".*", "." + probe.SeenFile + "*"} {
 			if left, _ := filepath.Match(pattern, f.Name()); !left {
 				continue
 			}

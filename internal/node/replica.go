@@ -363,9 +363,10 @@ func (r *replica) standbyAPI() (*api.Server, error) {
 		ChangeService: func(context.Context, rota.ServiceRequest) (rota.ServiceResult, error) {
 			return rota.ServiceResult{}, r.notLeading()
 		},
-		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) { return nil, r.notLeading() },
-		Reload: func(context.Context) error { return r.notLeading() },
-		Socket: filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: build.Version(), Log: r.log.With("component", "api"),
+		Backups: standbyBackups{r.notLeading},
+		WhatIf:  func(context.Context, api.Question) (*api.Forecast, error) { return nil, r.notLeading() },
+		Reload:  func(context.Context) error { return r.notLeading() },
+		Socket:  filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: build.Version(), Log: r.log.With("component", "api"),
 	}
 	s, err := api.New(o)
 	if err == nil {

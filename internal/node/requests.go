@@ -113,8 +113,16 @@ func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
 	return next, errors.Unwrap(err)
 }
 
-// catchUp waits until this node has all events that were confirmed before. Otherwise it could say that there is nothing to do, or no such service.
+// catchUp is awaitConfirmed for a request. Otherwise the node could say that there is nothing to do, or no such service.
 func (r *requests) catchUp(ctx context.Context) error {
+	if err := r.awaitConfirmed(ctx); err != nil && !beforeRequests(r.raft.State()) {
+		return fmt.Errorf("%w: this node cannot tell whether its services are up to date: %v", api.ErrNoLeader, err)
+	}
+	return ctx.Err()
+}
+
+// awaitConfirmed waits until this node has all events that were confirmed before.
+func (r *requests) awaitConfirmed(ctx context.Context) error {
 	if r.net == nil {
 		return ctx.Err()
 	}
@@ -128,10 +136,7 @@ func (r *requests) catchUp(ctx context.Context) error {
 	if err == nil && !lifecycle.AwaitState(ctx, r.raft, func(st *rota.State) bool { return st.Index() >= index }) {
 		err = ctx.Err()
 	}
-	if err != nil && !beforeRequests(r.raft.State()) {
-		return fmt.Errorf("%w: this node cannot tell whether its services are up to date: %v", api.ErrNoLeader, err)
-	}
-	return nil
+	return err
 }
 
 // beforeRequests reports whether some node is too old for requests.

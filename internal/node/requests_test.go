@@ -102,7 +102,7 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 	if _, err := m.requests.change(t.Context(), rota.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
 		t.Fatal("not deleted: ", err)
 	}
-	if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin"); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
+	if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin", m.raft.Append); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
 		t.Error("not restored: ", err)
 	}
 	st, err := cluster.ReadState(&least)
@@ -131,5 +131,19 @@ func TestRequestsThatMustBeRepeated(t *testing.T) {
 	r := &requests{raft: m.raft, current: m.current, turn: m.turn, lease: &underLease{leadership: &kube.Leadership{Context: lost}}}
 	if _, err := r.change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
 		t.Error("a deletion that the next holder of the Lease does not know: ", err)
+	}
+}
+
+// A node that is cut off may lack confirmed changes.
+func TestBackupNeedsALeader(t *testing.T) {
+	f := newFleet(t, 2, func(int) string { return oneService })
+	saves := func(i int) bool {
+		m, saved := f.members[i], new(bytes.Buffer)
+		return backups{m.requests, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
+	}
+	f.await("both nodes save", func() bool { return saves(0) && saves(1) })
+	f.members[0].end()
+	if saves(1) {
+		t.Error("a node without a majority has made a backup")
 	}
 }

@@ -120,7 +120,7 @@ func TestUpdatesInCluster(t *testing.T) {
 	}
 	f.await("the replays have added nothing", func() bool { return allHave(0) })
 	f.await("a leader restores the backup", func() bool {
-		_, err := to.raft.RestoreBackup(t.Context(), backup, false, "test")
+		_, err := to.raft.RestoreBackup(t.Context(), backup, false, "test", to.raft.Append)
 		return err == nil
 	})
 	f.await("its challenge is back", func() bool { return allHave(1) })

@@ -197,42 +197,6 @@ func (t *transaction) configure(e Event) error {
 	return nil
 }
 
-// restore uses the configuration and the overrides of a backup. The verdicts, the serial and the terms of today stay.
-func (t *transaction) restore(e Event) error {
-	overrides := &t.state.overrides
-	if e.Spec == nil {
-		return errors.New("holds no spec")
-	}
-	if err := t.restoreInstructions(e); err != nil {
-		return err
-	}
-	if err := t.applySpec(*e.Spec); err != nil {
-		return err
-	}
-	if err := restoreAdded(t, e); err != nil {
-		return err
-	}
-	t.restoreZones(e.SharedZones)
-	t.state.lacksMarks = e.LacksMarks && t.state.Revision().KnowsMarks()
-	overrides.strictest, overrides.weaker = pmap[EndpointID, *Override]{}, pmap[EndpointID, []*Override]{}
-	if err := t.restoreHosts(e.Registrations); err != nil {
-		return err
-	}
-	for _, o := range e.Overrides {
-		if err := t.state.OverrideRules().check(o); err != nil {
-			return err
-		}
-		overrides.set(o.Endpoint, append(overrides.of(o.Endpoint), &o))
-	}
-	t.state.updates.setRecords(t, e.Updated)
-	for _, r := range e.Removed {
-		if !slices.ContainsFunc(t.state.members.nodes, func(n Node) bool { return n.ID == r.ID }) {
-			t.state.members.addRemoved(r)
-		}
-	}
-	return nil
-}
-
 func (t *transaction) applySpec(s Spec) error {
 	next, err := t.state.Catalog().pack(s, t.known)
 	if err != nil {

@@ -10,7 +10,7 @@
 // # Files
 //
 //   - Configuration: spec*.go, sites.go, zone*.go, check*.go, definition.go, writtenkeys.go, confighashes.go, rule.go, jsonrule.go, publisherkind.go, question.go
-//   - The state and its events: state.go, event.go, apply.go, record.go, snapshot.go, restore.go, format*.go, changedservices.go
+//   - The state and its events: state.go, event.go, apply.go, record.go, snapshot.go, restore.go, backup*.go, format*.go, changedservices.go
 //   - The catalog of services, targets and clients: compile*.go, servicelist.go, targetset.go, lazytargets.go, match.go, client*.go
 //   - Sources, requests, hosts and updates: added*.go, discover*.go, filesource.go, sourceinput.go, sharedname.go, resolved.go, register*.go, claims.go, hostname.go, taken.go,
 //     update*.go

@@ -18,7 +18,7 @@ const (
 	EventPublished EventKind = "published" // a publisher changed a DNS
 	EventVantages  EventKind = "vantages"  // all vantages; the rest of the configuration stays
 	EventNodes     EventKind = "nodes"     // nodes joined, left or changed their name
-	EventRestore   EventKind = "restore"   // the configuration and the overrides are replaced by those of a backup
+	EventRestore   EventKind = "restore"   // the state is replaced by a backup
 	EventFreeze    EventKind = "freeze"    // a person stopped all automatic changes
 	EventThaw      EventKind = "thaw"      // a person ended the freeze
 	EventInstruct  EventKind = "instruct"  // a person gave an instruction to publishers
@@ -74,6 +74,8 @@ type Event struct {
 	Keys      []NodeKey    `json:"keys,omitempty"`    // new keys of nodes
 	Removed   []Removed    `json:"removed,omitempty"` // from a backup
 	Join      *Join        `json:"join,omitempty"`
+
+	Backup *Snapshot `json:"backup,omitempty" hidden:"true"` // of restore, in place of its other fields; no Record has it
 
 	Registrations []Registration `json:"registrations,omitempty"` // of register, deregister and restore
 

@@ -45,6 +45,7 @@ import (
 //	   Event.Zones and SharedZones: static records
 //	8  Quorum.Dynamic and Written; Policy.WithoutLeader; Event.Ends
 //	   SignedZone.Hold, GiveUp and Others, and ZoneKey.NoDS; a zone that comes back without dnssec is still signed
+//	   Event.Backup; NodeZones.Serials
 //	   ResolvedName.Failing and Conditions.NameFails
 //	   a site that answers with errors can be lost; a drained endpoint that is up counts against a panic;
 //	   endpoints that were unreachable before the others failed stay out when none is up

@@ -23,6 +23,7 @@ func (e *Event) needsFormat8() bool {
 	return len(e.Ends) > 0 ||
 		e.Spec != nil && e.Spec.needsFormat8() ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat8(x.Service) }) ||
+		e.Backup != nil || e.Zones != nil && len(e.Zones.Serials) > 0 ||
 		slices.ContainsFunc(e.Resolved, isFailing) ||
 		slices.ContainsFunc(e.Signed, SignedZone.needsFormat8) ||
 		e.Edit != nil && e.Edit.needsFormat8() ||

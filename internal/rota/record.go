@@ -27,6 +27,9 @@ func (r *Record) HasLongLists() bool {
 
 // Compact stores the long lists of a record in less memory, and drops the texts of requests. It changes their lists, which nobody else may use yet.
 func (r *Record) Compact(s *State) {
+	if b := r.Event.Backup; b != nil { // only admins may read all of it
+		r.Event.Backup, r.Event.Spec, r.Event.Overrides, r.Event.Frozen = nil, new(b.Spec), slices.Concat(b.Overrides, b.Weaker), b.Frozen
+	}
 	r.Event.Added = withoutTexts(r.Event.Added)
 	if !r.HasLongLists() {
 		return

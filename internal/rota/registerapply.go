@@ -217,15 +217,21 @@ func hostsOf(all []Registration) []*registered {
 	return out
 }
 
+// with returns the hosts, and those of a backup that are not among them.
+func (hs *Hosts) with(saved []*registered) []*registered {
+	out := slices.Clone(hs.all)
+	for _, h := range saved {
+		if i, ok := slices.BinarySearchFunc(out, h, compareHosts); !ok && len(out) < MaxRegistered {
+			out = slices.Insert(out, i, &registered{Registration: h.sorted()})
+		}
+	}
+	return out
+}
+
 // restoreHosts adds the hosts of a backup that are not registered now. Their leases begin again.
 func (t *transaction) restoreHosts(all []Registration) error {
 	t.state.hosts.leasesSince = t.now
-	next := slices.Clone(t.state.hosts.all)
-	for _, r := range all {
-		if i, ok := slices.BinarySearchFunc(next, &registered{Registration: r}, compareHosts); !ok && len(next) < MaxRegistered {
-			next = slices.Insert(next, i, &registered{Registration: r.sorted()})
-		}
-	}
+	next := t.state.hosts.with(hostsOf(all))
 	if len(next) == len(t.state.hosts.all) {
 		return nil
 	}

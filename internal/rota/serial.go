@@ -2,6 +2,7 @@ package rota
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -131,5 +132,51 @@ func advanceUnreplicated(t *transaction) {
 		if z.Transferred {
 			t.advanceSerial(z.Name)
 		}
+	}
+}
+
+// raise makes the latest serial at least this one (RFC 1982).
+func (s *serials) raise(least uint32) {
+	if int32(least-s.latest) > 0 {
+		s.latest = least
+	}
+}
+
+// afterRestore returns one serial for all zones, above the present ones and those of a backup. Secondaries may have got later ones from its cluster,
+// so each second since the backup counts as a change, as it does for serials that follow the clock.
+func (s serials) afterRestore(backup *Snapshot, now time.Time) serials {
+	s.advance(now)
+	if backup.Serial != 0 {
+		s.raise(backup.Serial + 1 + uint32(max(0, now.Unix()-backup.At.Unix())))
+	}
+	s.unify()
+	return s
+}
+
+// SerialsAhead returns those serials of zone files that their zones have not passed yet. Secondaries may have them from an earlier primary.
+func SerialsAhead(s *State, files []ZoneSerial) []ZoneSerial {
+	return withoutFunc(files, func(z ZoneSerial) bool {
+		return s.Format() < 8 || z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
+	})
+}
+
+// highestSerial returns the last serial that is after the clock. For secondaries, higher numbers are before it (RFC 1982).
+func highestSerial(now time.Time) int64 { return min(now.Unix()+math.MaxInt32, math.MaxUint32) }
+
+// serialEpoch is 1 January 2026, as Unix time.
+const serialEpoch = 1767225600
+
+// advanceAbove gives zones serials above those of their files. One that is far ahead of the clock, such as a date, gets the seconds since serialEpoch
+// added. So a node that has lost its data still begins above its former serials.
+func (t *transaction) advanceAbove(files []ZoneSerial) {
+	s, clock := &t.state.serials, t.now.Unix()
+	for _, z := range SerialsAhead(t.state, files) {
+		least := int64(z.Serial) + 1
+		if least > clock+secondsPerDay {
+			least += min(max(0, clock-serialEpoch), (highestSerial(t.now)-least)/2)
+		}
+		t.nextSerial()
+		s.raise(uint32(least))
+		t.advanceSerial(z.Zone)
 	}
 }

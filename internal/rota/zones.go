@@ -56,6 +56,8 @@ type NodeZones struct {
 	Known  []Name       `json:"known,omitempty"`  // zones whose records are left out because the state has them, sorted
 
 	Keys map[Name][]PublicKey `json:"keys,omitempty"` // those on the disk of the node that have not retired, the newest last
+
+	Serials []ZoneSerial `json:"serials,omitempty"` // see SerialsAhead
 }
 
 // KnowsZones reports whether the state can have zones.
@@ -95,7 +97,7 @@ func (all SharedZones) Within(room int) SharedZones {
 
 // Change returns what an event needs of a file, or nil if it needs nothing.
 func (all SharedZones) Change(file NodeZones) *NodeZones {
-	if in := all.Of(file.Node); len(in) > 0 && !file.Edited || slices.EqualFunc(in, file.Zones, StaticZone.covers) {
+	if in := all.Of(file.Node); len(file.Serials) == 0 && (len(in) > 0 && !file.Edited || slices.EqualFunc(in, file.Zones, StaticZone.covers)) {
 		return nil
 	}
 	file.Zones = slices.Clone(file.Zones)
@@ -154,6 +156,7 @@ func (t *transaction) applyZones(file *NodeZones) error {
 	}
 	t.state.zones = next
 	t.advanceStatic(before.Of(file.Node), next.Of(file.Node))
+	t.advanceAbove(file.Serials)
 	return nil
 }
 

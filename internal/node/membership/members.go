@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -378,29 +376,4 @@ func otherVoters(raft *cluster.Node) []cluster.Member {
 func (ms *Members) WritesAlone() bool {
 	r := ms.Others.otherCluster.Load()
 	return ms.IsAlone() && (r == nil || r.Of != "")
-}
-
-// Save writes the state as a backup.
-func (ms *Members) Save(_ context.Context, w io.Writer) error { return ms.raft.WriteBackup(w) }
-
-// RestoreFiles matches uploaded backups in the data directory, while they are restored.
-const RestoreFiles = "restore-*.tmp"
-
-// Restore puts the configuration and the overrides of a backup in force.
-func (ms *Members) Restore(ctx context.Context, r io.Reader, foreign bool, author string) (uint64, error) {
-	f, err := os.CreateTemp(ms.dir, RestoreFiles)
-	if err != nil {
-		return 0, err
-	}
-	defer os.Remove(f.Name())
-	_, err = io.Copy(f, r)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return 0, err
-	}
-	e, err := ms.raft.RestoreBackup(ctx, f.Name(), foreign, author)
-	if errors.Is(err, cluster.ErrOtherCluster) {
-		b, _ := cluster.InspectBackup(f.Name())
-		return 0, fmt.Errorf("%w: the snapshot is from cluster %s, and this is cluster %s: use --foreign to restore it anyway", api.ErrConflict, b.Cluster, ms.raft.Cluster())
-	}
-	return e.Index, APIError(err)
 }

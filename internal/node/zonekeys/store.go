@@ -45,8 +45,17 @@ type keysByZone map[rota.Name][]key
 
 var errDamaged = errors.New("the file is damaged")
 
-// OpenForNode is Open for the node that owns the directory. It renames a damaged file: other nodes have the keys, and other zones and publishers need none.
+// OpenForNode is Open for the node that owns the directory.
 func OpenForNode(dir string, log *slog.Logger) (*Store, error) {
+	s, err := openOrRename(dir, log)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.takeRestored()
+}
+
+// openOrRename renames a damaged file: other nodes have the keys, and other zones and publishers need none.
+func openOrRename(dir string, log *slog.Logger) (*Store, error) {
 	s, err := Open(dir)
 	if !errors.Is(err, errDamaged) {
 		return s, err

@@ -5,6 +5,7 @@
 //
 //   - Services and events: randomstate.go
 //   - Answers that depend on the client: steered.go
+//   - All features together: all.go
 package randomstate
 
 import (

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Write writes everything from a reader to a file that only its owner may read. After an error the old file is
@@ -47,4 +48,13 @@ func write(path string, from io.Reader, mode fs.FileMode) (n int64, err error) {
 		return 0, errors.Join(err, os.Remove(f.Name()))
 	}
 	return n, nil
+}
+
+// GiveToOwnerOfDir lets a service read a private file that root has written into its directory.
+func GiveToOwnerOfDir(path string) error {
+	info, err := os.Stat(filepath.Dir(path))
+	if err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	return os.Lchown(path, int(info.Sys().(*syscall.Stat_t).Uid), -1)
 }

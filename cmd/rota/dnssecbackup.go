@@ -1,0 +1,90 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+const keysAreLocal = "%w; private keys never pass the API, so run this on a node"
+
+func newSaveKeysCommand(ui *console, g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "save FILE|-", Short: "Save the private keys of all zones from the data directory of a running node", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := g.LocalDirectory()
+			if err != nil {
+				return fmt.Errorf(keysAreLocal, err)
+			}
+			var zones api.List[api.SignedZoneView]
+			if err := g.ask(cmd.Context(), http.MethodGet, dnssecPath, nil, nil, &zones); err != nil {
+				return err
+			}
+			if len(zones.Items) == 0 {
+				return errors.New(noSignedZone)
+			}
+			signing := map[rota.Name][]uint16{}
+			for _, z := range zones.Items {
+				zone, err := rota.ParseName(z.Zone)
+				if err != nil {
+					return err
+				}
+				signing[zone] = nil
+				for _, k := range z.Keys {
+					if k.Step != rota.KeyNew {
+						signing[zone] = append(signing[zone], k.Tag)
+					}
+				}
+			}
+			keys, err := zonekeys.Backup(dir, signing)
+			if err != nil {
+				return err
+			}
+			return writeSavedFile(ui, args[0], bytes.NewReader(keys))
+		},
+	}
+}
+
+func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "restore FILE|-", Short: "Add saved private keys to the data directory, for the next start", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := g.LocalDirectory()
+			if err != nil && (dir == "" || !errors.Is(err, fs.ErrNotExist)) { // a new machine has no directory yet
+				return fmt.Errorf(keysAreLocal, err)
+			}
+			content, name, err := readSavedFile(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			zones, err := zonekeys.Restore(dir, content)
+			if err != nil {
+				return fmt.Errorf("%s was not restored: %w", name, err)
+			}
+			return ui.printf("added the keys of %s to %s: start or restart rota\n", humanize.Count(len(zones), "zone"), dir)
+		},
+	}
+}
+
+// printPrivateKeys prints the private files one after the other. Their names go to the standard error, so that the output for one key is its file.
+func printPrivateKeys(ui *console, keys []zonekeys.File) error {
+	for _, k := range keys {
+		if strings.HasSuffix(k.Name, ".private") {
+			ui.say("%s", k.Name)
+			if err := ui.printf("%s", k.Text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+)
+
+// restoreFiles matches uploaded backups in the data directory, while they are restored.
+const restoreFiles = "restore-*.tmp"
+
+// backups saves and restores the state, with or without other nodes.
+type backups struct {
+	requests *requests
+	dir      string // the data directory
+}
+
+// Save writes a backup that has all changes that were confirmed before. It takes the state from the log, which never has local decisions.
+func (b backups) Save(ctx context.Context, w io.Writer) error {
+	raft := b.requests.raft
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	err := b.requests.awaitConfirmed(ctx)
+	if s := raft.Status(); beforeRequests(raft.State()) && s.StaleSince.IsZero() && s.Behind == 0 {
+		err = nil // such an old leader cannot be asked, but its heartbeats tell the same
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: this node cannot tell whether its state is up to date, so it makes no backup: %v", api.ErrNoLeader, err)
+	case raft.State().IsEmpty():
+		return fmt.Errorf("%w: this node has no state yet, so it makes no backup", api.ErrNoLeader)
+	}
+	return raft.WriteBackup(w)
+}
+
+// Restore puts a backup in force.
+func (b backups) Restore(ctx context.Context, r io.Reader, foreign bool, author string) (index uint64, err error) {
+	f, err := os.CreateTemp(b.dir, restoreFiles)
+	if err != nil {
+		return 0, err
+	}
+	defer os.Remove(f.Name())
+	_, err = io.Copy(f, r)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return 0, err
+	}
+	if b.requests.raft.State().IsEmpty() { // the node's file would replace the backup
+		return 0, fmt.Errorf("%w: no configuration is in force yet", api.ErrNoLeader)
+	}
+	e, err := b.requests.raft.RestoreBackup(ctx, f.Name(), foreign, author, b.requests.order)
+	if errors.Is(err, cluster.ErrOtherCluster) {
+		return 0, fmt.Errorf("%w: %v: use --foreign to restore it anyway", api.ErrConflict, err)
+	}
+	return e.Index, err
+}
+
+// standbyBackups refuses both on a replica without the Lease: it may have only a part of the state.
+type standbyBackups struct{ why func() error }
+
+// Save says which replica to ask.
+func (b standbyBackups) Save(context.Context, io.Writer) error { return b.why() }
+
+// Restore says which replica to ask.
+func (b standbyBackups) Restore(context.Context, io.Reader, bool, string) (uint64, error) {
+	return 0, b.why()
+}

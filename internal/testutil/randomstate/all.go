@@ -1,0 +1,53 @@
+package randomstate
+
+import (
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// WalkAll is Walk or WalkSteered with services of a source, static records, planned maintenance and shares by load.
+func WalkAll(t *rapid.T, visit func(*rota.State)) {
+	steered, s := rapid.Bool().Draw(t, "steered"), new(rota.State)
+	walk(t, rota.NewestFormat, func(next *rota.State) { s = next; visit(s) }, func(e *rota.Event) {
+		if steered {
+			Steer(t, e)
+		}
+		if e.Spec != nil {
+			addWindowAndBalance(t, e.Spec, s.At())
+			return
+		}
+		switch rapid.IntRange(0, 15).Draw(t, "another kind") {
+		case 12:
+			found := Spec(t, false).Services
+			for i := range found {
+				found[i].Name = "found-" + found[i].Name
+			}
+			*e = rota.Event{Kind: rota.EventDiscover, Discovered: &rota.Discovered{Source: "targets", Services: found}}
+		case 13:
+			text := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "static records")
+			*e = rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: []rota.StaticZone{
+				{Name: "example.org.", Hash: text, Records: []byte(text), Transferred: text == "a"},
+			}}}
+		case 14:
+			shares := []rota.LoadShare{{Address: rapid.SampledFrom(pool).Draw(t, "busy"), Permille: 500}}
+			*e = rota.Event{Kind: rota.EventLoad, Balances: []rota.Balance{{Service: "s0.example.org.", By: "cpu", Shares: shares}}}
+		case 15:
+			plan := s.PlannedMaintenance(s.At())
+			for _, planned := range plan.Events("a") {
+				*e = planned
+			}
+		}
+	})
+}
+
+func addWindowAndBalance(t *rapid.T, s *rota.Spec, now time.Time) {
+	if len(s.Services) > 0 && s.Services[0].Policy.Pick == "" && rapid.Bool().Draw(t, "balanced") {
+		s.Services[0].Policy.Balance = "cpu"
+	}
+	if !now.IsZero() && rapid.Bool().Draw(t, "planned maintenance") {
+		s.Maintenance = []rota.Window{{Match: []string{pool[0].String()}, From: now, For: time.Hour, Action: rota.ActionDrain}}
+	}
+}
