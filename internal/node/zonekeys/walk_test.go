@@ -73,7 +73,7 @@ type walk struct {
 
 	files          []key // that dnssec.key may name
 	policy, before *rota.DNSSECPolicy
-	backup         rota.SharedZones
+	backup         rota.Snapshot
 	saved          []byte // KeysFile of the last disks
 
 	validators
@@ -125,8 +125,8 @@ func (w *walk) act() {
 		w.loseDisks()
 	case 7:
 		w.say("restore the last backup, and keep the present as the next")
-		e := rota.Event{Kind: rota.EventRestore, Spec: &rota.Spec{}, SharedZones: w.backup}
-		w.backup = w.State().Revision().Zones()
+		e := rota.Event{Kind: rota.EventRestore, Backup: new(w.backup)}
+		w.backup = w.State().Snapshot()
 		must(w.append(w.t.Context(), e))
 	case 8:
 		w.say("the zone leaves the file and comes back")
