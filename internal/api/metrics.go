@@ -113,7 +113,7 @@ func (c *Collector) countNew(s *rota.State) {
 			}
 		}
 	}
-	if respecified {
+	if respecified || len(c.transitions) > 2*s.Catalog().CountAllEndpoints() { // requests and sources remove endpoints too often to look at all each time
 		for id := range c.transitions {
 			if sel := s.Selection(id.Service); sel == nil || !configured(sel, id.Address) {
 				delete(c.transitions, id)

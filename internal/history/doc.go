@@ -8,6 +8,7 @@
 //   - Probe times are kept by the minute for an hour, and by the hour for 7 days, for up to 100,000 pairs of vantage and endpoint. Of further
 //     ones only the present time is known.
 //   - The days of a service are kept for 90 days (KeptDays).
+//   - Of services and endpoints that no longer exist, at most the last 5,000 are kept.
 //   - Together there may be 500,000 services, endpoints and votes. If there are more, those that no longer exist are forgotten first; if this is
 //     not enough, new ones are not recorded.
 //

@@ -584,3 +584,19 @@ func TestSeriesThatBeginTogether(t *testing.T) {
 		t.Error("a series has memory of its own")
 	}
 }
+
+func TestOnlyTheLastRemovedAreKept(t *testing.T) {
+	s := newTestStore()
+	s.limits.gone = 10
+	numbered := func(i int) rota.Name { return rota.Name(fmt.Sprintf("s%d.example.org.", i)) }
+	for i := range 100 {
+		s.SetService(name, Up, true, []Endpoint{{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Up}})
+		s.SetService(numbered(i), Up, true, []Endpoint{{one, Up}})
+		s.wait(time.Minute)
+		s.SetService(numbered(i), None, false, nil)
+		s.Trim()
+	}
+	if s.counts.members > 2+s.limits.gone || !s.Has(name) || !s.Has(numbered(99)) || s.Has(numbered(0)) {
+		t.Errorf("%d services and endpoints are kept: %v", s.counts.members, s.serviceNames())
+	}
+}

@@ -13,10 +13,11 @@ type limits struct {
 	changes  int
 	pasts    int // pastTimes
 	members  int // services, endpoints and votes
+	gone     int // services and endpoints that no longer exist
 	vantages int
 }
 
-var defaultLimits = limits{changes: 1 << 20, pasts: 100_000, members: 500_000, vantages: 1024}
+var defaultLimits = limits{changes: 1 << 20, pasts: 100_000, members: 500_000, gone: 5000, vantages: 1024}
 
 // counts is how much there is of what limits limits.
 type counts struct{ changes, pasts, members int }
@@ -38,7 +39,31 @@ func (s *Store) Trim() {
 	case at-s.trimmed >= uint32(trimEvery/time.Second):
 		s.trim(at-seconds(Kept), at)
 	}
+	s.limitGone()
 	s.services.gatherTexts()
+}
+
+// limitGone forgets the services and endpoints that were removed first. Deployments may bring new names and addresses all day.
+func (s *Store) limitGone() {
+	var ends []uint32
+	note := func(x series) {
+		if len(x) == 0 {
+			ends = append(ends, 0)
+		} else if x.last() == None {
+			ends = append(ends, x[len(x)-1].At)
+		}
+	}
+	s.closeService()
+	for _, x := range s.services.expanded {
+		note(x.states)
+		for i := range x.endpoints {
+			note(x.endpoints[i].states)
+		}
+	}
+	if over := len(ends) - s.limits.gone; over > 0 {
+		slices.Sort(ends)
+		s.removeGone(ends[over-1], true)
+	}
 }
 
 func seconds(d time.Duration) uint32 { return uint32(d / time.Second) }
