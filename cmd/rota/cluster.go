@@ -42,7 +42,7 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 		newMemberCommand(ui, g, api.OpLeave, "leave", "Remove this node from the cluster permanently",
 			"Remove the node on this machine, or the node of --addr, from the cluster.\n\n"+
 				"The node can join again only as a new node, with an empty data directory."),
-		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g),
+		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g), newDowngradeCommand(ui, g),
 	)
 	return c
 }

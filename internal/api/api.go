@@ -55,6 +55,7 @@ type Options struct {
 	NameServer   func() NameServer                              // rota's own name server; nil: there is none
 	Cluster      func() ClusterStatus                           // nil: this node is not in a cluster
 	Backups      Backups                                        // nil: none
+	Downgrade    Downgrader                                     // nil: not offered
 	Operator     Operator                                       // changes the cluster; nil: this node runs alone
 	Probes       func(id rota.TargetID) (TargetProbes, bool)    // this node's last probes of a target
 	ProbeOnce    func(ctx context.Context, t rota.Target) Probe // probes once, independently of the schedule; nil: this node probes nothing
@@ -216,7 +217,7 @@ func newServer(o Options) (*Server, error) {
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, override: s.Writer.requestedOverride, simulate: o.WhatIf, running: make(chan struct{}, 1)}
 	s.Streams = &Streams{source: o.Source, records: o.Records, now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{})}
-	s.admin = &clusterAdmin{operator: o.Operator, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
+	s.admin = &clusterAdmin{operator: o.Operator, downgrader: o.Downgrade, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	a := s.newAPI()
 	s.routes(a)
 	if s.openapi, err = document(a); err != nil {

@@ -209,6 +209,8 @@ type clusterAdmin struct {
 	log      *slog.Logger
 	auth     *Auth
 	costly   chan struct{} // has a token while the cluster is verified, saved or restored
+
+	downgrader Downgrader
 }
 
 func (s *Server) clusterRoutes(a huma.API) {
@@ -246,6 +248,7 @@ func (s *Server) clusterRoutes(a huma.API) {
 		func(ctx context.Context, in *authorInput) (*ClusterChanged, error) {
 			return s.admin.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
 		})
+	register(s, a, admin(http.MethodPost, "downgrade", "downgrade", "Remove from the state what an older version does not know"), s.admin.downgrade)
 	registerAdmin(s, a, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.admin.makeToken)
 	registerAdmin(s, a, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.admin.listTokens)
 	registerAdmin(s, a, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.admin.revokeToken)

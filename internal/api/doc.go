@@ -17,7 +17,7 @@
 //     places.go, aliases.go
 //   - Problems: problems*.go
 //   - Writer, Hosts and changes of the cluster: writer.go, overrides.go, failover.go, local.go, failback.go, register.go, say.go, cluster.go, authority.go,
-//     definitions.go, etag.go
+//     definitions.go, etag.go, downgrade.go
 //   - Diagnostics, Forecaster, and signed zones: diagnostics.go, plan.go, whatif.go, forecast.go, dnssec.go
 //   - Streams and past events: event*.go, changes.go, latestchanges.go, replay.go
 //   - Metrics: metric*.go

@@ -17,6 +17,7 @@ type appender struct {
 	*local
 	fsm       *fsm
 	consensus *consensus
+	fall      formatFall
 
 	mu    sync.Mutex    // guards the fields below
 	asked time.Time     // the clock at the last call of now
@@ -82,8 +83,8 @@ func (a *appender) appendOnce(ctx context.Context, e rota.Event) (rota.Event, er
 	if !ok || leader.Self {
 		return e, fmt.Errorf("append %s: %w", e.Kind, ErrNoLeader)
 	}
-	if a.net.Format != nil && a.net.Format(leader.ID) > 0 && a.formatOf(leader) < e.Format() { // it could not even read the event
-		if err := a.checkFormat(e); err != nil {
+	if f := a.announcedFormat(leader.ID); f > 0 && f < e.Format() { // it could not even read the event
+		if err := a.checkFormat(e.Format()); err != nil {
 			return e, fmt.Errorf("event %q: %w", e.Kind, err)
 		}
 	}
@@ -157,7 +158,10 @@ func (a *appender) appendLocal(ctx context.Context, e rota.Event) (rota.Event, e
 	if !e.Kind.Known() {
 		return e, fmt.Errorf("event %q: unknown kind; upgrade this node first", e.Kind)
 	}
-	if err := a.checkFormat(e); err != nil {
+	format := e.Format()
+	a.fall.appending[format].Add(1)
+	defer a.fall.appending[format].Add(-1)
+	if err := a.checkFormat(format); err != nil {
 		return e, fmt.Errorf("event %q: %w", e.Kind, err)
 	}
 	if at, ok := a.fsm.state().AppliedAt(e.ID); ok && a.consensus.leading() {

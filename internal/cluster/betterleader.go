@@ -146,7 +146,7 @@ func (t *transfers) betterLeader(members []Member, answers map[string]Ability) s
 			voters = append(voters, m.ID)
 		}
 	}
-	return fittest(t.id.Node, voters, answers, func(id string) bool { return t.clocks.check(id) == nil })
+	return fittest(t.id.Node, voters, answers, func(id string) bool { return t.checkSuccessor(id) == nil })
 }
 
 // fittest returns the voter that should lead instead of leader; empty: none is better. A voter whose events a majority

@@ -56,7 +56,7 @@ func (n *Node) hasCaughtUp() bool {
 // node starts with the state on its disk.
 func (d *dataDir) saveCaughtUp() error {
 	id := d.id
-	id.Joining = false
+	id.Joining, id.Format = false, d.neededFormat
 	if err := writeIdentity(d.path, id); err != nil {
 		d.trouble.set(d.log, troubleIdentity, err)
 		return fmt.Errorf("identity: %w", err)

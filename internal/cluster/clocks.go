@@ -95,9 +95,7 @@ func (n *Node) Clocks() []NodeClock {
 // Clock returns the time of this node. Other nodes read it with Network.Clock.
 func (n *Node) Clock() time.Time { return n.clock() }
 
-// CheckClock returns an error if a node should not lead because its clock is far from those of a majority.
-func (n *Node) CheckClock(id string) error { return n.clocks.check(id) }
-
+// check returns an error if a node should not lead because its clock is far from those of a majority.
 func (c *clocks) check(id string) error {
 	if x := c.comparison.Load().find(id); x.FarOff {
 		return fmt.Errorf("its clock is %s those of most nodes: correct it first", describeOffset(x.Offset))
@@ -126,6 +124,7 @@ func (n *Node) compareClocks(ctx context.Context) {
 		n.clocks.report(leading != nil)
 		n.transfers.forClock(ctx)
 		n.role.announceFormat(ctx)
+		n.reportOlderNodes(members)
 		wait := clockInterval
 		if i < firstClockRounds {
 			wait = firstClockInterval

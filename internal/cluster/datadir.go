@@ -51,6 +51,7 @@ type dataDir struct {
 	savedNodes   int    // nodes in the state file
 	keepPrevious bool   // the state file is good and will be kept as the previous one
 	joining      bool   // the identity file says that the node waits to be added
+	neededFormat int    // identity.Format in the file
 }
 
 func newDataDir(o Options) *dataDir {

@@ -18,6 +18,7 @@ type fsm struct {
 	*local
 	history     *history
 	appliedFile appliedFile
+	losses      lossCache
 	recovering  *recovery // set while Recover runs
 
 	// Written by raft's apply goroutine, and before raft runs by replay.
@@ -74,6 +75,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.history.add(r, size)
 	f.appliedFile.set(l.Index, l.Term)
 	f.view.store(view{next, l.Term})
+	f.losses.noteEvent(e.Kind)
 	f.eventsSinceSnapshot.Add(1)
 	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	return applyResult{e, errors.Join(err, refused)}
@@ -117,6 +119,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, f.id.Cluster)
 	}
 	f.view.store(view{s.state, s.header.Term})
+	f.losses.edits.Add(1)
 	return nil
 }
 

@@ -47,7 +47,7 @@ type history struct {
 	records []Record
 	sizes   []int  // of each record, in bytes; 0: it is large
 	bytes   int    // their sum
-	gap     uint64 // up to this index, the log has more events than the history
+	gap     uint64 // up to this index, the log may not have the events of the history
 }
 
 // add adds a record. size is that of its event, in bytes of JSON.
@@ -140,11 +140,16 @@ func (h *history) restoreWrites(notes []note, since uint64) {
 	for _, x := range notes {
 		if x.Write != nil && x.Index < since {
 			h.add(Record{Event: *x.Write, Transitions: x.Transitions}, jsonSize(x.Write))
-			h.mu.Lock()
-			h.gap = x.Index
-			h.mu.Unlock()
+			h.noteGap(x.Index)
 		}
 	}
+}
+
+// noteGap stores that a start may not find the events up to an index in the log.
+func (h *history) noteGap(index uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.gap = max(h.gap, index)
 }
 
 // remove removes the record at a position. The caller holds mu.

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // readIdentity reads the identity of a data directory. If its file is missing or damaged, the identity is read from the
@@ -108,7 +110,7 @@ var ErrRunning = errors.New("rota is already running")
 
 // identity is the content of the identity file. The ids never change; the name may.
 type identity struct {
-	Format      int       `json:"format"`
+	Format      int       `json:"format"` // identityFormat, or the event format that the state needs
 	Cluster     string    `json:"cluster"`
 	Node        string    `json:"node"`              // id of this node in raft
 	Name        string    `json:"name"`              // as configured
@@ -179,7 +181,7 @@ func readIdentityFile(dir string) (id identity, err error) {
 	if err := json.Unmarshal(b, &id); err != nil {
 		return id, damagedError(path, err)
 	}
-	if id.Format > identityFormat {
+	if id.Format > rota.NewestFormat {
 		return id, &newerVersionError{path}
 	}
 	if id.Cluster == "" || id.Node == "" {

@@ -26,6 +26,7 @@ type leaderRole struct {
 
 	leadership latest[*leadership] // written by watchLeadership; nil: this node does not lead
 	calls      runningCalls        // of functions of Lead
+	formatLock chan struct{}       // held by changeFormat
 }
 
 // Pauses before a retry: doubled each time up to maxPause, and randomized.
@@ -112,7 +113,9 @@ func (l *leaderRole) beginLeadership(ctx context.Context) (*leadership, context.
 	if _, err := l.consensus.barrier(ctx); err != nil {
 		return nil, nil, err
 	}
-	e, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: l.name, Term: term, Format: l.appender.commonFormat()}})
+	lead := l.appender.nextLead(term)
+	lead.Format = min(max(lead.Format, l.fsm.state().Format()), rota.NewestFormat) // only changeFormat lowers it safely
+	e, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &lead})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -47,6 +47,16 @@ func (t *transfers) noteLeader(id string) {
 	t.from = id
 }
 
+// CheckSuccessor returns an error if a node should not lead, because of its clock or its version.
+func (n *Node) CheckSuccessor(id string) error { return n.transfers.checkSuccessor(id) }
+
+func (t *transfers) checkSuccessor(id string) error {
+	if err := t.clocks.check(id); err != nil {
+		return err
+	}
+	return t.fsm.checkMemberVersion(id, "it")
+}
+
 // timeout is how long a transfer may take.
 func (t *transfers) timeout() time.Duration { return 2*t.timing.Election + time.Second }
 
@@ -120,7 +130,7 @@ func (t *transfers) fitVoters(ctx context.Context) (able []Member, err error) {
 	errs := make([]error, len(others))
 	var requests sync.WaitGroup
 	for i, m := range others {
-		if errs[i] = t.clocks.check(m.ID); errs[i] == nil && t.net.CheckFitness != nil {
+		if errs[i] = t.checkSuccessor(m.ID); errs[i] == nil && t.net.CheckFitness != nil {
 			requests.Go(func() { errs[i] = t.net.CheckFitness(ctx, m) })
 		}
 	}
@@ -192,7 +202,7 @@ func (t *transfers) transfer(ctx context.Context, id string) error {
 		case !t.consensus.transport.canTransferTo(s.ID, term):
 			return fmt.Errorf("transfer: %w: an earlier transfer to %s failed", ErrBehind, t.fsm.member(s).Label())
 		}
-		if err := t.clocks.check(id); err != nil {
+		if err := t.checkSuccessor(id); err != nil {
 			return fmt.Errorf("transfer: %s should not lead: %w", t.fsm.member(s).Label(), err)
 		}
 		f = r.LeadershipTransferToServer(s.ID, s.Address)
@@ -219,8 +229,8 @@ func (t *transfers) bestVoter(servers []raft.Server) (string, error) {
 	for _, s := range servers {
 		switch {
 		case s.Suffrage != raft.Voter || string(s.ID) == t.id.Node || !t.consensus.alive(s.ID):
-		case t.clocks.check(string(s.ID)) != nil:
-			not = fmt.Errorf("%s should not lead: %w", t.fsm.member(s).Label(), t.clocks.check(string(s.ID)))
+		case t.checkSuccessor(string(s.ID)) != nil:
+			not = fmt.Errorf("%s should not lead: %w", t.fsm.member(s).Label(), t.checkSuccessor(string(s.ID)))
 		case !t.consensus.transport.canTransferTo(s.ID, t.consensus.raft.Load().CurrentTerm()):
 			not = fmt.Errorf("%w: an earlier transfer to %s failed", ErrBehind, t.fsm.member(s).Label())
 		default:

@@ -158,7 +158,7 @@ func newNode(d *dataDir) *Node {
 	n.clocks = &clocks{local: l}
 	n.appender = &appender{local: l, fsm: f, consensus: n.consensus}
 	n.transfers = &transfers{local: l, fsm: f, consensus: n.consensus, clocks: n.clocks, disk: d.disk, loops: &n.loops}
-	n.role = &leaderRole{local: l, fsm: f, consensus: n.consensus, appender: n.appender, transfers: n.transfers}
+	n.role = &leaderRole{local: l, fsm: f, consensus: n.consensus, appender: n.appender, transfers: n.transfers, formatLock: make(chan struct{}, 1)}
 	n.Membership = &Membership{local: l, fsm: f, consensus: n.consensus, appender: n.appender, role: n.role, changeLock: make(chan struct{}, 1)}
 	n.reports = &reportStore{log: l.log, fsm: f}
 	return n
@@ -195,7 +195,7 @@ func (n *Node) startRaft(snaps raft.SnapshotStore) error {
 	ctx, stop := context.WithCancel(context.Background())
 	n.stopLoops = stop
 	n.loops.Go(func() { n.role.watchLeadership(ctx) })
-	n.loops.Go(func() { n.data.saveLoop(ctx, n.consensus.snapshotIfNeeded) })
+	n.loops.Go(func() { n.data.saveLoop(ctx, n.snapshotIfNeeded) })
 	n.loops.Go(func() { n.transfers.watchStalls(ctx) })
 	seen := make(chan raft.Observation, 1)
 	r.RegisterObserver(raft.NewObserver(seen, false, func(o *raft.Observation) bool {

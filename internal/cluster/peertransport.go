@@ -30,11 +30,11 @@ const (
 
 // NewTransport returns a function for Network.Transport. check returns an error if the node with an id may not send
 // over a connection. It is called for each message and must be quick. isPeer returns an error if another node than the
-// one with this id is at the other end of a connection.
-func NewTransport(open func() StreamLayer, check, isPeer func(c net.Conn, id string) error) func(Identity) (Transport, error) {
+// one with this id is at the other end of a connection. mayLead returns an error if a sender may get no vote; it may wait.
+func NewTransport(open func() StreamLayer, check, isPeer, mayLead func(c net.Conn, id string) error) func(Identity) (Transport, error) {
 	return func(Identity) (Transport, error) {
 		s := open()
-		t := &peerTransport{check: check, consumer: make(chan raft.RPC), closed: make(chan struct{})}
+		t := &peerTransport{check: check, mayLead: mayLead, consumer: make(chan raft.RPC), closed: make(chan struct{})}
 		t.NetworkTransport = newNetworkTransport(&dialOnly{StreamLayer: s, isPeer: isPeer, closed: make(chan struct{})})
 		t.serving.Go(func() { t.accept(s) })
 		return t, nil
@@ -53,7 +53,7 @@ var errNotYet = errors.New("raft has not started here yet")
 // the connection of a message, so each accepted connection gets its own one.
 type peerTransport struct {
 	*raft.NetworkTransport // for outgoing calls
-	check                  func(from net.Conn, id string) error
+	check, mayLead         func(from net.Conn, id string) error
 	consumer               chan raft.RPC
 	heartbeat              atomic.Pointer[func(raft.RPC)]
 	closed                 chan struct{}
@@ -125,7 +125,14 @@ func (t *peerTransport) allow(c net.Conn, rpc raft.RPC) bool {
 	if h, ok := rpc.Command.(raft.WithRPCHeader); ok {
 		id = string(h.GetRPCHeader().ID)
 	}
-	if err := t.check(c, id); err != nil {
+	err := t.check(c, id)
+	switch rpc.Command.(type) {
+	case *raft.RequestPreVoteRequest, *raft.RequestVoteRequest:
+		if err == nil {
+			err = t.mayLead(c, id)
+		}
+	}
+	if err != nil {
 		rpc.Respond(nil, err)
 		return false
 	}

@@ -26,7 +26,7 @@ func TestTransportChecksSender(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tr, err := NewTransport(func() StreamLayer { return tcpStreams{l} }, check, func(net.Conn, string) error { return nil })(Identity{})
+		tr, err := NewTransport(func() StreamLayer { return tcpStreams{l} }, check, func(net.Conn, string) error { return nil }, check)(Identity{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func TestConnectionLeadsToOneNode(t *testing.T) {
 		}
 		return nil
 	}
-	tr, err := NewTransport(func() StreamLayer { return tcpStreams{l} }, anybody, isB)(Identity{})
+	tr, err := NewTransport(func() StreamLayer { return tcpStreams{l} }, anybody, isB, anybody)(Identity{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,11 @@ import (
 // vote, all entries are committed. Otherwise only those up to the index in appliedFile are known to be; the leader
 // sends the rest.
 func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
-	s := base
+	s, committed := base, uint64(0)
+	if s != nil && s.incomplete() {
+		d.log.Info("an older version has written the state file, so the state is built from the log")
+		s, committed, d.keepPrevious = nil, s.state.Index(), false
+	}
 	if s == nil {
 		s = &storedState{state: &rota.State{}}
 	}
@@ -78,7 +82,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 			if i <= s.state.Index() && i < since {
 				continue
 			}
-			if i > max(s.state.Index(), applied) && !d.onlyVoter {
+			if i > max(s.state.Index(), applied, committed) && !d.onlyVoter {
 				break // raft will apply it once it is committed
 			}
 			if x := notes[i]; x.Shortened != nil {
@@ -195,6 +199,9 @@ func (d *dataDir) newestState(snaps raft.SnapshotStore, s *storedState) (newest 
 		t, err := openSnapshot(snaps, m.ID, s.state.Index())
 		if newer := (*newerVersionError)(nil); errors.As(err, &newer) {
 			return nil, snapshot, &newerVersionError{filepath.Join(d.path, raftDir, "snapshots", m.ID)}
+		}
+		if err == nil && t.incomplete() {
+			err = errors.New("an older version has written it, without what it did not know")
 		}
 		if err != nil {
 			d.log.Warn("a snapshot is damaged and not used", "file", filepath.Join(d.path, raftDir, "snapshots", m.ID), "err", err)

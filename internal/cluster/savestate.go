@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // saveInterval is the minimum time between two writes of the state file.
@@ -66,11 +63,11 @@ func (d *dataDir) saveLoop(ctx context.Context, snapshotIfNeeded func()) {
 			}
 		}
 		begun := time.Now()
+		snapshotIfNeeded() // first, because the state file must have the notes of what leaves the log
 		rest := saveInterval
 		if failed = d.saveIfChanged() != nil; failed {
 			rest = 10 * saveInterval
 		}
-		snapshotIfNeeded()
 		select {
 		case <-time.After(max(rest, savePauseFactor*time.Since(begun))):
 		case <-ctx.Done():
@@ -106,6 +103,9 @@ func (d *dataDir) saveIfChanged() error {
 			return err
 		}
 	}
+	if err := d.lockOutOlderVersions(); err != nil {
+		return err
+	}
 	if arrived {
 		return d.saveCaughtUp()
 	}
@@ -125,30 +125,4 @@ func (d *dataDir) saveState(v view) error {
 	d.trouble.clear(d.log, troubleState)
 	d.savedIndex, d.savedNodes, d.keepPrevious = v.state.Index(), len(v.state.Members().Nodes()), true
 	return nil
-}
-
-// A snapshot is taken after this many events or bytes.
-const (
-	snapshotEvents = 8192
-	snapshotBytes  = 64 << 20
-)
-
-// snapshotIfNeeded takes a snapshot when the log has grown enough. As many entries as Records returns stay in the log.
-func (c *consensus) snapshotIfNeeded() {
-	if c.fsm.eventsSinceSnapshot.Load() < snapshotEvents && c.fsm.bytesSinceSnapshot.Load() < snapshotBytes {
-		return
-	}
-	err := c.reconfigure(func(config *raft.ReloadableConfig) { config.TrailingLogs = uint64(max(c.fsm.history.len(), 1)) })
-	if err == nil {
-		err = c.raft.Load().Snapshot().Error()
-	}
-	switch {
-	case err == nil:
-		c.trouble.clear(c.log, troubleSnapshot)
-		c.fsm.eventsSinceSnapshot.Store(0)
-		c.fsm.bytesSinceSnapshot.Store(0)
-	case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown):
-	default:
-		c.trouble.set(c.log, troubleSnapshot, fmt.Errorf("no snapshot could be taken: %w", err))
-	}
 }

@@ -138,7 +138,7 @@ func (d *dataDir) openIdentity(f stateFiles) error {
 			}
 		}
 	}
-	d.joining = d.id.Joining
+	d.joining, d.neededFormat = d.id.Joining, d.id.Format
 	if d.id.Joining && !hasRaft && f.newest == nil {
 		if err := os.Mkdir(raftPath, 0o700); err != nil {
 			return err

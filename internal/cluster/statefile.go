@@ -23,9 +23,10 @@ const stateFormat = 1
 type header struct {
 	Format  int    `json:"format"`
 	Cluster string `json:"cluster"`
-	Node    string `json:"node"`  // id of the node that wrote it
-	Index   uint64 `json:"index"` // of the last event
-	Term    uint64 `json:"term"`  // of the last event
+	Node    string `json:"node"`            // id of the node that wrote it
+	Index   uint64 `json:"index"`           // of the last event
+	Term    uint64 `json:"term"`            // of the last event
+	Knows   int    `json:"knows,omitempty"` // rota.NewestFormat of the version that wrote it
 }
 
 type trailer struct {
@@ -63,7 +64,7 @@ func (s *storedState) write(w io.Writer) error {
 func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLists, notes []note) error {
 	out := &checksumWriter{w: w}
 	e := newStreamEncoder(out)
-	h.Format = stateFormat
+	h.Format, h.Knows = stateFormat, rota.NewestFormat
 	h.Index = snap.Index
 	for _, line := range []func() error{
 		func() error { return e.write(&h) },

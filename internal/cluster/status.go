@@ -68,6 +68,9 @@ func (n *Node) Status() Status {
 	} else if r == nil { // older events may not be in the state yet
 		s.StaleSince = cmp.Or(k.LastContact(), n.State().At(), n.startedAt)
 	}
+	if r != nil && n.State().Lead().Downgrade {
+		s.Trouble = append(s.Trouble, troubleDowngrade+", so newer features are off: "+downgradeAdvice)
+	}
 	s.Unwritten = n.trouble.has(troubleLog)
 	s.Stuck = state == raft.Leader && (n.data.disk.hangingSince.Load() != nil || n.trouble.has(troubleOrder))
 	s.Healthy = s.Leader != "" && s.StaleSince.IsZero() && len(s.Trouble) == 0

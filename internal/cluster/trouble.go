@@ -19,6 +19,8 @@ const (
 	troubleIdentity    = "the identity file cannot be written, so after a restart this node would not answer from its state"
 	troubleSnapshot    = "no snapshot can be taken, so the event log grows"
 	troubleClock       = TroubleClock
+	troubleTooOld      = "a node may not lead or change anything, and its answers may differ"
+	troubleDowngrade   = "a downgrade is prepared"
 	troubleUnfit       = "this node leads but is not fit to, and no other node is"
 )
 

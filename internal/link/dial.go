@@ -48,6 +48,9 @@ type DialerOptions struct {
 	// name. They are used at the start if no resolver answers. Empty: there is no file.
 	LastAddressesFile string
 
+	// Format is the newest event format that this process knows. Those that it calls learn it.
+	Format int
+
 	// Timeout is the time for a request of Client, including the answer; 0: 60 s.
 	Timeout time.Duration
 
@@ -129,6 +132,9 @@ type Conn struct {
 	net.Conn
 	Peer     Identity
 	Protocol string
+
+	// CallerFormat is DialerOptions.Format of the peer, if that has called; 0: it did not say.
+	CallerFormat int
 
 	certs    []*x509.Certificate
 	use      x509.ExtKeyUsage
@@ -216,7 +222,7 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn, protocol string, w
 	c := &Conn{Protocol: protocol, use: x509.ExtKeyUsageServerAuth, expected: want, verifiedWith: m}
 	c.release = func() { d.untrack(c) }
 	t := tls.Client(raw, &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol},
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, ServerName: fmt.Sprintf(formatName, d.o.Format),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &m.cert, nil },
 		InsecureSkipVerify:   true, // VerifyConnection checks the identity instead of a host name
 		VerifyConnection: func(cs tls.ConnectionState) (err error) {

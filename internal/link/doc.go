@@ -10,7 +10,7 @@
 // # Files
 //
 //   - The cluster port: port.go, limits.go, refusal.go, waitforcaller.go
-//   - Connecting to other nodes: dial.go, lastaddresses.go
+//   - Connecting to other nodes: dial.go, callerformat.go, lastaddresses.go
 //   - The certificate authority: ca.go, nextca.go, servercertificate.go
 //   - The certificate of a node or an agent: credentials.go, identity.go, validity.go, keyfiles.go
 //   - Joining: join.go, joinid.go, token.go

@@ -170,8 +170,10 @@ func (p *Port) Run(ctx context.Context) error {
 	defer cancel()
 	servers := []*http.Server{
 		{
-			Handler:           http.MaxBytesHandler(orNotFound(p.o.Peer), p.o.MaxBody),
-			ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return WithPeer(ctx, c.(*Conn).Peer) },
+			Handler: http.MaxBytesHandler(orNotFound(p.o.Peer), p.o.MaxBody),
+			ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+				return context.WithValue(WithPeer(ctx, c.(*Conn).Peer), formatKey{}, c.(*Conn).CallerFormat)
+			},
 			ReadHeaderTimeout: peerHeader, ReadTimeout: peerRead, WriteTimeout: peerWrite, IdleTimeout: peerIdle,
 			MaxHeaderBytes: 32 << 10,
 		},
@@ -301,6 +303,7 @@ func (p *Port) serveConn(ctx context.Context, raw net.Conn, slot *connSlot) (err
 			if !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) {
 				return nil, &Refusal{OldTLS, "the caller does not offer TLS 1.3"}
 			}
+			c.CallerFormat = formatIn(hello.ServerName)
 			return p.config(c, m, hello.SupportedProtos)
 		},
 	})

@@ -58,6 +58,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Frozen:        n.freeze.current,
 		Answered:      n.freeze.answeredState,
 		Freeze:        n.freeze.freeze,
+		Downgrade:     n.members.Downgrade,
 		Thaw:          n.freeze.thaw,
 		Registry:      n.registry(),
 		TestReceivers: n.notifier.testReceivers,

@@ -111,7 +111,7 @@ func (h *handover) findBetterLeaders(ctx context.Context, lost []string) (out []
 	defer cancel()
 	var asked []cluster.Member
 	for _, m := range h.raft.Members() {
-		if m.Voter && !m.Self && h.raft.CheckClock(m.ID) == nil {
+		if m.Voter && !m.Self && h.raft.CheckSuccessor(m.ID) == nil {
 			asked = append(asked, m)
 		}
 	}

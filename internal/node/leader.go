@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -63,6 +64,8 @@ func (n *Node) orderActiveConfig(ctx context.Context) error {
 	}
 	switch err := n.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config())); {
 	case errors.Is(err, rota.ErrSeveralViews): // the node can lead with the configuration of the others
+		return nil
+	case errors.Is(err, cluster.ErrOlderNodes) && n.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on
 		return nil
 	case err != nil:
 		return err

@@ -105,6 +105,9 @@ type Lead struct {
 	Node   string `json:"node"`
 	Term   uint64 `json:"term"`
 	Format int    `json:"format,omitempty"` // newest format that events may have from now on, see NewestFormat; 0 means 1
+
+	// Downgrade means that a person has lowered the format. Leaders do not raise it before an older version has run. Apply does not use it.
+	Downgrade bool `json:"downgrade,omitempty"`
 }
 
 // Published is one write of a publisher to one zone. The publisher has read the result.

@@ -41,7 +41,7 @@ var fieldFormats = map[string]map[int]string{
 	"JSONRule":          {1: "pointer want"},
 	"Join":              {2: "agent id at"},
 	"Key":               {1: "name type"},
-	"Lead":              {1: "node term", 2: "format"},
+	"Lead":              {1: "node term", 2: "format", 8: "downgrade"},
 	"Leftover":          {1: "publisher zone key ttl data since host", 7: "derived_from max_change"},
 	"LoadShare":         {7: "address permille load"},
 	"MaxChange":         {1: "share per_ns min_records"},
@@ -100,6 +100,7 @@ var fieldFormats = map[string]map[int]string{
 
 // notInEventFormat has the keys and the paths at which, and below which, Event.Format need not look, with the reason.
 var notInEventFormat = map[string]string{
+	"Lead.downgrade":  "only leaders that know it use it",
 	"Lead.format":     "it sets the format, so it cannot wait for it",
 	"Endpoint.name":   "only with Service.by_name",
 	"Service.same_as": "only sources set it, in EventDiscover",

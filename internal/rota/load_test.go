@@ -40,7 +40,7 @@ func newLoadRun(t *testing.T, policy Policy, sites string) *loadRun {
 	for i, site := range strings.Fields(sites) {
 		v.Endpoints = append(v.Endpoints, Endpoint{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Weight: 1, Priority: 1, Site: site, Checks: []Use{{Check: exporterCheck}}})
 	}
-	r.apply(Event{Kind: EventLead, Lead: &Lead{"n1", 1, NewestFormat}})
+	r.apply(Event{Kind: EventLead, Lead: &Lead{Node: "n1", Term: 1, Format: NewestFormat}})
 	r.apply(Event{Kind: EventSpec, Spec: &Spec{Services: []Service{v}, Vantages: []Vantage{{Name: "n1"}}, Sites: []Site{
 		{Name: "a", Areas: []Area{AreaDefault}, Next: []string{"b"}}, {Name: "b", Areas: []Area{"GB"}}, {Name: "c", Areas: []Area{"US"}},
 	}}})
@@ -334,7 +334,7 @@ func TestSharesWithinASite(t *testing.T) {
 		t.Error(got)
 	}
 	before := r.state.TargetSet()
-	r.apply(Event{Kind: EventLead, Lead: &Lead{"old", 2, 6}})
+	r.apply(Event{Kind: EventLead, Lead: &Lead{Node: "old", Term: 2, Format: 6}})
 	r.wantWeights(100, 100, 100, 100)
 	if x := r.state.TargetSet().Since(before); len(x.Gone) > 0 || len(x.Set) != 4 || x.Set[0].Measures != 0 || r.state.Snapshot().Balances != nil {
 		t.Errorf("without balance: %+v, %v", x, r.state.Snapshot().Balances)

@@ -1,18 +1,26 @@
 package e2e
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 )
 
-// released is the commit of the first release. Every later version must work with its configuration, its data and its nodes.
-const released = "7923747"
+// The commits of the releases. Every later version must work with their configuration, their data and their nodes.
+const (
+	releaseOfFormat1 = "7923747"
+	releaseOfFormat6 = "1118d54d"
+	releaseOfFormat7 = "d2cfa608"
+)
 
-// buildReleased builds the program of that commit from the history of this repository.
-func buildReleased(t *testing.T) string {
+// buildReleased builds the program of a commit from the history of this repository, unless ROTA_E2E_BINARY_<commit> names it.
+func buildReleased(t *testing.T, released string) string {
 	t.Helper()
+	if built := os.Getenv("ROTA_E2E_BINARY_" + released); built != "" {
+		return built
+	}
 	if out, err := exec.Command("git", "cat-file", "-e", released+"^{commit}").CombinedOutput(); err != nil {
 		t.Skipf("this checkout has no history of the released version: %v %s", err, out)
 	}
@@ -29,7 +37,7 @@ func buildReleased(t *testing.T) string {
 // wrong, and after each direction all nodes have the same state.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	old := buildReleased(t)
+	old := buildReleased(t, releaseOfFormat1)
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 4, bind: true})
 	for _, n := range c.nodes {
 		n.command = old

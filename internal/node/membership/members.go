@@ -270,6 +270,9 @@ func (ms *Members) findMember(ctx context.Context, c command) (cluster.Member, e
 	if who != "" && who != d.ID && who != d.Name {
 		return cluster.Member{}, fmt.Errorf("%w: the node at %s is %s (%s), not %s", api.ErrConflict, c.Address, d.Name, d.ID, rota.CleanReason("%s", who))
 	}
+	if err := ms.raft.CheckVersion(d.Name, max(d.Format, 1)); err != nil {
+		return cluster.Member{}, fmt.Errorf("%w: %w", api.ErrConflict, err)
+	}
 	return cluster.Member{ID: d.ID, Name: d.Name, Site: d.Site, Address: c.Address}, nil
 }
 

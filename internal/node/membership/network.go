@@ -85,6 +85,7 @@ func NewNetwork(cfg *config.Config, log *slog.Logger) (*Network, error) {
 	o := link.PortOptions{
 		DialerOptions: link.DialerOptions{
 			Credentials: w.Credentials, Members: w.members, Allowed: w.Allowed, CheckRaftMember: w.mayCallRaft, LastAddressesFile: AddressFile(w.dir), Log: w.log,
+			Format: rota.NewestFormat,
 		},
 		Listen: cfg.Cluster.Listen, Advertise: w.Address, MaxBody: maxCompressed, Peer: w,
 	}
@@ -159,7 +160,7 @@ func (w *Network) Options() *cluster.Network {
 		Address: w.Address, Site: w.site, Cluster: w.Credentials.Identity().Cluster,
 		IsRefusal: isRefusal, RejoinHint: w.rejoinAdvice(),
 		FindAddress: w.findAddress, HasMoved: w.moved.hasMovedTo, MeantForThisNode: w.membershipConfirmed.Load,
-		Transport:  cluster.NewTransport(func() cluster.StreamLayer { return link.NewStreamLayer[cluster.Address](w.Port) }, w.checkRaftMessage, w.isRaftPeer),
+		Transport:  cluster.NewTransport(func() cluster.StreamLayer { return link.NewStreamLayer[cluster.Address](w.Port) }, w.checkRaftMessage, w.isRaftPeer, w.checkCandidate),
 		MemberKeys: w.memberKeys,
 		Forward:    w.forward,
 		Clock:      w.clock,

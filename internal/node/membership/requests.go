@@ -38,6 +38,8 @@ const (
 	clockPath        = "/v1/clock"   // GET a clockReading
 	RenewPath        = "/v1/renew"   // POST a certificate request, for a new certificate
 
+	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader
+
 	SelfReportPath = "/v1/say"      // POST a rota.EndpointReport to the leader: the report of an endpoint about itself
 	RegisterPath   = "/v1/register" // POST an api.RegisterRequest: the host of an agent
 )
@@ -292,6 +294,7 @@ func (ms *Members) MembersOnly(h http.HandlerFunc) http.HandlerFunc {
 func (ms *Members) Serve(mux *http.ServeMux, certificate *APICertificate) {
 	mux.HandleFunc("POST "+appendPath, ms.MembersOnly(NodeHandler(maxForwarded, ms.serveAppend)))
 	mux.HandleFunc("POST "+commandPath, ms.MembersOnly(NodeHandler(MaxRequest, ms.runCommand)))
+	mux.HandleFunc("POST "+downgradePath, ms.MembersOnly(NodeHandler(MaxRequest, ms.serveDowngrade)))
 	mux.HandleFunc("POST "+joinPath, NodeHandler(MaxRequest, ms.serveJoin))
 	mux.HandleFunc("POST "+movedPath, ms.MembersOnly(NodeHandler(MaxRequest, ms.serveMoved)))
 	mux.HandleFunc("POST "+otherClusterPath, NodeHandler(MaxRequest, ms.Others.serveOtherCluster))
@@ -338,6 +341,9 @@ func (ms *Members) serveAppend(ctx context.Context, from link.Identity, e rota.E
 	}
 	if text := ms.Others.WhyYields(); text != "" && IsPersonsOrder(e.Kind) { // the other node may not know it yet
 		return appendResult{}, errors.New(text)
+	}
+	if err := ms.net.checkVersion(ctx, from, link.CallerFormat(ctx)); err != nil { // its configuration would replace what it does not know
+		return appendResult{}, err
 	}
 	e, err := ms.raft.AppendLocal(ctx, e)
 	if errors.Is(err, cluster.ErrNoAnswer) { // in a remote error this kind must stay first: the event may be ordered although this node no longer leads
