@@ -124,6 +124,7 @@ func (n *Node) compareClocks(ctx context.Context) {
 		n.clocks.report(leading != nil)
 		n.transfers.forClock(ctx)
 		n.role.announceFormat(ctx)
+		n.replaceOlderStates(ctx, members)
 		n.reportOlderNodes(members)
 		wait := clockInterval
 		if i < firstClockRounds {

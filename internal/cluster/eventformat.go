@@ -139,9 +139,13 @@ const downgradeAdvice = "start the older version now, or run `rota cluster downg
 // Downgrade lowers the format, on the leader, and keeps it low until an older version runs. accepted is the result of
 // FormatLosses that a person has seen.
 func (n *Node) Downgrade(ctx context.Context, format int, accepted []rota.FormatLoss, author string) error {
-	return n.role.changeFormat(ctx, author, accepted, func(term uint64) rota.Lead {
+	err := n.role.changeFormat(ctx, author, accepted, func(term uint64) rota.Lead {
 		return rota.Lead{Node: n.name, Term: term, Format: min(format, n.State().Format()), Downgrade: true}
 	})
+	if err != nil {
+		return err
+	}
+	return n.compactAfterFall()
 }
 
 // CancelDowngrade lets the format rise again, on the leader.

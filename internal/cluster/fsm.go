@@ -19,7 +19,8 @@ type fsm struct {
 	history     *history
 	appliedFile appliedFile
 	losses      lossCache
-	recovering  *recovery // set while Recover runs
+	lastFall    atomic.Pointer[pastFall] // nil: none since the start
+	recovering  *recovery                // set while Recover runs
 
 	// Written by raft's apply goroutine, and before raft runs by replay.
 	view                latest[view]
@@ -74,6 +75,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	r.Compact(next)
 	f.history.add(r, size)
 	f.appliedFile.set(l.Index, l.Term)
+	f.noteFall(v.state, next)
 	f.view.store(view{next, l.Term})
 	f.losses.noteEvent(e.Kind)
 	f.eventsSinceSnapshot.Add(1)
@@ -118,6 +120,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.header.Cluster != f.id.Cluster {
 		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, f.id.Cluster)
 	}
+	f.noteFall(f.state(), s.state)
 	f.view.store(view{s.state, s.header.Term})
 	f.losses.edits.Add(1)
 	return nil

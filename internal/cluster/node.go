@@ -79,6 +79,8 @@ type Node struct {
 	digestLock chan struct{} // held while a digest is calculated
 	digested   digest        // guarded by digestLock
 
+	snapshotMu sync.Mutex // held by takeSnapshot
+
 	tableMu sync.Mutex
 	table   *rota.Table // guarded by tableMu
 }

@@ -74,8 +74,12 @@ func (n *Node) reportOlderNodes(members []Member) {
 	var texts []string
 	if leader, ok := n.Leader(); !ok || leader.Self {
 		for _, m := range members {
-			if err := n.fsm.checkMemberVersion(m.ID, m.Label()); err != nil {
+			switch err := n.fsm.checkMemberVersion(m.ID, m.Label()); {
+			case err == nil:
+			case ok:
 				texts = append(texts, err.Error())
+			default: // a downgrade needs a leader
+				texts = append(texts, m.Label()+" is too old for the state: upgrade it, or start the missing nodes, so that a leader can be elected")
 			}
 		}
 	}

@@ -73,5 +73,11 @@ func TestFormatFallsOnlyWithConsent(t *testing.T) {
 		want(7, identityFormat, "[]")
 		ofB.Store(rota.NewestFormat)
 		want(rota.NewestFormat, identityFormat, "[]")
+
+		mustAppend(t, a, newer(1))
+		ofB.Store(7)
+		want(rota.NewestFormat, 8, "rota cluster downgrade 7")
+		m.stop("b")
+		want(rota.NewestFormat, 8, "upgrade it, or start the missing nodes")
 	}, "a", "b")
 }

@@ -281,11 +281,14 @@ func (g *raftTransport) contact(id raft.ServerID) contact {
 	return g.contacts[id]
 }
 
+func (g *raftTransport) ownHeader() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.id.Node), Addr: g.EncodePeer(raft.ServerID(g.id.Node), g.address())}
+}
+
 // requestElection asks another node to stand for election at once, as raft does for a transfer. Otherwise the others
 // wait until the heartbeats of this node are missing.
 func (g *raftTransport) requestElection(id raft.ServerID, at string) {
-	me := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.id.Node), Addr: g.EncodePeer(raft.ServerID(g.id.Node), g.address())}
-	if err := g.TimeoutNow(id, raft.ServerAddress(at), &raft.TimeoutNowRequest{RPCHeader: me}, &raft.TimeoutNowResponse{}); err != nil {
+	if err := g.TimeoutNow(id, raft.ServerAddress(at), &raft.TimeoutNowRequest{RPCHeader: g.ownHeader()}, &raft.TimeoutNowResponse{}); err != nil {
 		g.log.Info("the next leader did not answer; the other nodes elect one", "node", id, "err", err)
 	}
 }

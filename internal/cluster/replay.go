@@ -104,6 +104,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 				} else {
 					r.Transitions = rota.Transitions(v.state, next)
 				}
+				d.fsm.noteFall(v.state, next)
 				v = view{next, l.Term}
 			}
 			r.Compact(v.state)

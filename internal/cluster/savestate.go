@@ -79,7 +79,7 @@ func (d *dataDir) saveLoop(ctx context.Context, snapshotIfNeeded func()) {
 // canWait reports whether there is a good state file that takes long to write again, and the log has only a few newer events up to index. The file must know all nodes:
 // if the log is lost, it says whether this one may continue alone.
 func (d *dataDir) canWait(index uint64) bool {
-	if d.joining || !d.keepPrevious || len(d.fsm.state().Members().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
+	if d.joining || d.fsm.lastFall.Load().inLog() || !d.keepPrevious || len(d.fsm.state().Members().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
 		return false
 	}
 	info, err := os.Stat(filepath.Join(d.path, stateFile))

@@ -99,6 +99,55 @@ func TestOlderNodeErasesNothing(t *testing.T) {
 	joiner.start()
 }
 
+// The last release cannot apply a restore, although it can have the restored state.
+func TestOlderNodeGetsARestoredState(t *testing.T) {
+	t.Parallel()
+	old := buildReleased(t, releaseOfFormat7)
+	for _, how := range []string{"joins", "returns"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, clusterOptions{sites: []string{"a", "a", "a"}, endpoints: 1})
+			first, older := c.nodes[0], c.nodes[2]
+			for _, n := range c.nodes {
+				n.write(c.configOf(n, "a") + "discover: [{type: api}]\n")
+			}
+			c.bootstrap()
+			if how == "returns" {
+				c.join(c.nodes[1])
+				c.join(older)
+				older.stop()
+			}
+			first.addService()
+			backup := filepath.Join(t.TempDir(), "backup")
+			first.rota("cluster", "snapshot", "save", backup)
+			if err := first.do(http.MethodDelete, "/api/v1/config/services/"+addedName, nil, nil); err != nil {
+				t.Fatal(err)
+			}
+			first.rota("cluster", "snapshot", "restore", "--yes", backup)
+			if how == "joins" {
+				older.rota("cluster", "join", c.token(first), "-c", older.config)
+			}
+			soa := func(n *node) string {
+				var r *dns.Msg
+				c.client.within(func() { r, _ = dns.Exchange(new(dns.Msg).SetQuestion("lb.test.", dns.TypeSOA), n.dns) })
+				if r == nil || len(r.Answer) == 0 {
+					return ""
+				}
+				return r.Answer[0].String()
+			}
+			for _, command := range []string{old, old, ""} {
+				older.command = command
+				older.start()
+				eventually(t, "it has the restored state", func() bool {
+					got, _ := askFrom(c.client, older.dns, addedName+".", dns.TypeA)
+					return slices.Equal(got, []string{"192.0.2.4"}) && soa(first) != "" && soa(older) == soa(first)
+				})
+				older.stop()
+			}
+		})
+	}
+}
+
 // The last release does not start with a state of which it would lose something.
 func TestDowngradeOfASingleNode(t *testing.T) {
 	t.Parallel()

@@ -246,7 +246,7 @@ func (ms *Members) runCommand(ctx context.Context, from link.Identity, c command
 }
 
 // findMember returns the member that a command is about. A node that is to be added must answer and say who it is, so
-// that a wrong address adds nothing.
+// that a wrong address adds nothing. The log is prepared for its version.
 func (ms *Members) findMember(ctx context.Context, c command) (cluster.Member, error) {
 	if c.Op == api.OpTransfer && c.ID == "" {
 		return cluster.Member{}, nil
@@ -270,10 +270,11 @@ func (ms *Members) findMember(ctx context.Context, c command) (cluster.Member, e
 	if who != "" && who != d.ID && who != d.Name {
 		return cluster.Member{}, fmt.Errorf("%w: the node at %s is %s (%s), not %s", api.ErrConflict, c.Address, d.Name, d.ID, rota.CleanReason("%s", who))
 	}
-	if err := ms.raft.CheckVersion(d.Name, max(d.Format, 1)); err != nil {
+	m := cluster.Member{ID: d.ID, Name: d.Name, Site: d.Site, Address: c.Address}
+	if err := ms.raft.PrepareJoin(ctx, m, max(d.Format, 1)); err != nil {
 		return cluster.Member{}, fmt.Errorf("%w: %w", api.ErrConflict, err)
 	}
-	return cluster.Member{ID: d.ID, Name: d.Name, Site: d.Site, Address: c.Address}, nil
+	return m, nil
 }
 
 // serveJoin adds a node that has a certificate of this cluster and asks for it. Every member can be asked.
