@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,20 +40,40 @@ func newSaveKeysCommand(ui *console, g *globals) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				signing[zone] = nil
 				for _, k := range z.Keys {
 					if k.Step != rota.KeyNew {
 						signing[zone] = append(signing[zone], k.Tag)
 					}
 				}
+				if signing[zone] == nil {
+					ui.say("warning: zone %s has no key to save yet: see `rota dnssec status`", zone.Short())
+				}
+			}
+			if len(signing) == 0 {
+				return errors.New("nothing was saved, because no zone has a key")
 			}
 			keys, err := zonekeys.Backup(dir, signing)
 			if err != nil {
 				return err
 			}
+			if err := checkKeysFile(dir, args[0]); err != nil {
+				return fmt.Errorf("%s was not replaced: %w", args[0], err)
+			}
 			return writeSavedFile(ui, args[0], bytes.NewReader(keys))
 		},
 	}
+}
+
+// checkKeysFile returns an error if a file may have the last copy of a private key.
+func checkKeysFile(dir, path string) error {
+	if info, _ := os.Stat(path); path == "-" || info == nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	earlier, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return zonekeys.CheckReplaceable(dir, earlier)
 }
 
 func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {

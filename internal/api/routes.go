@@ -171,7 +171,7 @@ func (s *Server) routes(a huma.API) {
 	register(s, a, post("failback", "failback", AccessOperator, "Let services with manual failback return to their best priority", 403, 404, 409, 422, 503), fromBody(s.Writer.Failback))
 	register(s, a, post("dnssec/roll", "roll-key", AccessAdmin, "Begin to replace the key of a zone", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.rollKey))
 	register(s, a, post("dnssec/start", "start-signing", AccessAdmin, "Sign and transfer a zone without the key that resolvers may expect", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.startSigning))
-	register(s, a, post("dnssec/confirm", "confirm-parent", AccessAdmin, "Say that all servers of the parent have changed the DS record", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))
+	register(s, a, post("dnssec/confirm", "confirm-parent", AccessAdmin, "Say that DS record, trust anchors or delegated servers are ready", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))
 	register(s, a, post("reload", "reload", AccessAdmin, "Read the configuration again; a bad one changes nothing", 403, 422), s.Writer.reload)
 	register(s, a, post("registrations", "register", AccessAgent, "Put a host into the DNS, or say that it is still there", 403, 409, 415, 429, 503), fromBody(s.Hosts.registerCaller))
 	register(s, a, remove("registrations", "deregister", AccessAgent, "Take a host out of the DNS", 403, 404, 409, 429, 503), s.Hosts.deregister)

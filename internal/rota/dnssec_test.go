@@ -206,7 +206,7 @@ func TestStepsOfKeys(t *testing.T) {
 		"frozen":                         {rolling, 1, KeyFacts{Elapsed: 1, Frozen: true}, 2, "the end of the freeze"},
 		"a second provider's DS":         {rolling, 1, KeyFacts{Elapsed: 1, Parent: parent(b.DS(keyedName), DS{Tag: 1})}, 1, ""},
 	} {
-		c.facts.Now = Day(20000).Time()
+		c.facts.Now, c.facts.Format = Day(20000).Time(), NewestFormat
 		z, _ := (&SignedZone{Name: keyedName, Policy: DNSSECPolicy{Algorithm: 13}, Keys: c.keys, Wait: c.wait, Day: 30000}).Next(c.facts)
 		if got := z.WaitsFor(c.facts.Parent, c.facts.Frozen); got != c.waits || len(z.Keys) != c.count || z.Day != 20000 {
 			t.Errorf("%s: %v waits for %q", name, z, got)
@@ -224,6 +224,16 @@ func TestLostKeyIsGivenUpByAPerson(t *testing.T) {
 				t.Errorf("%d, the node answers: %t: %v", i, answered, z)
 			}
 		}
+	}
+}
+
+func TestRollReplacesALostKeyInFormat7(t *testing.T) {
+	key := numberedKey(13, 2)
+	z, _ := SignedZone{Policy: DNSSECPolicy{Algorithm: 13}, Keys: []ZoneKey{{numberedKey(13, 1), KeyActive, false}}}.Rolled()
+	z = z.WithKey(key).InFormat(7)
+	z, _ = z.Next(KeyFacts{Format: 7, Nodes: []NodeKeys{{Answered: true, Has: []PublicKey{key}}}})
+	if !slices.Equal(z.Signing(), []PublicKey{key}) {
+		t.Error(z)
 	}
 }
 

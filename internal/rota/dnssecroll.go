@@ -195,6 +195,10 @@ func (z *SignedZone) Next(f KeyFacts) (SignedZone, bool) {
 		next.activate(f, waited)
 	default:
 		next.publish(f.Nodes)
+		if f.Format < 8 && next.newest().Step == KeyPublished { // GiveUp cannot be stored, so each new key replaces the lost ones
+			next.GiveUp = true
+			next.dropLost(f.Nodes)
+		}
 	}
 	next = next.InFormat(f.Format)
 	return next, !reflect.DeepEqual(next, aged) || aged.Wait != z.Wait && f.Elapsed >= storeWaitEvery

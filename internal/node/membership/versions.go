@@ -68,6 +68,8 @@ func (ms *Members) serveDowngrade(ctx context.Context, _ link.Identity, r api.Do
 	}
 	if r.Cancel {
 		err = ms.raft.CancelDowngrade(ctx, r.Author)
+	} else if held := ms.raft.State().Revision().Signed().CheckDowngrade(r.Format); held != nil {
+		err = fmt.Errorf("%w: %w", api.ErrConflict, held)
 	} else if out.Losses = ms.raft.FormatLosses(r.Format); !r.DryRun {
 		err = ms.raft.Downgrade(ctx, r.Format, r.Accept, r.Author)
 	}

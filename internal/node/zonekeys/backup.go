@@ -30,11 +30,32 @@ func Backup(dir string, signing map[rota.Name][]uint16) ([]byte, error) {
 		lacks := func(tag uint16) bool {
 			return !slices.ContainsFunc(has, func(k rota.PublicKey) bool { return k.Tag() == tag })
 		}
-		if len(signing[zone]) == 0 || slices.ContainsFunc(signing[zone], lacks) {
+		if slices.ContainsFunc(signing[zone], lacks) {
 			return nil, fmt.Errorf("%s lacks a key of zone %s: see `rota dnssec status`, or run this on another node", s.path, zone.Short())
 		}
 	}
 	return json.Marshal(s.onDisk())
+}
+
+// CheckReplaceable returns an error if an earlier Backup has a key that a data directory lacks, also as a retired one.
+func CheckReplaceable(dir string, earlier []byte) error {
+	saved, _ := parseBackup(earlier) // another file has no key to lose
+	current, err := Open(dir)
+	if err != nil {
+		return err
+	}
+	retired, err := openFile(filepath.Join(dir, RetiredFile))
+	if err != nil {
+		return err
+	}
+	for _, zone := range slices.Sorted(maps.Keys(saved)) {
+		for _, k := range saved[zone] {
+			if !current.knows(k.public) && !retired.knows(k.public) {
+				return fmt.Errorf("it has key %d of zone %s, which this node lacks: bring the key back with `rota dnssec restore`, or rename the file", k.public.Tag(), zone.Short())
+			}
+		}
+	}
+	return nil
 }
 
 // Restore leaves the keys of a Backup in a data directory, and returns their zones. The node may be running.

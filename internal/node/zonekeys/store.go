@@ -254,14 +254,17 @@ func (s *Store) Missing(st *rota.State) error {
 	return nil
 }
 
+// usualHold is no trouble: each new zone is held until its parent has answered.
+const usualHold = 10 * time.Second
+
 // Trouble returns what is wrong with the keys for a state.
 func (s *Store) Trouble(st *rota.State) (out []string) {
 	if err := s.Missing(st); err != nil {
 		out = append(out, err.Error())
 	}
 	for _, z := range st.Revision().Signed() {
-		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && z.DSTTL > 0 {
-			out = append(out, fmt.Sprintf("the secondaries of zone %s get no changes, because rota lacks the key of its DS record: see `rota dnssec status`", z.Name.Short()))
+		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(z.At) > usualHold) {
+			out = append(out, fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks: see `rota dnssec status`", z.Name.Short()))
 		}
 	}
 	if st.Index() > 0 && !st.Revision().KnowsZones() && len(s.onDisk()) > 0 {

@@ -250,3 +250,18 @@ func TestExportedKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldWithoutAnAnswerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := &testCluster{t: t, state: new(rota.State)}, must(Open(t.TempDir()))
+		c.setFormat(rota.NewestFormat)
+		zones := []rota.StaticZone{{Name: zone, Hash: "1", DNSSEC: p256, Transferred: true}}
+		must(c.append(t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: zones}}))
+		for want := range 2 {
+			if got := s.Trouble(c.State()); len(got) != want {
+				t.Errorf("want %d: %q", want, got)
+			}
+			time.Sleep(2 * usualHold)
+		}
+	})
+}
