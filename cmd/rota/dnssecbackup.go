@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,24 +57,16 @@ func newSaveKeysCommand(ui *console, g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := checkKeysFile(dir, args[0]); err != nil {
+			earlier, err := readReplacedFile(cmd, args[0])
+			if err == nil && len(earlier) > 0 {
+				err = zonekeys.CheckReplaceable(dir, earlier)
+			}
+			if err != nil {
 				return fmt.Errorf("%s was not replaced: %w", args[0], err)
 			}
 			return writeSavedFile(ui, args[0], bytes.NewReader(keys))
 		},
 	}
-}
-
-// checkKeysFile returns an error if a file may have the last copy of a private key.
-func checkKeysFile(dir, path string) error {
-	if info, _ := os.Stat(path); path == "-" || info == nil || !info.Mode().IsRegular() {
-		return nil
-	}
-	earlier, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	return zonekeys.CheckReplaceable(dir, earlier)
 }
 
 func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {
@@ -91,6 +84,9 @@ func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {
 			zones, err := zonekeys.Restore(dir, content)
 			if err != nil {
 				return fmt.Errorf("%s was not restored: %w", name, err)
+			}
+			if _, err := os.Stat(filepath.Join(dir, zonekeys.KeysFile)); err == nil {
+				ui.say("warning: a zone that has got a new key keeps it. To sign with a restored key instead: restart rota, run `rota dnssec export ZONE DIRECTORY`, and write that key's file at dnssec.key")
 			}
 			return ui.printf("added the keys of %s to %s: start or restart rota\n", humanize.Count(len(zones), "zone"), dir)
 		},

@@ -15,6 +15,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -33,6 +35,9 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 		Long: "Save the state of a single node or a cluster to a file, or with - to the standard output.\n\n" +
 			"If the node cannot confirm that it has all changes, the command fails and the file stays as it is.",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if earlier, _ := readReplacedFile(cmd, args[0]); zonekeys.IsBackup(earlier) {
+				return fmt.Errorf("%s was not replaced, because it has DNSSEC keys: name another file", args[0])
+			}
 			cl, err := g.client()
 			if err != nil {
 				return err
@@ -147,5 +152,16 @@ func readSavedFile(cmd *cobra.Command, path string) (content []byte, name string
 	if content, err = io.ReadAll(io.LimitReader(in, limit+1)); len(content) > limit {
 		err = fmt.Errorf("%s has more than 1 GiB", name)
 	}
+	if bytes.ContainsRune(content, '\r') || !bytes.HasPrefix(content, []byte("{")) { // a shell or editor of Windows has written it
+		content = []byte(config.PlainText(string(content)))
+	}
 	return content, name, err
+}
+
+// readReplacedFile returns what writeSavedFile would replace.
+func readReplacedFile(cmd *cobra.Command, path string) (content []byte, err error) {
+	if info, _ := os.Stat(path); path != "-" && info != nil && info.Mode().IsRegular() {
+		content, _, err = readSavedFile(cmd, path)
+	}
+	return content, err
 }

@@ -160,7 +160,7 @@ func checkSum(f io.ReaderAt, size int64) error {
 	i := bytes.LastIndexByte(bytes.TrimSuffix(tail, []byte("\n")), '\n')
 	var t trailer
 	if i < 0 || json.Unmarshal(tail[i+1:], &t) != nil {
-		return errors.New("it is cut off")
+		return errors.New("it is cut off, or is not a snapshot of the state")
 	}
 	body := size - int64(len(tail)-i-1)
 	sum := &checksumWriter{w: io.Discard}

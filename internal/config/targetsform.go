@@ -37,7 +37,7 @@ func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFi
 	l := newLoader(o)
 	l.literal, l.lenient = true, true
 	var root *node
-	if text = plainText(text); !onlyComments(text) {
+	if text = PlainText(text); !onlyComments(text) {
 		root = l.tree(newSource(path, text))
 	}
 	switch {
@@ -78,8 +78,8 @@ func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFi
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// plainText returns a text as UTF-8 with the line ends of Unix. Windows PowerShell writes UTF-16.
-func plainText(s string) string {
+// PlainText returns a text as UTF-8 with the line ends of Unix. Windows PowerShell writes UTF-16.
+func PlainText(s string) string {
 	var order binary.ByteOrder
 	switch {
 	case strings.HasPrefix(s, "\xff\xfe"):

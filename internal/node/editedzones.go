@@ -120,3 +120,11 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 		}
 	}
 }
+
+// keepZonesAfterDowngrade is keepZonesInState for a single node. That stores its zones at each start, so only a downgrade removes them.
+func (n *Node) keepZonesAfterDowngrade(ctx context.Context) error {
+	if lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return st.Lead().Downgrade }) {
+		n.keepZonesInState(ctx)
+	}
+	return nil
+}

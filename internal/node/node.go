@@ -410,6 +410,8 @@ func (n *Node) Run(ctx context.Context) error {
 		parts.Add("configuration", n.applyEditedFile)
 		parts.Add("written keys", n.markWrittenKeys)
 		parts.Add("edits of sources", n.discovery.watchSourceEdits)
+	} else {
+		parts.Add("zones", n.keepZonesAfterDowngrade)
 	}
 	if n.healthd != nil {
 		parts.Add("healthagents", n.healthagents)

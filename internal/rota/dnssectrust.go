@@ -68,6 +68,14 @@ func (z *SignedZone) Advice(p ParentView) string {
 	if z.Hold != "" {
 		return z.holdAdvice(p)
 	}
+	advice := z.stepAdvice(p)
+	if z.Removing && advice != "" {
+		advice += "; or, to keep signing, put dnssec back into the zone's configuration"
+	}
+	return advice
+}
+
+func (z *SignedZone) stepAdvice(p ParentView) string {
 	zone, trust, offered := ShellWord(z.Name.Short()), z.Trust(p), len(z.Offer(p)) > 0
 	record, confirm := fmt.Sprintf("the record from `rota dnssec ds %s`", zone), fmt.Sprintf("run `rota dnssec confirm %s --ttl ", zone)
 	change := "remove the DS record at the parent"

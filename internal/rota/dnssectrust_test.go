@@ -30,6 +30,7 @@ func TestTrustAndAdvice(t *testing.T) {
 		{SignedZone{Keys: rolling}, nil, TrustNoParent, "trust anchor"},
 		{SignedZone{Keys: rolling, Wait: time.Hour}, []ParentServer{silent}, TrustUnknown, ""},
 		{SignedZone{Keys: settled, Removing: true}, []ParentServer{hasA, none}, TrustNoDS, "remove"},
+		{SignedZone{Keys: settled, Removing: true}, nil, TrustNoParent, "put dnssec back"},
 	} {
 		c.zone.Name = name
 		p := ParentView{Complete: true, Servers: c.parent}

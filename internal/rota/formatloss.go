@@ -53,7 +53,7 @@ var lossTitles = map[string]string{
 	"discovered":        "services of sources",
 	"discovered.added":  "services and endpoints from the API",
 	"updates.records":   "records from dynamic updates",
-	"signed":            "the state of DNSSEC keys",
+	"signed":            "DNSSEC, so stop signing first: resolvers with a DS record refuse unsigned answers",
 	"by_name":           "endpoints by host name",
 	"weaker_overrides":  "further overrides of an endpoint",
 	"ended_maintenance": "early ends of maintenance",

@@ -37,9 +37,12 @@ func Backup(dir string, signing map[rota.Name][]uint16) ([]byte, error) {
 	return json.Marshal(s.onDisk())
 }
 
-// CheckReplaceable returns an error if an earlier Backup has a key that a data directory lacks, also as a retired one.
+// CheckReplaceable returns an error unless a file is a Backup whose keys a data directory has, as current or retired ones.
 func CheckReplaceable(dir string, earlier []byte) error {
-	saved, _ := parseBackup(earlier) // another file has no key to lose
+	saved, err := parseBackup(earlier)
+	if err != nil {
+		return fmt.Errorf("%w: name another file", err)
+	}
 	current, err := Open(dir)
 	if err != nil {
 		return err
@@ -76,6 +79,12 @@ func Restore(dir string, backup []byte) ([]rota.Name, error) {
 		return nil, err
 	}
 	return slices.Sorted(maps.Keys(keys)), cmp.Or(files.GiveToOwnerOfDir(path), files.SyncDir(dir))
+}
+
+// IsBackup reports whether a text is from Backup.
+func IsBackup(text []byte) bool {
+	_, err := parseBackup(text)
+	return err == nil
 }
 
 func parseBackup(text []byte) (keys keysByZone, _ error) {

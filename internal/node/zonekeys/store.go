@@ -268,7 +268,11 @@ func (s *Store) Trouble(st *rota.State) (out []string) {
 		}
 	}
 	if st.Index() > 0 && !st.Revision().KnowsZones() && len(s.onDisk()) > 0 {
-		out = append(out, "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers: upgrade or remove it")
+		text := "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers: upgrade or remove it"
+		if st.Lead().Downgrade {
+			text = "the older version cannot sign, so resolvers that know a DS record will refuse its answers: cancel the downgrade, and stop signing first"
+		}
+		out = append(out, text)
 	}
 	if err := s.failed.Load(); err != nil {
 		out = append(out, (*err).Error())
