@@ -43,7 +43,8 @@ func TestLimitCountsCauses(t *testing.T) {
 		{"one host", shared, nil, fail(false, 0), 50, 0},
 		{"one host, and max_change is written", shared, func(s *rota.Safety) { s.MaxChangeSet = true }, fail(true, 0), 30, 20},
 		{"one site", own, nil, fail(true, 0), 50, 0},
-		{"errors in all pools", own, nil, fail(false, 0), 30, 20},
+		{"errors at one site", own, nil, fail(false, 0), 50, 0},
+		{"errors in all pools, and no site is lost", func(i int) []string { return append(own(i), fmt.Sprint("203.0.113.", i+1)) }, nil, fail(false, 0), 45, 5},
 		{"all probes are blocked, and names would be empty", own, func(s *rota.Safety) { s.OnAllDown = rota.OnAllDownNone }, fail(true, 0, 1), 30, 70},
 		{"an edit removes one host", shared, nil, keep(1), 50, 0},
 		{"an edit removes many hosts", own, nil, keep(1), 30, 20},
@@ -58,7 +59,7 @@ func TestLimitCountsCauses(t *testing.T) {
 					c.safety(&v.Safety)
 				}
 				for j := range v.Endpoints {
-					v.Endpoints[j].Site = []string{"ams", "fra"}[j]
+					v.Endpoints[j].Site = []string{"ams", "fra"}[j%2]
 				}
 				services, all = append(services, v), append(all, c.addresses(i)...)
 			}
