@@ -425,7 +425,8 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 	}
 	testhelp.Until(t, "the name is there", func() bool { got, _ := h.addresses(www); return got == "192.0.2.1" })
 	testhelp.Until(t, "an Event tells about the other name", func() bool {
-		return k.Kubectl("", "get", "events", "--namespace=shop", "-o", "jsonpath={.items[*]['involvedObject.kind','reason']}") == "HTTPRoute BadHostname"
+		// If the route is read before its Gateway, there is also a normal Event that it is not accepted.
+		return k.Kubectl("", "get", "events", "--namespace=shop", "--field-selector=type=Warning", "-o", "jsonpath={.items[*]['involvedObject.kind','reason']}") == "HTTPRoute BadHostname"
 	})
 	testhelp.Until(t, "a missing right is reported", func() bool {
 		return strings.Contains(deniedLog.String(), "kind=Gateways") && strings.Contains(deniedLog.String(), "kind=HTTPRoutes")
