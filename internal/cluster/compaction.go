@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -23,8 +24,9 @@ func (n *Node) snapshotIfNeeded() {
 
 // takeSnapshot also shortens the log, and reports a failure as trouble.
 func (n *Node) takeSnapshot() (taken raft.SnapshotFuture, err error) {
-	n.snapshotMu.Lock()
-	defer n.snapshotMu.Unlock()
+	n.snapshotLock <- struct{}{}
+	defer func() { n.snapshotAt = time.Now(); <-n.snapshotLock }()
+	time.Sleep(time.Until(n.snapshotAt.Add(time.Millisecond))) // raft names a snapshot by index and millisecond
 	events, size, fall := n.fsm.eventsSinceSnapshot.Load(), n.fsm.bytesSinceSnapshot.Load(), n.fsm.lastFall.Load()
 	r := n.consensus.raft.Load()
 	last, records := r.LastIndex(), uint64(max(n.fsm.history.len(), 1))

@@ -79,7 +79,8 @@ type Node struct {
 	digestLock chan struct{} // held while a digest is calculated
 	digested   digest        // guarded by digestLock
 
-	snapshotMu sync.Mutex // held by takeSnapshot
+	snapshotLock chan struct{} // held by takeSnapshot
+	snapshotAt   time.Time     // end of the last one; guarded by snapshotLock
 
 	tableMu sync.Mutex
 	table   *rota.Table // guarded by tableMu
@@ -155,7 +156,7 @@ func Open(o Options) (_ *Node, err error) {
 // newNode connects the parts of a node whose data directory is loaded. DESIGN.md describes them.
 func newNode(d *dataDir) *Node {
 	l, f := d.local, d.fsm
-	n := &Node{local: l, fsm: f, data: d, digestLock: make(chan struct{}, 1)}
+	n := &Node{local: l, fsm: f, data: d, digestLock: make(chan struct{}, 1), snapshotLock: make(chan struct{}, 1)}
 	n.consensus = &consensus{local: l, fsm: f}
 	n.clocks = &clocks{local: l}
 	n.appender = &appender{local: l, fsm: f, consensus: n.consensus}
