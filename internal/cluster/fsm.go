@@ -76,8 +76,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.history.add(r, size)
 	f.appliedFile.set(l.Index, l.Term)
 	f.noteFall(v.state, next)
+	f.losses.noteEvent(e.Kind, next.Index())
 	f.view.store(view{next, l.Term})
-	f.losses.noteEvent(e.Kind)
 	f.eventsSinceSnapshot.Add(1)
 	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	return applyResult{e, errors.Join(err, refused)}
@@ -121,8 +121,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, f.id.Cluster)
 	}
 	f.noteFall(f.state(), s.state)
+	f.losses.lastEdit.Store(s.state.Index())
 	f.view.store(view{s.state, s.header.Term})
-	f.losses.edits.Add(1)
 	return nil
 }
 

@@ -12,17 +12,17 @@ import (
 
 // lossCache has results of rota.FormatLosses, which takes seconds for a large state.
 type lossCache struct {
-	edits atomic.Uint64 // counts the changes of the state that may change a result
+	lastEdit atomic.Uint64 // index of the last event that may change a result
 
 	mu       sync.Mutex // guards the fields below
-	ofEdit   uint64
+	ofIndex  uint64     // the results are from states with this index or a later one
 	byFormat map[int][]rota.FormatLoss
 }
 
-// noteEvent is called when the state has an event. Those that only bring measurements are frequent, and add nothing that could be lost.
-func (c *lossCache) noteEvent(kind rota.EventKind) {
+// noteEvent is called before others can see the state with an event. Those that only bring measurements are frequent, and add nothing that could be lost.
+func (c *lossCache) noteEvent(kind rota.EventKind, index uint64) {
 	if kind != rota.EventVerdicts && kind != rota.EventLoad {
-		c.edits.Add(1)
+		c.lastEdit.Store(index)
 	}
 }
 
@@ -36,11 +36,12 @@ func (f *fsm) formatLosses(format int) []rota.FormatLoss {
 	c := &f.losses
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if edit := c.edits.Load(); edit != c.ofEdit || c.byFormat == nil {
-		c.ofEdit, c.byFormat = edit, map[int][]rota.FormatLoss{}
+	st := f.state()
+	if c.ofIndex < c.lastEdit.Load() || c.byFormat == nil {
+		c.ofIndex, c.byFormat = st.Index(), map[int][]rota.FormatLoss{}
 	}
 	if _, ok := c.byFormat[format]; !ok {
-		c.byFormat[format] = rota.FormatLosses(f.state(), format)
+		c.byFormat[format] = rota.FormatLosses(st, format)
 	}
 	return c.byFormat[format]
 }
