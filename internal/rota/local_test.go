@@ -182,6 +182,13 @@ func TestLocalOrders(t *testing.T) {
 	}
 }
 
+func TestLocalOverridesDoNotExpire(t *testing.T) {
+	n := newLocalNode(t, "192.0.2.3,priority=1", nil)
+	n.commit("verdict 192.0.2.3 up", "maintenance www.example.org/192.0.2.3 1m work")
+	n.found[localMain] = Down
+	n.answersAfter(time.Hour, localStandby)
+}
+
 func TestFreezeKeepsLocalAnswers(t *testing.T) {
 	n := newLocalNode(t, "", nil)
 	n.found[localMain] = Down
