@@ -189,6 +189,13 @@ func TestLocalOverridesDoNotExpire(t *testing.T) {
 	n.answersAfter(time.Hour, localStandby)
 }
 
+func TestLocalDrainCountsWhenAnotherEndpointReturns(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.commit("drain www.example.org/192.0.2.2 1h work", "verdict 192.0.2.1 down")
+	n.answersAfter(0, localStandby)
+	n.answersAfter(time.Minute, localMain)
+}
+
 func TestFreezeKeepsLocalAnswers(t *testing.T) {
 	n := newLocalNode(t, "", nil)
 	n.found[localMain] = Down

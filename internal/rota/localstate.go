@@ -122,24 +122,31 @@ func (t *transaction) decidesLocally(v *Service, p *packedService, prev *Selecti
 
 func (m Mode) withholdsAddresses() bool { return m == ModeFallback || m == ModeNone }
 
-// canFailOver reports whether in one address family clients get an endpoint that fails, or none at all, while another one is up.
+// canFailOver reports whether in one address family clients get an endpoint that fails, or none at all, while another one is
+// up; or one that a person took out, while another one can serve.
 func (s *Selection) canFailOver(endpoints []endpointState) bool {
 	if s == nil {
 		return false
 	}
 	for _, t := range addressTypes {
-		fails, up := s.Family(t).Mode.withholdsAddresses(), false
+		fails := s.Family(t).Mode.withholdsAddresses()
+		var up, drainedUp, servesTakenOut bool
 		for i := range endpoints {
-			switch e := &endpoints[i]; {
-			case e.family != t && !e.endpoint.Alias:
+			e := &endpoints[i]
+			if e.family != t && !e.endpoint.Alias {
+				continue
+			}
+			m := s.Candidate(e.address)
+			switch serves := m != nil && m.Serves(); {
+			case e.health == Up && e.override.out():
+				drainedUp, servesTakenOut = drainedUp || e.servesAsLast, servesTakenOut || serves
 			case e.health == Up:
-				up = up || !e.override.out() || e.servesAsLast
+				up = true
 			case e.health != Unknown:
-				m := s.Candidate(e.address)
-				fails = fails || m != nil && m.Serves() && m.Cause != CauseForcedUp
+				fails = fails || serves && m.Cause != CauseForcedUp
 			}
 		}
-		if fails && up {
+		if fails && (up || drainedUp) || servesTakenOut && up {
 			return true
 		}
 	}

@@ -223,7 +223,8 @@ func (w *world) sample(d *dns, excused bool) {
 	if s.lost > 0 && now.After(d.lostUntil) {
 		w.failAt(d, "%s: %.0f %% of clients are still lost", d, 100*s.lost)
 	}
-	if s.drained && now.After(d.lostUntil) && (now.After(d.missingUntil) || !w.wasHit) {
+	// When a cut begins or ends, a drained host may for a moment be the only one that most vantages find up.
+	if s.drained && now.After(d.lostUntil) && now.Sub(w.cutAt) > noticeTime {
 		w.failAt(d, "%s: clients still get a drained host", d)
 	}
 	if s.missing > 1e-9 && now.After(d.missingUntil) {
