@@ -27,37 +27,37 @@ demo: ## show the main job: no set-up, ends by ctrl-c
 	go run ./cmd/rota demo
 
 build: ## build ./bin/rota
-	./test/build bin/rota
+	./scripts/build bin/rota
 
 test: ## the quick tests, and a list of those that were skipped
-	./test/quick
+	./scripts/quick
 
 test-all: ## everything that CI runs: packages, lint, race, fuzz, documents (as root on Debian)
 	./test/all
 
 race: ## all tests, under the race detector where there are goroutines (as root)
-	./test/race
+	./scripts/race
 
 bench: ## every benchmark, COUNT=1 times, with allocations
-	./test/bench $(COUNT)
+	./scripts/bench $(COUNT)
 
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
 	$(TEST) ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT)
 
 bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors, by place, and signed (as root, 15 minutes)
-	$(TEST) ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority
-	$(TEST) ./test/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
-	$(TEST) ./test/answers -run='^$$' -bench=Place -benchtime=1x -full -priority -names=100000 -tcp=false -rounds=61 -measure=400ms
-	$(TEST) ./test/answers -run='^$$' -bench=Signed -benchtime=1x -full -priority -names=100000 -rounds=21 -measure=500ms
+	$(TEST) ./test/bench/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority
+	$(TEST) ./test/bench/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
+	$(TEST) ./test/bench/answers -run='^$$' -bench=Place -benchtime=1x -full -priority -names=100000 -tcp=false -rounds=61 -measure=400ms
+	$(TEST) ./test/bench/answers -run='^$$' -bench=Signed -benchtime=1x -full -priority -names=100000 -rounds=21 -measure=500ms
 
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
-	$(TEST) ./test/probing -run='^$$' -bench=Beside -benchtime=1x -full
+	$(TEST) ./test/bench/probing -run='^$$' -bench=Beside -benchtime=1x -full
 
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
-	$(TEST) ./test/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
+	$(TEST) ./test/bench/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
 
 bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 3 to 8 minutes)
-	$(TEST) ./test/outage -run='^$$' -bench=Outages -benchtime=1x -full
+	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
 	$(TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
@@ -75,7 +75,7 @@ forecasts: ## 50 random configurations and outages: real processes must answer a
 	$(TEST) ./test/e2e -run=TestForecastTimes -forecasts=50 -v
 
 fuzz: ## every fuzz target for SECONDS=10
-	./test/fuzz $(SECONDS)
+	./scripts/fuzz $(SECONDS)
 
 sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-all` has 30)
 	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
@@ -84,7 +84,7 @@ screenshots: ## take the pictures of the documentation (as root, with chromium a
 	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
 
 lint: ## gofumpt, shellcheck, go vet, staticcheck
-	./test/lint
+	./scripts/lint
 
 fmt: ## format the code
 	$(TOOL) gofumpt -w .
@@ -93,13 +93,13 @@ generate: ## write generated files again
 	go generate ./...
 
 package: ## a tarball, a Debian and an RPM package in dist/: a static binary, the unit file, documents, manual pages
-	./test/package '$(VERSION)' '$(ARCH)'
+	./scripts/package '$(VERSION)' '$(ARCH)'
 
 image: ## a container image for amd64, arm64 and arm in dist/, without a container engine; PUSH=yes also pushes it to the registry in IMAGE=REGISTRY/NAME:TAG
-	./test/image '$(IMAGE)' '$(PUSH)'
+	./scripts/image '$(IMAGE)' '$(PUSH)'
 
 release: ## all files of a release in dist/VERSION, and an APT repository: VERSION=v1.2.3 is a tag of this commit, SIGN_KEY=KEY a key of gpg
-	SIGN_KEY='$(SIGN_KEY)' ./test/release '$(VERSION)'
+	SIGN_KEY='$(SIGN_KEY)' ./scripts/release '$(VERSION)'
 
 install: ## put what `make build` built below DESTDIR and PREFIX=/usr: binary, systemd unit, documents
 	@test -x '$(BINARY)' || { echo 'there is no $(BINARY): run make build first' >&2; exit 1; }
@@ -107,7 +107,7 @@ install: ## put what `make build` built below DESTDIR and PREFIX=/usr: binary, s
 	install -d '$(DESTDIR)$(PREFIX)/lib/systemd/system'
 	sed 's|=/usr/bin/|=$(PREFIX)/bin/|; s|:/usr/share/|:$(PREFIX)/share/|' config/rota.service >'$(DESTDIR)$(PREFIX)/lib/systemd/system/rota.service'
 	chmod 0644 '$(DESTDIR)$(PREFIX)/lib/systemd/system/rota.service'
-	./test/documents '$(DESTDIR)$(PREFIX)/share/doc/rota'
+	./scripts/documents '$(DESTDIR)$(PREFIX)/share/doc/rota'
 
 clean: ## remove what was built
 	rm -rf bin dist

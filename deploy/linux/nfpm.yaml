@@ -1,4 +1,4 @@
-# What the Debian and RPM packages contain. test/package replaces the words in capitals.
+# What the Debian and RPM packages contain. scripts/package replaces the words in capitals.
 name: rota
 arch: ARCH
 platform: linux

@@ -177,7 +177,7 @@ func TestLinks(t *testing.T) {
 	checkLinks(t, root, pages(t))
 
 	installed := t.TempDir()
-	if out, err := exec.Command(filepath.Join(root, "test/documents"), installed).CombinedOutput(); err != nil {
+	if out, err := exec.Command(filepath.Join(root, "scripts/documents"), installed).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	var there []string
@@ -381,7 +381,7 @@ func TestPromisesHaveTests(t *testing.T) {
 func allTests(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
-	for room, dir := range map[string]string{"": "internal", "cmd": "cmd/rota", "docs": "test/docs", "e2e": "test/e2e", "probing": "test/probing", "answers": "test/answers"} {
+	for room, dir := range map[string]string{"": "internal", "cmd": "cmd/rota", "docs": "test/docs", "e2e": "test/e2e", "probing": "test/bench/probing", "answers": "test/bench/answers"} {
 		collect(t, found, room, dir)
 	}
 	for _, dir := range files(t, "internal/*", "internal/*/*") {

@@ -56,7 +56,7 @@ func TestStart(t *testing.T) {
 			if out, err := shipped.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			s := startShell(t, exec.Command(root+"/test/boot", dir, "bash", "--noprofile", "--norc"))
+			s := startShell(t, exec.Command(root+"/scripts/boot", dir, "bash", "--noprofile", "--norc"))
 			s.must(t, "the machine", ". ./start.sh")
 			s.follow(t, page)
 		})

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The machine of the pages in docs/start, inside of test/boot: rota as its package leaves it, Debian's BIND with example.org, and two web servers.
+# The machine of the pages in docs/start, inside of scripts/boot: rota as its package leaves it, Debian's BIND with example.org, and two web servers.
 [[ -e /run/test-boot ]] || { echo 'run TestStart: this script changes files of the system' >&2; exit 2; }
 
 # zone loads example.org, with the records from the standard input.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# What the parts of test/installed share. They run inside of test/boot, in a folder with the packages.
-[[ -e /run/test-boot ]] || { echo 'run test/installed: this script deletes files of the system' >&2; exit 2; }
+# What the parts of scripts/installed share. They run inside of scripts/boot, in a folder with the packages.
+[[ -e /run/test-boot ]] || { echo 'run scripts/installed: this script deletes files of the system' >&2; exit 2; }
 
 # Nothing is installed here, and so no trigger of another package runs.
 rm -rf /etc/rota /var/{lib,log}/{,private/}rota /usr/bin/rota /usr/share/doc/rota /var/lib/systemd/deb-systemd-helper-*

@@ -46,7 +46,7 @@ func newLab(b *testing.B, s setup) *lab {
 	}
 	if l.binary == "" {
 		l.binary = filepath.Join(b.TempDir(), "rota")
-		if out, err := exec.Command("../build", l.binary).CombinedOutput(); err != nil {
+		if out, err := exec.Command("../../../scripts/build", l.binary).CombinedOutput(); err != nil {
 			b.Fatalf("%v\n%s", err, out)
 		}
 	}

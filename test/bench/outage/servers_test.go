@@ -29,7 +29,7 @@ func rotaBinary(b *testing.B) string {
 	binary := os.Getenv("ROTA_E2E_BINARY")
 	if binary == "" {
 		binary = filepath.Join(b.TempDir(), "rota")
-		if out, err := exec.Command("../build", binary).CombinedOutput(); err != nil {
+		if out, err := exec.Command("../../../scripts/build", binary).CombinedOutput(); err != nil {
 			b.Fatalf("%v\n%s", err, out)
 		}
 	}
