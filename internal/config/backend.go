@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Publisher keeps records true in one DNS.
@@ -22,12 +23,12 @@ type Publisher struct {
 	User       string // who its programs run as; empty: who rota runs as
 	Keys       []Key  // TSIG: the one that signs, and an older one for servers that do not know it yet; empty: unsigned
 
-	Settings rota.PublisherSettings // that only publishers of this type have; internal/publish makes a backend of them
+	Settings settings.Publisher // that only publishers of this type have; internal/publish makes a backend of them
 }
 
 // routing returns the settings of a publisher whose DNS answers by area and weight itself, or nil.
-func (p *Publisher) routing() rota.RoutingSettings {
-	if r, ok := p.Settings.(rota.RoutingSettings); ok && r.Routes() {
+func (p *Publisher) routing() settings.Routing {
+	if r, ok := p.Settings.(settings.Routing); ok && r.Routes() {
 		return r
 	}
 	return nil

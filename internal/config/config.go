@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Config is what one rota.yaml and the files it includes say, with every default filled in. It is immutable.
@@ -307,7 +308,7 @@ type Guessed struct {
 // Options are what a configuration is read with. The zero value is right for the command.
 type Options struct {
 	Checks     []rota.CheckKind            // the kinds of checks that there are; none: no check can be configured
-	Publishers []rota.PublisherKind        // the types of publishers that there are; none: no publisher can be configured
+	Publishers []settings.PublisherKind    // the types of publishers that there are; none: no publisher can be configured
 	Env        func(string) (string, bool) // default os.LookupEnv
 	HostName   string                      // default os.Hostname
 	NoSecrets  bool                        // leave secrets unread: to judge a file on a machine that does not have them

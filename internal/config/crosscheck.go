@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // crossChecker finds the problems that show only when all services are known.
@@ -17,7 +18,7 @@ type crossChecker struct {
 	*report
 	c       *Config
 	zones   ownZones
-	kinds   []rota.PublisherKind
+	kinds   []settings.PublisherKind
 	placeOf func(service rota.Name) (place, bool)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // top is what the outermost map is called in messages.
@@ -249,7 +250,7 @@ var ownershipKeys = []field{
 }
 
 // grammar is the format with these checks and types of publishers.
-func grammar(checks *checkFormat, publishers []rota.PublisherKind) object {
+func grammar(checks *checkFormat, publishers []settings.PublisherKind) object {
 	return object{fields: []field{
 		{key: "$schema", doc: "For editors.", shape: text},
 		{key: "version", doc: "Of the format: 1.", shape: integer(1, 1), bind: byHand(func(*Config) any { return 1 })},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -18,7 +19,7 @@ import (
 type publisher struct {
 	Publisher
 	url  string // of a publisher that a service wrote as a URL
-	kind rota.PublisherKind
+	kind settings.PublisherKind
 }
 
 // publisherBuilder reads each publisher when something uses it for the first time.
@@ -92,7 +93,7 @@ func (b *publisherBuilder) readPublisher(e entry) *publisher {
 }
 
 // newPublisher returns a publisher with the defaults of its kind.
-func newPublisher(k rota.PublisherKind) *publisher {
+func newPublisher(k settings.PublisherKind) *publisher {
 	return &publisher{kind: k, Publisher: Publisher{
 		Type: k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery),
 		MaxRecords: cmp.Or(k.MaxRecords, defaultMaxRecords), MinTTL: k.MinTTL, Proof: DefaultProof(), Settings: k.New(),
@@ -197,7 +198,7 @@ func (r *publisherReader) proxy() Secret {
 	if n == nil {
 		return Secret{}
 	}
-	if api := r.n.get("url"); n.text != rota.NoProxy && api != nil && strings.HasPrefix(api.text, "http://") {
+	if api := r.n.get("url"); n.text != settings.NoProxy && api != nil && strings.HasPrefix(api.text, "http://") {
 		r.fail(n.at, "remove proxy", "proxy leads to APIs by https only, and this one is reached by plain HTTP")
 	}
 	if u, err := url.Parse(n.text); n.kind == isScalar && (err != nil || u.User == nil) {

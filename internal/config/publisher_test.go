@@ -84,7 +84,7 @@ func TestPublishersHaveDefaults(t *testing.T) {
 		if !want.Proof.Off {
 			want.Proof = Proof{Within: 2 * time.Minute, Every: 5 * time.Minute}
 		}
-		if d := gocmp.Diff([]Publisher{want}, c.Publishers, secrets, settings); d != "" {
+		if d := gocmp.Diff([]Publisher{want}, c.Publishers, secrets, ownSettings); d != "" {
 			t.Errorf("%s: %s", in, d)
 		}
 		if len(c.Warnings) > 0 {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // publisherKey is one key of a publisher: what it may be, how it is read and how it is shown.
@@ -16,9 +16,9 @@ type publisherKey struct {
 	show func(*mapping) // for Effective
 }
 
-// publisherKeys takes in the keys of one type of publishers, as rota.PublisherKeys.
+// publisherKeys takes in the keys of one type of publishers, as settings.PublisherKeys.
 type publisherKeys struct {
-	kind  rota.PublisherKind
+	kind  settings.PublisherKind
 	p     *Publisher
 	r     *publisherReader     // nil: the keys are documented or shown, and not read
 	named func([]Key) []string // gives the names of TSIG keys, to show them
@@ -27,7 +27,7 @@ type publisherKeys struct {
 	checks []func()
 }
 
-var _ rota.PublisherKeys = (*publisherKeys)(nil)
+var _ settings.PublisherKeys = (*publisherKeys)(nil)
 
 func (k *publisherKeys) add(f field, read func(*node), show func(*mapping)) {
 	k.all = append(k.all, publisherKey{f, read, show})
@@ -127,12 +127,12 @@ func (k *publisherKeys) Token(to *Secret) {
 }
 
 // Secret is a value of which only the place is shown.
-func (k *publisherKeys) Secret(to *Secret, key string, need rota.Need, doc string) {
+func (k *publisherKeys) Secret(to *Secret, key string, need settings.Need, doc string) {
 	k.add(field{key: key, doc: doc, shape: secret(), must: bool(need)}, func(*node) { *to = k.r.secret(key) }, showing(key, to))
 }
 
 // Account is the name of an account.
-func (k *publisherKeys) Account(to *Secret, key string, need rota.Need, doc string) {
+func (k *publisherKeys) Account(to *Secret, key string, need settings.Need, doc string) {
 	k.add(field{key: key, doc: doc, shape: either{secretObject(), required}, must: bool(need)}, func(*node) { *to = k.r.account(key) }, func(m *mapping) {
 		if to.Source() == "" { // a name in the configuration is no secret
 			showing(key, new(to.Reveal()))(m)
@@ -143,7 +143,7 @@ func (k *publisherKeys) Account(to *Secret, key string, need rota.Need, doc stri
 }
 
 // Text is one line.
-func (k *publisherKeys) Text(to *string, key string, need rota.Need, doc string) {
+func (k *publisherKeys) Text(to *string, key string, need settings.Need, doc string) {
 	if *to != "" {
 		doc = joinDoc(doc, "Default: "+*to+".")
 	}
@@ -155,7 +155,7 @@ func (k *publisherKeys) text(to *string, f field) {
 }
 
 // Pattern is a text of a certain form.
-func (k *publisherKeys) Pattern(to *string, key string, p rota.TextPattern, doc string) {
+func (k *publisherKeys) Pattern(to *string, key string, p settings.Pattern, doc string) {
 	k.text(to, field{key: key, doc: doc, shape: scalar{want: p.Want, json: "string", pattern: p.Pattern, parse: func(s string) error {
 		if !regexp.MustCompile(p.Pattern).MatchString(s) {
 			return fmt.Errorf("%q %s", short(s), p.Wrong)
@@ -191,7 +191,7 @@ func (k *publisherKeys) Path(to *string, key, doc string) {
 }
 
 // Command is a program and its arguments.
-func (k *publisherKeys) Command(to *[]string, key string, need rota.Need, doc string) {
+func (k *publisherKeys) Command(to *[]string, key string, need settings.Need, doc string) {
 	k.command(to, field{key: key, doc: doc, shape: commandLine(), must: bool(need)})
 }
 
@@ -209,7 +209,7 @@ func (k *publisherKeys) command(to *[]string, f field) {
 }
 
 // Servers are name servers.
-func (k *publisherKeys) Servers(to *[]string, key string, need rota.Need, doc string) {
+func (k *publisherKeys) Servers(to *[]string, key string, need settings.Need, doc string) {
 	k.add(field{key: key, doc: doc, shape: list{of: server, single: true, least: 1, most: maxServers}, must: bool(need)}, func(n *node) {
 		*to = serverAddresses(k.r.b.report, elements(n), fmt.Sprintf("publisher %q: server", k.r.p.Name))
 	}, showing(key, to))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Bounds of what publishers are given. A service on a zone's road has a handful of servers; more are a mistake.
@@ -94,15 +94,15 @@ var proofKeys = []field{
 }
 
 // kindOfPublisher returns what is known of a type of publishers.
-func kindOfPublisher(kinds []rota.PublisherKind, word string) rota.PublisherKind {
-	if i := slices.IndexFunc(kinds, func(k rota.PublisherKind) bool { return k.Type == word }); i >= 0 {
+func kindOfPublisher(kinds []settings.PublisherKind, word string) settings.PublisherKind {
+	if i := slices.IndexFunc(kinds, func(k settings.PublisherKind) bool { return k.Type == word }); i >= 0 {
 		return kinds[i]
 	}
-	return rota.PublisherKind{}
+	return settings.PublisherKind{}
 }
 
 // publisherShape is what stands under publish.
-func publisherShape(kinds []rota.PublisherKind) variants {
+func publisherShape(kinds []settings.PublisherKind) variants {
 	v := variants{name: "publisher", tag: "type", kind: "publisher", common: commonPublisherKeys}
 	for _, k := range kinds {
 		one := variant{word: k.Type}

@@ -83,8 +83,8 @@ var sameMeaning = cmp.Options{
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),
 }
 
-// settings has those of publishers compared whole, the fields that only internal/publish knows included.
-var settings = cmp.Exporter(func(t reflect.Type) bool { return strings.HasSuffix(t.PkgPath(), "/publish") })
+// ownSettings has those of publishers compared whole, the fields that only internal/publish knows included.
+var ownSettings = cmp.Exporter(func(t reflect.Type) bool { return strings.HasSuffix(t.PkgPath(), "/publish") })
 
 var secrets = cmp.Comparer(func(a, b Secret) bool { return a == b })
 

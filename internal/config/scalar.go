@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Forms for the schema. Reading a large configuration would spend much of its time on regular expressions.
@@ -588,7 +589,7 @@ func parsePath(s string) error {
 
 // parseProxy checks off, or the URL of a proxy. Its errors do not repeat it: it may hold a password.
 func parseProxy(s string) error {
-	if s == rota.NoProxy {
+	if s == settings.NoProxy {
 		return nil
 	}
 	u, err := url.Parse(s)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -83,7 +84,7 @@ func (b *serviceBuilder) lacksGeoIP() bool {
 const maxRoutedAreas = 99
 
 // routable names the clients that a publisher cannot tell from others.
-func (b *siteBuilder) routable(publisher string, r rota.RoutingSettings) {
+func (b *siteBuilder) routable(publisher string, r settings.Routing) {
 	if first := b.uses("routing", publisher); !first || b.siteMap == nil {
 		return
 	}

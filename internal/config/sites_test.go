@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // steered has each key of sites, aliases and derived records, and nothing to warn of.
@@ -230,8 +231,8 @@ func TestSteeringWarnings(t *testing.T) {
 // router is a publisher that answers by area, and not by network.
 type router struct{}
 
-func (router) Keys(rota.PublisherKeys) {}
-func (router) Routes() bool            { return true }
+func (router) Keys(settings.PublisherKeys) {}
+func (router) Routes() bool                { return true }
 func (router) Unroutable(s rota.Site) (lost []string) {
 	for _, n := range s.Networks {
 		lost = append(lost, n.String())
@@ -245,7 +246,7 @@ func TestSteeringAtOtherPublishers(t *testing.T) {
 		regions = append(regions, fmt.Sprint("FR-", i))
 	}
 	o := options(steeredFiles())
-	o.Publishers = []rota.PublisherKind{{Type: "router", New: func() rota.PublisherSettings { return router{} }, Lacks: []rota.Type{rota.TypeHTTPS}, ApexCNAME: true}}
+	o.Publishers = []settings.PublisherKind{{Type: "router", New: func() settings.Publisher { return router{} }, Lacks: []rota.Type{rota.TypeHTTPS}, ApexCNAME: true}}
 	for _, c := range [][]string{
 		{"both site and routing"},
 		{"cannot answer by client: pick: sticky", ", site: lon", "", "stay: true", "pick: sticky"},

@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -96,7 +97,7 @@ func (pb *publishing) status() []api.PublisherStatus {
 	for _, p := range now.publishers {
 		s := p.Status()
 		configured := publisherNamed(now.cfg, s.Publisher)
-		routing, canRoute := configured.Settings.(rota.RoutingSettings)
+		routing, canRoute := configured.Settings.(settings.Routing)
 		view := api.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Routes: canRoute && routing.Routes(), Zones: []api.PublishedZone{}}
 		for _, z := range s.Zones {
 			view.Zones = append(view.Zones, publishedZone(s, z))

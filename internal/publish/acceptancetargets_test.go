@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -180,7 +180,7 @@ func TestEveryKindIsAccepted(t *testing.T) {
 		}
 	}
 	for _, x := range acceptanceTargets {
-		if !slices.ContainsFunc(Kinds(), func(k rota.PublisherKind) bool { return k.Type == x.kind }) {
+		if !slices.ContainsFunc(Kinds(), func(k settings.PublisherKind) bool { return k.Type == x.kind }) {
 			t.Errorf("%s is no type of publishers", x.kind)
 		}
 		for name, why := range x.without {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Values of the key identity. Without it rota uses only the credentials in its configuration.
@@ -23,8 +23,8 @@ const (
 )
 
 // tokenURLKey declares the key token_url.
-func tokenURLKey(k rota.PublisherKeys, to *string) {
-	k.Pattern(to, "token_url", rota.TextPattern{Want: "a URL", Pattern: `^https?://[^\s?#@]+$`, Wrong: "is no such URL: want https://HOST/PATH"},
+func tokenURLKey(k settings.PublisherKeys, to *string) {
+	k.Pattern(to, "token_url", settings.Pattern{Want: "a URL", Pattern: `^https?://[^\s?#@]+$`, Wrong: "is no such URL: want https://HOST/PATH"},
 		"Where access tokens come from. Default: the provider's address for this kind of credentials.")
 }
 

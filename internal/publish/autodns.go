@@ -15,11 +15,12 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var autoDNSKind = rota.PublisherKind{
+var autoDNSKind = settings.PublisherKind{
 	Type: "autodns", MinTTL: autoDNSMinTTL, ReadEvery: providerReadEvery, Lacks: []rota.Type{rota.TypeHTTPS},
-	New: func() rota.PublisherSettings { return &AutoDNSOptions{URL: autoDNSURL, Context: autoDNSLive} },
+	New: func() settings.Publisher { return &AutoDNSOptions{URL: autoDNSURL, Context: autoDNSLive} },
 }
 
 const (
@@ -41,10 +42,10 @@ type AutoDNSOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *AutoDNSOptions) Keys(k rota.PublisherKeys) {
+func (o *AutoDNSOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
-	k.Account(&o.User, "user", rota.Required, "Name of the user.")
-	k.Secret(&o.Password, "password", rota.Required, "Of the user.")
+	k.Account(&o.User, "user", settings.Required, "Name of the user.")
+	k.Secret(&o.Password, "password", settings.Required, "Of the user.")
 	k.Number(&o.Context, "context", 0, math.MaxInt32, "4 (default): live; resellers have a number of their own.")
 	k.Zones()
 }

@@ -17,12 +17,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var azureKind = rota.PublisherKind{
+var azureKind = settings.PublisherKind{
 	Type: "azure", MinTTL: 1, MaxRecords: 20, ReadEvery: providerReadEvery, Lacks: []rota.Type{rota.TypeHTTPS},
 	MinGap: 4 * time.Second, // a change needs three of the 60 lists a minute
-	New:    func() rota.PublisherSettings { return &AzureOptions{URL: azureURL} },
+	New:    func() settings.Publisher { return &AzureOptions{URL: azureURL} },
 }
 
 const (
@@ -49,13 +50,13 @@ type AzureOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *AzureOptions) Keys(k rota.PublisherKeys) {
+func (o *AzureOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
-	k.Text(&o.Subscription, "subscription", rota.Required, "Id of the subscription.")
-	k.Text(&o.ResourceGroup, "resource_group", rota.Required, "The resource group that has the zones.")
-	k.Text(&o.Tenant, "tenant", rota.Optional, "Id of the service principal's directory.")
-	k.Text(&o.ClientID, "client_id", rota.Optional, "Of the service principal (appId), or of one of the machine's identities.")
-	k.Secret(&o.ClientSecret, "client_secret", rota.Optional, "The password of the service principal.")
+	k.Text(&o.Subscription, "subscription", settings.Required, "Id of the subscription.")
+	k.Text(&o.ResourceGroup, "resource_group", settings.Required, "The resource group that has the zones.")
+	k.Text(&o.Tenant, "tenant", settings.Optional, "Id of the service principal's directory.")
+	k.Text(&o.ClientID, "client_id", settings.Optional, "Of the service principal (appId), or of one of the machine's identities.")
+	k.Secret(&o.ClientSecret, "client_secret", settings.Optional, "The password of the service principal.")
 	k.Word(&o.Identity, "identity", []string{machineIdentity, workloadIdentity},
 		"Instead of client_secret: the managed identity of this virtual machine, or the workload identity of this pod.")
 	tokenURLKey(k, &o.TokenURL)

@@ -17,11 +17,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var cloudflareKind = rota.PublisherKind{
+var cloudflareKind = settings.PublisherKind{
 	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: providerReadEvery, ApexCNAME: true,
-	New: func() rota.PublisherSettings { return &CloudflareOptions{URL: cloudflareURL, Proxied: ProxiedKeep} },
+	New: func() settings.Publisher { return &CloudflareOptions{URL: cloudflareURL, Proxied: ProxiedKeep} },
 }
 
 const (
@@ -43,7 +44,7 @@ type CloudflareOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *CloudflareOptions) Keys(k rota.PublisherKeys) {
+func (o *CloudflareOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
 	k.MinTTL(&o.MinTTL, "The least TTL of the zones' plan.")

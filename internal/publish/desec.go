@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // deSEC takes 2,000 requests a day from an account, and 15 writes a minute to a zone.
-var deSECKind = rota.PublisherKind{
+var deSECKind = settings.PublisherKind{
 	Type: "desec", MinTTL: deSECMinTTL, MaxTTL: 86400, ReadEvery: 15 * time.Minute, MinGap: 5 * time.Second,
-	New: func() rota.PublisherSettings { return &DeSECOptions{URL: deSECURL} },
+	New: func() settings.Publisher { return &DeSECOptions{URL: deSECURL} },
 }
 
 const (
@@ -38,7 +39,7 @@ type DeSECOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *DeSECOptions) Keys(k rota.PublisherKeys) {
+func (o *DeSECOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
 	k.MinTTL(&o.MinTTL, "The least TTL that the account's domains may have.")

@@ -14,11 +14,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var digitalOceanKind = rota.PublisherKind{
+var digitalOceanKind = settings.PublisherKind{
 	Type: "digitalocean", MinTTL: digitalOceanMinTTL, ReadEvery: providerReadEvery, Lacks: []rota.Type{rota.TypeHTTPS},
-	New: func() rota.PublisherSettings { return &DigitalOceanOptions{URL: digitalOceanURL} },
+	New: func() settings.Publisher { return &DigitalOceanOptions{URL: digitalOceanURL} },
 }
 
 const (
@@ -35,7 +36,7 @@ type DigitalOceanOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *DigitalOceanOptions) Keys(k rota.PublisherKeys) {
+func (o *DigitalOceanOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
 	k.Zones()

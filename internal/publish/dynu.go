@@ -14,11 +14,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var dynuKind = rota.PublisherKind{
+var dynuKind = settings.PublisherKind{
 	Type: "dynu", MinTTL: dynuMinTTL, ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &DynuOptions{URL: dynuURL} },
+	New: func() settings.Publisher { return &DynuOptions{URL: dynuURL} },
 }
 
 const (
@@ -35,7 +36,7 @@ type DynuOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *DynuOptions) Keys(k rota.PublisherKeys) {
+func (o *DynuOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
 	k.Zones()

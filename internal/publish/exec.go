@@ -12,11 +12,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var execKind = rota.PublisherKind{
+var execKind = settings.PublisherKind{
 	Type: "exec",
-	New:  func() rota.PublisherSettings { return &ExecOptions{Mode: ExecJSON, Timeout: commandTimeout} },
+	New:  func() settings.Publisher { return &ExecOptions{Mode: ExecJSON, Timeout: commandTimeout} },
 }
 
 // Values of ExecOptions.Mode.
@@ -38,11 +39,11 @@ type ExecOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *ExecOptions) Keys(k rota.PublisherKeys) {
-	k.Command(&o.Command, "command", rota.Required, "Program and arguments; no shell reads them.")
+func (o *ExecOptions) Keys(k settings.PublisherKeys) {
+	k.Command(&o.Command, "command", settings.Required, "Program and arguments; no shell reads them.")
 	k.Word(&o.Mode, "mode", []string{ExecJSON, ExecSimple}, "json (default): what to do is on its standard input; simple: run once for each record, which is in its environment.")
 	k.Timeout(&o.Timeout)
-	k.Servers(&o.Servers.Servers, "servers", rota.Optional, "Name servers that are asked what the DNS says, with mode simple.")
+	k.Servers(&o.Servers.Servers, "servers", settings.Optional, "Name servers that are asked what the DNS says, with mode simple.")
 	k.Zones()
 	k.Check(func() {
 		switch {

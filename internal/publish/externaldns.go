@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var externalDNSKind = rota.PublisherKind{
+var externalDNSKind = settings.PublisherKind{
 	Type: "external-dns-webhook", Lacks: []rota.Type{rota.TypeHTTPS},
-	New: func() rota.PublisherSettings { return &ExternalDNSOptions{Timeout: commandTimeout} },
+	New: func() settings.Publisher { return &ExternalDNSOptions{Timeout: commandTimeout} },
 }
 
 // ExternalDNSOptions say where a webhook provider of external-dns is. URL must be set.
@@ -27,7 +28,7 @@ type ExternalDNSOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *ExternalDNSOptions) Keys(k rota.PublisherKeys) {
+func (o *ExternalDNSOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Timeout(&o.Timeout)
 	k.Zones()

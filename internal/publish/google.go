@@ -21,11 +21,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var googleKind = rota.PublisherKind{
+var googleKind = settings.PublisherKind{
 	Type: "google", MaxRecords: 100, ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &GoogleOptions{URL: googleURL} },
+	New: func() settings.Publisher { return &GoogleOptions{URL: googleURL} },
 }
 
 const (
@@ -51,13 +52,13 @@ type GoogleOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *GoogleOptions) Keys(k rota.PublisherKeys) {
+func (o *GoogleOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
-	k.Secret(&o.Credentials, "credentials", rota.Optional, "The JSON key of a service account, or the file of gcloud auth application-default login.")
+	k.Secret(&o.Credentials, "credentials", settings.Optional, "The JSON key of a service account, or the file of gcloud auth application-default login.")
 	k.Word(&o.Identity, "identity", []string{machineIdentity}, "Instead of credentials: the service account of this machine, or of this pod in GKE.")
 	tokenURLKey(k, &o.TokenURL)
-	k.Text(&o.Project, "project", rota.Optional, "Id of the project that has the zones. Default: that of the key.")
-	k.Pattern(&o.Zone, "zone_id", rota.TextPattern{
+	k.Text(&o.Project, "project", settings.Optional, "Id of the project that has the zones. Default: that of the key.")
+	k.Pattern(&o.Zone, "zone_id", settings.Pattern{
 		Want: "the name of a managed zone", Pattern: `^[a-z0-9-]{1,63}$`, Wrong: "is no name of a managed zone: want one such as example-org",
 	}, "Name or id of the only managed zone to be written. Default: found by its DNS name.")
 	k.Bool(&o.Private, "private", "Write only private zones. Otherwise a public zone is preferred to a private one of the same name.")

@@ -15,11 +15,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var hetznerKind = rota.PublisherKind{
+var hetznerKind = settings.PublisherKind{
 	Type: "hetzner", MinTTL: hetznerMinTTL, MaxRecords: 50, ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &HetznerOptions{URL: hetznerURL} },
+	New: func() settings.Publisher { return &HetznerOptions{URL: hetznerURL} },
 }
 
 const (
@@ -37,7 +38,7 @@ type HetznerOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *HetznerOptions) Keys(k rota.PublisherKeys) {
+func (o *HetznerOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
 	k.Zones()

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Kinds returns all types of publishers in the order of the documentation. The file of each backend defines its own.
-func Kinds() []rota.PublisherKind {
-	return []rota.PublisherKind{
+func Kinds() []settings.PublisherKind {
+	return []settings.PublisherKind{
 		rfc2136Kind, nsupdateKind, knsupdateKind, powerDNSKind, autoDNSKind, dynuKind, digitalOceanKind, cloudflareKind, route53Kind, deSECKind,
 		googleKind, azureKind, hetznerKind, ovhKind,
 		webhookKind, execKind, externalDNSKind, libDNSKind, zoneFileKind,
@@ -25,7 +26,7 @@ const providerReadEvery = 5 * time.Minute
 
 // Settings are the settings of one publisher in the configuration.
 type Settings interface {
-	rota.PublisherSettings
+	settings.Publisher
 	// backend returns the Backend. It opens no connection yet.
 	backend(Common) (Backend, error)
 }
@@ -44,7 +45,7 @@ type Common struct {
 }
 
 // Open returns the Backend of a publisher. It opens no connection yet.
-func Open(s rota.PublisherSettings, c Common) (Backend, error) {
+func Open(s settings.Publisher, c Common) (Backend, error) {
 	own, ok := s.(Settings)
 	if !ok {
 		return nil, fmt.Errorf("%T has no method backend(Common)", s)

@@ -12,20 +12,21 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var kubernetesServiceKind = rota.PublisherKind{
+var kubernetesServiceKind = settings.PublisherKind{
 	Type: "kubernetes-service", Unseen: true, Lacks: []rota.Type{rota.TypeSRV, rota.TypeHTTPS},
 	// A Service that was deleted and created again has no addresses, although the wanted ones are the same. A read costs one small request.
 	ReadEvery: 5 * time.Second,
-	New:       func() rota.PublisherSettings { return &KubernetesServiceOptions{} },
+	New:       func() settings.Publisher { return &KubernetesServiceOptions{} },
 }
 
 // KubernetesServiceOptions are the settings of the type kubernetes-service. There are none: the blocks under discover have them.
 type KubernetesServiceOptions struct{}
 
 // Keys names the keys of the configuration.
-func (*KubernetesServiceOptions) Keys(rota.PublisherKeys) {}
+func (*KubernetesServiceOptions) Keys(settings.PublisherKeys) {}
 
 func (*KubernetesServiceOptions) backend(c Common) (Backend, error) {
 	if c.Kubernetes == nil {

@@ -19,12 +19,13 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
-var libDNSKind = rota.PublisherKind{
+var libDNSKind = settings.PublisherKind{
 	Type: "libdns", ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &LibDNSOptions{} },
+	New: func() settings.Publisher { return &LibDNSOptions{} },
 }
 
 // LibDNSMaker makes a provider of the libdns project from its settings, which are JSON.
@@ -50,9 +51,9 @@ func (o LibDNSOptions) String() string { return "libdns provider " + o.Name }
 func (o LibDNSOptions) GoString() string { return o.String() }
 
 // Keys names the keys of the configuration.
-func (o *LibDNSOptions) Keys(k rota.PublisherKeys) {
-	k.Text(&o.Name, "provider", rota.Required, "Name of a provider that is compiled in.")
-	k.Secret(&o.Settings, "settings", rota.Required, "For the provider, as JSON.")
+func (o *LibDNSOptions) Keys(k settings.PublisherKeys) {
+	k.Text(&o.Name, "provider", settings.Required, "Name of a provider that is compiled in.")
+	k.Secret(&o.Settings, "settings", settings.Required, "For the provider, as JSON.")
 	k.MinTTL(&o.MinTTL, "The least TTL that the provider takes.")
 	k.Zones()
 	k.Check(func() {

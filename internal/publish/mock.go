@@ -18,16 +18,17 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 var (
-	mockKind = rota.PublisherKind{
+	mockKind = settings.PublisherKind{
 		Type: "mock", Unseen: true,
-		New: func() rota.PublisherSettings { return &MockOptions{} },
+		New: func() settings.Publisher { return &MockOptions{} },
 	}
-	mockJSONKind = rota.PublisherKind{
+	mockJSONKind = settings.PublisherKind{
 		Type: "mockjson", Unseen: true,
-		New: func() rota.PublisherSettings { return &MockJSONOptions{} },
+		New: func() settings.Publisher { return &MockJSONOptions{} },
 	}
 )
 
@@ -38,7 +39,7 @@ type MockOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *MockOptions) Keys(k rota.PublisherKeys) {
+func (o *MockOptions) Keys(k settings.PublisherKeys) {
 	k.Path(&o.Zones, "zones", "File with a list of zones to begin with.")
 }
 
@@ -54,7 +55,7 @@ func (o *MockOptions) backend(c Common) (Backend, error) {
 type MockJSONOptions struct{ MockOptions }
 
 // Keys names the keys of the configuration.
-func (o *MockJSONOptions) Keys(k rota.PublisherKeys) {
+func (o *MockJSONOptions) Keys(k settings.PublisherKeys) {
 	o.MockOptions.Keys(k)
 	k.Path(&o.State, "state", "File that what was written is kept in.")
 }

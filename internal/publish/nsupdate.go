@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 var (
@@ -22,10 +23,10 @@ var (
 	knsupdateKind = nsupdateKindOf("knsupdate")
 )
 
-func nsupdateKindOf(program string) rota.PublisherKind {
-	return rota.PublisherKind{
+func nsupdateKindOf(program string) settings.PublisherKind {
+	return settings.PublisherKind{
 		Type: program, MaxRecords: bindMaxRecords,
-		New: func() rota.PublisherSettings {
+		New: func() settings.Publisher {
 			return &NSUpdateOptions{Command: []string{program}, Timeout: commandTimeout}
 		},
 	}
@@ -40,9 +41,9 @@ type NSUpdateOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *NSUpdateOptions) Keys(k rota.PublisherKeys) {
+func (o *NSUpdateOptions) Keys(k settings.PublisherKeys) {
 	k.Program(&o.Command, "command", "Path of the program, or its name. Default: the type.")
-	k.Servers(&o.Servers.Servers, "servers", rota.Required, primariesDoc)
+	k.Servers(&o.Servers.Servers, "servers", settings.Required, primariesDoc)
 	k.Timeout(&o.Timeout)
 	k.TSIG(&o.Servers.PlainReads)
 	k.ZoneOrZones()

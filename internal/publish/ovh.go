@@ -16,11 +16,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var ovhKind = rota.PublisherKind{
+var ovhKind = settings.PublisherKind{
 	Type: "ovh", MinTTL: ovhMinTTL, ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &OVHOptions{URL: ovhURL} },
+	New: func() settings.Publisher { return &OVHOptions{URL: ovhURL} },
 }
 
 const (
@@ -40,11 +41,11 @@ type OVHOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *OVHOptions) Keys(k rota.PublisherKeys) {
+func (o *OVHOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
-	k.Account(&o.ApplicationKey, "application_key", rota.Required, "Names the application.")
-	k.Secret(&o.ApplicationSecret, "application_secret", rota.Required, "Signs the requests.")
-	k.Secret(&o.ConsumerKey, "consumer_key", rota.Required, "With GET, POST, PUT and DELETE for /domain/zone*.")
+	k.Account(&o.ApplicationKey, "application_key", settings.Required, "Names the application.")
+	k.Secret(&o.ApplicationSecret, "application_secret", settings.Required, "Signs the requests.")
+	k.Secret(&o.ConsumerKey, "consumer_key", settings.Required, "With GET, POST, PUT and DELETE for /domain/zone*.")
 	k.Zones()
 }
 

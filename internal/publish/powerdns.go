@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var powerDNSKind = rota.PublisherKind{
+var powerDNSKind = settings.PublisherKind{
 	Type: "powerdns",
-	New:  func() rota.PublisherSettings { return &PowerDNSOptions{Server: powerDNSServer} },
+	New:  func() settings.Publisher { return &PowerDNSOptions{Server: powerDNSServer} },
 }
 
 // powerDNSServer is the id of the server in its own API.
@@ -34,10 +35,10 @@ type PowerDNSOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *PowerDNSOptions) Keys(k rota.PublisherKeys) {
+func (o *PowerDNSOptions) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Key)
-	k.Text(&o.Server, "server_id", rota.Optional, "")
+	k.Text(&o.Server, "server_id", settings.Optional, "")
 	k.Zones()
 }
 

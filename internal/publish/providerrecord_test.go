@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 func TestCanonicalSRVAndHTTPS(t *testing.T) {
@@ -50,7 +51,7 @@ func (target acceptanceTarget) writeSRVAndHTTPS(t *testing.T) {
 	const one, two = "0 1 5060 192-0-2-9." + name, "2 300 5060 2001-db8--1." + name
 	d := target.start(t)
 	b := d.backend()
-	kind := Kinds()[slices.IndexFunc(Kinds(), func(k rota.PublisherKind) bool { return k.Type == target.kind })]
+	kind := Kinds()[slices.IndexFunc(Kinds(), func(k settings.PublisherKind) bool { return k.Type == target.kind })]
 	for typ, byHand := range map[rota.Type]string{
 		rota.TypeSRV:   srvName + " 3600 IN SRV 5 5 5060 Old.example.net.",
 		rota.TypeHTTPS: name + " 3600 IN HTTPS 1 . alpn=h2 ipv4hint=192.0.2.2,192.0.2.1",

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
@@ -22,7 +23,7 @@ func useProxy(t *http.Transport, proxy rota.Secret) error {
 	choose := httpproxy.FromEnvironment().ProxyFunc()
 	switch proxy.Reveal() {
 	case "":
-	case rota.NoProxy:
+	case settings.NoProxy:
 		choose = func(*url.URL) (*url.URL, error) { return nil, nil }
 	default:
 		u, err := url.Parse(proxy.Reveal())

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // An API is reached through the proxy of the publisher, or else the one in the environment. If the proxy refuses, the
@@ -65,7 +65,7 @@ func TestProxy(t *testing.T) {
 		{"by the environment", there, "", good, "", by, ""},
 		{"but for what it names", api.URL, "", refusing, "127.0.0.1", "", ""},
 		{"by the publisher", there, withPassword, refusing, "example.com", by + "hush", ""},
-		{"not at all", api.URL, rota.NoProxy, refusing, "", "", ""},
+		{"not at all", api.URL, settings.NoProxy, refusing, "", "", ""},
 		{"refused", there, refusing, "", "", by, "refuses: HTTP 407"},
 		{"a proxy that is gone", there, gone.URL, "", "", "", "the proxy cannot be reached"},
 	} {

@@ -13,11 +13,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var rfc2136Kind = rota.PublisherKind{
+var rfc2136Kind = settings.PublisherKind{
 	Type: "rfc2136", MaxRecords: bindMaxRecords, URLKeys: []string{"transport"},
-	New: func() rota.PublisherSettings { return &RFC2136Options{Transport: TransportAuto} },
+	New: func() settings.Publisher { return &RFC2136Options{Transport: TransportAuto} },
 }
 
 // bindMaxRecords is the default of max-records-per-type in BIND. BIND refuses an UPDATE that would make an RRset
@@ -48,8 +49,8 @@ type RFC2136Options struct {
 const primariesDoc = "Primary name servers, tried in order; port 53 unless given."
 
 // Keys names the keys of the configuration.
-func (o *RFC2136Options) Keys(k rota.PublisherKeys) {
-	k.Servers(&o.Servers, "servers", rota.Required, primariesDoc)
+func (o *RFC2136Options) Keys(k settings.PublisherKeys) {
+	k.Servers(&o.Servers, "servers", settings.Required, primariesDoc)
 	k.Word(&o.Transport, "transport", []string{TransportAuto, TransportUDP, TransportTCP}, "auto (default): UDP, and TCP for what does not fit; udp; tcp.")
 	k.Choice(&o.NoTransfer, "zone_transfer", "off", "auto", "auto (default): many names are read by AXFR where the server allows it; off.")
 	k.TSIG(&o.PlainReads)

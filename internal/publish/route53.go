@@ -26,11 +26,12 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var route53Kind = rota.PublisherKind{
+var route53Kind = settings.PublisherKind{
 	Type: "route53", MaxRecords: 400, ReadEvery: providerReadEvery,
-	New: func() rota.PublisherSettings { return &Route53Options{Watch: true} },
+	New: func() settings.Publisher { return &Route53Options{Watch: true} },
 }
 
 // Route53Options configure Amazon Route 53. The zero value uses the credentials of other AWS programs: from the
@@ -53,18 +54,18 @@ type Route53Options struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *Route53Options) Keys(k rota.PublisherKeys) {
+func (o *Route53Options) Keys(k settings.PublisherKeys) {
 	k.RegionalAPI(&o.Endpoint, &o.Proxy)
-	k.Pattern(&o.Role, "role", rota.TextPattern{
+	k.Pattern(&o.Role, "role", settings.Pattern{
 		Want: "the ARN of a role", Pattern: `^arn:aws[a-z-]*:iam::[0-9]{12}:role/[\w+=,.@/-]{1,512}$`, Wrong: "is no role: want arn:aws:iam::ACCOUNT:role/NAME",
 	}, "ARN of a role to take on.")
-	k.Pattern(&o.Region, "region", rota.TextPattern{
+	k.Pattern(&o.Region, "region", settings.Pattern{
 		Want: "a region", Pattern: `^[a-z]{2}(-[a-z]+)+-[0-9]+$`, Wrong: "is no region: want one such as eu-central-1",
 	}, "Signed for. Default: the environment's, else us-east-1.")
-	k.Text(&o.Profile, "profile", rota.Optional, "Of the shared configuration files. Default: the environment's credentials.")
-	k.Account(&o.AccessKey, "access_key", rota.Optional, "Id of an access key, instead of the environment's or a profile's.")
-	k.Secret(&o.SecretKey, "secret_key", rota.Optional, "The secret of access_key.")
-	k.Pattern(&o.Zone, "zone_id", rota.TextPattern{
+	k.Text(&o.Profile, "profile", settings.Optional, "Of the shared configuration files. Default: the environment's credentials.")
+	k.Account(&o.AccessKey, "access_key", settings.Optional, "Id of an access key, instead of the environment's or a profile's.")
+	k.Secret(&o.SecretKey, "secret_key", settings.Optional, "The secret of access_key.")
+	k.Pattern(&o.Zone, "zone_id", settings.Pattern{
 		Want: "the id of a hosted zone", Pattern: `^Z[A-Z0-9]{1,31}$`, Wrong: "is no id of a hosted zone: want one such as Z0123456789ABCDEFGHIJ",
 	}, "Of the only hosted zone to be written. Default: found by name.")
 	k.Bool(&o.Private, "private", "Of zones that exist both public and private, the private one is meant.")

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // fakeRoute53 is Route 53 as its API reference and its users describe it. It sorts record sets by their labels from
@@ -499,7 +500,7 @@ func TestRoute53Options(t *testing.T) {
 		}
 	}
 	t.Setenv("HTTPS_PROXY", "http://proxy.example:3128")
-	for proxy, want := range map[string]string{"": "proxy.example:3128", rota.NoProxy: "", "http://other.example:8080": "other.example:8080"} {
+	for proxy, want := range map[string]string{"": "proxy.example:3128", settings.NoProxy: "", "http://other.example:8080": "other.example:8080"} {
 		b, err := NewRoute53(Route53Options{AccessKey: hide("AKIA"), SecretKey: hide("hush"), Proxy: hide(proxy)})
 		if err != nil {
 			t.Fatal(err)

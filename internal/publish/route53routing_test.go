@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 type r53Geo struct {
@@ -213,7 +214,7 @@ func TestLostVariantIsRepairedAtOnce(t *testing.T) {
 }
 
 func TestRoute53Unroutable(t *testing.T) {
-	var o rota.RoutingSettings = &Route53Options{}
+	var o settings.Routing = &Route53Options{}
 	got := o.Unroutable(rota.Site{Networks: make([]netip.Prefix, 3), Areas: []rota.Area{"south-america", "SA", "US-CA", "DE-BY", rota.AreaDefault}})
 	if want := []string{"3 networks", "DE-BY"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

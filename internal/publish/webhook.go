@@ -16,11 +16,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
-var webhookKind = rota.PublisherKind{
+var webhookKind = settings.PublisherKind{
 	Type: "webhook",
-	New:  func() rota.PublisherSettings { return &WebhookOptions{Timeout: commandTimeout} },
+	New:  func() settings.Publisher { return &WebhookOptions{Timeout: commandTimeout} },
 }
 
 // minWebhookSecret is the minimum length of the secret in bytes.
@@ -39,9 +40,9 @@ type WebhookOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *WebhookOptions) Keys(k rota.PublisherKeys) {
+func (o *WebhookOptions) Keys(k settings.PublisherKeys) {
 	k.EncryptedAPI(&o.URL, &o.Proxy)
-	k.Secret(&o.Secret, "secret", rota.Required, fmt.Sprintf("Signs what is sent; at least %d bytes.", minWebhookSecret))
+	k.Secret(&o.Secret, "secret", settings.Required, fmt.Sprintf("Signs what is sent; at least %d bytes.", minWebhookSecret))
 	k.Bool(&o.Signed, "signed", "Replies without a signature are not believed.")
 	k.Timeout(&o.Timeout)
 	k.Zones()

@@ -16,12 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-var zoneFileKind = rota.PublisherKind{
+var zoneFileKind = settings.PublisherKind{
 	Type: "zonefile",
-	New:  func() rota.PublisherSettings { return &ZoneFileOptions{Timeout: commandTimeout} },
+	New:  func() settings.Publisher { return &ZoneFileOptions{Timeout: commandTimeout} },
 }
 
 // ZoneFileOptions configure a ZoneFile.
@@ -34,10 +35,10 @@ type ZoneFileOptions struct {
 }
 
 // Keys names the keys of the configuration.
-func (o *ZoneFileOptions) Keys(k rota.PublisherKeys) {
+func (o *ZoneFileOptions) Keys(k settings.PublisherKeys) {
 	k.Path(&o.Path, "path", "Of the zone file.")
 	k.Zone("The zone it holds. Default: the one of its SOA record.")
-	k.Command(&o.Reload, "reload", rota.Optional, "Program and arguments that make the name server read the file again.")
+	k.Command(&o.Reload, "reload", settings.Optional, "Program and arguments that make the name server read the file again.")
 	k.Timeout(&o.Timeout)
 }
 

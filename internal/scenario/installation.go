@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -78,7 +79,7 @@ func (in *Installation) addPublisher(p config.Publisher) {
 	if p.Type == "rfc2136" {
 		out.WriteTime = updateTime
 	}
-	if s, ok := p.Settings.(rota.RoutingSettings); ok && s.Routes() {
+	if s, ok := p.Settings.(settings.Routing); ok && s.Routes() {
 		in.assume("The areas and weights of publisher %s are left out.", p.Name)
 	}
 	in.Publishers = append(in.Publishers, out)

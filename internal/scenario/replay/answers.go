@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // margin is how much later than recorded an answer may come in a test: times are rounded, and reports and writes take a moment.
@@ -49,7 +50,7 @@ func (r *replay) addExpectations() {
 		}
 		for _, name := range v.Publish {
 			p := r.publisher(name)
-			routing, _ := p.Settings.(rota.RoutingSettings)
+			routing, _ := p.Settings.(settings.Routing)
 			switch {
 			case p.DryRun:
 			case name == rota.Embedded:
