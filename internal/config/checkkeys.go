@@ -17,22 +17,37 @@ import (
 
 // timingKeys are the keys that defaults, services and checks share.
 var timingKeys = []field{
-	{key: "interval", doc: "Between probes. Default: 10s.", shape: interval, bind: to(func(t *rota.Timing) any { return &t.Interval })},
 	{
-		key: "timeout", doc: "Of one probe, from the first packet to the last byte. Default: 3s, or the interval when that is less.",
+		key: "interval", request: allowed, doc: "Between probes. Default: 10s.", shape: interval,
+		bind: to(func(t *rota.Timing) any { return &t.Interval }),
+	},
+	{
+		key: "timeout", request: allowed,
+		doc:   "Of one probe, from the first packet to the last byte. Default: 3s, or the interval when that is less.",
 		shape: duration(time.Millisecond, time.Hour), bind: to(func(t *rota.Timing) any { return &t.Timeout }),
 	},
 	{
-		key: "fast_interval", doc: "Between probes while the state is changing. Default: 1s, or the interval when that is less.",
+		key: "fast_interval", request: allowed,
+		doc:   "Between probes while the state is changing. Default: 1s, or the interval when that is less.",
 		shape: interval, bind: to(func(t *rota.Timing) any { return &t.FastInterval }),
 	},
 	{
-		key: "slow_interval", doc: "Between probes of what has been down for ten minutes, or is disabled. Default: 30s, or the interval when that is more.",
+		key: "slow_interval", request: allowed,
+		doc:   "Between probes of what has been down for ten minutes, or is disabled. Default: 30s, or the interval when that is more.",
 		shape: interval, bind: to(func(t *rota.Timing) any { return &t.SlowInterval }),
 	},
-	{key: "fall", doc: "Failures that make a target down. Default: 3.", shape: fall, bind: to(func(t *rota.Timing) any { return &t.Fall })},
-	{key: "rise", doc: "Successes in a row that bring it back. Default: 2.", shape: fall, bind: to(func(t *rota.Timing) any { return &t.Rise })},
-	{key: "ok", doc: "Successes in a row that forget earlier failures. Default: as many as fall.", shape: fall, bind: to(func(t *rota.Timing) any { return &t.OK })},
+	{
+		key: "fall", request: allowed, doc: "Failures that make a target down. Default: 3.", shape: fall,
+		bind: to(func(t *rota.Timing) any { return &t.Fall }),
+	},
+	{
+		key: "rise", request: allowed, doc: "Successes in a row that bring it back. Default: 2.", shape: fall,
+		bind: to(func(t *rota.Timing) any { return &t.Rise }),
+	},
+	{
+		key: "ok", request: allowed, doc: "Successes in a row that forget earlier failures. Default: as many as fall.", shape: fall,
+		bind: to(func(t *rota.Timing) any { return &t.OK }),
+	},
 }
 
 // Kinds of checks that share keys.
@@ -54,7 +69,8 @@ func choosesTLS(k rota.CheckKind) bool   { return k.TLS == rota.MaybeTLS }
 // checkKeys are the keys of what a check asks, in the order of the documentation. A new key is a row here and a field of rota.Check.
 var checkKeys = slices.Concat([]field{
 	{
-		key: "port", doc: "Port to connect to.", shape: integer(1, 65535), bind: to(func(c *rota.Check) any { return &c.Port }),
+		key: "port", request: allowed,
+		doc: "Port to connect to.", shape: integer(1, 65535), bind: to(func(c *rota.Check) any { return &c.Port }),
 		when: connectsToPort,
 	},
 	{
@@ -67,25 +83,30 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return c.Source }),
 	},
 	{
-		key: "path", doc: "Path and query. Default: /, and /metrics of a node_exporter.", only: slices.Concat(web, exporters),
+		key: "path", request: allowed,
+		doc: "Path and query. Default: /, and /metrics of a node_exporter.", only: slices.Concat(web, exporters),
 		shape: placed(scalar{want: "a path", json: "string", pattern: `^/|\$\{`, parse: parsePath}),
 		bind:  bindSent("path", func(c *rota.Check) (*string, *rota.SecretSource) { return &c.Path, &c.PathFrom }),
 	},
 	{
-		key: "host", doc: "Host header, and SNI unless server_name says otherwise; {}: the endpoint's address. Default: the service's name.",
+		key: "host", request: allowed,
+		doc:   "Host header, and SNI unless server_name says otherwise; {}: the endpoint's address. Default: the service's name.",
 		shape: checkHost, only: web,
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Host = n.text }, func(c *rota.Check) any { return cmp.Or(c.Host, itself) }),
 	},
 	{
-		key: "method", doc: "GET (default), HEAD, OPTIONS, POST, PUT or PATCH.", shape: word("GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH"),
+		key: "method", request: allowed,
+		doc: "GET (default), HEAD, OPTIONS, POST, PUT or PATCH.", shape: word("GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH"),
 		only: web, bind: to(func(c *rota.Check) any { return &c.Method }),
 	},
 	{
-		key: "data", doc: "Body of the request, with POST, PUT or PATCH. Set its type under header.", shape: placed(sent(rota.MaxData)), only: web,
+		key: "data", request: ownValueOnly,
+		doc: "Body of the request, with POST, PUT or PATCH. Set its type under header.", shape: placed(sent(rota.MaxData)), only: web,
 		bind: bindSent("data", func(c *rota.Check) (*string, *rota.SecretSource) { return &c.Data, &c.DataFrom }),
 	},
 	{
-		key: "status", doc: "Accepted codes, ranges such as 200-299, classes such as 2xx. Default: 200-399.", only: web,
+		key: "status", request: allowed,
+		doc: "Accepted codes, ranges such as 200-299, classes such as 2xx. Default: 200-399.", only: web,
 		shape: list{
 			of: scalar{want: "a status", pattern: `^([1-5][0-9][0-9](-[1-5][0-9][0-9])?|[1-5]xx)$`, parse: parsed(parseStatus)}, single: true, least: 1,
 		},
@@ -98,7 +119,8 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return c.Status }),
 	},
 	{
-		key: "body", doc: "Regular expression (RE2) that the body must match; ignore: the head of an answer is enough, as for pages without end.",
+		key: "body", request: allowed,
+		doc:   "Regular expression (RE2) that the body must match; ignore: the head of an answer is enough, as for pages without end.",
 		shape: regexpr, only: web,
 		bind: by(func(_ *scope, n *node, c *rota.Check) {
 			if c.Body = n.text; c.Body == bodyIgnored {
@@ -112,11 +134,11 @@ var checkKeys = slices.Concat([]field{
 		}),
 	},
 	{
-		key: "body_not", doc: "Regular expression (RE2) that the body must not match.", shape: regexpr, only: web,
+		key: "body_not", request: allowed, doc: "Regular expression (RE2) that the body must not match.", shape: regexpr, only: web,
 		bind: to(func(c *rota.Check) any { return &c.BodyNot }),
 	},
 	{
-		key: "header", doc: "Header fields to send.", only: web,
+		key: "header", request: ownValueOnly, doc: "Header fields to send.", only: web,
 		shape: dict{what: "header", keys: anyKey, key: sentHeader, of: placed(scalar{want: "a text", parse: lines(rota.MaxSend)})},
 		bind: by(func(s *scope, n *node, c *rota.Check) {
 			c.Header = s.b.sentHeaders(n)
@@ -124,75 +146,94 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return headersNode(c.Header) }),
 	},
 	{
-		key: "expect_header", doc: "Header fields of the answer: regular expressions (RE2); empty: present.", only: web,
+		key: "expect_header", request: allowed,
+		doc: "Header fields of the answer: regular expressions (RE2); empty: present.", only: web,
 		shape: dict{what: "header", keys: anyKey, key: headerName, of: regexpr},
 		bind:  by(func(_ *scope, n *node, c *rota.Check) { c.ExpectHeader = headers(n) }, func(c *rota.Check) any { return headersNode(c.ExpectHeader) }),
 	},
 	{
-		key: "json", doc: "Values that a JSON answer must have, by pointer (RFC 6901): what they equal, a list of accepted values, or a comparison such as \"< 90\".", only: web,
+		key: "json", request: allowed,
+		doc: "Values that a JSON answer must have, by pointer (RFC 6901): what they equal, a list of accepted values, or a comparison such as \"< 90\".", only: web,
 		shape: dict{what: "value", keys: anyKey, of: list{of: scalar{want: "a value", null: true}, single: true, least: 1, most: 16}},
 		bind:  by(func(s *scope, n *node, c *rota.Check) { c.JSON = jsonRules(s.report, n) }, func(c *rota.Check) any { return jsonNode(c.JSON) }),
 	},
 	{
-		key: "follow", doc: "Redirects: false (default) or same: to the same address and port.", shape: word("false", "same"), only: web,
+		key: "follow", request: allowed,
+		doc: "Redirects: false (default) or same: to the same address and port.", shape: word("false", "same"), only: web,
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Follow = n.text == "same" }, func(c *rota.Check) any {
 			return map[bool]string{true: "same"}[c.Follow]
 		}),
 	},
 	{
-		key: "query", doc: "Name asked for.", shape: domain, must: true, only: queries,
+		key: "query", request: allowed, doc: "Name asked for.", shape: domain, must: true, only: queries,
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Query = nameOr(n, "").String() }, func(c *rota.Check) any { return c.Query }),
 	},
 	{
-		key: "query_type", doc: "Type of record asked for. Default: A.", shape: scalar{want: "a record type", json: "string", parse: parseQueryType},
+		key: "query_type", request: allowed,
+		doc: "Type of record asked for. Default: A.", shape: scalar{want: "a record type", json: "string", parse: parseQueryType},
 		only: queries, bind: to(func(c *rota.Check) any { return &c.QueryType }),
 	},
 	{
-		key: "rcode", doc: "Accepted answers. Default: NOERROR.", shape: list{of: word(rcodes()...), single: true, least: 1}, only: queries,
+		key: "rcode", request: allowed,
+		doc: "Accepted answers. Default: NOERROR.", shape: list{of: word(rcodes()...), single: true, least: 1}, only: queries,
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.RCode = joined(elements(n)) }, func(c *rota.Check) any { return strings.Split(c.RCode, ",") }),
 	},
-	{key: "transport", doc: "udp (default) or tcp.", shape: word("udp", "tcp"), only: queries, bind: to(func(c *rota.Check) any { return &c.Transport })},
-	{key: "recurse", doc: "true: recursion is asked for.", shape: boolean, only: queries, bind: to(func(c *rota.Check) any { return &c.Recurse })},
 	{
-		key: "expect", doc: "Regular expression (RE2) that the records of the answer must match, one a line: type and data.", shape: regexpr,
+		key: "transport", request: allowed, doc: "udp (default) or tcp.", shape: word("udp", "tcp"), only: queries,
+		bind: to(func(c *rota.Check) any { return &c.Transport }),
+	},
+	{
+		key: "recurse", request: allowed, doc: "true: recursion is asked for.", shape: boolean, only: queries,
+		bind: to(func(c *rota.Check) any { return &c.Recurse }),
+	},
+	{
+		key: "expect", request: allowed,
+		doc: "Regular expression (RE2) that the records of the answer must match, one a line: type and data.", shape: regexpr,
 		only: queries, bind: to(func(c *rota.Check) any { return &c.Expect }),
 	},
 	{
-		key: "greeting", doc: "Regular expression (RE2) that the endpoint's first bytes must match. Nothing is sent before.", shape: regexpr,
+		key: "greeting", request: allowed,
+		doc: "Regular expression (RE2) that the endpoint's first bytes must match. Nothing is sent before.", shape: regexpr,
 		only: streams, bind: to(func(c *rota.Check) any { return &c.Greeting }),
 	},
 	{
-		key: "send", doc: "Text written after connecting, in UTF-8.", shape: placed(sent(rota.MaxSend)), only: slices.Concat(dialogs, []rota.Kind{rota.KindAgentCheck}),
+		key: "send", request: ownValueOnly,
+		doc: "Text written after connecting, in UTF-8.", shape: placed(sent(rota.MaxSend)), only: slices.Concat(dialogs, []rota.Kind{rota.KindAgentCheck}),
 		bind: bindSent("send", func(c *rota.Check) (*string, *rota.SecretSource) { return &c.Send, &c.SendFrom }),
 	},
 	{
-		key: "expect", doc: "Regular expression (RE2) that what is read must match.", shape: regexpr,
+		key: "expect", request: allowed, doc: "Regular expression (RE2) that what is read must match.", shape: regexpr,
 		only: dialogs, bind: to(func(c *rota.Check) any { return &c.Expect }),
 	},
 	{
-		key: "send_hex", doc: "Instead of send: bytes in hexadecimal. Spaces are ignored.", only: dialogs,
+		key: "send_hex", request: ownValueOnly, doc: "Instead of send: bytes in hexadecimal. Spaces are ignored.", only: dialogs,
 		shape: scalar{want: "bytes in hexadecimal", json: "string", parse: parsed(parseHex)},
 		bind:  by(func(s *scope, n *node, c *rota.Check) { c.SendHex = s.b.sentHex(n) }, func(c *rota.Check) any { return c.SendHex }),
 	},
 	{
-		key: "expect_hex", doc: "Instead of expect: regular expression (RE2) for the answer in hexadecimal. Spaces and case are ignored.", only: dialogs,
+		key: "expect_hex", request: allowed,
+		doc: "Instead of expect: regular expression (RE2) for the answer in hexadecimal. Spaces and case are ignored.", only: dialogs,
 		shape: scalar{want: "a regular expression", json: "string", parse: parsed(parseHexPattern)},
 		bind:  toParsed(parseHexPattern, func(c *rota.Check) *string { return &c.ExpectHex }),
 	},
 	{
-		key: "starttls", doc: "The protocol in which the handshake is asked for.", shape: word("smtp", "imap", "postgres", "ldap"),
+		key: "starttls", request: allowed,
+		doc: "The protocol in which the handshake is asked for.", shape: word("smtp", "imap", "postgres", "ldap"),
 		only: []rota.Kind{rota.KindTLS}, bind: to(func(c *rota.Check) any { return &c.StartTLS }),
 	},
 	{
-		key: "accept_refused", doc: "true: a refused connection is up, too, because the machine has answered.", shape: boolean, only: []rota.Kind{rota.KindTCP},
+		key: "accept_refused", request: allowed,
+		doc: "true: a refused connection is up, too, because the machine has answered.", shape: boolean, only: []rota.Kind{rota.KindTCP},
 		bind: to(func(c *rota.Check) any { return &c.AcceptRefused }),
 	},
 	{
-		key: "proxy_protocol", doc: "v1 or v2: each connection begins with the PROXY protocol, as HAProxy's send-proxy.", shape: word("v1", "v2"),
+		key: "proxy_protocol", request: allowed,
+		doc: "v1 or v2: each connection begins with the PROXY protocol, as HAProxy's send-proxy.", shape: word("v1", "v2"),
 		only: slices.Concat(web, streams, []rota.Kind{rota.KindGRPC}), bind: to(func(c *rota.Check) any { return &c.ProxyProtocol }),
 	},
 	{
-		key: "max_body", doc: "Bytes read of an answer. Default: 65536, and 4 MiB of a node_exporter.", shape: integer(1, rota.LimitMaxBody),
+		key: "max_body", request: allowed,
+		doc: "Bytes read of an answer. Default: 65536, and 4 MiB of a node_exporter.", shape: integer(1, rota.LimitMaxBody),
 		only: slices.Concat(web, streams, exporters),
 		bind: by(func(_ *scope, n *node, c *rota.Check) {
 			if c.MaxBody != rota.NoBody {
@@ -201,7 +242,8 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return max(c.MaxBody, 0) }),
 	},
 	{
-		key: "rules", doc: "Limits for the machine's metrics: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
+		key: "rules", request: allowed,
+		doc:   "Limits for the machine's metrics: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
 		shape: rules(), only: exporters,
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Rules = metricRules(s.report, n) }, func(c *rota.Check) any {
 			m := mapOf()
@@ -217,7 +259,7 @@ var checkKeys = slices.Concat([]field{
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Command = s.b.command(n) }, func(c *rota.Check) any { return c.Command }),
 	},
 	{
-		key: "on_error", doc: "State of the endpoint when its exporter, command or agent fails. Default: unknown.",
+		key: "on_error", request: allowed, doc: "State of the endpoint when its exporter, command or agent fails. Default: unknown.",
 		shape: word("unknown", "down"), only: []rota.Kind{rota.KindNodeExporter, rota.KindExec, rota.KindAgentCheck},
 		bind: by(func(_ *scope, n *node, c *rota.Check) {
 			if n.text == rota.Down.String() {
@@ -226,15 +268,17 @@ var checkKeys = slices.Concat([]field{
 		}, func(c *rota.Check) any { return c.OnError.String() }),
 	},
 	{
-		key: "ping", doc: "false: the exporter is asked although the machine answers no ICMP. Default: true.", shape: boolean, zero: true, only: exporters,
+		key: "ping", request: allowed,
+		doc: "false: the exporter is asked although the machine answers no ICMP. Default: true.", shape: boolean, zero: true, only: exporters,
 		bind: by(func(_ *scope, n *node, c *rota.Check) { c.NoPing = !boolOr(n, true) }, func(c *rota.Check) any { return !c.NoPing }),
 	},
 	{
-		key: "service", doc: "Service name (grpc.health.v1). Default: the server as a whole.", only: []rota.Kind{rota.KindGRPC},
+		key: "service", request: allowed,
+		doc: "Service name (grpc.health.v1). Default: the server as a whole.", only: []rota.Kind{rota.KindGRPC},
 		shape: scalar{want: "the name of a service", json: "string", parse: parseGRPCService}, bind: to(func(c *rota.Check) any { return &c.Service }),
 	},
 	{
-		key: "tls", doc: "true: over TLS.", shape: boolean, when: choosesTLS,
+		key: "tls", request: allowed, doc: "true: over TLS.", shape: boolean, when: choosesTLS,
 		bind: to(func(c *rota.Check) any { return &c.TLS }),
 	},
 	{
@@ -247,27 +291,38 @@ var checkKeys = slices.Concat([]field{
 		}},
 		bind: by(func(s *scope, n *node, c *rota.Check) { c.Auth = s.b.auth(n) }, func(c *rota.Check) any { return authNode(c.Auth) }),
 	},
-	{key: "http2", doc: "true: HTTP/2 is required.", shape: boolean, only: web, bind: to(func(c *rota.Check) any { return &c.HTTP2 })},
 	{
-		key: "drain_header", doc: "Header field of an answer by which an endpoint announces that it is draining; \"-\": none. Default: Rota-Drain.", only: web,
+		key: "http2", request: allowed, doc: "true: HTTP/2 is required.", shape: boolean, only: web,
+		bind: to(func(c *rota.Check) any { return &c.HTTP2 }),
+	},
+	{
+		key: "drain_header", request: allowed,
+		doc: "Header field of an answer by which an endpoint announces that it is draining; \"-\": none. Default: Rota-Drain.", only: web,
 		shape: scalar{want: "the name of a header field", json: "string", parse: headerName}, bind: to(func(c *rota.Check) any { return &c.DrainHeader }),
 	},
-	{key: "reuse", doc: "true: one connection serves many probes.", shape: boolean, only: web, bind: to(func(c *rota.Check) any { return &c.Reuse })},
 	{
-		key: "watch", doc: "true: a connection is held between probes, and a probe runs at once when it closes.", shape: boolean,
+		key: "reuse", request: allowed, doc: "true: one connection serves many probes.", shape: boolean, only: web,
+		bind: to(func(c *rota.Check) any { return &c.Reuse }),
+	},
+	{
+		key: "watch", request: allowed,
+		doc: "true: a connection is held between probes, and a probe runs at once when it closes.", shape: boolean,
 		only: slices.Concat(web, []rota.Kind{rota.KindTCP}), bind: to(func(c *rota.Check) any { return &c.Watch }),
 	},
 }, tlsKeys, []field{
 	{
-		key: "count", doc: "Echo requests a probe; of tcp connections, of which one has to succeed. Default: 1.", shape: integer(1, rota.MaxCount),
+		key: "count", request: allowed,
+		doc: "Echo requests a probe; of tcp connections, of which one has to succeed. Default: 1.", shape: integer(1, rota.MaxCount),
 		only: []rota.Kind{rota.KindICMP, rota.KindTCP}, bind: to(func(c *rota.Check) any { return &c.Count }),
 	},
 	{
-		key: "loss", doc: "Packet loss at which the target is down. Default: 100%.", shape: percent, only: []rota.Kind{rota.KindICMP},
+		key: "loss", request: allowed,
+		doc: "Packet loss at which the target is down. Default: 100%.", shape: percent, only: []rota.Kind{rota.KindICMP},
 		bind: to(func(c *rota.Check) any { return &c.Loss }),
 	},
 	{
-		key: "max_age", doc: "An older report counts as unknown. Default: 45s.", shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
+		key: "max_age", request: allowed,
+		doc: "An older report counts as unknown. Default: 45s.", shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
 		bind: to(func(c *rota.Check) any { return &c.MaxAge }),
 	},
 })
@@ -275,14 +330,18 @@ var checkKeys = slices.Concat([]field{
 // tlsKeys are the keys of checks that connect over TLS.
 var tlsKeys = []field{
 	{
-		key: "server_name", doc: "SNI, and the name the certificate must carry.", shape: hostOrIP, when: canUseTLS,
+		key: "server_name", request: allowed, doc: "SNI, and the name the certificate must carry.", shape: hostOrIP, when: canUseTLS,
 		bind: to(func(c *rota.Check) any { return &c.ServerName }),
 	},
 	{
-		key: "verify", doc: "How the certificate is verified: strict (default), ca (whatever its name) or none.", shape: word("strict", "ca", "none"), when: canUseTLS,
+		key: "verify", request: allowed,
+		doc: "How the certificate is verified: strict (default), ca (whatever its name) or none.", shape: word("strict", "ca", "none"), when: canUseTLS,
 		bind: to(func(c *rota.Check) any { return &c.Verify }),
 	},
-	{key: "cert_days", doc: "Fewer days left than this is down.", shape: integer(0, 3650), when: canUseTLS, bind: to(func(c *rota.Check) any { return &c.CertDays })},
+	{
+		key: "cert_days", request: allowed, doc: "Fewer days left than this is down.", shape: integer(0, 3650), when: canUseTLS,
+		bind: to(func(c *rota.Check) any { return &c.CertDays }),
+	},
 	{
 		key: "client_cert", doc: "Certificate chain to show, in PEM: a path or {file:}, {env:}, {credential:}.", shape: material(), when: canUseTLS,
 		bind: bindPEM("certificate", func(c *rota.Check) *rota.SecretSource { return &c.ClientCert }),
@@ -300,7 +359,8 @@ var tlsKeys = []field{
 // useKeys are the keys of how a check is used; what it asks does not depend on them.
 var useKeys = []field{
 	{
-		key: "role", doc: "required (default) or observe: reported, never decides.", shape: word("required", "observe"),
+		key: "role", request: allowed,
+		doc: "required (default) or observe: reported, never decides.", shape: word("required", "observe"),
 		bind: by(func(_ *scope, n *node, u *rota.Use) { u.Observe = n.text == "observe" }, func(u *rota.Use) any {
 			return map[bool]string{true: "observe", false: "required"}[u.Observe]
 		}),
@@ -341,9 +401,12 @@ func keysOfKind(k rota.CheckKind) []field {
 	return fields
 }
 
+// useKey names the check under checks that a map changes.
+var useKey = field{key: "use", request: allowed, doc: "Name of a check.", shape: required, must: true}
+
 // useFields are the keys of {use: NAME, …}: every key of every kind; the kind that is used decides which of them it has.
 func useFields(kinds []variant) []field {
-	fields := []field{{key: "use", doc: "Name of a check.", shape: required, must: true}}
+	fields := []field{useKey}
 	for _, k := range kinds {
 		for _, f := range k.fields {
 			if !slices.ContainsFunc(fields, func(g field) bool { return g.key == f.key }) {

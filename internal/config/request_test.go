@@ -341,3 +341,12 @@ func TestEachRequestCostsTheSame(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestAccessOfKeys(t *testing.T) {
+	rows := []field{{key: "new"}, {key: "open", request: allowed}, {key: "twice", request: allowed}, {key: "twice"}}
+	for key, want := range map[string]requestAccess{"new": fileOnly, "open": allowed, "twice": fileOnly, "unknown": fileOnly} {
+		if got := accessOf(rows, key); got != want {
+			t.Errorf("key %s has the access %d, want %d", key, got, want)
+		}
+	}
+}

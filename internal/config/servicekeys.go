@@ -13,7 +13,8 @@ import (
 // endpointKeys are the keys of an endpoint. A new key is a row here and a field of rota.Endpoint. Checks are read by hand, as there are two keys for them.
 var endpointKeys = []field{
 	{
-		key: "address", doc: "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published.", shape: addressOrHost, must: true, or: "alias",
+		key: "address", request: allowed,
+		doc: "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published.", shape: addressOrHost, must: true, or: "alias",
 		lack: "an endpoint without an address: write address: 192.0.2.10, also with a check of type agent",
 		bind: by(func(s *scope, n *node, e *rota.Endpoint) { s.addressOrHost(n, e) }, func(e *rota.Endpoint) any {
 			if e.Alias {
@@ -26,7 +27,8 @@ var endpointKeys = []field{
 		}),
 	},
 	{
-		key: "alias", doc: "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it.",
+		key: "alias", request: allowed,
+		doc:   "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it.",
 		shape: scalar{want: "a host name", json: "string", parse: parsed(parseAlias), doubt: relativeName}, zero: true,
 		bind: by(func(_ *scope, n *node, e *rota.Endpoint) { e.Name, e.Alias = nameOr(n, ""), true }, func(e *rota.Endpoint) any {
 			if !e.Alias {
@@ -35,22 +37,36 @@ var endpointKeys = []field{
 			return e.Name
 		}),
 	},
-	{key: "monitor", doc: "Probed instead of the address.", shape: address, bind: bindAddress(func(e *rota.Endpoint) *netip.Addr { return &e.Monitor })},
 	{
-		key: "weight", doc: "Share of the answers within its priority. Default: 1.", shape: integer(0, 65535), zero: true,
+		key: "monitor", request: allowed, doc: "Probed instead of the address.", shape: address,
+		bind: bindAddress(func(e *rota.Endpoint) *netip.Addr { return &e.Monitor }),
+	},
+	{
+		key: "weight", request: allowed,
+		doc: "Share of the answers within its priority. Default: 1.", shape: integer(0, 65535), zero: true,
 		bind: to(func(e *rota.Endpoint) any { return &e.Weight }),
 	},
-	{key: "priority", doc: "Lower is preferred. Default: 1.", shape: integer(0, 65535), zero: true, bind: to(func(e *rota.Endpoint) any { return &e.Priority })},
-	{key: "site", doc: "Its site, such as a data centre.", shape: required, bind: to(func(e *rota.Endpoint) any { return &e.Site })},
+	{
+		key: "priority", request: allowed, doc: "Lower is preferred. Default: 1.", shape: integer(0, 65535), zero: true,
+		bind: to(func(e *rota.Endpoint) any { return &e.Priority }),
+	},
+	{
+		key: "site", request: allowed, doc: "Its site, such as a data centre.", shape: required,
+		bind: to(func(e *rota.Endpoint) any { return &e.Site }),
+	},
 	{key: "place", hint: "write site: NAME, and its clients in sites.NAME.serves"},
 	{key: "capacity", hint: "write weight, or let policy.balance find the weights"},
-	{key: "labels", doc: "For matching.", shape: labels, bind: to(func(e *rota.Endpoint) any { return &e.Labels })},
 	{
-		key: "agent", doc: "Name of the token by which the endpoint reports its own state, with a check of type agent.", shape: required,
+		key: "labels", request: allowed, doc: "For matching.", shape: labels,
+		bind: to(func(e *rota.Endpoint) any { return &e.Labels }),
+	},
+	{
+		key: "agent", request: allowed,
+		doc: "Name of the token by which the endpoint reports its own state, with a check of type agent.", shape: required,
 		bind: to(func(e *rota.Endpoint) any { return &e.Agent }),
 	},
-	{key: "check", doc: "One check, instead of the service's.", shape: inlineCheck{}},
-	{key: "checks", doc: "Checks, instead of the service's.", shape: list{of: inlineCheck{}, most: maxChecks}},
+	{key: "check", request: allowed, doc: "One check, instead of the service's.", shape: inlineCheck{}},
+	{key: "checks", request: allowed, doc: "Checks, instead of the service's.", shape: list{of: inlineCheck{}, most: maxChecks}},
 }
 
 // templateEndpointKeys are the keys of what each endpoint of a template has.
@@ -80,15 +96,19 @@ func servicesShape() shape {
 	return dict{what: "service", keys: domainNames, key: parsed(parseHost), of: service()}
 }
 
-func service() shape {
+func service() object {
 	return object{name: "service", fields: slices.Concat(configuredKeys, serviceKeys, timingKeys)}
 }
 
 // configuredKeys are what a service has that is configured and not made of a template.
 var configuredKeys = []field{
-	{key: "endpoints", doc: "Addresses that can answer, or host names that have them.", shape: list{of: endpoint(), least: 1, most: rota.MaxEndpoints}, must: true},
 	{
-		key: "disabled", doc: "true: its records stay as they are, whatever its checks say, and these come at slow_interval.", shape: boolean,
+		key: "endpoints", request: allowed, doc: "Addresses that can answer, or host names that have them.",
+		shape: list{of: endpoint(), least: 1, most: rota.MaxEndpoints}, must: true,
+	},
+	{
+		key: "disabled", request: allowed,
+		doc: "true: its records stay as they are, whatever its checks say, and these come at slow_interval.", shape: boolean,
 		bind: to(func(v *rota.Service) any { return &v.Disabled }),
 	},
 	{
@@ -101,29 +121,35 @@ var configuredKeys = []field{
 // hand, and safety on top of what stands for all services.
 var serviceKeys = []field{
 	{
-		key: "ttl", doc: "Of the records, in seconds or as a duration. Default: 30s.", shape: ttl, zero: true,
+		key: "ttl", request: allowed, doc: "Of the records, in seconds or as a duration. Default: 30s.", shape: ttl, zero: true,
 		bind: to(func(v *rota.Service) any { return &v.TTL }),
 	},
-	{key: "zone", doc: "Zone that holds the name. Default: found.", shape: domain, bind: to(func(v *rota.Service) any { return &v.Zone })},
-	{key: "check", doc: "One check: a name, or a URL with {} for the address.", shape: inlineCheck{}},
-	{key: "checks", doc: "Checks, in order.", shape: list{of: inlineCheck{}, most: maxChecks}},
 	{
-		key: "policy", doc: "How an answer is picked.", shape: object{name: "policy", fields: policyKeys},
+		key: "zone", request: allowed, doc: "Zone that holds the name. Default: found.", shape: domain,
+		bind: to(func(v *rota.Service) any { return &v.Zone }),
+	},
+	{key: "check", request: allowed, doc: "One check: a name, or a URL with {} for the address.", shape: inlineCheck{}},
+	{key: "checks", request: allowed, doc: "Checks, in order.", shape: list{of: inlineCheck{}, most: maxChecks}},
+	{
+		key: "policy", request: allowed, doc: "How an answer is picked.", shape: object{name: "policy", fields: policyKeys},
 		bind: inside(policyKeys, func(v *rota.Service) any { return &v.Policy }),
 	},
 	{
-		key: "records", doc: "HTTPS and SRV records that change together with the addresses.", shape: object{name: "records", fields: recordsKeys},
+		key: "records", request: allowed,
+		doc: "HTTPS and SRV records that change together with the addresses.", shape: object{name: "records", fields: recordsKeys},
 		bind: by(readRecords, func(v *rota.Service) any { return mapOf().write(recordsKeys, v.Records) }),
 	},
 	{
-		key: "safety", doc: "Limits on what health checks may remove.", shape: object{name: "safety", fields: safetyKeys},
+		key: "safety", request: allowed,
+		doc: "Limits on what health checks may remove.", shape: object{name: "safety", fields: safetyKeys},
 		bind: byHand(func(v *rota.Service) any { return mapOf().write(safetyKeys, &v.Safety) }),
 	},
 	{
-		key: "publish", doc: "Publishers by name, or a URL such as rfc2136://SERVER/ZONE?key=NAME.", shape: publishUse,
+		key: "publish", request: allowed,
+		doc: "Publishers by name, or a URL such as rfc2136://SERVER/ZONE?key=NAME.", shape: publishUse,
 		bind: byHand(func(v *rota.Service) any { return v.Publish }),
 	},
-	{key: "labels", doc: "For matching.", shape: labels, bind: to(func(v *rota.Service) any { return &v.Labels })},
+	{key: "labels", request: allowed, doc: "For matching.", shape: labels, bind: to(func(v *rota.Service) any { return &v.Labels })},
 }
 
 // defaultsKeys are what services and checks have that say nothing. Timing is read with each check.
@@ -186,11 +212,12 @@ var policyKeys = []field{
 
 var safetyKeys = []field{
 	{
-		key: "min_published", doc: "Panic (fail open) if fewer endpoints are up. Default: 1.",
+		key: "min_published", request: allowed, doc: "Panic (fail open) if fewer endpoints are up. Default: 1.",
 		shape: integer(1, 10000), bind: to(func(s *rota.Safety) any { return &s.MinPublished }),
 	},
 	{
-		key: "fail_open_below", doc: "Panic (fail open) if a smaller share of an address family is up. Default: 50%, not counting a lost site.",
+		key: "fail_open_below", request: allowed,
+		doc:   "Panic (fail open) if a smaller share of an address family is up. Default: 50%, not counting a lost site.",
 		shape: percent, zero: true,
 		bind: by(func(_ *scope, n *node, s *rota.Safety) {
 			s.FailOpenBelow = percentOr(n, s.FailOpenBelow)
@@ -203,11 +230,11 @@ var safetyKeys = []field{
 		}),
 	},
 	{
-		key: "on_all_down", doc: "The answer during panic: keep (default), all, fallback or none.",
+		key: "on_all_down", request: allowed, doc: "The answer during panic: keep (default), all, fallback or none.",
 		shape: word("keep", "all", "fallback", "none"), bind: to(func(s *rota.Safety) any { return &s.OnAllDown }),
 	},
 	{
-		key: "fallback", doc: "What on_all_down: fallback answers.", shape: object{fields: fallbackKeys},
+		key: "fallback", request: allowed, doc: "What on_all_down: fallback answers.", shape: object{fields: fallbackKeys},
 		bind: inside(fallbackKeys, func(s *rota.Safety) any { return s }),
 	},
 	{
@@ -225,11 +252,12 @@ var safetyKeys = []field{
 		}),
 	},
 	{
-		key: "max_sites", doc: "Maximum number of sites whose endpoints health checks may remove at once. Default: 0, no limit.", shape: integer(0, 10000), zero: true,
+		key: "max_sites", request: allowed,
+		doc: "Maximum number of sites whose endpoints health checks may remove at once. Default: 0, no limit.", shape: integer(0, 10000), zero: true,
 		bind: to(func(s *rota.Safety) any { return &s.MaxSites }),
 	},
 	{
-		key: "min_hold", doc: "Minimum time before a removed address returns. Default: 30s.", shape: span, zero: true,
+		key: "min_hold", request: allowed, doc: "Minimum time before a removed address returns. Default: 30s.", shape: span, zero: true,
 		bind: to(func(s *rota.Safety) any { return &s.MinHold }),
 	},
 }

@@ -30,6 +30,8 @@ type field struct {
 	bind binding // where the value goes
 	zero bool    // a value of zero says something, and Effective writes it
 
+	request requestAccess // whether a request to the API may write the key
+
 	// Of a check: the kinds that have the key, by name or by what they are like. Both nil: all.
 	only []rota.Kind
 	when func(rota.CheckKind) bool

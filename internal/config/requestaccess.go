@@ -2,32 +2,51 @@ package config
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// The keys that a request may write. A new key of the format is refused until it is listed here. A key that runs a program, reads a file or a variable, or
-// weakens a guard of other services must never be.
-var (
-	requestTiming   = strings.Fields("interval timeout fast_interval slow_interval fall rise ok")
-	requestService  = slices.Concat(requestTiming, strings.Fields("endpoints disabled ttl zone check checks policy records safety publish labels"))
-	requestSafety   = strings.Fields("min_published fail_open_below on_all_down fallback max_sites min_hold")
-	requestEndpoint = strings.Fields("address alias monitor weight priority site labels agent check checks")
+// requestAccess says whether a request may write a key of a service, of its safety, of an endpoint or of a check. It
+// also counts for the keys below that one, such as those of policy.
+type requestAccess uint8
 
-	requestUse  = slices.Concat(requestTiming, strings.Fields("use role")) // of a private check
-	publicCheck = slices.Concat(requestUse, strings.Fields(`type port path host method status body body_not expect_header json follow
-		query query_type rcode transport recurse expect greeting accept_refused proxy_protocol max_body rules on_error ping service tls
-		http2 drain_header reuse watch server_name verify cert_days count loss max_age expect_hex starttls`))
-	requestCheck = slices.Concat(publicCheck, strings.Fields("header data send send_hex"))
+const (
+	// fileOnly is the default. It must stay for a key that runs a program, reads a file or a variable, or weakens a
+	// guard of other services.
+	fileOnly requestAccess = iota
+	// ownValueOnly is for a key of a check whose value may be a secret. A request may write it, but may use a check of
+	// the file that has it only if that check is offered.
+	ownValueOnly
+	allowed
+)
+
+// accessOf returns what a request may do with a key. If several rows have the key, the strictest counts.
+func accessOf(fields []field, key string) requestAccess {
+	access, found := allowed, false
+	for i := range fields {
+		if f := &fields[i]; f.key == key {
+			access, found = min(access, f.request), true
+		}
+	}
+	if !found {
+		return fileOnly
+	}
+	return access
+}
+
+var (
+	// offeredCheckKeys are the keys that say how a check is used, and change nothing of what it asks.
+	offeredCheckKeys = slices.Concat([]field{useKey}, useKeys, timingKeys)
+	// anyCheckKeys are the keys of checks of all kinds.
+	anyCheckKeys = slices.Concat([]field{{key: "type", request: allowed}}, checkKeys, offeredCheckKeys)
 )
 
 const offerHint = "see the discover block of type api in the configuration file"
 
-// only refuses the keys of a map that are not listed.
-func (r *request) only(n *node, keys []string, hint string) {
+// only refuses the keys of a map that a request may not write.
+func (r *request) only(n *node, fields []field, hint string) {
 	for _, e := range anyKey.entries(n) {
-		if !slices.Contains(keys, e.key) {
+		if accessOf(fields, e.key) == fileOnly {
 			r.fail(e.at, hint, "a request cannot set %q here", short(e.key))
 		}
 	}
@@ -36,8 +55,8 @@ func (r *request) only(n *node, keys []string, hint string) {
 // allowService refuses what a request may not write in an examined service. It runs before anything is built.
 func (r *request) allowService(n *node) {
 	const hint = "only the configuration file can"
-	r.only(n, requestService, hint)
-	r.only(n.get("safety"), requestSafety, hint)
+	r.only(n, service().fields, hint)
+	r.only(n.get("safety"), safetyKeys, hint)
 	r.allowChecks(n)
 	for _, p := range elements(n.get("publish")) {
 		if p.text != rota.Embedded && !slices.Contains(r.c.Offer.Publish, p.text) {
@@ -45,7 +64,7 @@ func (r *request) allowService(n *node) {
 		}
 	}
 	for _, e := range elements(n.get("endpoints")) {
-		r.only(e, requestEndpoint, hint)
+		r.only(e, endpointKeys, hint)
 		r.allowChecks(e)
 	}
 }
@@ -55,10 +74,10 @@ func (r *request) allowChecks(of *node) {
 	for _, n := range slices.Concat(elements(of.get("check")), elements(of.get("checks"))) {
 		if name := textOr(n.get("use"), n.text); r.isPrivateName(name) {
 			r.needsOffer(n.at, name)
-			r.only(n, requestUse, "of an offered check it can change only the timing and the role")
+			r.only(n, offeredCheckKeys, "of an offered check it can change only the timing and the role")
 			continue
 		}
-		r.only(n, requestCheck, hint)
+		r.only(n, anyCheckKeys, hint)
 		for _, e := range slices.Concat(n.keys, anyKey.entries(n.get("header"))) {
 			if isReference(e.value) && e.value != n.get("header") && e.value != n.get("expect_header") {
 				r.fail(e.at, hint, "a request cannot read %q from a file, a variable or a credential", short(e.key))
@@ -85,15 +104,15 @@ func (r *request) isPrivateName(name string) bool {
 		c, err := r.l.checkFormat.parseURL(def.text)
 		return err != nil || def.varied || r.c.isPrivate(&c)
 	}
-	return slices.ContainsFunc(words.entries(def), func(e entry) bool { return !slices.Contains(publicCheck, e.key) || isReference(e.value) }) ||
-		r.c.isPrivate(&rota.Check{Path: textOr(def.get("path"), "")})
+	private := func(e entry) bool { return accessOf(anyCheckKeys, e.key) != allowed || isReference(e.value) }
+	return slices.ContainsFunc(words.entries(def), private) || r.c.isPrivate(&rota.Check{Path: textOr(def.get("path"), "")})
 }
 
 // isPrivate reports whether a check of the file must be offered before a request can aim it at an address. Any header and any data may be a secret.
 func (c *Config) isPrivate(check *rota.Check) bool {
 	keys := checkNode(rota.Use{Check: check}, "").Content
 	for i := 0; i < len(keys); i += 2 {
-		if !slices.Contains(publicCheck, keys[i].Value) {
+		if accessOf(anyCheckKeys, keys[i].Value) != allowed {
 			return true
 		}
 	}
