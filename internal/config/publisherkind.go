@@ -3,8 +3,10 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -34,7 +36,7 @@ func proxyField() field {
 	}
 }
 
-// commonPublisherKeys are the keys that every publisher has.
+// commonPublisherKeys are the keys that every publisher has. withKindDefaults completes their documentation.
 var commonPublisherKeys = []field{
 	{key: "dry_run", doc: "Nothing is written; what would be is shown. Default: false.", shape: boolean, zero: true, bind: to(func(p *publisher) any { return &p.DryRun })},
 	{
@@ -42,16 +44,16 @@ var commonPublisherKeys = []field{
 		bind: to(func(p *publisher) any { return &p.Site }),
 	},
 	{
-		key: "min_gap", doc: "Between two writes to one zone. Default: 1s; 4s for Azure; 5s for deSEC, which takes 15 in a minute.", shape: duration(10*time.Millisecond, time.Hour),
+		key: "min_gap", doc: "Between two writes to one zone.", shape: duration(10*time.Millisecond, time.Hour),
 		bind: to(func(p *publisher) any { return &p.MinGap }),
 	},
 	{
-		key: "read_every", doc: "How often a zone that is in sync is read. Default: 1m; 5s for Kubernetes Services; 5m for providers' APIs; 15m for deSEC.", shape: duration(time.Second, day),
+		key: "read_every", doc: "How often a zone that is in sync is read.", shape: duration(time.Second, day),
 		bind: to(func(p *publisher) any { return &p.ReadEvery }),
 	},
 	{
-		key: "max_records", doc: "Records of one type a name may have. Default: 100 for DNS UPDATE, which is BIND's max-records-per-type; 20 for Azure; 50 for Hetzner; 100 for Google; 400 for Route 53; else 1000.",
-		shape: integer(1, 4000), bind: to(func(p *publisher) any { return &p.MaxRecords }),
+		key: "max_records", doc: "Records of one type a name may have.", shape: integer(1, 4000),
+		bind: to(func(p *publisher) any { return &p.MaxRecords }),
 	},
 	{
 		key: "proof", doc: "Propagation check: whether all name servers answer what was written; off: none.",
@@ -103,7 +105,7 @@ func kindOfPublisher(kinds []settings.PublisherKind, word string) settings.Publi
 
 // publisherShape is what stands under publish.
 func publisherShape(kinds []settings.PublisherKind) variants {
-	v := variants{name: "publisher", tag: "type", kind: "publisher", common: commonPublisherKeys}
+	v := variants{name: "publisher", tag: "type", kind: "publisher", common: withKindDefaults(kinds)}
 	for _, k := range kinds {
 		one := variant{word: k.Type}
 		if k.New != nil {
@@ -114,6 +116,35 @@ func publisherShape(kinds []settings.PublisherKind) variants {
 		v.of = append(v.of, one)
 	}
 	return v
+}
+
+// withKindDefaults returns commonPublisherKeys, and documents the defaults that depend on the type of the publisher.
+func withKindDefaults(kinds []settings.PublisherKind) []field {
+	defaults := map[string]string{
+		"min_gap":     kindDefaults(kinds, defaultMinGap, formatDuration, func(k settings.PublisherKind) time.Duration { return k.MinGap }),
+		"read_every":  kindDefaults(kinds, defaultReadEvery, formatDuration, func(k settings.PublisherKind) time.Duration { return k.ReadEvery }),
+		"max_records": kindDefaults(kinds, defaultMaxRecords, strconv.Itoa, func(k settings.PublisherKind) int { return k.MaxRecords }),
+	}
+	keys := slices.Clone(commonPublisherKeys)
+	for i, f := range keys {
+		keys[i].doc += defaults[f.key]
+	}
+	return keys
+}
+
+// kindDefaults returns a sentence with the general default of a key, and those of the kinds that have their own.
+func kindDefaults[T int | time.Duration](kinds []settings.PublisherKind, general T, format func(T) string, own func(settings.PublisherKind) T) string {
+	types := map[T][]string{}
+	for _, k := range kinds {
+		if v := own(k); v != 0 {
+			types[v] = append(types[v], k.Type)
+		}
+	}
+	parts := []string{format(general)}
+	for _, v := range slices.Sorted(maps.Keys(types)) {
+		parts = append(parts, format(v)+" for "+strings.Join(types[v], ", "))
+	}
+	return " Default: " + strings.Join(parts, "; ") + "."
 }
 
 // commandLine is a program and its arguments.
