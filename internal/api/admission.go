@@ -57,46 +57,35 @@ func newAdmission(a Admission, log *slog.Logger) (*admission, error) {
 // ErrNoCertificate means that the server does not listen on its TCP address because it has no certificate.
 var ErrNoCertificate = errors.New("api.tls cannot be used")
 
-// tryCertificate returns why no client could connect by TLS, or nil.
-func (a *admission) tryCertificate() error {
+func (a *admission) tryCertificate() (*tls.Certificate, error) {
 	if a.certificate == nil {
-		return nil
+		return nil, nil
 	}
-	if _, err := a.certificate(); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoCertificate, err)
+	c, err := a.certificate()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNoCertificate, err)
 	}
-	return nil
+	return c, nil
 }
 
-// Admit replaces the Admission. Event streams and snapshots of callers that lost their token, or some of its rights,
-// end at once, and so do idle connections. If the certificate cannot be used, Admit returns an error and keeps the old
-// TLS settings; all else is replaced.
-func (s *Server) Admit(a Admission) error {
+// replace replaces the Admission, and ends the long requests of callers that lost their token or some of its rights. If
+// the certificate cannot be used, it returns an error and keeps the old TLS settings; all else is replaced.
+func (s *Auth) replace(a Admission) error {
 	next, err := newAdmission(a, s.log)
 	if err != nil {
 		return err
 	}
-	if err = next.tryCertificate(); err != nil {
-		next.certificate = s.Auth.admission.Load().certificate
+	if _, err = next.tryCertificate(); err != nil {
+		next.certificate = s.admission.Load().certificate
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.Auth.admission.Store(next)
-	s.Auth.endRequests(func(l *longRequest) bool { return !next.stillAdmits(l) })
-	if s.serving != nil {
-		s.serving.SetKeepAlivesEnabled(false) // closes the idle connections; connState closes those that become idle later, except with HTTP/2
-		s.serving.SetKeepAlivesEnabled(true)
-	}
+	s.admission.Store(next)
+	s.endRequests(func(l *longRequest) bool { return !next.stillAdmits(l) })
 	return err
 }
 
-// Certificate returns the certificate that clients get now, or nil.
-func (s *Server) Certificate() (c *tls.Certificate) {
-	if get := s.Auth.admission.Load().certificate; get != nil {
-		c, _ = get() // Missing has the error
-	}
-	return c
-}
+// certificate returns the certificate that clients get now, or why no client can connect by TLS. Without TLS both are
+// nil.
+func (s *Auth) certificate() (*tls.Certificate, error) { return s.admission.Load().tryCertificate() }
 
 // errNotAdmitted ends requests whose caller is no longer allowed to make them.
 var errNotAdmitted = errors.New("the caller's token, or its role, is not what it was, or its session is over")
@@ -186,6 +175,7 @@ type tcpListener struct {
 	tls  *tls.Config
 }
 
+// front adds TLS to a listener, whenever the Admission has a certificate.
 func (s *Auth) front(l net.Listener) net.Listener {
 	return &tcpListener{l, s, &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},

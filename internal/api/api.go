@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -181,38 +180,24 @@ func newServer(o Options) (*Server, error) {
 	if o.LocalRecords == nil {
 		o.LocalRecords = func() []rota.Record { return nil }
 	}
-	if o.Reports == nil {
-		o.Reports = func() []*rota.Report { return nil }
-	}
 	if o.VantageStats == nil {
 		o.VantageStats = func() []rota.VantageStats { return nil }
 	}
-	if o.Publishers == nil {
-		o.Publishers = func() []PublisherStatus { return nil }
-	}
-	if o.Agreement == nil {
-		o.Agreement = func(rota.Name) rota.Agreement { return rota.Agreement{} }
-	}
-	if o.Probes == nil {
-		o.Probes = func(rota.TargetID) (TargetProbes, bool) { return TargetProbes{}, false }
-	}
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
-	first, err := newAdmission(o.Admission, o.Log)
+	gate, err := newAuth(o.Admission, maxConns, o.Now, o.Log)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
-	s.Auth = &Auth{log: o.Log, now: o.Now, guesses: newGuesses(), sessions: newSessions(), form: rand.Text(), lasting: map[*longRequest]struct{}{}}
-	s.Auth.admission.Store(first)
-	s.Reader = &Reader{o: o}
+	s := &Server{Auth: gate, o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
+	s.Reader = newReader(o)
 	s.Writer = &Writer{
-		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.view, frozen: s.Reader.frozen, cluster: o.Cluster,
+		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
 		appendHere: o.AppendHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
 	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: rateLimit[string]{burst: hostBurst, every: hostEvery}}
 	s.Diagnostics = &Diagnostics{
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),
-		view: s.Reader.view, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
+		view: s.Reader.View, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, override: s.Writer.requestedOverride, simulate: o.WhatIf, running: make(chan struct{}, 1)}

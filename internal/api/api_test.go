@@ -220,9 +220,19 @@ func server(t *testing.T, o Options) *Server {
 	return s
 }
 
+// optionsOf returns the options of the node of a cluster.
+func optionsOf(x *troubled) Options {
+	o, s := options(x.T, x.fold), x.o
+	o.Node, o.Now, o.Reports, o.Cluster, o.Publishers, o.NameServer = s.Node, s.Now, s.Reports, s.Cluster, s.Publishers, s.NameServer
+	o.Proof, o.Agreement, o.Frozen, o.Answered = s.Proof, s.Agreement, s.Frozen, s.Answered
+	return o
+}
+
+func serverOf(x *troubled) *Server { return server(x.T, optionsOf(x)) }
+
 // asUnix marks a request as one that came over the unix socket.
 func asUnix(r *http.Request) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), peerKey{}, peer{1000, true}))
+	return r.WithContext(withUnixPeer(r.Context(), 1000, true))
 }
 
 func call(s *Server, r *http.Request) *httptest.ResponseRecorder {
@@ -355,7 +365,7 @@ func TestOverride(t *testing.T) {
 		!strings.Contains(w.Body.String(), "held: no IPv6 address of www.example.org would be left; with --force it is marked, and the last answer is kept") {
 		t.Errorf("the last IPv6 address: %d %s", w.Code, w.Body)
 	}
-	if e := f.records[3].Event; e.Actor != "unix:1000" || !e.At.Equal(t0.Add(time.Minute)) || e.Overrides[0].Expires.Sub(e.At) != 2*time.Hour {
+	if e := f.Records(0, 0)[3].Event; e.Actor != "unix:1000" || !e.At.Equal(t0.Add(time.Minute)) || e.Overrides[0].Expires.Sub(e.At) != 2*time.Hour {
 		t.Errorf("event %+v", e)
 	}
 	lift := func(match string) *httptest.ResponseRecorder {
@@ -957,7 +967,7 @@ func TestSocket(t *testing.T) {
 	}
 	b, _ := io.ReadAll(resp.Body)
 	_ = resp.Body.Close()
-	e := f.records[len(f.records)-1].Event
+	e := f.Records(0, 1)[0].Event
 	if resp.StatusCode != 200 || e.Actor != fmt.Sprintf("unix:%d", os.Getuid()) || e.Overrides[0].Author != "alice" {
 		t.Errorf("%d %s, event %+v", resp.StatusCode, b, e)
 	}

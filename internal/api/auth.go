@@ -2,12 +2,12 @@ package api
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -17,7 +17,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // Auth finds out who a caller is, and signs browsers in and out.
@@ -34,6 +37,17 @@ type Auth struct {
 
 	mu      sync.Mutex // guards lasting
 	lasting map[*longRequest]struct{}
+}
+
+// newAuth returns an Auth with its first Admission. conns are the limits of the listeners.
+func newAuth(a Admission, conns clientlimit.Limits, now func() time.Time, log *slog.Logger) (*Auth, error) {
+	first, err := newAdmission(a, log)
+	if err != nil {
+		return nil, err
+	}
+	s := &Auth{log: log, now: now, guesses: newGuesses(conns), sessions: newSessions(), form: rand.Text(), lasting: map[*longRequest]struct{}{}}
+	s.admission.Store(first)
+	return s, nil
 }
 
 // Role says what a caller may do. With the zero value it may only ask whether the server is alive.
@@ -143,8 +157,22 @@ func (c caller) author(claimed string) string {
 	return c.actor
 }
 
+// tab returns the value for TabParameter in the links of a page. It is empty if the request did not have it.
+func (c caller) tab() string {
+	if !c.hasTab {
+		return ""
+	}
+	return c.session.tab
+}
+
 type callerKey struct{}
 
+// withCaller returns the context for the handler of a request.
+func withCaller(ctx context.Context, c caller) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// callerOf returns the caller of the request that a handler works on.
 func callerOf(ctx context.Context) caller {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c
@@ -158,17 +186,10 @@ type peer struct {
 	known bool
 }
 
-// keepPeer stores in the context which user opened a unix socket connection.
-func keepPeer(ctx context.Context, c net.Conn) context.Context {
-	if bounded, ok := c.(interface{ NetConn() net.Conn }); ok {
-		c = bounded.NetConn()
-	}
-	u, ok := c.(*net.UnixConn)
-	if !ok {
-		return ctx
-	}
-	uid, err := peerUID(u)
-	return context.WithValue(ctx, peerKey{}, peer{uid, err == nil})
+// withUnixPeer marks the context of a connection as that of the unix socket, whose callers may do everything. known
+// says whether uid is the user who opened it.
+func withUnixPeer(ctx context.Context, uid int, known bool) context.Context {
+	return context.WithValue(ctx, peerKey{}, peer{uid, known})
 }
 
 // guard decides whether a request is allowed, before its body is read. It is immutable.
@@ -276,6 +297,30 @@ func (g guard) origin(r *http.Request, want []string, ownCheck bool) *refusal {
 	return nil
 }
 
+// gated is what a route demands of its requests.
+type gated struct {
+	access    Access
+	page      bool     // it is a web page, or takes the form of one
+	limited   bool     // its handler keeps to a NameLimit
+	bodyTypes []string // content types that a body may have
+}
+
+// check returns the caller of a request, and a refusal if it may not use the route. It does not read the body.
+func (s *Auth) check(r *http.Request, route gated) (caller, *refusal) {
+	g := s.admission.Load().guard
+	c, bad := s.admit(g, r, route.access, route.page)
+	if bad != nil {
+		return c, bad
+	}
+	if c.names != nil && !route.limited {
+		if route.access != AccessPublic {
+			return caller{}, &refusal{http.StatusForbidden, c.limitText() + ", and this request is about more than those"}
+		}
+		c = caller{} // public routes show more to who may read
+	}
+	return c, g.origin(r, route.bodyTypes, route.page && (c.hasTab || route.access == AccessPublic))
+}
+
 // admit returns the caller, and a refusal if it may not use the route.
 func (s *Auth) admit(g guard, r *http.Request, a Access, page bool) (caller, *refusal) {
 	c, bad := s.identify(g, r, page)
@@ -292,4 +337,14 @@ func (s *Auth) admit(g guard, r *http.Request, a Access, page bool) (caller, *re
 		return c, &refusal{http.StatusUnauthorized, "this needs a token of api.tokens, sent as Authorization: Bearer TOKEN (the rota command takes it from ROTA_TOKEN or ROTA_TOKEN_FILE), or the unix socket"}
 	}
 	return c, &refusal{http.StatusForbidden, fmt.Sprintf("%s has the role %s, which may not do this", c.actor, c.role)}
+}
+
+// String returns which callers have the access.
+func (a Access) String() string {
+	return [...]string{"nobody", "everybody", "anonymous where allowed, else viewer", "viewer", "operator", "admin", "agent, or operator"}[min(int(a), 6)]
+}
+
+// httpError returns an error for people, with a status code as the API has it.
+func httpError(status int, format string, args ...any) error {
+	return huma.NewError(status, rota.CleanReason(format, args...))
 }

@@ -10,7 +10,13 @@ import (
 
 // The last change of an answer is the last one in the list of all.
 func TestLastAnswerChange(t *testing.T) {
-	records := night(t).Records(0, 0)
+	var records []rota.Record
+	for i, name := range []rota.Name{"a.example.org.", "b.example.org.", "a.example.org."} {
+		records = append(records, rota.Record{
+			Event:       rota.Event{Index: uint64(i + 1)},
+			Transitions: []rota.Transition{{Service: name, Type: rota.TypeA}, {Service: name, Type: rota.TypeAAAA}},
+		})
+	}
 	last := map[rota.Key]ChangeView{}
 	for _, c := range changes(records) {
 		if c.What == "answer" {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // blockedOrder has the values of ServiceView.Blocked, the most important first.
@@ -46,7 +47,7 @@ func (v *view) setClients(svc *rota.Service, out *ServiceView) {
 		}
 	}
 	if len(svc.Publish) > 1 {
-		out.Clients = withoutRepeats(out.Clients)
+		out.Clients = humanize.Distinct(out.Clients)
 	}
 }
 
@@ -76,7 +77,7 @@ func (v *view) givenRecords(svc *rota.Service) rota.Records {
 	}
 	out := slices.Clone(all)
 	for i := range out {
-		out[i].RRs = keep(out[i].RRs, func(rr rota.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
+		out[i].RRs = where(out[i].RRs, func(rr rota.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
 	}
 	return out
 }

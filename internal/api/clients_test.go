@@ -45,7 +45,7 @@ func TestClientsAndObstacle(t *testing.T) {
 			}
 			return []PublisherStatus{p}
 		}
-		v := server(t, x.o).Reader.view()
+		v := x.o.view()
 		s := v.service(v.state.Service(www))
 		if s.Blocked != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
 			t.Errorf("%s: clients get %v, blocked %q: %q; want %v, %q: %q", c.name, s.Clients, s.Blocked, s.Obstacle, c.have, c.blocked, c.text)

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -130,7 +129,7 @@ func (v *view) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
 	}
 	if svc.HasAliases() {
 		dead := d.addresses()
-		d.healthy = slices.DeleteFunc(withoutRepeats(d.healthy), func(name string) bool { return slices.Contains(dead, name) })
+		d.healthy = slices.DeleteFunc(humanize.Distinct(d.healthy), func(name string) bool { return slices.Contains(dead, name) })
 	}
 	if d.next == "" {
 		v.chooseRemedy(d, svc, sel, wanted, outlets)
@@ -314,16 +313,8 @@ func (v *evidence) drainableIn(svc *rota.Service, sel *rota.Selection) []netip.A
 	return slices.DeleteFunc(out, func(a netip.Addr) bool { return !left[a.Is4()] })
 }
 
-// matchToOverride is Matcher.Match for new overrides, which also knows rota.DeadPrefix.
-func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
-	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
-	ids, err := v.state.Matcher().Match(pattern)
-	if err != nil {
-		return nil, noMatch(v.state, pattern, err)
-	}
-	if !onlyDead {
-		return withWholeAliases(v.state, ids)
-	}
+// onlyDead returns those of the endpoints that clients get although they fail their checks, and in whose place another one can serve. It changes ids.
+func (v *view) onlyDead(ids []rota.EndpointID) []rota.EndpointID {
 	seen, dead := map[rota.Name]bool{}, map[rota.EndpointID]bool{}
 	for _, id := range ids {
 		if seen[id.Service] {
@@ -336,10 +327,7 @@ func (v *view) matchToOverride(match string) ([]rota.EndpointID, error) {
 			}
 		}
 	}
-	if ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !dead[id] }); len(ids) == 0 {
-		return nil, problem(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
-	}
-	return withWholeAliases(v.state, ids)
+	return slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !dead[id] })
 }
 
 func (d *deadAnswer) addresses() []string {

@@ -44,14 +44,6 @@ func (x *troubled) inBind(z PublishedZone) {
 	x.publisher("bind", z)
 }
 
-func (x *troubled) problems() []Problem {
-	l, err := server(x.T, x.o).Reader.Problems(x.Context(), nil)
-	if err != nil {
-		x.Fatal(err)
-	}
-	return l.Items
-}
-
 // Whatever keeps a failed endpoint in an answer, the first problem says so, with the reason. If it names a drain, that ends it.
 func TestDeadAnswers(t *testing.T) {
 	const drain = "rota drain dead:api.example.org --reason down"
@@ -126,7 +118,7 @@ func TestDeadAnswers(t *testing.T) {
 		"no quorum, says the leader": {func(x *troubled) {
 			x.silence(time.Minute, "fra", "nyc")
 			x.fail(2*time.Minute, "192.0.2.20", refused, "ams")
-			said := server(x.T, x.o).Reader.LeaderTrouble()
+			said := x.o.view().LeaderTrouble()
 			x.cluster(func(c *ClusterStatus) {
 				c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
 			})
@@ -145,8 +137,8 @@ func TestDeadAnswers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := newest(t)
 			c.do(x)
-			found := x.problems()
-			if impact := x.summary().Impacts[apiName]; c.why != "" && !impact.Harms() {
+			found := x.o.view().problems()
+			if impact := x.o.view().Summary(nil).Impacts[apiName]; c.why != "" && !impact.Harms() {
 				t.Errorf("the impact is %d", impact)
 			}
 			if c.why == "" {
@@ -162,18 +154,17 @@ func TestDeadAnswers(t *testing.T) {
 			if first, _, _ := strings.Cut(p.Text, ". "); !slices.Contains(p.Dead, "192.0.2.20") || !strings.HasSuffix(first, "checks, because "+c.why) || p.Next != c.next || p.Ends != c.ends {
 				t.Fatalf("%+v", p)
 			}
-			s := server(t, x.o)
-			if v := s.Reader.view(); !slices.Equal(v.service(v.state.Service(apiName+".")).Dead, p.Dead) {
+			if v := x.o.view(); !slices.Equal(v.service(v.state.Service(apiName+".")).Dead, p.Dead) {
 				t.Errorf("the service has other dead addresses than %v", p.Dead)
 			}
 			if c.next != drain {
 				return
 			}
-			if _, err := s.Writer.SetOverride(t.Context(), OverrideRequest{Match: strings.Fields(p.Next)[2], Action: "drain", Reason: "down", Author: "ops"}); err != nil {
+			if _, err := serverOf(x).Writer.SetOverride(t.Context(), OverrideRequest{Match: strings.Fields(p.Next)[2], Action: "drain", Reason: "down", Author: "ops"}); err != nil {
 				t.Fatal(err)
 			}
 			if slices.Contains(x.State().Records(apiName+".").Addresses(), netip.MustParseAddr("192.0.2.20")) ||
-				slices.ContainsFunc(x.problems(), func(p Problem) bool { return p.Concerns(apiName) }) {
+				slices.ContainsFunc(x.o.view().problems(), func(p Problem) bool { return p.Concerns(apiName) }) {
 				t.Errorf("after the drain: %s", x.list())
 			}
 		})
@@ -183,7 +174,7 @@ func TestDeadAnswers(t *testing.T) {
 // dead:* leaves alone what has left its answer in the ordinary way, and services that have nothing else.
 func TestDrainDeadOfAllServices(t *testing.T) {
 	x := newest(t)
-	s := server(t, x.o)
+	s := serverOf(x)
 	req := OverrideRequest{Match: "dead:*", Action: "drain", Reason: "down", Author: "ops"}
 	x.failAll(time.Minute, "203.0.113.24", "198.51.100.10")
 	if _, err := s.Writer.SetOverride(t.Context(), req); err == nil || !strings.Contains(err.Error(), "names no endpoint now") {
@@ -200,11 +191,11 @@ func TestDrainDeadOfAllServices(t *testing.T) {
 func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	x := newest(t)
 	x.inBind(PublishedZone{State: "failing", Error: "denied"})
-	if said := server(t, x.o).Reader.LeaderTrouble(); len(said) > 0 {
+	if said := x.o.view().LeaderTrouble(); len(said) > 0 {
 		t.Fatal(said)
 	}
 	x.failAll(time.Minute, "192.0.2.20")
-	said := server(t, x.o).Reader.LeaderTrouble()
+	said := x.o.view().LeaderTrouble()
 	x.o.Publishers = nil
 	x.cluster(func(c *ClusterStatus) {
 		c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
@@ -280,7 +271,7 @@ func TestUnusualAnswers(t *testing.T) {
 			}
 			v4, _ := x.State().Summary(apiName+".", rota.TypeA)
 			v6, _ := x.State().Summary(apiName+".", rota.TypeAAAA)
-			v := server(t, x.o).Reader.view()
+			v := x.o.view()
 			if s := v.service(v.state.Service(apiName + ".")); !strings.Contains(v4+v6, c.explains) || strings.Contains(v4+v6, "PANIC") || s.Status == "panic" || len(s.Notes) != 1 {
 				t.Errorf("%s\n%s\n%s, %q", v4, v6, s.Status, s.Notes)
 			}

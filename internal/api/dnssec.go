@@ -212,7 +212,7 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 }
 
 // signatureWarning is reached after five days without a renewal. The alert RotaSigningFails has the same limit.
-const signatureWarning = 10 * day
+const signatureWarning = 10 * 24 * time.Hour
 
 // signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
 func signatureProblems(signed rota.SignedZones, now time.Time) []foundProblem {

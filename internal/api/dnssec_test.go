@@ -14,14 +14,16 @@ func TestSignaturesThatAreNotRenewedAreAProblem(t *testing.T) {
 		{Name: "example.org.", Day: rota.DayOf(renewed), Keys: []rota.ZoneKey{{Step: rota.KeyActive}}},
 		{Name: "unsigned.test.", Keys: []rota.ZoneKey{{Step: rota.KeyNew}}},
 	}
-	if got := signatureProblems(zones, renewed.Add(4*day)); len(got) > 0 {
+	if got := signatureProblems(zones, renewed.Add(4*24*time.Hour)); len(got) > 0 {
 		t.Errorf("after 4 days: %+v", got)
 	}
-	got := signatureProblems(zones, renewed.Add(6*day))
+	got := signatureProblems(zones, renewed.Add(6*24*time.Hour))
 	if len(got) != 1 {
 		t.Fatalf("after 6 days: %+v", got)
 	}
-	mentions(t, got[0].Text, "of example.org are not renewed", "until 2030-01-16")
+	if text := got[0].Text; !strings.Contains(text, "of example.org are not renewed") || !strings.Contains(text, "until 2030-01-16") {
+		t.Error(text)
+	}
 }
 
 func TestWrongDSComesFirst(t *testing.T) {

@@ -8,6 +8,20 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+// endpoints returns the wanted endpoints of a service.
+func (v *view) endpoints(svc *rota.Service, wanted func(*rota.Endpoint) bool) []EndpointView {
+	out := []EndpointView{}
+	for i := range svc.Endpoints {
+		if e := &svc.Endpoints[i]; wanted(e) {
+			out = append(out, v.endpoint(svc, e))
+		}
+	}
+	if len(out) > 0 {
+		setReasons(v.state, svc, out)
+	}
+	return out
+}
+
 // endpoint returns the view of a service's endpoint.
 func (v *view) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	id := rota.EndpointID{Service: svc.Name, Address: e.Address}

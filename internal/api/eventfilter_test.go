@@ -15,7 +15,7 @@ func TestEventFilter(t *testing.T) {
 	x := newTroubled(t)
 	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10", "198.51.100.11")
 	x.fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc")
-	s := server(t, x.o)
+	s := serverOf(x)
 	for query, want := range map[string]string{
 		"":         "lead spec verdicts override/2 verdicts/1",
 		"since=6m": "verdicts/1",
@@ -54,7 +54,7 @@ func TestEventsOfRemovedService(t *testing.T) {
 	x.fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc") // of another service
 	x.removeServices("www.example.org")
 	var got []string
-	for _, r := range decode[List[rota.Record]](t, get(server(t, x.o), "/api/v1/events?match=www.example.org")).Items {
+	for _, r := range decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match=www.example.org")).Items {
 		got = append(got, fmt.Sprintf("%s/%d", r.Event.Kind, len(r.Event.Overrides)))
 	}
 	if text := strings.Join(got, " "); text != "spec/0 verdicts/0 override/1 spec/0" {
@@ -74,7 +74,7 @@ func TestEventsOfRemovedEndpoint(t *testing.T) {
 	}
 	x.must(t, rota.Event{At: t0.Add(2 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
 	for match, want := range map[string]bool{"www.example.org": true, "198.51.100.11": false} {
-		records := decode[List[rota.Record]](t, get(server(t, x.o), "/api/v1/events?match="+match)).Items
+		records := decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match="+match)).Items
 		if got := slices.ContainsFunc(records, func(r rota.Record) bool { return len(r.Event.Overrides) > 0 }); got != want {
 			t.Errorf("%s: the override is listed: %v", match, got)
 		}

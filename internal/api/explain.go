@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -8,8 +9,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// explainedForAll is explained for what any client gets.
-func (v *view) explainedForAll(svc *rota.Service, x rota.Explanation, history []rota.Record) *Explained {
+// explainedForAll explains what any client of a service gets. x is the explanation of the state.
+func (v *view) explainedForAll(svc *rota.Service, x rota.Explanation) *Explained {
 	if records := v.givenRecords(svc); records.Alias() != "" || isPlaced(svc) && !v.chooses(svc) {
 		x.Answer = answerOfType(records, x.Type)
 	}
@@ -17,7 +18,7 @@ func (v *view) explainedForAll(svc *rota.Service, x rota.Explanation, history []
 		own, _ := v.state.ExplainFor(svc.Name, x.Type, p.places[0])
 		x.Summary = strings.Replace(own.Summary, "PANIC", "PANIC"+p.forWhom(), 1)
 	}
-	out := v.explained(svc, x, history)
+	out := v.explained(svc, x, v.history())
 	out.Routes, out.Derived = routeViews(v.state, svc), derivedRecords(v.state, svc, rota.DefaultPlace)
 	return &out
 }
@@ -93,7 +94,6 @@ func (v *view) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	for _, name := range svc.Publish {
 		out.Published = append(out.Published, v.publisherAnswer(name, svc, x))
 	}
-	out.Added = addedView(v.state, svc.Name)
 	out.Transition = lastAnswerChange(records, svc.Name, x.Type, x.Index)
 	return out
 }
@@ -123,4 +123,20 @@ func (v *view) publisherAnswer(name string, svc *rota.Service, x rota.Explanatio
 		}
 	}
 	return out
+}
+
+// explainClaim explains a name that hosts registered: the record type in the request, or PTR, for which users do not
+// ask by type.
+func (v *view) explainClaim(claims map[rota.Type]*rota.Claim, asked string) *Explained {
+	t, _ := rota.ParseType(asked)
+	c := cmp.Or(claims[t], claims[rota.TypePTR])
+	other := cmp.Or(c, claims[rota.TypeA], claims[rota.TypeAAAA])
+	x := rota.Explanation{Service: other.Set.Name, Type: t, Mode: rota.ModeAbsent, Summary: "no host that registered claims it"}
+	svc := &rota.Service{Name: other.Set.Name}
+	if c != nil {
+		x, _ = v.state.Explain(c.Set.Name, c.Set.Type)
+		svc.Publish, svc.Zone = c.Publish, c.Zone
+	}
+	out := v.explained(svc, x, nil)
+	return &out
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -43,20 +42,6 @@ func ParseClient(text string) (netip.Prefix, error) {
 	return subnet.Masked(), nil
 }
 
-// clientMap keeps the last map, because a new one reads the whole database.
-func (s *Reader) clientMap(sites *rota.SiteMap) *rota.ClientMap {
-	var locations *rota.Locations
-	if s.o.Locations != nil {
-		locations = s.o.Locations()
-	}
-	m := s.clients.Load()
-	if m == nil || m.SiteMap() != sites || m.Locations() != locations {
-		m = rota.NewClientMap(sites, locations)
-		s.clients.Store(m)
-	}
-	return m
-}
-
 // clientAnswer follows one client through the steps of the name server.
 type clientAnswer struct {
 	ClientView
@@ -67,14 +52,24 @@ type clientAnswer struct {
 	records rota.Records // that the client gets
 }
 
-func (s *Reader) answerClient(st *rota.State, svc *rota.Service, client string) (*clientAnswer, error) {
-	subnet, err := ParseClient(client)
-	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "client %v", err)
+// explainedForClient explains what one client of a service gets. clients is only called if the service has places.
+func (v *view) explainedForClient(svc *rota.Service, t rota.Type, subnet netip.Prefix, clients func() *rota.ClientMap) *Explained {
+	c := v.answerClient(svc, subnet, clients)
+	x, _ := v.state.ExplainFor(svc.Name, t, c.place)
+	x.Answer = answerOfType(c.records, t)
+	if c.Spills {
+		x.Summary += "; this client spills, so it does not get the endpoints that are selected for its site"
 	}
+	out := v.explained(svc, x, v.history())
+	out.ForClient, out.Derived = &c.ClientView, c.derived()
+	return &out
+}
+
+func (v *view) answerClient(svc *rota.Service, subnet netip.Prefix, clients func() *rota.ClientMap) *clientAnswer {
+	st := v.state
 	c := &clientAnswer{state: st, service: svc, subnet: subnet, records: st.Records(svc.Name)}
 	if routes := routeViews(st, svc); routes != nil {
-		c.locate(s.clientMap(st.Catalog().SiteMap()))
+		c.locate(clients())
 		c.follow(&routes[c.place])
 		c.spill()
 	}
@@ -83,8 +78,8 @@ func (s *Reader) answerClient(st *rota.State, svc *rota.Service, client string) 
 	}
 	c.Answer = answerOf(c.records)
 	c.say("answer", "%s", cmp.Or(humanize.Few(c.Answer, ", "), "no address"))
-	c.sayScope(s.nameServer())
-	return c, nil
+	c.sayScope(v.nameServer())
+	return c
 }
 
 func (c *clientAnswer) say(step, format string, args ...any) {
@@ -134,7 +129,7 @@ func (c *clientAnswer) follow(r *RouteView) {
 			c.say("order", "%s", step.Note)
 		}
 	}
-	c.say("now", "served by %s%s; if that fails, by %s", SitesText(r.Serving), inBrackets(r.Note), SitesText(r.Standby))
+	c.say("now", "served by %s%s; if that fails, by %s", SitesText(r.Serving), humanize.InBrackets(r.Note), SitesText(r.Standby))
 }
 
 func (c *clientAnswer) spill() {

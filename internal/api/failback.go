@@ -55,7 +55,7 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 		names = manual
 		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.author(in.Author))
 		e := rota.Event{At: v.now.UTC().Round(0), Kind: rota.EventFailback, Actor: c.actor, Reason: reason, Failback: names}
-		if after, err = v.after(e); err == nil && !in.DryRun {
+		if after, err = viewAfter(v, e); err == nil && !in.DryRun {
 			e, out.Local, err = s.order(ctx, e, in.Here)
 			out.Event = e.Index
 		}
@@ -64,7 +64,7 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 		}
 	}
 	for _, n := range names {
-		out.Services = append(out.Services, failedBack(v.state, after, n))
+		out.Services = append(out.Services, v.failedBack(after, n))
 	}
 	return out, nil
 }
@@ -84,9 +84,9 @@ func servicesMatching(st *rota.State, patterns []string) ([]rota.Name, error) {
 	return out, nil
 }
 
-// failedBack says how a service differs in the state after its failback.
-func failedBack(st *rota.State, then *view, n rota.Name) FailedBack {
-	after := then.state
+// failedBack says how a service differs in the view after its failback.
+func (v *view) failedBack(then *view, n rota.Name) FailedBack {
+	st, after := v.state, then.state
 	out := FailedBack{Service: n.Short(), Result: "nothing", Answer: answerOf(after.Records(n))}
 	get := clientsGetText(then, n)
 	sel := st.Selection(n)

@@ -66,7 +66,7 @@ func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideRep
 	}
 	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, rota.CleanReason("%s: %s", c.author(in.Author), o.Reason)
 	e := overrideEvent(v.state, c, o, ids)
-	after, err := v.after(e)
+	after, err := viewAfter(v, e)
 	if err != nil {
 		return nil, appendProblem(err)
 	}
@@ -95,7 +95,7 @@ func noStandby(lacking []rota.Name, others bool) error {
 	}
 	return huma.NewError(http.StatusConflict, fmt.Sprintf("held: no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints, and %s",
-		humanize.Names(shortNames(lacking), maxNamed), rota.ShellWord(lacking[0].Short()), advice))
+		humanize.Names(shortNames(lacking), 3), rota.ShellWord(lacking[0].Short()), advice))
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.

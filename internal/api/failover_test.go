@@ -38,8 +38,8 @@ func TestFailover(t *testing.T) {
 			svc.Endpoints[0].Site = "main"
 			x.must(t, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{svc}}})
 			x.failAll(2*time.Minute, strings.Fields(c.down)...)
-			s := server(t, x.o)
-			answer := func() string { return strings.Join(answerOf(x.State().Records(svc.Name)), " ") }
+			s := serverOf(x)
+			answer := func() string { return strings.Join(x.o.view().service(x.State().Service(svc.Name)).Answer, " ") }
 			end := func(path string) { call(s, asUnix(httptest.NewRequest("DELETE", path+"&match="+c.match, nil))) }
 			before := answer()
 			for range 2 {
@@ -98,13 +98,13 @@ func TestFailoverLasts(t *testing.T) {
 			}
 		}
 		answers := func(when, want string, drains int) {
-			got := strings.Join(answerOf(x.State().Records(name+".")), " ")
+			got := strings.Join(x.o.view().service(x.State().Service(name+".")).Answer, " ")
 			if strings.TrimSuffix(got, ".") != strings.TrimSuffix(want, ".") || len(x.State().Overrides()) != drains {
 				t.Errorf("%+v, %s: %s, %v", c, when, got, x.State().Overrides())
 			}
 		}
 		deploy("192.0.2.20")
-		s := server(t, x.o)
+		s := serverOf(x)
 		decode[OverrideReply](t, post(s, "/api/v1/failover", fmt.Sprintf(`{"match":%q,"reason":"x"}`, c.match)))
 		deploy("192.0.2.20", "192.0.2.30")
 		answers("one was added", c.want, 2)

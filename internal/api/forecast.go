@@ -146,7 +146,7 @@ func forecastRecords(records []ForecastRecord) string {
 		if slices.ContainsFunc(records, func(o ForecastRecord) bool { return o.Type == r.Type && o.Share != r.Share }) {
 			about = strings.TrimPrefix(about+", "+shareText(r.Share), ", ")
 		}
-		if texts[i] = r.Data + inBrackets(about); r.Dead {
+		if texts[i] = r.Data + humanize.InBrackets(about); r.Dead {
 			texts[i] += " DEAD"
 		}
 	}

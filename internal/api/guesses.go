@@ -28,9 +28,6 @@ const (
 	guessLineEvery = guessEvery / 2
 )
 
-// maxDelayed limits the requests that wait, and so the guesses in each guessDelay. It leaves half of maxConns to others.
-var maxDelayed = clientlimit.Limits{All: maxConns.All / 2, PerClient: maxConns.PerClient / 2}
-
 // guesses counts wrong tokens.
 type guesses struct {
 	clients rateLimit[[2]netip.Prefix] // by peer and client
@@ -41,11 +38,13 @@ type guesses struct {
 	unlogged atomic.Int64 // since the last line
 }
 
-func newGuesses() *guesses {
+// newGuesses lets requests wait on half of the connections, and leaves the rest to others. That also limits the
+// guesses in each guessDelay.
+func newGuesses(conns clientlimit.Limits) *guesses {
 	return &guesses{
 		clients: rateLimit[[2]netip.Prefix]{burst: guessBurst, every: guessEvery},
 		peers:   rateLimit[netip.Prefix]{burst: guessBurst * guessClients, every: guessEvery / guessClients},
-		delayed: clientlimit.NewCounter(maxDelayed),
+		delayed: clientlimit.NewCounter(clientlimit.Limits{All: conns.All / 2, PerClient: conns.PerClient / 2}),
 		lines:   rateLimit[struct{}]{burst: guessLines, every: guessLineEvery},
 	}
 }

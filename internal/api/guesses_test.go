@@ -15,6 +15,13 @@ import (
 
 const wrongToken = "wrong-0123456789abcdef"
 
+// The limits as DESIGN.md has them.
+const (
+	tGuessBurst, tGuessClients   = 10, 10
+	tGuessEvery, tGuessDelay     = 6 * time.Second, 2 * time.Second
+	tGuessLines, tGuessLineEvery = 20, 3 * time.Second
+)
+
 // tryToken sends a token to a route that everybody may use, and returns whether it was accepted and how long that took.
 func tryToken(s *Server, secret, peer, forwarded string) (ok bool, took time.Duration) {
 	began := time.Now()
@@ -39,28 +46,28 @@ func TestWrongTokensAreSlowedDown(t *testing.T) {
 			_, err := s.Auth.SignIn(httptest.NewRecorder(), from("[2001:db8::2]", browser("POST", "/login", "")), secret)
 			return err == nil, time.Since(began)
 		}
-		for range guessBurst / 2 { // the API and the form count together, and so do the addresses of a /64
+		for range tGuessBurst / 2 { // the API and the form count together, and so do the addresses of a /64
 			try(viewerToken, "[2001:db8::1]", "", 0)
 			try(wrongToken, "[2001:db8::1]", "", 0)
 			signIn(wrongToken)
 		}
 		try(viewerToken, "[2001:db8:0:1::1]", "", 0)
-		try(wrongToken, "[2001:db8::1]", "", guessDelay)
-		if ok, took := signIn(viewerToken); !ok || took != guessDelay {
+		try(wrongToken, "[2001:db8::1]", "", tGuessDelay)
+		if ok, took := signIn(viewerToken); !ok || took != tGuessDelay {
 			t.Errorf("the right token of the same address: accepted %v after %v", ok, took)
 		}
-		time.Sleep(guessEvery)
+		time.Sleep(tGuessEvery)
 		try(viewerToken, "[2001:db8::1]", "", 0)
 
-		for range 3 * guessBurst * guessClients { // one client of a proxy slows no other down
+		for range 3 * tGuessBurst * tGuessClients { // one client of a proxy slows no other down
 			tryToken(s, wrongToken, "127.0.0.1", "203.0.113.9, 192.0.2.1")
 		}
 		try(viewerToken, "127.0.0.1", "192.0.2.2", 0)
-		for i := range guessBurst * guessClients { // it does not help to claim ever new clients
+		for i := range tGuessBurst * tGuessClients { // it does not help to claim ever new clients
 			try(wrongToken, "198.51.100.1", fmt.Sprint("192.0.2.", i), 0)
 		}
-		try(wrongToken, "198.51.100.1", "192.0.2.200", guessDelay)
-		time.Sleep(guessLineEvery)
+		try(wrongToken, "198.51.100.1", "192.0.2.200", tGuessDelay)
+		time.Sleep(tGuessLineEvery)
 		try(wrongToken, "198.51.100.2", "fe80::1%text", 0)
 
 		for _, want := range []string{"from=2001:db8::1\n", "from=2001:db8::2\n", "from=192.0.2.1 via=127.0.0.1\n", "from=fe80::1 via=198.51.100.2 not_logged="} {
@@ -88,7 +95,7 @@ func TestLogOfWrongTokens(t *testing.T) {
 		for i := range 200 {
 			tryToken(s, wrongToken, fmt.Sprint("192.0.2.", i), "")
 		}
-		if n := strings.Count(log.String(), "wrong token"); n < guessBurst || n > guessLines {
+		if n := strings.Count(log.String(), "wrong token"); n < tGuessBurst || n > tGuessLines {
 			t.Errorf("%d lines:\n%s", n, &log)
 		}
 	})
@@ -100,12 +107,13 @@ func TestGuessesAtOnce(t *testing.T) {
 		o := options(t, night(t))
 		o.Now = time.Now
 		s := server(t, o)
-		for range guessBurst {
+		for range tGuessBurst {
 			tryToken(s, wrongToken, "192.0.2.1", "")
 		}
+		maxDelayed := maxConns.PerClient / 2
 		var checked atomic.Int64
 		var wg sync.WaitGroup
-		for range 3 * maxDelayed.PerClient {
+		for range 3 * maxDelayed {
 			wg.Go(func() {
 				if ok, _ := tryToken(s, viewerToken, "192.0.2.1", ""); ok {
 					checked.Add(1)
@@ -113,8 +121,8 @@ func TestGuessesAtOnce(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if got := int(checked.Load()); got != maxDelayed.PerClient {
-			t.Errorf("%d tokens were checked, want %d", got, maxDelayed.PerClient)
+		if got := int(checked.Load()); got != maxDelayed {
+			t.Errorf("%d tokens were checked, want %d", got, maxDelayed)
 		}
 	})
 }

@@ -53,7 +53,7 @@ type historyInput struct {
 }
 
 func (s *Reader) getHistory(ctx context.Context, in *historyInput) (*HistoryView, error) {
-	v := s.view()
+	v := s.View()
 	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
 		return nil, err
 	}

@@ -18,8 +18,8 @@ type LatestChange struct {
 }
 
 // LatestChanges returns the last changes of the answers of a service, or of all if it is empty; the newest first.
-func (s *Reader) LatestChanges(service string, most int) []LatestChange {
-	out := latestChanges(s.o.Source.State(), s.Records(), service, most)
+func (v *view) LatestChanges(service string, most int) []LatestChange {
+	out := latestChanges(v.state.Committed(), v.history(), service, most)
 	for i := range out {
 		slices.Sort(out[i].Services)
 		out[i].Services = slices.Compact(out[i].Services)
@@ -84,7 +84,7 @@ func transitionText(t *rota.Transition, reason string) (text string, moved []str
 		parts = append(parts, "panic ended")
 	}
 	if len(parts) > 0 { // the reason is that of the mode, and the addresses follow from it
-		parts[0] += inBrackets(reason)
+		parts[0] += humanize.InBrackets(reason)
 		reason, moved = "", []string{"mode"}
 	}
 	c := rota.Change{Old: rota.RRset{Data: t.Before}, New: rota.RRset{Data: t.After}}
@@ -97,7 +97,7 @@ func transitionText(t *rota.Transition, reason string) (text string, moved []str
 	if len(parts) == 0 {
 		return "", nil
 	}
-	return rota.CleanText(strings.Join(parts, ", ") + inBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
+	return rota.CleanText(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
 }
 
 // verdictReasons returns, by service, what the checks have found that got a verdict in an event. A failure comes before a success.

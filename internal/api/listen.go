@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -85,7 +86,7 @@ func (s *Server) listen(ctx context.Context) error {
 }
 
 func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
-	if err := s.Auth.admission.Load().tryCertificate(); err != nil {
+	if _, err := s.Auth.certificate(); err != nil {
 		return nil, err
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.o.Listen)
@@ -189,6 +190,26 @@ func (s *Server) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
+// Admit replaces the Admission. Event streams and snapshots of callers that lost their token, or some of its rights,
+// end at once, and so do idle connections. If the certificate cannot be used, Admit returns an error and keeps the old
+// TLS settings; all else is replaced.
+func (s *Server) Admit(a Admission) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.Auth.replace(a)
+	if s.serving != nil {
+		s.serving.SetKeepAlivesEnabled(false) // closes the idle connections; ConnState closes those that become idle later, except with HTTP/2
+		s.serving.SetKeepAlivesEnabled(true)
+	}
+	return err
+}
+
+// Certificate returns the certificate that clients get now, or nil.
+func (s *Server) Certificate() *tls.Certificate {
+	c, _ := s.Auth.certificate() // Missing has the error
+	return c
+}
+
 // httpServer sets the limits of all connections, also for health and metrics. Without them a client could keep a
 // connection open for ever.
 func (s *Server) httpServer() *http.Server {
@@ -271,4 +292,17 @@ func checkNotInUse(ctx context.Context, path string) error {
 		return errors.New("somebody holds it without answering; stop that process first")
 	}
 	return err
+}
+
+// keepPeer stores in the context which user opened a unix socket connection.
+func keepPeer(ctx context.Context, c net.Conn) context.Context {
+	if bounded, ok := c.(interface{ NetConn() net.Conn }); ok {
+		c = bounded.NetConn()
+	}
+	u, ok := c.(*net.UnixConn)
+	if !ok {
+		return ctx
+	}
+	uid, err := peerUID(u)
+	return withUnixPeer(ctx, uid, err == nil)
 }

@@ -33,7 +33,9 @@ type servicesInput struct {
 const BriefListed = 20
 
 // briefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
-func (v *view) briefServices(unusual map[rota.Name]bool, problems []Problem) []ServiceView {
+func (v *view) briefServices() []ServiceView {
+	unusual := v.unusual()
+	problems := limited(v.situation().problems(unusual))
 	named := map[string]bool{}
 	var zones []rota.Name
 	for _, p := range problems {
@@ -84,7 +86,7 @@ func CountServices(all []ServiceView) (n int) {
 }
 
 func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[ServiceView], error) {
-	v := s.view()
+	v := s.View()
 	if err := callerOf(ctx).checkMatch(v.state, in.Match); err != nil {
 		return nil, err
 	}
@@ -92,8 +94,7 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[Ser
 		if !in.all() || in.Limit > 0 || in.After != "" {
 			return nil, problem(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
 		}
-		unusual := v.unusual()
-		return list(v.state, v.briefServices(unusual, limited(s.situation(v).problems(unusual)))), nil
+		return list(v.state, v.briefServices()), nil
 	}
 	services, keep, err := filterServices(v.state, &in.FilterInput)
 	if err != nil {
@@ -117,7 +118,7 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[Ser
 
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.
 func (s *Reader) listEndpoints(ctx context.Context, in *PageInput) (*List[EndpointView], error) {
-	v := s.view()
+	v := s.View()
 	if err := callerOf(ctx).checkMatch(v.state, in.Match); err != nil {
 		return nil, err
 	}
@@ -130,19 +131,11 @@ func (s *Reader) listEndpoints(ctx context.Context, in *PageInput) (*List[Endpoi
 		if in.After != "" && string(svc.Name) <= in.After {
 			continue
 		}
-		from := len(out)
-		for i := range svc.Endpoints {
-			if !keep(svc, &svc.Endpoints[i]) {
-				continue
-			}
-			if in.full(from) {
-				return page(v.state, out, out[from-1].Service+"."), nil
-			}
-			out = append(out, v.endpoint(svc, &svc.Endpoints[i]))
+		more := v.endpoints(svc, func(e *rota.Endpoint) bool { return keep(svc, e) })
+		if len(more) > 0 && in.full(len(out)) {
+			return page(v.state, out, out[len(out)-1].Service+"."), nil
 		}
-		if len(out) > from {
-			setReasons(v.state, svc, out[from:])
-		}
+		out = append(out, more...)
 	}
 	return list(v.state, out), nil
 }

@@ -130,7 +130,7 @@ func (v *view) whyWaits(svc *rota.Service, m *rota.Candidate) string {
 
 // remedyHere returns the command with which this node alone stops answering dead addresses, or "".
 func (v *view) remedyHere(svc *rota.Service, sel *rota.Selection, dead []netip.Addr) string {
-	if !v.ordersHere || v.removed || v.nodeFreeze != nil || !slices.Contains(svc.Publish, rota.Embedded) {
+	if !v.sources.OrdersHere || v.removed || v.nodeFreeze != nil || !slices.Contains(svc.Publish, rota.Embedded) {
 		return ""
 	}
 	drainable := v.drainable(svc, sel)

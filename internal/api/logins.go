@@ -105,22 +105,30 @@ func (l *loginCodes) take(code string, now time.Time) (x login, ok bool) {
 }
 
 func (s *Server) login(ctx context.Context, in *struct{ Body LoginRequest }) (*LoginReply, error) {
-	c, now := callerOf(ctx), s.o.Now()
-	if !c.unix && (c.token == [sha256.Size]byte{} || c.session != nil) {
-		return nil, problem(http.StatusForbidden, "only a caller with a token or on the unix socket can get a login code")
-	}
 	address, err := s.pageAddress()
 	if err != nil {
 		return nil, err
 	}
-	x := login{c, c.author(in.Body.Author), now.Add(codeLife)}
-	code := s.Auth.logins.add(x, now)
-	if code == "" {
-		return nil, problem(http.StatusTooManyRequests, "%d login codes are not used yet: use one, or wait %v", maxCodes, codeLife)
+	code, expires, err := s.Auth.newLoginCode(callerOf(ctx), in.Body.Author)
+	if err != nil {
+		return nil, err
 	}
 	address.Path, address.RawQuery = "/login", url.Values{"code": {code}}.Encode()
+	return &LoginReply{LoginURL(address.String()), expires.UTC().Round(0)}, nil
+}
+
+// newLoginCode returns a code for SignInByCode, with the rights of a caller. author is the name that it claims.
+func (s *Auth) newLoginCode(c caller, author string) (code string, expires time.Time, err error) {
+	if !c.unix && (c.token == [sha256.Size]byte{} || c.session != nil) {
+		return "", expires, httpError(http.StatusForbidden, "only a caller with a token or on the unix socket can get a login code")
+	}
+	now := s.now()
+	x := login{c, c.author(author), now.Add(codeLife)}
+	if code = s.logins.add(x, now); code == "" {
+		return "", expires, httpError(http.StatusTooManyRequests, "%d login codes are not used yet: use one, or wait %v", maxCodes, codeLife)
+	}
 	s.log.Info("login code created", "name", x.name, "actor", c.actor)
-	return &LoginReply{LoginURL(address.String()), x.until.UTC().Round(0)}, nil
+	return code, x.until, nil
 }
 
 // pageAddress returns the address at which a browser reaches this server.
@@ -143,7 +151,7 @@ func (s *Server) pageAddress() (*url.URL, error) {
 		}
 	}
 	out := &url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
-	if s.Auth.admission.Load().certificate != nil {
+	if c, err := s.Auth.certificate(); c != nil || err != nil {
 		out.Scheme = "https"
 	}
 	return out, nil
@@ -153,14 +161,14 @@ func (s *Server) pageAddress() (*url.URL, error) {
 func (s *Auth) SignInByCode(w http.ResponseWriter, r *http.Request, code string) (tab string, err error) {
 	x, ok := s.logins.take(code, s.now())
 	if !ok {
-		return "", problem(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
+		return "", httpError(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
 	}
 	next := session{name: x.name, actor: x.caller.actor, token: x.caller.token}
 	if x.caller.unix {
 		next.actor, next.role = "login:"+x.name, x.caller.role
 	}
 	if s.admission.Load().roleOf(&next) == RoleNone {
-		return "", problem(http.StatusUnauthorized, "the token of %s was changed since: run `rota login` again", x.name)
+		return "", httpError(http.StatusUnauthorized, "the token of %s was changed since: run `rota login` again", x.name)
 	}
 	return s.startSession(w, r, next), nil
 }

@@ -10,6 +10,7 @@ import (
 )
 
 func TestLoginByCode(t *testing.T) {
+	const tCodeLife, tMaxCodes = 5 * time.Minute, 100
 	o := options(t, night(t))
 	now := o.Now()
 	o.Now, o.Listen = func() time.Time { return now }, "127.0.0.1:0"
@@ -56,19 +57,19 @@ func TestLoginByCode(t *testing.T) {
 		}
 	}
 	late := code()
-	now = now.Add(codeLife)
+	now = now.Add(tCodeLife)
 	for name, c := range map[string]string{"used": one, "late": late, "wrong": strings.Repeat("A", len(one)), "none": ""} {
 		if got, err := use(s, c); err == nil || got != "" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
-	for range maxCodes {
+	for range tMaxCodes {
 		code()
 	}
 	if w := post(s, "/api/v1/logins", "{}"); w.Code != 429 {
 		t.Errorf("without limit: %d", w.Code)
 	}
-	now = now.Add(codeLife)
+	now = now.Add(tCodeLife)
 	code()
 }
 

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -23,13 +22,12 @@ type MaintenanceView struct {
 	Held      []string    `json:"held,omitempty" doc:"Services that would have no serving address left, so that their endpoints stay in use."`
 }
 
-// Maintenance returns the planned maintenance: first what runs, then what comes next, and last what is over.
-func (s *Reader) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
-	v := s.view()
+// maintenance returns the planned maintenance: first what runs, then what comes next, and last what is over.
+func (v *view) maintenance() []MaintenanceView {
 	out := maintenanceViews(v.state, v.now)
 	rank := map[string]int{"over": 1}
 	slices.SortStableFunc(out, func(a, b MaintenanceView) int { return cmp.Or(rank[a.State]-rank[b.State], a.From.Compare(b.From)) })
-	return list(v.state, out), nil
+	return out
 }
 
 func maintenanceViews(st *rota.State, now time.Time) []MaintenanceView {

@@ -149,3 +149,46 @@ func distance(a, b string) int {
 	}
 	return row[len(b)]
 }
+
+// matchToOverride is Matcher.Match for new overrides, which also knows rota.DeadPrefix.
+func matchToOverride(v *view, match string) ([]rota.EndpointID, error) {
+	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
+	ids, err := v.state.Matcher().Match(pattern)
+	if err != nil {
+		return nil, noMatch(v.state, pattern, err)
+	}
+	if !onlyDead {
+		return withWholeAliases(v.state, ids)
+	}
+	if ids = v.onlyDead(ids); len(ids) == 0 {
+		return nil, problem(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
+	}
+	return withWholeAliases(v.state, ids)
+}
+
+// withWholeAliases leaves out the addresses of each alias of which ids has only some, because an override of these would change nothing.
+func withWholeAliases(st *rota.State, ids []rota.EndpointID) ([]rota.EndpointID, error) {
+	named, services := map[rota.EndpointID]bool{}, map[rota.Name]bool{}
+	for _, id := range ids {
+		named[id], services[id.Service] = true, true
+	}
+	var refusal error
+	for svc := range servicesAmong(st, services) {
+		partial := map[rota.Name]bool{}
+		for _, e := range svc.Endpoints {
+			if e.Alias && !named[rota.EndpointID{Service: svc.Name, Address: e.Address}] {
+				partial[e.Name] = true
+			}
+		}
+		for _, e := range svc.Endpoints {
+			if id := (rota.EndpointID{Service: svc.Name, Address: e.Address}); partial[e.Name] && named[id] {
+				delete(named, id)
+				refusal = problem(http.StatusUnprocessableEntity, "%s is an address of the alias %s, and clients get all of these or none: use the name of the alias", e.Address, e.Name.Short())
+			}
+		}
+	}
+	if len(named) == 0 {
+		return nil, refusal
+	}
+	return slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !named[id] }), nil
+}

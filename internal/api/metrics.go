@@ -51,9 +51,6 @@ func NewCollector(o CollectorOptions) *Collector {
 	if o.Records == nil {
 		o.Records = func(uint64, int) []rota.Record { return nil }
 	}
-	if o.Reports == nil {
-		o.Reports = func() []*rota.Report { return nil }
-	}
 	if o.VantageStats == nil {
 		o.VantageStats = func() []rota.VantageStats { return nil }
 	}
@@ -151,9 +148,8 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect computes all metrics from the same state.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
-	s := c.o.Source.State()
-	v := &evidence{state: s, now: c.o.Now(), reports: c.o.Reports(), node: c.o.Node}
-	v.readCluster(c.o.Cluster)
+	v := (&Sources{Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster}).view()
+	s := v.state
 	w := MetricWriter{out}
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
 	w.Gauge("rota_state_index", "Index of the last event in the state.", float64(s.Index()))
@@ -195,7 +191,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	for _, d := range disagreements {
 		disputed[d.Service] = d.Split > 0
 	}
-	silent := unreadableTargets(v.reports)
+	silent := v.unreadableTargets()
 	if reduced {
 		left := maxServiceMetrics
 		for svc := range servicesAmong(s, v.unusual()) {
@@ -239,7 +235,7 @@ func (c *Collector) geoIP(w MetricWriter) {
 
 // vantage sends the metrics of a vantage. Without its report there are none, so that nobody takes a missing report for
 // a fault.
-func (c *Collector) vantage(v *evidence, x VantageView, w MetricWriter) {
+func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
 	if x.State == "unknown" {
 		return
 	}
@@ -267,28 +263,9 @@ func (c *Collector) vantage(v *evidence, x VantageView, w MetricWriter) {
 	}
 }
 
-// needsAttention reports whether a service is not wholly up, or a person or a check says something about it.
-func (v *evidence) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
-	if sel == nil {
-		return false
-	}
-	health, overridden := v.state.CountEndpoints(svc, v.now)
-	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.state.Health().Trials(svc.Name)) > 0 {
-		return true
-	}
-	for i := range svc.Endpoints {
-		for _, u := range svc.Endpoints[i].Checks {
-			if (u.Observe || len(unreadable) > 0) && (v.observedReason(&svc.Endpoints[i]) != "" || unreadable[svc.Endpoints[i].Target(u).ID]) {
-				return true
-			}
-		}
-	}
-	return len(v.brokenPaths(svc)) > 0
-}
-
 // service sends the metrics of a service. disputed: vantages disagree about at least one of its targets. unreadable has
 // the targets whose exporter cannot be read. With endpoints it also sends those of its endpoints.
-func (c *Collector) service(v *evidence, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
+func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
 	sel := v.state.Selection(svc.Name)
 	if sel == nil {
 		return
@@ -359,8 +336,8 @@ func (c *Collector) service(v *evidence, svc *rota.Service, disputed bool, unrea
 	if svc.Policy.Failback == rota.FailbackManual {
 		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", sel.AwaitsFailback(), "service", name)
 	}
-	if isPlaced(svc) && judgesByRegion(v.state.Catalog().SiteMap()) {
-		w.Bool("rota_service_unreachable_from_region", "1 while the vantages of a site cannot reach an endpoint that is up; only with place and such vantages.", len(v.brokenPaths(svc)) > 0, "service", name)
+	if unreachable, judged := v.unreachableFromRegion(svc); judged {
+		w.Bool("rota_service_unreachable_from_region", "1 while the vantages of a site cannot reach an endpoint that is up; only with place and such vantages.", unreachable, "service", name)
 	}
 	// The first five have the same labels, so that queries can divide one by another.
 	policy := string(svc.Safety.OnAllDown)
@@ -379,42 +356,4 @@ func (c *Collector) service(v *evidence, svc *rota.Service, disputed bool, unrea
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}
 	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
-}
-
-// overrideAction returns the action of the override that is in effect for an endpoint, or "".
-func (v *evidence) overrideAction(service rota.Name, address netip.Addr) rota.Action {
-	if o := v.state.Override(rota.EndpointID{Service: service, Address: address}); v.state.IsActive(o, v.now) {
-		return o.Action
-	}
-	return ""
-}
-
-// unreadableTargets returns the targets whose exporter a vantage cannot read.
-func unreadableTargets(reports []*rota.Report) map[rota.TargetID]bool {
-	out := map[rota.TargetID]bool{}
-	for _, r := range reports {
-		for _, o := range r.Opinions {
-			if o.Status == rota.Unknown && o.Class == rota.ClassExporter {
-				out[o.Target] = true
-			}
-		}
-	}
-	return out
-}
-
-// isSplit reports whether an endpoint is up for some vantages and down for others, by the same check.
-func (v *evidence) isSplit(e *rota.Endpoint) bool {
-	for _, u := range e.Checks {
-		if u.Observe {
-			continue
-		}
-		up, down := false, false
-		for _, vote := range v.state.Ballot(v.reports, v.now).Votes(e.Target(u).ID) {
-			up, down = up || vote.Status == rota.Up, down || vote.Status == rota.Down || vote.Status == rota.Draining
-		}
-		if up && down {
-			return true
-		}
-	}
-	return false
 }

@@ -16,6 +16,7 @@ var limitedOperations = strings.Fields(`whoami get-service list-services list-en
 	list-overrides set-override lift-override failback failover end-failover list-definitions
 	get-service-definition put-service-definition delete-service-definition get-endpoint-definition put-endpoint-definition delete-endpoint-definition`)
 
+// allows reports whether a name is among them.
 func (l NameLimit) allows(n rota.Name) bool {
 	return l == nil || slices.ContainsFunc(l, func(p rota.Name) bool { return n == p || p.Label() == "*" && n.Parent().In(p.Parent()) })
 }
@@ -29,7 +30,7 @@ func (c caller) checkName(n rota.Name) error {
 	if c.names.allows(n) {
 		return nil
 	}
-	return problem(http.StatusForbidden, "%s: %s is not among them", c.limitText(), n.Short())
+	return httpError(http.StatusForbidden, "%s: %s is not among them", c.limitText(), n.Short())
 }
 
 // checkMatch refuses a pattern of rota.Matcher that may name a service of others. To use only the caller's part of it would be wrong: who has drained an
@@ -39,20 +40,20 @@ func (c caller) checkMatch(st *rota.State, pattern string) error {
 		return nil
 	}
 	if pattern == "" { // `rota status NAME` sends this, too
-		return problem(http.StatusForbidden, "%s, and this request is about all: use `rota explain NAME`, or the parameter match", c.limitText())
+		return httpError(http.StatusForbidden, "%s, and this request is about all: use `rota explain NAME`, or the parameter match", c.limitText())
 	}
 	service, _, _ := strings.Cut(pattern, "/")
 	n, err := rota.ParseName(service)
 	if err != nil || strings.Contains(service, ":") || !c.names.allows(n) {
-		return problem(http.StatusForbidden, "%s: name one of them, as SERVICE or SERVICE/ADDRESS", c.limitText())
+		return httpError(http.StatusForbidden, "%s: name one of them, as SERVICE or SERVICE/ADDRESS", c.limitText())
 	}
 	matched := st.Matcher().MatchServices(pattern)
 	if len(matched) == 0 {
-		return problem(http.StatusNotFound, "%q names no endpoint", pattern)
+		return httpError(http.StatusNotFound, "%q names no endpoint", pattern)
 	}
 	for _, m := range matched { // the pattern may be a host, and an override counts for all names of a service
 		if slices.ContainsFunc(st.Catalog().NamesOf(m), func(n rota.Name) bool { return !c.names.allows(n) }) {
-			return problem(http.StatusForbidden, "%s: %q also stands for other names", c.limitText(), pattern)
+			return httpError(http.StatusForbidden, "%s: %q also stands for other names", c.limitText(), pattern)
 		}
 	}
 	return nil
@@ -65,16 +66,16 @@ func (c caller) checkService(st *rota.State, name string) error {
 	}
 	n, err := rota.ParseName(name)
 	if err != nil {
-		return problem(http.StatusUnprocessableEntity, "%v", err)
+		return httpError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if c.names.allows(n) && !st.ServiceList().Has(n) {
-		return problem(http.StatusNotFound, "no service %s", n.Short())
+		return httpError(http.StatusNotFound, "no service %s", n.Short())
 	}
 	return c.checkName(n)
 }
 
-// ofExplained leaves out the other services that share a check.
-func (l NameLimit) ofExplained(x *Explained) *Explained {
+// allowedOfExplained leaves out the other services that share a check.
+func allowedOfExplained(l NameLimit, x *Explained) *Explained {
 	own := func(short string) bool { return l.allows(rota.Name(short + ".")) }
 	for i := range x.Now {
 		x.Now[i].Services, x.Now[i].Trials = keep(x.Now[i].Services, own), keep(x.Now[i].Trials, own)
@@ -82,8 +83,8 @@ func (l NameLimit) ofExplained(x *Explained) *Explained {
 	return x
 }
 
-// ofPlans returns the part of plans that is about these names, as far as `rota ready --wait` needs it.
-func (l NameLimit) ofPlans(plans []Plan) (out []Plan) {
+// allowedOfPlans returns the part of plans that is about these names, as far as `rota ready --wait` needs it.
+func allowedOfPlans(l NameLimit, plans []Plan) (out []Plan) {
 	if l == nil {
 		return plans
 	}

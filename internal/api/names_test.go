@@ -30,11 +30,12 @@ func TestTokenLimitedToNames(t *testing.T) {
 	x.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{own, other}}})
 	added := &rota.Added{Service: service("other.example.org", "192.0.2.9"), Definition: rota.Definition{Endpoints: []rota.AddedEndpoint{{Key: "192.0.2.9"}}}}
 	x.must(t, rota.Event{At: t0, Kind: rota.EventService, Added: []rota.AddedChange{x.State().Revision().ChangeTo(added)}})
-	x.o.Tokens[1].Names = NameLimit{own.Name, "othe.example.org."}
-	x.o.Plan = func(context.Context, string) ([]Plan, error) {
+	o := optionsOf(x)
+	o.Tokens[1].Names = NameLimit{own.Name, "othe.example.org."}
+	o.Plan = func(context.Context, string) ([]Plan, error) {
 		return []Plan{{Zone: "example.org.", Unchanged: []rota.RRset{{Name: own.Name, Type: rota.TypeA}, {Name: other.Name, Type: rota.TypeA}}}}, nil
 	}
-	s := server(t, x.o)
+	s := server(t, o)
 	decode[OverrideReply](t, post(s, "/api/v1/overrides", `{"match":"other.example.org/192.0.2.20","action":"drain","reason":"x"}`))
 	inputs := map[string]string{ // a query or a body; a route without {name} shows only the own part
 		"GET services": "?match={name}", "GET endpoints": "?match={name}", "GET explain": "?name={name}", "GET history": "?name={name}", "GET propagation": "?name={name}",
@@ -68,8 +69,20 @@ func TestTokenLimitedToNames(t *testing.T) {
 	if _, err := s.Auth.SignIn(httptest.NewRecorder(), httptest.NewRequest("POST", "/login", nil), operatorToken); err == nil {
 		t.Error("a browser can sign in")
 	}
-	now, hash := s.Auth.admission.Load(), x.o.Tokens[1].hash
-	if now.roleOf(&session{name: "ops", token: hash}) != RoleNone || now.stillAdmits(&longRequest{caller: caller{role: RoleOperator, actor: "token:ops", token: hash}}) {
-		t.Error("a session or a stream from before the limit goes on")
+}
+
+// A session or a stream ends when its token is limited to names.
+func TestNewLimitEndsWhatLasts(t *testing.T) {
+	token, err := NewToken("ops", RoleOperator, "operator-0123456789abcdef")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, token.Names = range []NameLimit{nil, {"www.example.org."}} {
+		now := admission{guard: guard{tokens: []Token{token}}}
+		signedIn := now.roleOf(&session{name: "ops", token: token.hash}) != RoleNone
+		streams := now.stillAdmits(&longRequest{caller: caller{role: RoleOperator, actor: "token:ops", token: token.hash}})
+		if want := token.Names == nil; signedIn != want || streams != want {
+			t.Errorf("limited to %v: the session goes on: %v, the stream: %v", token.Names, signedIn, streams)
+		}
 	}
 }

@@ -50,13 +50,11 @@ func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
 	return st.Apply(e)
 }
 
-// after returns the view with the state as it would be after an event.
-func (v *view) after(e rota.Event) (*view, error) {
+// viewAfter returns the view with the state as it would be after an event.
+func viewAfter(v *view, e rota.Event) (*view, error) {
 	state, err := stateAfter(v.state, e)
 	if err != nil {
 		return nil, err
 	}
-	next := *v
-	next.state = state
-	return &next, nil
+	return v.withState(state), nil
 }

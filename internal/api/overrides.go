@@ -14,6 +14,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // day is the longest unit of a duration in a request.
@@ -70,7 +71,7 @@ func (s *Writer) requestedOverride(c caller, v *view, req OverrideRequest) (e ro
 	if err := cmp.Or(checkLengths(req), s.takesOrders(), err, c.checkMatch(v.state, strings.TrimPrefix(req.Match, rota.DeadPrefix))); err != nil {
 		return e, err
 	}
-	ids, err := v.matchToOverride(req.Match)
+	ids, err := matchToOverride(v, req.Match)
 	if err != nil {
 		return e, err
 	}
@@ -114,14 +115,14 @@ func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun
 	}
 	reply := func(after *view, event uint64) *OverrideReply {
 		standing := slices.DeleteFunc(standingOverrides(after.state, after.now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
-		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.state, v.now, e), Standing: standing, Answers: after.servicesOf(ids)}
+		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.state, v.now, e), Standing: standing, Answers: servicesOf(after, ids)}
 		if action != rota.ActionForceUp {
 			out.StillAnswered = stillServing(after.state, ids)
 		}
 		return out
 	}
 	if dryRun {
-		after, err := v.after(e)
+		after, err := viewAfter(v, e)
 		if err != nil {
 			return nil, appendProblem(err)
 		}
@@ -199,7 +200,7 @@ func leftEmpty(st *rota.State, overrides []rota.Override, author string, now tim
 		}
 	}
 	const most = 4
-	what = withoutRepeats(what)
+	what = humanize.Distinct(what)
 	if n := len(what) - most; n > 0 {
 		what = append(what[:most], fmt.Sprintf("and so on, %d more", n))
 	}
@@ -238,7 +239,7 @@ func noneLeftText(svc *rota.Service, family string) string {
 	if svc.HasAliases() {
 		what = "endpoint"
 	}
-	if isPlaced(svc) {
+	if svc.Policy.Place == rota.PlaceNearest {
 		whom = " for the clients of one site or more"
 	}
 	if svc.Policy.Stay {
@@ -261,7 +262,7 @@ func leftAllDown(st *rota.State, overrides []rota.Override, author string, now t
 			names = append(names, name)
 		}
 	}
-	if names = withoutRepeats(names); len(names) == 0 {
+	if names = humanize.Distinct(names); len(names) == 0 {
 		return ""
 	}
 	const most = 4
@@ -337,14 +338,14 @@ func (s *Writer) lift(ctx context.Context, v *view, e rota.Event, dryRun, here b
 	var after *view
 	var local *LocalOrder
 	if dryRun {
-		after, err = v.after(e)
+		after, err = viewAfter(v, e)
 	} else if e, local, err = s.order(ctx, e, here); err == nil {
 		after = s.view()
 	}
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: after.servicesOf(ids)}
+	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: servicesOf(after, ids)}
 	for _, id := range ids {
 		for _, o := range v.state.OverrideRules().Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)
@@ -373,7 +374,7 @@ func overriddenBy(st *rota.State, ids []rota.EndpointID, author string) []rota.E
 }
 
 // servicesOf returns the services of these endpoints.
-func (v *view) servicesOf(ids []rota.EndpointID) []ServiceView {
+func servicesOf(v *view, ids []rota.EndpointID) []ServiceView {
 	out := []ServiceView{}
 	for i, id := range ids {
 		if i > 0 && ids[i-1].Service == id.Service {

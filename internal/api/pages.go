@@ -20,11 +20,7 @@ type Caller struct {
 // CallerOf returns the caller of the request that a handler works on.
 func CallerOf(ctx context.Context) Caller {
 	c := callerOf(ctx)
-	out := Caller{Name: c.author(""), Role: c.role, Session: c.sessionRole}
-	if c.hasTab {
-		out.Tab = c.session.tab
-	}
-	return out
+	return Caller{Name: c.author(""), Role: c.role, Session: c.sessionRole, Tab: c.tab()}
 }
 
 // Handle adds a web page, or a form that it sends, to the server. Call it after New and before Run. Requests pass the same checks as those of the API.

@@ -87,7 +87,7 @@ func describePlaces(m *rota.SiteMap) []string {
 	}
 	out := make([]string, m.Places())
 	for p := range m.Places() {
-		words := withoutRepeats(areas[p])
+		words := humanize.Distinct(areas[p])
 		if more := len(words) - maxNamed; more > 1 {
 			words = append(words[:maxNamed], humanize.Count(more, "more area"))
 		}

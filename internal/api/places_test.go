@@ -42,14 +42,14 @@ func withSites(t *testing.T, change func(*rota.Spec, *rota.Service)) *troubled {
 	return x
 }
 
-func (x *troubled) detail() ServiceDetail {
-	return decode[ServiceDetail](x.T, get(server(x.T, x.o), "/api/v1/services/"+placedName))
+func detail(x *troubled) ServiceDetail {
+	return decode[ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/"+placedName))
 }
 
-func (x *troubled) hasImpact(want Impact) {
+func hasImpact(x *troubled, want Impact) {
 	x.Helper()
-	if s, err := server(x.T, x.o).Reader.Summary(""); err != nil || s.Impacts[placedName] != want {
-		x.Errorf("got %+v, %v; want the impact %d", s, err, want)
+	if s := x.o.view().Summary(nil); s.Impacts[placedName] != want {
+		x.Errorf("got %+v; want the impact %d", s, want)
 	}
 }
 
@@ -66,8 +66,9 @@ func mentions(t *testing.T, value any, texts ...string) {
 func TestExplainClient(t *testing.T) {
 	x := withSites(t, nil)
 	var locations *rota.Locations
-	x.o.Locations, x.o.NameServer = func() *rota.Locations { return locations }, func() NameServer { return NameServer{} }
-	s := server(t, x.o)
+	o := optionsOf(x)
+	o.Locations, o.NameServer = func() *rota.Locations { return locations }, func() NameServer { return NameServer{} }
+	s := server(t, o)
 	steps := func(client string) []ClientStep {
 		return decode[Explained](t, get(s, "/api/v1/explain?name="+placedName+"&client="+client)).ForClient.Steps
 	}
@@ -85,7 +86,7 @@ func TestExplainClient(t *testing.T) {
 	} {
 		mentions(t, steps(client), want...)
 	}
-	mentions(t, x.detail().Routes, "Europe, all others [fra] [lon nyc]", "Oceania, Canada, Mexico, 2 more areas, 10.0.0.0/8 [nyc]")
+	mentions(t, detail(x).Routes, "Europe, all others [fra] [lon nyc]", "Oceania, Canada, Mexico, 2 more areas, 10.0.0.0/8 [nyc]")
 }
 
 func TestExplainSpill(t *testing.T) {
@@ -93,7 +94,7 @@ func TestExplainSpill(t *testing.T) {
 	x.must(t, rota.Event{At: t0, Kind: rota.EventLoad, Balances: []rota.Balance{{
 		Service: placedName + ".", By: "cpu", Spills: []rota.Spill{{Place: "nyc", From: []string{"nyc"}, To: []string{"fra", "lon"}, Percent: 50}},
 	}}})
-	s := server(t, x.o)
+	s := serverOf(x)
 	for i := range byte(8) {
 		client, want := netip.AddrFrom4([4]byte{10, 0, i, 1}), "so it stays} {answer "+atNYC
 		if rota.Spills(placedName+".", client, 50) {
@@ -107,22 +108,22 @@ func TestExplainSpill(t *testing.T) {
 func TestProblemsOfPlaces(t *testing.T) {
 	t.Run("manual failback holds a site", func(t *testing.T) {
 		x := withSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Failback = rota.FailbackManual })
-		x.says("up", "", nil)
+		says(x, "up", "", nil)
 		x.fail(time.Minute, atLon, "connect: refused", "ams", "fra", "nyc")
 		mentions(t, x.list(), "the clients of site lon now go to fra.")
 		x.recover(2*time.Minute, atLon)
 		x.fail(3*time.Minute, atNYC, "connect: refused", "ams", "fra", "nyc") // so lon serves, but not its own clients
 		mentions(t, x.list(), "for 8m0s: A nearer site is up again", "site fra serves", "!priority")
-		mentions(t, post(server(t, x.o), "/api/v1/failback", `{"services":["*"]}`).Body, "fails back now")
+		mentions(t, post(serverOf(x), "/api/v1/failback", `{"services":["*"]}`).Body, "fails back now")
 		x.recover(problemsAt, atNYC)
-		x.says("up", "", nil)
+		says(x, "up", "", nil)
 	})
 	t.Run("panic of one place", func(t *testing.T) {
 		x := withSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Stay = true })
 		x.fail(time.Minute, atNYC, "connect: refused", "ams", "fra", "nyc")
 		mentions(t, x.list(), "no endpoint is up for the clients of site nyc", "policy.stay", "!rota drain", "!fail_open_below", "!"+atFra)
-		mentions(t, decode[Explained](t, get(server(t, x.o), "/api/v1/explain?name="+placedName)).Summary, "PANIC for the clients of site nyc: 0 of 1 up")
-		x.hasImpact(ImpactDead)
+		mentions(t, decode[Explained](t, get(serverOf(x), "/api/v1/explain?name="+placedName)).Summary, "PANIC for the clients of site nyc: 0 of 1 up")
+		hasImpact(x, ImpactDead)
 	})
 	t.Run("a region cannot reach a site", func(t *testing.T) {
 		x := withSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Stay = true })
@@ -132,18 +133,20 @@ func TestProblemsOfPlaces(t *testing.T) {
 			x.must(t, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
 		}
 		cut(atNYC) // which these clients never use
-		x.says("up", "", map[string]float64{"rota_service_unreachable_from_region": 0})
+		says(x, "up", "", map[string]float64{"rota_service_unreachable_from_region": 0})
 		cut(atLon)
-		x.says("up", "unreachable site lon from lon", map[string]float64{"rota_service_unreachable_from_region": 1})
+		says(x, "up", "unreachable site lon from lon", map[string]float64{"rota_service_unreachable_from_region": 1})
 		mentions(t, x.list(), "ams and fra cannot connect to "+atLon, "the clients of site lon get site fra")
-		x.hasImpact(ImpactNone)
+		hasImpact(x, ImpactNone)
 		all := x.o.Reports
-		x.down[atLon], x.o.Reports = nil, func() []*rota.Report { return keep(all(), func(r *rota.Report) bool { return r.Vantage != "fra" }) }
+		x.down[atLon], x.o.Reports = nil, func() []*rota.Report {
+			return slices.DeleteFunc(all(), func(r *rota.Report) bool { return r.Vantage == "fra" })
+		}
 		mentions(t, x.list(), "ams finds it up again", "No vote comes from fra, and that prevents the return", "sites.lon.vantages", "!cannot connect")
 		x.o.Reports = all
 		cut(atFra)
 		mentions(t, x.list(), "the clients of site lon still get")
-		x.hasImpact(ImpactMaybeDead)
+		hasImpact(x, ImpactMaybeDead)
 	})
 	t.Run("too few vantages", func(t *testing.T) {
 		x := withSites(t, func(s *rota.Spec, _ *rota.Service) { s.Sites[1].Vantages[1] = "typo" })
@@ -168,7 +171,7 @@ func TestProblemsOfGeoIP(t *testing.T) {
 }
 
 // bindHas lets the publisher bind have one RRset of the service, and an HTTPS record.
-func (x *troubled) bindHas(state string, t rota.Type, data ...string) {
+func bindHas(x *troubled, state string, t rota.Type, data ...string) {
 	x.o.Publishers = nil
 	x.publisher("bind", PublishedZone{Zone: "example.org.", State: state, Read: t0, Records: []rota.RRset{
 		{Name: placedName + ".", Type: t, Data: data}, {Name: placedName + ".", Type: rota.TypeHTTPS, Data: []string{"1 ."}},
@@ -179,12 +182,12 @@ func TestPublisherIsComparedWithItsSite(t *testing.T) {
 	x := withSites(t, func(_ *rota.Spec, svc *rota.Service) {
 		svc.Publish, svc.Records = []string{"bind"}, &rota.DerivedRecords{HTTPS: &rota.HTTPSRecord{}, SRV: []rota.SRVRecord{{Name: "_sip._tcp", Port: 5060}}}
 	})
-	x.bindHas("in-step", rota.TypeA, atLon)
-	d := x.detail()
+	bindHas(x, "in-step", rota.TypeA, atLon)
+	d := detail(x)
 	mentions(t, []any{d.Service.Blocked, d.Service.Clients, d.Members[0].Published, d.Members[1].Published}, "[ ["+atLon+"] [{bind in}] []]")
 	mentions(t, DerivedLines(d.Derived), "_sip._tcp.api.example.org SRV 1 1 5060 192-0-2-21.api.example.org.")
-	x.bindHas("failing", rota.TypeA, atFra)
-	d = x.detail()
+	bindHas(x, "failing", rota.TypeA, atFra)
+	d = detail(x)
 	mentions(t, []any{d.Service.Blocked, d.Service.Wanted, d.Members[1].Published}, "[failing ["+atLon+"] [{bind leaving}]]")
 }
 
@@ -202,15 +205,15 @@ func TestAliasesAreEndpoints(t *testing.T) {
 	for _, a := range []string{atLon, atFra, atNYC, "2001:db8::1"} {
 		x.recover(0, a)
 	}
-	x.bindHas("in-step", rota.TypeCNAME, "a.example.net.")
-	x.says("up", "", nil)
-	x.hasImpact(ImpactNone)
-	mentions(t, x.detail().Service.Answer, "[a.example.net b.example.net]")
-	mentions(t, x.detail().Members, "{bind in}", "!pending")
+	bindHas(x, "in-step", rota.TypeCNAME, "a.example.net.")
+	says(x, "up", "", nil)
+	hasImpact(x, ImpactNone)
+	mentions(t, detail(x).Service.Answer, "[a.example.net b.example.net]")
+	mentions(t, detail(x).Members, "{bind in}", "!pending")
 
 	drain := func(match string, code int, want string) {
 		t.Helper()
-		w := post(server(t, x.o), "/api/v1/overrides", `{"match":"`+match+`","action":"drain","dry_run":true}`)
+		w := post(serverOf(x), "/api/v1/overrides", `{"match":"`+match+`","action":"drain","dry_run":true}`)
 		mentions(t, fmt.Sprint(w.Code, w.Body), fmt.Sprint(code, " {"), want)
 	}
 	drain("a.example.net", http.StatusOK, `"answer":["b.example.net"]`)
@@ -221,25 +224,21 @@ func TestAliasesAreEndpoints(t *testing.T) {
 	mentions(t, x.list(), "The alias a.example.net stays in the answer", "!fails its checks")
 	x.fail(time.Minute, atFra, "connect: refused", "ams", "fra", "nyc")
 	mentions(t, x.list(), "b.example.net (up), but also a.example.net, which fails its checks, because bind does not have the change yet")
-	x.bindHas("in-step", rota.TypeCNAME, "b.example.net.")
+	bindHas(x, "in-step", rota.TypeCNAME, "b.example.net.")
 	mentions(t, x.list(), "Clients get b.example.net.", "!fallback")
 }
 
 // In any state, a client gets a part of the answer of its service, and the summary has words for all that is wrong.
 func TestRoutesInRandomStates(t *testing.T) {
-	f := newFold()
-	r := server(t, Options{Source: f, Append: f.Append, Now: func() time.Time { return f.state.At() }}).Reader
+	var st *rota.State
+	s := Sources{State: func() *rota.State { return st }, Now: func() time.Time { return st.At() }}
 	rapid.Check(t, func(t *rapid.T) {
-		randomstate.WalkSteered(t, func(st *rota.State) { f.state = st })
-		if _, err := r.Summary(""); err != nil {
-			t.Fatal(err)
-		}
-		for svc := range f.state.ServiceList().All() {
-			d, _ := r.Service(t.Context(), &NameInput{Name: svc.Name.Short()})
-			x, err := r.Explain(t.Context(), &ExplainInput{Name: svc.Name.Short(), Type: "A", Client: "10.0.0.1"})
-			if err != nil {
-				t.Fatal(err)
-			}
+		randomstate.WalkSteered(t, func(next *rota.State) { st = next })
+		v, clients := s.view(), rota.NewClientMap(st.Catalog().SiteMap(), nil)
+		v.Summary(nil)
+		for svc := range st.ServiceList().All() {
+			d := v.detail(svc)
+			x := v.explainedForClient(svc, rota.TypeA, netip.MustParsePrefix("10.0.0.1/32"), func() *rota.ClientMap { return clients })
 			for _, route := range append(d.Routes, RouteView{Answer: x.ForClient.Answer}) {
 				if !x.ForClient.Spills && slices.ContainsFunc(route.Answer, func(a string) bool { return !slices.Contains(d.Service.Answer, a) }) {
 					t.Fatalf("%+v is not within %v", route, d.Service.Answer)
@@ -262,13 +261,13 @@ func TestStoredVotesAreNotCurrent(t *testing.T) {
 func TestRefusedRecordsConcernTheirService(t *testing.T) {
 	x := withSites(t, nil)
 	x.publisher("bind", PublishedZone{Zone: "example.org.", State: "failing", Error: "refused", Names: []rota.Name{placedName + "."}})
-	mentions(t, get(server(t, x.o), "/api/v1/problems").Body, `"services":["`+placedName+`"]`)
+	mentions(t, get(serverOf(x), "/api/v1/problems").Body, `"services":["`+placedName+`"]`)
 }
 
 func TestDrainOfSiteSaysWhyNot(t *testing.T) {
 	x := withSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Stay = true })
 	for match, want := range map[string]string{"nyc": "did you mean site:nyc?", "site:nyc": "because policy.stay"} {
-		mentions(t, post(server(t, x.o), "/api/v1/overrides", `{"match":"`+match+`","action":"drain","dry_run":true}`).Body, want)
+		mentions(t, post(serverOf(x), "/api/v1/overrides", `{"match":"`+match+`","action":"drain","dry_run":true}`).Body, want)
 	}
 }
 
@@ -278,7 +277,7 @@ func TestOtherDNSHasOneAnswer(t *testing.T) {
 	})
 	for routes, want := range map[bool]string{false: "clients get " + atLon + `"`, true: "depending on their site"} {
 		x.o.Publishers = func() []PublisherStatus { return []PublisherStatus{{Publisher: "bind", Routes: routes}} }
-		mentions(t, post(server(t, x.o), "/api/v1/failback", `{"services":["*"]}`).Body, want)
+		mentions(t, post(serverOf(x), "/api/v1/failback", `{"services":["*"]}`).Body, want)
 	}
 	x = withSites(t, func(_ *rota.Spec, svc *rota.Service) {
 		svc.Policy.Place, svc.Endpoints, svc.Publish = "", nil, []string{"bind"}
@@ -287,5 +286,5 @@ func TestOtherDNSHasOneAnswer(t *testing.T) {
 	x.must(t, rota.Event{At: t0, Kind: rota.EventResolve, Resolved: []rota.ResolvedName{
 		{Name: "a.example.net.", Addresses: []netip.Addr{netip.MustParseAddr(atLon)}}, {Name: "b.example.net.", Addresses: []netip.Addr{netip.MustParseAddr(atNYC)}},
 	}})
-	mentions(t, decode[Explained](t, get(server(t, x.o), "/api/v1/explain?name="+placedName)).Answer, "[CNAME b.example.net]")
+	mentions(t, decode[Explained](t, get(serverOf(x), "/api/v1/explain?name="+placedName)).Answer, "[CNAME b.example.net]")
 }

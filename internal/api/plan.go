@@ -89,7 +89,7 @@ func (s *Diagnostics) plan(ctx context.Context, in *planInput) (*List[Plan], err
 	if err != nil {
 		return nil, err
 	}
-	return list(v.state, callerOf(ctx).names.ofPlans(all)), nil
+	return list(v.state, allowedOfPlans(callerOf(ctx).names, all)), nil
 }
 
 // RecordView is an RRset that rota maintains in a DNS, as it is there.

@@ -34,9 +34,9 @@ func (x *troubled) recover(after time.Duration, address string) {
 }
 
 // says checks the status of the service, the beginning of the list of problems, and the sum of each of some of its metrics.
-func (x *troubled) says(status, problems string, metrics map[string]float64) {
+func says(x *troubled, status, problems string, metrics map[string]float64) {
 	x.Helper()
-	if got := decode[ServiceDetail](x.T, get(server(x.T, x.o), "/api/v1/services/api.example.org")).Service; got.Status != status || status == "up" && len(got.Failing) > 0 {
+	if got := decode[ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/api.example.org")).Service; got.Status != status || status == "up" && len(got.Failing) > 0 {
 		x.Errorf("the status is %s, with %q; want %s", got.Status, got.Failing, status)
 	}
 	if got := x.list(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
@@ -67,7 +67,7 @@ func TestFailback(t *testing.T) {
 	x := withPolicy(t, rota.Policy{Failback: rota.FailbackManual})
 	order := func(more, result, answer string) {
 		t.Helper()
-		got := decode[FailbackReply](t, post(server(t, x.o), "/api/v1/failback", `{"services":["api.*"]`+more+`}`)).Services
+		got := decode[FailbackReply](t, post(serverOf(x), "/api/v1/failback", `{"services":["api.*"]`+more+`}`)).Services
 		if len(got) != 1 || got[0].Result != result || strings.Join(got[0].Answer, " ") != answer {
 			t.Errorf("got %+v, want %s with %s", got, result, answer)
 		}
@@ -75,18 +75,18 @@ func TestFailback(t *testing.T) {
 	const awaits = "rota_service_awaits_failback"
 	x.failAll(time.Minute, "192.0.2.20", "192.0.2.21")
 	order(`,"dry_run":true`, "later", "192.0.2.22")
-	x.says("degraded", "degraded api.example.org", map[string]float64{awaits: 0})
+	says(x, "degraded", "degraded api.example.org", map[string]float64{awaits: 0})
 	x.recover(5*time.Minute, "192.0.2.20")
 	x.recover(6*time.Minute, "192.0.2.21")
 	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
-	x.says("up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a manual failback. Until then priority 2 serves: clients get 192.0.2.22. "+
+	says(x, "up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a manual failback. Until then priority 2 serves: clients get 192.0.2.22. "+
 		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
 
-	if w := post(server(t, x.o), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {
+	if w := post(serverOf(x), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {
 		t.Errorf("an unknown service: %d %s", w.Code, w.Body)
 	}
 	order(`,"reason":"data is copied"`, "now", "192.0.2.20 192.0.2.21")
-	x.says("up", "", map[string]float64{awaits: 0})
+	says(x, "up", "", map[string]float64{awaits: 0})
 	if got := EventText(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
 		t.Errorf("the event reads %q", got)
 	}
@@ -99,14 +99,14 @@ func TestExpectUp(t *testing.T) {
 	}
 	x := withPolicy(t, rota.Policy{ExpectUp: 1})
 	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
-	x.says("up", "", metrics(0, 1, 0))
+	says(x, "up", "", metrics(0, 1, 0))
 	x.recover(2*time.Minute, "192.0.2.20")
-	x.says("degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up: 1, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
+	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up: 1, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
 	x.failAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
-	x.says("down", "down api.example.org", metrics(1, 3, 0))
+	says(x, "down", "down api.example.org", metrics(1, 3, 0))
 
 	x = withPolicy(t, rota.Policy{ExpectUp: 2})
 	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
-	x.says("degraded", "degraded api.example.org", metrics(1, 3, 0))
-	withPolicy(t, rota.Policy{ExpectUp: 4}).says("degraded", "degraded api.example.org, for 10m0s: It has too few endpoints for expect_up: 4.", nil)
+	says(x, "degraded", "degraded api.example.org", metrics(1, 3, 0))
+	says(withPolicy(t, rota.Policy{ExpectUp: 4}), "degraded", "degraded api.example.org, for 10m0s: It has too few endpoints for expect_up: 4.", nil)
 }

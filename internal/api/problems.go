@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -131,26 +130,12 @@ func (f *foundProblem) complete() Problem {
 	return f.Problem
 }
 
-// ProblemsInput selects problems.
-type ProblemsInput struct {
-	Service string `query:"service" maxLength:"1100" doc:"Of the problems that only concern services, those of this one. The other problems are there, too."`
-}
+// problems returns the worst problems with their texts. If there are more, the last one counts them.
+func (v *view) problems() []Problem { return limited(v.situation().problems(v.unusual())) }
 
-func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
-	v := s.view()
-	if in.Service == "" {
-		return list(v.state, limited(s.situation(v).problems(v.unusual()))), nil
-	}
-	svc, err := serviceNamed(v.state, in.Service)
-	if err != nil {
-		return nil, err
-	}
-	return list(v.state, limited(s.situation(v).problems(map[rota.Name]bool{svc.Name: true}))), nil
-}
-
-// Problems returns what is wrong, the worst first.
-func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[Problem], error) {
-	return s.listProblems(ctx, &ProblemsInput{})
+// problemsOf is problems without those that only concern other services.
+func (v *view) problemsOf(svc *rota.Service) []Problem {
+	return limited(v.situation().problems(map[rota.Name]bool{svc.Name: true}))
 }
 
 // Finding is a problem without its text.
@@ -165,9 +150,8 @@ type Finding struct {
 }
 
 // Findings returns all that is wrong, the worst first, for notifications.
-func (s *Reader) Findings() []Finding {
-	v := s.view()
-	found := s.situation(v).problems(v.unusual())
+func (v *view) Findings() []Finding {
+	found := v.situation().problems(v.unusual())
 	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
@@ -185,19 +169,17 @@ func (s *Reader) Findings() []Finding {
 	return out
 }
 
-func (s *Reader) situation(v *view) *situation {
+func (v *view) situation() *situation {
 	in := situation{
 		state: v.state, now: v.now, publishers: v.publishers, view: v,
-		freeze: *s.frozen(), vantages: v.vantages(nil), history: sync.OnceValue(s.Records), hasNameServer: s.o.NameServer != nil,
+		freeze: *v.freeze(), vantages: v.vantages(nil), history: sync.OnceValue(v.history), hasNameServer: v.sources.NameServer != nil,
 	}
 	in.overridden = sync.OnceValue(func() map[rota.EndpointID]*rota.Override { return lastOverrides(in.history()) })
-	if s.o.Cluster != nil {
-		c := s.o.Cluster()
-		in.cluster = &c
+	if v.sources.Cluster != nil {
+		in.cluster = new(v.sources.Cluster())
 	}
-	if s.o.Proof != nil {
-		p := s.o.Proof()
-		in.proof = &p
+	if v.sources.Proof != nil {
+		in.proof = new(v.sources.Proof())
 	}
 	return &in
 }

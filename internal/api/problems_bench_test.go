@@ -37,7 +37,7 @@ func large(tb testing.TB, troubled int) *fold {
 	return f
 }
 
-func largeServer(tb testing.TB, troubled int) *Server {
+func largeSources(tb testing.TB, troubled int) *Sources {
 	f := large(tb, troubled)
 	var rs []*rota.Report
 	for _, v := range vantages {
@@ -48,21 +48,18 @@ func largeServer(tb testing.TB, troubled int) *Server {
 		slices.SortFunc(r.Opinions, func(a, b *rota.Opinion) int { return strings.Compare(string(a.Target), string(b.Target)) })
 		rs = append(rs, r)
 	}
-	s, err := New(Options{Source: f, Append: f.Append, Records: f.Records, Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return t0 }})
-	if err != nil {
-		tb.Fatal(err)
+	return &Sources{
+		State: f.State, Records: func() []rota.Record { return f.Records(0, 0) },
+		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return t0 },
 	}
-	return s
 }
 
 func BenchmarkProblems(b *testing.B) {
 	for _, troubled := range []int{0, 20, 10000} {
 		b.Run(fmt.Sprintf("%d of 10000 services", troubled), func(b *testing.B) {
-			s := largeServer(b, troubled)
+			s := largeSources(b, troubled)
 			for b.Loop() {
-				if _, err := s.Reader.Problems(b.Context(), nil); err != nil {
-					b.Fatal(err)
-				}
+				s.view().problems()
 			}
 		})
 	}
@@ -70,25 +67,22 @@ func BenchmarkProblems(b *testing.B) {
 
 // In a large outage only some problems are returned, and the last one counts the others.
 func TestProblemsAreLimited(t *testing.T) {
-	l, err := largeServer(t, 1000).Reader.Problems(t.Context(), nil)
-	if err != nil || len(l.Items) != maxProblems {
-		t.Fatalf("%d problems, %v", len(l.Items), err)
+	all := largeSources(t, 1000).view().problems()
+	if len(all) != 200 {
+		t.Fatalf("%d problems", len(all))
 	}
-	if last := l.Items[maxProblems-1]; last.Subject != "801 more problems" || last.Kind != problemDegraded {
+	if last := all[len(all)-1]; last.Subject != "801 more problems" || last.Kind != "degraded" {
 		t.Errorf("the last is %+v", last)
 	}
 }
 
 // The problem of a service is found whatever happens to others, at a cost that does not grow with their number.
 func TestProblemsOfOneService(t *testing.T) {
-	s := largeServer(t, 1000)
-	for name, kind := range map[string]string{"s999.example.org": problemDegraded, "s1000.example.org": ""} {
-		l, err := s.Reader.listProblems(t.Context(), &ProblemsInput{Service: name})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if kind == "" && len(l.Items) != 0 || kind != "" && (len(l.Items) != 1 || l.Items[0].Service != name || l.Items[0].Kind != kind) {
-			t.Errorf("%s: %+v", name, l.Items)
+	s := largeSources(t, 1000)
+	for name, kind := range map[string]string{"s999.example.org": "degraded", "s1000.example.org": ""} {
+		found := s.view().problemsOf(s.State().Service(rota.Name(name + ".")))
+		if kind == "" && len(found) != 0 || kind != "" && (len(found) != 1 || found[0].Service != name || found[0].Kind != kind) {
+			t.Errorf("%s: %+v", name, found)
 		}
 	}
 }

@@ -207,13 +207,12 @@ func (in *situation) freezeProblems() []foundProblem {
 
 // LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, and that another DNS keeps a
 // dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
-func (s *Reader) LeaderTrouble() []string {
-	v := s.view()
+func (v *view) LeaderTrouble() []string {
 	if !v.hasAllReports {
 		return nil
 	}
 	var out []string
-	in := s.situation(v)
+	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
 		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
 	}

@@ -102,7 +102,7 @@ func refusedServices(st *rota.State, zones []*PublishedZone) []string {
 			out = append(out, n.Short())
 		}
 	}
-	return withoutRepeats(out)
+	return humanize.Distinct(out)
 }
 
 // staleRecords says which endpoints that are down are still in the DNS of a publisher.
@@ -124,7 +124,7 @@ func staleRecords(st *rota.State, zones []*PublishedZone) string {
 			}
 		}
 	}
-	down, of = withoutRepeats(down), withoutRepeats(of)
+	down, of = humanize.Distinct(down), humanize.Distinct(of)
 	switch len(down) {
 	case 0:
 		return "The records there stay as they are."
@@ -132,11 +132,6 @@ func staleRecords(st *rota.State, zones []*PublishedZone) string {
 		return fmt.Sprintf("Clients of %s may still get %s, which is down.", humanize.Names(of, maxNamed), down[0])
 	}
 	return fmt.Sprintf("Clients of %s may still get %s, which are down.", humanize.Names(of, maxNamed), humanize.Names(down, maxNamed))
-}
-
-// withoutRepeats keeps the first of equal texts.
-func withoutRepeats(all []string) []string {
-	return distinctBy(all, func(s *string) string { return *s })
 }
 
 // heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
@@ -148,7 +143,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProble
 		names = append(names, h.Change.Key().Name.Short())
 		p.Since = laterOf(p.Since, h.Since)
 	}
-	if names = withoutRepeats(names); len(names) == 1 {
+	if names = humanize.Distinct(names); len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
 	}
 	return foundProblem{Problem: p, about: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
@@ -158,7 +153,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProble
 		}
 		what := "A change of "
 		if len(data) > 0 {
-			what = "Removing " + humanize.Names(withoutRepeats(data), maxNamed) + " from "
+			what = "Removing " + humanize.Names(humanize.Distinct(data), maxNamed) + " from "
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
 		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)

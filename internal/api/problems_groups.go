@@ -79,7 +79,7 @@ func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
 	for i := range g.services {
 		all = append(all, texts(&g.services[i])...)
 	}
-	return withoutRepeats(all)
+	return humanize.Distinct(all)
 }
 
 func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.failing) }

@@ -43,15 +43,13 @@ func (s *sight) fault() string {
 	return host + " " + s.reason
 }
 
-func distinctFaults(all []sight) []sight { return distinctBy(all, (*sight).fault) }
-
-// distinctBy keeps the first element with each key. It changes all.
-func distinctBy[T any](all []T, key func(*T) string) []T {
+// distinctFaults keeps the first sight of each fault. It changes all.
+func distinctFaults(all []sight) []sight {
 	seen := map[string]bool{}
-	return slices.DeleteFunc(all, func(x T) bool {
-		k := key(&x)
-		known := seen[k]
-		seen[k] = true
+	return slices.DeleteFunc(all, func(s sight) bool {
+		fault := s.fault()
+		known := seen[fault]
+		seen[fault] = true
 		return known
 	})
 }

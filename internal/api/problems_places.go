@@ -51,7 +51,7 @@ func (in *situation) geoIPProblems() []foundProblem {
 func (in *situation) siteVantageProblems() []foundProblem {
 	var out []foundProblem
 	for _, site := range in.state.Catalog().SiteMap().Sites() {
-		unknown := keep(site.Vantages, func(name string) bool {
+		unknown := where(site.Vantages, func(name string) bool {
 			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
 		})
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
@@ -99,7 +99,7 @@ func (v *evidence) brokenPaths(svc *rota.Service) []brokenPath {
 				continue
 			}
 			for p := range sites.Places() {
-				for _, from := range keep(sites.SitesOf(p), func(site string) bool { return slices.Contains(verdict.UnreachableFrom, site) }) {
+				for _, from := range where(sites.SitesOf(p), func(site string) bool { return slices.Contains(verdict.UnreachableFrom, site) }) {
 					if m := v.state.SelectionFor(svc.Name, p).Candidate(e.Address); m != nil {
 						out = append(out, brokenPath{sites.Site(from), p, e, verdict, m.Serves()})
 					}
@@ -108,6 +108,11 @@ func (v *evidence) brokenPaths(svc *rota.Service) []brokenPath {
 		}
 	}
 	return out
+}
+
+// unreachableFromRegion reports whether a service has a broken path. judged is false if it can have none.
+func (v *evidence) unreachableFromRegion(svc *rota.Service) (unreachable, judged bool) {
+	return len(v.brokenPaths(svc)) > 0, isPlaced(svc) && judgesByRegion(v.state.Catalog().SiteMap())
 }
 
 // pathProblems returns one problem for each pair of sites with a broken path, whatever the number of services.
@@ -163,7 +168,7 @@ func (v *evidence) pathText(b *brokenPath) string {
 		return fmt.Sprintf("At the last verdict, %s. The vantages of site %s may see it differently now, or be silent: %s.", seen.sentence(), b.from.Name, v.unknownReason())
 	}
 	by := map[rota.Status][]string{}
-	votes = keep(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
+	votes = where(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
 	for _, x := range votes {
 		by[x.Status] = append(by[x.Status], x.Vantage)
 	}
@@ -208,7 +213,7 @@ func (in *situation) moves(services ...serviceTrouble) string {
 		}
 	}
 	var parts []string
-	for _, to := range withoutRepeats(targets) {
+	for _, to := range humanize.Distinct(targets) {
 		parts = append(parts, clientsOf(sites, moved[to])+" now go to "+to)
 	}
 	if len(parts) > 0 && len(services) > 1 {

@@ -96,7 +96,7 @@ func (s *sight) sentence() string {
 	case s.reason == rota.NameFailsReason:
 		return them + ": " + s.reason
 	case slices.Equal(s.by, []string{rota.OwnAgent}):
-		return them + ": reported as down" + inBrackets(s.reason)
+		return them + ": reported as down" + humanize.InBrackets(s.reason)
 	case len(s.by) == 0 || s.voices == 1:
 		who, many = "rota", false
 	}
@@ -109,7 +109,7 @@ func (s *sight) sentence() string {
 		status, _, _ := strings.Cut(s.reason, ",")
 		text = fmt.Sprintf("%s %s %s from %s", who, verb("get", many), status, them)
 	default:
-		text = fmt.Sprintf("%s %s %s down%s", who, verb("find", many), them, inBrackets(s.reason))
+		text = fmt.Sprintf("%s %s %s down%s", who, verb("find", many), them, humanize.InBrackets(s.reason))
 	}
 	if len(s.against) == 0 {
 		return text
@@ -133,11 +133,4 @@ func verb(plural string, many bool) string {
 		return plural
 	}
 	return plural + "s"
-}
-
-func inBrackets(text string) string {
-	if text == "" {
-		return ""
-	}
-	return " (" + text + ")"
 }

@@ -22,18 +22,13 @@ type Summary struct {
 // maxIncidents limits the incidents of a summary.
 const maxIncidents = 20
 
-// Summary returns the summary of a service, or of all if name is empty.
-func (s *Reader) Summary(name string) (*Summary, error) {
-	v := s.view()
-	in, services := s.situation(v), v.state.ServiceList().All()
+// Summary returns the summary of a service, or of all if svc is nil.
+func (v *view) Summary(svc *rota.Service) *Summary {
+	in, services := v.situation(), v.state.ServiceList().All()
 	var found []foundProblem
-	if name == "" {
+	if svc == nil {
 		found = in.problems(v.unusual())
 	} else {
-		svc, err := serviceNamed(v.state, name)
-		if err != nil {
-			return nil, err
-		}
 		services = slices.Values([]*rota.Service{svc})
 		found = slices.DeleteFunc(in.problems(map[rota.Name]bool{svc.Name: true}), func(f foundProblem) bool { return !f.affects(svc) })
 	}
@@ -58,7 +53,7 @@ func (s *Reader) Summary(name string) (*Summary, error) {
 	for _, c := range causes[:len(causes)-out.Omitted] {
 		out.Incidents = append(out.Incidents, in.incident(c))
 	}
-	return out, nil
+	return out
 }
 
 // affects reports whether the problem may change what clients of a service get.

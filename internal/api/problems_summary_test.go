@@ -12,15 +12,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-func (x *troubled) summary() *Summary {
-	x.Helper()
-	s, err := server(x.T, x.o).Reader.Summary("")
-	if err != nil {
-		x.Fatal(err)
-	}
-	return s
-}
-
 func TestImpact(t *testing.T) {
 	a, ab := []string{"a"}, []string{"a", "b"}
 	for name, c := range map[string]struct {
@@ -50,9 +41,9 @@ func TestImpact(t *testing.T) {
 
 func TestRememberedVerdictIsNoKnowledge(t *testing.T) {
 	x := newest(t)
-	before := x.summary().Impacts[apiName]
+	before := x.o.view().Summary(nil).Impacts[apiName]
 	x.silence(time.Minute, "ams", "fra", "nyc")
-	if after := x.summary().Impacts[apiName]; before != ImpactNone || after != ImpactUnknown {
+	if after := x.o.view().Summary(nil).Impacts[apiName]; before != ImpactNone || after != ImpactUnknown {
 		t.Errorf("with votes %d, without %d", before, after)
 	}
 }
@@ -83,7 +74,7 @@ func TestIncidents(t *testing.T) {
 			x := newTroubled(t)
 			c.do(x)
 			var got []string
-			for _, incident := range x.summary().Incidents {
+			for _, incident := range x.o.view().Summary(nil).Incidents {
 				var effects []string
 				text := incident.Cause
 				for _, e := range incident.Effects {
@@ -106,14 +97,15 @@ func TestIncidents(t *testing.T) {
 
 // The same change of several services is one row, but an address that left twice is not.
 func TestLatestChanges(t *testing.T) {
+	at := time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 	var records []rota.Record
 	for _, c := range [][3]string{{"a.", "x y", "y"}, {"a.", "y", "x y"}, {"b.", "x z", "z"}, {"a.", "x y", "y"}} {
 		records = append(records, rota.Record{
-			Event:       rota.Event{At: t0},
+			Event:       rota.Event{At: at},
 			Transitions: []rota.Transition{{Service: rota.Name(c[0]), Before: strings.Fields(c[1]), After: strings.Fields(c[2])}},
 		})
 	}
-	want := []LatestChange{{t0, "x removed", []string{"a", "b"}}, {t0, "x added", []string{"a"}}, {t0, "x removed", []string{"a"}}}
+	want := []LatestChange{{at, "x removed", []string{"a", "b"}}, {at, "x added", []string{"a"}}, {at, "x removed", []string{"a"}}}
 	for most := 1; most <= len(want); most++ {
 		if diff := cmp.Diff(want[:most], latestChanges(&rota.State{}, records, "", most)); diff != "" {
 			t.Error(diff)
@@ -154,7 +146,7 @@ func TestImpactOfNameServers(t *testing.T) {
 	} {
 		x := newest(t)
 		c.do(x)
-		if got := x.summary().Impacts[apiName]; got.Harms() != c.harms {
+		if got := x.o.view().Summary(nil).Impacts[apiName]; got.Harms() != c.harms {
 			t.Errorf("%s: the impact is %d", name, got)
 		}
 	}

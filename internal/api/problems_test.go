@@ -17,7 +17,7 @@ import (
 type troubled struct {
 	*testing.T
 	*fold
-	o    Options
+	o    Sources
 	down map[string]map[string]string // reasons by address and vantage
 }
 
@@ -34,10 +34,13 @@ func newTroubled(t *testing.T) *troubled {
 		}
 	}
 	x.must(t, rota.Event{At: t0, Kind: rota.EventVerdicts, Verdicts: up})
-	x.o = options(t, x.fold)
 	now := t0.Add(problemsAt)
-	x.o.Now, x.o.Node = func() time.Time { return now }, "ams"
-	x.o.Publishers = nil
+	x.o = Sources{
+		Node: "ams", Now: func() time.Time { return now }, State: x.State, Records: func() []rota.Record { return x.Records(0, 0) },
+		NameServer: func() NameServer {
+			return NameServer{Addresses: []string{"127.0.0.1:53"}, Zones: []rota.Name{"lb.example.org."}}
+		},
+	}
 	x.o.Cluster = func() ClusterStatus {
 		return ClusterStatus{
 			NodeStatus:    rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true},
@@ -115,13 +118,8 @@ func (x *troubled) reports(now time.Time) []*rota.Report {
 
 // list returns the problems as text, one a line.
 func (x *troubled) list() string {
-	x.Helper()
-	l, err := server(x.T, x.o).Reader.Problems(x.Context(), nil)
-	if err != nil {
-		x.Fatal(err)
-	}
 	var b strings.Builder
-	for _, p := range l.Items {
+	for _, p := range x.o.view().problems() {
 		fmt.Fprintf(&b, "%s %s", p.Kind, p.Subject)
 		if !p.Since.IsZero() {
 			fmt.Fprintf(&b, ", for %v", t0.Add(problemsAt).Sub(p.Since))

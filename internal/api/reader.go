@@ -13,8 +13,22 @@ import (
 // Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
 type Reader struct {
 	o       Options
+	sources Sources
 	clients atomic.Pointer[rota.ClientMap] // the last one that explained a client
 }
+
+func newReader(o Options) *Reader {
+	s := &Reader{o: o}
+	s.sources = Sources{
+		Node: o.Node, Now: o.Now, State: o.LocalState, Records: s.Records, Reports: o.Reports, Cluster: o.Cluster,
+		Publishers: o.Publishers, NameServer: o.NameServer, Proof: o.Proof, Agreement: o.Agreement, Probes: o.Probes,
+		Frozen: o.Frozen, Answered: o.Answered, OrdersHere: o.AppendHere != nil,
+	}
+	return s
+}
+
+// View returns what this node knows now.
+func (s *Reader) View() *view { return s.sources.view() }
 
 // Services returns services and what they answer.
 func (s *Reader) Services(ctx context.Context, in *FilterInput) (*List[ServiceView], error) {
@@ -23,7 +37,7 @@ func (s *Reader) Services(ctx context.Context, in *FilterInput) (*List[ServiceVi
 
 // Service returns one service with its endpoints.
 func (s *Reader) Service(ctx context.Context, in *NameInput) (*ServiceDetail, error) {
-	v := s.view()
+	v := s.View()
 	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
 		return nil, err
 	}
@@ -31,13 +45,7 @@ func (s *Reader) Service(ctx context.Context, in *NameInput) (*ServiceDetail, er
 	if err != nil {
 		return nil, err
 	}
-	out := &ServiceDetail{Index: v.state.Index(), At: v.state.At(), Service: v.service(svc), Members: []EndpointView{}}
-	for i := range svc.Endpoints {
-		out.Members = append(out.Members, v.endpoint(svc, &svc.Endpoints[i]))
-	}
-	setReasons(v.state, svc, out.Members)
-	out.Routes, out.Derived = routeViews(v.state, svc), derivedRecords(v.state, svc, rota.DefaultPlace)
-	return out, nil
+	return v.detail(svc), nil
 }
 
 // Checks returns targets, and what each vantage found.
@@ -54,7 +62,7 @@ func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[CheckView
 
 // checks returns the targets that match a request, with or without traces of their probes.
 func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
-	v := s.view()
+	v := s.View()
 	wanted, err := wantedTargets(v.state, &in.FilterInput)
 	if err != nil {
 		return nil, err
@@ -80,33 +88,25 @@ func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
 }
 
 // Voters is Vantages without the counts, which take a look at every target.
-func (s *Reader) Voters() *VantageList { return new(s.view().vantages(nil)) }
+func (s *Reader) Voters() *VantageList { return new(s.View().vantages(nil)) }
 
 // Vantages returns who votes.
 func (s *Reader) Vantages(context.Context, *noInput) (*VantageList, error) {
-	v := s.view()
+	v := s.View()
 	out := v.vantages(s.o.VantageStats())
 	v.countOpinions(out.Items)
 	v.countPastVotes(out.Items)
 	return &out, nil
 }
 
-func (s *Reader) nameServer() *NameServer {
-	if s.o.NameServer == nil {
-		return nil
-	}
-	ns := s.o.NameServer()
-	return &ns
-}
-
 // Zones returns zones and who has them.
 func (s *Reader) Zones(context.Context, *noInput) (*List[ZoneView], error) {
-	v := s.view()
-	return list(v.state, zoneViews(v.state, v.publishers, s.nameServer())), nil
+	v := s.View()
+	return list(v.state, v.zones()), nil
 }
 
 func (s *Reader) getNameServer(context.Context, *noInput) (*NameServer, error) {
-	ns := s.nameServer()
+	ns := s.View().nameServer()
 	if ns == nil {
 		return nil, problem(http.StatusNotFound, "rota answers no queries itself: dns is not configured")
 	}
@@ -119,7 +119,7 @@ type publishersInput struct {
 
 // Publishers returns publishers and the state of their DNS.
 func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[PublisherStatus], error) {
-	v := s.view()
+	v := s.View()
 	out := slices.Clone(v.publishers)
 	for i := range out {
 		out[i].Zones = slices.Clone(out[i].Zones)
@@ -136,7 +136,7 @@ func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[Publi
 
 // Changes returns changes of answers and of DNS, oldest first.
 func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[ChangeView], error) {
-	v := s.view()
+	v := s.View()
 	out := changes(s.withLocalRecords(in.After))
 	return list(v.state, out[max(0, len(out)-in.Limit):]), nil
 }
@@ -152,7 +152,7 @@ func (s *Reader) Cluster(context.Context, *noInput) (*ClusterStatus, error) {
 
 // Explain returns why a name has its answer.
 func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*Explained, error) {
-	v := s.view()
+	v := s.View()
 	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
 		return nil, err
 	}
@@ -171,21 +171,18 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*Explained, err
 	if !ok {
 		return nil, problem(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
 	}
+	var out *Explained
 	if in.Client == "" {
-		return callerOf(ctx).names.ofExplained(v.explainedForAll(svc, x, s.Records())), nil
+		out = v.explainedForAll(svc, x)
+	} else {
+		subnet, err := ParseClient(in.Client)
+		if err != nil {
+			return nil, problem(http.StatusUnprocessableEntity, "client %v", err)
+		}
+		out = v.explainedForClient(svc, t, subnet, func() *rota.ClientMap { return s.clientMap(v.state.Catalog().SiteMap()) })
 	}
-	c, err := s.answerClient(v.state, svc, in.Client)
-	if err != nil {
-		return nil, err
-	}
-	x, _ = v.state.ExplainFor(svc.Name, t, c.place)
-	x.Answer = answerOfType(c.records, t)
-	if c.Spills {
-		x.Summary += "; this client spills, so it does not get the endpoints that are selected for its site"
-	}
-	out := v.explained(svc, x, s.Records())
-	out.Client, out.ForClient, out.Derived = in.Client, &c.ClientView, c.derived()
-	return callerOf(ctx).names.ofExplained(&out), nil
+	out.Client, out.Added = in.Client, addedView(v.state, svc.Name)
+	return allowedOfExplained(callerOf(ctx).names, out), nil
 }
 
 type configOutput struct {
@@ -210,24 +207,78 @@ func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
 func (s *Reader) StateTime() time.Time { return s.o.LocalState().At() }
 
 func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
-	v := s.view()
+	v := s.View()
 	return list(v.state, slices.Clone(v.state.Publishing().Instructed())), nil
 }
 
-func (s *Reader) frozen() *FreezeView {
-	out := &FreezeView{Cluster: s.o.Source.State().Frozen()}
-	if s.o.Frozen != nil {
-		out.Node = s.o.Frozen()
-	}
-	return out
-}
-
 // FreezeState returns what is frozen, and by whom.
-func (s *Reader) FreezeState(context.Context, *noInput) (*FreezeView, error) { return s.frozen(), nil }
+func (s *Reader) FreezeState(context.Context, *noInput) (*FreezeView, error) {
+	return s.View().freeze(), nil
+}
 
 // Overrides returns the overrides that are in effect.
 func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[rota.Override], error) {
-	v, names := s.view(), callerOf(ctx).names
+	v, names := s.View(), callerOf(ctx).names
 	out := slices.DeleteFunc(v.state.Overrides(), func(o rota.Override) bool { return !v.state.IsActive(&o, v.now) || !names.allows(o.Endpoint.Service) })
 	return list(v.state, out), nil
+}
+
+// clientMap keeps the last map, because a new one reads the whole database.
+func (s *Reader) clientMap(sites *rota.SiteMap) *rota.ClientMap {
+	var locations *rota.Locations
+	if s.o.Locations != nil {
+		locations = s.o.Locations()
+	}
+	m := s.clients.Load()
+	if m == nil || m.SiteMap() != sites || m.Locations() != locations {
+		m = rota.NewClientMap(sites, locations)
+		s.clients.Store(m)
+	}
+	return m
+}
+
+// ProblemsInput selects problems.
+type ProblemsInput struct {
+	Service string `query:"service" maxLength:"1100" doc:"Of the problems that only concern services, those of this one. The other problems are there, too."`
+}
+
+func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
+	v := s.View()
+	if in.Service == "" {
+		return list(v.state, v.problems()), nil
+	}
+	svc, err := serviceNamed(v.state, in.Service)
+	if err != nil {
+		return nil, err
+	}
+	return list(v.state, v.problemsOf(svc)), nil
+}
+
+// Problems returns what is wrong, the worst first.
+func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[Problem], error) {
+	return s.listProblems(ctx, &ProblemsInput{})
+}
+
+// Summary returns the summary of a service, or of all if name is empty.
+func (s *Reader) Summary(name string) (*Summary, error) {
+	v := s.View()
+	if name == "" {
+		return v.Summary(nil), nil
+	}
+	svc, err := serviceNamed(v.state, name)
+	if err != nil {
+		return nil, err
+	}
+	return v.Summary(svc), nil
+}
+
+// Maintenance returns the planned maintenance.
+func (s *Reader) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
+	v := s.View()
+	return list(v.state, v.maintenance()), nil
+}
+
+func (s *Reader) removedServices(context.Context, *noInput) (*List[RemovedService], error) {
+	v := s.View()
+	return list(v.state, v.removedServices()), nil
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -181,4 +182,61 @@ func (r *endpointNotes) list() []string {
 		out = append(out, who+": "+text)
 	}
 	return out
+}
+
+// needsAttention reports whether a service is not wholly up, or a person or a check says something about it.
+func (v *evidence) needsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
+	if sel == nil {
+		return false
+	}
+	health, overridden := v.state.CountEndpoints(svc, v.now)
+	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.state.Health().Trials(svc.Name)) > 0 {
+		return true
+	}
+	for i := range svc.Endpoints {
+		for _, u := range svc.Endpoints[i].Checks {
+			if (u.Observe || len(unreadable) > 0) && (v.observedReason(&svc.Endpoints[i]) != "" || unreadable[svc.Endpoints[i].Target(u).ID]) {
+				return true
+			}
+		}
+	}
+	return len(v.brokenPaths(svc)) > 0
+}
+
+// overrideAction returns the action of the override that is in effect for an endpoint, or "".
+func (v *evidence) overrideAction(service rota.Name, address netip.Addr) rota.Action {
+	if o := v.state.Override(rota.EndpointID{Service: service, Address: address}); v.state.IsActive(o, v.now) {
+		return o.Action
+	}
+	return ""
+}
+
+// unreadableTargets returns the targets whose exporter a vantage cannot read.
+func (v *evidence) unreadableTargets() map[rota.TargetID]bool {
+	out := map[rota.TargetID]bool{}
+	for _, r := range v.reports {
+		for _, o := range r.Opinions {
+			if o.Status == rota.Unknown && o.Class == rota.ClassExporter {
+				out[o.Target] = true
+			}
+		}
+	}
+	return out
+}
+
+// isSplit reports whether an endpoint is up for some vantages and down for others, by the same check.
+func (v *evidence) isSplit(e *rota.Endpoint) bool {
+	for _, u := range e.Checks {
+		if u.Observe {
+			continue
+		}
+		up, down := false, false
+		for _, vote := range v.state.Ballot(v.reports, v.now).Votes(e.Target(u).ID) {
+			up, down = up || vote.Status == rota.Up, down || vote.Status == rota.Down || vote.Status == rota.Draining
+		}
+		if up && down {
+			return true
+		}
+	}
+	return false
 }

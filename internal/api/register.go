@@ -65,8 +65,8 @@ type Registrant struct {
 	From  netip.Addr // source address of its request; invalid: unknown
 }
 
-// registrant returns which host the caller may register.
-func (c caller) registrant() Registrant {
+// registrantOf returns which host the caller may register.
+func registrantOf(c caller) Registrant {
 	r := Registrant{Actor: c.actor, From: c.from}
 	if c.role == RoleAgent {
 		_, name, _ := strings.Cut(c.actor, "token:")
@@ -97,7 +97,7 @@ func (s *Hosts) registrationOf(by Registrant, host, template string) (rota.Regis
 }
 
 func (s *Hosts) registerCaller(ctx context.Context, req RegisterRequest) (*RegisterReply, error) {
-	return s.Register(ctx, callerOf(ctx).registrant(), req)
+	return s.Register(ctx, registrantOf(callerOf(ctx)), req)
 }
 
 // Register registers a host. Its errors are errors of the API. It appends an event only if something changed.
@@ -214,7 +214,7 @@ func (s *Hosts) appendOrTry(ctx context.Context, e rota.Event, dry bool) (*rota.
 }
 
 func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*DeregisterReply, error) {
-	who := callerOf(ctx).registrant()
+	who := registrantOf(callerOf(ctx))
 	r, err := s.registrationOf(who, in.Host, in.Template)
 	if err != nil {
 		return nil, err
@@ -249,20 +249,4 @@ func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
 		}
 	}
 	return out
-}
-
-// explainClaim explains a name that hosts registered: the record type in the request, or PTR, for which users do not
-// ask by type.
-func (v *view) explainClaim(claims map[rota.Type]*rota.Claim, asked string) *Explained {
-	t, _ := rota.ParseType(asked)
-	c := cmp.Or(claims[t], claims[rota.TypePTR])
-	other := cmp.Or(c, claims[rota.TypeA], claims[rota.TypeAAAA])
-	x := rota.Explanation{Service: other.Set.Name, Type: t, Mode: rota.ModeAbsent, Summary: "no host that registered claims it"}
-	svc := &rota.Service{Name: other.Set.Name}
-	if c != nil {
-		x, _ = v.state.Explain(c.Set.Name, c.Set.Type)
-		svc.Publish, svc.Zone = c.Publish, c.Zone
-	}
-	out := v.explained(svc, x, nil)
-	return &out
 }

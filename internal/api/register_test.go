@@ -90,7 +90,7 @@ func TestAgentsSpeakForThemselves(t *testing.T) {
 			t.Errorf("an agent's token gets %d from %s", w.Code, pattern)
 		}
 	}
-	if who := (caller{role: RoleAgent, actor: "token:"}).registrant(); who.Host == "" {
+	if who := registrantOf(caller{role: RoleAgent, actor: "token:"}); who.Host == "" {
 		t.Error("a token without a name may speak of every host")
 	}
 }
@@ -194,12 +194,5 @@ func TestHostsArePaced(t *testing.T) {
 	*now = now.Add(-time.Hour)
 	if w := say(4, agentToken); w.Code != 200 {
 		t.Errorf("after the clock went back: %d %s", w.Code, w.Body)
-	}
-	p := rateLimit[string]{burst: hostBurst, every: hostEvery}
-	for i := range 1000 {
-		p.take(fmt.Sprint(i), now.Add(time.Duration(i)*hostEvery))
-	}
-	if len(p.full) > 2 {
-		t.Errorf("%d hosts are remembered", len(p.full))
 	}
 }

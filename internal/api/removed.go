@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,13 +38,9 @@ func (r LeftRecords) String() string {
 	return fmt.Sprintf("%s %s %s", r.Publisher, r.Type, strings.Join(r.Data, ", "))
 }
 
-func (s *Reader) removedServices(context.Context, *noInput) (*List[RemovedService], error) {
-	v := s.view()
-	return list(v.state, removedServices(v.state, v.publishers)), nil
-}
-
 // removedServices returns the services that were removed and left records, sorted by name.
-func removedServices(st *rota.State, pubs publishers) []RemovedService {
+func (v *view) removedServices() []RemovedService {
+	st, pubs := v.state, v.publishers
 	out, places := []RemovedService{}, map[rota.Name]int{}
 	add := func(l rota.Leftover, state string) {
 		i, known := places[l.Service()]
@@ -90,7 +85,7 @@ func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundPro
 	for _, l := range left {
 		names, publishers = append(names, l.Service().Short()), append(publishers, l.Publisher)
 	}
-	names, publishers = slices.Compact(slices.Sorted(slices.Values(names))), withoutRepeats(publishers)
+	names, publishers = slices.Compact(slices.Sorted(slices.Values(names))), humanize.Distinct(publishers)
 	gone := slices.DeleteFunc(slices.Clone(publishers), in.publishers.has)
 	p := Problem{Kind: problemRemoved, Subject: humanize.Names(names, maxNamed), Since: at, Next: "rota get removed-services"}
 	if len(publishers) == 1 {

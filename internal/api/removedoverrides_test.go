@@ -13,9 +13,9 @@ func TestLiftOverrideOfRemovedService(t *testing.T) {
 		x := newTroubled(t)
 		x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10", "198.51.100.11")
 		x.removeServices("www.example.org")
-		s := server(t, x.o)
+		s := serverOf(x)
 		_, err := s.Writer.LiftOverride(t.Context(), LiftRequest{Match: match, Everyone: true})
-		if lifted := 2 - len(s.Reader.view().state.Overrides()); lifted != want || (err != nil) != (want == 0) {
+		if lifted := 2 - len(s.Reader.View().state.Overrides()); lifted != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %d overrides ended, want %d; error %v", match, lifted, want, err)
 		}
 	}

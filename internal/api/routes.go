@@ -70,11 +70,6 @@ func (s *Server) operation(r route) huma.Operation {
 	return op
 }
 
-// String returns which callers have the access.
-func (a Access) String() string {
-	return [...]string{"nobody", "everybody", "anonymous where allowed, else viewer", "viewer", "operator", "admin", "agent, or operator"}[min(int(a), 6)]
-}
-
 func register[I, O any](s *Server, a huma.API, r route, h func(context.Context, *I) (*O, error)) {
 	huma.Register(a, s.operation(r), withBody(h))
 }

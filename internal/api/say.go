@@ -62,7 +62,7 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 		Weight: req.Weight, Load: req.Load, By: c.actor, Incarnation: req.Incarnation, Seq: req.Seq,
 	}
 	if c.role == RoleAgent {
-		x.Agent = c.registrant().Host
+		x.Agent = registrantOf(c).Host
 	}
 	st := s.source.State()
 	all, err := spokenFor(st, x)

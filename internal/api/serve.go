@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -50,17 +49,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	g := s.Auth.admission.Load().guard
-	c, bad := s.Auth.admit(g, r, s.access[pattern], s.pages[pattern])
-	if bad == nil && c.names != nil && !s.limited[pattern] {
-		if s.access[pattern] != AccessPublic {
-			bad = &refusal{http.StatusForbidden, c.limitText() + ", and this request is about more than those"}
-		}
-		c = caller{} // public routes show more to who may read
-	}
-	if bad == nil {
-		bad = g.origin(r, s.bodyTypes(pattern), s.pages[pattern] && (c.hasTab || s.access[pattern] == AccessPublic))
-	}
+	c, bad := s.Auth.check(r, gated{access: s.access[pattern], page: s.pages[pattern], limited: s.limited[pattern], bodyTypes: s.bodyTypes(pattern)})
 	if bad != nil {
 		if bad.status == http.StatusUnauthorized {
 			h.Set("WWW-Authenticate", `Bearer realm="rota"`)
@@ -87,7 +76,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			h.Set("Rota-State-Time", state.At().UTC().Format(http.TimeFormat))
 		}
 	}
-	s.mux.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, c)))
+	s.mux.ServeHTTP(w, r.WithContext(withCaller(r.Context(), c)))
 }
 
 // bodyTypes returns the content types that bodies of requests to a route may have. Only pages take what an HTML form can send.

@@ -8,14 +8,25 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
+// detail returns a service with its endpoints.
+func (v *view) detail(svc *rota.Service) *ServiceDetail {
+	return &ServiceDetail{
+		Index: v.state.Index(), At: v.state.At(), Service: v.service(svc), Members: v.endpoints(svc, func(*rota.Endpoint) bool { return true }),
+		Routes: routeViews(v.state, svc), Derived: derivedRecords(v.state, svc, rota.DefaultPlace),
+	}
+}
+
+// service returns the state of a service.
 func (v *view) service(svc *rota.Service) ServiceView {
 	out := ServiceView{
 		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown, Zone: shortName(svc.Zone),
 		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},
 		Place: svc.Policy.Place, Sticky: svc.Policy.Pick == rota.PickSticky,
 	}
-	a := v.agreement(svc.Name)
-	out.Servers, out.Agreeing = a.Servers, a.Agreeing
+	if v.sources.Agreement != nil {
+		a := v.sources.Agreement(svc.Name)
+		out.Servers, out.Agreeing = a.Servers, a.Agreeing
+	}
 	sel := v.state.Selection(svc.Name)
 	if sel == nil {
 		return out

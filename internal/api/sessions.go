@@ -142,11 +142,11 @@ func (s *Auth) SignIn(w http.ResponseWriter, r *http.Request, secret string) (ta
 	t, bad := s.checkToken(r, secret)
 	switch {
 	case bad != nil:
-		return "", problem(bad.status, "%s", bad.detail)
+		return "", httpError(bad.status, "%s", bad.detail)
 	case t.Names != nil:
-		return "", problem(http.StatusForbidden, "the token %s is limited to some names, and the pages show all: use another token", t.Name)
+		return "", httpError(http.StatusForbidden, "the token %s is limited to some names, and the pages show all: use another token", t.Name)
 	case t.Role == RoleAgent:
-		return "", problem(http.StatusForbidden, "the token %s has the role agent, which is for programs: use a token with the role viewer, operator or admin", t.Name)
+		return "", httpError(http.StatusForbidden, "the token %s has the role agent, which is for programs: use a token with the role viewer, operator or admin", t.Name)
 	}
 	return s.startSession(w, r, session{name: t.Name, actor: "token:" + t.Name, token: t.hash}), nil
 }
@@ -191,10 +191,10 @@ func (s *Auth) FormToken(ctx context.Context) string {
 // caller has signed in again since the page was loaded.
 func (s *Auth) CheckForm(r *http.Request) error {
 	if err := r.ParseForm(); err != nil {
-		return problem(http.StatusBadRequest, "the form cannot be read: %v", err)
+		return httpError(http.StatusBadRequest, "the form cannot be read: %v", err)
 	}
 	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("form")), []byte(s.FormToken(r.Context()))) != 1 {
-		return problem(http.StatusForbidden, "nothing was changed, because this page was loaded before you signed in, before rota started, or from another node: load it again")
+		return httpError(http.StatusForbidden, "nothing was changed, because this page was loaded before you signed in, before rota started, or from another node: load it again")
 	}
 	return nil
 }

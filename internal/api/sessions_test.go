@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// The limits of sessions.
+const tSessionLife, tMaxSessions = 12 * time.Hour, 1000
+
 // visitor is a browser that has signed in.
 type visitor struct {
 	cookie *http.Cookie
@@ -115,7 +118,7 @@ func TestSession(t *testing.T) {
 		t.Errorf("signing out leaves the cookie, or a copy of it is valid: %v", w.Header())
 	}
 	v = signIn(t, s, operatorToken)
-	if now = now.Add(sessionLife); valid(s, v) {
+	if now = now.Add(tSessionLife); valid(s, v) {
 		t.Error("it is valid after its end")
 	}
 	v = signIn(t, s, operatorToken)
@@ -193,22 +196,24 @@ func TestSessionsAreLimited(t *testing.T) {
 	o.Now = func() time.Time { return now }
 	s := server(t, o)
 	ops, first := signIn(t, s, operatorToken), signIn(t, s, viewerToken)
-	for range maxSessions {
+	now = now.Add(time.Second)
+	second := signIn(t, s, viewerToken)
+	for range tMaxSessions - 1 {
 		now = now.Add(time.Second)
 		signIn(t, s, viewerToken)
 	}
 	status := func(v visitor) int {
 		return call(s, visitor{cookie: v.cookie}.sends(browser("GET", "/api/v1/services", ""))).Code
 	}
-	if n := len(s.Auth.sessions.open); n != maxSessions+1 || status(ops) != 200 || status(first) != 401 {
-		t.Errorf("%d sessions; that of another token: %d, the oldest: %d", n, status(ops), status(first))
+	if status(ops) != 200 || status(first) != 401 || status(second) != 200 {
+		t.Errorf("the session of another token: %d, the oldest: %d, the next: %d", status(ops), status(first), status(second))
 	}
 }
 
 // An event stream ends when its session is over or its token is changed.
 func TestStreamEndsWithItsSession(t *testing.T) {
 	for name, end := range map[string]func(*Server, visitor){
-		"over":          func(*Server, visitor) { time.Sleep(sessionLife) },
+		"over":          func(*Server, visitor) { time.Sleep(tSessionLife) },
 		"token changed": func(s *Server, _ visitor) { _ = s.Admit(Admission{}) },
 		"signed out":    func(s *Server, v visitor) { call(s, v.sends(browser("POST", "/logout", ""))) },
 	} {

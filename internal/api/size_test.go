@@ -88,7 +88,6 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 			z.Held = append(z.Held, rota.HeldChange{Why: "too many", Change: c, Forceable: true})
 		}
 	}
-	f.records = nil // a node shortens large events
 	registry := prometheus.NewRegistry()
 	o := Options{
 		Source: f, Append: f.Append, Registry: registry, Admission: Admission{AnonymousRead: true},
@@ -137,7 +136,7 @@ func BenchmarkOrdinary(b *testing.B) {
 			}
 			b.Run("findings", func(b *testing.B) {
 				for b.Loop() {
-					s.Reader.Findings()
+					s.Reader.View().Findings()
 				}
 			})
 			b.Run("summary", func(b *testing.B) {
@@ -188,17 +187,14 @@ func TestBriefLists(t *testing.T) {
 
 // Problems, metrics and brief lists do not look at other services than the unusual ones.
 func TestUsualServicesHaveNoProblem(t *testing.T) {
-	f := newFold()
-	r := server(t, Options{Source: f, Append: f.Append, Now: func() time.Time { return f.state.At() }}).Reader
 	rapid.Check(t, func(t *rapid.T) {
 		walk := randomstate.Walk
 		if rapid.Bool().Draw(t, "steered") {
 			walk = randomstate.WalkSteered
 		}
 		walk(t, func(st *rota.State) {
-			f.state = st
-			v := r.view()
-			in, unusual := r.situation(v), v.unusual()
+			v := (&Sources{State: func() *rota.State { return st }, Now: st.At}).view()
+			in, unusual := v.situation(), v.unusual()
 			limited(in.problems(unusual)) // no state may make the texts panic
 			for svc := range st.ServiceList().All() {
 				if unusual[svc.Name] {

@@ -20,12 +20,9 @@ func TestVotesOfThoseThatCanVote(t *testing.T) {
 		x.must(t, rota.Event{At: x.o.Now(), Kind: rota.EventSpec, Spec: spec})
 		reports := x.o.Reports()
 		reports[1].Abstain, reports[2] = "no uplink", &rota.Report{Vantage: reports[2].Vantage, OutOfContact: true}
-		v := &view{
-			evidence: evidence{state: x.State(), now: x.o.Now(), reports: reports, hasAllReports: true},
-			probes:   func(rota.TargetID) (TargetProbes, bool) { return TargetProbes{}, false },
-		}
-		var e EndpointView
-		v.health(spec.Services[0].Name, &spec.Services[0].Endpoints[0], &e)
+		x.o.Reports = func() []*rota.Report { return reports }
+		v := x.o.view()
+		e := v.detail(x.State().Service(spec.Services[0].Name)).Members[0]
 		all, c := v.vantages(nil), v.check(x.State().Targets()[0], false)
 		got := fmt.Sprintf("%d of %d vote, %d needed; endpoint %d/%d; check %d of %d", all.Voting, all.Voices, all.Need, e.Votes.For, e.Votes.Of, c.Need, c.Voices)
 		if got != want || all.Items[2].Reason != rota.OutOfContactReason {

@@ -25,28 +25,90 @@ type evidence struct {
 	takesNoOrders bool   // with undecided: overrides do not reach it either
 }
 
+// Sources are what a node knows. State and Now are required. For each other function that is nil, there is no such thing.
+type Sources struct {
+	Node string // name of this node
+	Now  func() time.Time
+
+	State   func() *rota.State    // the copy of a node that decides alone, or else the committed state
+	Records func() []rota.Record  // the remembered events, oldest first
+	Reports func() []*rota.Report // on the leader, the newest report of each vantage; else only this node's own
+	Cluster func() ClusterStatus
+
+	Publishers func() []PublisherStatus // sorted by name
+	NameServer func() NameServer
+	Proof      func() Proof
+	Agreement  func(rota.Name) rota.Agreement
+	Probes     func(rota.TargetID) (TargetProbes, bool)
+
+	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
+	Answered func() *rota.State  // with such a freeze: the state from which its name server answers
+
+	OrdersHere bool // this node takes orders with --here
+}
+
 // view compares the evidence with what is in the DNS. It is made for one request.
 type view struct {
 	evidence
+	sources    *Sources
 	publishers publishers
-	probes     func(rota.TargetID) (TargetProbes, bool)
-	agreement  func(rota.Name) rota.Agreement
-	ordersHere bool // this node takes orders with --here
 
 	nodeFreeze *rota.Freeze // of this node alone
 	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
 }
 
-func (s *Reader) view() *view {
-	v := &view{
-		evidence:   evidence{state: s.o.LocalState(), now: s.o.Now(), reports: s.o.Reports(), node: s.o.Node},
-		publishers: s.o.Publishers(), probes: s.o.Probes, agreement: s.o.Agreement, ordersHere: s.o.AppendHere != nil,
+// view returns the view of this moment.
+func (s *Sources) view() *view {
+	v := &view{evidence: evidence{state: s.State(), now: s.Now(), node: s.Node}, sources: s}
+	if s.Reports != nil {
+		v.reports = s.Reports()
 	}
-	v.readCluster(s.o.Cluster)
-	if s.o.Frozen != nil && s.o.Answered != nil {
-		v.nodeFreeze, v.answered = s.o.Frozen(), s.o.Answered()
+	if s.Publishers != nil {
+		v.publishers = s.Publishers()
+	}
+	v.readCluster(s.Cluster)
+	if s.Frozen != nil && s.Answered != nil {
+		v.nodeFreeze, v.answered = s.Frozen(), s.Answered()
 	}
 	return v
+}
+
+// withState returns the view as it would be with another state.
+func (v *view) withState(st *rota.State) *view {
+	next := *v
+	next.state = st
+	return &next
+}
+
+func (v *view) probes(id rota.TargetID) (TargetProbes, bool) {
+	if v.sources.Probes == nil {
+		return TargetProbes{}, false
+	}
+	return v.sources.Probes(id)
+}
+
+func (v *view) history() []rota.Record {
+	if v.sources.Records == nil {
+		return nil
+	}
+	return v.sources.Records()
+}
+
+// nameServer returns rota's own name server, or nil.
+func (v *view) nameServer() *NameServer {
+	if v.sources.NameServer == nil {
+		return nil
+	}
+	return new(v.sources.NameServer())
+}
+
+// freeze returns what is frozen.
+func (v *view) freeze() *FreezeView {
+	out := &FreezeView{Cluster: v.state.Committed().Frozen()}
+	if v.sources.Frozen != nil {
+		out.Node = v.sources.Frozen()
+	}
+	return out
 }
 
 // tooFewVotes is a reason why there is no new verdict.
@@ -157,4 +219,9 @@ func shortName(n rota.Name) string {
 		return ""
 	}
 	return n.Short()
+}
+
+// where returns a copy of a list with the items that are wanted.
+func where[T any](list []T, wanted func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !wanted(x) })
 }

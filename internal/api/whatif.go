@@ -104,7 +104,7 @@ func (in WhatIfRequest) check(c caller) error {
 }
 
 func (s *Forecaster) question(c caller, in WhatIfRequest) (Question, error) {
-	v := s.reader.view()
+	v := s.reader.View()
 	q := Question{State: v.state.Committed(), Reload: in.Reload, Limited: c.names != nil}
 	for _, step := range in.If {
 		if verb, rest, ok := strings.Cut(step, "="); ok && !strings.Contains(verb, " ") { // a label has an equals sign, too
@@ -139,12 +139,12 @@ func (s *Forecaster) question(c caller, in WhatIfRequest) (Question, error) {
 		}
 		q.Client, q.ClientMap = subnet.Addr().Unmap(), s.reader.clientMap
 	}
-	q.CheckTarget = func(target string) error { return c.checkTarget(v.state, q.Names, target) }
+	q.CheckTarget = func(target string) error { return checkTarget(c, v.state, q.Names, target) }
 	return q, nil
 }
 
 // checkTarget is checkMatch for a simulation that shows only some services. Since it changes nothing, it may also name their sites and addresses.
-func (c caller) checkTarget(st *rota.State, shown []rota.Name, target string) error {
+func checkTarget(c caller, st *rota.State, shown []rota.Name, target string) error {
 	named := func(e rota.Endpoint) bool { return target == "site:"+e.Site || target == e.Address.String() }
 	if c.names == nil || slices.ContainsFunc(shown, func(n rota.Name) bool { return slices.ContainsFunc(st.Service(n).Endpoints, named) }) {
 		return nil

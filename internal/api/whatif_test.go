@@ -18,14 +18,15 @@ import (
 func TestWhoMayAskWhatIf(t *testing.T) {
 	const drain = `"override":{"match":"api.example.org/192.0.2.20","action":"drain"}`
 	x := withPolicy(t, rota.Policy{})
-	x.o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) {
+	o := optionsOf(x)
+	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) {
 		if len(q.Steps) == 0 {
 			return &Forecast{}, nil
 		}
 		return &Forecast{}, q.CheckTarget(strings.TrimPrefix(q.Steps[0], "down "))
 	}
-	x.o.Tokens[1].Names = NameLimit{"api.example.org."}
-	s, limited, before := server(t, x.o), operatorToken, x.State()
+	o.Tokens[1].Names = NameLimit{"api.example.org."}
+	s, limited, before := server(t, o), operatorToken, x.State()
 	for _, c := range []struct {
 		token, body string
 		want        int
@@ -61,10 +62,11 @@ func TestWhoMayAskWhatIf(t *testing.T) {
 func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
 	const drain = `{"match":"192.0.2.20","action":"drain","reason":"x","for":"1h"}`
 	x := withPolicy(t, rota.Policy{})
+	o := optionsOf(x)
 	var asked, ordered rota.Event
-	x.o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = *q.Event; return &Forecast{}, nil }
-	x.o.Append = func(_ context.Context, e rota.Event) (rota.Event, error) { ordered = e; return e, nil }
-	s := server(t, x.o)
+	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = *q.Event; return &Forecast{}, nil }
+	o.Append = func(_ context.Context, e rota.Event) (rota.Event, error) { ordered = e; return e, nil }
+	s := server(t, o)
 	decode[Forecast](t, post(s, "/api/v1/what-if", `{"override":`+drain+`}`))
 	decode[OverrideReply](t, post(s, "/api/v1/overrides", drain))
 	if !reflect.DeepEqual(asked, ordered) {
@@ -76,13 +78,14 @@ func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
 func TestWhatIfIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := withPolicy(t, rota.Policy{})
+		o := optionsOf(x)
 		var begun atomic.Int32
-		x.o.WhatIf = func(ctx context.Context, _ Question) (*Forecast, error) {
+		o.WhatIf = func(ctx context.Context, _ Question) (*Forecast, error) {
 			begun.Add(1)
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		s, start := server(t, x.o), time.Now()
+		s, start := server(t, o), time.Now()
 		var all sync.WaitGroup
 		for range 3 {
 			all.Go(func() {

@@ -32,7 +32,7 @@ func (s *Reader) Proof(context.Context, *noInput) (*Proof, error) {
 	if s.o.Proof == nil {
 		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
 	}
-	v := s.view()
+	v := s.View()
 	out := s.o.Proof()
 	out.Index, out.At = v.state.Index(), v.state.At()
 	return &out, nil

@@ -21,7 +21,6 @@ type Writer struct {
 	appendHere func(context.Context, rota.Event) (rota.Event, *LocalOrder, error)
 	now        func() time.Time
 	view       func() *view
-	frozen     func() *FreezeView
 	cluster    func() ClusterStatus
 	freezeNode func(f rota.Freeze, here bool) error
 	thawNode   func(actor string) error
@@ -146,7 +145,7 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 		return nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
 	e := rota.Event{At: now, Kind: rota.EventInstruct, Actor: c.author(in.Author), Reason: reason, Instruction: &x}
-	if _, err := v.after(e); err != nil { // do not append what no node could apply
+	if _, err := viewAfter(v, e); err != nil { // do not append what no node could apply
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if e, err = s.append(ctx, e); err != nil {
@@ -205,7 +204,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*FreezeView, err
 			trouble = append(trouble, err.Error())
 		}
 	}
-	out := s.frozen()
+	out := s.view().freeze()
 	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
 	switch {
 	case out.Node != nil || out.Cluster != nil:
@@ -246,7 +245,7 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*FreezeView, error) 
 			trouble = append(trouble, err.Error())
 		}
 	}
-	out := s.frozen()
+	out := s.view().freeze()
 	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
 	return out, nil
 }

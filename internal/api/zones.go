@@ -7,8 +7,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// zoneViews returns the zones of rota's own name server and of each publisher.
-func zoneViews(st *rota.State, pubs publishers, ns *NameServer) []ZoneView {
+// zones returns the zones of rota's own name server and of each publisher.
+func (v *view) zones() []ZoneView {
+	st, pubs, ns := v.state, v.publishers, v.nameServer()
 	own, published := map[rota.Name]int{}, map[*PublishedZone]int{}
 	for svc := range st.ServiceList().All() {
 		for _, p := range svc.Publish {

@@ -30,7 +30,11 @@ func TestZoneSerialsAreShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := zoneViews(st, nil, &NameServer{Zones: []rota.Name{"a.test.", "b.test."}})
+	s := Sources{
+		Now: func() time.Time { return at }, State: func() *rota.State { return st },
+		NameServer: func() NameServer { return NameServer{Zones: []rota.Name{"a.test.", "b.test."}} },
+	}
+	got := s.view().zones()
 	if len(got) != 2 || got[0].Serial != got[1].Serial+60 {
 		t.Errorf("%+v", got)
 	}

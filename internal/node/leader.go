@@ -84,7 +84,7 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 		var found []string
 		began := time.Now()
 		if n.Leads() && n.net != nil {
-			found = n.api.Reader.LeaderTrouble()
+			found = n.api.Reader.View().LeaderTrouble()
 		}
 		n.leaderTrouble.Store(&found)
 		wait = max(leaderTroubleEvery, 20*time.Since(began)) // with very many services, it takes a small part of the time

@@ -316,7 +316,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	f.members[1-last.index].end()
 	endpoint.Close()
 	f.await("the status names the secondaries", func() bool {
-		return slices.ContainsFunc(last.api.Reader.Findings(), func(f api.Finding) bool { return strings.Contains(f.Complete().Text, "because secondaries get only") })
+		return slices.ContainsFunc(last.api.Reader.View().Findings(), func(f api.Finding) bool { return strings.Contains(f.Complete().Text, "because secondaries get only") })
 	})
 	last.dns.Refresh()
 	if zone := fmt.Sprint(peers.Transfer(t, last.dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {

@@ -128,7 +128,7 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	named := func() bool {
-		return slices.ContainsFunc(m.api.Reader.Findings(), func(f api.Finding) bool {
+		return slices.ContainsFunc(m.api.Reader.View().Findings(), func(f api.Finding) bool {
 			return strings.Contains(f.Complete().Text, network.Addr()+" stays at serial") && f.Complete().Next == "rota propagation www.example.test"
 		})
 	}

@@ -68,7 +68,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	if !p.First {
 		s.addServices(ctx, p, summary, max(after, 0))
 		if !f.Embed {
-			p.Changes = s.api.Reader.LatestChanges("", 8)
+			p.Changes = s.api.Reader.View().LatestChanges("", 8)
 		}
 	}
 	s.render(w, r, f, overviewPage(f, p))

@@ -142,7 +142,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
 		d.proof = &api.Proof{} // this node does not watch name servers
 	}
-	d.changes = s.api.Reader.LatestChanges(name, 10)
+	d.changes = s.api.Reader.View().LatestChanges(name, 10)
 	if n, err := rota.ParseName(name); err == nil && s.history != nil {
 		for _, x := range s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60) {
 			d.strips[stripKey{x.Endpoint, x.Vantage}] = x

@@ -9,6 +9,7 @@ package humanize
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -92,3 +93,21 @@ var checkWords = strings.NewReplacer("://{}", "://ENDPOINT", "not done within ",
 // CheckText rewrites the names of checks and the reasons of probes in a text for somebody who has not read the configuration. Both are stored and
 // compared between nodes, so they keep their form at the source.
 func CheckText(s string) string { return checkWords.Replace(s) }
+
+// Distinct keeps the first of equal texts. It changes all.
+func Distinct(all []string) []string {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(all, func(s string) bool {
+		known := seen[s]
+		seen[s] = true
+		return known
+	})
+}
+
+// InBrackets returns a space and the text in parentheses, or "" if the text is empty.
+func InBrackets(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (" + text + ")"
+}
