@@ -113,6 +113,7 @@ var withoutModules = map[string]string{
 
 // testOnly packages are only for tests.
 var testOnly = map[string]string{
+	module + "/internal/status/statustest":    "has a cluster with faults",
 	module + "/internal/testutil/mmdb":        "writes location databases",
 	module + "/internal/testutil/peers":       "starts real name servers and web servers",
 	module + "/internal/testutil/randomstate": "draws random events",
@@ -122,9 +123,10 @@ var testOnly = map[string]string{
 
 // apiUsers lists packages that use the API as a client, and what else they may import.
 var apiUsers = map[string][]string{
-	"client": {"api", "clock", "config", "probe", "publish", "witness"}, // a configuration may contain the address of the API
-	"nagios": {"api", "publish"},
-	"page":   {"api"}, // in the same process
+	"api":    {"status"},
+	"client": {"api", "status", "clock", "config", "probe", "publish", "witness"}, // a configuration may contain the address of the API
+	"nagios": {"publish", "status"},
+	"page":   {"api", "status"}, // in the same process
 }
 
 // withFewModules lists packages that import only these modules besides the standard library and internal/rota, with the reason.

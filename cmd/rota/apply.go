@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -168,7 +169,7 @@ func newRefreshCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var d api.ServiceDetail
+		var d status.ServiceDetail
 		if err := cl.Get(cmd.Context(), "/api/v1/services/"+url.PathEscape(args[0]), nil, &d); err != nil {
 			return err
 		}

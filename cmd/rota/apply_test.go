@@ -18,8 +18,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -80,12 +82,12 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 		}
 		return slices.DeleteFunc([]api.Plan{bind, r53}, func(p api.Plan) bool { return publisher != "" && p.Publisher != publisher }), nil
 	}
-	o.Publishers = func() []api.PublisherStatus {
-		bind := api.PublishedZone{Zone: "example.org.", State: "held", Error: "1 record is held", Held: []rota.HeldChange{{Why: "x"}}}
-		return []api.PublisherStatus{
-			{Publisher: "bind", Zones: []api.PublishedZone{bind}},
-			{Publisher: "r53", Zones: []api.PublishedZone{{Zone: "example.net.", State: "failing"}}},
-			{Publisher: "cf", Zones: []api.PublishedZone{{Zone: "example.edu.", State: "failing"}}},
+	o.Publishers = func() []status.PublisherStatus {
+		bind := status.PublishedZone{Zone: "example.org.", State: "held", Error: "1 record is held", Held: []rota.HeldChange{{Why: "x"}}}
+		return []status.PublisherStatus{
+			{Publisher: "bind", Zones: []status.PublishedZone{bind}},
+			{Publisher: "r53", Zones: []status.PublishedZone{{Zone: "example.net.", State: "failing"}}},
+			{Publisher: "cf", Zones: []status.PublishedZone{{Zone: "example.edu.", State: "failing"}}},
 		}
 	}
 	o.Frozen = func() *rota.Freeze {
@@ -101,14 +103,14 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 }
 
 // apiFor starts an API, and returns a function that runs commands with a token of this role.
-func apiFor(t *testing.T, o api.Options, role api.Role) (http.Handler, *app) {
+func apiFor(t *testing.T, o api.Options, role auth.Role) (http.Handler, *app) {
 	t.Helper()
 	const secret = "0123456789abcdef"
-	token, err := api.NewToken("somebody", role, secret)
+	token, err := auth.NewToken("somebody", role, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Tokens = []api.Token{token}
+	o.Tokens = []auth.Token{token}
 	s, err := api.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +123,7 @@ func TestNoWriteInADryRun(t *testing.T) {
 	o, f := nightOptions()
 	dir := t.TempDir()
 	withPublishers(&o, f, dir)
-	h, a := apiFor(t, o, api.RoleAdmin)
+	h, a := apiFor(t, o, auth.RoleAdmin)
 	var mu sync.Mutex
 	var sent []string
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -180,7 +182,7 @@ func TestNoWriteInADryRun(t *testing.T) {
 // `rota explain` accepts NAME/ADDRESS like other commands. A name may contain a slash, too.
 func TestExplainOne(t *testing.T) {
 	o, _ := nightOptions()
-	h, a := apiFor(t, o, api.RoleViewer)
+	h, a := apiFor(t, o, auth.RoleViewer)
 	srv := httptest.NewServer(h)
 	defer srv.Close()
 	var out bytes.Buffer

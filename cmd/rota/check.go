@@ -22,21 +22,22 @@ import (
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // onceFunc runs one probe of a target. cfg lists the secrets that the probe may read and the programs that it may run; nil: none.
-type onceFunc func(ctx context.Context, cfg *config.Config, t rota.Target) api.Probe
+type onceFunc func(ctx context.Context, cfg *config.Config, t rota.Target) status.Probe
 
 // checked is a target and its probes, as `rota check` shows them.
 type checked struct {
-	Target  rota.TargetID `json:"target"`
-	Check   string        `json:"check"`
-	Kind    rota.Kind     `json:"kind"`
-	Address netip.Addr    `json:"address"`
-	Probes  []api.Probe   `json:"probes"`         // newest last
-	Note    string        `json:"note,omitempty"` // why there is none
+	Target  rota.TargetID  `json:"target"`
+	Check   string         `json:"check"`
+	Kind    rota.Kind      `json:"kind"`
+	Address netip.Addr     `json:"address"`
+	Probes  []status.Probe `json:"probes"`         // newest last
+	Note    string         `json:"note,omitempty"` // why there is none
 }
 
 type checkOptions struct {
@@ -116,7 +117,7 @@ func (o *checkOptions) checkNow(ctx context.Context, cfg *config.Config, targets
 	}
 	var all []checked
 	for _, t := range targets {
-		c := checked{Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Probes: []api.Probe{}}
+		c := checked{Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Probes: []status.Probe{}}
 		if t.Check.Kind == rota.KindAgent {
 			c.Note = view.NotProbed
 		} else {
@@ -127,7 +128,7 @@ func (o *checkOptions) checkNow(ctx context.Context, cfg *config.Config, targets
 		if f == formatTable {
 			var b strings.Builder
 			if o.verbose() {
-				c.write(&b, "", func(p api.Probe) { writeProbe(&b, "  ", p); b.WriteString(observationLine(p.Observation) + "\n") })
+				c.write(&b, "", func(p status.Probe) { writeProbe(&b, "  ", p); b.WriteString(observationLine(p.Observation) + "\n") })
 			} else {
 				fmt.Fprintf(&b, "%-*s  %s\n", width, checkTitle(c.Address, c.Check), c.result())
 			}
@@ -149,22 +150,22 @@ func (o *checkOptions) checkNow(ctx context.Context, cfg *config.Config, targets
 
 // lastProbes shows what the running rota remembers.
 func (o *checkOptions) lastProbes(ctx context.Context, match, name string, f format) error {
-	var l api.List[api.CheckView]
+	var l api.List[status.CheckView]
 	if err := o.g.ask(ctx, http.MethodGet, "/api/v1/traces", url.Values{"match": {match}}, nil, &l); err != nil {
 		return err
 	}
-	views, err := checksNamed(l.Items, match, name, func(c api.CheckView) string { return c.Check })
+	views, err := checksNamed(l.Items, match, name, func(c status.CheckView) string { return c.Check })
 	if err != nil {
 		return err
 	}
 	var out strings.Builder
 	var all []checked
 	for _, v := range views {
-		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []api.Probe{}, Note: view.MissingProbeNote(v, match)}
+		c := checked{Target: v.Target, Check: v.Check, Kind: v.Kind, Address: v.Address, Probes: []status.Probe{}, Note: view.MissingProbeNote(v, match)}
 		if v.Probes != nil {
 			c.Probes = v.Probes.Recent
 		}
-		c.write(&out, "  ", func(p api.Probe) {
+		c.write(&out, "  ", func(p status.Probe) {
 			out.WriteString(p.At.UTC().Format("  2006-01-02T15:04:05Z ") + observationLine(p.Observation) + "\n")
 			if o.verbose() {
 				writeProbe(&out, "    ", p)
@@ -184,7 +185,7 @@ func (c checked) result() string {
 }
 
 // write writes the title and the note, and calls show for each probe.
-func (c checked) write(b *strings.Builder, indent string, show func(api.Probe)) {
+func (c checked) write(b *strings.Builder, indent string, show func(status.Probe)) {
 	b.WriteString(checkTitle(c.Address, c.Check) + "\n")
 	if c.Note != "" {
 		b.WriteString(indent + c.Note + "\n")
@@ -195,7 +196,7 @@ func (c checked) write(b *strings.Builder, indent string, show func(api.Probe)) 
 }
 
 // writeProbe writes the phases of a probe, its TLS handshake, and the heads of request and answer.
-func writeProbe(b *strings.Builder, indent string, p api.Probe) {
+func writeProbe(b *strings.Builder, indent string, p status.Probe) {
 	width := 0
 	for _, s := range p.Steps {
 		width = max(width, utf8.RuneCountInString(s.Name))

@@ -22,13 +22,13 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -362,7 +362,7 @@ func TestPhasesAreBounded(t *testing.T) {
 	if got := phases(steps); strings.Count(got, "redirect") != 8 || !strings.HasSuffix(got, "… (64)") {
 		t.Error(got)
 	}
-	if got := phasesText(api.Probe{Observation: rota.Observation{Status: rota.Down}}); got != "" {
+	if got := phasesText(status.Probe{Observation: rota.Observation{Status: rota.Down}}); got != "" {
 		t.Error(got)
 	}
 }

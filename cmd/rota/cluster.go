@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -60,14 +61,14 @@ func newClusterStatusCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		cl.Stale = nil // writeCluster shows this
-		var s api.ClusterStatus
+		var s status.ClusterStatus
 		err = ui.get(cmd.Context(), cl, f, clusterPath, nil, &s, func(b *strings.Builder) { writeCluster(b, &s, f == formatWide, ui.now()) })
 		return cmp.Or(err, exitIf(s.Leader == "", exitcode.NoLeader))
 	}, formatTable, formatWide, formatJSON, formatYAML)
 	return c
 }
 
-func writeCluster(b *strings.Builder, s *api.ClusterStatus, wide bool, now time.Time) {
+func writeCluster(b *strings.Builder, s *status.ClusterStatus, wide bool, now time.Time) {
 	if s.Cluster != "" {
 		fmt.Fprintf(b, "cluster %s, ", s.Cluster)
 	}

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -97,8 +99,8 @@ func (c *crew) Restore(_ context.Context, r io.Reader, foreign bool, _ string) (
 }
 
 // status is the status of a leader.
-func (c *crew) status() api.ClusterStatus {
-	return api.ClusterStatus{NodeStatus: rota.NodeStatus{Cluster: "c1", Node: "ams1", Leader: "ams1", Leading: true, Raft: "leader", Term: 4, Applied: 3}, ClusterHealth: api.ClusterHealth{Healthy: true, Members: c.members()}}
+func (c *crew) status() status.ClusterStatus {
+	return status.ClusterStatus{NodeStatus: rota.NodeStatus{Cluster: "c1", Node: "ams1", Leader: "ams1", Leading: true, Raft: "leader", Term: 4, Applied: 3}, ClusterHealth: status.ClusterHealth{Healthy: true, Members: c.members()}}
 }
 
 // answering starts an API with the state of night and the options o on a socket, and returns a function that runs commands with it.
@@ -139,7 +141,7 @@ func answering(t *testing.T, o api.Options) func(in io.Reader, args ...string) (
 func TestClusterWithoutALeader(t *testing.T) {
 	c := &crew{}
 	c.err = fmt.Errorf("%w: 1 of 3 voters reach each other", api.ErrNoLeader)
-	rota := answering(t, api.Options{Operator: c, Backups: c, Node: "ams1", Cluster: func() api.ClusterStatus {
+	rota := answering(t, api.Options{Operator: c, Backups: c, Node: "ams1", Cluster: func() status.ClusterStatus {
 		s := c.status()
 		s.Leader, s.Leading, s.Raft, s.StaleSince, s.Behind, s.Removed, s.Trouble = "", false, "follower", t0, 7, true, []string{"clock"}
 		for i := range s.Members {
@@ -164,7 +166,7 @@ fra1  fra   192.0.2.2:7400  voter     –        –
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	code, out, _ = rota(nil, "cluster", "status", "-o", "json")
-	var s api.ClusterStatus
+	var s status.ClusterStatus
 	if err := json.Unmarshal([]byte(out), &s); err != nil || code != exitcode.NoLeader || len(s.Members) != 3 {
 		t.Errorf("exit code %d, %v\n%s", code, err, out)
 	}
@@ -286,14 +288,14 @@ func TestSnapshotFiles(t *testing.T) {
 // Over TCP a token without the role admin cannot change the cluster: the exit code is 6.
 func TestClusterIsForAdmins(t *testing.T) {
 	secret := "viewer-0123456789abcdef"
-	token, err := api.NewToken("eve", api.RoleViewer, secret)
+	token, err := auth.NewToken("eve", auth.RoleViewer, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f, _ := night()
 	c := &crew{}
 	s, err := api.New(api.Options{
-		Source: f, Append: f.Append, Operator: c, Cluster: c.status, Listen: "127.0.0.1:0", Admission: api.Admission{Tokens: []api.Token{token}},
+		Source: f, Append: f.Append, Operator: c, Cluster: c.status, Listen: "127.0.0.1:0", Admission: auth.Admission{Tokens: []auth.Token{token}},
 	})
 	if err != nil {
 		t.Fatal(err)

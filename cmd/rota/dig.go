@@ -13,8 +13,8 @@ import (
 	"github.com/miekg/dns"
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
@@ -74,7 +74,7 @@ func digQuestion(args []string, subnet string) (q *dns.Msg, server string, err e
 	q.RecursionDesired = false
 	q.SetEdns0(1232, false)
 	if subnet != "" {
-		p, err := api.ParseClient(subnet)
+		p, err := status.ParseClient(subnet)
 		if err != nil {
 			return nil, "", exitcode.Usagef("--subnet %v", err)
 		}
@@ -96,7 +96,7 @@ func ownNameServer(ctx context.Context, g *globals) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var ns api.NameServer
+	var ns status.NameServer
 	if err := cl.Get(ctx, "/api/v1/nameserver", nil, &ns); err != nil {
 		return "", fmt.Errorf("%w; name a server with @SERVER", err)
 	}

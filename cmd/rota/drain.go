@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -144,21 +145,21 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 }
 
 // matching returns the endpoints of the running rota that a match names, or none if it cannot tell.
-func matching(ctx context.Context, g *globals, match string) []api.EndpointView {
-	var l api.List[api.EndpointView]
+func matching(ctx context.Context, g *globals, match string) []status.EndpointView {
+	var l api.List[status.EndpointView]
 	if g.ask(ctx, http.MethodGet, "/api/v1/endpoints", url.Values{"match": {match}}, nil, &l) != nil {
 		return nil
 	}
 	return l.Items
 }
 
-func endpointID(e api.EndpointView) rota.EndpointID {
+func endpointID(e status.EndpointView) rota.EndpointID {
 	return rota.EndpointID{Service: rota.Name(e.Service + "."), Address: e.Endpoint}
 }
 
 // writeNothingToEnd says what decides about endpoints that have no override.
-func writeNothingToEnd(b *strings.Builder, match string, endpoints []api.EndpointView) {
-	draining := slices.DeleteFunc(slices.Clone(endpoints), func(e api.EndpointView) bool { return drainingText(e) == "" })
+func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.EndpointView) {
+	draining := slices.DeleteFunc(slices.Clone(endpoints), func(e status.EndpointView) bool { return drainingText(e) == "" })
 	if len(draining) == 0 {
 		fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", match)
 		return
@@ -173,7 +174,7 @@ func endOverrides(ctx context.Context, ui *console, g *globals, f format, q url.
 	if err := g.ask(ctx, http.MethodDelete, "/api/v1/overrides", q, nil, &reply); err != nil {
 		return err
 	}
-	after := map[rota.EndpointID]api.EndpointView{}
+	after := map[rota.EndpointID]status.EndpointView{}
 	if len(reply.Lifted) > 0 && f == formatTable {
 		for _, e := range matching(ctx, g, q.Get("match")) {
 			after[endpointID(e)] = e

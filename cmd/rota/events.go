@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // maxEvents is the largest number of events that the API returns at once.
@@ -69,6 +70,6 @@ func writeEvent(w io.Writer, b []byte, f format) error {
 		return err
 	}
 	_, err := fmt.Fprintln(w, view.Printable(fmt.Sprintf("%s  %-6d  %-9s  %s  %s",
-		r.Event.At.UTC().Format("2006-01-02T15:04:05Z"), r.Event.Index, r.Event.Kind, api.ActorText(r.Event.Actor), api.EventText(r))))
+		r.Event.At.UTC().Format("2006-01-02T15:04:05Z"), r.Event.Index, r.Event.Kind, status.ActorText(r.Event.Actor), status.EventText(r))))
 	return err
 }

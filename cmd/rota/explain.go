@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -84,11 +85,11 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		}
 		var text strings.Builder
 		shown := false
-		var last *api.Explained
+		var last *status.Explained
 		for _, t := range types {
 			q := client.Query(map[string]string{"type": t, "client": asker})
 			q.Set("name", args[0])
-			var x api.Explained
+			var x status.Explained
 			if f != formatTable {
 				return ui.get(cmd.Context(), cl, f, "/api/v1/explain", q, &x, nil)
 			}
@@ -132,7 +133,7 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 }
 
 // explanationText writes an explanation: the answer with its reason, then each endpoint, then the records in the DNS of each publisher.
-func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
+func explanationText(x status.Explained, only netip.Addr, now time.Time) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("%s", answerLine(x))
@@ -151,7 +152,7 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 	if x.Remembered != "" {
 		line("  votes of other vantages are from the time of the verdict; their current votes are not known here: %s", x.Remembered)
 	}
-	current := make(map[rota.TargetID]*api.CheckView, len(x.Now))
+	current := make(map[rota.TargetID]*status.CheckView, len(x.Now))
 	for i := range x.Now {
 		current[x.Now[i].Target] = &x.Now[i]
 	}
@@ -229,13 +230,13 @@ func explanationText(x api.Explained, only netip.Addr, now time.Time) string {
 }
 
 // writeAdded says who has added a service and its endpoints by the API.
-func writeAdded(b *strings.Builder, x *api.Explained, only netip.Addr, now time.Time) {
+func writeAdded(b *strings.Builder, x *status.Explained, only netip.Addr, now time.Time) {
 	a := x.Added
 	if a == nil {
 		return
 	}
-	line := func(what string, c api.LastChange) {
-		fmt.Fprintf(b, "from the API: %s, last changed by %s %s\n", what, api.ActorText(c.Author), ago(c.At, now))
+	line := func(what string, c status.LastChange) {
+		fmt.Fprintf(b, "from the API: %s, last changed by %s %s\n", what, status.ActorText(c.Author), ago(c.At, now))
 	}
 	if !a.OnlyEndpoints {
 		line("the service", a.LastChange)
@@ -251,9 +252,9 @@ func writeAdded(b *strings.Builder, x *api.Explained, only netip.Addr, now time.
 	}
 }
 
-func answerLine(x api.Explained) string {
+func answerLine(x status.Explained) string {
 	answer := cmp.Or(humanize.Few(x.Answer, " "), "nothing")
-	onePlace := len(x.Published) > 0 && !slices.ContainsFunc(x.Published, func(p api.PublisherAnswer) bool { return p.Place == "" || p.Place != x.Published[0].Place })
+	onePlace := len(x.Published) > 0 && !slices.ContainsFunc(x.Published, func(p status.PublisherAnswer) bool { return p.Place == "" || p.Place != x.Published[0].Place })
 	if len(x.Routes) > 1 && len(x.Answer) > 1 && !onePlace {
 		answer += ", depending on the client"
 	}
@@ -261,7 +262,7 @@ func answerLine(x api.Explained) string {
 }
 
 // writePublished writes what the DNS of each publisher has. brief leaves out records that are as wanted.
-func writePublished(b *strings.Builder, x api.Explained, brief bool, now time.Time) {
+func writePublished(b *strings.Builder, x status.Explained, brief bool, now time.Time) {
 	line := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	for _, p := range x.Published {
 		if x.Remembered != "" && p.Publisher != rota.Embedded {
@@ -290,7 +291,7 @@ func writePublished(b *strings.Builder, x api.Explained, brief bool, now time.Ti
 	}
 }
 
-func writeVotes(line func(string, ...any), c api.CheckView, now time.Time) {
+func writeVotes(line func(string, ...any), c status.CheckView, now time.Time) {
 	for _, v := range c.Votes {
 		text := humanize.Emphasized(v.Status.String())
 		if v.Weight != 0 {
@@ -326,17 +327,17 @@ func writeVotes(line func(string, ...any), c api.CheckView, now time.Time) {
 }
 
 // lastFailure returns the newest probe that was not up.
-func lastFailure(probes []api.Probe) (api.Probe, bool) {
+func lastFailure(probes []status.Probe) (status.Probe, bool) {
 	for _, p := range slices.Backward(probes) {
 		if p.Status != rota.Up {
 			return p, true
 		}
 	}
-	return api.Probe{}, false
+	return status.Probe{}, false
 }
 
 // phasesText writes the duration of each phase of a probe, in brackets.
-func phasesText(p api.Probe) string {
+func phasesText(p status.Probe) string {
 	if len(p.Steps) == 0 {
 		return ""
 	}
@@ -351,7 +352,7 @@ func since(t, now time.Time) string {
 }
 
 // changeReasons writes why the answer changed last. With an address it writes only the reasons that begin with that address.
-func changeReasons(c *api.ChangeView, only netip.Addr) string {
+func changeReasons(c *status.ChangeView, only netip.Addr) string {
 	if c == nil {
 		return ""
 	}
@@ -366,7 +367,7 @@ func changeReasons(c *api.ChangeView, only netip.Addr) string {
 }
 
 // briefExplanationText writes the answer with its reason, one line for each endpoint, and one for each publisher.
-func briefExplanationText(x api.Explained, only netip.Addr, now time.Time) string {
+func briefExplanationText(x status.Explained, only netip.Addr, now time.Time) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s%s\n  because %s\n\n", answerLine(x), since(x.Changed, now), x.Summary)
 	if len(x.Endpoints) > 0 {

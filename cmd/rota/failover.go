@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 func newFailoverCommand(ui *console, g *globals) *cobra.Command {
@@ -54,7 +55,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 				fmt.Fprintf(b, "%s is not moved: no standby is up\n", name)
 			}
 			if len(reply.Set) > 0 && !req.DryRun {
-				fmt.Fprintf(b, "Clients return after `%s`\n", api.EndCommand(&reply.Set[0]))
+				fmt.Fprintf(b, "Clients return after `%s`\n", status.EndCommand(&reply.Set[0]))
 			}
 			for _, s := range reply.Answers {
 				if *back && s.FailedOverTo != 0 {

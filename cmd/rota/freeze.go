@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -56,7 +57,7 @@ func newFreezeCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var out api.FreezeView
+		var out status.FreezeView
 		err = cl.Call(cmd.Context(), http.MethodPost, "/api/v1/freeze", nil, api.FreezeRequest{Reason: reason, Author: client.Author(), Here: here}, &out)
 		switch {
 		case exitcode.Of(err) == exitcode.Held: // another cluster writes to the DNS
@@ -105,7 +106,7 @@ func newThawCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		if dryRun {
-			var out api.FreezeView
+			var out status.FreezeView
 			if err := cl.Get(cmd.Context(), "/api/v1/freeze", nil, &out); err != nil {
 				return err
 			}
@@ -117,7 +118,7 @@ func newThawCommand(ui *console, g *globals) *cobra.Command {
 		if here {
 			q.Set("here", "true")
 		}
-		var out api.FreezeView
+		var out status.FreezeView
 		if err := cl.Call(cmd.Context(), http.MethodDelete, "/api/v1/freeze", q, nil, &out); err != nil {
 			return thawAlone(ui, g, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -61,53 +62,53 @@ func (r resource) matching() resource { r.match = true; return r }
 func (r resource) limited() resource  { r.limit = true; return r }
 
 func resources() []resource {
-	publishers := listOf("publishers", "/api/v1/publishers", 0, nil, nil, func(p api.PublisherStatus) string { return p.Publisher })
+	publishers := listOf("publishers", "/api/v1/publishers", 0, nil, nil, func(p status.PublisherStatus) string { return p.Publisher })
 	publishers.table = publisherTable // a row for each zone
 	return []resource{
 		listOf("services", "/api/v1/services", 6,
 			[]string{"SERVICE", "STATUS", "UP", "ANSWER", "TTL", "CHANGED", "MODE A", "MODE AAAA", "PUBLISH", "ZONE", "LABELS", "WANTED", "OBSTACLE"},
-			func(s api.ServiceView, now time.Time) []string {
+			func(s status.ServiceView, now time.Time) []string {
 				return []string{
 					s.Service, view.ServiceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), humanize.Few(view.ClientsOf(&s), " "), fmt.Sprint(s.TTL), view.Age(s.Changed, now),
 					s.ModeA.String(), s.ModeAAAA.String(), strings.Join(s.Publish, " "), s.Zone, labels(s.Labels), humanize.Few(s.Answer, " "), s.Obstacle,
 				}
-			}, func(s api.ServiceView) string { return s.Service }).matching(),
+			}, func(s status.ServiceView) string { return s.Service }).matching(),
 		listOf("endpoints", "/api/v1/endpoints", 9,
 			[]string{"SERVICE", "ENDPOINT", "VERDICT", "VOTES", "SINCE", "STREAK", "LATENCY", "PUBLISHED", "STATE", "WEIGHT", "PRIORITY", "SITE", "STEP", "WHY"},
-			endpointRow, func(e api.EndpointView) string { return e.Service + "/" + e.Endpoint.String() }).matching(),
+			endpointRow, func(e status.EndpointView) string { return e.Service + "/" + e.Endpoint.String() }).matching(),
 		listOf("checks", "/api/v1/checks", 6,
 			[]string{"ADDRESS", "CHECK", "KIND", "VERDICT", "SINCE", "LAST", "INTERVAL", "TIMEOUT", "SERVICES", "TARGET"},
-			checkRow, func(c api.CheckView) string { return string(c.Target) }).matching(),
+			checkRow, func(c status.CheckView) string { return string(c.Target) }).matching(),
 		listOf("vantages", "/api/v1/vantages", 8,
 			[]string{
 				"VANTAGE", "SITE", "STATE", "KIND", "REPORT", "CHECKS", "AGAINST", "REASON",
 				"UP", "DOWN", "DRAINING", "UNKNOWN", "FAILING", "SEQ", "CLOCK", "BYTES", "REFUSED", "LAST REFUSAL", "FROM",
-			}, vantageRow, func(v api.VantageView) string { return v.Vantage }),
+			}, vantageRow, func(v status.VantageView) string { return v.Vantage }),
 		publishers,
 		listOf("zones", "/api/v1/zones", 5,
 			[]string{"ZONE", "PUBLISHER", "STATE", "SERVICES", "WRITTEN", "SERIAL", "SERVERS", "ERROR"},
-			func(z api.ZoneView, now time.Time) []string {
+			func(z status.ZoneView, now time.Time) []string {
 				serial := ""
 				if z.Serial != 0 {
 					serial = fmt.Sprint(z.Serial)
 				}
 				return []string{z.Zone, z.Publisher, humanize.Emphasized(z.State), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
-			}, func(z api.ZoneView) string { return z.Zone }),
+			}, func(z status.ZoneView) string { return z.Zone }),
 		listOf("events", "/api/v1/events", 5,
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
 			func(r rota.Record, now time.Time) []string {
 				return []string{
-					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, api.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
+					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, status.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
 				}
 			}, func(r rota.Record) string { return fmt.Sprint(r.Event.Index) }).limited(),
 		listOf("changes", "/api/v1/changes", 7,
 			[]string{"EVENT", "AGE", "WHAT", "NAME", "TYPE", "CHANGE", "WHY", "PUBLISHER", "ZONE", "MODE"},
-			func(c api.ChangeView, now time.Time) []string {
+			func(c status.ChangeView, now time.Time) []string {
 				return []string{
 					fmt.Sprint(c.Event), view.Age(c.At, now), c.What, c.Service, c.Type.String(), changeText(c), humanize.Few(c.Why, "; "),
 					c.Publisher, c.Zone, c.Mode.String(),
 				}
-			}, func(c api.ChangeView) string { return fmt.Sprint(c.Event) }).limited(),
+			}, func(c status.ChangeView) string { return fmt.Sprint(c.Event) }).limited(),
 		listOf("instructions", "/api/v1/instructions", 6,
 			[]string{"EVENT", "AGE", "WHAT", "ACTOR", "UNTIL", "REASON"},
 			func(x rota.Instructed, now time.Time) []string {
@@ -115,7 +116,7 @@ func resources() []resource {
 				if !x.Until.IsZero() {
 					until = "in " + humanize.Span(x.Until.Sub(now))
 				}
-				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), api.InstructionText(x.Instruction), x.Actor, until, x.Reason}
+				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), status.InstructionText(x.Instruction), x.Actor, until, x.Reason}
 			}, func(x rota.Instructed) string { return fmt.Sprint(x.Index) }),
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
@@ -124,12 +125,12 @@ func resources() []resource {
 			}, func(o rota.Override) string { return o.Endpoint.String() }),
 		listOf("maintenance", "/api/v1/maintenance", 0,
 			[]string{"MATCH", "STATE", "FROM", "UNTIL", "EVERY", "ACTION", "ENDPOINTS", "NOT TAKEN OUT", "REASON"},
-			func(m api.MaintenanceView, _ time.Time) []string {
+			func(m status.MaintenanceView, _ time.Time) []string {
 				const layout = "2006-01-02 15:04Z"
 				return []string{
 					m.Match, m.State, m.From.UTC().Format(layout), m.Until.UTC().Format(layout), m.Every, string(m.Action), fmt.Sprint(m.Endpoints), humanize.Few(m.Held, " "), m.Reason,
 				}
-			}, func(m api.MaintenanceView) string { return m.Match }),
+			}, func(m status.MaintenanceView) string { return m.Match }),
 		listOf("registrations", "/api/v1/registrations", 6,
 			[]string{"HOST", "ADDRESSES", "SERVICE", "SINCE", "RENEWED", "EXPIRES", "RECORD", "BLOCK", "ACTOR", "PROBLEM"},
 			func(r rota.Registered, now time.Time) []string {
@@ -143,13 +144,13 @@ func resources() []resource {
 			}, func(r rota.Registered) string { return r.Host }),
 		listOf("removed-services", "/api/v1/removed-services", 3,
 			[]string{"SERVICE", "SINCE", "RECORDS"},
-			func(r api.RemovedService, now time.Time) []string {
+			func(r status.RemovedService, now time.Time) []string {
 				records := make([]string, len(r.Records))
 				for i, x := range r.Records {
 					records[i] = fmt.Sprintf("%s (%s)", x, x.State)
 				}
 				return []string{r.Service, view.Age(r.Since, now), strings.Join(records, "; ")}
-			}, func(r api.RemovedService) string { return r.Service }),
+			}, func(r status.RemovedService) string { return r.Service }),
 	}
 }
 
@@ -175,11 +176,11 @@ func heldChanges() resource {
 	return listOf("changes", "/api/v1/records", 6,
 		[]string{"PUBLISHER", "ZONE", "NAME", "TYPE", "HELD", "WHY"},
 		func(r api.RecordView, _ time.Time) []string {
-			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), api.DataChange(r.Data, r.Want), r.Why}
+			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), status.DataChange(r.Data, r.Want), r.Why}
 		}, func(r api.RecordView) string { return r.Name.Short() + "/" + r.Type.String() })
 }
 
-func endpointRow(e api.EndpointView, now time.Time) []string {
+func endpointRow(e status.EndpointView, now time.Time) []string {
 	votes := ""
 	if e.Votes.Of > 0 {
 		votes = fmt.Sprintf("%d/%d", e.Votes.For, e.Votes.Of)
@@ -212,14 +213,14 @@ func endpointRow(e api.EndpointView, now time.Time) []string {
 }
 
 // weightText writes an endpoint's weight, and the percentage of it that is used now.
-func weightText(e api.EndpointView) string {
+func weightText(e status.EndpointView) string {
 	if e.Share == 0 {
 		return fmt.Sprint(e.Weight)
 	}
 	return fmt.Sprintf("%d (%d %%)", e.Weight, e.Share)
 }
 
-func checkRow(c api.CheckView, now time.Time) []string {
+func checkRow(c status.CheckView, now time.Time) []string {
 	last := ""
 	if c.Probes != nil && !c.Probes.Streak.Last.At.IsZero() {
 		o := c.Probes.Streak.Last
@@ -243,7 +244,7 @@ func checkRow(c api.CheckView, now time.Time) []string {
 	}
 }
 
-func vantageRow(v api.VantageView, now time.Time) []string {
+func vantageRow(v status.VantageView, now time.Time) []string {
 	against, seq, clock, size := "", "", "", ""
 	if v.Compared > 0 {
 		against = fmt.Sprintf("%d/%d", v.Against, v.Compared)
@@ -275,7 +276,7 @@ func vantageRow(v api.VantageView, now time.Time) []string {
 }
 
 func publisherTable(b []byte, now time.Time) (*view.Table, error) {
-	var l api.List[api.PublisherStatus]
+	var l api.List[status.PublisherStatus]
 	err := json.Unmarshal(b, &l)
 	t := &view.Table{Head: []string{"PUBLISHER", "TYPE", "ZONE", "STATE", "READ", "WRITTEN", "DRIFT", "FAILURES", "EPOCH", "ERROR"}, Wide: 8}
 	for _, p := range l.Items {
@@ -302,8 +303,8 @@ func labels(m map[string]string) string {
 }
 
 // changeText writes what a change did to the answer, or to the mode if the answer stayed the same.
-func changeText(c api.ChangeView) string {
-	d := api.DataChange(c.Before, c.After)
+func changeText(c status.ChangeView) string {
+	d := status.DataChange(c.Before, c.After)
 	if d == "" && c.Was != c.Mode {
 		return c.Was.String() + " → " + c.Mode.String()
 	}

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Every kind of event has a text.
@@ -26,7 +26,7 @@ func TestEventText(t *testing.T) {
 		{rota.Event{Kind: rota.EventRestore, Spec: &rota.Spec{Services: make([]rota.Service, 1)}}, "restored the configuration of 1 service and 0 overrides"},
 		{rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 7}}, "a leads, term 7"},
 	} {
-		if got := api.EventText(rota.Record{Event: c.event}); got != c.want {
+		if got := status.EventText(rota.Record{Event: c.event}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.event.Kind, got, c.want)
 		}
 	}
@@ -35,30 +35,30 @@ func TestEventText(t *testing.T) {
 // The tables show noisy vantages, draining endpoints, and the percentage of a weight that is used.
 func TestTableRows(t *testing.T) {
 	now := time.Now()
-	noisy := strings.Join(vantageRow(api.VantageView{Vantage: "fra", State: "voting", Up: 9, Failing: 4, Noisy: true}, now), "|")
+	noisy := strings.Join(vantageRow(status.VantageView{Vantage: "fra", State: "voting", Up: 9, Failing: 4, Noisy: true}, now), "|")
 	if !strings.Contains(noisy, "|NOISY: 4 targets that it reports as up had failed probes lately|") {
 		t.Error(noisy)
 	}
-	drains := strings.Join(endpointRow(api.EndpointView{Verdict: rota.Draining, Last: rota.Draining, Took: 12 * time.Millisecond, Weight: 3, Share: 10}, now), "|")
+	drains := strings.Join(endpointRow(status.EndpointView{Verdict: rota.Draining, Last: rota.Draining, Took: 12 * time.Millisecond, Weight: 3, Share: 10}, now), "|")
 	if !strings.Contains(drains, "|DRAINING|") || !strings.Contains(drains, "|3 (10 %)|") || !strings.Contains(drains, "|12ms|") {
 		t.Error(drains)
 	}
-	tried := strings.Join(endpointRow(api.EndpointView{Verdict: rota.Down, Trial: true}, now), "|")
+	tried := strings.Join(endpointRow(status.EndpointView{Verdict: rota.Down, Trial: true}, now), "|")
 	if !strings.Contains(tried, "|DOWN (on trial)|") {
 		t.Error(tried)
 	}
-	blind := strings.Join(endpointRow(api.EndpointView{Verdict: rota.Up, Votes: api.VotesView{Of: 2, Against: []string{
+	blind := strings.Join(endpointRow(status.EndpointView{Verdict: rota.Up, Votes: status.VotesView{Of: 2, Against: []string{
 		"fra down", "here no permission for ICMP: set sysctl net.ipv4.ping_group_range to include this group, or give CAP_NET_RAW",
 	}}}, now), "|")
 	if !strings.Contains(blind, "|0/2 (fra down, here no permission for ICMP: set sysctl…)|") {
 		t.Error(blind)
 	}
 	for on, want := range map[string]string{"": "|DOWN|", "a": "|DOWN (on trial in a)|", "a b": "|DOWN (on trial)|"} {
-		if got := strings.Join(checkRow(api.CheckView{Verdict: rota.Down, Services: []string{"a", "b"}, Trials: strings.Fields(on)}, now), "|"); !strings.Contains(got, want) {
+		if got := strings.Join(checkRow(status.CheckView{Verdict: rota.Down, Services: []string{"a", "b"}, Trials: strings.Fields(on)}, now), "|"); !strings.Contains(got, want) {
 			t.Errorf("on trial in %q: %s", on, got)
 		}
 	}
-	if w := view.ServiceStatusText(api.ServiceView{Status: "disabled"}); w != "DISABLED" {
+	if w := view.ServiceStatusText(status.ServiceView{Status: "disabled"}); w != "DISABLED" {
 		t.Error(w)
 	}
 }

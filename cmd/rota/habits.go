@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // aliases are words that people know from similar tools, for commands that do the same.
@@ -112,7 +113,7 @@ func completeEndpoint(g *globals, args []string, typed string) []string {
 	defer cancel()
 	var out []string
 	if service, _, ok := strings.Cut(typed, "/"); ok {
-		var l api.List[api.EndpointView]
+		var l api.List[status.EndpointView]
 		if err := cl.Get(ctx, "/api/v1/endpoints", url.Values{"match": {service}}, &l); err != nil {
 			return nil
 		}
@@ -120,7 +121,7 @@ func completeEndpoint(g *globals, args []string, typed string) []string {
 			out = append(out, e.Service+"/"+e.Endpoint.String())
 		}
 	} else {
-		var l api.List[api.ServiceView]
+		var l api.List[status.ServiceView]
 		if err := cl.Get(ctx, "/api/v1/services", url.Values{"match": {typed + "*"}}, &l); err != nil {
 			return nil
 		}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -26,8 +26,8 @@ func TestInitChoices(t *testing.T) {
 		{Name: "closed.test.", Text: "www A 127.0.0.2\n@ A 127.0.0.2\n", Closed: true},
 	}})
 	key := peers.KeyFile(t)
-	once := func(_ context.Context, _ *config.Config, x rota.Target) api.Probe {
-		p := api.Probe{Observation: rota.Observation{Status: rota.Down, Reason: "connect: refused"}}
+	once := func(_ context.Context, _ *config.Config, x rota.Target) status.Probe {
+		p := status.Probe{Observation: rota.Observation{Status: rota.Down, Reason: "connect: refused"}}
 		switch address := x.Address.String(); {
 		case address == "127.0.0.2" && x.Check.Kind == rota.KindHTTPS, address == "127.0.0.4" && x.Check.Port == 443 && x.Check.Kind == rota.KindTCP:
 			p.Status, p.Reason = rota.Up, ""

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -134,8 +135,8 @@ func nightOptions() (api.Options, *fold) {
 	want.Data = []string{"192.0.2.10", "192.0.2.12"}
 	return api.Options{
 		Source: f, Append: f.Append, Records: f.Records, Reports: func() []*rota.Report { return reports },
-		Publishers: func() []api.PublisherStatus {
-			return []api.PublisherStatus{{Publisher: "cf", Type: "rfc2136", Zones: []api.PublishedZone{{
+		Publishers: func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "cf", Type: "rfc2136", Zones: []status.PublishedZone{{
 				Zone: "example.org.", State: "pending", Read: t0.Add(50 * time.Second), Records: []rota.RRset{old},
 			}}}}
 		},
@@ -144,7 +145,7 @@ func nightOptions() (api.Options, *fold) {
 				Publisher: "cf", Zone: "example.org.", Changes: []rota.Change{{Old: old, New: want, Why: "down by 2 of 3 (web: connect timeout)"}},
 			}}, nil
 		},
-		Cluster: func() api.ClusterStatus {
+		Cluster: func() status.ClusterStatus {
 			s := new(crew).status()
 			s.Applied = f.State().Index()
 			return s
@@ -158,8 +159,8 @@ func nightOptions() (api.Options, *fold) {
 }
 
 // remembered returns the last probes of 192.0.2.10 and 192.0.2.11; other targets have none.
-func remembered(id rota.TargetID) (api.TargetProbes, bool) {
-	up := api.Probe{
+func remembered(id rota.TargetID) (status.TargetProbes, bool) {
+	up := status.Probe{
 		Observation: rota.Observation{Status: rota.Up, At: t0.Add(55 * time.Second), Took: 12 * time.Millisecond}, Started: t0.Add(55 * time.Second),
 		Steps: []rota.ProbeStep{{Name: "connect", Took: 3 * time.Millisecond, Note: "192.0.2.1:5 to 192.0.2.10:443"}, {Name: "first byte", At: 3 * time.Millisecond, Took: 9 * time.Millisecond}},
 		Sent:  "GET / HTTP/1.1\nAuthorization: ***\n", Received: "HTTP/1.1 200 OK\n", ReceivedSize: 7,
@@ -167,17 +168,17 @@ func remembered(id rota.TargetID) (api.TargetProbes, bool) {
 			{Subject: "CN=www.example.org", Issuer: "CN=ca", Names: []string{"www.example.org", "example.org"}, NotBefore: t0, NotAfter: t0.AddDate(0, 3, 0)},
 		}},
 	}
-	lost := api.Probe{
+	lost := status.Probe{
 		Observation: rota.Observation{Status: rota.Down, Class: rota.ClassTimeout, Reason: "connect: timeout", At: t0.Add(50 * time.Second), Took: 3 * time.Second},
 		Steps:       []rota.ProbeStep{{Name: "connect", Took: 3 * time.Second, Note: "failed"}},
 	}
 	switch {
 	case strings.Contains(string(id), "192.0.2.10"):
-		return api.TargetProbes{Streak: rota.Streak{Successes: 2, Last: up.Observation}, Recent: []api.Probe{lost, up}}, true
+		return status.TargetProbes{Streak: rota.Streak{Successes: 2, Last: up.Observation}, Recent: []status.Probe{lost, up}}, true
 	case strings.Contains(string(id), "192.0.2.11"):
-		return api.TargetProbes{Streak: rota.Streak{Failures: 4, Last: lost.Observation}, Recent: []api.Probe{lost}}, true
+		return status.TargetProbes{Streak: rota.Streak{Failures: 4, Last: lost.Observation}, Recent: []status.Probe{lost}}, true
 	}
-	return api.TargetProbes{}, false
+	return status.TargetProbes{}, false
 }
 
 // serve runs an API with the state of night on a socket until the script ends.
@@ -225,8 +226,8 @@ func TestScripts(t *testing.T) {
 				var out, errs bytes.Buffer
 				a := &app{
 					out: &out, err: &errs, terminal: ts.Getenv("TERMINAL") != "", getenv: ts.Getenv, version: "v1.2.3", now: func() time.Time { return t0.Add(time.Minute) },
-					once: func(_ context.Context, _ *config.Config, t rota.Target) api.Probe {
-						return api.Probe{
+					once: func(_ context.Context, _ *config.Config, t rota.Target) status.Probe {
+						return status.Probe{
 							Observation: rota.Observation{Status: rota.Up, Took: 12 * time.Millisecond},
 							Steps:       []rota.ProbeStep{{Name: "connect", Took: 3 * time.Millisecond, Note: "to " + t.Address.String()}},
 						}

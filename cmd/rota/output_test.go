@@ -20,7 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -70,7 +72,7 @@ func TestAsked(t *testing.T) {
 
 // With an address, `rota explain` shows only that endpoint. Long lists are shortened.
 func TestExplanationIsShort(t *testing.T) {
-	x := api.Explained{Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &api.ChangeView{Event: 7}}
+	x := status.Explained{Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &status.ChangeView{Event: 7}}
 	for i := range 100 {
 		a := netip.AddrFrom4([4]byte{127, 0, 1, byte(i + 1)})
 		x.Answer = append(x.Answer, a.String())
@@ -87,9 +89,9 @@ func TestExplanationIsShort(t *testing.T) {
 
 // A panic that did not change the answer is shown with its own event, not as the reason of the last change.
 func TestExplanationOfPanic(t *testing.T) {
-	x := api.Explained{
+	x := status.Explained{
 		Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7, Changed: t0.Add(-time.Hour)},
-		Transition:  &api.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: rota.ModeKeep, Was: rota.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
+		Transition:  &status.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: rota.ModeKeep, Was: rota.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
 	}
 	want := "  changed 1h ago, event 7\n  mode panic-keep for 8s, event 9: PANIC: 0 of 2 up\n"
 	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, want) {
@@ -100,7 +102,7 @@ func TestExplanationOfPanic(t *testing.T) {
 // A vantage with too few successes has no reason against the endpoint.
 func TestVotes(t *testing.T) {
 	var got []string
-	writeVotes(func(format string, args ...any) { got = append(got, fmt.Sprintf(format, args...)) }, api.CheckView{Votes: []api.VoteView{
+	writeVotes(func(format string, args ...any) { got = append(got, fmt.Sprintf(format, args...)) }, status.CheckView{Votes: []status.VoteView{
 		{Vote: rota.Vote{Vantage: "ams", Status: rota.Unknown, Class: rota.ClassOK, Reason: "status 200"}},
 		{Vote: rota.Vote{Vantage: "fra", Status: rota.Unknown, Class: rota.ClassPermission, Reason: "not permitted here"}},
 	}}, t0)
@@ -116,14 +118,14 @@ func TestLastProbeIsShownOnce(t *testing.T) {
 	before := last
 	before.At = t0.Add(-time.Second)
 	for _, c := range []struct {
-		recent []api.Probe
+		recent []status.Probe
 		want   int
 	}{
-		{[]api.Probe{{Observation: before}, {Observation: last}}, 1},
-		{[]api.Probe{{Observation: before}}, 2}, // the details of the last one were dropped
+		{[]status.Probe{{Observation: before}, {Observation: last}}, 1},
+		{[]status.Probe{{Observation: before}}, 2}, // the details of the last one were dropped
 	} {
 		text := ""
-		writeVotes(func(format string, args ...any) { text += fmt.Sprintf(format, args...) }, api.CheckView{Probes: &api.TargetProbes{
+		writeVotes(func(format string, args ...any) { text += fmt.Sprintf(format, args...) }, status.CheckView{Probes: &status.TargetProbes{
 			Streak: rota.Streak{Last: last}, Recent: c.recent,
 		}}, t0)
 		if got := strings.Count(text, "not permitted here"); got != c.want {
@@ -194,7 +196,7 @@ func TestNoCommandWritesNull(t *testing.T) {
 	}}
 	written := 0
 	for name, o := range map[string]api.Options{"much": night, "little": none} {
-		h, a := apiFor(t, o, api.RoleAdmin)
+		h, a := apiFor(t, o, auth.RoleAdmin)
 		srv := httptest.NewServer(h)
 		defer srv.Close()
 		for _, line := range lines {

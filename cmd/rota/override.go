@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -111,7 +112,7 @@ func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T
 }
 
 // drainingText continues a sentence about an endpoint without overrides, if something drains it that `rota ready` cannot end.
-func drainingText(e api.EndpointView) string {
+func drainingText(e status.EndpointView) string {
 	if e.Cause != rota.CauseAnnounced {
 		return ""
 	}
@@ -119,7 +120,7 @@ func drainingText(e api.EndpointView) string {
 }
 
 // writeOverrides writes the result of a change. after has the endpoints whose overrides were ended.
-func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]api.EndpointView, dryRun bool) {
+func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]status.EndpointView, dryRun bool) {
 	if dryRun {
 		b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 	}
@@ -207,7 +208,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 }
 
 // writeFailbacks lists the services by their result, and of many with the same result the first ones.
-func writeFailbacks(b *strings.Builder, services []api.FailedBack) {
+func writeFailbacks(b *strings.Builder, services []status.FailedBack) {
 	for _, x := range []struct{ result, more string }{{"now", "fail back now"}, {"later", "fail back later"}, {"nothing", "were not waiting"}} {
 		n := 0
 		for _, s := range services {

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -39,7 +40,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		// An older node has no such list, and without it the reload is as good.
-		var before, after api.List[api.RemovedService]
+		var before, after api.List[status.RemovedService]
 		known := cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &before) == nil
 		if err := cl.Call(cmd.Context(), http.MethodPost, "/api/v1/reload", nil, nil, nil); err != nil {
 			return err
@@ -73,7 +74,7 @@ func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) s
 	}
 	waiting = slices.DeleteFunc(waiting, func(name string) bool { return name == "" })
 	for _, name := range waiting[:min(len(waiting), view.MaxListed)] {
-		var one api.ServiceDetail
+		var one status.ServiceDetail
 		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) == nil && len(one.Service.Replaced) > 0 {
 			names = append(names, name)
 		}
@@ -85,10 +86,10 @@ func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) s
 }
 
 // removedSince describes the removed services that are only in after.
-func removedSince(before, after []api.RemovedService) string {
+func removedSince(before, after []status.RemovedService) string {
 	var names []string
 	for _, s := range after {
-		if !slices.ContainsFunc(before, func(b api.RemovedService) bool { return b.Service == s.Service && b.Since.Equal(s.Since) }) {
+		if !slices.ContainsFunc(before, func(b status.RemovedService) bool { return b.Service == s.Service && b.Since.Equal(s.Since) }) {
 			names = append(names, s.Service)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -62,7 +63,7 @@ func newRemoveCommand(ui *console, g *globals) *cobra.Command {
 	return c
 }
 
-func writeRemoved(b *strings.Builder, found []api.RemovedService) {
+func writeRemoved(b *strings.Builder, found []status.RemovedService) {
 	t := &view.Table{Head: []string{"PUBLISHER", "NAME", "TYPE", "DATA", "STATE"}}
 	for _, s := range found {
 		for _, r := range s.Records {
@@ -75,7 +76,7 @@ func writeRemoved(b *strings.Builder, found []api.RemovedService) {
 }
 
 // removeRecords tells the publishers to remove the records, and waits until they are gone.
-func (q *instructionOptions) removeRecords(ctx context.Context, cl *client.Client, found []api.RemovedService) error {
+func (q *instructionOptions) removeRecords(ctx context.Context, cl *client.Client, found []status.RemovedService) error {
 	r := client.PlanRemoval(found, q.reason)
 	switch {
 	case q.dryRun:

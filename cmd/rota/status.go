@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/nagios"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -122,9 +123,9 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 	if err := await.FirstState(ctx, cl, ui.now); err != nil {
 		return err
 	}
-	var services []api.ServiceDetail
+	var services []status.ServiceDetail
 	if name != "" {
-		services = make([]api.ServiceDetail, 1)
+		services = make([]status.ServiceDetail, 1)
 		err = cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &services[0])
 	} else {
 		services, err = serviceDetails(ctx, cl)
@@ -133,7 +134,7 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 		return err
 	}
 	var w nagios.Situation
-	var publishers api.List[api.PublisherStatus]
+	var publishers api.List[status.PublisherStatus]
 	for _, x := range []struct {
 		path string
 		into any
@@ -163,22 +164,22 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 }
 
 // serviceDetails returns every service with its endpoints.
-func serviceDetails(ctx context.Context, c *client.Client) ([]api.ServiceDetail, error) {
-	var services api.List[api.ServiceView]
-	var endpoints api.List[api.EndpointView]
+func serviceDetails(ctx context.Context, c *client.Client) ([]status.ServiceDetail, error) {
+	var services api.List[status.ServiceView]
+	var endpoints api.List[status.EndpointView]
 	if err := c.Get(ctx, "/api/v1/services", nil, &services); err != nil {
 		return nil, err
 	}
 	if err := c.Get(ctx, "/api/v1/endpoints", nil, &endpoints); err != nil {
 		return nil, err
 	}
-	of := map[string][]api.EndpointView{}
+	of := map[string][]status.EndpointView{}
 	for _, e := range endpoints.Items {
 		of[e.Service] = append(of[e.Service], e)
 	}
-	out := make([]api.ServiceDetail, len(services.Items))
+	out := make([]status.ServiceDetail, len(services.Items))
 	for i, s := range services.Items {
-		out[i] = api.ServiceDetail{Service: s, Members: of[s.Service]}
+		out[i] = status.ServiceDetail{Service: s, Members: of[s.Service]}
 	}
 	return out, nil
 }

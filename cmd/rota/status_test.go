@@ -16,24 +16,26 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // During an outage the first two lines of these commands say what clients get, what is wrong, and what to type next.
 func TestFirstTwoLines(t *testing.T) {
-	zone := func(o *api.Options, change func(*api.PublishedZone)) {
+	zone := func(o *api.Options, change func(*status.PublishedZone)) {
 		all := o.Publishers()
 		z := &all[0].Zones[0]
 		change(z)
-		o.Publishers = func() []api.PublisherStatus { return all }
+		o.Publishers = func() []status.PublisherStatus { return all }
 	}
-	written := func(z *api.PublishedZone) {
+	written := func(z *status.PublishedZone) {
 		z.State = "in-step"
 		z.Records[len(z.Records)-1].Data = []string{"192.0.2.10", "192.0.2.12"}
 	}
 	failing := func(code, text string) func(*api.Options, *fold) {
 		return func(o *api.Options, _ *fold) {
-			zone(o, func(z *api.PublishedZone) {
+			zone(o, func(z *status.PublishedZone) {
 				z.State, z.Code, z.Error, z.Since = "failing", code, "example.org: "+text, t0.Add(20*time.Second)
 			})
 		}
@@ -63,7 +65,7 @@ func TestFirstTwoLines(t *testing.T) {
 				x.Status, x.Reason, x.Class = rota.Up, "", rota.ClassOK
 			}
 		}
-		zone(o, func(z *api.PublishedZone) { z.State = "in-step" })
+		zone(o, func(z *status.PublishedZone) { z.State = "in-step" })
 	}
 	override := func(action rota.Action) func(*api.Options, *fold) {
 		return func(o *api.Options, f *fold) {
@@ -117,7 +119,7 @@ func TestFirstTwoLines(t *testing.T) {
 					t.Fatal(err)
 				}
 				verdicts(f, rota.Down)
-				zone(o, func(z *api.PublishedZone) { z.State = "in-step" })
+				zone(o, func(z *status.PublishedZone) { z.State = "in-step" })
 			},
 			"www.example.org: clients get 192.0.2.11, which fails its checks, because tom froze all answers; to end it: `rota drain dead:www.example.org --reason down`", "", "",
 		},
@@ -126,7 +128,7 @@ func TestFirstTwoLines(t *testing.T) {
 				healthy(o, f)
 				c := o.Cluster()
 				c.Leader, c.Leading, c.StaleSince = "", false, t0
-				o.Cluster = func() api.ClusterStatus { return c }
+				o.Cluster = func() status.ClusterStatus { return c }
 			}, "all 2 services: clients get the last answers", "no decision: No node leads, so nothing can be decided", "rota cluster status",
 		},
 		"a vantage is silent": {
@@ -145,7 +147,7 @@ func TestFirstTwoLines(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, f := nightOptions()
-			zone(&o, func(z *api.PublishedZone) {
+			zone(&o, func(z *status.PublishedZone) {
 				z.Records = slices.Insert(z.Records, 0, rota.RRset{Name: "one.example.org.", Type: rota.TypeA, TTL: 30, Data: []string{"198.51.100.1"}})
 			})
 			x.outage(&o, f)
@@ -194,7 +196,7 @@ func TestFirstTwoLines(t *testing.T) {
 // A node of an earlier version has no list of problems. The rest of the status is shown all the same.
 func TestStatusOfOlderNode(t *testing.T) {
 	f, _ := night()
-	s, err := api.New(api.Options{Source: f, Append: f.Append, Records: f.Records, Admission: api.Admission{AnonymousRead: true}})
+	s, err := api.New(api.Options{Source: f, Append: f.Append, Records: f.Records, Admission: auth.Admission{AnonymousRead: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,7 +283,7 @@ func TestStatusOfManyServices(t *testing.T) {
 	for _, state := range []string{"in-step", "pending", "failing"} {
 		o, f := nightOptions()
 		spec := rota.Spec{Vantages: vantages}
-		zone := api.PublishedZone{Zone: "example.org.", State: state, Read: t0}
+		zone := status.PublishedZone{Zone: "example.org.", State: state, Read: t0}
 		for i := range 100 {
 			s := *f.State().Service("one.example.org.")
 			s.Name = rota.Name(fmt.Sprintf("s%02d.example.org.", i))
@@ -293,10 +295,10 @@ func TestStatusOfManyServices(t *testing.T) {
 		if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(20 * time.Second), Kind: rota.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
-		o.Publishers = func() []api.PublisherStatus {
-			return []api.PublisherStatus{{Publisher: "cf", Zones: []api.PublishedZone{zone}}}
+		o.Publishers = func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "cf", Zones: []status.PublishedZone{zone}}}
 		}
-		h, a := apiFor(t, o, api.RoleAdmin)
+		h, a := apiFor(t, o, auth.RoleAdmin)
 		var older, askedForAll atomic.Bool
 		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if older.Load() {

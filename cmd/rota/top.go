@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Timing of `rota top`.
@@ -209,9 +209,9 @@ func (s *screen) problemLines(now time.Time) []string {
 func (s *screen) serviceLines(now time.Time) []string {
 	services := slices.Clone(s.state.Services)
 	if !s.all {
-		services = slices.DeleteFunc(services, func(x api.ServiceView) bool { return !view.IsBad(x) })
+		services = slices.DeleteFunc(services, func(x status.ServiceView) bool { return !view.IsBad(x) })
 	}
-	slices.SortStableFunc(services, func(x, y api.ServiceView) int {
+	slices.SortStableFunc(services, func(x, y status.ServiceView) int {
 		if s.byName {
 			return cmp.Compare(x.Service, y.Service)
 		}
@@ -228,9 +228,9 @@ func (s *screen) serviceLines(now time.Time) []string {
 func (s *screen) endpointLines(now time.Time) []string {
 	endpoints := slices.Clone(s.state.Endpoints)
 	if !s.all {
-		endpoints = slices.DeleteFunc(endpoints, func(e api.EndpointView) bool { return (e.Verdict == rota.Up || e.Expected) && e.Override == nil })
+		endpoints = slices.DeleteFunc(endpoints, func(e status.EndpointView) bool { return (e.Verdict == rota.Up || e.Expected) && e.Override == nil })
 	}
-	slices.SortStableFunc(endpoints, func(x, y api.EndpointView) int {
+	slices.SortStableFunc(endpoints, func(x, y status.EndpointView) int {
 		if s.byName {
 			return cmp.Or(cmp.Compare(x.Service, y.Service), x.Endpoint.Compare(y.Endpoint))
 		}

@@ -8,22 +8,22 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // The screen fits into every window, the worst service is first, and text from elsewhere cannot control the terminal.
 func TestTopFits(t *testing.T) {
-	s := &screen{all: true, state: &view.Selection{Problems: []api.Problem{{Kind: "degraded", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}}}
+	s := &screen{all: true, state: &view.Selection{Problems: []status.Problem{{Kind: "degraded", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}}}
 	for i := range 40 {
-		status, verdict := "up", rota.Up
+		word, verdict := "up", rota.Up
 		if i == 30 {
-			status, verdict = "down", rota.Down
+			word, verdict = "down", rota.Down
 		}
 		name := fmt.Sprintf("s%02d.example.org", i)
-		s.state.Services = append(s.state.Services, api.ServiceView{Service: name, Status: status, Endpoints: 1})
-		s.state.Endpoints = append(s.state.Endpoints, api.EndpointView{Service: name, Endpoint: netip.MustParseAddr("192.0.2.1"), Verdict: verdict, Last: verdict, Took: time.Duration(i) * time.Millisecond})
+		s.state.Services = append(s.state.Services, status.ServiceView{Service: name, Status: word, Endpoints: 1})
+		s.state.Endpoints = append(s.state.Endpoints, status.EndpointView{Service: name, Endpoint: netip.MustParseAddr("192.0.2.1"), Verdict: verdict, Last: verdict, Took: time.Duration(i) * time.Millisecond})
 	}
 	for _, size := range [][2]int{{1, 1}, {10, 3}, {40, 8}, {80, 24}, {300, 200}} {
 		lines := s.lines(size[0], size[1], t0)

@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // No question changes anything, not even on a node that is too old for it.
 func TestWhatIfCommands(t *testing.T) {
 	o, f := nightOptions()
-	o.Admission = api.Admission{LocalRole: api.RoleAdmin}
+	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
 	o.Reload = func(context.Context) error { t.Error("a reload"); return nil }
 	o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
 		return &api.Forecast{Notes: []string{fmt.Sprint(q.Names, q.Steps, q.Client, " event:", q.Event != nil, " reload:", q.Reload)}}, nil
@@ -68,7 +69,7 @@ func TestNodeWithoutSimulations(t *testing.T) {
 		}
 	}
 	o, _ := nightOptions()
-	o.Admission = api.Admission{LocalRole: api.RoleAdmin}
+	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
 	s, err := api.New(o)
 	if err != nil {
 		t.Fatal(err)

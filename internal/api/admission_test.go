@@ -18,7 +18,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // within limits how long a test waits for a connection to end. It is shorter than the server's own timeouts.
@@ -54,7 +56,7 @@ func ended(in io.Reader) bool {
 
 // A connection with a request under way is not idle when the rules change. It is closed after its response.
 func TestConnectionOfOldRulesEndsAfterItsRequest(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen, o.AnonymousRead = "127.0.0.1:0", true
 	var s *Server
 	o.Ready = func() error { return s.Admit(o.Admission) }
@@ -71,7 +73,7 @@ func TestConnectionOfOldRulesEndsAfterItsRequest(t *testing.T) {
 
 // A reload that was requested over HTTP/2 replaces the Admission before its response is sent.
 func TestHTTP2ResponseArrivesAfterAdmit(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen, o.CertFile, o.KeyFile = "127.0.0.1:0", filepath.Join(t.TempDir(), "c.pem"), filepath.Join(t.TempDir(), "k.pem")
 	writePair(t, o.CertFile, o.KeyFile, 1)
 	var s *Server
@@ -94,22 +96,22 @@ func TestHTTP2ResponseArrivesAfterAdmit(t *testing.T) {
 // more answers. Other callers stay connected.
 func TestLostTokenIsOut(t *testing.T) {
 	const lent = "lent-0123456789abcdef"
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	o.Listen, o.AnonymousRead = "127.0.0.1:0", true
-	token := func(name string, role Role, secret string) Token {
-		k, err := NewToken(name, role, secret)
+	token := func(name string, role auth.Role, secret string) auth.Token {
+		k, err := auth.NewToken(name, role, secret)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return k
 	}
-	before := Admission{AnonymousRead: true, Tokens: append(tokens(t), token("lent", RoleOperator, lent))}
-	for name, after := range map[string]func(*Admission){
-		"gone":             func(a *Admission) { a.Tokens = a.Tokens[:3] },
-		"another secret":   func(a *Admission) { a.Tokens[3] = token("lent", RoleOperator, "other-0123456789abcdef") },
-		"a lesser role":    func(a *Admission) { a.Tokens[3] = token("lent", RoleViewer, lent) },
-		"of somebody else": func(a *Admission) { a.Tokens[3] = token("else", RoleOperator, lent) },
+	before := auth.Admission{AnonymousRead: true, Tokens: append(tokens(t), token("lent", auth.RoleOperator, lent))}
+	for name, after := range map[string]func(*auth.Admission){
+		"gone":             func(a *auth.Admission) { a.Tokens = a.Tokens[:3] },
+		"another secret":   func(a *auth.Admission) { a.Tokens[3] = token("lent", auth.RoleOperator, "other-0123456789abcdef") },
+		"a lesser role":    func(a *auth.Admission) { a.Tokens[3] = token("lent", auth.RoleViewer, lent) },
+		"of somebody else": func(a *auth.Admission) { a.Tokens[3] = token("else", auth.RoleOperator, lent) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			o.Admission = before
@@ -124,7 +126,7 @@ func TestLostTokenIsOut(t *testing.T) {
 			_, other, _ := asks(t, s, viewerToken, "/api/v1/events?after=2", "text/event-stream")
 			_, nobody, _ := asks(t, s, "", "/api/v1/events?after=2", "text/event-stream")
 			now := before
-			now.Tokens = append([]Token(nil), before.Tokens...)
+			now.Tokens = append([]auth.Token(nil), before.Tokens...)
 			after(&now)
 			if err := s.Admit(now); err != nil {
 				t.Fatal(err)
@@ -135,7 +137,7 @@ func TestLostTokenIsOut(t *testing.T) {
 			if !ended(kept) {
 				t.Error("a connection that it used is kept")
 			}
-			f.must(t, rota.Event{At: t0.Add(time.Hour), Kind: rota.EventTick})
+			f.Must(t, rota.Event{At: statustest.Start.Add(time.Hour), Kind: rota.EventTick})
 			for who, in := range map[string]*bufio.Reader{"another token": other, "nobody": nobody} {
 				for text := ""; text != fmt.Sprintf("id: %d\n", f.State().Index()); {
 					var err error
@@ -157,10 +159,10 @@ func TestLostTokenIsOut(t *testing.T) {
 
 // A caller that removes its own token still gets the answer to that request.
 func TestWhoEndsItsOwnToken(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen = "127.0.0.1:0"
 	var s *Server
-	o.Reload = func(context.Context) error { return s.Admit(Admission{}) }
+	o.Reload = func(context.Context) error { return s.Admit(auth.Admission{}) }
 	s = server(t, o)
 	run(t, s)
 	var got []int
@@ -186,20 +188,20 @@ func TestWhoEndsItsOwnToken(t *testing.T) {
 // the tokens.
 func TestCertificateIsReplaced(t *testing.T) {
 	dir := t.TempDir()
-	pair := func(serial int64) Admission {
-		a := Admission{Tokens: tokens(t), CertFile: filepath.Join(dir, fmt.Sprint(serial, ".crt")), KeyFile: filepath.Join(dir, fmt.Sprint(serial, ".key"))}
+	pair := func(serial int64) auth.Admission {
+		a := auth.Admission{Tokens: tokens(t), CertFile: filepath.Join(dir, fmt.Sprint(serial, ".crt")), KeyFile: filepath.Join(dir, fmt.Sprint(serial, ".key"))}
 		if serial > 0 {
 			writePair(t, a.CertFile, a.KeyFile, serial)
 		}
 		return a
 	}
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen, o.AnonymousRead = "127.0.0.1:0", true
 	s := server(t, o)
 	run(t, s)
 	_, plain, _ := asks(t, s, viewerToken, "/api/v1/events?after=2", "text/event-stream")
 	for _, x := range []struct {
-		to   Admission
+		to   auth.Admission
 		want int64
 		bad  bool
 	}{{pair(1), 1, false}, {pair(2), 2, false}, {pair(0), 2, true}} {
@@ -229,7 +231,7 @@ func TestCertificateIsReplaced(t *testing.T) {
 // One caller cannot use up all event streams.
 func TestStreamsOfOneCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.AnonymousRead = true
 		s := server(t, o)
 		var streams sync.WaitGroup

@@ -15,7 +15,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
@@ -47,21 +49,21 @@ type Options struct {
 	// Indexes have gaps. An event is returned here before Source reports the change of state.
 	Records func(after uint64, limit int) []rota.Record
 
-	Reports      func() []*rota.Report                          // on the leader, the newest report of each vantage; else only this node's own
-	VantageStats func() []rota.VantageStats                     // counters of the vantages that reported to this node
-	Publishers   func() []PublisherStatus                       // sorted by name
-	Plan         PlanFunc                                       // what publishers would write now; reads the DNS
-	NameServer   func() NameServer                              // rota's own name server; nil: there is none
-	Cluster      func() ClusterStatus                           // nil: this node is not in a cluster
-	Backups      Backups                                        // nil: none
-	Downgrade    Downgrader                                     // nil: not offered
-	Operator     Operator                                       // changes the cluster; nil: this node runs alone
-	Probes       func(id rota.TargetID) (TargetProbes, bool)    // this node's last probes of a target
-	ProbeOnce    func(ctx context.Context, t rota.Target) Probe // probes once, independently of the schedule; nil: this node probes nothing
-	Config       func() []byte                                  // the current configuration as YAML, without secrets
-	History      History                                        // nil: none is kept
-	Reload       func(ctx context.Context) error                // reads the configuration again; the error is shown to users
-	Ready        func() error                                   // nil: ready; else what is missing, shown to users
+	Reports      func() []*rota.Report                                 // on the leader, the newest report of each vantage; else only this node's own
+	VantageStats func() []rota.VantageStats                            // counters of the vantages that reported to this node
+	Publishers   func() []status.PublisherStatus                       // sorted by name
+	Plan         PlanFunc                                              // what publishers would write now; reads the DNS
+	NameServer   func() status.NameServer                              // rota's own name server; nil: there is none
+	Cluster      func() status.ClusterStatus                           // nil: this node is not in a cluster
+	Backups      Backups                                               // nil: none
+	Downgrade    Downgrader                                            // nil: not offered
+	Operator     Operator                                              // changes the cluster; nil: this node runs alone
+	Probes       func(id rota.TargetID) (status.TargetProbes, bool)    // this node's last probes of a target
+	ProbeOnce    func(ctx context.Context, t rota.Target) status.Probe // probes once, independently of the schedule; nil: this node probes nothing
+	Config       func() []byte                                         // the current configuration as YAML, without secrets
+	History      History                                               // nil: none is kept
+	Reload       func(ctx context.Context) error                       // reads the configuration again; the error is shown to users
+	Ready        func() error                                          // nil: ready; else what is missing, shown to users
 
 	// ChangeService creates, replaces or deletes a service or an endpoint. It wraps ErrBusy, ErrConflict, and the errors of Append and of rota.ServiceRequest.
 	ChangeService func(context.Context, rota.ServiceRequest) (rota.ServiceResult, error)
@@ -72,7 +74,7 @@ type Options struct {
 	Locations func() *rota.Locations
 
 	// Proof returns what this node sees when it queries the DNS servers; nil: it does not watch them.
-	Proof func() Proof
+	Proof func() status.Proof
 	// Agreement returns how many name servers have the wanted answer for a name, as far as they were asked; nil: not known.
 	Agreement func(rota.Name) rota.Agreement
 	// Propagation queries every server for a name. If gone is set, it also checks that this address is no longer
@@ -107,7 +109,7 @@ type Options struct {
 
 	Socket string // path of the unix socket; empty: none
 	Listen string // host:port; empty: none
-	Admission
+	auth.Admission
 
 	Node    string // this node's name
 	Version string
@@ -124,7 +126,7 @@ var ErrNoLeader = errors.New("no leader")
 
 // Server listens, checks each request, and routes it to one of its parts. Web pages call the parts, too. Call New, then Listen, then Run.
 type Server struct {
-	Auth        *Auth
+	Auth        *auth.Gate
 	Reader      *Reader
 	Writer      *Writer
 	Hosts       *Hosts
@@ -136,10 +138,10 @@ type Server struct {
 	o       Options
 	log     *slog.Logger
 	mux     *http.ServeMux
-	access  map[string]Access // by mux pattern; a pattern without an entry is refused
-	uploads map[string]bool   // mux patterns whose request body is a snapshot
-	pages   map[string]bool   // mux patterns of web pages
-	limited map[string]bool   // mux patterns of limitedOperations
+	access  map[string]auth.Access // by mux pattern; a pattern without an entry is refused
+	uploads map[string]bool        // mux patterns whose request body is a snapshot
+	pages   map[string]bool        // mux patterns of web pages
+	limited map[string]bool        // mux patterns of limitedOperations
 	openapi []byte
 
 	started atomic.Bool   // Ready has returned nil once
@@ -184,17 +186,17 @@ func newServer(o Options) (*Server, error) {
 		o.VantageStats = func() []rota.VantageStats { return nil }
 	}
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
-	gate, err := newAuth(o.Admission, maxConns, o.Now, o.Log)
+	gate, err := auth.NewGate(o.Admission, maxConns, o.Now, o.Log)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Auth: gate, o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
+	s := &Server{Auth: gate, o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]auth.Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
 	s.Reader = newReader(o)
 	s.Writer = &Writer{
 		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
 		appendHere: o.AppendHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
-	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: rateLimit[string]{burst: hostBurst, every: hostEvery}}
+	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery}}
 	s.Diagnostics = &Diagnostics{
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),
 		view: s.Reader.View, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,

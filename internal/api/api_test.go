@@ -32,134 +32,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
-
-// fold is a Source that applies events at once, as a single node does.
-type fold struct {
-	mu      sync.Mutex
-	state   *rota.State
-	changed chan struct{}
-	records []rota.Record
-	err     error // the error of Append
-}
-
-func newFold() *fold { return &fold{state: &rota.State{}, changed: make(chan struct{})} }
-
-func (f *fold) State() *rota.State {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.state
-}
-
-func (f *fold) Changed() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.changed
-}
-
-func (f *fold) Append(_ context.Context, e rota.Event) (rota.Event, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil {
-		return e, f.err
-	}
-	e.Index = f.state.Index() + 1
-	next, err := f.state.Apply(e)
-	r := rota.Record{Event: e, Transitions: rota.Transitions(f.state, next)}
-	if err != nil {
-		r.Refused = err.Error()
-	}
-	f.state, f.records = next, append(f.records, r)
-	close(f.changed)
-	f.changed = make(chan struct{})
-	return e, err
-}
-
-func (f *fold) Records(after uint64, limit int) []rota.Record {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	i := 0
-	for i < len(f.records) && f.records[i].Event.Index <= after {
-		i++
-	}
-	if limit > 0 {
-		i = max(i, len(f.records)-limit)
-	}
-	return slices.Clone(f.records[i:])
-}
-
-func (f *fold) must(t *testing.T, e rota.Event) {
-	t.Helper()
-	if _, err := f.Append(t.Context(), e); err != nil {
-		t.Fatal(err)
-	}
-}
-
-var vantages = []rota.Vantage{{Name: "ams", Site: "ams"}, {Name: "fra", Site: "fra"}, {Name: "nyc", Site: "nyc"}}
-
-func check() rota.Check {
-	return rota.Check{Name: "web", Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
-}
-
-func service(name string, addrs ...string) rota.Service {
-	v := rota.Service{Name: rota.MustParseName(name), TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{"cf"}, Labels: map[string]string{"team": "shop"}}
-	for _, a := range addrs {
-		v.Endpoints = append(v.Endpoints, rota.Endpoint{
-			Address: netip.MustParseAddr(a), Weight: 1, Site: "ams", Checks: []rota.Use{{Check: new(check())}},
-		})
-	}
-	return v
-}
-
-func verdict(addr string, s rota.Status, reason string) rota.Verdict {
-	v := rota.Verdict{Target: rota.NewTarget(netip.MustParseAddr(addr), check()).ID, Status: s, Since: t0, Need: 2}
-	for _, w := range vantages {
-		v.Votes = append(v.Votes, rota.Vote{Vantage: w.Name, Site: w.Site, Status: s, Reason: reason, Since: t0})
-	}
-	return v
-}
-
-// night returns a state in which one of three endpoints is down.
-func night(t *testing.T) *fold {
-	t.Helper()
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{
-		Vantages: vantages,
-		Services: []rota.Service{
-			service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12", "2001:db8::10"), service("one.example.org", "198.51.100.1"),
-		},
-	}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("192.0.2.10", rota.Up, ""), verdict("192.0.2.11", rota.Up, ""), verdict("192.0.2.12", rota.Up, ""),
-		verdict("2001:db8::10", rota.Up, ""), verdict("198.51.100.1", rota.Up, ""),
-	}})
-	f.must(t, rota.Event{At: t0.Add(2 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.11", rota.Down, "connect timeout")}})
-	return f
-}
-
-// reports returns the vantages' reports at a time. They agree, except that 192.0.2.11 is up for fra.
-func reports(at time.Time) []*rota.Report {
-	var out []*rota.Report
-	for _, v := range vantages {
-		r := &rota.Report{Vantage: v.Name, Seq: 7, At: at}
-		for _, a := range []string{"192.0.2.10", "192.0.2.11", "192.0.2.12", "198.51.100.1", "2001:db8::10"} {
-			o := &rota.Opinion{Target: rota.NewTarget(netip.MustParseAddr(a), check()).ID, Status: rota.Up, Since: t0}
-			if a == "192.0.2.11" && v.Name != "fra" {
-				o.Status, o.Reason, o.Class = rota.Down, "connect \x1b[31mtimeout", rota.ClassTimeout
-			}
-			r.Opinions = append(r.Opinions, o)
-		}
-		slices.SortFunc(r.Opinions, func(a, b *rota.Opinion) int { return strings.Compare(string(a.Target), string(b.Target)) })
-		out = append(out, r)
-	}
-	return out
-}
 
 const (
 	viewerToken   = "viewer-0123456789abcdef"
@@ -167,14 +47,14 @@ const (
 	adminToken    = "admin-0123456789abcdef"
 )
 
-func tokens(t *testing.T) []Token {
+func tokens(t *testing.T) []auth.Token {
 	t.Helper()
-	var out []Token
+	var out []auth.Token
 	for _, x := range []struct {
 		name, secret string
-		role         Role
-	}{{"eve", viewerToken, RoleViewer}, {"ops", operatorToken, RoleOperator}, {"root", adminToken, RoleAdmin}} {
-		k, err := NewToken(x.name, x.role, x.secret)
+		role         auth.Role
+	}{{"eve", viewerToken, auth.RoleViewer}, {"ops", operatorToken, auth.RoleOperator}, {"root", adminToken, auth.RoleAdmin}} {
+		k, err := auth.NewToken(x.name, x.role, x.secret)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,29 +63,29 @@ func tokens(t *testing.T) []Token {
 	return out
 }
 
-func options(t *testing.T, f *fold) Options {
+func options(t *testing.T, f *statustest.Log) Options {
 	t.Helper()
-	now := t0.Add(time.Minute)
+	now := statustest.Start.Add(time.Minute)
 	return Options{
-		Source: f, Append: f.Append, Records: f.Records, Reports: func() []*rota.Report { return reports(now) },
-		Publishers: func() []PublisherStatus {
+		Source: f, Append: f.Append, Records: f.Records, Reports: func() []*rota.Report { return statustest.Reports(now) },
+		Publishers: func() []status.PublisherStatus {
 			name := rota.MustParseName("www.example.org")
-			return []PublisherStatus{{Publisher: "cf", Type: "rfc2136", Zones: []PublishedZone{{
+			return []status.PublisherStatus{{Publisher: "cf", Type: "rfc2136", Zones: []status.PublishedZone{{
 				Zone: rota.MustParseName("example.org"), State: "pending", Read: now,
 				Records: []rota.RRset{{Name: name, Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.10", "192.0.2.11"}}},
 			}}}}
 		},
 		Plan: func(context.Context, string) ([]Plan, error) { return nil, nil },
-		NameServer: func() NameServer {
-			return NameServer{Addresses: []string{"127.0.0.1:53"}, Zones: []rota.Name{"lb.example.org."}}
+		NameServer: func() status.NameServer {
+			return status.NameServer{Addresses: []string{"127.0.0.1:53"}, Zones: []rota.Name{"lb.example.org."}}
 		},
-		Cluster: func() ClusterStatus {
-			return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams1", Raft: "leader", Leader: "ams1", Leading: true}, ClusterHealth: ClusterHealth{Healthy: true}}
+		Cluster: func() status.ClusterStatus {
+			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams1", Raft: "leader", Leader: "ams1", Leading: true}, ClusterHealth: status.ClusterHealth{Healthy: true}}
 		},
 		Config:    func() []byte { return []byte("version: 1\n") },
 		Reload:    func(context.Context) error { return nil },
 		Registry:  prometheus.NewRegistry(),
-		Admission: Admission{Tokens: tokens(t)},
+		Admission: auth.Admission{Tokens: tokens(t)},
 		Version:   "v1.2.3",
 		Now:       func() time.Time { return now },
 	}
@@ -221,18 +101,18 @@ func server(t *testing.T, o Options) *Server {
 }
 
 // optionsOf returns the options of the node of a cluster.
-func optionsOf(x *troubled) Options {
-	o, s := options(x.T, x.fold), x.o
+func optionsOf(x *statustest.Cluster) Options {
+	o, s := options(x.T, x.Log), x.Sources
 	o.Node, o.Now, o.Reports, o.Cluster, o.Publishers, o.NameServer = s.Node, s.Now, s.Reports, s.Cluster, s.Publishers, s.NameServer
 	o.Proof, o.Agreement, o.Frozen, o.Answered = s.Proof, s.Agreement, s.Frozen, s.Answered
 	return o
 }
 
-func serverOf(x *troubled) *Server { return server(x.T, optionsOf(x)) }
+func serverOf(x *statustest.Cluster) *Server { return server(x.T, optionsOf(x)) }
 
 // asUnix marks a request as one that came over the unix socket.
 func asUnix(r *http.Request) *http.Request {
-	return r.WithContext(withUnixPeer(r.Context(), 1000, true))
+	return r.WithContext(auth.WithUnixPeer(r.Context(), 1000, true))
 }
 
 func call(s *Server, r *http.Request) *httptest.ResponseRecorder {
@@ -268,14 +148,14 @@ func decode[T any](t *testing.T, w *httptest.ResponseRecorder) T {
 }
 
 func TestEndpoints(t *testing.T) {
-	s := server(t, options(t, night(t)))
+	s := server(t, options(t, statustest.Night(t)))
 	w := get(s, "/api/v1/endpoints?match=www.example.org")
-	l := decode[List[EndpointView]](t, w)
+	l := decode[List[status.EndpointView]](t, w)
 	if l.Index != 3 || w.Header().Get("Rota-State-Index") != "3" || len(l.Items) != 4 {
 		t.Fatalf("got %+v", l)
 	}
 	down := l.Items[1]
-	want := VotesView{For: 2, Need: 2, Of: 3, Against: []string{"fra up"}}
+	want := status.VotesView{For: 2, Need: 2, Of: 3, Against: []string{"fra up"}}
 	if diff := cmp.Diff(want, down.Votes); diff != "" {
 		t.Error(diff)
 	}
@@ -290,30 +170,30 @@ func TestEndpoints(t *testing.T) {
 	if strings.Contains(w.Body.String(), "\x1b") || strings.Contains(get(s, "/api/v1/checks").Body.String(), `\u001b`) {
 		t.Error("a control character of an endpoint came through")
 	}
-	if l := decode[List[EndpointView]](t, get(s, "/api/v1/endpoints?label=team=shop&label=tier=1")); len(l.Items) != 0 {
+	if l := decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints?label=team=shop&label=tier=1")); len(l.Items) != 0 {
 		t.Errorf("labels are not all wanted: %v", l.Items)
 	}
 }
 
 func TestReads(t *testing.T) {
-	s := server(t, options(t, night(t)))
-	x := decode[Explained](t, get(s, "/api/v1/explain?name=WWW.example.org.&type=a&client=203.0.113.0/24"))
+	s := server(t, options(t, statustest.Night(t)))
+	x := decode[status.Explained](t, get(s, "/api/v1/explain?name=WWW.example.org.&type=a&client=203.0.113.0/24"))
 	if !slices.Equal(x.Answer, []string{"192.0.2.10", "192.0.2.12"}) || len(x.Now) != 3 || x.Published[0].State != "pending" || x.Transition == nil {
 		t.Errorf("got %+v", x)
 	}
-	d := decode[ServiceDetail](t, get(s, "/api/v1/services/www.example.org"))
+	d := decode[status.ServiceDetail](t, get(s, "/api/v1/services/www.example.org"))
 	if d.Service.Status != "degraded" || d.Service.Up != 3 || len(d.Members) != 4 {
 		t.Errorf("got %+v", d)
 	}
-	v := decode[VantageList](t, get(s, "/api/v1/vantages"))
+	v := decode[status.VantageList](t, get(s, "/api/v1/vantages"))
 	if v.Voting != 3 || v.Need != 2 || v.Items[0].Down != 1 {
 		t.Errorf("got %+v", v)
 	}
-	z := decode[List[ZoneView]](t, get(s, "/api/v1/zones"))
+	z := decode[List[status.ZoneView]](t, get(s, "/api/v1/zones"))
 	if len(z.Items) != 2 || z.Items[0].Zone != "example.org" || z.Items[0].Services != 2 {
 		t.Errorf("got %+v", z)
 	}
-	c := decode[List[ChangeView]](t, get(s, "/api/v1/changes?limit=1"))
+	c := decode[List[status.ChangeView]](t, get(s, "/api/v1/changes?limit=1"))
 	if len(c.Items) != 1 || !slices.Contains(c.Items[0].Before, "192.0.2.11") || slices.Contains(c.Items[0].After, "192.0.2.11") {
 		t.Errorf("got %+v", c)
 	}
@@ -327,7 +207,7 @@ func TestReads(t *testing.T) {
 		}
 	}
 	// All lists are [] and not null when there is nothing yet.
-	empty := server(t, Options{Source: newFold(), Append: newFold().Append})
+	empty := server(t, Options{Source: statustest.NewLog(), Append: statustest.NewLog().Append})
 	for _, p := range []string{"services", "endpoints", "checks", "vantages", "zones", "publishers", "changes", "overrides", "events"} {
 		if w := get(empty, "/api/v1/"+p); w.Code != 200 || !strings.Contains(w.Body.String(), `"items":[]`) {
 			t.Errorf("%s: %d %s", p, w.Code, w.Body)
@@ -336,7 +216,7 @@ func TestReads(t *testing.T) {
 }
 
 func TestOverride(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	s := server(t, options(t, f))
 	for _, c := range []struct {
 		body string
@@ -365,7 +245,7 @@ func TestOverride(t *testing.T) {
 		!strings.Contains(w.Body.String(), "held: no IPv6 address of www.example.org would be left; with --force it is marked, and the last answer is kept") {
 		t.Errorf("the last IPv6 address: %d %s", w.Code, w.Body)
 	}
-	if e := f.Records(0, 0)[3].Event; e.Actor != "unix:1000" || !e.At.Equal(t0.Add(time.Minute)) || e.Overrides[0].Expires.Sub(e.At) != 2*time.Hour {
+	if e := f.Records(0, 0)[3].Event; e.Actor != "unix:1000" || !e.At.Equal(statustest.Start.Add(time.Minute)) || e.Overrides[0].Expires.Sub(e.At) != 2*time.Hour {
 		t.Errorf("event %+v", e)
 	}
 	lift := func(match string) *httptest.ResponseRecorder {
@@ -377,7 +257,7 @@ func TestOverride(t *testing.T) {
 	if w := lift("www.example.org"); w.Code != 404 {
 		t.Errorf("lifted twice: %d", w.Code)
 	}
-	f.err = fmt.Errorf("append: %w", ErrNoLeader)
+	f.Err = fmt.Errorf("append: %w", ErrNoLeader)
 	if w := post(s, "/api/v1/overrides", `{"match":"www.example.org/192.0.2.10","action":"drain","reason":"x"}`); w.Code != 503 {
 		t.Errorf("without a leader: %d", w.Code)
 	}
@@ -386,12 +266,12 @@ func TestOverride(t *testing.T) {
 // An override of the last endpoint that is up is refused while another one is down, because clients would get only that
 // one.
 func TestOverrideOfTheLastThatIsUp(t *testing.T) {
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{
-		Vantages: vantages, Services: []rota.Service{service("two.example.org", "198.51.100.1", "198.51.100.2")},
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+		Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("two.example.org", "198.51.100.1", "198.51.100.2")},
 	}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("198.51.100.1", rota.Up, ""), verdict("198.51.100.2", rota.Down, "x"),
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		statustest.Verdict("198.51.100.1", rota.Up, ""), statustest.Verdict("198.51.100.2", rota.Down, "x"),
 	}})
 	s := server(t, options(t, f))
 	last := `{"match":"two.example.org/198.51.100.1","action":"maintenance","reason":"x"`
@@ -406,14 +286,14 @@ func TestOverrideOfTheLastThatIsUp(t *testing.T) {
 // An override of the last endpoint says what happens then: the last answer stays, or with on_all_down none the name has
 // no records.
 func TestOverrideOfTheLast(t *testing.T) {
-	f := newFold()
-	none := service("none.example.org", "198.51.100.2")
+	f := statustest.NewLog()
+	none := statustest.Service("none.example.org", "198.51.100.2")
 	none.Safety.OnAllDown = rota.OnAllDownNone
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{
-		Vantages: vantages, Services: []rota.Service{none, service("one.example.org", "198.51.100.1", "2001:db8::1")},
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+		Vantages: statustest.Vantages, Services: []rota.Service{none, statustest.Service("one.example.org", "198.51.100.1", "2001:db8::1")},
 	}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("198.51.100.1", rota.Up, ""), verdict("198.51.100.2", rota.Up, ""), verdict("2001:db8::1", rota.Up, ""),
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		statustest.Verdict("198.51.100.1", rota.Up, ""), statustest.Verdict("198.51.100.2", rota.Up, ""), statustest.Verdict("2001:db8::1", rota.Up, ""),
 	}})
 	s := server(t, options(t, f))
 	for match, want := range map[string]string{
@@ -434,15 +314,15 @@ func TestOverrideOfTheLast(t *testing.T) {
 
 // All views of an endpoint show that a vantage cannot probe it.
 func TestOwnFailureIsShown(t *testing.T) {
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{
-		Vantages: vantages[:1], Services: []rota.Service{service("www.example.org", "192.0.2.10", "192.0.2.11")},
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+		Vantages: statustest.Vantages[:1], Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11")},
 	}})
 	o := options(t, f)
-	report := &rota.Report{Vantage: "ams", Seq: 1, At: t0.Add(time.Minute)}
+	report := &rota.Report{Vantage: "ams", Seq: 1, At: statustest.Start.Add(time.Minute)}
 	for _, a := range []string{"192.0.2.10", "192.0.2.11"} {
 		report.Opinions = append(report.Opinions, &rota.Opinion{
-			Target: rota.NewTarget(netip.MustParseAddr(a), check()).ID, Class: rota.ClassPermission, Reason: "no permission for ICMP",
+			Target: rota.NewTarget(netip.MustParseAddr(a), statustest.Check()).ID, Class: rota.ClassPermission, Reason: "no permission for ICMP",
 		})
 	}
 	o.Reports = func() []*rota.Report { return []*rota.Report{report} }
@@ -466,10 +346,10 @@ func TestOwnFailureIsShown(t *testing.T) {
 // An exporter, agent or command that returns no result is not a failure of the endpoint. Its last verdict stays, and
 // the views show why.
 func TestWhatTellsNothingIsShown(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
-	report := &rota.Report{Vantage: "ams", Seq: 1, At: t0.Add(time.Minute), Opinions: []*rota.Opinion{{
-		Target: rota.NewTarget(netip.MustParseAddr("192.0.2.10"), check()).ID, Class: rota.ClassExporter, Reason: "exporter: connect: refused",
+	report := &rota.Report{Vantage: "ams", Seq: 1, At: statustest.Start.Add(time.Minute), Opinions: []*rota.Opinion{{
+		Target: rota.NewTarget(netip.MustParseAddr("192.0.2.10"), statustest.Check()).ID, Class: rota.ClassExporter, Reason: "exporter: connect: refused",
 	}}}
 	o.Reports, o.Node = func() []*rota.Report { return []*rota.Report{report} }, "ams"
 	if w := get(server(t, o), "/api/v1/services"); !strings.Contains(w.Body.String(), `"unprobed":["192.0.2.10: this node learns nothing from check web: exporter: connect: refused"]`) {
@@ -480,13 +360,13 @@ func TestWhatTellsNothingIsShown(t *testing.T) {
 // A service shows which endpoints are down and why, and at which address they were probed, except those with an
 // override.
 func TestFailingIsShown(t *testing.T) {
-	f := newFold()
-	v := service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12", "192.0.2.13", "192.0.2.14")
+	f := statustest.NewLog()
+	v := statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12", "192.0.2.13", "192.0.2.14")
 	v.Endpoints[2].Monitor = netip.MustParseAddr("192.0.2.112")
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{v}}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("192.0.2.10", rota.Down, "connect: refused"), verdict("192.0.2.11", rota.Down, "connect: refused"),
-		verdict("192.0.2.112", rota.Down, "status 500"), verdict("192.0.2.13", rota.Up, ""), verdict("192.0.2.14", rota.Down, "connect: refused"),
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		statustest.Verdict("192.0.2.10", rota.Down, "connect: refused"), statustest.Verdict("192.0.2.11", rota.Down, "connect: refused"),
+		statustest.Verdict("192.0.2.112", rota.Down, "status 500"), statustest.Verdict("192.0.2.13", rota.Up, ""), statustest.Verdict("192.0.2.14", rota.Down, "connect: refused"),
 	}})
 	o := options(t, f)
 	o.Reports = func() []*rota.Report { return nil }
@@ -495,7 +375,7 @@ func TestFailingIsShown(t *testing.T) {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	want := []string{"192.0.2.10 and 1 more: down since 02:14Z, connect: refused", "192.0.2.12: down since 02:14Z, status 500 (asked at 192.0.2.112)"}
-	if got := decode[ServiceDetail](t, get(s, "/api/v1/services/www.example.org")).Service.Failing; !slices.Equal(got, want) {
+	if got := decode[status.ServiceDetail](t, get(s, "/api/v1/services/www.example.org")).Service.Failing; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
@@ -503,9 +383,9 @@ func TestFailingIsShown(t *testing.T) {
 // If some vantages cannot probe an endpoint, there may never be enough votes for down. The service shows that, but not
 // a vantage that was outvoted.
 func TestUndecidedIsShown(t *testing.T) {
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("www.example.org", "192.0.2.10")}}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.10", rota.Up, "")}})
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
 	for _, c := range []struct {
 		others rota.Status
 		want   []string
@@ -516,16 +396,16 @@ func TestUndecidedIsShown(t *testing.T) {
 		o := options(t, f)
 		o.Reports = func() []*rota.Report {
 			var out []*rota.Report
-			for i, v := range vantages {
-				x := &rota.Opinion{Target: rota.NewTarget(netip.MustParseAddr("192.0.2.10"), check()).ID, Status: c.others}
+			for i, v := range statustest.Vantages {
+				x := &rota.Opinion{Target: rota.NewTarget(netip.MustParseAddr("192.0.2.10"), statustest.Check()).ID, Status: c.others}
 				if i == 0 {
 					x.Status, x.Reason = rota.Down, "exit 2"
 				}
-				out = append(out, &rota.Report{Vantage: v.Name, Seq: 1, At: t0.Add(time.Minute), Opinions: []*rota.Opinion{x}})
+				out = append(out, &rota.Report{Vantage: v.Name, Seq: 1, At: statustest.Start.Add(time.Minute), Opinions: []*rota.Opinion{x}})
 			}
 			return out
 		}
-		if got := decode[ServiceDetail](t, get(server(t, o), "/api/v1/services/www.example.org")).Service.Undecided; !slices.Equal(got, c.want) {
+		if got := decode[status.ServiceDetail](t, get(server(t, o), "/api/v1/services/www.example.org")).Service.Undecided; !slices.Equal(got, c.want) {
 			t.Errorf("others say %v: %q, want %q", c.others, got, c.want)
 		}
 	}
@@ -534,37 +414,39 @@ func TestUndecidedIsShown(t *testing.T) {
 // A node that does not lead has only the votes from the time of the verdict, so it does not show an endpoint as
 // undecided.
 func TestUndecidedIsNotRemembered(t *testing.T) {
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("www.example.org", "192.0.2.10")}}})
-	back := verdict("192.0.2.10", rota.Up, "")
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
+	back := statustest.Verdict("192.0.2.10", rota.Up, "")
 	back.Votes = []rota.Vote{{Vantage: "ams", Status: rota.Up}, {Vantage: "fra", Status: rota.Up}, {Vantage: "nyc", Status: rota.Down, Reason: "connect: refused"}}
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{back}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{back}})
 	o := options(t, f)
-	o.Node, o.Cluster = "ams", func() ClusterStatus { return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra"}} }
+	o.Node, o.Cluster = "ams", func() status.ClusterStatus {
+		return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra"}}
+	}
 	o.Reports = func() []*rota.Report {
-		return []*rota.Report{{Vantage: "ams", Seq: 1, At: t0.Add(time.Minute), Opinions: []*rota.Opinion{{
+		return []*rota.Report{{Vantage: "ams", Seq: 1, At: statustest.Start.Add(time.Minute), Opinions: []*rota.Opinion{{
 			Target: back.Target, Status: rota.Unknown, Class: rota.ClassUnroutable, Reason: "no route from here",
 		}}}}
 	}
-	if got := decode[ServiceDetail](t, get(server(t, o), "/api/v1/services/www.example.org")).Service.Undecided; len(got) > 0 {
+	if got := decode[status.ServiceDetail](t, get(server(t, o), "/api/v1/services/www.example.org")).Service.Undecided; len(got) > 0 {
 		t.Errorf("%q", got)
 	}
 }
 
 // A service whose endpoints are up shows that a check with the role observe fails.
 func TestObservedIsShown(t *testing.T) {
-	f := newFold()
-	v := service("www.example.org", "192.0.2.10", "192.0.2.11")
-	cert := check()
+	f := statustest.NewLog()
+	v := statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11")
+	cert := statustest.Check()
 	cert.Name, cert.Path = "cert", "/cert"
 	for i := range v.Endpoints {
 		v.Endpoints[i].Checks = append(v.Endpoints[i].Checks, rota.Use{Check: &cert, Observe: true})
 	}
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{v}}})
-	ends := verdict("192.0.2.11", rota.Down, "certificate expires 2026-12-21")
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	ends := statustest.Verdict("192.0.2.11", rota.Down, "certificate expires 2026-12-21")
 	ends.Target = v.Endpoints[1].Target(v.Endpoints[1].Checks[1]).ID
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("192.0.2.10", rota.Up, ""), verdict("192.0.2.11", rota.Up, ""), ends,
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		statustest.Verdict("192.0.2.10", rota.Up, ""), statustest.Verdict("192.0.2.11", rota.Up, ""), ends,
 	}})
 	o := options(t, f)
 	o.Reports = func() []*rota.Report { return nil }
@@ -572,7 +454,7 @@ func TestObservedIsShown(t *testing.T) {
 	reg.MustRegister(NewCollector(CollectorOptions{Source: f}))
 	o.Registry = reg
 	srv := server(t, o)
-	got := decode[ServiceDetail](t, get(srv, "/api/v1/services/www.example.org")).Service
+	got := decode[status.ServiceDetail](t, get(srv, "/api/v1/services/www.example.org")).Service
 	if want := []string{"192.0.2.11: cert, which decides nothing, says down: certificate expires 2026-12-21"}; got.Status != "up" || !slices.Equal(got.Observed, want) {
 		t.Errorf("%s, %q, want %q", got.Status, got.Observed, want)
 	}
@@ -583,16 +465,16 @@ func TestObservedIsShown(t *testing.T) {
 
 // A service whose endpoints are all up shows why one is not in the answer yet.
 func TestHeldIsShown(t *testing.T) {
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{
-		Vantages: vantages, Services: []rota.Service{service("www.example.org", "192.0.2.10", "192.0.2.11")},
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+		Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11")},
 	}})
 	for i, s := range []rota.Status{rota.Up, rota.Down, rota.Up} {
-		f.must(t, rota.Event{At: t0.Add(time.Duration(i+1) * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-			verdict("192.0.2.10", s, ""), verdict("192.0.2.11", rota.Up, ""),
+		f.Must(t, rota.Event{At: statustest.Start.Add(time.Duration(i+1) * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+			statustest.Verdict("192.0.2.10", s, ""), statustest.Verdict("192.0.2.11", rota.Up, ""),
 		}})
 	}
-	x := decode[ServiceDetail](t, get(server(t, options(t, f)), "/api/v1/services/www.example.org")).Service
+	x := decode[status.ServiceDetail](t, get(server(t, options(t, f)), "/api/v1/services/www.example.org")).Service
 	if x.Up != 2 || len(x.Answer) != 1 || len(x.Failing) != 1 || !strings.HasPrefix(x.Failing[0], "192.0.2.10: up again, held until ") {
 		t.Errorf("%+v", x)
 	}
@@ -600,13 +482,13 @@ func TestHeldIsShown(t *testing.T) {
 
 // The fallback is part of the answer.
 func TestExplainFallback(t *testing.T) {
-	f := newFold()
-	v := service("www.example.org", "192.0.2.10")
+	f := statustest.NewLog()
+	v := statustest.Service("www.example.org", "192.0.2.10")
 	v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.net."
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{v}}})
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.10", rota.Up, "")}})
-	f.must(t, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.10", rota.Down, "x")}})
-	x := decode[Explained](t, get(server(t, options(t, f)), "/api/v1/explain?name=www.example.org"))
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Down, "x")}})
+	x := decode[status.Explained](t, get(server(t, options(t, f)), "/api/v1/explain?name=www.example.org"))
 	if x.Mode != rota.ModeFallback || !slices.Equal(x.Answer, []string{"CNAME sorry.example.net"}) {
 		t.Errorf("mode %v answers %q", x.Mode, x.Answer)
 	}
@@ -617,37 +499,37 @@ func TestExplainFallback(t *testing.T) {
 
 // TestAccess calls all routes with all roles, so a new route must be added here.
 func TestAccess(t *testing.T) {
-	o := options(t, night(t))
-	want := map[string]Access{
-		"GET /api/v1/services": AccessRead, "GET /api/v1/services/{name}": AccessRead, "GET /api/v1/endpoints": AccessRead,
-		"GET /api/v1/checks": AccessRead, "GET /api/v1/vantages": AccessRead, "GET /api/v1/zones": AccessRead,
-		"GET /api/v1/publishers": AccessRead, "GET /api/v1/changes": AccessRead, "GET /api/v1/overrides": AccessRead,
-		"GET /api/v1/cluster": AccessRead, "GET /api/v1/nameserver": AccessRead, "GET /api/v1/explain": AccessRead, "GET /api/v1/history": AccessRead, "GET /api/v1/replay": AccessKnown,
-		"GET /api/v1/events": AccessRead, "GET /metrics": AccessRead,
-		"GET /api/v1/problems": AccessRead, "GET /api/v1/proof": AccessRead, "GET /api/v1/propagation": AccessKnown,
-		"GET /api/v1/freeze": AccessRead, "GET /api/v1/instructions": AccessRead,
-		"GET /api/v1/maintenance": AccessRead, "POST /api/v1/failback": AccessOperator,
-		"GET /api/v1/dnssec": AccessKnown, "POST /api/v1/dnssec/roll": AccessAdmin, "POST /api/v1/dnssec/start": AccessAdmin, "POST /api/v1/dnssec/confirm": AccessAdmin,
-		"GET /api/v1/records": AccessKnown, "GET /api/v1/drift": AccessKnown,
-		"POST /api/v1/instructions": AccessOperator, "POST /api/v1/freeze": AccessOperator, "DELETE /api/v1/freeze": AccessOperator,
-		"POST /api/v1/opinions": AccessAgent, "GET /api/v1/whoami": AccessPublic, "POST /api/v1/logins": AccessOperator, "POST /api/v1/probes": AccessOperator,
-		"POST /api/v1/notify/test": AccessOperator, "POST /api/v1/what-if": AccessKnown,
-		"GET /api/v1/plan": AccessKnown, "GET /api/v1/traces": AccessKnown, "GET /api/v1/config": AccessKnown,
-		"POST /api/v1/overrides": AccessOperator, "DELETE /api/v1/overrides": AccessOperator, "POST /api/v1/reload": AccessAdmin,
-		"POST /api/v1/cluster/members": AccessAdmin, "DELETE /api/v1/cluster/members/{node}": AccessAdmin,
-		"POST /api/v1/cluster/members/{node}/promote": AccessAdmin, "POST /api/v1/cluster/members/{node}/demote": AccessAdmin,
-		"POST /api/v1/cluster/transfer": AccessAdmin, "POST /api/v1/cluster/leave": AccessAdmin, "POST /api/v1/cluster/downgrade": AccessAdmin,
-		"POST /api/v1/cluster/tokens": AccessAdmin, "GET /api/v1/cluster/tokens": AccessAdmin, "DELETE /api/v1/cluster/tokens/{id}": AccessAdmin,
-		"POST /api/v1/cluster/authority": AccessAdmin, "GET /api/v1/cluster/authority": AccessAdmin,
-		"GET /api/v1/cluster/verify": AccessAdmin, "GET /api/v1/cluster/snapshot": AccessAdmin, "POST /api/v1/cluster/snapshot": AccessAdmin,
-		"GET /api/v1/registrations": AccessRead, "POST /api/v1/registrations": AccessAgent, "DELETE /api/v1/registrations": AccessAgent,
-		"GET /api/v1/removed-services": AccessRead,
-		"GET /openapi.json":            AccessPublic, "GET /livez": AccessPublic, "GET /readyz": AccessPublic, "GET /startupz": AccessPublic,
-		"GET /health": AccessPublic, "GET /healthz": AccessPublic, "GET /-/healthy": AccessPublic, "GET /-/ready": AccessPublic,
+	o := options(t, statustest.Night(t))
+	want := map[string]auth.Access{
+		"GET /api/v1/services": auth.AccessRead, "GET /api/v1/services/{name}": auth.AccessRead, "GET /api/v1/endpoints": auth.AccessRead,
+		"GET /api/v1/checks": auth.AccessRead, "GET /api/v1/vantages": auth.AccessRead, "GET /api/v1/zones": auth.AccessRead,
+		"GET /api/v1/publishers": auth.AccessRead, "GET /api/v1/changes": auth.AccessRead, "GET /api/v1/overrides": auth.AccessRead,
+		"GET /api/v1/cluster": auth.AccessRead, "GET /api/v1/nameserver": auth.AccessRead, "GET /api/v1/explain": auth.AccessRead, "GET /api/v1/history": auth.AccessRead, "GET /api/v1/replay": auth.AccessKnown,
+		"GET /api/v1/events": auth.AccessRead, "GET /metrics": auth.AccessRead,
+		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,
+		"GET /api/v1/freeze": auth.AccessRead, "GET /api/v1/instructions": auth.AccessRead,
+		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,
+		"GET /api/v1/dnssec": auth.AccessKnown, "POST /api/v1/dnssec/roll": auth.AccessAdmin, "POST /api/v1/dnssec/start": auth.AccessAdmin, "POST /api/v1/dnssec/confirm": auth.AccessAdmin,
+		"GET /api/v1/records": auth.AccessKnown, "GET /api/v1/drift": auth.AccessKnown,
+		"POST /api/v1/instructions": auth.AccessOperator, "POST /api/v1/freeze": auth.AccessOperator, "DELETE /api/v1/freeze": auth.AccessOperator,
+		"POST /api/v1/opinions": auth.AccessAgent, "GET /api/v1/whoami": auth.AccessPublic, "POST /api/v1/logins": auth.AccessOperator, "POST /api/v1/probes": auth.AccessOperator,
+		"POST /api/v1/notify/test": auth.AccessOperator, "POST /api/v1/what-if": auth.AccessKnown,
+		"GET /api/v1/plan": auth.AccessKnown, "GET /api/v1/traces": auth.AccessKnown, "GET /api/v1/config": auth.AccessKnown,
+		"POST /api/v1/overrides": auth.AccessOperator, "DELETE /api/v1/overrides": auth.AccessOperator, "POST /api/v1/reload": auth.AccessAdmin,
+		"POST /api/v1/cluster/members": auth.AccessAdmin, "DELETE /api/v1/cluster/members/{node}": auth.AccessAdmin,
+		"POST /api/v1/cluster/members/{node}/promote": auth.AccessAdmin, "POST /api/v1/cluster/members/{node}/demote": auth.AccessAdmin,
+		"POST /api/v1/cluster/transfer": auth.AccessAdmin, "POST /api/v1/cluster/leave": auth.AccessAdmin, "POST /api/v1/cluster/downgrade": auth.AccessAdmin,
+		"POST /api/v1/cluster/tokens": auth.AccessAdmin, "GET /api/v1/cluster/tokens": auth.AccessAdmin, "DELETE /api/v1/cluster/tokens/{id}": auth.AccessAdmin,
+		"POST /api/v1/cluster/authority": auth.AccessAdmin, "GET /api/v1/cluster/authority": auth.AccessAdmin,
+		"GET /api/v1/cluster/verify": auth.AccessAdmin, "GET /api/v1/cluster/snapshot": auth.AccessAdmin, "POST /api/v1/cluster/snapshot": auth.AccessAdmin,
+		"GET /api/v1/registrations": auth.AccessRead, "POST /api/v1/registrations": auth.AccessAgent, "DELETE /api/v1/registrations": auth.AccessAgent,
+		"GET /api/v1/removed-services": auth.AccessRead,
+		"GET /openapi.json":            auth.AccessPublic, "GET /livez": auth.AccessPublic, "GET /readyz": auth.AccessPublic, "GET /startupz": auth.AccessPublic,
+		"GET /health": auth.AccessPublic, "GET /healthz": auth.AccessPublic, "GET /-/healthy": auth.AccessPublic, "GET /-/ready": auth.AccessPublic,
 	}
-	want["POST /api/v1/failover"], want["DELETE /api/v1/failover"], want["GET /api/v1/config/services"] = AccessOperator, AccessOperator, AccessKnown
+	want["POST /api/v1/failover"], want["DELETE /api/v1/failover"], want["GET /api/v1/config/services"] = auth.AccessOperator, auth.AccessOperator, auth.AccessKnown
 	for _, path := range []string{"/api/v1/config/services/{name}", "/api/v1/config/services/{name}/endpoints/{endpoint}"} {
-		want["GET "+path], want["PUT "+path], want["DELETE "+path] = AccessKnown, AccessOperator, AccessOperator
+		want["GET "+path], want["PUT "+path], want["DELETE "+path] = auth.AccessKnown, auth.AccessOperator, auth.AccessOperator
 	}
 	if diff := cmp.Diff(want, server(t, o).access); diff != "" {
 		t.Fatal(diff)
@@ -657,10 +539,10 @@ func TestAccess(t *testing.T) {
 		s := server(t, o)
 		for _, who := range []struct {
 			secret string
-			least  Access // the weakest access that works
-		}{{"", AccessPublic}, {viewerToken, AccessKnown}, {operatorToken, AccessOperator}, {adminToken, AccessAdmin}} {
+			least  auth.Access // the weakest access that works
+		}{{"", auth.AccessPublic}, {viewerToken, auth.AccessKnown}, {operatorToken, auth.AccessOperator}, {adminToken, auth.AccessAdmin}} {
 			if who.secret == "" && anonymous {
-				who.least = AccessRead
+				who.least = auth.AccessRead
 			}
 			for pattern, access := range want {
 				method, path, _ := strings.Cut(pattern, " ")
@@ -672,8 +554,8 @@ func TestAccess(t *testing.T) {
 				if who.secret != "" {
 					r.Header.Set("Authorization", "Bearer "+who.secret)
 				}
-				if access == AccessAgent {
-					access = AccessOperator // not an agent
+				if access == auth.AccessAgent {
+					access = auth.AccessOperator // not an agent
 				}
 				code := call(s, r).Code
 				if refused := code == 401 || code == 403; refused != (access > who.least) {
@@ -697,13 +579,13 @@ func TestAccess(t *testing.T) {
 	if got := fmt.Sprintf("%+v", o.Tokens); strings.Contains(got, "0123456789abcdef") {
 		t.Error("a token can be printed")
 	}
-	if _, err := NewToken("x", RoleAdmin, "short"); err == nil {
+	if _, err := auth.NewToken("x", auth.RoleAdmin, "short"); err == nil {
 		t.Error("a short token is taken")
 	}
 }
 
 func TestBrowserAttacks(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.AnonymousRead = true
 	s := server(t, o)
 	local := func(r *http.Request) *http.Request {
@@ -738,7 +620,7 @@ func TestBrowserAttacks(t *testing.T) {
 }
 
 func TestHostileRequests(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	s := server(t, options(t, f))
 	before := f.State().Index()
 	for name, body := range map[string]string{
@@ -778,8 +660,8 @@ func TestHostileRequests(t *testing.T) {
 }
 
 func TestPanicEndsOneRequest(t *testing.T) {
-	o := options(t, night(t))
-	o.Cluster = func() ClusterStatus { panic("boom") }
+	o := options(t, statustest.Night(t))
+	o.Cluster = func() status.ClusterStatus { panic("boom") }
 	s := server(t, o)
 	if w := get(s, "/api/v1/cluster"); w.Code != 500 || strings.Contains(w.Body.String(), "boom") || s.Panics() != 1 {
 		t.Errorf("%d %s, %d panics", w.Code, w.Body, s.Panics())
@@ -790,7 +672,7 @@ func TestPanicEndsOneRequest(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	missing := errors.New("first round of probes: 3 of 5 done")
 	o.Ready = func() error { return missing }
 	s := server(t, o)
@@ -864,7 +746,7 @@ func run(t *testing.T, s *Server) {
 }
 
 func TestEventStreamResumes(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	o.Listen, o.AnonymousRead = "127.0.0.1:0", true
 	s := server(t, o)
@@ -909,10 +791,10 @@ func TestEventStreamResumes(t *testing.T) {
 	}
 	ids, stop := open("", "?limit=2")
 	want(ids, "2", "3")
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventTick})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventTick})
 	want(ids, "4")
 	stop()
-	f.must(t, rota.Event{At: t0.Add(4 * time.Second), Kind: rota.EventTick})
+	f.Must(t, rota.Event{At: statustest.Start.Add(4 * time.Second), Kind: rota.EventTick})
 	ids, stop = open("3", "?limit=1")
 	want(ids, "4", "5")
 	stop()
@@ -937,7 +819,7 @@ func TestEventStreamResumes(t *testing.T) {
 func TestSocket(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, SocketName)
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	o.Socket = path
 	// A socket that no process listens on is replaced.
@@ -1002,7 +884,7 @@ func TestListenWaitsForItsAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	o := options(t, newFold())
+	o := options(t, statustest.NewLog())
 	o.Socket, o.Listen = filepath.Join(dir, SocketName), taken.Addr().String()
 	s := server(t, o)
 	run(t, s)
@@ -1022,21 +904,21 @@ func TestListenWaitsForItsAddress(t *testing.T) {
 // is forced up is available.
 func TestMissingEndpoints(t *testing.T) {
 	addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4", "192.0.2.5", "192.0.2.6", "192.0.2.7"}
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("www.example.org", addrs...)}}})
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", addrs...)}}})
 	status := []rota.Status{rota.Up, rota.Down, rota.Draining, rota.Up, rota.Down, rota.Down, rota.Down}
 	var verdicts []rota.Verdict
 	for i, a := range addrs {
-		verdicts = append(verdicts, verdict(a, status[i], "x"))
+		verdicts = append(verdicts, statustest.Verdict(a, status[i], "x"))
 	}
-	f.must(t, rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: verdicts})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: verdicts})
 	for i, action := range []rota.Action{rota.ActionDrain, rota.ActionMaintenance, rota.ActionForceDown, rota.ActionForceUp} {
-		f.must(t, rota.Event{At: t0.Add(2 * time.Second), Kind: rota.EventOverride, Overrides: []rota.Override{{
+		f.Must(t, rota.Event{At: statustest.Start.Add(2 * time.Second), Kind: rota.EventOverride, Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr(addrs[3+i])}, Action: action,
-			Author: "a", Reason: "r", Set: t0, Expires: t0.Add(time.Hour),
+			Author: "a", Reason: "r", Set: statustest.Start, Expires: statustest.Start.Add(time.Hour),
 		}}})
 	}
-	now := t0.Add(time.Minute)
+	now := statustest.Start.Add(time.Minute)
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(NewCollector(CollectorOptions{Source: f, Now: func() time.Time { return now }}))
 	o := options(t, f)
@@ -1051,19 +933,19 @@ func TestMissingEndpoints(t *testing.T) {
 	want("expected", 4)
 	want("available", 2)
 	want("missing", 1)
-	now = t0.Add(2 * time.Hour) // all overrides have ended
+	now = statustest.Start.Add(2 * time.Hour) // all overrides have ended
 	want("expected", 7)
 	want("available", 2)
 	want("missing", 4)
 }
 
 func TestMetrics(t *testing.T) {
-	f := night(t)
-	now := t0.Add(time.Minute)
+	f := statustest.Night(t)
+	now := statustest.Start.Add(time.Minute)
 	c := NewCollector(CollectorOptions{
-		Source: f, Records: f.Records, Reports: func() []*rota.Report { return reports(now)[:2] }, Version: "v1", Now: func() time.Time { return now },
+		Source: f, Records: f.Records, Reports: func() []*rota.Report { return statustest.Reports(now)[:2] }, Version: "v1", Now: func() time.Time { return now },
 	})
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.12", rota.Down, "x")}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.12", rota.Down, "x")}})
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(c)
 	o := options(t, f)
@@ -1092,10 +974,10 @@ func TestMetrics(t *testing.T) {
 // Metrics show which verdicts have no effect, so that no alert fires while somebody works on an endpoint. A removed
 // node has no metrics of services.
 func TestMetricsOfWhatIsWorkedOn(t *testing.T) {
-	f := night(t)
-	at := t0.Add(time.Minute)
+	f := statustest.Night(t)
+	at := statustest.Start.Add(time.Minute)
 	for author, action := range map[string]rota.Action{"a": rota.ActionMaintenance, "b": rota.ActionDrain} {
-		f.must(t, rota.Event{At: at, Kind: rota.EventOverride, Author: author, Overrides: []rota.Override{{
+		f.Must(t, rota.Event{At: at, Kind: rota.EventOverride, Author: author, Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr("192.0.2.11")}, Action: action,
 			Author: author, Reason: "r", Set: at, Expires: at.Add(time.Hour),
 		}}})
@@ -1103,7 +985,9 @@ func TestMetricsOfWhatIsWorkedOn(t *testing.T) {
 	removed := false
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(NewCollector(CollectorOptions{
-		Source: f, Records: f.Records, Now: func() time.Time { return at }, Cluster: func() ClusterStatus { return ClusterStatus{NodeStatus: rota.NodeStatus{Removed: removed}} },
+		Source: f, Records: f.Records, Now: func() time.Time { return at }, Cluster: func() status.ClusterStatus {
+			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Removed: removed}}
+		},
 	}))
 	o := options(t, f)
 	o.Registry = reg
@@ -1126,14 +1010,14 @@ func TestMetricsOfWhatIsWorkedOn(t *testing.T) {
 }
 
 func TestTransitionsFollowAnswers(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	c := NewCollector(CollectorOptions{Source: f, Records: f.Records})
 	id := rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr("192.0.2.10")}
 	for i := range 3 {
-		at := t0.Add(time.Duration(i+1) * time.Hour)
+		at := statustest.Start.Add(time.Duration(i+1) * time.Hour)
 		o := rota.Override{Endpoint: id, Action: rota.ActionDrain, Author: "a", Reason: "r", Set: at, Expires: at.Add(time.Minute)}
-		f.must(t, rota.Event{At: at, Kind: rota.EventOverride, Overrides: []rota.Override{o}})
-		f.must(t, rota.Event{At: at.Add(time.Second), Kind: rota.EventLift, Lift: []rota.EndpointID{id}})
+		f.Must(t, rota.Event{At: at, Kind: rota.EventOverride, Overrides: []rota.Override{o}})
+		f.Must(t, rota.Event{At: at.Add(time.Second), Kind: rota.EventLift, Lift: []rota.EndpointID{id}})
 	}
 	if got := c.count(f.State())[id]; got != 6 {
 		t.Errorf("counted %d, want 6", got)
@@ -1144,7 +1028,7 @@ func TestTransitionsFollowAnswers(t *testing.T) {
 	if got := c.orderedTransitions(id); got != 6 {
 		t.Errorf("%d of 6 were a person's word", got)
 	}
-	f.must(t, rota.Event{At: t0.Add(9 * time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("one.example.org", "198.51.100.1")}}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(9 * time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("one.example.org", "198.51.100.1")}}})
 	if got := c.count(f.State()); len(got) != 0 {
 		t.Errorf("counts of endpoints that left stay: %v", got)
 	}
@@ -1165,7 +1049,7 @@ func FuzzStrictJSON(f *testing.F) {
 // synctest and a pipe.
 func TestSlowCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := server(t, options(t, night(t)))
+		s := server(t, options(t, statustest.Night(t)))
 		srv := s.httpServer()
 		client, conn := net.Pipe()
 		l := &onePipe{conn: conn, closed: make(chan struct{})}
@@ -1203,7 +1087,8 @@ func (p *onePipe) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (p *onePipe) Close() error   { p.once.Do(func() { close(p.closed) }); return nil }
+func (p *onePipe) Close() error { p.once.Do(func() { close(p.closed) }); return nil }
+
 func (p *onePipe) Addr() net.Addr { return &net.TCPAddr{} }
 
 // writePair writes a self-signed certificate for 127.0.0.1 with a serial number.
@@ -1231,7 +1116,7 @@ func writePair(t *testing.T, cert, key string, serial int64) {
 }
 
 func TestTLSReadsItsCertificateAgain(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen, o.CertFile, o.KeyFile = "127.0.0.1:0", filepath.Join(t.TempDir(), "c.pem"), filepath.Join(t.TempDir(), "k.pem")
 	if err := server(t, o).Listen(t.Context()); err == nil {
 		t.Error("listens without its certificate")
@@ -1259,9 +1144,9 @@ func TestTLSReadsItsCertificateAgain(t *testing.T) {
 // Sent and received data and certificates of probes are only in answers to requests for them, and only for a limited
 // number of checks.
 func TestTracesOfChecks(t *testing.T) {
-	o := options(t, night(t))
-	o.Probes = func(rota.TargetID) (TargetProbes, bool) {
-		return TargetProbes{Recent: []Probe{{
+	o := options(t, statustest.Night(t))
+	o.Probes = func(rota.TargetID) (status.TargetProbes, bool) {
+		return status.TargetProbes{Recent: []status.Probe{{
 			Steps: []rota.ProbeStep{{Name: "connect", Took: time.Second}}, Sent: "GET /", Received: "HTTP/1.1 200 OK", TLS: &rota.ProbeTLS{Version: "TLS 1.3", Chain: []rota.ProbeCertificate{}},
 		}}}, true
 	}
@@ -1280,12 +1165,12 @@ func TestTracesOfChecks(t *testing.T) {
 		}
 	}
 
-	f := newFold()
+	f := statustest.NewLog()
 	var many []string
 	for i := range maxTraced + 1 {
 		many = append(many, fmt.Sprintf("192.0.2.%d", i))
 	}
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("many.example.org", many...)}}})
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("many.example.org", many...)}}})
 	o.Source, o.Append, o.Records = f, f.Append, f.Records
 	s = server(t, o)
 	if w := get(s, "/api/v1/traces"); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "match at most 100") {

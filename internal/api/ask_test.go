@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func remove(s *Server, path string) *httptest.ResponseRecorder {
@@ -20,7 +22,7 @@ func remove(s *Server, path string) *httptest.ResponseRecorder {
 
 // An instruction becomes an event with author and reason. One that cannot be applied is not appended.
 func TestInstruct(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	s := server(t, options(t, f))
 	before := f.State().Index()
 	for _, c := range []struct {
@@ -52,9 +54,9 @@ func TestInstruct(t *testing.T) {
 		`{"verb": "apply", "publisher": "cf", "zone": "Example.org", "names": ["b.example.org", "a.example.org."], "for": "30m", "reason": "ams\u001b is moved", "author": "alice"}`))
 	want := rota.Instructed{
 		Instruction: rota.Instruction{
-			Verb: rota.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"a.example.org.", "b.example.org."}, Until: t0.Add(31 * time.Minute),
+			Verb: rota.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"a.example.org.", "b.example.org."}, Until: statustest.Start.Add(31 * time.Minute),
 		},
-		Index: before + 1, At: t0.Add(time.Minute), Actor: "alice", Reason: "ams? is moved",
+		Index: before + 1, At: statustest.Start.Add(time.Minute), Actor: "alice", Reason: "ams? is moved",
 	}
 	if diff := cmp.Diff(InstructionReply{Event: before + 1, Instruction: want}, r); diff != "" {
 		t.Error(diff)
@@ -62,11 +64,11 @@ func TestInstruct(t *testing.T) {
 	if l := decode[List[rota.Instructed]](t, get(s, "/api/v1/instructions")); len(l.Items) != 1 || l.Items[0].Actor != "alice" {
 		t.Errorf("%+v", l)
 	}
-	f.err = ErrNoLeader
+	f.Err = ErrNoLeader
 	if w := post(s, "/api/v1/instructions", `{"verb": "apply", "reason": "x"}`); w.Code != 503 {
 		t.Errorf("without a leader: %d", w.Code)
 	}
-	empty := server(t, Options{Source: newFold(), Append: newFold().Append})
+	empty := server(t, Options{Source: statustest.NewLog(), Append: statustest.NewLog().Append})
 	for _, p := range []string{"instructions", "freeze"} {
 		if w := get(empty, "/api/v1/"+p); w.Code != 200 {
 			t.Errorf("%s before anything: %d %s", p, w.Code, w.Body)
@@ -77,10 +79,10 @@ func TestInstruct(t *testing.T) {
 // When another cluster with the same id writes to the DNS, this one accepts no orders and says where to give them. Its
 // nodes can still be frozen one by one.
 func TestOrdersWhereAnotherClusterHasTheDNS(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
-	o.Cluster = func() ClusterStatus {
-		return ClusterStatus{ClusterHealth: ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}
+	o.Cluster = func() status.ClusterStatus {
+		return status.ClusterStatus{ClusterHealth: status.ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}
 	}
 	var own *rota.Freeze
 	o.Frozen = func() *rota.Freeze { return own }
@@ -109,7 +111,7 @@ func TestOrdersWhereAnotherClusterHasTheDNS(t *testing.T) {
 // A freeze stops this node first, without the cluster, and then the cluster if possible. The reply says which of both
 // worked.
 func TestFreeze(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	var own *rota.Freeze
 	var broken error
@@ -125,23 +127,23 @@ func TestFreeze(t *testing.T) {
 	if w := post(s, "/api/v1/freeze", `{"reason": ""}`); w.Code != 422 || own != nil {
 		t.Errorf("without a reason: %d", w.Code)
 	}
-	v := decode[FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "why not", "author": "alice"}`))
+	v := decode[status.FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "why not", "author": "alice"}`))
 	if v.Node == nil || v.Cluster == nil || v.Cluster.Actor != "alice" || v.Node.Reason != "why not" || v.Event != f.State().Index() || v.Trouble != "" {
 		t.Errorf("%+v", v)
 	}
-	if x := decode[Explained](t, get(s, "/api/v1/explain?name=www.example.org")); x.Frozen == nil || !strings.HasPrefix(x.Summary, "frozen by alice") {
+	if x := decode[status.Explained](t, get(s, "/api/v1/explain?name=www.example.org")); x.Frozen == nil || !strings.HasPrefix(x.Summary, "frozen by alice") {
 		t.Errorf("explained: %q", x.Summary)
 	}
-	v = decode[FreezeView](t, remove(s, "/api/v1/freeze?author=bob"))
+	v = decode[status.FreezeView](t, remove(s, "/api/v1/freeze?author=bob"))
 	if v.Node != nil || v.Cluster != nil || f.State().Frozen() != nil {
 		t.Errorf("%+v", v)
 	}
-	v = decode[FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "only here", "here": true}`))
+	v = decode[status.FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "only here", "here": true}`))
 	if v.Node == nil || v.Cluster != nil || v.Event != 0 {
 		t.Errorf("%+v", v)
 	}
-	own, f.err = nil, ErrNoLeader
-	v = decode[FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "no network"}`))
+	own, f.Err = nil, ErrNoLeader
+	v = decode[status.FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "no network"}`))
 	if v.Node == nil || v.Cluster != nil || !strings.Contains(v.Trouble, "no leader") {
 		t.Errorf("without a leader: %+v", v)
 	}
@@ -152,8 +154,8 @@ func TestFreeze(t *testing.T) {
 	if w := post(s, "/api/v1/freeze", `{"reason": "nothing works", "here": true}`); w.Code != 500 || !strings.Contains(w.Body.String(), "disk full") {
 		t.Errorf("nor here: %d %s", w.Code, w.Body)
 	}
-	f.err, broken = nil, errors.New("disk full")
-	v = decode[FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "the cluster it is"}`))
+	f.Err, broken = nil, errors.New("disk full")
+	v = decode[status.FreezeView](t, post(s, "/api/v1/freeze", `{"reason": "the cluster it is"}`))
 	if v.Cluster == nil || !strings.Contains(v.Trouble, "disk full") {
 		t.Errorf("by the cluster alone: %+v", v)
 	}
@@ -162,12 +164,12 @@ func TestFreeze(t *testing.T) {
 // A record that differs from the wanted one is drift if rota wrote the wanted one before, held if a limit prevents the
 // change, and else pending.
 func TestRecords(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	set := func(name rota.Name, data ...string) rota.RRset {
 		return rota.RRset{Name: name, Type: rota.TypeA, TTL: 30, Data: data}
 	}
 	wrote := func(publisher string, s rota.RRset) {
-		f.must(t, rota.Event{At: t0.Add(10 * time.Second), Kind: rota.EventPublished, Published: &rota.Published{
+		f.Must(t, rota.Event{At: statustest.Start.Add(10 * time.Second), Kind: rota.EventPublished, Published: &rota.Published{
 			Publisher: publisher, Zone: "example.org.", Changes: []rota.Change{{New: s}},
 		}})
 	}
@@ -175,7 +177,7 @@ func TestRecords(t *testing.T) {
 	wrote("cf", set("b.example.org.", "192.0.2.1"))
 	wrote("cf", set("c.example.org.", "192.0.2.9"))
 	wrote("other", set("c.example.org.", "192.0.2.1"))
-	f.must(t, rota.Event{At: t0.Add(20 * time.Second), Kind: rota.EventInstruct, Actor: "alice", Reason: "moved", Instruction: &rota.Instruction{
+	f.Must(t, rota.Event{At: statustest.Start.Add(20 * time.Second), Kind: rota.EventInstruct, Actor: "alice", Reason: "moved", Instruction: &rota.Instruction{
 		Verb: rota.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"d.example.org."},
 	}})
 	o := options(t, f)
@@ -218,7 +220,7 @@ func TestRecords(t *testing.T) {
 	if diff := cmp.Diff(all, rows(l), cmp.AllowUnexported(row{})); diff != "" {
 		t.Error(diff)
 	}
-	if len(l.Unread) != 1 || l.Items[1].Event == 0 || !l.Items[1].Written.Equal(t0.Add(10*time.Second)) || l.Index != f.State().Index() {
+	if len(l.Unread) != 1 || l.Items[1].Event == 0 || !l.Items[1].Written.Equal(statustest.Start.Add(10*time.Second)) || l.Index != f.State().Index() {
 		t.Errorf("%+v", l)
 	}
 	if diff := cmp.Diff(all[1:], rows(decode[RecordList](t, get(s, "/api/v1/drift?publisher=cf&zone=example.org."))), cmp.AllowUnexported(row{})); diff != "" || asked != "cf" {

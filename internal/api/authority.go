@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -46,7 +47,7 @@ type AuthorityWait struct {
 
 func (s *clusterAdmin) rotateCA(ctx context.Context, in *struct{ Body AuthorityRequest }) (*AuthorityView, error) {
 	r := in.Body
-	r.Author = callerOf(ctx).author(r.Author)
+	r.Author = auth.CallerOf(ctx).Author(r.Author)
 	out, err := s.operator.RotateCA(ctx, r)
 	s.audit(ctx, "rotate-ca", r.Author, err, "without_agents", r.WithoutAgents)
 	return authorityView(out, err)

@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // A reload knows who asked for it.
 func TestCallerName(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	name := ""
 	o.Reload = func(ctx context.Context) error {
 		name = CallerName(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -207,7 +208,7 @@ type clusterAdmin struct {
 	source   Source
 	now      func() time.Time
 	log      *slog.Logger
-	auth     *Auth
+	auth     *auth.Gate
 	costly   chan struct{} // has a token while the cluster is verified, saved or restored
 
 	downgrader Downgrader
@@ -217,7 +218,7 @@ func (s *Server) clusterRoutes(a huma.API) {
 	const base = "/api/v1/cluster/"
 	failures := []int{403, 404, 409, 422, 501, 503}
 	admin := func(method, path, id, summary string) route {
-		return route{method, base + path, id, AccessAdmin, summary, failures}
+		return route{method, base + path, id, auth.AccessAdmin, summary, failures}
 	}
 	registerAdmin(s, a, admin(http.MethodPost, "members", "add-member", "Take a node in, or say that a member has another address"),
 		func(ctx context.Context, in *struct{ Body MemberRequest }) (*ClusterChanged, error) {
@@ -292,7 +293,7 @@ func registerAdmin[I, O any](s *Server, a huma.API, r route, h func(context.Cont
 
 // audit logs an operation, its author and its result.
 func (s *clusterAdmin) audit(ctx context.Context, what, author string, err error, more ...any) {
-	args := append([]any{"what", what, "author", author, "actor", callerOf(ctx).actor}, more...)
+	args := append([]any{"what", what, "author", author, "actor", auth.CallerOf(ctx).Actor}, more...)
 	if err != nil {
 		s.log.Warn("cluster operation failed", append(args, "err", err)...)
 		return
@@ -301,7 +302,7 @@ func (s *clusterAdmin) audit(ctx context.Context, what, author string, err error
 }
 
 func (s *clusterAdmin) change(ctx context.Context, c ClusterChange) (*ClusterChanged, error) {
-	c.Author = callerOf(ctx).author(c.Author)
+	c.Author = auth.CallerOf(ctx).Author(c.Author)
 	out, err := s.operator.Change(ctx, c)
 	s.audit(ctx, string(c.Op), c.Author, err, "node", c.Node, "address", c.Address, "voter", c.Voter)
 	if err != nil {
@@ -321,7 +322,7 @@ func (s *clusterAdmin) makeToken(ctx context.Context, in *struct{ Body TokenRequ
 	if r.Role == "agent" && strings.TrimSpace(r.Name) == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "name the agent that the token is for")
 	}
-	r.Author = callerOf(ctx).author(r.Author)
+	r.Author = auth.CallerOf(ctx).Author(r.Author)
 	out, err := s.operator.Token(ctx, r)
 	s.audit(ctx, "token", r.Author, err, "role", r.Role, "name", r.Name, "id", out.ID, "expires", out.Expires)
 	if err != nil {
@@ -359,7 +360,7 @@ type RevokeReply struct {
 }
 
 func (s *clusterAdmin) revokeToken(ctx context.Context, in *tokenInput) (*RevokeReply, error) {
-	author := callerOf(ctx).author(in.Author)
+	author := auth.CallerOf(ctx).Author(in.Author)
 	err := s.operator.Revoke(ctx, in.ID, author)
 	s.audit(ctx, "revoke token", author, err, "id", in.ID)
 	if err != nil {
@@ -409,11 +410,11 @@ func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResp
 			return
 		}
 		defer done()
-		ctx, end := s.auth.whileAdmitted(r)
+		ctx, end := s.auth.WhileAdmitted(r)
 		defer end()
 		out := &snapshotWriter{ctx: ctx, w: w, rc: http.NewResponseController(w)}
 		err = s.backups.Save(ctx, out)
-		s.audit(r.Context(), "save snapshot", callerOf(r.Context()).actor, err, "bytes", out.n)
+		s.audit(r.Context(), "save snapshot", auth.CallerOf(r.Context()).Actor, err, "bytes", out.n)
 		switch {
 		case err == nil:
 		case out.n > 0:
@@ -433,7 +434,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error) {
 	if more, ok := errors.AsType[huma.HeadersError](err); ok {
 		maps.Copy(w.Header(), more.GetHeaders())
 	}
-	refuse(w, r, &refusal{status, err.Error()})
+	refuse(w, r, &auth.Refusal{Status: status, Detail: err.Error()})
 }
 
 // snapshotWriter sends a snapshot. It closes the connection of a client that is too slow.
@@ -473,8 +474,8 @@ func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*
 		return nil, err
 	}
 	defer done()
-	author := callerOf(ctx).author(in.Author)
-	ctx, end := s.auth.whileAdmitted(in.request.WithContext(ctx))
+	author := auth.CallerOf(ctx).Author(in.Author)
+	ctx, end := s.auth.WhileAdmitted(in.request.WithContext(ctx))
 	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -22,6 +22,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // crew is an Operator that records its calls and returns what the test sets.
@@ -44,7 +46,7 @@ func (c *crew) Change(_ context.Context, x ClusterChange) (ClusterChanged, error
 
 func (c *crew) Token(_ context.Context, r TokenRequest) (TokenReply, error) {
 	c.tokens = append(c.tokens, r)
-	return TokenReply{Token: "rota-join-secret", ID: "abc", Expires: t0.Add(time.Hour)}, c.err
+	return TokenReply{Token: "rota-join-secret", ID: "abc", Expires: statustest.Start.Add(time.Hour)}, c.err
 }
 
 func (c *crew) Tokens(context.Context) ([]TokenView, error) { return c.kept, c.err }
@@ -89,7 +91,7 @@ func send(s *Server, method, path, contentType, body string) *httptest.ResponseR
 func TestClusterChanges(t *testing.T) {
 	var log bytes.Buffer
 	c := &crew{}
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Operator, o.Log = c, slog.New(slog.NewTextHandler(&log, nil))
 	s := server(t, o)
 	const base = "/api/v1/cluster/"
@@ -139,7 +141,7 @@ func TestClusterChanges(t *testing.T) {
 // Each error of an Operator gets its status code and keeps its text. Temporary ones have a Retry-After header.
 func TestOperatorProblems(t *testing.T) {
 	c := &crew{}
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Operator, o.Backups = c, c
 	s := server(t, o)
 	for _, x := range []struct {
@@ -183,7 +185,7 @@ func TestOperatorProblems(t *testing.T) {
 func TestTokens(t *testing.T) {
 	var log bytes.Buffer
 	c := &crew{}
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Operator, o.Log = c, slog.New(slog.NewTextHandler(&log, nil))
 	s := server(t, o)
 	const path = "/api/v1/cluster/tokens"
@@ -199,12 +201,12 @@ func TestTokens(t *testing.T) {
 			t.Errorf("%s: %d %s", bad, w.Code, w.Body)
 		}
 	}
-	used := []TokenUse{{By: "node fra1", At: t0}}
+	used := []TokenUse{{By: "node fra1", At: statustest.Start}}
 	c.kept = []TokenView{
-		{ID: "a", Uses: 1, Expires: t0.Add(time.Hour)},
-		{ID: "b", Uses: 1, Used: used, Expires: t0.Add(time.Hour)},
-		{ID: "c", Uses: 2, Used: used, Expires: t0},
-		{ID: "d", Uses: 1, Expires: t0.Add(time.Hour), Revoked: true},
+		{ID: "a", Uses: 1, Expires: statustest.Start.Add(time.Hour)},
+		{ID: "b", Uses: 1, Used: used, Expires: statustest.Start.Add(time.Hour)},
+		{ID: "c", Uses: 2, Used: used, Expires: statustest.Start},
+		{ID: "d", Uses: 1, Expires: statustest.Start.Add(time.Hour), Revoked: true},
 	}
 	var states []string
 	for _, k := range decode[List[TokenView]](t, get(s, path)).Items {
@@ -220,7 +222,7 @@ func TestTokens(t *testing.T) {
 
 func TestSnapshots(t *testing.T) {
 	c := &crew{saved: "state of three"}
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Operator, o.Backups = c, c
 	s := server(t, o)
 	const path = "/api/v1/cluster/snapshot"
@@ -280,22 +282,22 @@ func TestSnapshots(t *testing.T) {
 
 // All answers of a node with an outdated state say so. Health probes do not check it.
 func TestStateSince(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	since := time.Time{}
-	o.Cluster = func() ClusterStatus {
-		return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra", StaleSince: since}}
+	o.Cluster = func() status.ClusterStatus {
+		return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra", StaleSince: since}}
 	}
 	s := server(t, o)
 	if got := get(s, "/api/v1/services").Header().Get("Rota-State-Since"); got != "" {
 		t.Errorf("current, and says %s", got)
 	}
-	since = t0
+	since = statustest.Start
 	for _, p := range []string{"services", "cluster", "events", "config"} {
 		if got := get(s, "/api/v1/"+p).Header().Get("Rota-State-Since"); got != "Sat, 21 Nov 2026 02:14:00 GMT" {
 			t.Errorf("%s says %q", p, got)
 		}
 	}
-	o.Cluster = func() ClusterStatus { panic("asked") }
+	o.Cluster = func() status.ClusterStatus { panic("asked") }
 	if w := get(server(t, o), "/livez"); w.Code != 200 {
 		t.Errorf("livez: %d", w.Code)
 	}
@@ -305,16 +307,18 @@ func TestStateSince(t *testing.T) {
 func follower(o Options, leader string) Options {
 	at := o.Now()
 	o.Node = "ams"
-	o.Reports = func() []*rota.Report { return reports(at)[:1] }
-	o.Cluster = func() ClusterStatus { return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: leader}} }
+	o.Reports = func() []*rota.Report { return statustest.Reports(at)[:1] }
+	o.Cluster = func() status.ClusterStatus {
+		return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: leader}}
+	}
 	return o
 }
 
 // A node that does not lead shows other vantages as unknown, not as silent.
 func TestFollowerKnowsWhatItDoesNotHear(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	s := server(t, follower(o, "fra1"))
-	v := decode[VantageList](t, get(s, "/api/v1/vantages"))
+	v := decode[status.VantageList](t, get(s, "/api/v1/vantages"))
 	if v.Voting != -1 || v.Ask != "fra1" || v.Need != 2 {
 		t.Errorf("got %+v", v)
 	}
@@ -324,23 +328,25 @@ func TestFollowerKnowsWhatItDoesNotHear(t *testing.T) {
 	if fra := v.Items[1]; fra.State != "unknown" || fra.Reason != "only the leader fra1 knows this" || !fra.Report.IsZero() || fra.Checks != 5 || fra.Down != 1 {
 		t.Errorf("another: %+v", fra)
 	}
-	e := decode[List[EndpointView]](t, get(s, "/api/v1/endpoints?match=www.example.org/192.0.2.11"))
-	if want := (VotesView{For: 3, Need: 2, Of: 3}); !cmp.Equal(e.Items[0].Votes, want) {
+	e := decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints?match=www.example.org/192.0.2.11"))
+	if want := (status.VotesView{For: 3, Need: 2, Of: 3}); !cmp.Equal(e.Items[0].Votes, want) {
 		t.Errorf("votes %+v, want those of the verdict: %+v", e.Items[0].Votes, want)
 	}
 	// Without a leader there is no node to ask, and without a verdict there are no votes.
-	f := newFold()
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("www.example.org", "192.0.2.10")}}})
+	f := statustest.NewLog()
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
 	o.Source, o.Append = f, f.Append
 	s = server(t, follower(o, ""))
-	c := decode[List[CheckView]](t, get(s, "/api/v1/checks"))
+	c := decode[List[status.CheckView]](t, get(s, "/api/v1/checks"))
 	if votes := c.Items[0].Votes; votes[0].Status != rota.Up || votes[1].Status != rota.Unknown || votes[1].Reason != "there is no leader to ask" {
 		t.Errorf("votes %+v", votes)
 	}
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(NewCollector(CollectorOptions{
-		Source: f, Node: "ams", Reports: func() []*rota.Report { return reports(t0)[:1] }, Now: func() time.Time { return t0 },
-		Cluster: func() ClusterStatus { return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra1"}} },
+		Source: f, Node: "ams", Reports: func() []*rota.Report { return statustest.Reports(statustest.Start)[:1] }, Now: func() time.Time { return statustest.Start },
+		Cluster: func() status.ClusterStatus {
+			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra1"}}
+		},
 	}))
 	o.Registry = reg
 	text := get(server(t, o), "/metrics").Body.String()
@@ -355,7 +361,7 @@ func TestFollowerKnowsWhatItDoesNotHear(t *testing.T) {
 }
 
 func TestVantageDetails(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	o.Node = "ams"
 	stats := []rota.VantageStats{
@@ -363,16 +369,16 @@ func TestVantageDetails(t *testing.T) {
 		{Vantage: "mallory", From: "203.0.113.1:1", Accepted: 9},
 	}
 	o.VantageStats = func() []rota.VantageStats { return stats }
-	voters := slices.Clone(vantages)
+	voters := slices.Clone(statustest.Vantages)
 	voters[1].Agent = true
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventVantages, Vantages: voters})
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "ams"}, {ID: "2", Name: "nyc"}}})
-	rs := reports(o.Now())
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventVantages, Vantages: voters})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "ams"}, {ID: "2", Name: "nyc"}}})
+	rs := statustest.Reports(o.Now())
 	rs[2].Abstain = "cut off"
 	o.Reports = func() []*rota.Report { return rs }
-	v := decode[VantageList](t, get(server(t, o), "/api/v1/vantages"))
+	v := decode[status.VantageList](t, get(server(t, o), "/api/v1/vantages"))
 	fra := v.Items[1]
-	want := VantageView{
+	want := status.VantageView{
 		Vantage: "fra", Site: "fra", Kind: "agent", State: "voting", Report: fra.Report, Seq: 7, Checks: 5, Up: 5,
 		Compared: 5, Against: 1, From: "192.0.2.9:1234", Offset: 120 * time.Millisecond, Bytes: 900, Taken: 42,
 		Refused: map[string]uint64{"rate": 3}, LastRefusal: "too ?many",
@@ -406,23 +412,23 @@ func TestVantageDetails(t *testing.T) {
 
 // BenchmarkDissent measures a scrape, which compares the opinions of 5 vantages on 100,000 targets.
 func BenchmarkDissent(b *testing.B) {
-	f := newFold()
+	f := statustest.NewLog()
 	spec := &rota.Spec{}
 	rs := make([]*rota.Report, 5)
 	for i := range rs {
 		name := fmt.Sprintf("v%d", i)
 		spec.Vantages = append(spec.Vantages, rota.Vantage{Name: name, Site: name})
-		rs[i] = &rota.Report{Vantage: name, Seq: 1, At: t0}
+		rs[i] = &rota.Report{Vantage: name, Seq: 1, At: statustest.Start}
 	}
 	for i := range 1000 {
-		svc := service(fmt.Sprintf("s%d.example.org", i))
+		svc := statustest.Service(fmt.Sprintf("s%d.example.org", i))
 		for j := range 100 {
 			a := netip.AddrFrom4([4]byte{10, byte(i >> 8), byte(i), byte(j)})
-			svc.Endpoints = append(svc.Endpoints, rota.Endpoint{Address: a, Weight: 1, Checks: []rota.Use{{Check: new(check())}}})
+			svc.Endpoints = append(svc.Endpoints, rota.Endpoint{Address: a, Weight: 1, Checks: []rota.Use{{Check: new(statustest.Check())}}})
 		}
 		spec.Services = append(spec.Services, svc)
 	}
-	if _, err := f.Append(b.Context(), rota.Event{At: t0, Kind: rota.EventSpec, Spec: spec}); err != nil {
+	if _, err := f.Append(b.Context(), rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: spec}); err != nil {
 		b.Fatal(err)
 	}
 	for _, t := range f.State().Targets() {
@@ -430,7 +436,7 @@ func BenchmarkDissent(b *testing.B) {
 			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: rota.Up})
 		}
 	}
-	c := NewCollector(CollectorOptions{Source: f, NoEndpoints: true, Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return t0 }})
+	c := NewCollector(CollectorOptions{Source: f, NoEndpoints: true, Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return statustest.Start }})
 	b.Run("scrape", func(b *testing.B) {
 		for b.Loop() {
 			out := make(chan prometheus.Metric, 100)
@@ -449,7 +455,7 @@ func BenchmarkDissent(b *testing.B) {
 func TestSlowUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &crew{}
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.Operator, o.Backups = c, c
 		s := server(t, o)
 		srv := s.httpServer()
@@ -505,7 +511,7 @@ func (w *waits) Restore(ctx context.Context, r io.Reader, _ bool, _ string) (uin
 // An operation that does not end gets an answer in time, which says that it may still complete.
 func TestOperationsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.Operator, o.Backups = &waits{}, &waits{}
 		s := server(t, o)
 		for _, path := range []string{"leave", "snapshot"} {

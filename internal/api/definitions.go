@@ -9,12 +9,13 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // DefinitionsPath is where requests define services. Their state has another path, because it changes without a new ETag.
@@ -40,30 +41,16 @@ type DefinitionReply struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// AddedView says what requests have added to a name.
-type AddedView struct {
-	Service       string `json:"service"`
-	OnlyEndpoints bool   `json:"only_endpoints,omitempty" doc:"The service itself is one of the configuration file."`
-	Unused        string `json:"unused,omitempty" doc:"Why the file hides all of this, or a part."`
-	LastChange
-	Endpoints map[string]LastChange `json:"endpoints" doc:"By address or host name."`
-}
-
-// LastChange is the last request that changed something.
-type LastChange struct {
-	Author string    `json:"author"`
-	At     time.Time `json:"at"`
-	ETag   string    `json:"etag"`
-}
-
 // addedView returns nil if nothing was added to the name.
-func addedView(st *rota.State, n rota.Name) *AddedView {
+func addedView(st *rota.State, n rota.Name) *status.AddedView {
 	a := st.Catalog().Added().Named(n)
 	if a == nil {
 		return nil
 	}
-	last := func(s rota.Stamp) LastChange { return LastChange{s.Author, s.At, etag(s.Version)} }
-	out := &AddedView{n.Short(), a.OnlyEndpoints(), st.Catalog().WhyUnused(a), last(a.Stamp), map[string]LastChange{}}
+	last := func(s rota.Stamp) status.LastChange {
+		return status.LastChange{Author: s.Author, At: s.At, ETag: etag(s.Version)}
+	}
+	out := &status.AddedView{Service: n.Short(), OnlyEndpoints: a.OnlyEndpoints(), Unused: st.Catalog().WhyUnused(a), LastChange: last(a.Stamp), Endpoints: map[string]status.LastChange{}}
 	for _, e := range a.Endpoints {
 		out.Endpoints[e.Key] = last(e.Stamp)
 	}
@@ -102,7 +89,7 @@ type changeOutput struct {
 
 func (s *Server) definitionRoutes(a huma.API) {
 	d := &definitions{s.o.Source, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
-	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", AccessKnown, "What the API has added, and who did", nil}, d.list)
+	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
 	text := &huma.Schema{Type: huma.TypeString}
 	for _, x := range []struct {
 		path, what, body string
@@ -114,7 +101,7 @@ func (s *Server) definitionRoutes(a huma.API) {
 			[]*huma.Param{{Name: "endpoint", In: "path", Required: true, Schema: text, Description: "Address or host name."}},
 		},
 	} {
-		operation := func(method string, access Access, verb string, errs ...int) huma.Operation {
+		operation := func(method string, access auth.Access, verb string, errs ...int) huma.Operation {
 			id := strings.ToLower(method) + "-" + x.what + "-definition"
 			op := s.operation(route{method, DefinitionsPath + x.path, id, access, verb + " one " + x.what + " of the API", append(errs, 400, 403, 404, 412)})
 			op.Responses, op.Parameters = map[string]*huma.Response{}, slices.Concat(x.params, []*huma.Param{
@@ -123,10 +110,10 @@ func (s *Server) definitionRoutes(a huma.API) {
 			})
 			return op
 		}
-		get, put := operation(http.MethodGet, AccessKnown, "Read"), operation(http.MethodPut, AccessOperator, "Create or replace", 409, 413, 415, 503)
+		get, put := operation(http.MethodGet, auth.AccessKnown, "Read"), operation(http.MethodPut, auth.AccessOperator, "Create or replace", 409, 413, 415, 503)
 		huma.Register(a, get, d.get)
 		huma.Register(a, put, d.change)
-		huma.Register(a, operation(http.MethodDelete, AccessOperator, "Delete", 409, 503), d.change)
+		huma.Register(a, operation(http.MethodDelete, auth.AccessOperator, "Delete", 409, 503), d.change)
 
 		// Only now, so that huma does not read the body.
 		described := &huma.RequestBody{Description: x.body, Required: x.params == nil, Content: map[string]*huma.MediaType{}}
@@ -142,7 +129,7 @@ func (s *Server) definitionRoutes(a huma.API) {
 }
 
 // parse returns what a request is about, if its caller may use that name.
-func (in *DefinitionInput) parse(c caller) (q rota.ServiceRequest, when conditions, err error) {
+func (in *DefinitionInput) parse(c auth.Caller) (q rota.ServiceRequest, when conditions, err error) {
 	if q.Service, err = rota.ParseName(in.Name); err != nil {
 		return q, when, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
@@ -153,7 +140,7 @@ func (in *DefinitionInput) parse(c caller) (q rota.ServiceRequest, when conditio
 	if when.match, err = entityTags(in.request.Header, "If-Match"); err == nil {
 		when.noneMatch, err = entityTags(in.request.Header, "If-None-Match")
 	}
-	return q, when, cmp.Or(c.checkName(q.Service), err)
+	return q, when, cmp.Or(c.CheckName(q.Service), err)
 }
 
 // matchOf returns SERVICE or SERVICE/ENDPOINT.
@@ -161,11 +148,11 @@ func matchOf(q rota.ServiceRequest) string {
 	return strings.TrimSuffix(q.Service.Short()+"/"+q.Endpoint, "/")
 }
 
-func (d *definitions) list(ctx context.Context, _ *noInput) (*List[*AddedView], error) {
-	st, names := d.source.State(), callerOf(ctx).names
-	var out []*AddedView
+func (d *definitions) list(ctx context.Context, _ *noInput) (*List[*status.AddedView], error) {
+	st, names := d.source.State(), auth.CallerOf(ctx).Names
+	var out []*status.AddedView
 	for a := range st.Catalog().Added().All() {
-		if names.allows(a.Service.Name) {
+		if names.Allows(a.Service.Name) {
 			out = append(out, addedView(st, a.Service.Name))
 		}
 	}
@@ -173,7 +160,7 @@ func (d *definitions) list(ctx context.Context, _ *noInput) (*List[*AddedView], 
 }
 
 func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definitionOutput, error) {
-	q, when, err := in.parse(callerOf(ctx))
+	q, when, err := in.parse(auth.CallerOf(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +179,7 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 
 // change answers PUT and DELETE. A client that got no answer sends either again, so it is no error if there is nothing to do.
 func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutput, error) {
-	c := callerOf(ctx)
+	c := auth.CallerOf(ctx)
 	q, when, err := in.parse(c)
 	if err := cmp.Or(err, d.takesOrders()); err != nil {
 		return nil, err
@@ -200,7 +187,7 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 	if d.apply == nil {
 		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
 	}
-	q.If, q.DryRun, q.Author, q.Reason = when.hold, in.DryRun, c.author(in.Author), rota.CleanReason("%s", strings.TrimSpace(in.Reason))
+	q.If, q.DryRun, q.Author, q.Reason = when.hold, in.DryRun, c.Author(in.Author), rota.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if q.Delete = in.request.Method == http.MethodDelete; !q.Delete {
 		if q.Body, err = readDefinition(in.request.Body); err != nil {
 			return nil, err

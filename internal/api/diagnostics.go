@@ -7,18 +7,20 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Diagnostics answers requests that make work for other machines, and limits how many run at once. A function is nil if Options lacks it.
 type Diagnostics struct {
-	view          func() *view
+	view          func() *status.View
 	history       func(after uint64, limit int) []rota.Record
 	makePlans     PlanFunc
 	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
 	askParent     func(context.Context, rota.Name) rota.ParentView
 	writeReplay   func(ReplayQuery) (Replay, error)
-	probeOnce     func(context.Context, rota.Target) Probe
+	probeOnce     func(context.Context, rota.Target) status.Probe
 	testReceivers func(ctx context.Context, name, by string) []ReceiverTest
 
 	planning chan struct{} // has a token while a plan is made
@@ -33,7 +35,7 @@ type Diagnostics struct {
 type ProbedNow struct {
 	Check   string     `json:"check"`
 	Address netip.Addr `json:"address"`
-	Probe
+	status.Probe
 }
 
 // Limits of probes that somebody asked for.
@@ -49,13 +51,13 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 		return nil, problem(http.StatusNotFound, "this node probes nothing")
 	}
 	v := s.view()
-	wanted, err := wantedTargets(v.state, in)
+	wanted, err := wantedTargets(v.State, in)
 	if err != nil {
 		return nil, err
 	}
 	var targets []rota.Target
 	for _, id := range wanted {
-		t, ok := v.state.Target(id)
+		t, ok := v.State.Target(id)
 		if !ok || t.Check.Kind == rota.KindAgent { // an agent's report cannot be asked for
 			continue
 		}
@@ -79,7 +81,7 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 		all.Go(func() { out[i] = ProbedNow{t.Check.Name, t.Address, s.probeOnce(ctx, t)} })
 	}
 	all.Wait()
-	return list(v.state, out), nil
+	return list(v.State, out), nil
 }
 
 // ReceiverTest is what came of a test message to a receiver of notifications.
@@ -113,10 +115,10 @@ func (s *Diagnostics) TestReceivers(ctx context.Context, in ReceiverTestRequest)
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxProbeTime) // a silent receiver must leave time for the answer
 	defer cancel()
-	out := s.testReceivers(ctx, in.Receiver, callerOf(ctx).author(in.Author))
+	out := s.testReceivers(ctx, in.Receiver, auth.CallerOf(ctx).Author(in.Author))
 	switch {
 	case len(out) > 0:
-		return list(s.view().state, out), nil
+		return list(s.view().State, out), nil
 	case in.Receiver != "":
 		return nil, problem(http.StatusNotFound, "the configuration of this node has no receiver %q under notify", in.Receiver)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // SignedZoneView has the public keys of a zone, and what its parent says.
@@ -116,7 +116,7 @@ const (
 )
 
 func (s *Diagnostics) signedZones(ctx context.Context, in *signedZonesInput) (*List[SignedZoneView], error) {
-	st := s.view().state
+	st := s.view().State
 	zones := st.Revision().Signed()
 	if in.Zone != "" {
 		z, err := signedZoneNamed(st, in.Zone)
@@ -190,7 +190,7 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 	if err := s.takesOrders(); err != nil {
 		return nil, err
 	}
-	for c := callerOf(ctx); ; {
+	for c := auth.CallerOf(ctx); ; {
 		st := s.source.State()
 		z, err := signedZoneNamed(st, in.Zone)
 		if err != nil {
@@ -201,7 +201,7 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 			return nil, problem(http.StatusUnprocessableEntity, "zone %s: %v", z.Name.Short(), err)
 		}
 		next.At = s.now().UTC().Round(0)
-		_, err = s.append(ctx, rota.Event{At: next.At, Kind: rota.EventDNSSEC, Actor: c.actor, Reason: what + " by " + c.author(in.Author), Signed: rota.SignedZones{next}})
+		_, err = s.append(ctx, rota.Event{At: next.At, Kind: rota.EventDNSSEC, Actor: c.Actor, Reason: what + " by " + c.Author(in.Author), Signed: rota.SignedZones{next}})
 		if err == nil {
 			return new(signedZoneView(st, &next, rota.ParentView{})), nil
 		}
@@ -209,28 +209,4 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 			return nil, appendProblem(err)
 		}
 	}
-}
-
-// signatureWarning is reached after five days without a renewal. The alert RotaSigningFails has the same limit.
-const signatureWarning = 10 * 24 * time.Hour
-
-// signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
-func signatureProblems(signed rota.SignedZones, now time.Time) []foundProblem {
-	var zones []string
-	first := now.Add(signatureWarning)
-	for _, z := range signed {
-		if len(z.Signing()) > 0 && z.Expires().Sub(now) < signatureWarning {
-			if zones = append(zones, z.Name.Short()); z.Expires().Before(first) {
-				first = z.Expires()
-			}
-		}
-	}
-	if len(zones) == 0 {
-		return nil
-	}
-	return []foundProblem{{Problem: Problem{
-		Kind: problemNode, Subject: "the cluster", Since: first.Add(-signatureWarning), Next: "rota cluster status",
-		Text: fmt.Sprintf("The signatures of %s are not renewed: there is no leader, or a clock is wrong. Each node renews its own, but those at secondaries are valid only until %s.",
-			humanize.Names(zones, maxNamed), first.Format(time.DateOnly)),
-	}}}
 }

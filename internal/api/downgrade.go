@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -45,7 +46,7 @@ func (s *clusterAdmin) downgrade(ctx context.Context, in *struct{ Body Downgrade
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	r := in.Body
-	r.Author = callerOf(ctx).author(r.Author)
+	r.Author = auth.CallerOf(ctx).Author(r.Author)
 	out, err := s.downgrader(ctx, r)
 	if !r.DryRun {
 		s.audit(ctx, "downgrade", r.Author, err, "format", r.Format, "cancel", r.Cancel, "losses", out.Losses)

@@ -8,18 +8,20 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Events can be selected by time and by what they are about; of an event about several endpoints only their part is shown.
 func TestEventFilter(t *testing.T) {
-	x := newTroubled(t)
-	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10", "198.51.100.11")
-	x.fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc")
+	x := statustest.NewCluster(t)
+	x.Override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10", "198.51.100.11")
+	x.Fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc")
 	s := serverOf(x)
 	for query, want := range map[string]string{
 		"":         "lead spec verdicts override/2 verdicts/1",
 		"since=6m": "verdicts/1",
-		"since=" + t0.Add(2*time.Minute).UTC().Format(time.RFC3339): "verdicts/1",
+		"since=" + statustest.Start.Add(2*time.Minute).UTC().Format(time.RFC3339): "verdicts/1",
 		"since=02:16Z":                     "verdicts/1",
 		"since=23:59Z":                     "lead spec verdicts override/2 verdicts/1", // yesterday
 		"match=198.51.100.11":              "spec verdicts/1 override/1",               // the first answer, too
@@ -49,10 +51,10 @@ func TestEventFilter(t *testing.T) {
 
 // The events of a service can still be selected after it was removed.
 func TestEventsOfRemovedService(t *testing.T) {
-	x := newTroubled(t)
-	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
-	x.fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc") // of another service
-	x.removeServices("www.example.org")
+	x := statustest.NewCluster(t)
+	x.Override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
+	x.Fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc") // of another service
+	x.RemoveServices("www.example.org")
 	var got []string
 	for _, r := range decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match=www.example.org")).Items {
 		got = append(got, fmt.Sprintf("%s/%d", r.Event.Kind, len(r.Event.Overrides)))
@@ -64,15 +66,15 @@ func TestEventsOfRemovedService(t *testing.T) {
 
 // Overrides of an endpoint that was removed belong to the events of its service, but not to those of the endpoint that remains.
 func TestEventsOfRemovedEndpoint(t *testing.T) {
-	x := newTroubled(t)
-	x.override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
-	spec := x.spec()
+	x := statustest.NewCluster(t)
+	x.Override(time.Minute, "mira", "kernel", rota.ActionDrain, "www.example.org", "198.51.100.10")
+	spec := x.Spec()
 	for i := range spec.Services {
 		if v := &spec.Services[i]; v.Name == "www.example.org." {
 			v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), func(e rota.Endpoint) bool { return e.Address.String() != "198.51.100.11" })
 		}
 	}
-	x.must(t, rota.Event{At: t0.Add(2 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+	x.Must(t, rota.Event{At: statustest.Start.Add(2 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
 	for match, want := range map[string]bool{"www.example.org": true, "198.51.100.11": false} {
 		records := decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match="+match)).Items
 		if got := slices.ContainsFunc(records, func(r rota.Record) bool { return len(r.Event.Overrides) > 0 }); got != want {
@@ -81,28 +83,17 @@ func TestEventsOfRemovedEndpoint(t *testing.T) {
 	}
 }
 
-// The verdicts on former checks are not selected. What is left of their event still has a text.
-func TestEventWithOnlyAnotherMode(t *testing.T) {
-	same := []string{"192.0.2.1"}
-	r := rota.Record{Event: rota.Event{Kind: rota.EventVerdicts}, Transitions: []rota.Transition{
-		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: rota.ModeWarmup, Mode: rota.ModeNormal},
-	}}
-	if text := EventText(r); text != "www.example.org A warmup → normal" {
-		t.Errorf("the text is %q", text)
-	}
-}
-
 // An edit of the configuration is shown with the selected services only.
 func TestFilterEdit(t *testing.T) {
 	edit := func(changed, gone string) rota.Record {
 		return rota.Record{Event: rota.Event{Kind: rota.EventSpec, Edit: &rota.SpecEdit{
-			Services: []rota.Service{service(changed, "192.0.2.1"), service("cdn.example.net", "192.0.2.2")}, Gone: []rota.Name{rota.MustParseName(gone)},
+			Services: []rota.Service{statustest.Service(changed, "192.0.2.1"), statustest.Service("cdn.example.net", "192.0.2.2")}, Gone: []rota.Name{rota.MustParseName(gone)},
 		}}}
 	}
 	f := &eventFilter{endpoints: map[rota.EndpointID]bool{}, services: map[rota.Name]bool{"www.example.org.": false}} // false: some of its endpoints
 	var got []string
 	for _, r := range f.pick([]rota.Record{edit("www.example.org", "old.example.org"), edit("api.example.org", "old.example.org"), edit("api.example.org", "www.example.org")}, 0) {
-		got = append(got, EventText(r))
+		got = append(got, status.EventText(r))
 	}
 	if text := strings.Join(got, "; "); text != "edited www.example.org; edited www.example.org (removed)" {
 		t.Errorf("shown is %q", text)

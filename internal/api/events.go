@@ -15,6 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
@@ -25,7 +26,7 @@ type Streams struct {
 	records func(after uint64, limit int) []rota.Record
 	now     func() time.Time
 	log     *slog.Logger
-	auth    *Auth
+	auth    *auth.Gate
 	open    *clientlimit.Counter
 	closing chan struct{} // closed when the server begins to stop
 }
@@ -49,7 +50,7 @@ type eventsInput struct {
 
 func (s *Server) registerEvents(a huma.API) {
 	op := s.operation(route{
-		method: http.MethodGet, path: "/api/v1/events", id: "list-events", access: AccessRead,
+		method: http.MethodGet, path: "/api/v1/events", id: "list-events", access: auth.AccessRead,
 		summary: "Events and what came of them: a list, or a stream that goes on", errors: []int{503},
 	})
 	op.Description += " As text/event-stream each event has the event's index as its id; a stream resumes by Last-Event-ID or after, else it begins with the newest `limit` events. " +
@@ -88,7 +89,7 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		r, w := humago.Unwrap(c)
-		if !callerOf(r.Context()).unix { // the number of its connections is limited
+		if !auth.CallerOf(r.Context()).Unix { // the number of its connections is limited
 			leave := s.open.Acquire(clientlimit.ParseSource(r.RemoteAddr))
 			if leave == nil {
 				fail(w, r, problem(http.StatusServiceUnavailable, "%d event streams of one caller are open, or %d of all, which is as many as there may be", maxStreams.PerClient, maxStreams.All))
@@ -96,10 +97,10 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 			}
 			defer leave()
 		}
-		ctx, done := s.auth.whileAdmitted(r)
+		ctx, done := s.auth.WhileAdmitted(r)
 		defer done()
 		s.stream(ctx, w, after, resume, in, filter)
-		if errors.Is(context.Cause(ctx), errNotAdmitted) {
+		if errors.Is(context.Cause(ctx), auth.ErrNotAdmitted) {
 			panic(http.ErrAbortHandler) // closes the connection
 		}
 	}}, nil
@@ -178,10 +179,10 @@ func (s *Streams) Follow(w http.ResponseWriter, r *http.Request, value func(*htt
 		return
 	}
 	defer leave()
-	ctx, done := s.auth.whileAdmitted(r)
+	ctx, done := s.auth.WhileAdmitted(r)
 	defer done()
 	s.follow(ctx, beginStream(ctx, w), func() string { return value(r) })
-	if errors.Is(context.Cause(ctx), errNotAdmitted) {
+	if errors.Is(context.Cause(ctx), auth.ErrNotAdmitted) {
 		panic(http.ErrAbortHandler) // closes the connection
 	}
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -34,8 +36,8 @@ type endFailoverInput struct {
 }
 
 // failoverMatch returns the endpoints that a failover or its end names, if the caller can order that here. They are sorted, and include more.
-func (s *Writer) failoverMatch(c caller, st *rota.State, match string, more ...rota.EndpointID) ([]rota.EndpointID, error) {
-	if err := cmp.Or(c.checkMatch(st, match), s.takesOrders()); err != nil {
+func (s *Writer) failoverMatch(c auth.Caller, st *rota.State, match string, more ...rota.EndpointID) ([]rota.EndpointID, error) {
+	if err := cmp.Or(c.CheckMatch(st, match), s.takesOrders()); err != nil {
 		return nil, err
 	}
 	if !keepsEachAuthor(st) {
@@ -52,26 +54,26 @@ func (s *Writer) failoverMatch(c caller, st *rota.State, match string, more ...r
 }
 
 func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideReply, error) {
-	c, v := callerOf(ctx), s.view()
-	ids, err := s.failoverMatch(c, v.state, in.Match)
+	c, v := auth.CallerOf(ctx), s.view()
+	ids, err := s.failoverMatch(c, v.State, in.Match)
 	if err == nil && !strings.HasPrefix(in.Match, "site:") {
-		ids, err = bestPriority(v.state, ids)
+		ids, err = bestPriority(v.State, ids)
 	}
 	if err != nil {
 		return nil, err
 	}
-	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: cmp.Or(in.For, "365d"), Reason: in.Reason, DryRun: in.DryRun}.parse(v.now)
+	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: cmp.Or(in.For, "365d"), Reason: in.Reason, DryRun: in.DryRun}.parse(v.Now)
 	if err != nil {
 		return nil, err
 	}
-	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, rota.CleanReason("%s: %s", c.author(in.Author), o.Reason)
-	e := overrideEvent(v.state, c, o, ids)
+	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, rota.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
+	e := overrideEvent(v.State, c, o, ids)
 	after, err := viewAfter(v, e)
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	rules := v.state.OverrideRules()
-	lacking := slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.state, ids))
+	rules := v.State.OverrideRules()
+	lacking := slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.State, ids))
 	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
 	e.Guarded, e.Overrides = true, keep(e.Overrides, func(o rota.Override) bool {
 		_, lacks := slices.BinarySearch(lacking, o.Endpoint.Service)
@@ -82,7 +84,7 @@ func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideRep
 	}
 	out, err := s.setOverrides(ctx, v, e, in.DryRun, in.Here)
 	if err == nil {
-		out.Skipped = shortNames(lacking)
+		out.Skipped = status.ShortNames(lacking)
 	}
 	return out, err
 }
@@ -95,7 +97,7 @@ func noStandby(lacking []rota.Name, others bool) error {
 	}
 	return huma.NewError(http.StatusConflict, fmt.Sprintf("held: no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints, and %s",
-		humanize.Names(shortNames(lacking), 3), rota.ShellWord(lacking[0].Short()), advice))
+		humanize.Names(status.ShortNames(lacking), 3), rota.ShellWord(lacking[0].Short()), advice))
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.
@@ -141,42 +143,22 @@ func withoutStandby(st *rota.State, ids []rota.EndpointID) (out []rota.Name) {
 
 // endFailover ends only the drains. It appends its event even if it finds none, because the state of this node may be old.
 func (s *Writer) endFailover(ctx context.Context, in *endFailoverInput) (*OverrideReply, error) {
-	c, v := callerOf(ctx), s.view()
+	c, v := auth.CallerOf(ctx), s.view()
 	var drained []rota.EndpointID       // also deleted ones, which would drain the next endpoints
 	name, _ := rota.ParseName(in.Match) // other patterns equal no service
-	for _, o := range v.state.Overrides() {
-		if o.Author == rota.FailoverAuthor && (o.Match == in.Match || o.Endpoint.Service == name) && c.names.allows(o.Endpoint.Service) {
+	for _, o := range v.State.Overrides() {
+		if o.Author == rota.FailoverAuthor && (o.Match == in.Match || o.Endpoint.Service == name) && c.Names.Allows(o.Endpoint.Service) {
 			drained = append(drained, o.Endpoint)
 		}
 	}
-	ids, err := s.failoverMatch(c, v.state, in.Match, drained...)
+	ids, err := s.failoverMatch(c, v.State, in.Match, drained...)
 	if err != nil {
 		return nil, err
 	}
-	reason := rota.CleanReason("%s: %s", c.author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
-	out, err := s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
+	reason := rota.CleanReason("%s: %s", c.Author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
+	out, err := s.lift(ctx, v, rota.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
 	if err == nil {
-		out.Lifted = overriddenBy(v.state, ids, rota.FailoverAuthor)
+		out.Lifted = overriddenBy(v.State, ids, rota.FailoverAuthor)
 	}
 	return out, err
-}
-
-// EndCommand returns the command that ends an override.
-func EndCommand(o *rota.Override) string {
-	if o.Author == rota.FailoverAuthor {
-		return "rota failover " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
-	}
-	return "rota ready " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
-}
-
-// failoverDrain returns an override with which a failover keeps clients from an endpoint of a service, or nil.
-func failoverDrain(st *rota.State, n rota.Name) *rota.Override {
-	for _, e := range st.Service(n).Endpoints {
-		for _, o := range st.OverridesOf(rota.EndpointID{Service: n, Address: e.Address}) {
-			if o.Author == rota.FailoverAuthor {
-				return &o
-			}
-		}
-	}
-	return nil
 }

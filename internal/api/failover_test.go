@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestFailover(t *testing.T) {
@@ -29,17 +30,17 @@ func TestFailover(t *testing.T) {
 		{"one endpoint", active, "192.0.2.21", "", 422},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			x := newTroubled(t)
-			x.remembers()
-			svc := service(name, strings.Fields(active+" "+c.standby)...)
+			x := statustest.NewCluster(t)
+			x.Remembers()
+			svc := statustest.Service(name, strings.Fields(active+" "+c.standby)...)
 			for i := range svc.Endpoints {
 				svc.Endpoints[i].Priority = uint16(min(1+i, 2))
 			}
 			svc.Endpoints[0].Site = "main"
-			x.must(t, rota.Event{At: t0.Add(time.Minute), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{svc}}})
-			x.failAll(2*time.Minute, strings.Fields(c.down)...)
+			x.Must(t, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{svc}}})
+			x.FailAll(2*time.Minute, strings.Fields(c.down)...)
 			s := serverOf(x)
-			answer := func() string { return strings.Join(x.o.view().service(x.State().Service(svc.Name)).Answer, " ") }
+			answer := func() string { return strings.Join(x.Sources.View().Service(x.State().Service(svc.Name)).Answer, " ") }
 			end := func(path string) { call(s, asUnix(httptest.NewRequest("DELETE", path+"&match="+c.match, nil))) }
 			before := answer()
 			for range 2 {
@@ -73,14 +74,14 @@ func TestFailoverLasts(t *testing.T) {
 		{"site:main", standby, rota.Policy{Place: rota.PlaceNearest}},
 		{"site:main", cdn, rota.Policy{Place: rota.PlaceNearest}},
 	} {
-		x, at := newTroubled(t), t0.Add(problemsAt)
-		x.remembers()
-		apply := func(e rota.Event) { e.At = at; x.must(t, e) }
+		x, at := statustest.NewCluster(t), statustest.Start.Add(statustest.ProblemsAt)
+		x.Remembers()
+		apply := func(e rota.Event) { e.At = at; x.Must(t, e) }
 		health := func(a string, s rota.Status) {
-			apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict(a, s, "")}})
+			apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict(a, s, "")}})
 		}
 		deploy := func(main ...string) {
-			svc, other := service(name, main...), service(name, standby).Endpoints[0]
+			svc, other := statustest.Service(name, main...), statustest.Service(name, standby).Endpoints[0]
 			for i := range main {
 				svc.Endpoints[i].Site, svc.Endpoints[i].Priority = "main", 1
 			}
@@ -91,14 +92,14 @@ func TestFailoverLasts(t *testing.T) {
 				svc.Endpoints = append(svc.Endpoints, other)
 			}
 			sites := []rota.Site{{Name: "ams", Areas: []rota.Area{"NL"}}, {Name: "main", Areas: []rota.Area{rota.AreaDefault}}}
-			apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Sites: sites, Services: []rota.Service{svc}}})
+			apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Sites: sites, Services: []rota.Service{svc}}})
 			apply(rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{Name: cdn, Addresses: []netip.Addr{netip.MustParseAddr(standby)}}}})
 			for _, a := range append(main, standby) {
 				health(a, rota.Up)
 			}
 		}
 		answers := func(when, want string, drains int) {
-			got := strings.Join(x.o.view().service(x.State().Service(name+".")).Answer, " ")
+			got := strings.Join(x.Sources.View().Service(x.State().Service(name+".")).Answer, " ")
 			if strings.TrimSuffix(got, ".") != strings.TrimSuffix(want, ".") || len(x.State().Overrides()) != drains {
 				t.Errorf("%+v, %s: %s, %v", c, when, got, x.State().Overrides())
 			}

@@ -4,15 +4,18 @@ import (
 	"net/http"
 	"net/url"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestForms(t *testing.T) {
-	o := options(t, night(t))
-	o.LocalRole = RoleOperator
+	o := options(t, statustest.Night(t))
+	o.LocalRole = auth.RoleOperator
 	s, other := server(t, o), server(t, o)
 	for _, x := range []*Server{s, other} {
-		x.Handle("GET /form", AccessRead, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(x.Auth.FormToken(r.Context()))) })
-		x.Handle("POST /form", AccessOperator, func(w http.ResponseWriter, r *http.Request) {
+		x.Handle("GET /form", auth.AccessRead, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(x.Auth.FormToken(r.Context()))) })
+		x.Handle("POST /form", auth.AccessOperator, func(w http.ResponseWriter, r *http.Request) {
 			if err := x.Auth.CheckForm(r); err != nil {
 				say(w, http.StatusForbidden, err.Error())
 			}

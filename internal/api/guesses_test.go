@@ -11,15 +11,17 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 const wrongToken = "wrong-0123456789abcdef"
 
 // The limits as DESIGN.md has them.
 const (
-	tGuessBurst, tGuessClients   = 10, 10
-	tGuessEvery, tGuessDelay     = 6 * time.Second, 2 * time.Second
-	tGuessLines, tGuessLineEvery = 20, 3 * time.Second
+	guessBurst, guessClients   = 10, 10
+	guessEvery, guessDelay     = 6 * time.Second, 2 * time.Second
+	guessLines, guessLineEvery = 20, 3 * time.Second
 )
 
 // tryToken sends a token to a route that everybody may use, and returns whether it was accepted and how long that took.
@@ -32,7 +34,7 @@ func tryToken(s *Server, secret, peer, forwarded string) (ok bool, took time.Dur
 func TestWrongTokensAreSlowedDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.Now, o.Log = time.Now, slog.New(slog.NewTextHandler(&log, nil))
 		s := server(t, o)
 		try := func(secret, peer, forwarded string, want time.Duration) {
@@ -46,28 +48,28 @@ func TestWrongTokensAreSlowedDown(t *testing.T) {
 			_, err := s.Auth.SignIn(httptest.NewRecorder(), from("[2001:db8::2]", browser("POST", "/login", "")), secret)
 			return err == nil, time.Since(began)
 		}
-		for range tGuessBurst / 2 { // the API and the form count together, and so do the addresses of a /64
+		for range guessBurst / 2 { // the API and the form count together, and so do the addresses of a /64
 			try(viewerToken, "[2001:db8::1]", "", 0)
 			try(wrongToken, "[2001:db8::1]", "", 0)
 			signIn(wrongToken)
 		}
 		try(viewerToken, "[2001:db8:0:1::1]", "", 0)
-		try(wrongToken, "[2001:db8::1]", "", tGuessDelay)
-		if ok, took := signIn(viewerToken); !ok || took != tGuessDelay {
+		try(wrongToken, "[2001:db8::1]", "", guessDelay)
+		if ok, took := signIn(viewerToken); !ok || took != guessDelay {
 			t.Errorf("the right token of the same address: accepted %v after %v", ok, took)
 		}
-		time.Sleep(tGuessEvery)
+		time.Sleep(guessEvery)
 		try(viewerToken, "[2001:db8::1]", "", 0)
 
-		for range 3 * tGuessBurst * tGuessClients { // one client of a proxy slows no other down
+		for range 3 * guessBurst * guessClients { // one client of a proxy slows no other down
 			tryToken(s, wrongToken, "127.0.0.1", "203.0.113.9, 192.0.2.1")
 		}
 		try(viewerToken, "127.0.0.1", "192.0.2.2", 0)
-		for i := range tGuessBurst * tGuessClients { // it does not help to claim ever new clients
+		for i := range guessBurst * guessClients { // it does not help to claim ever new clients
 			try(wrongToken, "198.51.100.1", fmt.Sprint("192.0.2.", i), 0)
 		}
-		try(wrongToken, "198.51.100.1", "192.0.2.200", tGuessDelay)
-		time.Sleep(tGuessLineEvery)
+		try(wrongToken, "198.51.100.1", "192.0.2.200", guessDelay)
+		time.Sleep(guessLineEvery)
 		try(wrongToken, "198.51.100.2", "fe80::1%text", 0)
 
 		for _, want := range []string{"from=2001:db8::1\n", "from=2001:db8::2\n", "from=192.0.2.1 via=127.0.0.1\n", "from=fe80::1 via=198.51.100.2 not_logged="} {
@@ -85,7 +87,7 @@ func TestWrongTokensAreSlowedDown(t *testing.T) {
 func TestLogOfWrongTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.Now, o.Log = time.Now, slog.New(slog.NewTextHandler(&log, nil))
 		s := server(t, o)
 		for range 100 {
@@ -95,7 +97,7 @@ func TestLogOfWrongTokens(t *testing.T) {
 		for i := range 200 {
 			tryToken(s, wrongToken, fmt.Sprint("192.0.2.", i), "")
 		}
-		if n := strings.Count(log.String(), "wrong token"); n < tGuessBurst || n > tGuessLines {
+		if n := strings.Count(log.String(), "wrong token"); n < guessBurst || n > guessLines {
 			t.Errorf("%d lines:\n%s", n, &log)
 		}
 	})
@@ -104,10 +106,10 @@ func TestLogOfWrongTokens(t *testing.T) {
 // Many requests at once do not make more guesses.
 func TestGuessesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := options(t, night(t))
+		o := options(t, statustest.Night(t))
 		o.Now = time.Now
 		s := server(t, o)
-		for range tGuessBurst {
+		for range guessBurst {
 			tryToken(s, wrongToken, "192.0.2.1", "")
 		}
 		maxDelayed := maxConns.PerClient / 2

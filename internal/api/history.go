@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -54,10 +55,10 @@ type historyInput struct {
 
 func (s *Reader) getHistory(ctx context.Context, in *historyInput) (*HistoryView, error) {
 	v := s.View()
-	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
+	if err := auth.CallerOf(ctx).CheckService(v.State, in.Name); err != nil {
 		return nil, err
 	}
-	svc, err := serviceNamed(v.state, in.Name)
+	svc, err := serviceNamed(v.State, in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -68,12 +69,12 @@ func (s *Reader) getHistory(ctx context.Context, in *historyInput) (*HistoryView
 	if err != nil || length < time.Minute || length > 7*day {
 		return nil, problem(http.StatusUnprocessableEntity, "for %q: want a duration from 1m to 7d, such as 90m, 2h or 3d", in.For)
 	}
-	strips := 1 + len(svc.Endpoints)*(1+len(v.state.SpecWithoutServices().Vantages))
+	strips := 1 + len(svc.Endpoints)*(1+len(v.State.SpecWithoutServices().Vantages))
 	if most := max(maxPastStates/strips, 1); in.Steps > most {
 		return nil, problem(http.StatusUnprocessableEntity, "steps=%d: this service has so many endpoints that an answer has at most %d steps", in.Steps, most)
 	}
 	step := length / time.Duration(in.Steps)
-	out := &HistoryView{Service: svc.Name.Short(), Step: step, From: v.now.Truncate(step).Add(step - time.Duration(in.Steps)*step).UTC()}
+	out := &HistoryView{Service: svc.Name.Short(), Step: step, From: v.Now.Truncate(step).Add(step - time.Duration(in.Steps)*step).UTC()}
 	out.Strips, out.Days = s.o.History.Strips(svc.Name, true, out.From, step, in.Steps), s.o.History.Days(svc.Name)
 	return out, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // askedHistory remembers what it was asked last.
@@ -27,7 +28,7 @@ func (h *askedHistory) Strips(service rota.Name, endpoints bool, from time.Time,
 func (h *askedHistory) Days(rota.Name) []Day { return nil }
 
 func TestHistory(t *testing.T) {
-	o, h := options(t, night(t)), &askedHistory{}
+	o, h := options(t, statustest.Night(t)), &askedHistory{}
 	o.History = h
 	s := server(t, o)
 	now := o.Now()
@@ -75,12 +76,12 @@ func TestHistory(t *testing.T) {
 
 // A service with many endpoints has fewer steps, so that an answer stays small.
 func TestHistoryOfManyEndpoints(t *testing.T) {
-	f := newFold()
+	f := statustest.NewLog()
 	var all []string
 	for i := range 1000 {
 		all = append(all, netip.AddrFrom4([4]byte{192, 0, byte(i >> 8), byte(i)}).String())
 	}
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{service("www.example.org", all...)}}})
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", all...)}}})
 	o := options(t, f)
 	o.History = &askedHistory{}
 	s := server(t, o)

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
@@ -73,7 +74,7 @@ func (s *Server) listen(ctx context.Context) error {
 		return nil
 	}
 	l, err := s.listenTCP(ctx)
-	if err != nil && s.o.Socket != "" && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, ErrNoCertificate)) {
+	if err != nil && s.o.Socket != "" && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, auth.ErrNoCertificate)) {
 		s.missing = err
 		s.log.Warn("the API answers on its unix socket only, until that is mended", "socket", s.o.Socket, "err", err)
 		return nil
@@ -86,7 +87,7 @@ func (s *Server) listen(ctx context.Context) error {
 }
 
 func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
-	if _, err := s.Auth.certificate(); err != nil {
+	if _, err := s.Auth.Certificate(); err != nil {
 		return nil, err
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.o.Listen)
@@ -100,7 +101,7 @@ func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
 	case err != nil:
 		return nil, fmt.Errorf("api.listen: %w", err)
 	}
-	return s.Auth.front(clientlimit.NewListener(l, maxConns)), nil
+	return s.Auth.Listener(clientlimit.NewListener(l, maxConns)), nil
 }
 
 // listenAgain is the time between two attempts to listen on the TCP address.
@@ -193,10 +194,10 @@ func (s *Server) Run(ctx context.Context) error {
 // Admit replaces the Admission. Event streams and snapshots of callers that lost their token, or some of its rights,
 // end at once, and so do idle connections. If the certificate cannot be used, Admit returns an error and keeps the old
 // TLS settings; all else is replaced.
-func (s *Server) Admit(a Admission) error {
+func (s *Server) Admit(a auth.Admission) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.Auth.replace(a)
+	err := s.Auth.Replace(a)
 	if s.serving != nil {
 		s.serving.SetKeepAlivesEnabled(false) // closes the idle connections; ConnState closes those that become idle later, except with HTTP/2
 		s.serving.SetKeepAlivesEnabled(true)
@@ -206,7 +207,7 @@ func (s *Server) Admit(a Admission) error {
 
 // Certificate returns the certificate that clients get now, or nil.
 func (s *Server) Certificate() *tls.Certificate {
-	c, _ := s.Auth.certificate() // Missing has the error
+	c, _ := s.Auth.Certificate() // Missing has the error
 	return c
 }
 
@@ -216,7 +217,7 @@ func (s *Server) httpServer() *http.Server {
 	return &http.Server{
 		Handler:           s.Handler(),
 		ConnContext:       keepPeer,
-		ConnState:         s.Auth.connState,
+		ConnState:         s.Auth.ConnState,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
@@ -304,5 +305,5 @@ func keepPeer(ctx context.Context, c net.Conn) context.Context {
 		return ctx
 	}
 	uid, err := peerUID(u)
-	return withUnixPeer(ctx, uid, err == nil)
+	return auth.WithUnixPeer(ctx, uid, err == nil)
 }

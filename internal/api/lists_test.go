@@ -13,16 +13,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Page by page, a list has the same items as at once.
 func TestListsComePageByPage(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	var services []rota.Service
 	for i := range 7 {
-		services = append(services, service(fmt.Sprintf("s%d.example.org", i), fmt.Sprintf("192.0.2.%d", 10+i), fmt.Sprintf("192.0.2.%d", 20+i)))
+		services = append(services, statustest.Service(fmt.Sprintf("s%d.example.org", i), fmt.Sprintf("192.0.2.%d", 10+i), fmt.Sprintf("192.0.2.%d", 20+i)))
 	}
-	f.must(t, rota.Event{At: t0.Add(time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: services}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
 	s := server(t, options(t, f))
 	read := func(path string) (items []string, next string) {
 		t.Helper()
@@ -67,18 +68,18 @@ func TestListsComePageByPage(t *testing.T) {
 
 // With many endpoints, only services that are not wholly up have series.
 func TestMetricsOfManyEndpoints(t *testing.T) {
-	f := night(t)
-	services := []rota.Service{service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12")}
+	f := statustest.Night(t)
+	services := []rota.Service{statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12")}
 	for i := range MaxEndpointMetrics / 2 {
-		v := service(fmt.Sprintf("s%d.example.org", i), fmt.Sprintf("10.0.%d.%d", i/250, 1+i%250), fmt.Sprintf("10.1.%d.%d", i/250, 1+i%250))
+		v := statustest.Service(fmt.Sprintf("s%d.example.org", i), fmt.Sprintf("10.0.%d.%d", i/250, 1+i%250), fmt.Sprintf("10.1.%d.%d", i/250, 1+i%250))
 		for j := range v.Endpoints {
 			v.Endpoints[j].Checks = nil // so they are up
 		}
 		services = append(services, v)
 	}
-	at := t0.Add(time.Hour)
+	at := statustest.Start.Add(time.Hour)
 	c := NewCollector(CollectorOptions{Source: f, Records: f.Records, Now: func() time.Time { return at }})
-	f.must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: services}})
+	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(c)
 	o := options(t, f)
@@ -97,8 +98,8 @@ func TestMetricsOfManyEndpoints(t *testing.T) {
 	if n := len(c.count(f.State())); n > 0 {
 		t.Errorf("%d endpoints are counted that have no series", n)
 	}
-	f.must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: services[1:3]}})
-	f.must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: services[1:4]}})
+	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:3]}})
+	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:4]}})
 	if n := len(c.count(f.State())); n != 2 {
 		t.Errorf("after an edit that left few services, the answers of %d new endpoints are counted, want 2", n)
 	}

@@ -7,11 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestLoginByCode(t *testing.T) {
-	const tCodeLife, tMaxCodes = 5 * time.Minute, 100
-	o := options(t, night(t))
+	const codeLife, maxCodes = 5 * time.Minute, 100
+	o := options(t, statustest.Night(t))
 	now := o.Now()
 	o.Now, o.Listen = func() time.Time { return now }, "127.0.0.1:0"
 	s := withPages(t, o)
@@ -57,25 +60,25 @@ func TestLoginByCode(t *testing.T) {
 		}
 	}
 	late := code()
-	now = now.Add(tCodeLife)
+	now = now.Add(codeLife)
 	for name, c := range map[string]string{"used": one, "late": late, "wrong": strings.Repeat("A", len(one)), "none": ""} {
 		if got, err := use(s, c); err == nil || got != "" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
-	for range tMaxCodes {
+	for range maxCodes {
 		code()
 	}
 	if w := post(s, "/api/v1/logins", "{}"); w.Code != 429 {
 		t.Errorf("without limit: %d", w.Code)
 	}
-	now = now.Add(tCodeLife)
+	now = now.Add(codeLife)
 	code()
 }
 
 // Who gets a code with a token has a session of the token, which ends with it.
 func TestLoginByCodeOfToken(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Listen = "127.0.0.1:0"
 	s := server(t, o)
 	if err := s.Listen(t.Context()); err != nil {
@@ -102,7 +105,7 @@ func TestLoginByCodeOfToken(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	late := code()
-	if err := s.Admit(Admission{Tokens: tokens(t)[:1]}); err != nil {
+	if err := s.Admit(auth.Admission{Tokens: tokens(t)[:1]}); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := whoAmI(), (WhoAmI{Name: "anonymous", Role: "none", Version: "v1.2.3"}); !reflect.DeepEqual(got, want) {
@@ -114,7 +117,7 @@ func TestLoginByCodeOfToken(t *testing.T) {
 }
 
 func TestLoginNeedsAnAddress(t *testing.T) {
-	if w := post(server(t, options(t, night(t))), "/api/v1/logins", "{}"); w.Code != 404 || !strings.Contains(w.Body.String(), "set it in the configuration") {
+	if w := post(server(t, options(t, statustest.Night(t))), "/api/v1/logins", "{}"); w.Code != 404 || !strings.Contains(w.Body.String(), "set it in the configuration") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 func (in *FilterInput) all() bool { return in.Match == "" && len(in.Label) == 0 }
@@ -151,19 +152,19 @@ func distance(a, b string) int {
 }
 
 // matchToOverride is Matcher.Match for new overrides, which also knows rota.DeadPrefix.
-func matchToOverride(v *view, match string) ([]rota.EndpointID, error) {
+func matchToOverride(v *status.View, match string) ([]rota.EndpointID, error) {
 	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
-	ids, err := v.state.Matcher().Match(pattern)
+	ids, err := v.State.Matcher().Match(pattern)
 	if err != nil {
-		return nil, noMatch(v.state, pattern, err)
+		return nil, noMatch(v.State, pattern, err)
 	}
 	if !onlyDead {
-		return withWholeAliases(v.state, ids)
+		return withWholeAliases(v.State, ids)
 	}
-	if ids = v.onlyDead(ids); len(ids) == 0 {
+	if ids = v.OnlyDead(ids); len(ids) == 0 {
 		return nil, problem(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
 	}
-	return withWholeAliases(v.state, ids)
+	return withWholeAliases(v.State, ids)
 }
 
 // withWholeAliases leaves out the addresses of each alias of which ids has only some, because an override of these would change nothing.
@@ -173,7 +174,7 @@ func withWholeAliases(st *rota.State, ids []rota.EndpointID) ([]rota.EndpointID,
 		named[id], services[id.Service] = true, true
 	}
 	var refusal error
-	for svc := range servicesAmong(st, services) {
+	for svc := range status.ServicesAmong(st, services) {
 		partial := map[rota.Name]bool{}
 		for _, e := range svc.Endpoints {
 			if e.Alias && !named[rota.EndpointID{Service: svc.Name, Address: e.Address}] {

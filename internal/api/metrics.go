@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // CollectorOptions configure a Collector. Source is required.
@@ -19,7 +20,7 @@ type CollectorOptions struct {
 	Source       Source
 	Records      func(after uint64, limit int) []rota.Record // as in Options
 	Reports      func() []*rota.Report                       // as in Options
-	Cluster      func() ClusterStatus                        // as in Options
+	Cluster      func() status.ClusterStatus                 // as in Options
 	VantageStats func() []rota.VantageStats                  // as in Options
 	Node         string                                      // this node's name
 	Version      string
@@ -148,8 +149,8 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect computes all metrics from the same state.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
-	v := (&Sources{Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster}).view()
-	s := v.state
+	v := (&status.Sources{Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster}).View()
+	s := v.State
 	w := MetricWriter{out}
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
 	w.Gauge("rota_state_index", "Index of the last event in the state.", float64(s.Index()))
@@ -159,7 +160,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	byAction := map[rota.Action]int{rota.ActionDrain: 0, rota.ActionMaintenance: 0, rota.ActionForceUp: 0, rota.ActionForceDown: 0}
 	under := rota.EndpointID{}
 	for _, o := range s.Overrides() { // sorted by endpoint; the first one of each is in effect
-		if o.Endpoint != under && s.IsActive(&o, v.now) {
+		if o.Endpoint != under && s.IsActive(&o, v.Now) {
 			under = o.Endpoint
 			byAction[o.Action]++
 		}
@@ -168,9 +169,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		w.Gauge("rota_overrides", "Endpoints under an override.", float64(n), "action", string(a))
 	}
 
-	vs := v.vantages(c.o.VantageStats())
-	disagreements := v.countOpinions(vs.Items)
-	if v.hasAllReports {
+	vs := v.Vantages(c.o.VantageStats())
+	disagreements := v.CountOpinions(vs.Items)
+	if v.HasAllReports {
 		w.Gauge("rota_vantage_voting", "Votes that count now.", float64(vs.Voting))
 	}
 	w.Gauge("rota_vantage_quorum", "Votes that a change of verdict needs.", float64(vs.Need))
@@ -179,7 +180,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	}
 
 	c.geoIP(w)
-	if v.removed {
+	if v.Removed {
 		return // this node was removed from the cluster, so its services are out of date
 	}
 	endpoints := s.Catalog().CountAllEndpoints()
@@ -191,11 +192,11 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	for _, d := range disagreements {
 		disputed[d.Service] = d.Split > 0
 	}
-	silent := v.unreadableTargets()
+	silent := v.UnreadableTargets()
 	if reduced {
 		left := maxServiceMetrics
-		for svc := range servicesAmong(s, v.unusual()) {
-			if disputed[svc.Name] || v.needsAttention(svc, s.Selection(svc.Name), silent) {
+		for svc := range status.ServicesAmong(s, v.Unusual()) {
+			if disputed[svc.Name] || v.NeedsAttention(svc, s.Selection(svc.Name), silent) {
 				c.service(v, svc, disputed[svc.Name], silent, false, w)
 				if left--; left == 0 {
 					break
@@ -235,17 +236,17 @@ func (c *Collector) geoIP(w MetricWriter) {
 
 // vantage sends the metrics of a vantage. Without its report there are none, so that nobody takes a missing report for
 // a fault.
-func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
+func (c *Collector) vantage(v *status.View, x status.VantageView, w MetricWriter) {
 	if x.State == "unknown" {
 		return
 	}
 	labels := []string{"vantage", x.Vantage}
 	if !x.Report.IsZero() {
-		w.Gauge("rota_vantage_report_age_seconds", "Since its last report was taken in; absent while there was none.", v.now.Sub(x.Report).Seconds(), labels...)
+		w.Gauge("rota_vantage_report_age_seconds", "Since its last report was taken in; absent while there was none.", v.Now.Sub(x.Report).Seconds(), labels...)
 	}
 	w.Time("rota_vantage_last_report_timestamp_seconds", "When the vantage was last heard; 0: never.", x.Report, labels...)
 	w.Bool("rota_vantage_abstains", "1 while it does not trust its own eyes and has no vote.", x.State == "abstaining", labels...)
-	if !v.hasAllReports {
+	if !v.HasAllReports {
 		return
 	}
 	w.Gauge("rota_vantage_failing_targets", "Targets that it holds up and that failed and are not forgiven yet.", float64(x.Failing), labels...)
@@ -265,8 +266,8 @@ func (c *Collector) vantage(v *view, x VantageView, w MetricWriter) {
 
 // service sends the metrics of a service. disputed: vantages disagree about at least one of its targets. unreadable has
 // the targets whose exporter cannot be read. With endpoints it also sends those of its endpoints.
-func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
-	sel := v.state.Selection(svc.Name)
+func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, unreadable map[rota.TargetID]bool, endpoints bool, w MetricWriter) {
+	sel := v.State.Selection(svc.Name)
 	if sel == nil {
 		return
 	}
@@ -288,7 +289,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 		if m.Health == rota.Draining {
 			draining++
 		}
-		switch override := v.overrideAction(svc.Name, m.Address); {
+		switch override := v.OverrideAction(svc.Name, m.Address); {
 		case override == rota.ActionForceUp, override == "" && m.Health == rota.Up:
 			expected++
 			available++
@@ -309,19 +310,19 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 				"service", name, "endpoint", m.Address.String(), "verdict", s.String())
 		}
 		w.Bool("rota_endpoint_verdict_counts", "0 while a person has spoken of the endpoint, its service is disabled, or it is down as expect_up expects, so that its verdict decides nothing.",
-			v.overrideAction(svc.Name, m.Address) == "" && !svc.Disabled && !expectation.Down(&m), "service", name, "endpoint", m.Address.String())
+			v.OverrideAction(svc.Name, m.Address) == "" && !svc.Disabled && !expectation.Down(&m), "service", name, "endpoint", m.Address.String())
 		w.Gauge("rota_endpoint_share", "Share of its weight that counts, 0 to 1.", min(1, float64(m.Counts())/float64(max(uint64(m.Weight)*100, 1))),
 			"service", name, "endpoint", m.Address.String())
 	}
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
-		if svc.Disabled || v.overrideAction(svc.Name, e.Address) != "" {
+		if svc.Disabled || v.OverrideAction(svc.Name, e.Address) != "" {
 			continue // a user already takes care of it
 		}
-		if disputed && v.isSplit(e) {
+		if disputed && v.IsSplit(e) {
 			split++
 		}
-		if v.observedReason(e) != "" {
+		if v.ObservedReason(e) != "" {
 			observed++
 		}
 		if len(unreadable) > 0 && slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return unreadable[e.Target(u).ID] }) {
@@ -336,7 +337,7 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	if svc.Policy.Failback == rota.FailbackManual {
 		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", sel.AwaitsFailback(), "service", name)
 	}
-	if unreachable, judged := v.unreachableFromRegion(svc); judged {
+	if unreachable, judged := v.UnreachableFromRegion(svc); judged {
 		w.Bool("rota_service_unreachable_from_region", "1 while the vantages of a site cannot reach an endpoint that is up; only with place and such vantages.", unreachable, "service", name)
 	}
 	// The first five have the same labels, so that queries can divide one by another.
@@ -347,13 +348,18 @@ func (c *Collector) service(v *view, svc *rota.Service, disputed bool, unreadabl
 	w.Gauge("rota_service_available_endpoints", "Of those expected, the ones that are up, or forced up.", float64(available), "service", name, "policy", policy)
 	w.Gauge("rota_service_missing_endpoints", "Of those expected, the ones that neither are up nor drain by their own word.", float64(missing), "service", name, "policy", policy)
 	w.Gauge("rota_service_draining_endpoints", "Endpoints that say themselves that they drain.", float64(draining), "service", name)
-	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.state.Health().Trials(svc.Name))), "service", name)
+	w.Gauge("rota_service_checks_on_trial", "Checks that no endpoint has passed since they are new.", float64(len(v.State.Health().Trials(svc.Name))), "service", name)
 	w.Gauge("rota_service_observed_down_endpoints", "Endpoints that a check finds down which decides nothing, without those of which a person has spoken.", float64(observed), "service", name)
 	w.Gauge("rota_service_unlearnt_endpoints", "Endpoints of which an exporter, an agent or a command does not say how they are.", float64(unlearnt), "service", name)
 	w.Bool("rota_service_disabled", "1 while neither verdicts nor time change its answer.", svc.Disabled, "service", name)
 	w.Gauge("rota_service_published_endpoints", "Endpoints whose addresses publishers get.", float64(published), "service", name)
-	if v.hasAllReports {
+	if v.HasAllReports {
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}
 	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
+}
+
+func configured(sel *rota.Selection, a netip.Addr) bool {
+	m := sel.Candidate(a)
+	return m != nil && m.Cause != rota.CauseRemoved && m.Cause != rota.CauseReplaced
 }

@@ -14,7 +14,8 @@ import (
 
 type collects func(MetricWriter)
 
-func (collects) Describe(chan<- *prometheus.Desc)       {}
+func (collects) Describe(chan<- *prometheus.Desc) {}
+
 func (c collects) Collect(out chan<- prometheus.Metric) { c(MetricWriter{out}) }
 
 func scraped(f func(MetricWriter)) *httptest.ResponseRecorder {

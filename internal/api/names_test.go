@@ -6,32 +6,22 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
-
-func TestNameLimit(t *testing.T) {
-	l := NameLimit{"www.example.org.", "*.shop.example.org."}
-	for n, want := range map[rota.Name]bool{
-		"www.example.org.": true, "a.shop.example.org.": true, "a.b.shop.example.org.": true, "*.shop.example.org.": true,
-		"shop.example.org.": false, "a.www.example.org.": false, "a.myshop.example.org.": false, "*.example.org.": false, ".": false,
-	} {
-		if l.allows(n) != want {
-			t.Errorf("%s: want %v", n, want)
-		}
-	}
-}
 
 // At each route, a token for one name neither sees nor changes another service that has the same endpoints.
 func TestTokenLimitedToNames(t *testing.T) {
-	x := withPolicy(t, rota.Policy{})
+	x := statustest.WithPolicy(t, rota.Policy{})
 	own := *x.State().Service("api.example.org.")
 	other := own
 	other.Name = "other.example.org."
-	x.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{own, other}}})
-	added := &rota.Added{Service: service("other.example.org", "192.0.2.9"), Definition: rota.Definition{Endpoints: []rota.AddedEndpoint{{Key: "192.0.2.9"}}}}
-	x.must(t, rota.Event{At: t0, Kind: rota.EventService, Added: []rota.AddedChange{x.State().Revision().ChangeTo(added)}})
+	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{own, other}}})
+	added := &rota.Added{Service: statustest.Service("other.example.org", "192.0.2.9"), Definition: rota.Definition{Endpoints: []rota.AddedEndpoint{{Key: "192.0.2.9"}}}}
+	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventService, Added: []rota.AddedChange{x.State().Revision().ChangeTo(added)}})
 	o := optionsOf(x)
-	o.Tokens[1].Names = NameLimit{own.Name, "othe.example.org."}
+	o.Tokens[1].Names = auth.NameLimit{own.Name, "othe.example.org."}
 	o.Plan = func(context.Context, string) ([]Plan, error) {
 		return []Plan{{Zone: "example.org.", Unchanged: []rota.RRset{{Name: own.Name, Type: rota.TypeA}, {Name: other.Name, Type: rota.TypeA}}}}, nil
 	}
@@ -57,7 +47,7 @@ func TestTokenLimitedToNames(t *testing.T) {
 			r.Header.Set("Content-Type", "application/json")
 			r.Header.Set("Authorization", "Bearer "+operatorToken)
 			w := call(s, r)
-			refused := access != AccessPublic && (!s.limited[pattern] || foreign && (method != "GET" || strings.Contains(pattern+input, "{name}")))
+			refused := access != auth.AccessPublic && (!s.limited[pattern] || foreign && (method != "GET" || strings.Contains(pattern+input, "{name}")))
 			if refused != (w.Code == 403) || w.Code == 500 || !foreign && strings.Contains(w.Body.String(), "other.example") {
 				t.Errorf("%s with %s: %d %.300s", pattern, name, w.Code, w.Body)
 			}
@@ -68,21 +58,5 @@ func TestTokenLimitedToNames(t *testing.T) {
 	}
 	if _, err := s.Auth.SignIn(httptest.NewRecorder(), httptest.NewRequest("POST", "/login", nil), operatorToken); err == nil {
 		t.Error("a browser can sign in")
-	}
-}
-
-// A session or a stream ends when its token is limited to names.
-func TestNewLimitEndsWhatLasts(t *testing.T) {
-	token, err := NewToken("ops", RoleOperator, "operator-0123456789abcdef")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, token.Names = range []NameLimit{nil, {"www.example.org."}} {
-		now := admission{guard: guard{tokens: []Token{token}}}
-		signedIn := now.roleOf(&session{name: "ops", token: token.hash}) != RoleNone
-		streams := now.stillAdmits(&longRequest{caller: caller{role: RoleOperator, actor: "token:ops", token: token.hash}})
-		if want := token.Names == nil; signedIn != want || streams != want {
-			t.Errorf("limited to %v: the session goes on: %v, the stream: %v", token.Names, signedIn, streams)
-		}
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // The results of a test come before the server or a client gives up, also if a receiver is silent.
 func TestSilentReceiverHasResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := options(t, newFold())
+		o := options(t, statustest.NewLog())
 		o.TestReceivers = func(ctx context.Context, _, _ string) []ReceiverTest {
 			select {
 			case <-ctx.Done():

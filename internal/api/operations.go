@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // fromBody makes a handler of a method that pages call, too. Its input is the body of the request.
@@ -51,10 +52,10 @@ func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
 }
 
 // viewAfter returns the view with the state as it would be after an event.
-func viewAfter(v *view, e rota.Event) (*view, error) {
-	state, err := stateAfter(v.state, e)
+func viewAfter(v *status.View, e rota.Event) (*status.View, error) {
+	state, err := stateAfter(v.State, e)
 	if err != nil {
 		return nil, err
 	}
-	return v.withState(state), nil
+	return v.WithState(state), nil
 }

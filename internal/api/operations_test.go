@@ -9,11 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // A dry run changes nothing, and answers as the same request without dry_run does afterwards.
 func TestDryRun(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	s := server(t, options(t, f))
 	lift := func(query string) *httptest.ResponseRecorder {
 		return call(s, asUnix(httptest.NewRequest("DELETE", "/api/v1/overrides?match="+query, nil)))
@@ -63,7 +64,7 @@ func TestDryRun(t *testing.T) {
 
 // Pages call the operations with what a browser sent, which huma has not checked.
 func TestLimitsOfOperations(t *testing.T) {
-	s := server(t, options(t, night(t)))
+	s := server(t, options(t, statustest.Night(t)))
 	long := strings.Repeat("*", 301)
 	_, err1 := s.Writer.SetOverride(t.Context(), OverrideRequest{Match: long, Action: "drain", Reason: "x"})
 	_, err2 := s.Writer.LiftOverride(t.Context(), LiftRequest{Match: long})

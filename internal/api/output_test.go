@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // furnish adds one item to every list and map in v, down to a depth. It sets all pointers, since those may be null.
@@ -66,7 +68,7 @@ func nulls(b []byte) []string {
 
 // No type of the API's answers has null instead of an empty list, at any depth.
 func TestListsAreNeverNull(t *testing.T) {
-	s := server(t, options(t, night(t)))
+	s := server(t, options(t, statustest.Night(t)))
 	s.mux = http.NewServeMux() // register the routes again to get the types in their schemas
 	a := s.newAPI()
 	s.routes(a)
@@ -101,10 +103,10 @@ func TestListsAreNeverNull(t *testing.T) {
 
 // No GET route returns null for an empty list.
 func TestRoutesListNothing(t *testing.T) {
-	f := newFold()
+	f := statustest.NewLog()
 	o := options(t, f)
-	o.Publishers, o.NameServer, o.Reports = nil, func() NameServer { return NameServer{} }, nil
-	f.must(t, rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{{Name: "www.example.org.", TTL: 30}}}})
+	o.Publishers, o.NameServer, o.Reports = nil, func() status.NameServer { return status.NameServer{} }, nil
+	f.Must(t, rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{{Name: "www.example.org.", TTL: 30}}}})
 	s := server(t, o)
 	read := 0
 	for pattern := range s.access {

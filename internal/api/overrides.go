@@ -13,7 +13,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -58,7 +60,7 @@ func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 // SetOverride sets overrides in the name of the request's caller.
 func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*OverrideReply, error) {
 	v := s.view()
-	e, err := s.requestedOverride(callerOf(ctx), v, req)
+	e, err := s.requestedOverride(auth.CallerOf(ctx), v, req)
 	if err != nil {
 		return nil, err
 	}
@@ -66,34 +68,34 @@ func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 }
 
 // requestedOverride returns the event for a request, or why the request is refused.
-func (s *Writer) requestedOverride(c caller, v *view, req OverrideRequest) (e rota.Event, err error) {
-	o, err := req.parse(v.now)
-	if err := cmp.Or(checkLengths(req), s.takesOrders(), err, c.checkMatch(v.state, strings.TrimPrefix(req.Match, rota.DeadPrefix))); err != nil {
+func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRequest) (e rota.Event, err error) {
+	o, err := req.parse(v.Now)
+	if err := cmp.Or(checkLengths(req), s.takesOrders(), err, c.CheckMatch(v.State, strings.TrimPrefix(req.Match, rota.DeadPrefix))); err != nil {
 		return e, err
 	}
 	ids, err := matchToOverride(v, req.Match)
 	if err != nil {
 		return e, err
 	}
-	if o.Author = c.author(req.Author); o.Author == rota.PlannedAuthor || o.Author == rota.FailoverAuthor {
+	if o.Author = c.Author(req.Author); o.Author == rota.PlannedAuthor || o.Author == rota.FailoverAuthor {
 		return e, problem(http.StatusUnprocessableEntity, "author %q: a failover or planned maintenance has this name; choose another", o.Author)
 	}
 	if len(ids) > 1 && !strings.HasPrefix(req.Match, rota.DeadPrefix) { // which would name others later
 		o.Match = req.Match
 	}
-	e = overrideEvent(v.state, c, o, ids)
+	e = overrideEvent(v.State, c, o, ids)
 	if o.Action != rota.ActionForceUp && !req.Force {
-		if held := refusalReason(v.state, e, e.At); held != "" {
+		if held := refusalReason(v.State, e, e.At); held != "" {
 			return e, huma.NewError(http.StatusConflict, held) // not shortened, whatever its length
 		}
-		e.Guarded = keepsEachAuthor(v.state)
+		e.Guarded = keepsEachAuthor(v.State)
 	}
 	return e, nil
 }
 
 // overrideEvent returns the event that gives endpoints an override.
-func overrideEvent(st *rota.State, c caller, o rota.Override, ids []rota.EndpointID) rota.Event {
-	e := rota.Event{At: o.Set, Kind: rota.EventOverride, Actor: c.actor, Reason: o.Reason}
+func overrideEvent(st *rota.State, c auth.Caller, o rota.Override, ids []rota.EndpointID) rota.Event {
+	e := rota.Event{At: o.Set, Kind: rota.EventOverride, Actor: c.Actor, Reason: o.Reason}
 	if keepsEachAuthor(st) {
 		e.Author = o.Author
 	}
@@ -107,17 +109,17 @@ func overrideEvent(st *rota.State, c caller, o rota.Override, ids []rota.Endpoin
 }
 
 // setOverrides appends an event of overrideEvent, and says what it has done.
-func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun, here bool) (*OverrideReply, error) {
+func (s *Writer) setOverrides(ctx context.Context, v *status.View, e rota.Event, dryRun, here bool) (*OverrideReply, error) {
 	overrides, author, action, now := e.Overrides, e.Overrides[0].Author, e.Overrides[0].Action, e.At
 	ids := make([]rota.EndpointID, len(overrides))
 	for i, o := range overrides {
 		ids[i] = o.Endpoint
 	}
-	reply := func(after *view, event uint64) *OverrideReply {
-		standing := slices.DeleteFunc(standingOverrides(after.state, after.now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
-		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.state, v.now, e), Standing: standing, Answers: servicesOf(after, ids)}
+	reply := func(after *status.View, event uint64) *OverrideReply {
+		standing := slices.DeleteFunc(standingOverrides(after.State, after.Now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
+		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing, Answers: servicesOf(after, ids)}
 		if action != rota.ActionForceUp {
-			out.StillAnswered = stillServing(after.state, ids)
+			out.StillAnswered = stillServing(after.State, ids)
 		}
 		return out
 	}
@@ -130,13 +132,13 @@ func (s *Writer) setOverrides(ctx context.Context, v *view, e rota.Event, dryRun
 	}
 	e, local, err := s.order(ctx, e, here)
 	if errors.Is(err, rota.ErrHeld) { // another override was set at the same time
-		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().state, e, now), "held: no address that serves would be left; with --force they are taken out"))
+		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().State, e, now), "held: no address that serves would be left; with --force they are taken out"))
 	}
 	if err != nil {
 		return nil, appendProblem(err)
 	}
 	if s.source.State().Index() < e.Index { // this node does not have the event yet, so it does not know the new answers
-		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []ServiceView{}}, nil
+		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []status.ServiceView{}}, nil
 	}
 	out := reply(s.view(), e.Index)
 	out.Local = local
@@ -295,28 +297,28 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
-	c, v := callerOf(ctx), s.view()
-	if err := c.checkMatch(v.state, in.Match); err != nil {
+	c, v := auth.CallerOf(ctx), s.view()
+	if err := c.CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
 	}
-	ids, err := v.state.Matcher().Match(in.Match)
+	ids, err := v.State.Matcher().Match(in.Match)
 	if err != nil {
-		if ids = overriddenNamed(v.state, in.Match); len(ids) == 0 {
-			return nil, noMatch(v.state, in.Match, err)
+		if ids = overriddenNamed(v.State, in.Match); len(ids) == 0 {
+			return nil, noMatch(v.State, in.Match, err)
 		}
 	}
 	ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool {
-		return !slices.ContainsFunc(v.state.OverridesOf(id), func(o rota.Override) bool { return v.state.IsActive(&o, v.now) })
+		return !slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
 	})
 	if len(ids) == 0 {
 		return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)
 	}
-	author, whose := c.author(in.Author), ""
-	if keepsEachAuthor(v.state) && !in.Everyone {
+	author, whose := c.Author(in.Author), ""
+	if keepsEachAuthor(v.State) && !in.Everyone {
 		whose = author
-		others, all := standingOverrides(v.state, v.now, ids, author), ids
-		if ids = overriddenBy(v.state, all, author); len(ids) == 0 { // a person may end planned maintenance, but the end of a deploy does not
-			if planned := overriddenBy(v.state, all, rota.PlannedAuthor); len(planned) > 0 {
+		others, all := standingOverrides(v.State, v.Now, ids, author), ids
+		if ids = overriddenBy(v.State, all, author); len(ids) == 0 { // a person may end planned maintenance, but the end of a deploy does not
+			if planned := overriddenBy(v.State, all, rota.PlannedAuthor); len(planned) > 0 {
 				ids, whose = planned, rota.PlannedAuthor
 			}
 		}
@@ -328,14 +330,14 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		}
 	}
 	reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
-	return s.lift(ctx, v, rota.Event{Actor: c.actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
+	return s.lift(ctx, v, rota.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
 }
 
 // lift appends e as an EventLift, and says what it has done.
-func (s *Writer) lift(ctx context.Context, v *view, e rota.Event, dryRun, here bool) (_ *OverrideReply, err error) {
-	e.At, e.Kind = v.now.UTC().Round(0), rota.EventLift
+func (s *Writer) lift(ctx context.Context, v *status.View, e rota.Event, dryRun, here bool) (_ *OverrideReply, err error) {
+	e.At, e.Kind = v.Now.UTC().Round(0), rota.EventLift
 	ids, whose := e.Lift, e.Author
-	var after *view
+	var after *status.View
 	var local *LocalOrder
 	if dryRun {
 		after, err = viewAfter(v, e)
@@ -345,9 +347,9 @@ func (s *Writer) lift(ctx context.Context, v *view, e rota.Event, dryRun, here b
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.state, after.now, ids, ""), Answers: servicesOf(after, ids)}
+	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, ""), Answers: servicesOf(after, ids)}
 	for _, id := range ids {
-		for _, o := range v.state.OverrideRules().Lifts(id, whose) {
+		for _, o := range v.State.OverrideRules().Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)
 		}
 	}
@@ -374,14 +376,14 @@ func overriddenBy(st *rota.State, ids []rota.EndpointID, author string) []rota.E
 }
 
 // servicesOf returns the services of these endpoints.
-func servicesOf(v *view, ids []rota.EndpointID) []ServiceView {
-	out := []ServiceView{}
+func servicesOf(v *status.View, ids []rota.EndpointID) []status.ServiceView {
+	out := []status.ServiceView{}
 	for i, id := range ids {
 		if i > 0 && ids[i-1].Service == id.Service {
 			continue
 		}
-		if svc := v.state.Service(id.Service); svc != nil {
-			out = append(out, v.service(svc))
+		if svc := v.State.Service(id.Service); svc != nil {
+			out = append(out, v.Service(svc))
 		}
 	}
 	return out

@@ -7,26 +7,28 @@ import (
 	"net/url"
 	"os/user"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // Caller is the sender of a request, as pages show it.
 type Caller struct {
-	Name    string // of the token or the user; anonymous if there is neither
-	Role    Role   // in this request
-	Session Role   // with which the browser has signed in; RoleNone: it has not
-	Tab     string // for TabParameter in the links of the page; empty: the request did not have it, so that it may only read
+	Name    string    // of the token or the user; anonymous if there is neither
+	Role    auth.Role // in this request
+	Session auth.Role // with which the browser has signed in; RoleNone: it has not
+	Tab     string    // for TabParameter in the links of the page; empty: the request did not have it, so that it may only read
 }
 
 // CallerOf returns the caller of the request that a handler works on.
 func CallerOf(ctx context.Context) Caller {
-	c := callerOf(ctx)
-	return Caller{Name: c.author(""), Role: c.role, Session: c.sessionRole, Tab: c.tab()}
+	c := auth.CallerOf(ctx)
+	return Caller{Name: c.Author(""), Role: c.Role, Session: c.SessionRole, Tab: c.Tab()}
 }
 
 // Handle adds a web page, or a form that it sends, to the server. Call it after New and before Run. Requests pass the same checks as those of the API.
 // The handler sets its own Content-Security-Policy. If metrics.prometheus.path uses the same path, the metrics keep it. Like http.ServeMux, Handle
 // panics if another page or the API has the pattern.
-func (s *Server) Handle(pattern string, access Access, h http.HandlerFunc) {
+func (s *Server) Handle(pattern string, access auth.Access, h http.HandlerFunc) {
 	if s.o.Registry != nil && conflict("GET "+s.o.MetricsPath, pattern) {
 		s.log.Warn("a web page is not available, because metrics.prometheus.path uses its path", "page", pattern)
 		return
@@ -59,15 +61,15 @@ func loadAgain(w http.ResponseWriter) {
 
 // refusePage answers a request for a page that was refused: a browser that has no right to see a page, or to send its form, is sent to the page for
 // signing in, and from there to the page with the form.
-func refusePage(w http.ResponseWriter, r *http.Request, bad *refusal) {
+func refusePage(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
 	// A form of another site is forbidden too, and signing in does not help it.
-	signIn := bad.status == http.StatusUnauthorized || bad.status == http.StatusMisdirectedRequest || bad.status == http.StatusForbidden && r.Method == http.MethodGet
+	signIn := bad.Status == http.StatusUnauthorized || bad.Status == http.StatusMisdirectedRequest || bad.Status == http.StatusForbidden && r.Method == http.MethodGet
 	if signIn && strings.Contains(r.Header.Get("Accept"), "text/html") {
 		w.Header().Set("Location", Root(r)+"login?next="+url.QueryEscape(LocalPath(PagePath(r))))
 		w.WriteHeader(http.StatusSeeOther)
 		return
 	}
-	say(w, bad.status, bad.detail)
+	say(w, bad.Status, bad.Detail)
 }
 
 // Root returns the relative address of the first page, as seen from the page of a request: ./ or ../ and so on. All links and redirects begin with it,
@@ -79,7 +81,7 @@ func Root(r *http.Request) string {
 // PagePath returns the path and query of a request, without TabParameter.
 func PagePath(r *http.Request) string {
 	u, query := *r.URL, r.URL.Query()
-	query.Del(TabParameter)
+	query.Del(auth.TabParameter)
 	u.RawQuery = query.Encode()
 	return u.RequestURI()
 }
@@ -99,7 +101,7 @@ func LocalPath(next string) string {
 // CallerName returns the name of the person or program whose request has this context, or "" if there is none. For a caller on the unix socket it
 // is the name of its user, as far as this machine knows it.
 func CallerName(ctx context.Context) string {
-	name := callerOf(ctx).author("")
+	name := auth.CallerOf(ctx).Author("")
 	if uid, ok := strings.CutPrefix(name, "unix:"); ok {
 		if u, err := user.LookupId(uid); err == nil {
 			return u.Username

@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // withPages returns a server with a page for viewers and a form for operators. Both answer with the caller.
@@ -15,8 +18,8 @@ func withPages(t *testing.T, o Options) *Server {
 	t.Helper()
 	s := server(t, o)
 	who := func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprintf(w, "%+v", CallerOf(r.Context())) }
-	s.Handle("GET /cluster", AccessKnown, who)
-	s.Handle("POST /cluster", AccessOperator, who)
+	s.Handle("GET /cluster", auth.AccessKnown, who)
+	s.Handle("POST /cluster", auth.AccessOperator, who)
 	return s
 }
 
@@ -33,7 +36,7 @@ func browser(method, path, body string, headers ...string) *http.Request {
 }
 
 func TestPagesPassTheSameChecks(t *testing.T) {
-	s := withPages(t, options(t, night(t)))
+	s := withPages(t, options(t, statustest.Night(t)))
 	for name, c := range map[string]struct {
 		r    *http.Request
 		code int
@@ -62,7 +65,7 @@ func TestPagesPassTheSameChecks(t *testing.T) {
 
 // Browsers send no cookie when they follow a link on another site, so they load the page again.
 func TestLinkOnAnotherSite(t *testing.T) {
-	s := withPages(t, options(t, night(t)))
+	s := withPages(t, options(t, statustest.Night(t)))
 	follow := func(path, site, destination string) string {
 		r := browser("GET", path, "", "Sec-Fetch-Site", site, "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", destination)
 		return call(s, r).Header().Get("Refresh")
@@ -77,7 +80,7 @@ func TestLinkOnAnotherSite(t *testing.T) {
 
 // The metrics may have any path, also that of a page.
 func TestMetricsKeepTheirPath(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Registry, o.MetricsPath = prometheus.NewRegistry(), "/cluster"
 	s := withPages(t, o)
 	if w := get(s, "/cluster"); w.Code != 200 || strings.Contains(w.Body.String(), "Name:") {

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 type planInput struct {
@@ -30,7 +32,7 @@ type Forced struct {
 }
 
 // plans returns what publishers would write now. It reads their DNS.
-func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*view, []Plan, error) {
+func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*status.View, []Plan, error) {
 	if s.makePlans == nil {
 		return nil, nil, problem(http.StatusNotFound, "no publisher is configured")
 	}
@@ -48,7 +50,7 @@ func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*view, []Plan, 
 		return nil, nil, problem(http.StatusServiceUnavailable, "another plan is being made")
 	}
 	v := s.view()
-	if p := in.Publisher; p != "" && !v.publishers.has(p) {
+	if p := in.Publisher; p != "" && !v.Publishers.Has(p) {
 		return nil, nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
 	all, err := s.makePlans(ctx, in.Publisher)
@@ -64,7 +66,7 @@ func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*view, []Plan, 
 	for i := range all {
 		p := &all[i]
 		p.Error, p.Owner, p.Offer = rota.CleanText(p.Error), rota.CleanReason("%s", p.Owner), rota.CleanReason("%s", p.Offer)
-		p.Forced = forcedNames(v.state, v.now, p.Publisher, p.Zone)
+		p.Forced = forcedNames(v.State, v.Now, p.Publisher, p.Zone)
 	}
 	return v, all, nil
 }
@@ -89,7 +91,7 @@ func (s *Diagnostics) plan(ctx context.Context, in *planInput) (*List[Plan], err
 	if err != nil {
 		return nil, err
 	}
-	return list(v.state, allowedOfPlans(callerOf(ctx).names, all)), nil
+	return list(v.State, allowedOfPlans(auth.CallerOf(ctx).Names, all)), nil
 }
 
 // RecordView is an RRset that rota maintains in a DNS, as it is there.
@@ -189,7 +191,7 @@ func (s *Diagnostics) records(ctx context.Context, in *recordsInput) (*RecordLis
 	if err != nil {
 		return nil, err
 	}
-	out := &RecordList{Index: v.state.Index(), At: v.state.At()}
+	out := &RecordList{Index: v.State.Index(), At: v.State.At()}
 	out.Items, out.Unread = recordsOf(all, s.history(0, 0))
 	if in.State != "" {
 		out.Items = slices.DeleteFunc(out.Items, func(r RecordView) bool { return r.State != in.State })

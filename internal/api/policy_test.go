@@ -9,41 +9,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
-// withPolicy returns a cluster in which api.example.org has a policy and three endpoints, which are up. The last one has priority 2.
-func withPolicy(t *testing.T, p rota.Policy) *troubled {
-	x := newTroubled(t)
-	svc := service("api.example.org", "192.0.2.20", "192.0.2.21", "192.0.2.22")
-	svc.Policy, svc.Safety.MinHold = p, 0
-	for i := range svc.Endpoints {
-		svc.Endpoints[i].Priority = uint16(1 + i/2)
-	}
-	x.must(t, rota.Event{At: t0, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
-	spec := x.spec()
-	spec.Services[0] = svc
-	x.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: spec})
-	return x
-}
-
-func (x *troubled) recover(after time.Duration, address string) {
-	delete(x.down, address)
-	v := verdict(address, rota.Up, "")
-	v.Since = t0.Add(after)
-	x.must(x.T, rota.Event{At: v.Since, Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
-}
-
 // says checks the status of the service, the beginning of the list of problems, and the sum of each of some of its metrics.
-func says(x *troubled, status, problems string, metrics map[string]float64) {
+func says(x *statustest.Cluster, want, problems string, metrics map[string]float64) {
 	x.Helper()
-	if got := decode[ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/api.example.org")).Service; got.Status != status || status == "up" && len(got.Failing) > 0 {
-		x.Errorf("the status is %s, with %q; want %s", got.Status, got.Failing, status)
+	if got := decode[status.ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/api.example.org")).Service; got.Status != want || want == "up" && len(got.Failing) > 0 {
+		x.Errorf("the status is %s, with %q; want %s", got.Status, got.Failing, want)
 	}
-	if got := x.list(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
+	if got := x.List(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
 		x.Errorf("problems:\n%swant:\n%s", got, problems)
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewCollector(CollectorOptions{Source: x.fold, Records: x.Records, Reports: x.o.Reports, Now: x.o.Now}))
+	registry.MustRegister(NewCollector(CollectorOptions{Source: x.Log, Records: x.Records, Reports: x.Sources.Reports, Now: x.Sources.Now}))
 	families, err := registry.Gather()
 	if err != nil {
 		x.Fatal(err)
@@ -64,7 +44,7 @@ func says(x *troubled, status, problems string, metrics map[string]float64) {
 }
 
 func TestFailback(t *testing.T) {
-	x := withPolicy(t, rota.Policy{Failback: rota.FailbackManual})
+	x := statustest.WithPolicy(t, rota.Policy{Failback: rota.FailbackManual})
 	order := func(more, result, answer string) {
 		t.Helper()
 		got := decode[FailbackReply](t, post(serverOf(x), "/api/v1/failback", `{"services":["api.*"]`+more+`}`)).Services
@@ -73,11 +53,11 @@ func TestFailback(t *testing.T) {
 		}
 	}
 	const awaits = "rota_service_awaits_failback"
-	x.failAll(time.Minute, "192.0.2.20", "192.0.2.21")
+	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.21")
 	order(`,"dry_run":true`, "later", "192.0.2.22")
 	says(x, "degraded", "degraded api.example.org", map[string]float64{awaits: 0})
-	x.recover(5*time.Minute, "192.0.2.20")
-	x.recover(6*time.Minute, "192.0.2.21")
+	x.Recover(5*time.Minute, "192.0.2.20")
+	x.Recover(6*time.Minute, "192.0.2.21")
 	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
 	says(x, "up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a manual failback. Until then priority 2 serves: clients get 192.0.2.22. "+
 		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
@@ -87,7 +67,7 @@ func TestFailback(t *testing.T) {
 	}
 	order(`,"reason":"data is copied"`, "now", "192.0.2.20 192.0.2.21")
 	says(x, "up", "", map[string]float64{awaits: 0})
-	if got := EventText(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
+	if got := status.EventText(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
 		t.Errorf("the event reads %q", got)
 	}
 	order("", "nothing", "192.0.2.20 192.0.2.21")
@@ -97,16 +77,16 @@ func TestExpectUp(t *testing.T) {
 	metrics := func(missing, counting, unexpected float64) map[string]float64 {
 		return map[string]float64{"rota_service_missing_endpoints": missing, "rota_endpoint_verdict_counts": counting, "rota_service_unexpected_endpoints": unexpected}
 	}
-	x := withPolicy(t, rota.Policy{ExpectUp: 1})
-	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
+	x := statustest.WithPolicy(t, rota.Policy{ExpectUp: 1})
+	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.22")
 	says(x, "up", "", metrics(0, 1, 0))
-	x.recover(2*time.Minute, "192.0.2.20")
+	x.Recover(2*time.Minute, "192.0.2.20")
 	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up: 1, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
-	x.failAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
+	x.FailAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
 	says(x, "down", "down api.example.org", metrics(1, 3, 0))
 
-	x = withPolicy(t, rota.Policy{ExpectUp: 2})
-	x.failAll(time.Minute, "192.0.2.20", "192.0.2.22")
+	x = statustest.WithPolicy(t, rota.Policy{ExpectUp: 2})
+	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.22")
 	says(x, "degraded", "degraded api.example.org", metrics(1, 3, 0))
-	says(withPolicy(t, rota.Policy{ExpectUp: 4}), "degraded", "degraded api.example.org, for 10m0s: It has too few endpoints for expect_up: 4.", nil)
+	says(statustest.WithPolicy(t, rota.Policy{ExpectUp: 4}), "degraded", "degraded api.example.org, for 10m0s: It has too few endpoints for expect_up: 4.", nil)
 }

@@ -8,31 +8,33 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestProbeNow(t *testing.T) {
-	slow := check()
+	slow := statustest.Check()
 	slow.Name, slow.Timeout = "slow", time.Minute
-	f := newFold()
-	many := service("many.example.org", "192.0.2.1")
+	f := statustest.NewLog()
+	many := statustest.Service("many.example.org", "192.0.2.1")
 	for i := range maxProbedNow {
-		c := check()
+		c := statustest.Check()
 		c.Port = uint16(i + 1)
 		many.Endpoints[0].Checks = append(many.Endpoints[0].Checks, rota.Use{Check: &c})
 	}
-	patient := service("slow.example.org", "192.0.2.2")
+	patient := statustest.Service("slow.example.org", "192.0.2.2")
 	patient.Endpoints[0].Checks = []rota.Use{{Check: &slow}}
-	f.must(t, rota.Event{At: t0, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: vantages, Services: []rota.Service{
-		many, patient, service("www.example.org", "192.0.2.10", "192.0.2.11"),
+	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{
+		many, patient, statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11"),
 	}}})
 	o := options(t, f)
 	began, end := make(chan struct{}), make(chan struct{})
-	o.ProbeOnce = func(_ context.Context, t rota.Target) Probe {
+	o.ProbeOnce = func(_ context.Context, t rota.Target) status.Probe {
 		if t.Address.String() == "192.0.2.11" {
 			began <- struct{}{}
 			<-end
 		}
-		return Probe{}
+		return status.Probe{}
 	}
 	s := server(t, o)
 	ask := func(match string) (int, string) {

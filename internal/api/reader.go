@@ -7,19 +7,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
 type Reader struct {
 	o       Options
-	sources Sources
+	sources status.Sources
 	clients atomic.Pointer[rota.ClientMap] // the last one that explained a client
 }
 
 func newReader(o Options) *Reader {
 	s := &Reader{o: o}
-	s.sources = Sources{
+	s.sources = status.Sources{
 		Node: o.Node, Now: o.Now, State: o.LocalState, Records: s.Records, Reports: o.Reports, Cluster: o.Cluster,
 		Publishers: o.Publishers, NameServer: o.NameServer, Proof: o.Proof, Agreement: o.Agreement, Probes: o.Probes,
 		Frozen: o.Frozen, Answered: o.Answered, OrdersHere: o.AppendHere != nil,
@@ -28,42 +30,42 @@ func newReader(o Options) *Reader {
 }
 
 // View returns what this node knows now.
-func (s *Reader) View() *view { return s.sources.view() }
+func (s *Reader) View() *status.View { return s.sources.View() }
 
 // Services returns services and what they answer.
-func (s *Reader) Services(ctx context.Context, in *FilterInput) (*List[ServiceView], error) {
+func (s *Reader) Services(ctx context.Context, in *FilterInput) (*List[status.ServiceView], error) {
 	return s.listServices(ctx, &servicesInput{PageInput: PageInput{FilterInput: *in}})
 }
 
 // Service returns one service with its endpoints.
-func (s *Reader) Service(ctx context.Context, in *NameInput) (*ServiceDetail, error) {
+func (s *Reader) Service(ctx context.Context, in *NameInput) (*status.ServiceDetail, error) {
 	v := s.View()
-	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
+	if err := auth.CallerOf(ctx).CheckService(v.State, in.Name); err != nil {
 		return nil, err
 	}
-	svc, err := serviceNamed(v.state, in.Name)
+	svc, err := serviceNamed(v.State, in.Name)
 	if err != nil {
 		return nil, err
 	}
-	return v.detail(svc), nil
+	return v.Detail(svc), nil
 }
 
 // Checks returns targets, and what each vantage found.
-func (s *Reader) Checks(_ context.Context, in *FilterInput) (*List[CheckView], error) {
+func (s *Reader) Checks(_ context.Context, in *FilterInput) (*List[status.CheckView], error) {
 	return s.checks(&PageInput{FilterInput: *in}, false)
 }
 
 // maxTraced limits the checks in an answer with traces: each may have a dozen of some kilobytes.
 const maxTraced = 100
 
-func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[CheckView], error) {
+func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[status.CheckView], error) {
 	return s.checks(&PageInput{FilterInput: *in}, true)
 }
 
 // checks returns the targets that match a request, with or without traces of their probes.
-func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
+func (s *Reader) checks(in *PageInput, traces bool) (*List[status.CheckView], error) {
 	v := s.View()
-	wanted, err := wantedTargets(v.state, &in.FilterInput)
+	wanted, err := wantedTargets(v.State, &in.FilterInput)
 	if err != nil {
 		return nil, err
 	}
@@ -74,39 +76,39 @@ func (s *Reader) checks(in *PageInput, traces bool) (*List[CheckView], error) {
 	if found {
 		from++
 	}
-	out, next := []CheckView{}, ""
+	out, next := []status.CheckView{}, ""
 	for _, id := range wanted[from:] {
 		if in.full(len(out)) {
 			next = string(out[len(out)-1].Target)
 			break
 		}
-		if t, ok := v.state.Target(id); ok {
-			out = append(out, v.check(t, traces))
+		if t, ok := v.State.Target(id); ok {
+			out = append(out, v.Check(t, traces))
 		}
 	}
-	return page(v.state, out, next), nil
+	return page(v.State, out, next), nil
 }
 
 // Voters is Vantages without the counts, which take a look at every target.
-func (s *Reader) Voters() *VantageList { return new(s.View().vantages(nil)) }
+func (s *Reader) Voters() *status.VantageList { return new(s.View().Vantages(nil)) }
 
 // Vantages returns who votes.
-func (s *Reader) Vantages(context.Context, *noInput) (*VantageList, error) {
+func (s *Reader) Vantages(context.Context, *noInput) (*status.VantageList, error) {
 	v := s.View()
-	out := v.vantages(s.o.VantageStats())
-	v.countOpinions(out.Items)
-	v.countPastVotes(out.Items)
+	out := v.Vantages(s.o.VantageStats())
+	v.CountOpinions(out.Items)
+	v.CountPastVotes(out.Items)
 	return &out, nil
 }
 
 // Zones returns zones and who has them.
-func (s *Reader) Zones(context.Context, *noInput) (*List[ZoneView], error) {
+func (s *Reader) Zones(context.Context, *noInput) (*List[status.ZoneView], error) {
 	v := s.View()
-	return list(v.state, v.zones()), nil
+	return list(v.State, v.Zones()), nil
 }
 
-func (s *Reader) getNameServer(context.Context, *noInput) (*NameServer, error) {
-	ns := s.View().nameServer()
+func (s *Reader) getNameServer(context.Context, *noInput) (*status.NameServer, error) {
+	ns := s.View().NameServer()
 	if ns == nil {
 		return nil, problem(http.StatusNotFound, "rota answers no queries itself: dns is not configured")
 	}
@@ -118,9 +120,9 @@ type publishersInput struct {
 }
 
 // Publishers returns publishers and the state of their DNS.
-func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[PublisherStatus], error) {
+func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[status.PublisherStatus], error) {
 	v := s.View()
-	out := slices.Clone(v.publishers)
+	out := slices.Clone(v.Publishers)
 	for i := range out {
 		out[i].Zones = slices.Clone(out[i].Zones)
 		for j := range out[i].Zones {
@@ -131,18 +133,18 @@ func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[Publi
 			}
 		}
 	}
-	return list(v.state, out), nil
+	return list(v.State, out), nil
 }
 
 // Changes returns changes of answers and of DNS, oldest first.
-func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[ChangeView], error) {
+func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[status.ChangeView], error) {
 	v := s.View()
-	out := changes(s.withLocalRecords(in.After))
-	return list(v.state, out[max(0, len(out)-in.Limit):]), nil
+	out := status.Changes(s.withLocalRecords(in.After))
+	return list(v.State, out[max(0, len(out)-in.Limit):]), nil
 }
 
 // Cluster returns the state of this node and the cluster.
-func (s *Reader) Cluster(context.Context, *noInput) (*ClusterStatus, error) {
+func (s *Reader) Cluster(context.Context, *noInput) (*status.ClusterStatus, error) {
 	if s.o.Cluster == nil {
 		return nil, problem(http.StatusNotFound, "this node is in no cluster")
 	}
@@ -151,14 +153,14 @@ func (s *Reader) Cluster(context.Context, *noInput) (*ClusterStatus, error) {
 }
 
 // Explain returns why a name has its answer.
-func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*Explained, error) {
+func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explained, error) {
 	v := s.View()
-	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
+	if err := auth.CallerOf(ctx).CheckService(v.State, in.Name); err != nil {
 		return nil, err
 	}
-	svc, err := serviceNamed(v.state, in.Name)
-	if claimed := claimsAt(v.state, in.Name); err != nil && len(claimed) > 0 {
-		return v.explainClaim(claimed, in.Type), nil
+	svc, err := serviceNamed(v.State, in.Name)
+	if claimed := claimsAt(v.State, in.Name); err != nil && len(claimed) > 0 {
+		return v.ExplainClaim(claimed, in.Type), nil
 	}
 	if err != nil {
 		return nil, err
@@ -167,22 +169,22 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*Explained, err
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
-	x, ok := v.state.Explain(svc.Name, t)
+	x, ok := v.State.Explain(svc.Name, t)
 	if !ok {
 		return nil, problem(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
 	}
-	var out *Explained
+	var out *status.Explained
 	if in.Client == "" {
-		out = v.explainedForAll(svc, x)
+		out = v.ExplainForAll(svc, x)
 	} else {
-		subnet, err := ParseClient(in.Client)
+		subnet, err := status.ParseClient(in.Client)
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, "client %v", err)
 		}
-		out = v.explainedForClient(svc, t, subnet, func() *rota.ClientMap { return s.clientMap(v.state.Catalog().SiteMap()) })
+		out = v.ExplainForClient(svc, t, subnet, func() *rota.ClientMap { return s.clientMap(v.State.Catalog().SiteMap()) })
 	}
-	out.Client, out.Added = in.Client, addedView(v.state, svc.Name)
-	return allowedOfExplained(callerOf(ctx).names, out), nil
+	out.Client, out.Added = in.Client, addedView(v.State, svc.Name)
+	return allowedOfExplained(auth.CallerOf(ctx).Names, out), nil
 }
 
 type configOutput struct {
@@ -208,19 +210,19 @@ func (s *Reader) StateTime() time.Time { return s.o.LocalState().At() }
 
 func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
 	v := s.View()
-	return list(v.state, slices.Clone(v.state.Publishing().Instructed())), nil
+	return list(v.State, slices.Clone(v.State.Publishing().Instructed())), nil
 }
 
 // FreezeState returns what is frozen, and by whom.
-func (s *Reader) FreezeState(context.Context, *noInput) (*FreezeView, error) {
-	return s.View().freeze(), nil
+func (s *Reader) FreezeState(context.Context, *noInput) (*status.FreezeView, error) {
+	return s.View().Freeze(), nil
 }
 
 // Overrides returns the overrides that are in effect.
 func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[rota.Override], error) {
-	v, names := s.View(), callerOf(ctx).names
-	out := slices.DeleteFunc(v.state.Overrides(), func(o rota.Override) bool { return !v.state.IsActive(&o, v.now) || !names.allows(o.Endpoint.Service) })
-	return list(v.state, out), nil
+	v, names := s.View(), auth.CallerOf(ctx).Names
+	out := slices.DeleteFunc(v.State.Overrides(), func(o rota.Override) bool { return !v.State.IsActive(&o, v.Now) || !names.Allows(o.Endpoint.Service) })
+	return list(v.State, out), nil
 }
 
 // clientMap keeps the last map, because a new one reads the whole database.
@@ -242,30 +244,30 @@ type ProblemsInput struct {
 	Service string `query:"service" maxLength:"1100" doc:"Of the problems that only concern services, those of this one. The other problems are there, too."`
 }
 
-func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[Problem], error) {
+func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[status.Problem], error) {
 	v := s.View()
 	if in.Service == "" {
-		return list(v.state, v.problems()), nil
+		return list(v.State, v.Problems()), nil
 	}
-	svc, err := serviceNamed(v.state, in.Service)
+	svc, err := serviceNamed(v.State, in.Service)
 	if err != nil {
 		return nil, err
 	}
-	return list(v.state, v.problemsOf(svc)), nil
+	return list(v.State, v.ProblemsOf(svc)), nil
 }
 
 // Problems returns what is wrong, the worst first.
-func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[Problem], error) {
+func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[status.Problem], error) {
 	return s.listProblems(ctx, &ProblemsInput{})
 }
 
 // Summary returns the summary of a service, or of all if name is empty.
-func (s *Reader) Summary(name string) (*Summary, error) {
+func (s *Reader) Summary(name string) (*status.Summary, error) {
 	v := s.View()
 	if name == "" {
 		return v.Summary(nil), nil
 	}
-	svc, err := serviceNamed(v.state, name)
+	svc, err := serviceNamed(v.State, name)
 	if err != nil {
 		return nil, err
 	}
@@ -273,12 +275,12 @@ func (s *Reader) Summary(name string) (*Summary, error) {
 }
 
 // Maintenance returns the planned maintenance.
-func (s *Reader) Maintenance(context.Context, *noInput) (*List[MaintenanceView], error) {
+func (s *Reader) Maintenance(context.Context, *noInput) (*List[status.MaintenanceView], error) {
 	v := s.View()
-	return list(v.state, v.maintenance()), nil
+	return list(v.State, v.Maintenance()), nil
 }
 
-func (s *Reader) removedServices(context.Context, *noInput) (*List[RemovedService], error) {
+func (s *Reader) removedServices(context.Context, *noInput) (*List[status.RemovedService], error) {
 	v := s.View()
-	return list(v.state, v.removedServices()), nil
+	return list(v.State, v.RemovedServices()), nil
 }

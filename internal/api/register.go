@@ -15,6 +15,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -25,7 +26,7 @@ type Hosts struct {
 	report  func(context.Context, rota.EndpointReport) error
 	now     func() time.Time
 	log     *slog.Logger
-	changes rateLimit[string] // of registrations, by host
+	changes auth.RateLimit[string] // of registrations, by host
 }
 
 // RegisterRequest registers a host.
@@ -66,11 +67,11 @@ type Registrant struct {
 }
 
 // registrantOf returns which host the caller may register.
-func registrantOf(c caller) Registrant {
-	r := Registrant{Actor: c.actor, From: c.from}
-	if c.role == RoleAgent {
-		_, name, _ := strings.Cut(c.actor, "token:")
-		r.Host = cmp.Or(name, c.actor) // not a valid host name, so it matches none
+func registrantOf(c auth.Caller) Registrant {
+	r := Registrant{Actor: c.Actor, From: c.From}
+	if c.Role == auth.RoleAgent {
+		_, name, _ := strings.Cut(c.Actor, "token:")
+		r.Host = cmp.Or(name, c.Actor) // not a valid host name, so it matches none
 	}
 	return r
 }
@@ -97,7 +98,7 @@ func (s *Hosts) registrationOf(by Registrant, host, template string) (rota.Regis
 }
 
 func (s *Hosts) registerCaller(ctx context.Context, req RegisterRequest) (*RegisterReply, error) {
-	return s.Register(ctx, registrantOf(callerOf(ctx)), req)
+	return s.Register(ctx, registrantOf(auth.CallerOf(ctx)), req)
 }
 
 // Register registers a host. Its errors are errors of the API. It appends an event only if something changed.
@@ -185,7 +186,7 @@ func (s *Hosts) limitHost(who Registrant, dry bool) error {
 	if dry || who.Host == "" {
 		return nil
 	}
-	wait := s.changes.take(who.Host, s.now())
+	wait := s.changes.Take(who.Host, s.now())
 	if wait == 0 {
 		return nil
 	}
@@ -214,7 +215,7 @@ func (s *Hosts) appendOrTry(ctx context.Context, e rota.Event, dry bool) (*rota.
 }
 
 func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*DeregisterReply, error) {
-	who := registrantOf(callerOf(ctx))
+	who := registrantOf(auth.CallerOf(ctx))
 	r, err := s.registrationOf(who, in.Host, in.Template)
 	if err != nil {
 		return nil, err

@@ -12,26 +12,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 const agentToken = "agent-0123456789abcdef"
 
 // hosts returns a server with which hosts may register. The agent's token is for web1.
-func hosts(t *testing.T) (*fold, *Server, *time.Time, func(method, path, body, token string) *httptest.ResponseRecorder) {
+func hosts(t *testing.T) (*statustest.Log, *Server, *time.Time, func(method, path, body, token string) *httptest.ResponseRecorder) {
 	t.Helper()
-	f := night(t)
+	f := statustest.Night(t)
 	spec := f.State().Spec()
 	template := rota.RegisterTemplate{
 		Name: "hosts", HostName: "{host}", ServiceName: "all.example.org", HostRecord: "{host}.example.org", ExpireAfter: time.Hour,
 		HostPublish: []string{"cf"}, Service: rota.Service{TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{"cf"}},
 	}
 	spec.Registers = []rota.RegisterTemplate{template}
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
 	o := options(t, f)
-	now := t0.Add(time.Minute)
+	now := statustest.Start.Add(time.Minute)
 	o.Now = func() time.Time { return now }
-	k, err := NewToken("web1", RoleAgent, agentToken)
+	k, err := auth.NewToken("web1", auth.RoleAgent, agentToken)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,14 +85,14 @@ func TestAgentsSpeakForThemselves(t *testing.T) {
 	}
 	for pattern, access := range s.access {
 		method, path, _ := strings.Cut(pattern, " ")
-		if access == AccessPublic || access == AccessAgent {
+		if access == auth.AccessPublic || access == auth.AccessAgent {
 			continue
 		}
 		if w := ask(method, strings.NewReplacer("{name}", "www.example.org", "{node}", "a", "{id}", "a").Replace(path), "", agentToken); w.Code != http.StatusForbidden {
 			t.Errorf("an agent's token gets %d from %s", w.Code, pattern)
 		}
 	}
-	if who := registrantOf(caller{role: RoleAgent, actor: "token:"}); who.Host == "" {
+	if who := registrantOf(auth.Caller{Role: auth.RoleAgent, Actor: "token:"}); who.Host == "" {
 		t.Error("a token without a name may speak of every host")
 	}
 }
@@ -153,7 +155,7 @@ func TestHostsThatMayRegister(t *testing.T) {
 		spec := f.State().Spec()
 		spec.Registers = slices.Clone(spec.Registers)
 		spec.Registers[0].Agents = c.agents
-		f.must(t, rota.Event{At: f.State().At(), Kind: rota.EventSpec, Spec: &spec})
+		f.Must(t, rota.Event{At: f.State().At(), Kind: rota.EventSpec, Spec: &spec})
 		w := ask("POST", "/api/v1/registrations", `{"host": "web1", "addresses": ["203.0.113.1"]}`, c.token)
 		if w.Code != c.code || c.code != 200 && !strings.Contains(w.Body.String(), "web1 may not register itself") {
 			t.Errorf("%v, %.5s: %d %s, want %d", c.agents, c.token, w.Code, w.Body, c.code)

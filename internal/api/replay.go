@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // ReplayQuery selects a part of the history.
@@ -50,24 +51,24 @@ func (s *Diagnostics) replay(_ context.Context, in *replayInput) (*Replay, error
 	return &out, nil
 }
 
-func (in *replayInput) query(v *view) (q ReplayQuery, err error) {
+func (in *replayInput) query(v *status.View) (q ReplayQuery, err error) {
 	q.Anonymize = in.Anonymize
-	if q.Since, err = parsePast("since", in.Since, v.now); err != nil {
+	if q.Since, err = parsePast("since", in.Since, v.Now); err != nil {
 		return q, err
 	}
 	if in.Until != "" {
-		if q.Until, err = parsePast("until", in.Until, v.now); err != nil {
+		if q.Until, err = parsePast("until", in.Until, v.Now); err != nil {
 			return q, err
 		}
 	}
-	if in.Until == "" || q.Until.After(v.now) {
-		q.Until = v.now
+	if in.Until == "" || q.Until.After(v.Now) {
+		q.Until = v.Now
 	}
 	seen := map[rota.Name]bool{}
 	for _, pattern := range in.Match {
-		ids, err := v.state.Matcher().Match(pattern)
+		ids, err := v.State.Matcher().Match(pattern)
 		if err != nil {
-			return q, noMatch(v.state, pattern, err)
+			return q, noMatch(v.State, pattern, err)
 		}
 		for _, id := range ids {
 			if !seen[id.Service] {

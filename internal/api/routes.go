@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -49,7 +50,7 @@ func document(a huma.API) ([]byte, error) { return json.MarshalIndent(a.OpenAPI(
 type route struct {
 	method, path string
 	id           string
-	access       Access
+	access       auth.Access
 	summary      string
 	errors       []int
 }
@@ -64,7 +65,7 @@ func (s *Server) operation(r route) huma.Operation {
 		s.limited[r.method+" "+r.path] = true
 		op.Description += " Also for a token that is limited to names."
 	}
-	if r.access > AccessRead {
+	if r.access > auth.AccessRead {
 		op.Security = []map[string][]string{{"token": {}}}
 	}
 	return op
@@ -83,7 +84,7 @@ func withBody[I, O any](h func(context.Context, *I) (*O, error)) func(context.Co
 }
 
 // plain adds a route that is not a huma operation.
-func (s *Server) plain(pattern string, access Access, h http.HandlerFunc) {
+func (s *Server) plain(pattern string, access auth.Access, h http.HandlerFunc) {
 	s.access[pattern] = access
 	s.mux.HandleFunc(pattern, h)
 }
@@ -117,81 +118,81 @@ type (
 )
 
 // routesFor returns a function that makes routes with one method.
-func routesFor(method string) func(path, id string, access Access, summary string, errors ...int) route {
-	return func(path, id string, access Access, summary string, errors ...int) route {
+func routesFor(method string) func(path, id string, access auth.Access, summary string, errors ...int) route {
+	return func(path, id string, access auth.Access, summary string, errors ...int) route {
 		return route{method, "/api/v1/" + path, id, access, summary, errors}
 	}
 }
 
 func (s *Server) routes(a huma.API) {
 	get, post, remove := routesFor(http.MethodGet), routesFor(http.MethodPost), routesFor(http.MethodDelete)
-	register(s, a, get("services", "list-services", AccessRead, "Services and what they answer"), s.Reader.listServices)
-	register(s, a, get("services/{name}", "get-service", AccessRead, "One service with its endpoints"), s.Reader.Service)
-	register(s, a, get("endpoints", "list-endpoints", AccessRead, "Endpoints, their verdicts and where they are published"), s.Reader.listEndpoints)
-	register(s, a, get("checks", "list-checks", AccessRead, "Targets: who is asked what, and what each vantage holds"), s.Reader.listChecks)
-	register(s, a, get("traces", "list-traces", AccessKnown, "Targets with whole traces of this node's last probes: heads sent and received, certificates. At most 100"), s.Reader.listTraces)
-	register(s, a, get("vantages", "list-vantages", AccessRead, "Who votes"), s.Reader.Vantages)
-	register(s, a, get("zones", "list-zones", AccessRead, "Zones and who keeps them"), s.Reader.Zones)
-	register(s, a, get("publishers", "list-publishers", AccessRead, "Publishers and how their DNS stands"), s.Reader.Publishers)
-	register(s, a, get("changes", "list-changes", AccessRead, "Changes of answers and of DNS, oldest first"), s.Reader.Changes)
-	register(s, a, get("overrides", "list-overrides", AccessRead, "What people said"), s.Reader.Overrides)
-	register(s, a, get("cluster", "get-cluster", AccessRead, "This node and the cluster"), s.Reader.Cluster)
-	register(s, a, get("nameserver", "get-nameserver", AccessRead, "rota's own name server"), s.Reader.getNameServer)
-	register(s, a, get("explain", "explain", AccessRead, "Why a name answers as it does"), s.Reader.Explain)
-	register(s, a, get("freeze", "get-freeze", AccessRead, "Whether everything automatic is stopped, and by whom"), s.Reader.FreezeState)
-	register(s, a, get("instructions", "list-instructions", AccessRead, "What people ask of publishers"), s.Reader.listInstructions)
-	register(s, a, get("removed-services", "list-removed-services", AccessRead, "Services that do not exist any more and left records in another DNS"), s.Reader.removedServices)
-	register(s, a, get("plan", "plan", AccessKnown, "What publishers would write now; asks their DNS"), s.Diagnostics.plan)
-	register(s, a, get("records", "list-records", AccessKnown, "The records that rota keeps, as they stand; asks their DNS"), s.Diagnostics.records)
-	register(s, a, get("drift", "list-drift", AccessKnown, "The records that are not as they should be; asks their DNS"), s.Diagnostics.drift)
-	register(s, a, get("proof", "get-proof", AccessRead, "What the DNS is seen to say from outside"), s.Reader.Proof)
-	register(s, a, get("propagation", "propagation", AccessKnown, "What every server says of a name now, and until when caches may hold what left; asks them", 404, 503), s.Diagnostics.propagation)
-	register(s, a, get("dnssec", "list-signed-zones", AccessKnown, "Signed zones, their public keys, and the DS records at their parents", 404, 503), s.Diagnostics.signedZones)
-	register(s, a, get("problems", "list-problems", AccessRead, "What is wrong, the worst first"), s.Reader.listProblems)
-	register(s, a, get("maintenance", "list-maintenance", AccessRead, "Planned maintenance, as configured"), s.Reader.Maintenance)
-	register(s, a, get("history", "get-history", AccessRead, "The past states of a service, its endpoints and the votes on them", 404), s.Reader.getHistory)
-	register(s, a, get("replay", "get-replay", AccessKnown, "The history of a time as a test file, with a configuration", 404, 422, 503), s.Diagnostics.replay)
-	register(s, a, get("registrations", "list-registrations", AccessRead, "Hosts that registered"), s.Hosts.listRegistrations)
-	register(s, a, get("whoami", "whoami", AccessPublic, "The caller, its rights, and this node"), s.Reader.whoAmI)
-	huma.Register(a, s.operation(get("config", "get-config", AccessKnown, "The configuration in force, as YAML, secrets hidden")), s.Reader.getConfig)
+	register(s, a, get("services", "list-services", auth.AccessRead, "Services and what they answer"), s.Reader.listServices)
+	register(s, a, get("services/{name}", "get-service", auth.AccessRead, "One service with its endpoints"), s.Reader.Service)
+	register(s, a, get("endpoints", "list-endpoints", auth.AccessRead, "Endpoints, their verdicts and where they are published"), s.Reader.listEndpoints)
+	register(s, a, get("checks", "list-checks", auth.AccessRead, "Targets: who is asked what, and what each vantage holds"), s.Reader.listChecks)
+	register(s, a, get("traces", "list-traces", auth.AccessKnown, "Targets with whole traces of this node's last probes: heads sent and received, certificates. At most 100"), s.Reader.listTraces)
+	register(s, a, get("vantages", "list-vantages", auth.AccessRead, "Who votes"), s.Reader.Vantages)
+	register(s, a, get("zones", "list-zones", auth.AccessRead, "Zones and who keeps them"), s.Reader.Zones)
+	register(s, a, get("publishers", "list-publishers", auth.AccessRead, "Publishers and how their DNS stands"), s.Reader.Publishers)
+	register(s, a, get("changes", "list-changes", auth.AccessRead, "Changes of answers and of DNS, oldest first"), s.Reader.Changes)
+	register(s, a, get("overrides", "list-overrides", auth.AccessRead, "What people said"), s.Reader.Overrides)
+	register(s, a, get("cluster", "get-cluster", auth.AccessRead, "This node and the cluster"), s.Reader.Cluster)
+	register(s, a, get("nameserver", "get-nameserver", auth.AccessRead, "rota's own name server"), s.Reader.getNameServer)
+	register(s, a, get("explain", "explain", auth.AccessRead, "Why a name answers as it does"), s.Reader.Explain)
+	register(s, a, get("freeze", "get-freeze", auth.AccessRead, "Whether everything automatic is stopped, and by whom"), s.Reader.FreezeState)
+	register(s, a, get("instructions", "list-instructions", auth.AccessRead, "What people ask of publishers"), s.Reader.listInstructions)
+	register(s, a, get("removed-services", "list-removed-services", auth.AccessRead, "Services that do not exist any more and left records in another DNS"), s.Reader.removedServices)
+	register(s, a, get("plan", "plan", auth.AccessKnown, "What publishers would write now; asks their DNS"), s.Diagnostics.plan)
+	register(s, a, get("records", "list-records", auth.AccessKnown, "The records that rota keeps, as they stand; asks their DNS"), s.Diagnostics.records)
+	register(s, a, get("drift", "list-drift", auth.AccessKnown, "The records that are not as they should be; asks their DNS"), s.Diagnostics.drift)
+	register(s, a, get("proof", "get-proof", auth.AccessRead, "What the DNS is seen to say from outside"), s.Reader.Proof)
+	register(s, a, get("propagation", "propagation", auth.AccessKnown, "What every server says of a name now, and until when caches may hold what left; asks them", 404, 503), s.Diagnostics.propagation)
+	register(s, a, get("dnssec", "list-signed-zones", auth.AccessKnown, "Signed zones, their public keys, and the DS records at their parents", 404, 503), s.Diagnostics.signedZones)
+	register(s, a, get("problems", "list-problems", auth.AccessRead, "What is wrong, the worst first"), s.Reader.listProblems)
+	register(s, a, get("maintenance", "list-maintenance", auth.AccessRead, "Planned maintenance, as configured"), s.Reader.Maintenance)
+	register(s, a, get("history", "get-history", auth.AccessRead, "The past states of a service, its endpoints and the votes on them", 404), s.Reader.getHistory)
+	register(s, a, get("replay", "get-replay", auth.AccessKnown, "The history of a time as a test file, with a configuration", 404, 422, 503), s.Diagnostics.replay)
+	register(s, a, get("registrations", "list-registrations", auth.AccessRead, "Hosts that registered"), s.Hosts.listRegistrations)
+	register(s, a, get("whoami", "whoami", auth.AccessPublic, "The caller, its rights, and this node"), s.Reader.whoAmI)
+	huma.Register(a, s.operation(get("config", "get-config", auth.AccessKnown, "The configuration in force, as YAML, secrets hidden")), s.Reader.getConfig)
 	s.registerEvents(a)
 
-	register(s, a, post("overrides", "set-override", AccessOperator, "Drain, maintain or force endpoints", 403, 404, 409, 415, 503), fromBody(s.Writer.SetOverride))
-	register(s, a, remove("overrides", "lift-override", AccessOperator, "Take overrides back", 403, 404, 409, 503), fromQuery(s.Writer.LiftOverride))
-	register(s, a, post("instructions", "instruct", AccessOperator, "Ask something of publishers", 403, 404, 409, 415, 503), fromBody(s.Writer.Instruct))
-	register(s, a, post("freeze", "freeze", AccessOperator, "Stop everything automatic: this node at once, then the cluster", 403, 409, 415, 503), fromBody(s.Writer.Freeze))
-	register(s, a, remove("freeze", "thaw", AccessOperator, "Let it go on", 403, 409), fromQuery(s.Writer.Thaw))
-	register(s, a, post("failover", "failover", AccessOperator, "Move services or a site to the standby, if that is up", 403, 404, 409, 415, 503), fromBody(s.Writer.failover))
-	register(s, a, remove("failover", "end-failover", AccessOperator, "End the drains of a failover", 403, 404, 409, 503), s.Writer.endFailover)
-	register(s, a, post("failback", "failback", AccessOperator, "Let services with manual failback return to their best priority", 403, 404, 409, 422, 503), fromBody(s.Writer.Failback))
-	register(s, a, post("dnssec/roll", "roll-key", AccessAdmin, "Begin to replace the key of a zone", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.rollKey))
-	register(s, a, post("dnssec/start", "start-signing", AccessAdmin, "Sign and transfer a zone without the key that resolvers may expect", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.startSigning))
-	register(s, a, post("dnssec/confirm", "confirm-parent", AccessAdmin, "Say that DS record, trust anchors or delegated servers are ready", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))
-	register(s, a, post("reload", "reload", AccessAdmin, "Read the configuration again; a bad one changes nothing", 403, 422), s.Writer.reload)
-	register(s, a, post("registrations", "register", AccessAgent, "Put a host into the DNS, or say that it is still there", 403, 409, 415, 429, 503), fromBody(s.Hosts.registerCaller))
-	register(s, a, remove("registrations", "deregister", AccessAgent, "Take a host out of the DNS", 403, 404, 409, 429, 503), s.Hosts.deregister)
-	register(s, a, post("opinions", "say", AccessAgent, "Say how an endpoint is, where a check of type agent asks nobody", 403, 404, 409, 415, 422, 429, 503), s.Hosts.say)
-	register(s, a, post("logins", "login", AccessOperator, "Get an address that signs a browser in", 403, 404, 415, 429, 503), s.login)
-	register(s, a, post("probes", "probe-now", AccessOperator, "Probe endpoints once from this node; it changes no verdict", 403, 404, 422, 503), s.Diagnostics.ProbeNow)
-	register(s, a, post("notify/test", "test-receivers", AccessOperator, "Send a test message to receivers of notifications from this node", 403, 404, 415, 503), fromBody(s.Diagnostics.TestReceivers))
-	register(s, a, post("what-if", "what-if", AccessKnown, "Simulate failures, an override or a reload on the present state; it changes nothing", 403, 404, 409, 415, 422, 503), fromBody(s.Forecaster.WhatIf))
+	register(s, a, post("overrides", "set-override", auth.AccessOperator, "Drain, maintain or force endpoints", 403, 404, 409, 415, 503), fromBody(s.Writer.SetOverride))
+	register(s, a, remove("overrides", "lift-override", auth.AccessOperator, "Take overrides back", 403, 404, 409, 503), fromQuery(s.Writer.LiftOverride))
+	register(s, a, post("instructions", "instruct", auth.AccessOperator, "Ask something of publishers", 403, 404, 409, 415, 503), fromBody(s.Writer.Instruct))
+	register(s, a, post("freeze", "freeze", auth.AccessOperator, "Stop everything automatic: this node at once, then the cluster", 403, 409, 415, 503), fromBody(s.Writer.Freeze))
+	register(s, a, remove("freeze", "thaw", auth.AccessOperator, "Let it go on", 403, 409), fromQuery(s.Writer.Thaw))
+	register(s, a, post("failover", "failover", auth.AccessOperator, "Move services or a site to the standby, if that is up", 403, 404, 409, 415, 503), fromBody(s.Writer.failover))
+	register(s, a, remove("failover", "end-failover", auth.AccessOperator, "End the drains of a failover", 403, 404, 409, 503), s.Writer.endFailover)
+	register(s, a, post("failback", "failback", auth.AccessOperator, "Let services with manual failback return to their best priority", 403, 404, 409, 422, 503), fromBody(s.Writer.Failback))
+	register(s, a, post("dnssec/roll", "roll-key", auth.AccessAdmin, "Begin to replace the key of a zone", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.rollKey))
+	register(s, a, post("dnssec/start", "start-signing", auth.AccessAdmin, "Sign and transfer a zone without the key that resolvers may expect", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.startSigning))
+	register(s, a, post("dnssec/confirm", "confirm-parent", auth.AccessAdmin, "Say that DS record, trust anchors or delegated servers are ready", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))
+	register(s, a, post("reload", "reload", auth.AccessAdmin, "Read the configuration again; a bad one changes nothing", 403, 422), s.Writer.reload)
+	register(s, a, post("registrations", "register", auth.AccessAgent, "Put a host into the DNS, or say that it is still there", 403, 409, 415, 429, 503), fromBody(s.Hosts.registerCaller))
+	register(s, a, remove("registrations", "deregister", auth.AccessAgent, "Take a host out of the DNS", 403, 404, 409, 429, 503), s.Hosts.deregister)
+	register(s, a, post("opinions", "say", auth.AccessAgent, "Say how an endpoint is, where a check of type agent asks nobody", 403, 404, 409, 415, 422, 429, 503), s.Hosts.say)
+	register(s, a, post("logins", "login", auth.AccessOperator, "Get an address that signs a browser in", 403, 404, 415, 429, 503), s.login)
+	register(s, a, post("probes", "probe-now", auth.AccessOperator, "Probe endpoints once from this node; it changes no verdict", 403, 404, 422, 503), s.Diagnostics.ProbeNow)
+	register(s, a, post("notify/test", "test-receivers", auth.AccessOperator, "Send a test message to receivers of notifications from this node", 403, 404, 415, 503), fromBody(s.Diagnostics.TestReceivers))
+	register(s, a, post("what-if", "what-if", auth.AccessKnown, "Simulate failures, an override or a reload on the present state; it changes nothing", 403, 404, 409, 415, 422, 503), fromBody(s.Forecaster.WhatIf))
 	s.definitionRoutes(a)
 	s.clusterRoutes(a)
 
-	s.plain("GET /openapi.json", AccessPublic, func(w http.ResponseWriter, _ *http.Request) {
+	s.plain("GET /openapi.json", auth.AccessPublic, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/openapi+json")
 		_, _ = w.Write(s.openapi)
 	})
 	for _, p := range []string{"/livez", "/health", "/healthz", "/-/healthy"} {
-		s.plain("GET "+p, AccessPublic, livez)
+		s.plain("GET "+p, auth.AccessPublic, livez)
 	}
 	for _, p := range []string{"/readyz", "/-/ready"} {
-		s.plain("GET "+p, AccessPublic, s.readyz)
+		s.plain("GET "+p, auth.AccessPublic, s.readyz)
 	}
-	s.plain("GET /startupz", AccessPublic, s.startupz)
+	s.plain("GET /startupz", auth.AccessPublic, s.startupz)
 	if s.o.Registry != nil {
 		h := promhttp.HandlerFor(s.o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: readTimeout})
-		s.plain("GET "+s.o.MetricsPath, AccessRead, h.ServeHTTP)
+		s.plain("GET "+s.o.MetricsPath, auth.AccessRead, h.ServeHTTP)
 	}
 }
 
@@ -207,7 +208,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		say(w, http.StatusOK, "ok, but nothing new can be decided: `rota status` says why")
 	case err == nil:
 		say(w, http.StatusOK, "ok")
-	case AccessRead.Allows(callerOf(r.Context()).role):
+	case auth.AccessRead.Allows(auth.CallerOf(r.Context()).Role):
 		say(w, http.StatusServiceUnavailable, "not ready: "+rota.CleanReason("%s", err.Error()))
 	default:
 		say(w, http.StatusServiceUnavailable, "not ready")

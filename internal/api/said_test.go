@@ -10,11 +10,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Reported health, checks on trial and disabled services are in all views and in metrics.
 func TestSaidIsShown(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	spec := f.State().Spec()
 	spec.Services = slices.Clone(spec.Services)
 	for i := range spec.Services {
@@ -22,26 +24,26 @@ func TestSaidIsShown(t *testing.T) {
 			v.Policy.SlowStart = 10 * time.Minute
 		}
 	}
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
-	half := verdict("192.0.2.12", rota.Up, "")
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	half := statustest.Verdict("192.0.2.12", rota.Up, "")
 	half.Weight = 50
-	f.must(t, rota.Event{At: t0.Add(4 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
-		verdict("192.0.2.10", rota.Draining, "Rota-Drain: 1"), half,
+	f.Must(t, rota.Event{At: statustest.Start.Add(4 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		statustest.Verdict("192.0.2.10", rota.Draining, "Rota-Drain: 1"), half,
 	}})
-	f.must(t, rota.Event{At: t0.Add(40 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict("192.0.2.11", rota.Up, "")}})
+	f.Must(t, rota.Event{At: statustest.Start.Add(40 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.11", rota.Up, "")}})
 	next := f.State().Spec()
 	next.Services = slices.Clone(next.Services)
-	one := service("one.example.org", "198.51.100.1")
+	one := statustest.Service("one.example.org", "198.51.100.1")
 	one.Endpoints[0].Checks[0].Check.Path = "/new"
 	one.Endpoints[0].Checks[0].Check.Name = "new"
-	still := service("still.example.org", "198.51.100.1")
+	still := statustest.Service("still.example.org", "198.51.100.1")
 	still.Disabled = true
 	next.Services = []rota.Service{next.Services[1], one, still}
-	f.must(t, rota.Event{At: t0.Add(41 * time.Second), Kind: rota.EventSpec, Spec: &next})
+	f.Must(t, rota.Event{At: statustest.Start.Add(41 * time.Second), Kind: rota.EventSpec, Spec: &next})
 	o := options(t, f)
 	s := server(t, o)
-	byName := map[string]ServiceView{}
-	for _, v := range decode[List[ServiceView]](t, get(s, "/api/v1/services")).Items {
+	byName := map[string]status.ServiceView{}
+	for _, v := range decode[List[status.ServiceView]](t, get(s, "/api/v1/services")).Items {
 		byName[v.Service] = v
 	}
 	if v := byName["www.example.org"]; v.Draining != 1 || v.Status != "degraded" || len(v.Answer) != 3 {
@@ -50,13 +52,13 @@ func TestSaidIsShown(t *testing.T) {
 	if v := byName["one.example.org"]; !slices.Equal(v.Trials, []string{"new"}) {
 		t.Errorf("%+v", v)
 	}
-	if cs := decode[List[CheckView]](t, get(s, "/api/v1/checks?match=one.example.org")).Items; len(cs) != 1 || !slices.Equal(cs[0].Trials, []string{"one.example.org"}) {
+	if cs := decode[List[status.CheckView]](t, get(s, "/api/v1/checks?match=one.example.org")).Items; len(cs) != 1 || !slices.Equal(cs[0].Trials, []string{"one.example.org"}) {
 		t.Errorf("%+v", cs)
 	}
-	if v := byName["still.example.org"]; v.Status != "disabled" || !v.Disabled.Equal(t0.Add(41*time.Second)) {
+	if v := byName["still.example.org"]; v.Status != "disabled" || !v.Disabled.Equal(statustest.Start.Add(41*time.Second)) {
 		t.Errorf("%+v", v)
 	}
-	es := decode[List[EndpointView]](t, get(s, "/api/v1/endpoints?match=www.example.org")).Items
+	es := decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints?match=www.example.org")).Items
 	if e := es[0]; e.Verdict != rota.Draining || e.InAnswer || e.Cause != rota.CauseAnnounced || !strings.Contains(e.Why, "the endpoint announced it") {
 		t.Errorf("%+v", e)
 	}
@@ -66,20 +68,20 @@ func TestSaidIsShown(t *testing.T) {
 	if e := es[2]; e.Share != 50 || e.Weight != 1 || !strings.Contains(e.Why, "it asks for 50 %") {
 		t.Errorf("%+v", e)
 	}
-	x := decode[Explained](t, get(s, "/api/v1/explain?name=one.example.org&type=A"))
+	x := decode[status.Explained](t, get(s, "/api/v1/explain?name=one.example.org&type=A"))
 	if !x.Endpoints[0].Checks[0].Trial || !strings.Contains(x.Summary, "on trial") {
 		t.Errorf("%+v", x)
 	}
-	f.must(t, rota.Event{At: t0.Add(42 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, rota.Event{At: statustest.Start.Add(42 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
 		{Target: f.State().Service("one.example.org.").Endpoints[0].Target(f.State().Service("one.example.org.").Endpoints[0].Checks[0]).ID, Status: rota.Down},
 	}})
-	for _, e := range decode[List[EndpointView]](t, get(s, "/api/v1/endpoints")).Items {
+	for _, e := range decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints")).Items {
 		if want := e.Service == "one.example.org"; e.Trial != want || want && (e.Verdict != rota.Down || !e.InAnswer) {
 			t.Errorf("%+v", e)
 		}
 	}
 	lazy := 0
-	for _, c := range decode[List[CheckView]](t, get(s, "/api/v1/checks")).Items {
+	for _, c := range decode[List[status.CheckView]](t, get(s, "/api/v1/checks")).Items {
 		if c.Lazy {
 			lazy++
 		}
@@ -105,7 +107,7 @@ func TestSaidIsShown(t *testing.T) {
 
 // The leader shows which endpoints with a check of type agent have no report. Other nodes do not receive the reports.
 func TestSilenceIsShown(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	spec := f.State().Spec()
 	own := rota.Use{Check: &rota.Check{Name: "own", Kind: rota.KindAgent, MaxAge: 30 * time.Second, Timing: rota.DefaultTiming()}}
 	other := *own.Check
@@ -116,7 +118,7 @@ func TestSilenceIsShown(t *testing.T) {
 		v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)}), Weight: 1, Checks: []rota.Use{use}})
 	}
 	spec.Services = append(spec.Services, v)
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
 	o := options(t, f)
 	report := &rota.Report{Vantage: rota.OwnAgent, Seq: 1, At: o.Now()}
 	for i, op := range []rota.Opinion{
@@ -124,14 +126,14 @@ func TestSilenceIsShown(t *testing.T) {
 		{Class: rota.ClassStale, Reason: "nothing was said for 30s; it was up, said by web2"},
 		{Class: rota.ClassStale, Reason: "nothing was said for 30s; it was up, said by web3"},
 	} {
-		op.Target, op.Since = v.Endpoints[i].Target(own).ID, t0
+		op.Target, op.Since = v.Endpoints[i].Target(own).ID, statustest.Start
 		report.Opinions = append(report.Opinions, &op)
 	}
 	slices.SortFunc(report.Opinions, func(a, b *rota.Opinion) int { return strings.Compare(string(a.Target), string(b.Target)) })
 	o.Reports = func() []*rota.Report { return []*rota.Report{report} }
 	unsaid := func() []string {
 		t.Helper()
-		return decode[ServiceDetail](t, get(server(t, o), "/api/v1/services/said.example.org")).Service.Unsaid
+		return decode[status.ServiceDetail](t, get(server(t, o), "/api/v1/services/said.example.org")).Service.Unsaid
 	}
 	want := []string{
 		"198.51.100.2 and 1 more: nobody has said for 30s how it is",
@@ -140,7 +142,9 @@ func TestSilenceIsShown(t *testing.T) {
 	if got := unsaid(); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	o.Cluster = func() ClusterStatus { return ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra"}} }
+	o.Cluster = func() status.ClusterStatus {
+		return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra"}}
+	}
 	if got := unsaid(); got != nil {
 		t.Errorf("a node that does not hear it says %q", got)
 	}
@@ -149,9 +153,9 @@ func TestSilenceIsShown(t *testing.T) {
 // P6: A vantage with a bad network has many failures that change no opinion. It is shown as noisy even if the vantages
 // agree.
 func TestP6_NoisyVantageShows(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
-	rs := reports(o.Now())
+	rs := statustest.Reports(o.Now())
 	for _, i := range []int{1, 2} { // three targets fail for fra, two for nyc
 		for j := range 4 - i {
 			op := *rs[i].Opinions[j*2]
@@ -164,7 +168,7 @@ func TestP6_NoisyVantageShows(t *testing.T) {
 		}
 	}
 	o.Reports = func() []*rota.Report { return rs }
-	v := decode[VantageList](t, get(server(t, o), "/api/v1/vantages"))
+	v := decode[status.VantageList](t, get(server(t, o), "/api/v1/vantages"))
 	for i, want := range []struct {
 		failing int
 		noisy   bool

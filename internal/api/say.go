@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -52,16 +53,16 @@ type Said struct {
 var sayable = map[string]rota.Status{"up": rota.Up, "down": rota.Down, "drain": rota.Draining}
 
 func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayReply, error) {
-	c, req := callerOf(ctx), in.Body
+	c, req := auth.CallerOf(ctx), in.Body
 	name, err := rota.ParseName(req.Service)
 	if err != nil {
 		return nil, problem(http.StatusNotFound, "%v", err)
 	}
 	x := rota.EndpointReport{
 		Service: name, Address: req.Address, Check: req.Check, Status: sayable[req.Status], Reason: rota.CleanReason("%s", strings.TrimSpace(req.Reason)),
-		Weight: req.Weight, Load: req.Load, By: c.actor, Incarnation: req.Incarnation, Seq: req.Seq,
+		Weight: req.Weight, Load: req.Load, By: c.Actor, Incarnation: req.Incarnation, Seq: req.Seq,
 	}
-	if c.role == RoleAgent {
+	if c.Role == auth.RoleAgent {
 		x.Agent = registrantOf(c).Host
 	}
 	st := s.source.State()

@@ -12,13 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // P16: An agent's token can report for the endpoints that name it, an operator for all. Other reports are refused and
 // logged.
 func TestP16_Say(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	spec := f.State().Spec()
 	own := rota.Use{Check: &rota.Check{Name: "own", Kind: rota.KindAgent, MaxAge: 30 * time.Second, Timing: rota.DefaultTiming()}}
 	v := rota.Service{Name: "said.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{rota.Embedded}}
@@ -33,9 +35,9 @@ func TestP16_Say(t *testing.T) {
 	also.Endpoints[3].Monitor, also.Endpoints[3].Address = also.Endpoints[3].Address, netip.MustParseAddr("198.51.100.9")
 	also.Endpoints = slices.Delete(also.Endpoints, 1, 2)
 	spec.Services = append(spec.Services, v, also)
-	f.must(t, rota.Event{At: t0.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
 	o := options(t, f)
-	k, err := NewToken("web1", RoleAgent, agentToken)
+	k, err := auth.NewToken("web1", auth.RoleAgent, agentToken)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,13 +5,16 @@ import (
 	"net"
 	"net/http"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Who may read without a token on port 8080 of an own address, with `anonymous` set to none, local and read.
 func TestReach(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	var servers [3]*Server
-	for i, a := range []Admission{{}, {LocalRole: RoleAnonymous}, {AnonymousRead: true}} {
+	for i, a := range []auth.Admission{{}, {LocalRole: auth.RoleAnonymous}, {AnonymousRead: true}} {
 		o.Tokens, o.LocalRole, o.AnonymousRead = tokens(t), a.LocalRole, a.AnonymousRead
 		servers[i] = server(t, o)
 	}

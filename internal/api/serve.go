@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // Limits of a request.
@@ -32,7 +34,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-store")
 	if len(r.URL.RawQuery) > maxQuery {
-		refuse(w, r, &refusal{http.StatusRequestURITooLong, "the query is too long"})
+		refuse(w, r, &auth.Refusal{Status: http.StatusRequestURITooLong, Detail: "the query is too long"})
 		return
 	}
 	sent := r.Body
@@ -49,12 +51,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	c, bad := s.Auth.check(r, gated{access: s.access[pattern], page: s.pages[pattern], limited: s.limited[pattern], bodyTypes: s.bodyTypes(pattern)})
+	c, bad := s.Auth.Check(r, auth.Route{Access: s.access[pattern], Page: s.pages[pattern], Limited: s.limited[pattern], BodyTypes: s.bodyTypes(pattern)})
 	if bad != nil {
-		if bad.status == http.StatusUnauthorized {
+		if bad.Status == http.StatusUnauthorized {
 			h.Set("WWW-Authenticate", `Bearer realm="rota"`)
 		}
-		s.log.Info("request refused", "method", r.Method, "route", pattern, "status", bad.status)
+		s.log.Info("request refused", "method", r.Method, "route", pattern, "status", bad.Status)
 		if s.pages[pattern] {
 			refusePage(w, r, bad)
 			return
@@ -65,7 +67,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if s.uploads[pattern] {
 		r.Body = http.MaxBytesReader(w, sent, maxSnapshot)
 	}
-	if s.o.Cluster != nil && s.access[pattern] > AccessPublic {
+	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {
 		if since := s.o.Cluster().StaleSince; !since.IsZero() {
 			h.Set("Rota-State-Since", since.UTC().Format(http.TimeFormat))
 		}
@@ -76,7 +78,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			h.Set("Rota-State-Time", state.At().UTC().Format(http.TimeFormat))
 		}
 	}
-	s.mux.ServeHTTP(w, r.WithContext(withCaller(r.Context(), c)))
+	s.mux.ServeHTTP(w, r.WithContext(auth.WithCaller(r.Context(), c)))
 }
 
 // bodyTypes returns the content types that bodies of requests to a route may have. Only pages take what an HTML form can send.
@@ -94,14 +96,14 @@ func (s *Server) bodyTypes(pattern string) []string {
 
 // unrouted returns the error for a request without a route: no such path, or another method. The mux knows which, but
 // answers in plain text.
-func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *refusal {
+func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *auth.Refusal {
 	rec := &statusOnly{header: http.Header{}}
 	s.mux.ServeHTTP(rec, r)
 	if rec.status == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", rec.header.Get("Allow"))
-		return &refusal{rec.status, "this path knows the methods " + rec.header.Get("Allow")}
+		return &auth.Refusal{Status: rec.status, Detail: "this path knows the methods " + rec.header.Get("Allow")}
 	}
-	return &refusal{http.StatusNotFound, NoSuchPath}
+	return &auth.Refusal{Status: http.StatusNotFound, Detail: NoSuchPath}
 }
 
 // NoSuchPath is the detail of the error for an unknown path. It is the same in all versions, so it tells commands that a node is too old.
@@ -113,9 +115,11 @@ type statusOnly struct {
 	status int
 }
 
-func (s *statusOnly) Header() http.Header         { return s.header }
+func (s *statusOnly) Header() http.Header { return s.header }
+
 func (s *statusOnly) Write(b []byte) (int, error) { return len(b), nil }
-func (s *statusOnly) WriteHeader(status int)      { s.status = status }
+
+func (s *statusOnly) WriteHeader(status int) { s.status = status }
 
 // recover answers a request whose handler panicked.
 func (s *Server) recover(w http.ResponseWriter, r *http.Request) {
@@ -128,15 +132,15 @@ func (s *Server) recover(w http.ResponseWriter, r *http.Request) {
 	}
 	s.panics.Add(1)
 	s.log.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	refuse(w, r, &refusal{http.StatusInternalServerError, "rota failed at this request; its log says where"})
+	refuse(w, r, &auth.Refusal{Status: http.StatusInternalServerError, Detail: "rota failed at this request; its log says where"})
 }
 
 // refuse answers with an error in the format of RFC 9457.
-func refuse(w http.ResponseWriter, r *http.Request, bad *refusal) {
+func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
 	w.Header().Set("Content-Type", "application/problem+json")
-	w.WriteHeader(bad.status)
+	w.WriteHeader(bad.Status)
 	if r.Method == http.MethodHead {
 		return
 	}
-	_ = json.NewEncoder(w).Encode(&huma.ErrorModel{Status: bad.status, Title: http.StatusText(bad.status), Detail: bad.detail})
+	_ = json.NewEncoder(w).Encode(&huma.ErrorModel{Status: bad.Status, Title: http.StatusText(bad.Status), Detail: bad.Detail})
 }

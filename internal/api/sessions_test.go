@@ -7,10 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // The limits of sessions.
-const tSessionLife, tMaxSessions = 12 * time.Hour, 1000
+const sessionLife, maxSessions = 12 * time.Hour, 1000
 
 // visitor is a browser that has signed in.
 type visitor struct {
@@ -40,7 +43,7 @@ func (v visitor) sends(r *http.Request) *http.Request {
 	}
 	if v.tab != "" {
 		query := r.URL.Query()
-		query.Set(TabParameter, v.tab)
+		query.Set(auth.TabParameter, v.tab)
 		r.URL.RawQuery = query.Encode()
 	}
 	return r
@@ -53,7 +56,7 @@ func from(address string, r *http.Request) *http.Request {
 }
 
 func TestCookie(t *testing.T) {
-	s := server(t, options(t, night(t)))
+	s := server(t, options(t, statustest.Night(t)))
 	for _, c := range []struct {
 		url     string
 		headers []string
@@ -73,11 +76,11 @@ func TestCookie(t *testing.T) {
 }
 
 func TestSession(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	now := o.Now()
 	o.Now = func() time.Time { return now }
 	s, other := withPages(t, o), withPages(t, o)
-	s.Handle("POST /logout", AccessPublic, s.Auth.SignOut)
+	s.Handle("POST /logout", auth.AccessPublic, s.Auth.SignOut)
 	valid := func(s *Server, v visitor) bool {
 		w := call(s, v.sends(browser("POST", "/cluster", "a=b")))
 		if got := w.Header().Get("Set-Cookie"); got != "" {
@@ -118,16 +121,16 @@ func TestSession(t *testing.T) {
 		t.Errorf("signing out leaves the cookie, or a copy of it is valid: %v", w.Header())
 	}
 	v = signIn(t, s, operatorToken)
-	if now = now.Add(tSessionLife); valid(s, v) {
+	if now = now.Add(sessionLife); valid(s, v) {
 		t.Error("it is valid after its end")
 	}
 	v = signIn(t, s, operatorToken)
 	for name, token := range map[string]struct {
-		role   Role
+		role   auth.Role
 		secret string
-	}{"changed": {RoleOperator, "other-0123456789abcdef"}, "given the role agent": {RoleAgent, operatorToken}} {
-		a := Admission{Tokens: tokens(t)}
-		a.Tokens[1], _ = NewToken("ops", token.role, token.secret)
+	}{"changed": {auth.RoleOperator, "other-0123456789abcdef"}, "given the role agent": {auth.RoleAgent, operatorToken}} {
+		a := auth.Admission{Tokens: tokens(t)}
+		a.Tokens[1], _ = auth.NewToken("ops", token.role, token.secret)
 		if err := s.Admit(a); err != nil {
 			t.Fatal(err)
 		}
@@ -138,8 +141,8 @@ func TestSession(t *testing.T) {
 	if _, err := s.Auth.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil {
 		t.Error("an unknown token signs in")
 	}
-	agent, _ := NewToken("web1", RoleAgent, "agent-0123456789abcdef")
-	if err := s.Admit(Admission{Tokens: []Token{agent}}); err != nil {
+	agent, _ := auth.NewToken("web1", auth.RoleAgent, "agent-0123456789abcdef")
+	if err := s.Admit(auth.Admission{Tokens: []auth.Token{agent}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Auth.SignIn(httptest.NewRecorder(), browser("POST", "/login", ""), "agent-0123456789abcdef"); err == nil || !strings.Contains(err.Error(), "role agent") {
@@ -149,15 +152,15 @@ func TestSession(t *testing.T) {
 
 // A program on another port of the host gets the cookie of an administrator from the browser.
 func TestCookieAlone(t *testing.T) {
-	s := withPages(t, options(t, night(t)))
-	s.Handle("GET /page", AccessRead, func(w http.ResponseWriter, r *http.Request) {
+	s := withPages(t, options(t, statustest.Night(t)))
+	s.Handle("GET /page", auth.AccessRead, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(CallerOf(r.Context()).Tab + " " + s.Auth.FormToken(r.Context())))
 	})
 	v := signIn(t, s, adminToken)
 	copied := visitor{cookie: v.cookie}
 	for pattern, access := range s.access {
 		method, path, _ := strings.Cut(pattern, " ")
-		if access <= AccessRead {
+		if access <= auth.AccessRead {
 			continue
 		}
 		if w := call(s, copied.sends(httptest.NewRequest(method, path, nil))); w.Code != 401 {
@@ -191,14 +194,14 @@ func TestCookieAlone(t *testing.T) {
 
 // Who signs in again and again takes no more memory, and ends only sessions of the same token.
 func TestSessionsAreLimited(t *testing.T) {
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	now := o.Now()
 	o.Now = func() time.Time { return now }
 	s := server(t, o)
 	ops, first := signIn(t, s, operatorToken), signIn(t, s, viewerToken)
 	now = now.Add(time.Second)
 	second := signIn(t, s, viewerToken)
-	for range tMaxSessions - 1 {
+	for range maxSessions - 1 {
 		now = now.Add(time.Second)
 		signIn(t, s, viewerToken)
 	}
@@ -213,18 +216,18 @@ func TestSessionsAreLimited(t *testing.T) {
 // An event stream ends when its session is over or its token is changed.
 func TestStreamEndsWithItsSession(t *testing.T) {
 	for name, end := range map[string]func(*Server, visitor){
-		"over":          func(*Server, visitor) { time.Sleep(tSessionLife) },
-		"token changed": func(s *Server, _ visitor) { _ = s.Admit(Admission{}) },
+		"over":          func(*Server, visitor) { time.Sleep(sessionLife) },
+		"token changed": func(s *Server, _ visitor) { _ = s.Admit(auth.Admission{}) },
 		"signed out":    func(s *Server, v visitor) { call(s, v.sends(browser("POST", "/logout", ""))) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			o := options(t, night(t))
+			o := options(t, statustest.Night(t))
 			o.Now = time.Now
 			s := server(t, o)
 			v := signIn(t, s, viewerToken)
-			s.Handle("POST /logout", AccessPublic, s.Auth.SignOut)
-			s.Handle("GET /stream", AccessKnown, func(_ http.ResponseWriter, r *http.Request) {
-				ctx, done := s.Auth.whileAdmitted(r)
+			s.Handle("POST /logout", auth.AccessPublic, s.Auth.SignOut)
+			s.Handle("GET /stream", auth.AccessKnown, func(_ http.ResponseWriter, r *http.Request) {
+				ctx, done := s.Auth.WhileAdmitted(r)
 				defer done()
 				<-ctx.Done()
 			})
@@ -249,8 +252,8 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 
 // Whoever opens the page of rota demo is an operator.
 func TestLocalRole(t *testing.T) {
-	o := options(t, night(t))
-	o.LocalRole = RoleOperator
+	o := options(t, statustest.Night(t))
+	o.LocalRole = auth.RoleOperator
 	s := withPages(t, o)
 	if w := call(s, from("127.0.0.1", browser("POST", "/cluster", "a=b"))); w.Code != 200 || !strings.Contains(w.Body.String(), "Name:anonymous Role:operator Session:none") {
 		t.Errorf("%d %s", w.Code, w.Body)
@@ -258,7 +261,7 @@ func TestLocalRole(t *testing.T) {
 	if w := call(s, from("127.0.0.1", httptest.NewRequest("POST", "/api/v1/reload", nil))); w.Code != 403 {
 		t.Errorf("an admin's request: %d %s", w.Code, w.Body)
 	}
-	o.LocalRole = RoleAgent
+	o.LocalRole = auth.RoleAgent
 	if _, err := New(o); err == nil {
 		t.Error("everybody may be an agent")
 	}

@@ -10,16 +10,16 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
-	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 var (
@@ -30,9 +30,9 @@ var (
 // ordinary returns a node whose services have two endpoints, a label, and an HTTP check that sends their name. Each host is in 20 services. The first
 // hosts of one site are dead. The publisher's zone has the given state; unless that is in-step, it still has the dead addresses.
 func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server {
-	f, spec, dead := newFold(), &rota.Spec{Vantages: vantages}, map[netip.Addr]bool{}
+	f, spec, dead := statustest.NewLog(), &rota.Spec{Vantages: statustest.Vantages}, map[netip.Addr]bool{}
 	apply := func(e rota.Event) {
-		e.At = t0
+		e.At = statustest.Start
 		if _, err := f.Append(tb.Context(), e); err != nil {
 			tb.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 		apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	}
 	for i := range services {
-		svc, host := service(fmt.Sprintf("s%d.example.org", i)), i%(services/20)
+		svc, host := statustest.Service(fmt.Sprintf("s%d.example.org", i)), i%(services/20)
 		svc.Labels = map[string]string{"customer": fmt.Sprint("c", i)}
 		if len(spec.Sites) > 0 {
 			svc.Policy.Place = rota.PlaceNearest
@@ -59,20 +59,20 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 		spec.Services = append(spec.Services, svc)
 	}
 	apply(rota.Event{Kind: rota.EventSpec, Spec: spec})
-	now := t0.Add(time.Minute)
+	now := statustest.Start.Add(time.Minute)
 	var rs []*rota.Report
-	for _, v := range vantages {
+	for _, v := range statustest.Vantages {
 		rs = append(rs, &rota.Report{Vantage: v.Name, Seq: 1, At: now})
 	}
 	var up, down []rota.Verdict
 	for _, t := range f.State().Targets() {
-		d := rota.Verdict{Target: t.ID, Status: rota.Up, Since: t0}
+		d := rota.Verdict{Target: t.ID, Status: rota.Up, Since: statustest.Start}
 		if up = append(up, d); dead[t.Address] {
 			d.Status = rota.Down
 			down = append(down, d)
 		}
 		for _, r := range rs {
-			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: d.Status, Since: t0})
+			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: d.Status, Since: statustest.Start})
 		}
 	}
 	apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: up})
@@ -81,7 +81,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 	if zoneState == "in-step" {
 		written = f.State()
 	}
-	z := PublishedZone{Zone: "example.org.", State: zoneState, Read: now}
+	z := status.PublishedZone{Zone: "example.org.", State: zoneState, Read: now}
 	for svc := range written.ServiceList().All() {
 		c := rota.Change{Old: written.WantsOf(svc, rota.DefaultPlace)[0].Set, New: f.State().WantsOf(svc, rota.DefaultPlace)[0].Set}
 		if z.Records = append(z.Records, c.Old); zoneState == "held" && !c.Old.Equal(c.New) {
@@ -90,9 +90,11 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 	}
 	registry := prometheus.NewRegistry()
 	o := Options{
-		Source: f, Append: f.Append, Registry: registry, Admission: Admission{AnonymousRead: true},
+		Source: f, Append: f.Append, Registry: registry, Admission: auth.Admission{AnonymousRead: true},
 		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return now },
-		Publishers: func() []PublisherStatus { return []PublisherStatus{{Publisher: "cf", Zones: []PublishedZone{z}}} },
+		Publishers: func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "cf", Zones: []status.PublishedZone{z}}}
+		},
 	}
 	registry.MustRegister(NewCollector(CollectorOptions{Source: f, Reports: o.Reports, Now: o.Now}))
 	s, err := New(o)
@@ -154,20 +156,20 @@ func BenchmarkOrdinary(b *testing.B) {
 func TestBriefLists(t *testing.T) {
 	for _, zone := range []string{"in-step", "held", "failing"} {
 		s := ordinary(t, 200, 2, zone)
-		var whole, brief List[ServiceView]
+		var whole, brief List[status.ServiceView]
 		if err := errors.Join(json.Unmarshal(fetch(t, s, 200, "services"), &whole), json.Unmarshal(fetch(t, s, 200, "services?brief=true"), &brief)); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := fmt.Sprint(Totals(brief.Items)), fmt.Sprint(Totals(whole.Items)); got != want {
+		if got, want := fmt.Sprint(status.Totals(brief.Items)), fmt.Sprint(status.Totals(whole.Items)); got != want {
 			t.Errorf("%s: got %s, want %s", zone, got, want)
 		}
-		var want []ServiceView
+		var want []status.ServiceView
 		up := 0
 		for _, x := range whole.Items {
 			if x.Status == "up" {
-				if up++; up == BriefListed {
-					x.Similar = 160 - BriefListed
-				} else if up > BriefListed {
+				if up++; up == status.BriefListed {
+					x.Similar = 160 - status.BriefListed
+				} else if up > status.BriefListed {
 					continue
 				}
 			}
@@ -183,29 +185,4 @@ func TestBriefLists(t *testing.T) {
 		}
 		fetch(t, s, http.StatusUnprocessableEntity, "services?brief=true&limit=1")
 	}
-}
-
-// Problems, metrics and brief lists do not look at other services than the unusual ones.
-func TestUsualServicesHaveNoProblem(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		walk := randomstate.Walk
-		if rapid.Bool().Draw(t, "steered") {
-			walk = randomstate.WalkSteered
-		}
-		walk(t, func(st *rota.State) {
-			v := (&Sources{State: func() *rota.State { return st }, Now: st.At}).view()
-			in, unusual := v.situation(), v.unusual()
-			limited(in.problems(unusual)) // no state may make the texts panic
-			for svc := range st.ServiceList().All() {
-				if unusual[svc.Name] {
-					continue
-				}
-				only := slices.Values([]*rota.Service{svc})
-				x, found := v.service(svc), slices.Concat(in.serviceProblems(only), in.policyProblems(only), in.pathProblems(only))
-				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.needsAttention(svc, st.Selection(svc.Name), nil) {
-					t.Fatalf("%+v has the problems %+v", x, found)
-				}
-			}
-		})
-	})
 }

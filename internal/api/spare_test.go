@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -23,7 +24,7 @@ func TestSocketOfReadOnlyDirectory(t *testing.T) {
 	}
 	unmount := func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) }
 	defer unmount()
-	o := options(t, night(t))
+	o := options(t, statustest.Night(t))
 	o.Socket = filepath.Join(dir, SocketName)
 	run(t, server(t, o))
 	spare := FindSocket(dir)

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // WhatIfRequest asks what clients would get. All of it happens at the same moment: the reload, the override, then the steps.
@@ -48,14 +50,14 @@ type Question struct {
 // Forecaster says what would happen. It has no function that changes anything.
 type Forecaster struct {
 	reader   *Reader
-	override func(caller, *view, OverrideRequest) (rota.Event, error)
+	override func(auth.Caller, *status.View, OverrideRequest) (rota.Event, error)
 	simulate func(context.Context, Question) (*Forecast, error) // nil if Options lacks it
 	running  chan struct{}                                      // has a token during a simulation, so that they use only one processor
 }
 
 // WhatIf simulates a request on the present state.
 func (s *Forecaster) WhatIf(ctx context.Context, in WhatIfRequest) (*Forecast, error) {
-	c := callerOf(ctx)
+	c := auth.CallerOf(ctx)
 	if err := cmp.Or(checkLengths(in), in.check(c)); err != nil {
 		return nil, err
 	}
@@ -85,14 +87,14 @@ func (s *Forecaster) WhatIf(ctx context.Context, in WhatIfRequest) (*Forecast, e
 }
 
 // check refuses what is wrong in any state. To ask about a command needs the role that may give it.
-func (in WhatIfRequest) check(c caller) error {
+func (in WhatIfRequest) check(c auth.Caller) error {
 	switch {
-	case in.Reload && !AccessAdmin.Allows(c.role):
+	case in.Reload && !auth.AccessAdmin.Allows(c.Role):
 		return problem(http.StatusForbidden, "only an admin may ask about a reload")
-	case in.Override != nil && !AccessOperator.Allows(c.role):
+	case in.Override != nil && !auth.AccessOperator.Allows(c.Role):
 		return problem(http.StatusForbidden, "only an operator may ask about an override")
-	case c.names != nil && in.Name == "" && in.Override == nil:
-		return problem(http.StatusForbidden, "%s: name one of them", c.limitText())
+	case c.Names != nil && in.Name == "" && in.Override == nil:
+		return problem(http.StatusForbidden, "%s: name one of them", c.LimitText())
 	case in.Client != "" && in.Name == "":
 		return problem(http.StatusUnprocessableEntity, "client needs a name")
 	case len(in.If) == 0 && in.Override == nil && !in.Reload:
@@ -103,9 +105,9 @@ func (in WhatIfRequest) check(c caller) error {
 	return nil
 }
 
-func (s *Forecaster) question(c caller, in WhatIfRequest) (Question, error) {
+func (s *Forecaster) question(c auth.Caller, in WhatIfRequest) (Question, error) {
 	v := s.reader.View()
-	q := Question{State: v.state.Committed(), Reload: in.Reload, Limited: c.names != nil}
+	q := Question{State: v.State.Committed(), Reload: in.Reload, Limited: c.Names != nil}
 	for _, step := range in.If {
 		if verb, rest, ok := strings.Cut(step, "="); ok && !strings.Contains(verb, " ") { // a label has an equals sign, too
 			step = verb + " " + rest
@@ -120,34 +122,34 @@ func (s *Forecaster) question(c caller, in WhatIfRequest) (Question, error) {
 			return q, err
 		}
 		for _, o := range e.Overrides {
-			q.Names = append(q.Names, v.state.Catalog().NamesOf(o.Endpoint.Service)...)
+			q.Names = append(q.Names, v.State.Catalog().NamesOf(o.Endpoint.Service)...)
 		}
 		slices.Sort(q.Names)
 		q.Event, q.Names = &e, slices.Compact(q.Names)
 	}
 	if in.Name != "" {
-		svc, err := serviceNamed(v.state, in.Name)
-		if err := cmp.Or(c.checkService(v.state, in.Name), err); err != nil {
+		svc, err := serviceNamed(v.State, in.Name)
+		if err := cmp.Or(c.CheckService(v.State, in.Name), err); err != nil {
 			return q, err
 		}
 		q.Names = []rota.Name{svc.Name}
 	}
 	if in.Client != "" {
-		subnet, err := ParseClient(in.Client)
+		subnet, err := status.ParseClient(in.Client)
 		if err != nil {
 			return q, problem(http.StatusUnprocessableEntity, "client %v", err)
 		}
 		q.Client, q.ClientMap = subnet.Addr().Unmap(), s.reader.clientMap
 	}
-	q.CheckTarget = func(target string) error { return checkTarget(c, v.state, q.Names, target) }
+	q.CheckTarget = func(target string) error { return checkTarget(c, v.State, q.Names, target) }
 	return q, nil
 }
 
 // checkTarget is checkMatch for a simulation that shows only some services. Since it changes nothing, it may also name their sites and addresses.
-func checkTarget(c caller, st *rota.State, shown []rota.Name, target string) error {
+func checkTarget(c auth.Caller, st *rota.State, shown []rota.Name, target string) error {
 	named := func(e rota.Endpoint) bool { return target == "site:"+e.Site || target == e.Address.String() }
-	if c.names == nil || slices.ContainsFunc(shown, func(n rota.Name) bool { return slices.ContainsFunc(st.Service(n).Endpoints, named) }) {
+	if c.Names == nil || slices.ContainsFunc(shown, func(n rota.Name) bool { return slices.ContainsFunc(st.Service(n).Endpoints, named) }) {
 		return nil
 	}
-	return c.checkMatch(st, target)
+	return c.CheckMatch(st, target)
 }

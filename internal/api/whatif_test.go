@@ -12,12 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestWhoMayAskWhatIf(t *testing.T) {
 	const drain = `"override":{"match":"api.example.org/192.0.2.20","action":"drain"}`
-	x := withPolicy(t, rota.Policy{})
+	x := statustest.WithPolicy(t, rota.Policy{})
 	o := optionsOf(x)
 	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) {
 		if len(q.Steps) == 0 {
@@ -25,7 +27,7 @@ func TestWhoMayAskWhatIf(t *testing.T) {
 		}
 		return &Forecast{}, q.CheckTarget(strings.TrimPrefix(q.Steps[0], "down "))
 	}
-	o.Tokens[1].Names = NameLimit{"api.example.org."}
+	o.Tokens[1].Names = auth.NameLimit{"api.example.org."}
 	s, limited, before := server(t, o), operatorToken, x.State()
 	for _, c := range []struct {
 		token, body string
@@ -61,7 +63,7 @@ func TestWhoMayAskWhatIf(t *testing.T) {
 
 func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
 	const drain = `{"match":"192.0.2.20","action":"drain","reason":"x","for":"1h"}`
-	x := withPolicy(t, rota.Policy{})
+	x := statustest.WithPolicy(t, rota.Policy{})
 	o := optionsOf(x)
 	var asked, ordered rota.Event
 	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = *q.Event; return &Forecast{}, nil }
@@ -77,7 +79,7 @@ func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
 // Simulations run one at a time and end in time, and no order waits for them.
 func TestWhatIfIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := withPolicy(t, rota.Policy{})
+		x := statustest.WithPolicy(t, rota.Policy{})
 		o := optionsOf(x)
 		var begun atomic.Int32
 		o.WhatIf = func(ctx context.Context, _ Question) (*Forecast, error) {

@@ -6,18 +6,11 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"time"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
-
-// Proof is what this node sees when it queries the DNS servers of published zones.
-type Proof struct {
-	Index         uint64              `json:"index"`
-	At            time.Time           `json:"at"`
-	Zones         []rota.ProofZone    `json:"zones" nullable:"false"`
-	Disagreements []rota.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; only who leads knows."`
-}
 
 type propagationInput struct {
 	Name string `query:"name" required:"true" minLength:"1" maxLength:"300" doc:"Domain name of a service, or of a host that registered."`
@@ -28,19 +21,19 @@ type propagationInput struct {
 var ErrUnseen = errors.New("not seen from outside")
 
 // Proof returns what the name servers were seen to answer.
-func (s *Reader) Proof(context.Context, *noInput) (*Proof, error) {
+func (s *Reader) Proof(context.Context, *noInput) (*status.Proof, error) {
 	if s.o.Proof == nil {
 		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
 	}
 	v := s.View()
 	out := s.o.Proof()
-	out.Index, out.At = v.state.Index(), v.state.At()
+	out.Index, out.At = v.State.Index(), v.State.At()
 	return &out, nil
 }
 
 func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*List[rota.Propagation], error) {
 	v := s.view()
-	if err := callerOf(ctx).checkService(v.state, in.Name); err != nil {
+	if err := auth.CallerOf(ctx).CheckService(v.State, in.Name); err != nil {
 		return nil, err
 	}
 	name, err := rota.ParseName(in.Name)
@@ -68,12 +61,12 @@ func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*L
 	}
 	out, err := s.queryServers(ctx, name, gone)
 	switch {
-	case errors.Is(err, ErrUnseen) && v.state.Service(name) == nil:
-		return nil, noMatch(v.state, in.Name, err)
+	case errors.Is(err, ErrUnseen) && v.State.Service(name) == nil:
+		return nil, noMatch(v.State, in.Name, err)
 	case errors.Is(err, ErrUnseen):
 		return nil, problem(http.StatusNotFound, "%v", err)
 	case err != nil:
 		return nil, problem(http.StatusServiceUnavailable, "%v", err)
 	}
-	return list(v.state, out), nil
+	return list(v.State, out), nil
 }

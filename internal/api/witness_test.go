@@ -11,15 +11,17 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Queries use the canonical name and address. If there is no answer, the error says why.
 func TestPropagation(t *testing.T) {
-	f := night(t)
+	f := statustest.Night(t)
 	o := options(t, f)
 	asked := ""
 	var fail error
-	o.Proof = func() Proof { return Proof{Zones: []rota.ProofZone{{Zone: "example.org"}}} }
+	o.Proof = func() status.Proof { return status.Proof{Zones: []rota.ProofZone{{Zone: "example.org"}}} }
 	o.Propagation = func(_ context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
 		asked = name.String() + " " + gone
 		return []rota.Propagation{{Name: name.Short()}}, fail

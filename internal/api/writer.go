@@ -11,7 +11,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Writer turns what people order into events. A function is nil if Options lacks it.
@@ -20,8 +22,8 @@ type Writer struct {
 	append     func(context.Context, rota.Event) (rota.Event, error)
 	appendHere func(context.Context, rota.Event) (rota.Event, *LocalOrder, error)
 	now        func() time.Time
-	view       func() *view
-	cluster    func() ClusterStatus
+	view       func() *status.View
+	cluster    func() status.ClusterStatus
 	freezeNode func(f rota.Freeze, here bool) error
 	thawNode   func(actor string) error
 	reloadFile func(context.Context) error
@@ -131,8 +133,8 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
-	c, v := callerOf(ctx), s.view()
-	now := v.now.UTC().Round(0)
+	c, v := auth.CallerOf(ctx), s.view()
+	now := v.Now.UTC().Round(0)
 	x, err := in.instruction(now)
 	if err != nil {
 		return nil, err
@@ -141,10 +143,10 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 	if reason == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: what is asked of publishers needs a reason")
 	}
-	if p := x.Publisher; p != "" && !v.publishers.has(p) {
+	if p := x.Publisher; p != "" && !v.Publishers.Has(p) {
 		return nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
-	e := rota.Event{At: now, Kind: rota.EventInstruct, Actor: c.author(in.Author), Reason: reason, Instruction: &x}
+	e := rota.Event{At: now, Kind: rota.EventInstruct, Actor: c.Author(in.Author), Reason: reason, Instruction: &x}
 	if _, err := viewAfter(v, e); err != nil { // do not append what no node could apply
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
@@ -167,26 +169,18 @@ type FreezeRequest struct {
 	Here   bool   `json:"here,omitempty" doc:"Only this node, also when the cluster could be reached."`
 }
 
-// FreezeView says what is frozen.
-type FreezeView struct {
-	Node    *rota.Freeze `json:"node,omitempty" doc:"This node by itself: it publishes nothing, and its name server's answers stand."`
-	Cluster *rota.Freeze `json:"cluster,omitempty" doc:"The whole cluster: neither verdicts nor time change an answer; what a person says of endpoints and services still does."`
-	Event   uint64       `json:"event,omitempty" doc:"Index of the event that this request became."`
-	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
-}
-
 // freezeWithin limits how long a freeze waits for the cluster: it is urgent.
 const freezeWithin = 10 * time.Second
 
 // Freeze freezes this node first, which needs no other node, and then the cluster, in the name of the request's caller.
-func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*FreezeView, error) {
+func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeView, error) {
 	if err := checkLengths(in); err != nil {
 		return nil, err
 	}
 	if err := s.takesOrders(); err != nil && !in.Here {
 		return nil, err
 	}
-	who := callerOf(ctx).author(in.Author)
+	who := auth.CallerOf(ctx).Author(in.Author)
 	reason := rota.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: a freeze needs a reason")
@@ -204,7 +198,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*FreezeView, err
 			trouble = append(trouble, err.Error())
 		}
 	}
-	out := s.view().freeze()
+	out := s.view().Freeze()
 	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
 	switch {
 	case out.Node != nil || out.Cluster != nil:
@@ -223,14 +217,14 @@ type ThawRequest struct {
 }
 
 // Thaw ends the freeze of this node and of the cluster, in the name of the request's caller.
-func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*FreezeView, error) {
+func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, error) {
 	if err := checkLengths(in); err != nil {
 		return nil, err
 	}
 	if err := s.takesOrders(); err != nil && !in.Here {
 		return nil, err
 	}
-	who := callerOf(ctx).author(in.Author)
+	who := auth.CallerOf(ctx).Author(in.Author)
 	var trouble []string
 	if s.thawNode != nil {
 		if err := s.thawNode(who); err != nil {
@@ -245,7 +239,7 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*FreezeView, error) 
 			trouble = append(trouble, err.Error())
 		}
 	}
-	out := s.view().freeze()
+	out := s.view().Freeze()
 	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
 	return out, nil
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -503,18 +504,18 @@ func Optional[T any](ctx context.Context, c *Client, path string, query url.Valu
 
 // Problems returns what is wrong, or nil if the node is of a version that cannot tell. If service is not empty, problems that only concern other services
 // may be left out.
-func (c *Client) Problems(ctx context.Context, service string) (*api.List[api.Problem], error) {
-	return Optional[api.List[api.Problem]](ctx, c, "/api/v1/problems", Query(map[string]string{"service": service}))
+func (c *Client) Problems(ctx context.Context, service string) (*api.List[status.Problem], error) {
+	return Optional[api.List[status.Problem]](ctx, c, "/api/v1/problems", Query(map[string]string{"service": service}))
 }
 
 // Proof reads what name servers answer as seen from outside; nil: they are not asked.
-func (c *Client) Proof(ctx context.Context) (*api.Proof, error) {
-	return Optional[api.Proof](ctx, c, "/api/v1/proof", nil)
+func (c *Client) Proof(ctx context.Context) (*status.Proof, error) {
+	return Optional[status.Proof](ctx, c, "/api/v1/proof", nil)
 }
 
 // Cluster reads how the cluster stands; nil: the node is of none.
-func (c *Client) Cluster(ctx context.Context) (*api.ClusterStatus, error) {
-	return Optional[api.ClusterStatus](ctx, c, "/api/v1/cluster", nil)
+func (c *Client) Cluster(ctx context.Context) (*status.ClusterStatus, error) {
+	return Optional[status.ClusterStatus](ctx, c, "/api/v1/cluster", nil)
 }
 
 // FollowEvents calls show with each event until ctx ends; a stream that breaks is resumed.

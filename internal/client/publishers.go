@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -24,12 +25,12 @@ func (c *Client) Place(ctx context.Context, args []string) (url.Values, error) {
 	if strings.Trim(args[0], "/") == "" {
 		return nil, exitcode.Usagef("which publisher? %q names none; without it all are meant", args[0])
 	}
-	var l api.List[api.PublisherStatus]
+	var l api.List[status.PublisherStatus]
 	if err := c.Get(ctx, "/api/v1/publishers", nil, &l); err != nil {
 		return nil, err
 	}
 	publisher, zone := args[0], ""
-	if !slices.ContainsFunc(l.Items, func(p api.PublisherStatus) bool { return p.Publisher == publisher }) {
+	if !slices.ContainsFunc(l.Items, func(p status.PublisherStatus) bool { return p.Publisher == publisher }) {
 		if i := strings.LastIndexByte(args[0], '/'); i >= 0 {
 			publisher, zone = args[0][:i], args[0][i+1:]
 		}
@@ -127,26 +128,26 @@ func ReleaseHeld(plans []api.Plan, life, reason string) (asks []api.InstructionR
 }
 
 // RemovedServices returns the removed services with these names. It returns an error if one of them is none.
-func (c *Client) RemovedServices(ctx context.Context, names []string) ([]api.RemovedService, error) {
-	var l api.List[api.RemovedService]
+func (c *Client) RemovedServices(ctx context.Context, names []string) ([]status.RemovedService, error) {
+	var l api.List[status.RemovedService]
 	if err := c.Get(ctx, "/api/v1/removed-services", nil, &l); err != nil {
 		return nil, err
 	}
-	var out []api.RemovedService
+	var out []status.RemovedService
 	for _, name := range names {
 		n, err := rota.ParseName(name)
 		if err != nil {
 			return nil, exitcode.Usagef("%v", err)
 		}
-		if i := slices.IndexFunc(l.Items, func(r api.RemovedService) bool { return r.Service == n.Short() }); i >= 0 {
+		if i := slices.IndexFunc(l.Items, func(r status.RemovedService) bool { return r.Service == n.Short() }); i >= 0 {
 			out = append(out, l.Items[i])
 			continue
 		}
-		var services api.List[api.ServiceView]
+		var services api.List[status.ServiceView]
 		if err := c.Get(ctx, "/api/v1/services", nil, &services); err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(services.Items, func(s api.ServiceView) bool { return s.Service == n.Short() }) {
+		if slices.ContainsFunc(services.Items, func(s status.ServiceView) bool { return s.Service == n.Short() }) {
 			return nil, fmt.Errorf("%s is still a service: remove it from the configuration first, then run this command again", n.Short())
 		}
 		return nil, fmt.Errorf("rota knows no removed service %s with records in a DNS; `rota get removed-services` lists them", n.Short())
@@ -163,17 +164,17 @@ type Removal struct {
 }
 
 // PlanRemoval returns what it takes to remove the records of services.
-func PlanRemoval(services []api.RemovedService, reason string) (out Removal) {
+func PlanRemoval(services []status.RemovedService, reason string) (out Removal) {
 	names := map[string][]string{} // of services, by publisher
 	var lost []string
 	for _, s := range services {
 		for _, r := range s.Records {
 			switch {
-			case r.State == api.LeftRemoving:
+			case r.State == status.LeftRemoving:
 				out.Begun = true
-			case r.State == api.LeftUnreachable && !slices.Contains(lost, r.Publisher):
+			case r.State == status.LeftUnreachable && !slices.Contains(lost, r.Publisher):
 				lost = append(lost, r.Publisher)
-			case r.State == api.LeftKept && !slices.Contains(names[r.Publisher], s.Service):
+			case r.State == status.LeftKept && !slices.Contains(names[r.Publisher], s.Service):
 				if names[r.Publisher] == nil {
 					out.Publishers = append(out.Publishers, r.Publisher)
 				}

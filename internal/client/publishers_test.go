@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -15,14 +15,14 @@ func TestPlanRemoval(t *testing.T) {
 		begun                  bool
 		code                   int
 	}{
-		{api.LeftKept, 1, 1, false, exitcode.OK},
-		{api.LeftKept, maxNames + 1, 2, false, exitcode.OK},
-		{api.LeftRemoving, 1, 0, true, exitcode.OK},
-		{api.LeftUnreachable, 1, 0, false, exitcode.Held},
+		{status.LeftKept, 1, 1, false, exitcode.OK},
+		{status.LeftKept, maxNames + 1, 2, false, exitcode.OK},
+		{status.LeftRemoving, 1, 0, true, exitcode.OK},
+		{status.LeftUnreachable, 1, 0, false, exitcode.Held},
 	} {
-		services := make([]api.RemovedService, c.services)
+		services := make([]status.RemovedService, c.services)
 		for n := range services {
-			services[n] = api.RemovedService{Service: fmt.Sprint("s", n), Records: []api.LeftRecords{{Publisher: "bind", State: c.state}}}
+			services[n] = status.RemovedService{Service: fmt.Sprint("s", n), Records: []status.LeftRecords{{Publisher: "bind", State: c.state}}}
 		}
 		if r := PlanRemoval(services, "moved"); len(r.Instructions) != c.instructions || r.Begun != c.begun || exitcode.Of(r.ByHand) != c.code {
 			t.Errorf("case %d: %d instructions, begun: %v, by hand: %v", i, len(r.Instructions), r.Begun, r.ByHand)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -33,15 +33,15 @@ func (c Code) rank() int { return [...]int{0, 2, 3, 1}[c] }
 
 // Situation has the other data that Judge needs.
 type Situation struct {
-	Cluster    *api.ClusterStatus // nil: no cluster
-	Vantages   api.VantageList
-	Publishers []api.PublisherStatus
-	Freeze     api.FreezeView
-	Problems   []api.Problem
+	Cluster    *status.ClusterStatus // nil: no cluster
+	Vantages   status.VantageList
+	Publishers []status.PublisherStatus
+	Freeze     status.FreezeView
+	Problems   []status.Problem
 }
 
 // JudgeAll returns the status of all services, with the worst ones first, and the number of those that are OK.
-func JudgeAll(services []api.ServiceDetail, w *Situation) (code Code, text string, good int) {
+func JudgeAll(services []status.ServiceDetail, w *Situation) (code Code, text string, good int) {
 	if len(services) == 0 {
 		return Warning, "no service is configured", 0
 	}
@@ -69,7 +69,7 @@ func JudgeAll(services []api.ServiceDetail, w *Situation) (code Code, text strin
 
 // Judge returns the status of a service. Endpoints that an operator has taken out cause no alarm. A fault that
 // prevents changes of the DNS does, even if clients do not notice it yet.
-func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
+func Judge(s *status.ServiceDetail, w *Situation) (Code, string) {
 	v := &s.Service
 	code, why := OK, []string{}
 	found := func(c Code, format string, args ...any) {
@@ -170,7 +170,7 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 			found(Warning, "%s: %s", p.Subject, strings.TrimSuffix(p.Text, "."))
 		}
 	}
-	stops := slices.IndexFunc(w.Problems, func(p api.Problem) bool { return p.StopsVerdicts() && !p.Alone })
+	stops := slices.IndexFunc(w.Problems, func(p status.Problem) bool { return p.StopsVerdicts() && !p.Alone })
 	switch c := w.Cluster; {
 	case c != nil && !c.AloneSince.IsZero():
 		found(Warning, "%s", strings.Join(append([]string{"this node decides alone, only for its own name server"}, c.Trouble...), "; "))
@@ -193,7 +193,7 @@ func Judge(s *api.ServiceDetail, w *Situation) (Code, string) {
 }
 
 // judgePublisher adds the faults of a publisher that affect a service.
-func judgePublisher(s *api.ServiceDetail, p api.PublisherStatus, found func(Code, string, ...any)) {
+func judgePublisher(s *status.ServiceDetail, p status.PublisherStatus, found func(Code, string, ...any)) {
 	name := rota.Name(s.Service.Service + ".")
 	zone := zoneWith(p, name)
 	if zone == nil {
@@ -214,8 +214,8 @@ func judgePublisher(s *api.ServiceDetail, p api.PublisherStatus, found func(Code
 }
 
 // zoneWith returns the zone of a publisher that has the name, or nil.
-func zoneWith(p api.PublisherStatus, name rota.Name) *api.PublishedZone {
-	var zone *api.PublishedZone
+func zoneWith(p status.PublisherStatus, name rota.Name) *status.PublishedZone {
+	var zone *status.PublishedZone
 	for i, z := range p.Zones {
 		if z.Zone == "" && zone == nil || name.In(z.Zone) && (zone == nil || z.Zone.Labels() > zone.Zone.Labels()) {
 			zone = &p.Zones[i]
@@ -225,10 +225,10 @@ func zoneWith(p api.PublisherStatus, name rota.Name) *api.PublishedZone {
 }
 
 // onlyDown reports whether the DNS of a publisher has only endpoints of the service that are down.
-func onlyDown(s *api.ServiceDetail, publisher string) bool {
+func onlyDown(s *status.ServiceDetail, publisher string) bool {
 	n := 0
 	for _, e := range s.Members {
-		there := slices.ContainsFunc(e.Published, func(p api.PublishedIn) bool {
+		there := slices.ContainsFunc(e.Published, func(p status.PublishedIn) bool {
 			return p.Publisher == publisher && (p.State == "in" || p.State == "leaving")
 		})
 		if there && e.Verdict != rota.Down {

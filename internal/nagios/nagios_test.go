@@ -7,19 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // detail returns a service with an endpoint for each letter: u up, d down, ? unknown, r draining (announced by
 // itself), m maintenance, f forced up.
-func detail(endpoints, status string) *api.ServiceDetail {
-	s := &api.ServiceDetail{Service: api.ServiceView{
-		Service: "www.example.org", Status: status, Endpoints: len(endpoints), Publish: []string{"bind"}, Answer: []string{"192.0.2.1"},
+func detail(endpoints, code string) *status.ServiceDetail {
+	s := &status.ServiceDetail{Service: status.ServiceView{
+		Service: "www.example.org", Status: code, Endpoints: len(endpoints), Publish: []string{"bind"}, Answer: []string{"192.0.2.1"},
 		Failing: []string{"192.0.2.9: down since 02:15Z, connect: refused"},
 	}}
 	for i, c := range endpoints {
-		e := api.EndpointView{Endpoint: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), State: "ready", Verdict: rota.Down}
+		e := status.EndpointView{Endpoint: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), State: "ready", Verdict: rota.Down}
 		switch c {
 		case 'u':
 			e.Verdict = rota.Up
@@ -42,30 +42,30 @@ func detail(endpoints, status string) *api.ServiceDetail {
 func TestNagiosCodes(t *testing.T) {
 	healthy := func() *Situation {
 		return &Situation{
-			Cluster: &api.ClusterStatus{NodeStatus: rota.NodeStatus{Leader: "a", Leading: true}}, Vantages: api.VantageList{Voting: 3, Need: 2, Voices: 3},
-			Publishers: []api.PublisherStatus{{Publisher: "bind", Zones: []api.PublishedZone{{Zone: "example.org.", State: "in-step"}}}},
+			Cluster: &status.ClusterStatus{NodeStatus: rota.NodeStatus{Leader: "a", Leading: true}}, Vantages: status.VantageList{Voting: 3, Need: 2, Voices: 3},
+			Publishers: []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: "in-step"}}}},
 		}
 	}
-	zone := func(z api.PublishedZone) func(*api.ServiceDetail, *Situation) {
-		return func(_ *api.ServiceDetail, w *Situation) { z.Zone = "example.org."; w.Publishers[0].Zones[0] = z }
+	zone := func(z status.PublishedZone) func(*status.ServiceDetail, *Situation) {
+		return func(_ *status.ServiceDetail, w *Situation) { z.Zone = "example.org."; w.Publishers[0].Zones[0] = z }
 	}
 	www := rota.RRset{Name: "www.example.org.", Type: rota.TypeA}
 	other := rota.RRset{Name: "other.example.org.", Type: rota.TypeA}
 	for _, c := range []struct {
 		endpoints, status string
-		change            func(*api.ServiceDetail, *Situation)
+		change            func(*status.ServiceDetail, *Situation)
 		want              Code
 		text              string
 	}{
 		{"uuu", "up", nil, OK, "3 of 3 endpoints up"},
-		{"uu", "disabled", func(s *api.ServiceDetail, _ *Situation) {
+		{"uu", "disabled", func(s *status.ServiceDetail, _ *Situation) {
 			s.Service.Dead, s.Service.Notes = []string{"192.0.2.1"}, []string{"clients get 192.0.2.1"}
 		}, Critical, "clients get 192.0.2.1; it is disabled in the configuration; last known: 2 of 2 endpoints up"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) {
-			w.Problems = []api.Problem{{Kind: "undecided", Text: "Too few vote."}}
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) {
+			w.Problems = []status.Problem{{Kind: "undecided", Text: "Too few vote."}}
 		}, Warning, "Too few vote; last known: 2 of 2 endpoints up"},
-		{"ud", "degraded", func(s *api.ServiceDetail, _ *Situation) { s.Service.Lost = "IPv6" }, Critical, "no IPv6 endpoint is up"},
-		{"d", "down", func(s *api.ServiceDetail, _ *Situation) { s.Service.Replaced = []string{"192.0.2.1"} }, Warning, "clients still get 192.0.2.1"},
+		{"ud", "degraded", func(s *status.ServiceDetail, _ *Situation) { s.Service.Lost = "IPv6" }, Critical, "no IPv6 endpoint is up"},
+		{"d", "down", func(s *status.ServiceDetail, _ *Situation) { s.Service.Replaced = []string{"192.0.2.1"} }, Warning, "clients still get 192.0.2.1"},
 		{"uum", "degraded", nil, OK, "1 taken out by hand"},
 		{"uur", "degraded", nil, OK, "2 of 3 endpoints up"},
 		{"df", "degraded", nil, Warning, "connect: refused"},
@@ -76,31 +76,31 @@ func TestNagiosCodes(t *testing.T) {
 		{"dd", "down", nil, Critical, "no endpoint is up"},
 		{"dm", "down", nil, Critical, "no endpoint is up"},
 		{"rr", "degraded", nil, Critical, "no endpoint accepts clients"},
-		{"ud", "up", func(s *api.ServiceDetail, _ *Situation) { s.Members[1].Expected, s.Service.ExpectedDown = true, 1 }, OK, "1 down, as expected"},
-		{"uu", "degraded", func(s *api.ServiceDetail, _ *Situation) { s.Service.Unexpected = []string{"192.0.2.2"} }, Critical, "more endpoints are up"},
-		{"uu", "up", func(s *api.ServiceDetail, _ *Situation) { s.Service.AwaitsFailback = true }, Warning, "rota failback www.example.org"},
+		{"ud", "up", func(s *status.ServiceDetail, _ *Situation) { s.Members[1].Expected, s.Service.ExpectedDown = true, 1 }, OK, "1 down, as expected"},
+		{"uu", "degraded", func(s *status.ServiceDetail, _ *Situation) { s.Service.Unexpected = []string{"192.0.2.2"} }, Critical, "more endpoints are up"},
+		{"uu", "up", func(s *status.ServiceDetail, _ *Situation) { s.Service.AwaitsFailback = true }, Warning, "rota failback www.example.org"},
 		{"??", "warmup", nil, Unknown, "a verdict yet"},
 		{"dd", "disabled", nil, OK, "disabled"},
 		{"", "empty", nil, Warning, "answered instead"},
-		{"", "empty", func(s *api.ServiceDetail, _ *Situation) { s.Service.Answer = nil }, Critical, "nothing is answered"},
-		{"uu", "up", func(s *api.ServiceDetail, _ *Situation) { s.Service.Publish = nil }, Warning, "published nowhere"},
-		{"uu", "up", func(s *api.ServiceDetail, _ *Situation) { s.Service.Trials = []string{"web"} }, Warning, "passed web yet"},
-		{"uu", "up", zone(api.PublishedZone{State: "failing", Error: "REFUSED"}), Warning, "publisher bind: REFUSED"},
-		{"ud", "degraded", func(s *api.ServiceDetail, w *Situation) {
-			zone(api.PublishedZone{State: "failing", Error: "REFUSED"})(s, w)
-			s.Members[1].Published = []api.PublishedIn{{Publisher: "bind", State: "leaving"}}
+		{"", "empty", func(s *status.ServiceDetail, _ *Situation) { s.Service.Answer = nil }, Critical, "nothing is answered"},
+		{"uu", "up", func(s *status.ServiceDetail, _ *Situation) { s.Service.Publish = nil }, Warning, "published nowhere"},
+		{"uu", "up", func(s *status.ServiceDetail, _ *Situation) { s.Service.Trials = []string{"web"} }, Warning, "passed web yet"},
+		{"uu", "up", zone(status.PublishedZone{State: "failing", Error: "REFUSED"}), Warning, "publisher bind: REFUSED"},
+		{"ud", "degraded", func(s *status.ServiceDetail, w *Situation) {
+			zone(status.PublishedZone{State: "failing", Error: "REFUSED"})(s, w)
+			s.Members[1].Published = []status.PublishedIn{{Publisher: "bind", State: "leaving"}}
 		}, Critical, "REFUSED"},
-		{"uu", "up", zone(api.PublishedZone{State: "held", Held: []rota.HeldChange{{Change: rota.Change{New: www}}}}), Warning, "rota plan"},
-		{"uu", "up", zone(api.PublishedZone{State: "held", Held: []rota.HeldChange{{Change: rota.Change{New: other}}}}), OK, ""},
-		{"uu", "up", zone(api.PublishedZone{State: "dry-run"}), OK, "nothing is written"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) {
+		{"uu", "up", zone(status.PublishedZone{State: "held", Held: []rota.HeldChange{{Change: rota.Change{New: www}}}}), Warning, "rota plan"},
+		{"uu", "up", zone(status.PublishedZone{State: "held", Held: []rota.HeldChange{{Change: rota.Change{New: other}}}}), OK, ""},
+		{"uu", "up", zone(status.PublishedZone{State: "dry-run"}), OK, "nothing is written"},
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) {
 			w.Freeze.Cluster = &rota.Freeze{At: time.Now(), Actor: "alice", Reason: "x"}
 		}, Warning, "FROZEN"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) { w.Cluster.Leading = false }, OK, "only the leader a knows the status of its publishers"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) { w.Cluster.Leader = "" }, Warning, "no node leads"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) { w.Vantages.Voting = 1 }, Warning, "too few vantages"},
-		{"uu", "up", func(_ *api.ServiceDetail, w *Situation) { w.Vantages.Voting = -1 }, OK, ""},
-		{"dd", "down", func(_ *api.ServiceDetail, w *Situation) { w.Cluster.Leader = "" }, Critical, "no endpoint is up"},
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) { w.Cluster.Leading = false }, OK, "only the leader a knows the status of its publishers"},
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) { w.Cluster.Leader = "" }, Warning, "no node leads"},
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) { w.Vantages.Voting = 1 }, Warning, "too few vantages"},
+		{"uu", "up", func(_ *status.ServiceDetail, w *Situation) { w.Vantages.Voting = -1 }, OK, ""},
+		{"dd", "down", func(_ *status.ServiceDetail, w *Situation) { w.Cluster.Leader = "" }, Critical, "no endpoint is up"},
 	} {
 		s, w := detail(c.endpoints, c.status), healthy()
 		if c.change != nil {
@@ -114,7 +114,7 @@ func TestNagiosCodes(t *testing.T) {
 
 // If one host takes down a hundred services, they have one common message.
 func TestNagiosOfAll(t *testing.T) {
-	var all []api.ServiceDetail
+	var all []status.ServiceDetail
 	for i := range 100 {
 		s := detail("ud", "degraded")
 		s.Service.Service = fmt.Sprintf("w%d.example.org", i)

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -36,7 +38,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Cluster:      n.clusterStatus,
 		Locations:    n.geoIP.Locations,
 		Probes:       n.probes,
-		ProbeOnce:    func(ctx context.Context, t rota.Target) api.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
+		ProbeOnce:    func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
 		Replay:       n.replay,
 		History:      pastStates{n.history.Store},
 		Config:       func() []byte { return n.current.config().WithAdded(n.raft.State()).Effective() },
@@ -76,9 +78,9 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	}
 	if n.dns != nil {
 		o.LocalState, o.LocalRecords, o.AppendHere = n.local.State, n.local.Records, n.orderHere
-		o.NameServer = func() api.NameServer {
+		o.NameServer = func() status.NameServer {
 			d := n.current.config().DNS
-			ns := api.NameServer{Zones: zoneNames(d), ECS: d.ECS}
+			ns := status.NameServer{Zones: zoneNames(d), ECS: d.ECS}
 			for _, at := range n.dns.Addrs() {
 				ns.Addresses = append(ns.Addresses, at.String())
 			}
@@ -97,7 +99,7 @@ func (n *Node) PageAddress() string {
 }
 
 // admissionOf returns who may use the API.
-func (n *Node) admissionOf(c config.API) (api.Admission, error) {
+func (n *Node) admissionOf(c config.API) (auth.Admission, error) {
 	a, err := build.AdmissionOf(c)
 	if c.AutoTLS {
 		a.Certificate = n.apiCertificate.Get
@@ -205,17 +207,17 @@ func (n *Node) serveRegister(rw http.ResponseWriter, r *http.Request) {
 		membership.WriteAnswer(rw, status, nil, err)
 		return
 	}
-	out, err := n.api.Hosts.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: api.From(r)}, req)
+	out, err := n.api.Hosts.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: auth.From(r)}, req)
 	membership.WriteAnswer(rw, http.StatusUnprocessableEntity, out, err)
 }
 
 // probes returns the last probes of a target.
-func (n *Node) probes(id rota.TargetID) (api.TargetProbes, bool) {
+func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 	last, ok := n.prober.LastProbes(id)
 	if !ok {
-		return api.TargetProbes{}, false
+		return status.TargetProbes{}, false
 	}
-	out := api.TargetProbes{Streak: last.Streak, Recent: make([]api.Probe, 0, len(last.Traces))}
+	out := status.TargetProbes{Streak: last.Streak, Recent: make([]status.Probe, 0, len(last.Traces))}
 	for _, t := range last.Traces {
 		out.Recent = append(out.Recent, build.APIProbe(t))
 	}

@@ -21,6 +21,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -189,7 +190,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	go func() { led <- n.lead(ctx) }()
 	defer func() { cancel(); <-led }()
 	testhelp.Until(t, "it leads", func() bool { return n.leadingTerm.Load() != 0 })
-	if err := n.reload(ctx, "a test"); !errors.Is(err, api.ErrNoCertificate) || !strings.Contains(err.Error(), "nobody signs") || n.current.Load().cfg.API.AutoTLS {
+	if err := n.reload(ctx, "a test"); !errors.Is(err, auth.ErrNoCertificate) || !strings.Contains(err.Error(), "nobody signs") || n.current.Load().cfg.API.AutoTLS {
 		t.Fatalf("TLS is in force without a certificate: %v", err)
 	}
 	signs = true

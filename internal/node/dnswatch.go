@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -337,8 +338,8 @@ func wasRead(s publish.Status, name rota.Name) bool {
 }
 
 // proof returns what the witness found, for the API.
-func (w *dnsWatch) proof() api.Proof {
-	out := api.Proof{Disagreements: w.disagreements()}
+func (w *dnsWatch) proof() status.Proof {
+	out := status.Proof{Disagreements: w.disagreements()}
 	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.raft.State().ServiceList().Like(mayBeEmptied)) })
 	for _, z := range w.Status() {
 		if keepsDenialLong(z) {

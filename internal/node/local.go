@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // localEvery is how often a node looks whether it can commit, and asks a leader while it has a copy.
@@ -155,7 +155,7 @@ func (l *localDecider) use(next *rota.State, in rota.LocalInput) {
 
 // note logs and remembers the changes of answers that no event has. The caller holds mu.
 func (l *localDecider) note(before, after *rota.State, in rota.LocalInput) {
-	r := rota.Record{Event: rota.Event{Kind: api.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	r := rota.Record{Event: rota.Event{Kind: status.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
 	for _, t := range rota.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
 			r.Transitions = append(r.Transitions, t)

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -316,7 +317,9 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	f.members[1-last.index].end()
 	endpoint.Close()
 	f.await("the status names the secondaries", func() bool {
-		return slices.ContainsFunc(last.api.Reader.View().Findings(), func(f api.Finding) bool { return strings.Contains(f.Complete().Text, "because secondaries get only") })
+		return slices.ContainsFunc(last.api.Reader.View().Findings(), func(f status.Finding) bool {
+			return strings.Contains(f.Complete().Text, "because secondaries get only")
+		})
 	})
 	last.dns.Refresh()
 	if zone := fmt.Sprint(peers.Transfer(t, last.dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {

@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -48,8 +49,8 @@ func leaderCollector(n *Node) *api.Collector {
 	reports := []*rota.Report{{Vantage: "fra", Seq: 3, At: time.Now()}}
 	return api.NewCollector(api.CollectorOptions{
 		Source: n.raft, Reports: func() []*rota.Report { return reports }, Version: "v1", Node: "ams",
-		Cluster: func() api.ClusterStatus {
-			return api.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true, GeoIP: &rota.GeoIPStatus{Built: time.Now()}}}
+		Cluster: func() status.ClusterStatus {
+			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true, GeoIP: &rota.GeoIPStatus{Built: time.Now()}}}
 		},
 		VantageStats: func() []rota.VantageStats {
 			return []rota.VantageStats{{Vantage: "fra", From: "192.0.2.2:1", Accepted: 1}}

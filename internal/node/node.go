@@ -31,6 +31,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/raftadmin"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/process"
@@ -316,7 +317,7 @@ func (n *Node) makeParts() {
 
 	n.history = &historyKeeper{Store: history.New(raft.Now), log: log, name: n.name, dir: n.dir, raft: raft, local: n.local, leads: n.Leads, decisionsChanged: changed, reports: n.reporting.knownReports}
 	n.notifier = &notifications{
-		log: log, name: n.name, dir: n.dir, raft: raft, local: n.local, current: current, leadingTerm: &n.leadingTerm, findings: func() []api.Finding { return n.api.Reader.View().Findings() },
+		log: log, name: n.name, dir: n.dir, raft: raft, local: n.local, current: current, leadingTerm: &n.leadingTerm, findings: func() []status.Finding { return n.api.Reader.View().Findings() },
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
 }

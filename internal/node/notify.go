@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -42,7 +43,7 @@ type notifications struct {
 	local       *localDecider
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
-	findings    func() []api.Finding
+	findings    func() []status.Finding
 
 	telling sync.Mutex // held while toldFile is changed
 }

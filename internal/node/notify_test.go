@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -77,7 +77,7 @@ func TestClusterTells(t *testing.T) {
 
 // Every kind of problem can be told, except that a service has no verdicts yet, and that somebody removed it from the configuration.
 func TestEveryKindCanBeTold(t *testing.T) {
-	field, _ := reflect.TypeFor[api.Problem]().FieldByName("Kind")
+	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
 	c := parsed(t, `node: {data_dir: %q}
 services: {}
 notify: [{type: command, command: [cat], on: [service_down, service_panic, service_degraded, too_many_up, failback_waits, publish_failed, change_held, dns_differs, undecided, frozen, vantage_silent, node_trouble]}]

@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -91,19 +92,19 @@ func (pb *publishing) State() *rota.State {
 
 func (pb *publishing) Changed() <-chan struct{} { return pb.decisionsChanged.Wait() }
 
-func (pb *publishing) status() []api.PublisherStatus {
+func (pb *publishing) status() []status.PublisherStatus {
 	now := pb.current.Load()
-	var out []api.PublisherStatus
+	var out []status.PublisherStatus
 	for _, p := range now.publishers {
 		s := p.Status()
 		configured := publisherNamed(now.cfg, s.Publisher)
 		routing, canRoute := configured.Settings.(settings.Routing)
-		view := api.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Routes: canRoute && routing.Routes(), Zones: []api.PublishedZone{}}
+		view := status.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Routes: canRoute && routing.Routes(), Zones: []status.PublishedZone{}}
 		for _, z := range s.Zones {
 			view.Zones = append(view.Zones, publishedZone(s, z))
 		}
 		for _, r := range s.Lost {
-			view.Zones = append(view.Zones, api.PublishedZone{State: "failing", Error: r.Error()})
+			view.Zones = append(view.Zones, status.PublishedZone{State: "failing", Error: r.Error()})
 		}
 		out = append(out, view)
 	}
@@ -134,8 +135,8 @@ func failingNames(reasons []*publish.Reason) []rota.Name {
 	return out
 }
 
-func publishedZone(s publish.Status, z publish.ZoneStatus) api.PublishedZone {
-	view := api.PublishedZone{
+func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone {
+	view := status.PublishedZone{
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
 		Records: z.Records, Notes: z.Notes, Held: z.Held,
 	}

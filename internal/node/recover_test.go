@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -123,7 +124,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 	}
 	kept.start()
 	f.await("the recovered node has the zone", func() bool {
-		return slices.ContainsFunc(kept.publishing.status()[0].Zones, func(z api.PublishedZone) bool { return z.State == "in-step" })
+		return slices.ContainsFunc(kept.publishing.status()[0].Zones, func(z status.PublishedZone) bool { return z.State == "in-step" })
 	})
 	successor := kept.publishing.installationID()
 	kept.end()

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -456,7 +457,7 @@ func (n *Node) applyAccessRules(old *activeConfig, next *config.Config) (*active
 		}
 		err := admit(next.API)
 		switch {
-		case errors.Is(err, api.ErrNoCertificate):
+		case errors.Is(err, auth.ErrNoCertificate):
 			unusable = err
 			n.certificateDue.Store(next.API.AutoTLS)
 			next.API = withTLSOf(next.API, mixed.API)

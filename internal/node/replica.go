@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -385,9 +386,9 @@ func (r *replica) notLeading() error {
 }
 
 // status describes a replica that does not lead.
-func (r *replica) status() api.ClusterStatus {
+func (r *replica) status() status.ClusterStatus {
 	name, st := r.current.config().Node.Name, r.State()
-	s := api.ClusterStatus{NodeStatus: rota.NodeStatus{
+	s := status.ClusterStatus{NodeStatus: rota.NodeStatus{
 		Node: name, Raft: "follower", Leader: r.election.Leader(), Term: st.Lead().Term, Last: st.Index(), Commit: st.Index(), Applied: st.Index(), LastContact: -1,
 		GeoIP: r.geoIP.Status(),
 	}}

@@ -7,19 +7,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // electedWithin is how long an election takes at most if a majority of the voters runs.
 const electedWithin = 15 * time.Second
 
-func (n *Node) clusterStatus() api.ClusterStatus {
+func (n *Node) clusterStatus() status.ClusterStatus {
 	s := n.raft.Status()
 	s.GeoIP = n.GeoIP()
 	trouble := ownTroubles(n.Trouble(s))
@@ -31,7 +31,7 @@ func (n *Node) clusterStatus() api.ClusterStatus {
 	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
 		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": " + undecided})
 	}
-	out := api.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: api.ClusterHealth{
+	out := status.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: status.ClusterHealth{
 		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(), AloneSince: n.local.aloneSince(),
 		TwoClusters: n.members.Others.Trouble() != "", YieldsTo: n.members.Others.YieldsTo(),
 	}}

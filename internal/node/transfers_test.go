@@ -12,8 +12,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -128,7 +128,7 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	named := func() bool {
-		return slices.ContainsFunc(m.api.Reader.View().Findings(), func(f api.Finding) bool {
+		return slices.ContainsFunc(m.api.Reader.View().Findings(), func(f status.Finding) bool {
 			return strings.Contains(f.Complete().Text, network.Addr()+" stays at serial") && f.Complete().Next == "rota propagation www.example.test"
 		})
 	}

@@ -15,10 +15,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -92,7 +92,7 @@ func TestUpdatesInCluster(t *testing.T) {
 	}
 	testhelp.Until(t, "refusals are counted", func() bool { return to.dns.Stats().Updates["REFUSED"] == 3 })
 	if !slices.ContainsFunc(to.raft.Records(0, 0), func(r rota.Record) bool {
-		return r.Event.Actor == "key:rota" && strings.Contains(api.EventText(r), `TXT "token"; REFUSED: the prerequisite`)
+		return r.Event.Actor == "key:rota" && strings.Contains(status.EventText(r), `TXT "token"; REFUSED: the prerequisite`)
 	}) {
 		t.Error("no event has the prerequisite that failed")
 	}

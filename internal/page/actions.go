@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -112,7 +113,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 		return nil, err
 	}
 	for _, x := range reply.Answers {
-		out.Text += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + api.ByPlace(x.Place, x.Answer) + ". "
+		out.Text += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), previewWithin)
 	defer cancel()

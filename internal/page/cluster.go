@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -92,7 +93,7 @@ func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, st
 	s.renderStatus(w, r, f, clusterPage(f, p), status)
 }
 
-func frozenText(x *api.FreezeView) string {
+func frozenText(x *status.FreezeView) string {
 	switch {
 	case x.Cluster != nil:
 		return "All automatic changes are " + x.Cluster.String() + "."
@@ -103,7 +104,7 @@ func frozenText(x *api.FreezeView) string {
 }
 
 // heading is the worst problem with anything else than the endpoints of a service.
-func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
+func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading {
 	h := heading{Look: lookUp, Title: "The DNS is in sync"}
 	if slices.ContainsFunc(p.Zones, func(z zoneRow) bool { return z.Look.Class != lookUp.Class }) && !p.Standby {
 		h = heading{Look: lookUnknown, Title: "Not all zones are in sync"}
@@ -120,7 +121,7 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 			break
 		}
 	}
-	if slices.ContainsFunc(found, func(x api.Problem) bool { return x.Kind == "dead" }) { // what keeps it there is on this page
+	if slices.ContainsFunc(found, func(x status.Problem) bool { return x.Kind == "dead" }) { // what keeps it there is on this page
 		h.Look, h.Tone, h.Title = lookDown, toneAlarm, deadAddressTitle
 	}
 	fine := 0
@@ -139,7 +140,7 @@ func (p *cluster) heading(found []api.Problem, v *api.VantageList) heading {
 }
 
 // problemHeading names a problem. It leaves the details to the sections of the page, if one has them.
-func problemHeading(x *api.Problem) heading {
+func problemHeading(x *status.Problem) heading {
 	h, ok := systemHeadings[x.Kind]
 	if !ok {
 		note := cmp.Or(sideNotes[x.Kind], x.Word())
@@ -151,7 +152,7 @@ func problemHeading(x *api.Problem) heading {
 	return h
 }
 
-func (p *cluster) addZones(list []api.PublisherStatus) {
+func (p *cluster) addZones(list []status.PublisherStatus) {
 	for _, x := range list {
 		for _, z := range x.Zones {
 			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Error}
@@ -183,7 +184,7 @@ func (p *cluster) addZones(list []api.PublisherStatus) {
 }
 
 // addOwnZones adds the zones for which rota answers itself.
-func (p *cluster) addOwnZones(list []api.ZoneView) {
+func (p *cluster) addOwnZones(list []status.ZoneView) {
 	for _, z := range list {
 		if z.Publisher == rota.Embedded {
 			p.Zones = append(p.Zones, zoneRow{Look: lookUp.as("in sync"), Zone: z.Zone, Publisher: "this node", Text: "rota answers itself, at " + humanize.Names(z.Servers, 3) + "."})
@@ -191,7 +192,7 @@ func (p *cluster) addOwnZones(list []api.ZoneView) {
 	}
 }
 
-func newHeld(publisher string, z api.PublishedZone) heldRow {
+func newHeld(publisher string, z status.PublishedZone) heldRow {
 	h := heldRow{Publisher: publisher, Zone: z.Zone.Short()}
 	var changes []string
 	for _, x := range z.Held {
@@ -206,14 +207,14 @@ func newHeld(publisher string, z api.PublishedZone) heldRow {
 }
 
 // decideText says how many votes a verdict needs.
-func decideText(v *api.VantageList) string {
+func decideText(v *status.VantageList) string {
 	if v.Voices == 1 {
 		return "One vantage checks, so it decides alone."
 	}
 	return fmt.Sprintf("A verdict needs %s.", humanize.Count(v.Need, "vote"))
 }
 
-func (p *cluster) addVantages(list *api.VantageList) {
+func (p *cluster) addVantages(list *status.VantageList) {
 	p.Decide = decideText(list)
 	for _, v := range list.Items {
 		row := vantageRow{
@@ -232,7 +233,7 @@ func (p *cluster) addVantages(list *api.VantageList) {
 	}
 }
 
-func (p *cluster) addNodes(c *api.ClusterStatus) {
+func (p *cluster) addNodes(c *status.ClusterStatus) {
 	voters := 0
 	for _, m := range c.Members {
 		row := nodeRow{Look: lookUp.as("heard"), Name: m.Label(), Role: "nonvoter", Address: m.Address}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // Demo lets the pages of `rota demo` stop and start its web servers.
@@ -27,7 +27,7 @@ type DemoClient struct{ Name, Subnet, Answer string }
 // ShowDemo adds buttons for the demo's web servers to the overview. Call it before the server runs.
 func (s *Site) ShowDemo(d Demo) {
 	s.demo = &d
-	s.api.Handle("POST /demo", api.AccessOperator, s.switchDemo)
+	s.api.Handle("POST /demo", auth.AccessOperator, s.switchDemo)
 }
 
 func (s *Site) switchDemo(w http.ResponseWriter, r *http.Request) {

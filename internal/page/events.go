@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // events is the page with the latest events.
@@ -44,7 +44,7 @@ func (p *events) add(list []rota.Record, query string, before uint64) {
 		if before > 0 && x.Event.Index >= before || x.Event.Kind == rota.EventTick && len(x.Transitions) == 0 {
 			continue
 		}
-		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), api.ActorText(x.Event.Actor), rota.CleanText(api.EventText(x))}
+		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), status.ActorText(x.Event.Actor), rota.CleanText(status.EventText(x))}
 		text := strings.ToLower(row.Kind + " " + row.By + " " + row.Text)
 		if slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) }) {
 			continue

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // maxFilter limits the text of a filter, in bytes.
@@ -71,7 +72,7 @@ func (f filter) input() *api.FilterInput {
 }
 
 // matches applies the rest of the filter.
-func (f filter) matches(s *api.ServiceView) bool {
+func (f filter) matches(s *status.ServiceView) bool {
 	if len(f.states) > 0 && !slices.Contains(f.states, s.Status) {
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // frame is what all pages have in common.
@@ -51,10 +52,10 @@ func (f *frame) shownBy() string {
 // signIn returns the address of the form for signing in, which leads back here.
 func (f *frame) signIn() string { return f.file("/login?next=" + url.QueryEscape(f.Path)) }
 
-func (f *frame) signedIn() bool { return f.Caller.Session != api.RoleNone }
+func (f *frame) signedIn() bool { return f.Caller.Session != auth.RoleNone }
 
 // onlyReads reports whether the session could change something if the address of the page had its secret.
-func (f *frame) onlyReads() bool { return api.AccessOperator.Allows(f.Caller.Session) && f.Tab == "" }
+func (f *frame) onlyReads() bool { return auth.AccessOperator.Allows(f.Caller.Session) && f.Tab == "" }
 
 // heading is the headline of a page.
 type heading struct {

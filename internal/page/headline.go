@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -29,15 +29,15 @@ var impactPhrases = [...]struct {
 	heading   func(string) heading
 	one, many string
 }{
-	api.ImpactDown:       {alarm, "is down", "are down"},
-	api.ImpactDead:       {alarm, "fails for some clients", "fail for some clients"},
-	api.ImpactFamilyDown: {alarm, "is down over ", "are down over "},
-	api.ImpactMaybeDead:  {alarm, "may fail for some clients", "may fail for some clients"},
-	api.ImpactFallback:   {warning, "uses its fallback", "use their fallback"},
-	api.ImpactPanic:      {warning, "is in panic", "are in panic"},
-	api.ImpactNotInSync:  {warning, "is not in sync in the DNS", "are not in sync in the DNS"},
-	api.ImpactUnknown:    {unsure, "is not known to work", "are not known to work"},
-	api.ImpactUpdating:   {unsure, "is being updated in the DNS", "are being updated in the DNS"},
+	status.ImpactDown:       {alarm, "is down", "are down"},
+	status.ImpactDead:       {alarm, "fails for some clients", "fail for some clients"},
+	status.ImpactFamilyDown: {alarm, "is down over ", "are down over "},
+	status.ImpactMaybeDead:  {alarm, "may fail for some clients", "may fail for some clients"},
+	status.ImpactFallback:   {warning, "uses its fallback", "use their fallback"},
+	status.ImpactPanic:      {warning, "is in panic", "are in panic"},
+	status.ImpactNotInSync:  {warning, "is not in sync in the DNS", "are not in sync in the DNS"},
+	status.ImpactUnknown:    {unsure, "is not known to work", "are not known to work"},
+	status.ImpactUpdating:   {unsure, "is being updated in the DNS", "are being updated in the DNS"},
 }
 
 // systemHeadings are for the kinds of problems during which nobody can say that names work, or will after the next failure.
@@ -62,7 +62,7 @@ var sideNotes = map[string]string{
 }
 
 // summaryHeading says in a few words what clients notice: the worst as the title, and the next worst below it. The reasons are in the list of problems.
-func summaryHeading(s *api.Summary) heading {
+func summaryHeading(s *status.Summary) heading {
 	all := troubleHeadings(s)
 	if len(all) == 0 {
 		return workingHeading(s)
@@ -75,8 +75,8 @@ func summaryHeading(s *api.Summary) heading {
 }
 
 // troubleHeadings returns all that forbids to say that names work, the worst first.
-func troubleHeadings(s *api.Summary) []heading {
-	var hit [len(impactPhrases)][]*api.ServiceView
+func troubleHeadings(s *status.Summary) []heading {
+	var hit [len(impactPhrases)][]*status.ServiceView
 	for i := range s.Services {
 		if impact := s.Impacts[s.Services[i].Service]; int(impact) < len(hit) {
 			hit[impact] = append(hit[impact], &s.Services[i])
@@ -84,7 +84,7 @@ func troubleHeadings(s *api.Summary) []heading {
 	}
 	var harm, system, rest []heading
 	for i, services := range hit {
-		switch impact := api.Impact(i); {
+		switch impact := status.Impact(i); {
 		case len(services) == 0:
 		case impact.Harms():
 			harm = append(harm, impactHeading(impact, services))
@@ -107,14 +107,14 @@ func troubleHeadings(s *api.Summary) []heading {
 	return slices.Concat(harm, system, rest)
 }
 
-func impactHeading(impact api.Impact, services []*api.ServiceView) heading {
+func impactHeading(impact status.Impact, services []*status.ServiceView) heading {
 	p := impactPhrases[impact]
 	title := services[0].Service + " " + p.one
 	if len(services) > 1 {
 		title = humanize.Count(len(services), "name") + " " + p.many
 	}
-	if family := services[0].Lost; impact == api.ImpactFamilyDown {
-		if slices.ContainsFunc(services, func(x *api.ServiceView) bool { return x.Lost != family }) {
+	if family := services[0].Lost; impact == status.ImpactFamilyDown {
+		if slices.ContainsFunc(services, func(x *status.ServiceView) bool { return x.Lost != family }) {
 			family = "IPv4 or IPv6"
 		}
 		title += family
@@ -125,11 +125,11 @@ func impactHeading(impact api.Impact, services []*api.ServiceView) heading {
 }
 
 // workingHeading is the headline while no client is affected. It claims no more than this node knows.
-func workingHeading(s *api.Summary) heading {
+func workingHeading(s *status.Summary) heading {
 	unchecked, overridden, draining, follows := 0, 0, 0, false
 	for i := range s.Services {
 		x := &s.Services[i]
-		if s.Impacts[x.Service] == api.ImpactUnchecked {
+		if s.Impacts[x.Service] == status.ImpactUnchecked {
 			unchecked++
 		}
 		overridden, draining, follows = overridden+x.Held, draining+x.Draining, follows || x.Blocked == "standby"
@@ -175,11 +175,11 @@ func counted(n int, noun, one, many string) string {
 }
 
 // totals returns the numbers that `rota status` begins with.
-func totals(s *api.Summary) []sum {
+func totals(s *status.Summary) []sum {
 	old := ""
-	if slices.ContainsFunc(s.Problems, func(p api.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
+	if slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
 		old = ", last known"
 	}
-	services, endpoints := api.Totals(s.Services)
+	services, endpoints := status.Totals(s.Services)
 	return []sum{{services.Of + old, services.States}, {endpoints.Of + old, endpoints.States}}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // place is where a page is, which decides how it names other pages.
@@ -28,7 +29,7 @@ func (p place) link(path string) templ.SafeURL {
 		return templ.SafeURL(p.file(path))
 	}
 	query := u.Query()
-	query.Set(api.TabParameter, p.Tab)
+	query.Set(auth.TabParameter, p.Tab)
 	u.RawQuery = query.Encode()
 	return templ.SafeURL(p.file(u.String()))
 }

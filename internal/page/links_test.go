@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 var addressInPage = regexp.MustCompile(` (href|src|action|data-live)="([^"#]+)`)
@@ -19,11 +20,11 @@ var addressInPage = regexp.MustCompile(` (href|src|action|data-live)="([^"#]+)`)
 // Below a path, all addresses on all pages stay there, and links keep the secret of the session. Without the secret no page has it.
 func TestLinks(t *testing.T) {
 	const secret = "0123456789abcdef"
-	token, err := api.NewToken("ops", api.RoleOperator, secret)
+	token, err := auth.NewToken("ops", auth.RoleOperator, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, h := siteWith(t, rowsOnPage+1, func(o *api.Options) { o.Admission = api.Admission{Tokens: []api.Token{token}} })
+	_, h := siteWith(t, rowsOnPage+1, func(o *api.Options) { o.Admission = auth.Admission{Tokens: []auth.Token{token}} })
 	proxy := httptest.NewServer(http.StripPrefix("/a/b", h))
 	defer proxy.Close()
 	c, base := proxy.Client(), proxy.URL+"/a/b/"
@@ -39,7 +40,7 @@ func TestLinks(t *testing.T) {
 	}
 	_, page := read(c.Get(base + "login"))
 	at, _ := read(c.PostForm(base+"login", url.Values{"form": formToken.FindStringSubmatch(page)[1:], "token": {secret}, "next": {"/events?q=a"}}))
-	tab := at.Query().Get(api.TabParameter)
+	tab := at.Query().Get(auth.TabParameter)
 	if at.Path != "/a/b/events" || at.Query().Get("q") != "a" || tab == "" {
 		t.Fatalf("signing in leads to %s", at)
 	}
@@ -53,7 +54,7 @@ func TestLinks(t *testing.T) {
 			}
 			same := strings.Contains(to.Path, "/static/") || strings.HasSuffix(to.Path, ".json")
 			search := strings.Contains(page, `role="search"`+m[0]+`"><input type="hidden" name="tab" value="`+tab)
-			if has := to.Query().Get(api.TabParameter) == tab || search; has == same {
+			if has := to.Query().Get(auth.TabParameter) == tab || search; has == same {
 				t.Errorf("/%s: %s has the secret: %v", path, m[2], has)
 			}
 		}

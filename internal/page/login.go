@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 type login struct {
@@ -21,7 +22,7 @@ func (s *Site) loginPage(w http.ResponseWriter, r *http.Request) {
 func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, status int) {
 	f := s.frame(r, "")
 	f.Title, f.Icon = "Sign in", "unknown"
-	if p.Text = "With a token you can change what its role allows."; !api.AccessRead.Allows(f.Caller.Role) {
+	if p.Text = "With a token you can change what its role allows."; !auth.AccessRead.Allows(f.Caller.Role) {
 		p.Text = "These pages are only for those who have a token."
 	}
 	if f.onlyReads() {

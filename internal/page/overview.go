@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -31,7 +32,7 @@ type overview struct {
 	Demo        []DemoServer
 	DemoClients []DemoClient
 	Problems    problemList
-	Changes     []api.LatestChange
+	Changes     []status.LatestChange
 	Query       string
 	FilterError string
 	Rows        []serviceRow
@@ -74,7 +75,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	s.render(w, r, f, overviewPage(f, p))
 }
 
-func overviewHeading(s *api.Summary) heading {
+func overviewHeading(s *status.Summary) heading {
 	if len(s.Services) == 0 && len(troubleHeadings(s)) == 0 {
 		return heading{Look: lookUnknown, Title: "No services yet", Text: "rota runs and waits. Name a service and its addresses, and this page shows them."}
 	}
@@ -86,7 +87,7 @@ func overviewHeading(s *api.Summary) heading {
 func of(n, all int) string { return fmt.Sprintf("%d of %d", n, all) }
 
 // addServices adds the rows of the services that the filter selects: the worst first, then by name.
-func (s *Site) addServices(ctx context.Context, p *overview, summary *api.Summary, after int) {
+func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Summary, after int) {
 	all, impacts := summary.Services, summary.Impacts
 	f, err := parseFilter(p.Query)
 	if err != nil {
@@ -102,14 +103,14 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *api.Summar
 		all = some.Items
 	}
 	s.findAddresses(ctx, &f)
-	var rows []*api.ServiceView
+	var rows []*status.ServiceView
 	for i := range all {
 		if f.matches(&all[i]) {
 			rows = append(rows, &all[i])
 		}
 	}
-	rank := func(x *api.ServiceView) api.Impact { return min(impacts[x.Service], api.ImpactUpdating) } // the others need no attention
-	slices.SortStableFunc(rows, func(a, b *api.ServiceView) int {
+	rank := func(x *status.ServiceView) status.Impact { return min(impacts[x.Service], status.ImpactUpdating) } // the others need no attention
+	slices.SortStableFunc(rows, func(a, b *status.ServiceView) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Severity(), b.Severity()), cmp.Compare(a.Service, b.Service))
 	})
 	total := len(rows)
@@ -150,17 +151,17 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 	}
 }
 
-func (s *Site) serviceRow(x *api.ServiceView, impact api.Impact) serviceRow {
+func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	r := serviceRow{Look: serviceLook(x.Status), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
 	if !impact.Harms() {
 		r.Look = r.Look.harmless()
 	}
 	switch {
-	case impact == api.ImpactUnknown && x.Status != "warmup":
+	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")
-	case impact == api.ImpactNotInSync:
+	case impact == status.ImpactNotInSync:
 		r.Note = lookHeld.as("not in sync")
-	case impact == api.ImpactMaybeDead:
+	case impact == status.ImpactMaybeDead:
 		r.Note = lookDown.as("not in sync")
 	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
 		r.Note = lookDown.as("dead address")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestParts(t *testing.T) {
@@ -42,7 +42,7 @@ func TestStrip(t *testing.T) {
 }
 
 func TestFilter(t *testing.T) {
-	www := api.ServiceView{Service: "www.example.org", Status: "down", Answer: []string{"2001:db8::10"}, Publish: []string{"bind"}}
+	www := status.ServiceView{Service: "www.example.org", Status: "down", Answer: []string{"2001:db8::10"}, Publish: []string{"bind"}}
 	for text, want := range map[string]bool{
 		"": true, "WWW": true, "example bind": true, "2001:db8": true, "health:down": true, "health:bad www": true, "health:up": false, "shop": false, "www shop": false,
 	} {
@@ -59,29 +59,29 @@ func TestFilter(t *testing.T) {
 }
 
 func TestHeadline(t *testing.T) {
-	const fine = api.ImpactNone
+	const fine = status.ImpactNone
 	for _, c := range []struct {
-		a, b           api.Impact
+		a, b           status.Impact
 		kinds, blocked string
 		tone           tone
 		want           string
 	}{
 		{fine, fine, "removed", "", toneCalm, "All names work"},
-		{fine, api.ImpactUnchecked, "", "", toneCalm, "All checked names work"},
+		{fine, status.ImpactUnchecked, "", "", toneCalm, "All checked names work"},
 		{fine, fine, "", "standby", toneCalm, "No outage is known / Only the leader knows whether the DNS is in sync."},
 		{fine, fine, "degraded silent", "", toneWarn, "All names work; 1 host is out"},
 		{fine, fine, "failing", "", toneWarn, "DNS updates fail"},
 		{fine, fine, "frozen", "", toneWarn, "Failover is frozen"},
-		{api.ImpactFallback, fine, "down", "", toneWarn, "a uses its fallback"},
+		{status.ImpactFallback, fine, "down", "", toneWarn, "a uses its fallback"},
 		{fine, fine, "undecided degraded", "", toneUnsure, "State unknown: failover has stopped"},
-		{fine, api.ImpactUnknown, "", "", toneUnsure, "b is not known to work"},
-		{api.ImpactDead, api.ImpactDown, "down panic", "", toneAlarm, "b is down / a fails for some clients."},
-		{api.ImpactDead, api.ImpactDead, "dead failing", "", toneAlarm, "2 names fail for some clients / DNS updates fail."},
+		{fine, status.ImpactUnknown, "", "", toneUnsure, "b is not known to work"},
+		{status.ImpactDead, status.ImpactDown, "down panic", "", toneAlarm, "b is down / a fails for some clients."},
+		{status.ImpactDead, status.ImpactDead, "dead failing", "", toneAlarm, "2 names fail for some clients / DNS updates fail."},
 		{fine, fine, "dead", "standby", toneAlarm, "Some clients get a dead address"},
 	} {
-		s := &api.Summary{Services: []api.ServiceView{{Service: "a", Blocked: c.blocked}, {Service: "b"}}, Impacts: map[string]api.Impact{"a": c.a, "b": c.b}, HostsDown: 1}
+		s := &status.Summary{Services: []status.ServiceView{{Service: "a", Blocked: c.blocked}, {Service: "b"}}, Impacts: map[string]status.Impact{"a": c.a, "b": c.b}, HostsDown: 1}
 		for kind := range strings.FieldsSeq(c.kinds) {
-			s.Problems = append(s.Problems, api.Problem{Kind: kind})
+			s.Problems = append(s.Problems, status.Problem{Kind: kind})
 		}
 		if h := summaryHeading(s); h.Tone != c.tone || strings.TrimSuffix(h.Title+" / "+h.Text, " / ") != c.want {
 			t.Errorf("%+v, want %q %q", h, c.tone, c.want)
@@ -91,9 +91,9 @@ func TestHeadline(t *testing.T) {
 
 // A new kind of problem must not leave the headline calm.
 func TestHeadlineKnowsAllKinds(t *testing.T) {
-	field, _ := reflect.TypeFor[api.Problem]().FieldByName("Kind")
+	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
 	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
-		h := summaryHeading(&api.Summary{Problems: []api.Problem{{Kind: kind}}})
+		h := summaryHeading(&status.Summary{Problems: []status.Problem{{Kind: kind}}})
 		if h.Tone == toneCalm && kind != "removed" && kind != "down" && kind != "panic" { // a notice, and two that show by their impact
 			t.Errorf("%s: %+v", kind, h)
 		}

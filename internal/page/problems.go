@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -20,7 +20,7 @@ type problemRow struct {
 }
 
 type effectRow struct {
-	api.Effect
+	status.Effect
 	Look           look
 	Names          []string // of the first services, which stand for the subject
 	More           string
@@ -30,7 +30,7 @@ type effectRow struct {
 // namesInRow is the number of services that a row names.
 const namesInRow = 3
 
-func newProblemList(s *api.Summary) problemList {
+func newProblemList(s *status.Summary) problemList {
 	var out problemList
 	advised := map[string]bool{}
 	for _, x := range s.Incidents {
@@ -53,7 +53,7 @@ func newProblemList(s *api.Summary) problemList {
 	return out
 }
 
-func newEffectRow(s *api.Summary, e api.Effect, hasCause bool) effectRow {
+func newEffectRow(s *status.Summary, e status.Effect, hasCause bool) effectRow {
 	r := effectRow{Effect: e, Look: problemLook(&e.Problem)}
 	services := e.Services
 	if e.Service != "" {

@@ -5,17 +5,18 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // clientForm asks what one client gets.
 type clientForm struct {
 	Asked, Error string
-	Steps        []api.ClientStep
+	Steps        []status.ClientStep
 	Derived      []string
 }
 
 // askClient adds the form to the page of a service whose answer depends on the client, with the result if the request names one.
-func (s *Site) askClient(r *http.Request, p *service, x *api.ServiceView) {
+func (s *Site) askClient(r *http.Request, p *service, x *status.ServiceView) {
 	if x.Place == "" && !x.Sticky {
 		return
 	}
@@ -27,12 +28,12 @@ func (s *Site) askClient(r *http.Request, p *service, x *api.ServiceView) {
 	if err != nil {
 		p.Client.Error = err.Error()
 	} else if explained.ForClient != nil {
-		p.Client.Steps, p.Client.Derived = explained.ForClient.Steps, api.DerivedLines(explained.Derived)
+		p.Client.Steps, p.Client.Derived = explained.ForClient.Steps, status.DerivedLines(explained.Derived)
 	}
 }
 
 // routeLook shows the sites that serve a place.
-func routeLook(r api.RouteView) look {
+func routeLook(r status.RouteView) look {
 	l := lookUp
 	switch {
 	case r.Panic:
@@ -40,5 +41,5 @@ func routeLook(r api.RouteView) look {
 	case len(r.MovedFrom)+len(r.Unreachable)+r.Spill > 0:
 		l = lookPart
 	}
-	return l.as(api.SitesText(r.Serving))
+	return l.as(status.SitesText(r.Serving))
 }

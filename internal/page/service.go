@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -22,7 +23,7 @@ type service struct {
 	Chain     []link
 	Problems  problemList
 	Decide    string // how many votes a verdict needs
-	Routes    []api.RouteView
+	Routes    []status.RouteView
 	Client    *clientForm // nil: all clients get the same
 	Derived   []string
 	Endpoints []endpointRow
@@ -31,7 +32,7 @@ type service struct {
 	Days      days
 	Overrides []overrideRow
 	Failback  string // what the button for a failback does; empty: there is none
-	Changes   []api.LatestChange
+	Changes   []status.LatestChange
 	Command   string // an example of what the form does, for a shell
 
 	Asked   order    // what the form has
@@ -78,15 +79,15 @@ type overrideRow struct {
 // serviceData is what the API knows of a service.
 type serviceData struct {
 	now      time.Time
-	detail   *api.ServiceDetail
-	summary  *api.Summary
-	checks   []api.CheckView
-	vantages *api.VantageList
-	proof    *api.Proof
-	changes  []api.LatestChange
+	detail   *status.ServiceDetail
+	summary  *status.Summary
+	checks   []status.CheckView
+	vantages *status.VantageList
+	proof    *status.Proof
+	changes  []status.LatestChange
 	days     []api.Day
 
-	checksOf map[netip.Addr][]*api.CheckView
+	checksOf map[netip.Addr][]*status.CheckView
 	strips   map[stripKey]api.Strip
 }
 
@@ -122,7 +123,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 
 func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	ctx, name := r.Context(), r.PathValue("name")
-	d := &serviceData{now: s.now(), checksOf: map[netip.Addr][]*api.CheckView{}, strips: map[stripKey]api.Strip{}}
+	d := &serviceData{now: s.now(), checksOf: map[netip.Addr][]*status.CheckView{}, strips: map[stripKey]api.Strip{}}
 	var err error
 	if d.detail, err = s.api.Reader.Service(ctx, &api.NameInput{Name: name}); err != nil {
 		return nil, err
@@ -140,7 +141,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	}
 	d.vantages = s.api.Reader.Voters()
 	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
-		d.proof = &api.Proof{} // this node does not watch name servers
+		d.proof = &status.Proof{} // this node does not watch name servers
 	}
 	d.changes = s.api.Reader.View().LatestChanges(name, 10)
 	if n, err := rota.ParseName(name); err == nil && s.history != nil {
@@ -166,7 +167,7 @@ func (p *service) fill(d *serviceData) {
 			p.Choices = append(p.Choices, cmp.Or(e.Alias, e.Address))
 		}
 	}
-	p.Routes, p.Derived = d.detail.Routes, api.DerivedLines(d.detail.Derived)
+	p.Routes, p.Derived = d.detail.Routes, status.DerivedLines(d.detail.Derived)
 	p.Servers = d.servers()
 	p.Chain = d.chain(p)
 	p.Heading = d.heading()
@@ -218,8 +219,8 @@ func (d *serviceData) heading() heading {
 	return h
 }
 
-func clientsGet(x *api.ServiceView) string {
-	return "Clients get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + api.ByPlace(x.Place, x.Answer) + "."
+func clientsGet(x *status.ServiceView) string {
+	return "Clients get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + status.ByPlace(x.Place, x.Answer) + "."
 }
 
 // changeTakes is how long name servers may take to have a change before the page says that they differ.
@@ -318,7 +319,7 @@ func (d *serviceData) asked() string {
 	return humanize.Count(len(d.vantages.Items), "vantage") + ": " + humanize.Names(names, 2) + "."
 }
 
-func (d *serviceData) endpointRow(e *api.EndpointView) endpointRow {
+func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 	out := endpointRow{Look: healthLook(e.Verdict), Address: e.Endpoint.String(), Site: e.Site, Past: newStrip(d.past(e.Endpoint, ""), "min")}
 	if out.Expected = e.Expected; e.Expected {
 		out.Look = lookUnknown.as("down, as expected")
@@ -356,8 +357,8 @@ func (d *serviceData) endpointRow(e *api.EndpointView) endpointRow {
 }
 
 // votes returns the worst vote of each vantage on the checks of an endpoint, sorted by vantage.
-func (d *serviceData) votes(a netip.Addr) []api.VoteView {
-	worst := map[string]api.VoteView{}
+func (d *serviceData) votes(a netip.Addr) []status.VoteView {
+	worst := map[string]status.VoteView{}
 	rank := func(s rota.Status) int {
 		return slices.Index([]rota.Status{rota.Up, rota.Unknown, rota.Draining, rota.Down}, s)
 	}
@@ -368,11 +369,11 @@ func (d *serviceData) votes(a netip.Addr) []api.VoteView {
 			}
 		}
 	}
-	out := make([]api.VoteView, 0, len(worst))
+	out := make([]status.VoteView, 0, len(worst))
 	for _, v := range worst {
 		out = append(out, v)
 	}
-	slices.SortFunc(out, func(a, b api.VoteView) int { return cmp.Compare(a.Vantage, b.Vantage) })
+	slices.SortFunc(out, func(a, b status.VoteView) int { return cmp.Compare(a.Vantage, b.Vantage) })
 	return out
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 //go:generate go tool -modfile=../../tools/go.mod templ generate -path .
@@ -48,20 +49,20 @@ func Add(o Options) *Site {
 		s.now = time.Now
 	}
 	s.changed.read = s.fingerprint
-	s.api.Handle("GET /{$}", api.AccessRead, s.overview)
-	s.api.Handle("GET /dash", api.AccessRead, s.overview) // rrdnsd's path
-	s.api.Handle("GET /services/{name}", api.AccessRead, s.service)
-	s.api.Handle("POST /services/{name}", api.AccessOperator, s.changeService)
-	s.api.Handle("GET /what-if", api.AccessKnown, s.whatIf)
-	s.api.Handle("GET /cluster", api.AccessRead, s.cluster)
-	s.api.Handle("POST /cluster", api.AccessOperator, s.changeCluster)
-	s.api.Handle("GET /events", api.AccessRead, s.events)
-	s.api.Handle("GET /live", api.AccessRead, s.live)
-	s.api.Handle("GET /badge/{name}", api.AccessRead, s.badge)
-	s.api.Handle("GET /static/{name}", api.AccessPublic, s.file)
-	s.api.Handle("GET /login", api.AccessPublic, s.loginPage)
-	s.api.Handle("POST /login", api.AccessPublic, s.login)
-	s.api.Handle("POST /logout", api.AccessPublic, s.logout)
+	s.api.Handle("GET /{$}", auth.AccessRead, s.overview)
+	s.api.Handle("GET /dash", auth.AccessRead, s.overview) // rrdnsd's path
+	s.api.Handle("GET /services/{name}", auth.AccessRead, s.service)
+	s.api.Handle("POST /services/{name}", auth.AccessOperator, s.changeService)
+	s.api.Handle("GET /what-if", auth.AccessKnown, s.whatIf)
+	s.api.Handle("GET /cluster", auth.AccessRead, s.cluster)
+	s.api.Handle("POST /cluster", auth.AccessOperator, s.changeCluster)
+	s.api.Handle("GET /events", auth.AccessRead, s.events)
+	s.api.Handle("GET /live", auth.AccessRead, s.live)
+	s.api.Handle("GET /badge/{name}", auth.AccessRead, s.badge)
+	s.api.Handle("GET /static/{name}", auth.AccessPublic, s.file)
+	s.api.Handle("GET /login", auth.AccessPublic, s.loginPage)
+	s.api.Handle("POST /login", auth.AccessPublic, s.login)
+	s.api.Handle("POST /logout", auth.AccessPublic, s.logout)
 	return s
 }
 
@@ -78,11 +79,11 @@ func (s *Site) frame(r *http.Request, section string) *frame {
 		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now(), Caller: api.CallerOf(r.Context()),
 		Embed: r.FormValue("embed") == "1", Icon: "up",
 	}
-	if api.AccessRead.Allows(f.Caller.Role) {
+	if auth.AccessRead.Allows(f.Caller.Role) {
 		f.Name, f.Node, f.Seen = s.node, s.node, s.changed.get(r)
 	}
 	if !f.Embed {
-		f.Operates, f.Form = api.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
+		f.Operates, f.Form = auth.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
 	}
 	return f
 }

@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // source applies events at once, as a single node does.
@@ -93,7 +95,7 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	}
 	now := func() time.Time { return start.Add(time.Minute) }
 	o := api.Options{
-		Source: src, Append: src.Append, Records: src.Records, Node: "ams", Version: "v1", Now: now, Admission: api.Admission{LocalRole: api.RoleOperator},
+		Source: src, Append: src.Append, Records: src.Records, Node: "ams", Version: "v1", Now: now, Admission: auth.Admission{LocalRole: auth.RoleOperator},
 	}
 	report := &rota.Report{Vantage: "ams", At: now()}
 	for _, v := range e.Verdicts {
@@ -237,8 +239,8 @@ func TestHeldChangeLeadsToItsRelease(t *testing.T) {
 		return rota.RRset{Name: "s00001.example.org.", Type: rota.TypeA, TTL: 30, Data: data}
 	}
 	_, h := siteWith(t, 2, func(o *api.Options) {
-		o.Publishers = func() []api.PublisherStatus {
-			return []api.PublisherStatus{{Publisher: "bind", Zones: []api.PublishedZone{{Zone: "example.org.", State: "held", Held: []rota.HeldChange{{
+		o.Publishers = func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: "held", Held: []rota.HeldChange{{
 				Since: start, Why: "too many removals", Change: rota.Change{Old: set("192.0.2.3", "192.0.2.4"), New: set("192.0.2.3")},
 			}}}}}}
 		}
@@ -257,8 +259,8 @@ func TestHeldChangeLeadsToItsRelease(t *testing.T) {
 func TestClusterPageOfFollower(t *testing.T) {
 	for state, want := range map[string]bool{"in-step": true, "standby": false} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
-			o.Publishers = func() []api.PublisherStatus {
-				return []api.PublisherStatus{{Publisher: "bind", Zones: []api.PublishedZone{{Zone: "example.org.", State: state}}}}
+			o.Publishers = func() []status.PublisherStatus {
+				return []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: state}}}}
 			}
 		})
 		body := ask(h, http.MethodGet, "/cluster", nil).Body.String()
@@ -288,8 +290,8 @@ func TestLiveFollowsNameServers(t *testing.T) {
 	pages := map[string]string{}
 	for _, state := range []string{"in-step", "behind"} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
-			o.Proof = func() api.Proof {
-				return api.Proof{Zones: []rota.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []rota.ProofServer{{Server: "ns1", State: state}}}}}
+			o.Proof = func() status.Proof {
+				return status.Proof{Zones: []rota.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []rota.ProofServer{{Server: "ns1", State: state}}}}}
 			}
 		})
 		m := seen.FindStringSubmatch(ask(h, http.MethodGet, "/", nil).Body.String())
@@ -305,7 +307,7 @@ func TestLiveFollowsNameServers(t *testing.T) {
 
 // Who may not read sees the page for signing in, which does not tell about the node.
 func TestLoginPageTellsNothing(t *testing.T) {
-	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = api.Admission{} })
+	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
 	if w := ask(h, http.MethodGet, "/login", nil); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "ams") || strings.Contains(w.Body.String(), `data-seen="1`) {
 		t.Errorf("%d\n%s", w.Code, w.Body)
 	}
@@ -363,8 +365,8 @@ func TestPagesHideSecrets(t *testing.T) {
 		o.Reports = func() []*rota.Report {
 			return []*rota.Report{{Vantage: "ams", At: start.Add(time.Minute), Abstain: "no answer from " + url}}
 		}
-		o.Publishers = func() []api.PublisherStatus {
-			return []api.PublisherStatus{{Publisher: "hook", Zones: []api.PublishedZone{{Zone: "example.org.", State: "failing", Error: "POST " + url + ": refused"}}}}
+		o.Publishers = func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "hook", Zones: []status.PublishedZone{{Zone: "example.org.", State: "failing", Error: "POST " + url + ": refused"}}}}
 		}
 	})
 	c := check()

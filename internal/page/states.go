@@ -1,8 +1,8 @@
 package page
 
 import (
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // look is how a state is shown: by a word, a shape and a color, so that none of the three is needed to understand it.
@@ -37,7 +37,7 @@ func (l look) harmless() look {
 	return l
 }
 
-// serviceLook returns the look of a service's status, as api.ServiceView has it.
+// serviceLook returns the look of a service's status, as status.ServiceView has it.
 func serviceLook(status string) look {
 	switch status {
 	case "up":
@@ -74,7 +74,7 @@ func healthLook(s rota.Status) look {
 }
 
 // problemLook returns the look of a problem.
-func problemLook(p *api.Problem) look {
+func problemLook(p *status.Problem) look {
 	l := lookFailing
 	switch p.Kind {
 	case "panic":

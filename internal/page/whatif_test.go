@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // A link on the page of a service runs one simulation, and no script repeats it.
@@ -27,7 +28,7 @@ func TestWhatIfByClick(t *testing.T) {
 	if page := ask(h, http.MethodGet, link, nil).Body.String(); !strings.Contains(page, "100 % FAIL") || strings.Contains(page, "<script") {
 		t.Error(page)
 	}
-	_, h = siteWith(t, 2, simulate, func(o *api.Options) { o.Admission = api.Admission{AnonymousRead: true} })
+	_, h = siteWith(t, 2, simulate, func(o *api.Options) { o.Admission = auth.Admission{AnonymousRead: true} })
 	if w := ask(h, http.MethodGet, link, nil); w.Code != http.StatusUnauthorized || !slices.Equal(asked, []string{"down 192.0.2.3"}) {
 		t.Errorf("without a token: %d; simulated: %q", w.Code, asked)
 	}

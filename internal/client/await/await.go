@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -27,7 +28,7 @@ var ErrNoState = errors.New("this node does not know its services yet")
 // the other requests: if the state came between two of them, their answers would contradict each other.
 func FirstState(ctx context.Context, c *client.Client, now func() time.Time) error {
 	for begun := now(); ; {
-		var services api.List[api.ServiceView]
+		var services api.List[status.ServiceView]
 		err := c.GetShort(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
 		if err != nil || len(services.Items) > 0 {
 			return err
@@ -47,17 +48,17 @@ func FirstState(ctx context.Context, c *client.Client, now func() time.Time) err
 
 // Removal waits until no publisher has to remove records of these services. If this takes too long, or waits for a person, it returns a publisher
 // that is late, with its plans.
-func Removal(ctx context.Context, cl *client.Client, found []api.RemovedService, wait time.Duration) (late string, plans []api.Plan, err error) {
+func Removal(ctx context.Context, cl *client.Client, found []status.RemovedService, wait time.Duration) (late string, plans []api.Plan, err error) {
 	end := time.Now().Add(wait)
 	for next := 250 * time.Millisecond; ; next = min(2*next, 4*time.Second) {
-		var l api.List[api.RemovedService]
+		var l api.List[status.RemovedService]
 		if err := cl.Get(ctx, "/api/v1/removed-services", nil, &l); err != nil {
 			return "", nil, err
 		}
 		late = ""
 		for _, s := range l.Items {
 			for _, r := range s.Records {
-				if r.State == api.LeftRemoving && slices.ContainsFunc(found, func(f api.RemovedService) bool { return f.Service == s.Service }) {
+				if r.State == status.LeftRemoving && slices.ContainsFunc(found, func(f status.RemovedService) bool { return f.Service == s.Service }) {
 					late = r.Publisher
 				}
 			}
@@ -78,6 +79,6 @@ func Removal(ctx context.Context, cl *client.Client, found []api.RemovedService,
 }
 
 // concerns reports whether a plan is for a zone of one of these services.
-func concerns(p api.Plan, found []api.RemovedService) bool {
-	return slices.ContainsFunc(found, func(s api.RemovedService) bool { return p.Zone == "" || rota.Name(s.Service+".").In(p.Zone) })
+func concerns(p api.Plan, found []status.RemovedService) bool {
+	return slices.ContainsFunc(found, func(s status.RemovedService) bool { return p.Zone == "" || rota.Name(s.Service+".").In(p.Zone) })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -21,12 +22,12 @@ import (
 func Drained(ctx context.Context, c *client.Client, match string, tell func(string)) error {
 	last, said := map[string]string{}, map[string]bool{}
 	for {
-		var endpoints api.List[api.EndpointView]
+		var endpoints api.List[status.EndpointView]
 		if err := c.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {match}}, &endpoints); err != nil {
 			return err
 		}
 		all, left := true, maps.Clone(last)
-		sameAlias := func(a, b api.EndpointView) bool { return a.Service == b.Service && a.AnsweredAs() == b.AnsweredAs() }
+		sameAlias := func(a, b status.EndpointView) bool { return a.Service == b.Service && a.AnsweredAs() == b.AnsweredAs() }
 		for _, e := range slices.CompactFunc(endpoints.Items, sameAlias) {
 			who := e.Service + "/" + e.AnsweredAs()
 			delete(left, who)
@@ -66,18 +67,18 @@ func Drained(ctx context.Context, c *client.Client, match string, tell func(stri
 const stepDrained = "DRAINED"
 
 // drainStep returns how far the drain of an endpoint has come. detail is printed together with a new step, but a new detail alone is not printed.
-func drainStep(ctx context.Context, c *client.Client, e api.EndpointView) (step, detail string, err error) {
+func drainStep(ctx context.Context, c *client.Client, e status.EndpointView) (step, detail string, err error) {
 	if e.InAnswer {
 		return "still in the answer: " + e.Why, "", nil
 	}
-	var svc api.ServiceDetail
+	var svc status.ServiceDetail
 	if err := c.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
 		return "", "", err
 	}
 	var seen api.List[rota.Propagation]
 	err = c.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.RecordData()}}, &seen)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
-		var publishers api.List[api.PublisherStatus]
+		var publishers api.List[status.PublisherStatus]
 		err := c.Get(ctx, "/api/v1/publishers", nil, &publishers)
 		if step, known := kubernetesDrainStep(svc.Service, e, publishers.Items); known || err != nil {
 			return step, "", err
@@ -89,7 +90,7 @@ func drainStep(ctx context.Context, c *client.Client, e api.EndpointView) (step,
 }
 
 // propagationStep is drainStep for an endpoint that has left rota's answer, by what the name servers answer.
-func propagationStep(svc api.ServiceView, e api.EndpointView, seen []rota.Propagation) (step, detail string) {
+func propagationStep(svc status.ServiceView, e status.EndpointView, seen []rota.Propagation) (step, detail string) {
 	for _, name := range svc.Publish {
 		if !slices.ContainsFunc(seen, func(p rota.Propagation) bool { return p.Publisher == name }) {
 			return fmt.Sprintf("removed from the answer; rota does not check the name servers of publisher %s (proof: off, or its zone is not known yet)", name), ""
@@ -116,7 +117,7 @@ func propagationStep(svc api.ServiceView, e api.EndpointView, seen []rota.Propag
 }
 
 // kubernetesDrainStep is drainStep for a service that is only in the status of a Kubernetes Service, which no name server answers.
-func kubernetesDrainStep(svc api.ServiceView, e api.EndpointView, publishers []api.PublisherStatus) (step string, known bool) {
+func kubernetesDrainStep(svc status.ServiceView, e status.EndpointView, publishers []status.PublisherStatus) (step string, known bool) {
 	for _, p := range publishers {
 		if !slices.Contains(svc.Publish, p.Publisher) {
 			continue

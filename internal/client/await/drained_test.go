@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // If an endpoint is removed from the configuration during `rota drain --wait`, the command fails.
@@ -41,7 +41,7 @@ func TestDrainOfRemovedEndpoint(t *testing.T) {
 }
 
 func TestPropagationStep(t *testing.T) {
-	e := api.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
+	e := status.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
 	now := time.Unix(0, 0)
 	for i, c := range []struct {
 		publisher string
@@ -55,14 +55,14 @@ func TestPropagationStep(t *testing.T) {
 		{"bind", rota.LeavingData{Data: "192.0.2.1", Proven: true, Until: now}, stepDrained},
 	} {
 		seen := []rota.Propagation{{Publisher: c.publisher, At: now, Leaving: []rota.LeavingData{c.leaving}}}
-		if got, _ := propagationStep(api.ServiceView{Publish: []string{"bind"}}, e, seen); !strings.Contains(got, c.want) {
+		if got, _ := propagationStep(status.ServiceView{Publish: []string{"bind"}}, e, seen); !strings.Contains(got, c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}
 	}
 }
 
 func TestKubernetesDrainStep(t *testing.T) {
-	e := api.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
+	e := status.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
 	for i, c := range []struct {
 		kind, has, want string
 	}{
@@ -70,8 +70,8 @@ func TestKubernetesDrainStep(t *testing.T) {
 		{"kubernetes-service", "192.0.2.1", "removed from the answer; still in the status of the Service"},
 		{"kubernetes-service", "192.0.2.2", "DRAINED: removed from the status of the Service"},
 	} {
-		publishers := []api.PublisherStatus{{Publisher: "p", Type: c.kind, Zones: []api.PublishedZone{{Records: []rota.RRset{{Name: "web.", Data: []string{c.has}}}}}}}
-		if got, known := kubernetesDrainStep(api.ServiceView{Service: "web", Publish: []string{"p"}}, e, publishers); got != c.want || known != (got != "") {
+		publishers := []status.PublisherStatus{{Publisher: "p", Type: c.kind, Zones: []status.PublishedZone{{Records: []rota.RRset{{Name: "web.", Data: []string{c.has}}}}}}}
+		if got, known := kubernetesDrainStep(status.ServiceView{Service: "web", Publish: []string{"p"}}, e, publishers); got != c.want || known != (got != "") {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}
 	}

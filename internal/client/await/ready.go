@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -22,7 +23,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 	plans := planCache{client: cl, next: time.Now().Add(Interval)}
 	late := "" // a service whose endpoints are not ready
 	for {
-		var endpoints api.List[api.EndpointView]
+		var endpoints api.List[status.EndpointView]
 		if err = cl.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {match}}, &endpoints); err != nil {
 			break
 		}
@@ -66,7 +67,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 
 // readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last restart of the host, so the endpoint
 // must pass a probe later than known, the last successful probe when the command began. planOf returns the plan of a publisher for a service, or nil.
-func readyStep(e api.EndpointView, known time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
+func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
 	switch probed := !e.Passed.IsZero() || e.Last != rota.Unknown; {
 	case e.Override != nil: // forced up
 	case e.Verdict != rota.Up:
@@ -108,7 +109,7 @@ func readyStep(e api.EndpointView, known time.Time, planOf func(publisher, servi
 }
 
 // planHas reports whether the DNS had an endpoint when the plan was made.
-func planHas(p *api.Plan, e api.EndpointView) bool {
+func planHas(p *api.Plan, e status.EndpointView) bool {
 	has := func(s rota.RRset) bool {
 		return s.Name == rota.Name(e.Service+".") && slices.Contains(s.Data, e.RecordData())
 	}
@@ -126,7 +127,7 @@ type planCache struct {
 }
 
 // refresh requests new plans if planEvery has passed and it is unknown whether some endpoint is in the DNS.
-func (p *planCache) refresh(ctx context.Context, endpoints []api.EndpointView) {
+func (p *planCache) refresh(ctx context.Context, endpoints []status.EndpointView) {
 	var publishers []string
 	for _, e := range endpoints {
 		for _, x := range e.Published {

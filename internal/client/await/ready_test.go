@@ -8,12 +8,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestReadyStep(t *testing.T) {
-	e := api.EndpointView{
+	e := status.EndpointView{
 		Service: "www.example.test", Endpoint: netip.MustParseAddr("192.0.2.1"), Verdict: rota.Up, InAnswer: true,
-		Published: []api.PublishedIn{{Publisher: "bind", State: "unread"}},
+		Published: []status.PublishedIn{{Publisher: "bind", State: "unread"}},
 	}
 	has := rota.RRset{Name: "www.example.test.", Type: rota.TypeA, Data: []string{"192.0.2.1"}}
 	lacks := rota.RRset{Name: has.Name, Type: has.Type, Data: []string{"192.0.2.2"}}

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // WriteFreeze writes whether the cluster and the node are frozen, by whom and since when.
-func WriteFreeze(b *strings.Builder, f *api.FreezeView) {
+func WriteFreeze(b *strings.Builder, f *status.FreezeView) {
 	emphasize := func(x *rota.Freeze) string { return strings.Replace(x.String(), "frozen", "FROZEN", 1) }
 	if f.Cluster != nil {
 		fmt.Fprintf(b, "%s\n  results of checks and the passing of time change no answer until `rota thaw`\n", emphasize(f.Cluster))
@@ -21,7 +21,7 @@ func WriteFreeze(b *strings.Builder, f *api.FreezeView) {
 }
 
 // Frozen says what a request has frozen. here: it was only for the node. byFile: the user knows already that the node is frozen.
-func Frozen(f api.FreezeView, here, byFile bool) (text string) {
+func Frozen(f status.FreezeView, here, byFile bool) (text string) {
 	if !byFile && f.Node != nil {
 		text = "this node: FROZEN\n"
 	}
@@ -35,7 +35,7 @@ func Frozen(f api.FreezeView, here, byFile bool) (text string) {
 }
 
 // Thawed says what a request has thawed, or returns an error for what is still frozen. here: it was only for the node.
-func Thawed(f api.FreezeView, here bool) (string, error) {
+func Thawed(f status.FreezeView, here bool) (string, error) {
 	switch {
 	case f.Node != nil:
 		return "", fmt.Errorf("this node is still %s: %s", f.Node, f.Trouble)

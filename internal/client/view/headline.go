@@ -11,14 +11,15 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Headline is what `status`, `explain` and `plan` begin with if something is wrong: one line says what clients get, and one what is wrong and what
 // to type next.
 type Headline struct {
-	services  []api.ServiceView
-	problems  []api.Problem // the worst first
+	services  []status.ServiceView
+	problems  []status.Problem // the worst first
 	overrides []rota.Override
 	Plans     []api.Plan // what `rota plan` shows below it
 	shown     string     // the command that shows the headline, which must not name itself as the next one
@@ -28,14 +29,14 @@ type Headline struct {
 // its own error, or what it can.
 func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) Headline {
 	h := Headline{shown: shown}
-	var services api.List[api.ServiceView]
+	var services api.List[status.ServiceView]
 	var overrides api.List[rota.Override]
 	if name != "" { // not the list, which may have 100,000 services
-		var one api.ServiceDetail
+		var one status.ServiceDetail
 		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) != nil {
 			return h
 		}
-		services.Items = []api.ServiceView{one.Service}
+		services.Items = []status.ServiceView{one.Service}
 	} else if cl.GetShort(ctx, "/api/v1/services", url.Values{"brief": {"true"}}, &services) != nil {
 		return h
 	}
@@ -51,17 +52,17 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 		return h
 	}
 	h.overrides = slices.DeleteFunc(h.overrides, func(o rota.Override) bool { return o.Endpoint.Service.Short() != name })
-	h.problems = slices.DeleteFunc(h.problems, func(p api.Problem) bool { return len(h.concerned(&p)) == 0 })
+	h.problems = slices.DeleteFunc(h.problems, func(p status.Problem) bool { return len(h.concerned(&p)) == 0 })
 	return h
 }
 
 // concerned returns the services that a problem is about. A problem of the whole cluster concerns all.
-func (h *Headline) concerned(p *api.Problem) []api.ServiceView {
+func (h *Headline) concerned(p *status.Problem) []status.ServiceView {
 	named := map[string]bool{p.Service: true}
 	for _, name := range p.Services {
 		named[name] = true
 	}
-	var out []api.ServiceView
+	var out []status.ServiceView
 	for _, s := range h.services {
 		switch {
 		case p.Service != "" || len(p.Services) > 0:
@@ -83,12 +84,12 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	if len(h.services) == 0 {
 		return
 	}
-	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p api.Problem) bool { return p.Kind == "removed" || p.OnlyPlace }) // these are no outage
+	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p status.Problem) bool { return p.Kind == "removed" || p.OnlyPlace }) // these are no outage
 	if len(problems) > 0 && problems[0].IsOutage() {
 		writeDead(b, &problems[0], h.shown, hints)
 		return
 	}
-	var concerned []api.ServiceView
+	var concerned []status.ServiceView
 	var what, next string
 	named := false // whether the problem names the services
 	worst := slices.MinFunc(h.services, compareTrouble)
@@ -99,7 +100,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	switch i := slices.IndexFunc(overrides, func(o rota.Override) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
-		if j := slices.IndexFunc(problems, func(q api.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
+		if j := slices.IndexFunc(problems, func(q status.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
 			p = &problems[j] // the reason why clients still get what is down
 		}
 		concerned, named = h.concerned(p), p.Service != "" || len(p.Services) > 0
@@ -108,16 +109,16 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 			next = "rota get vantages" // `rota check` would probe from here, not from the region
 		}
 	case worst.Obstacle != "" && worst.Blocked != "standby":
-		concerned = []api.ServiceView{worst}
+		concerned = []status.ServiceView{worst}
 		what, next = worst.Blocked+": "+worst.Obstacle, "rota plan"
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
-		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return !failsOnTrial(s) }), true
+		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
 		what, next = trialText(s), "rota explain "+rota.ShellWord(s.Service)
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
-		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s api.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
-		what, next = overrideText(o), api.EndCommand(o)
+		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
+		what, next = overrideText(o), status.EndCommand(o)
 	default:
 		return
 	}
@@ -138,7 +139,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 
 // writeDead writes the headline of a problem because of which clients get a dead address, or none. The first line has all that somebody needs to act; the second
 // one says who sees what.
-func writeDead(b *strings.Builder, p *api.Problem, shown string, hints Hints) {
+func writeDead(b *strings.Builder, p *status.Problem, shown string, hints Hints) {
 	first, second := deadTexts(p)
 	if p.Bogus {
 		first, second = "DOWN for clients of resolvers that validate DNSSEC", first
@@ -147,9 +148,9 @@ func writeDead(b *strings.Builder, p *api.Problem, shown string, hints Hints) {
 	switch next := p.Next; {
 	case next == "":
 	case p.Service != "" && (next == shown || strings.HasPrefix(next, shown+" ")):
-		b.WriteString("; " + api.NextText(hints.Command("rota check "+rota.ShellWord(p.Service)), false))
+		b.WriteString("; " + status.NextText(hints.Command("rota check "+rota.ShellWord(p.Service)), false))
 	default:
-		b.WriteString("; " + api.NextText(hints.Command(next), p.Ends))
+		b.WriteString("; " + status.NextText(hints.Command(next), p.Ends))
 	}
 	if second != "" {
 		b.WriteString("\n" + p.Word() + ": " + second)
@@ -167,8 +168,8 @@ func (h *Headline) overridesOfServices() []rota.Override {
 }
 
 // compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.
-func compareTrouble(x, y api.ServiceView) int {
-	rank := func(s api.ServiceView) int {
+func compareTrouble(x, y status.ServiceView) int {
+	rank := func(s status.ServiceView) int {
 		if s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" {
 			return 1
 		}
@@ -179,24 +180,24 @@ func compareTrouble(x, y api.ServiceView) int {
 
 // clientsText says what clients of the worst of some services get, and how many more there are. A problem that names no service, such as a missing leader,
 // changes no answer: if it concerns all services, none is named.
-func (h *Headline) clientsText(concerned []api.ServiceView, named bool) string {
+func (h *Headline) clientsText(concerned []status.ServiceView, named bool) string {
 	if len(concerned) == 0 {
 		concerned = h.services
 	}
-	other := slices.DeleteFunc(slices.Clone(concerned), func(s api.ServiceView) bool { return !getOther(&s) })
+	other := slices.DeleteFunc(slices.Clone(concerned), func(s status.ServiceView) bool { return !getOther(&s) })
 	switch {
 	case len(other) > 0:
 		concerned = other
 	case !named && len(concerned) > 1 && len(concerned) == len(h.services):
 		answers := "the last answers"
-		if slices.ContainsFunc(h.problems, func(p api.Problem) bool { return p.Alone }) {
+		if slices.ContainsFunc(h.problems, func(p status.Problem) bool { return p.Alone }) {
 			answers = "what this node decides"
 		}
-		return fmt.Sprintf("all %d services: clients get %s", api.CountServices(concerned), answers)
+		return fmt.Sprintf("all %d services: clients get %s", status.CountServices(concerned), answers)
 	}
 	worst := slices.MinFunc(concerned, compareTrouble)
 	text := worst.Service + ": " + clientsGet(&worst)
-	switch more := api.CountServices(concerned) - 1; {
+	switch more := status.CountServices(concerned) - 1; {
 	case more > 0 && len(other) > 0:
 		text += fmt.Sprintf("; clients of %s get other addresses than rota wants, too", humanize.Count(more, "more service"))
 	case more > 0:

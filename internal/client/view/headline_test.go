@@ -7,16 +7,17 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // A host that is down in all services has left their answers, so clients do not get the last ones.
 func TestHostIsDownInAllServices(t *testing.T) {
 	h := Headline{
-		services: []api.ServiceView{
+		services: []status.ServiceView{
 			{Service: "a.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 			{Service: "b.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 		},
-		problems: []api.Problem{{Kind: "degraded", Services: []string{"a.example.org", "b.example.org"}, Text: "here cannot connect to 192.0.2.11 (refused)."}},
+		problems: []status.Problem{{Kind: "degraded", Services: []string{"a.example.org", "b.example.org"}, Text: "here cannot connect to 192.0.2.11 (refused)."}},
 	}
 	var b strings.Builder
 	h.Write(&b, Hints{})
@@ -29,7 +30,7 @@ func TestHostIsDownInAllServices(t *testing.T) {
 func TestTrialAmongManyServices(t *testing.T) {
 	var o Overview
 	for i := range 2 * MaxListed {
-		s := api.ServiceView{Service: fmt.Sprintf("s%02d.example.org", i), Status: "up", Answer: []string{"192.0.2.10"}}
+		s := status.ServiceView{Service: fmt.Sprintf("s%02d.example.org", i), Status: "up", Answer: []string{"192.0.2.10"}}
 		if i >= 2*MaxListed-2 {
 			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.10: down (on trial), status 404"}
 		}
@@ -50,10 +51,10 @@ func TestTrialAmongManyServices(t *testing.T) {
 // The status of one service says why its endpoints count as up although a check finds them down.
 func TestStatusOfServiceOnTrial(t *testing.T) {
 	s := Selection{
-		Services: []api.ServiceView{{
+		Services: []status.ServiceView{{
 			Service: "a.example.org", Status: "up", Up: 1, Endpoints: 1, Trials: []string{"web"}, Failing: []string{"192.0.2.10: down (on trial), status 404"},
 		}},
-		Endpoints: []api.EndpointView{{Service: "a.example.org", Verdict: rota.Down, Trial: true, InAnswer: true}},
+		Endpoints: []status.EndpointView{{Service: "a.example.org", Verdict: rota.Down, Trial: true, InAnswer: true}},
 	}
 	var b strings.Builder
 	s.Write(&b, "a.example.org", Hints{}, t0)
@@ -67,7 +68,7 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 // An override of a service that was removed concerns no client.
 func TestOverrideOfRemovedService(t *testing.T) {
 	h := Headline{
-		services:  []api.ServiceView{{Service: "a.example.org", Status: "up"}},
+		services:  []status.ServiceView{{Service: "a.example.org", Status: "up"}},
 		overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}},
 	}
 	var b strings.Builder
@@ -80,8 +81,8 @@ func TestOverrideOfRemovedService(t *testing.T) {
 func TestPlanSuggestsRelease(t *testing.T) {
 	for _, releases := range []bool{true, false} {
 		h := Headline{
-			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Forceable: releases}}}}, services: []api.ServiceView{{Service: "www.example.org"}},
-			problems: []api.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
+			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Forceable: releases}}}}, services: []status.ServiceView{{Service: "www.example.org"}},
+			problems: []status.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
 		}
 		var b strings.Builder
 		if h.Write(&b, Hints{}); strings.Contains(b.String(), "apply --force") != releases {
@@ -92,8 +93,8 @@ func TestPlanSuggestsRelease(t *testing.T) {
 
 // While no verdict can change, the numbers of endpoints that are up are not given as those of today.
 func TestRememberedCounts(t *testing.T) {
-	o := Overview{Problems: &api.List[api.Problem]{Items: []api.Problem{{Kind: "undecided", Text: "No node leads."}}}}
-	o.Services.Items = []api.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
+	o := Overview{Problems: &api.List[status.Problem]{Items: []status.Problem{{Kind: "undecided", Text: "No node leads."}}}}
+	o.Services.Items = []status.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
 	var all, one strings.Builder
 	o.Write(&all, Hints{}, t0)
 	(&Selection{Services: o.Services.Items, Problems: o.Problems.Items}).Write(&one, "a.example.org", Hints{}, t0)
@@ -103,7 +104,7 @@ func TestRememberedCounts(t *testing.T) {
 }
 
 func TestPlanOfDryRun(t *testing.T) {
-	h := Headline{shown: "rota plan", services: []api.ServiceView{{Service: "www.example.org", Blocked: "dry-run", Obstacle: "cf has dry_run, so rota does not write there"}}}
+	h := Headline{shown: "rota plan", services: []status.ServiceView{{Service: "www.example.org", Blocked: "dry-run", Obstacle: "cf has dry_run, so rota does not write there"}}}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.Contains(b.String(), "cf has dry_run") || strings.Contains(b.String(), "--force") {
 		t.Errorf("a release would change nothing:\n%s", &b)
@@ -112,8 +113,8 @@ func TestPlanOfDryRun(t *testing.T) {
 
 func TestRegionalFaultSuggestsNoLocalProbe(t *testing.T) {
 	h := Headline{
-		shown: "rota explain", services: []api.ServiceView{{Service: "a.example.org", Status: "up"}},
-		problems: []api.Problem{{Kind: "unreachable", Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
+		shown: "rota explain", services: []status.ServiceView{{Service: "a.example.org", Status: "up"}},
+		problems: []status.Problem{{Kind: "unreachable", Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
 	}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.Contains(b.String(), "next: `rota get vantages`") {
@@ -122,7 +123,7 @@ func TestRegionalFaultSuggestsNoLocalProbe(t *testing.T) {
 }
 
 func TestBogusZoneIsAnOutage(t *testing.T) {
-	h := Headline{services: make([]api.ServiceView, 2), problems: []api.Problem{{Kind: "differs", Subject: "example.org", Bogus: true}}}
+	h := Headline{services: make([]status.ServiceView, 2), problems: []status.Problem{{Kind: "differs", Subject: "example.org", Bogus: true}}}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.HasPrefix(b.String(), "example.org: DOWN") {
 		t.Error(b.String())

@@ -13,21 +13,22 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Overview is what `rota status` shows.
 type Overview struct {
-	Problems   *api.List[api.Problem]        `json:"problems,omitempty"`
-	Cluster    *api.ClusterStatus            `json:"cluster,omitempty"`
-	Services   api.List[api.ServiceView]     `json:"services"`
-	Vantages   api.VantageList               `json:"vantages"`
-	Publishers api.List[api.PublisherStatus] `json:"publishers"`
-	Overrides  api.List[rota.Override]       `json:"overrides"`
-	Proof      *api.Proof                    `json:"proof,omitempty"`
-	Freeze     api.FreezeView                `json:"freeze"`
+	Problems   *api.List[status.Problem]        `json:"problems,omitempty"`
+	Cluster    *status.ClusterStatus            `json:"cluster,omitempty"`
+	Services   api.List[status.ServiceView]     `json:"services"`
+	Vantages   status.VantageList               `json:"vantages"`
+	Publishers api.List[status.PublisherStatus] `json:"publishers"`
+	Overrides  api.List[rota.Override]          `json:"overrides"`
+	Proof      *status.Proof                    `json:"proof,omitempty"`
+	Freeze     status.FreezeView                `json:"freeze"`
 
-	Maintenance *api.List[api.MaintenanceView] `json:"maintenance,omitempty"` // nil: a node of an earlier version
+	Maintenance *api.List[status.MaintenanceView] `json:"maintenance,omitempty"` // nil: a node of an earlier version
 
 	Terminal bool `json:"-"` // a person reads the text
 }
@@ -58,7 +59,7 @@ func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview,
 	if o.Proof, err = c.Proof(ctx); err != nil {
 		return nil, err
 	}
-	o.Maintenance, err = client.Optional[api.List[api.MaintenanceView]](ctx, c, "/api/v1/maintenance", nil)
+	o.Maintenance, err = client.Optional[api.List[status.MaintenanceView]](ctx, c, "/api/v1/maintenance", nil)
 	return &o, err
 }
 
@@ -66,7 +67,7 @@ func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview,
 const maxFailing = 3
 
 // MaxListed is the number of services that `rota status` lists.
-const MaxListed = api.BriefListed
+const MaxListed = status.BriefListed
 
 // Write writes the overview for people.
 func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
@@ -78,7 +79,7 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	WriteFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
 	b.WriteString(RememberedText(first.problems) + TotalsText(o.Services.Items) + "\n\n")
 	if o.Problems != nil {
-		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), func(p api.Problem) bool { return p.Kind == "frozen" }), hints, now)
+		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), func(p status.Problem) bool { return p.Kind == "frozen" }), hints, now)
 	}
 	if c := o.Cluster; c != nil {
 		leader := cmp.Or(c.Leader, "NONE")
@@ -151,13 +152,13 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	if len(items) > 0 {
 		o.writeServices(b, items, hints, now)
 	}
-	if hidden := api.CountServices(o.Services.Items) - len(items); hidden > 0 {
+	if hidden := status.CountServices(o.Services.Items) - len(items); hidden > 0 {
 		fmt.Fprintf(b, "%s not listed here: `%s` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"), hints.Command("rota get services"))
 	}
 }
 
 // listed returns the services for the table, the worst first. Of equally bad ones, those come first that no problem of several services explains.
-func (o *Overview) listed() []api.ServiceView {
+func (o *Overview) listed() []status.ServiceView {
 	explained := map[string]int{}
 	if o.Problems != nil {
 		for _, p := range o.Problems.Items {
@@ -166,7 +167,7 @@ func (o *Overview) listed() []api.ServiceView {
 			}
 		}
 	}
-	rank := func(s api.ServiceView) int {
+	rank := func(s status.ServiceView) int {
 		switch {
 		case s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 && !getOther(&s): // as somebody wants it
 			return 1
@@ -175,11 +176,11 @@ func (o *Overview) listed() []api.ServiceView {
 		}
 		return 2
 	}
-	compare := func(x, y api.ServiceView) int {
+	compare := func(x, y status.ServiceView) int {
 		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)),
 			cmp.Compare(len(y.Trials), len(x.Trials)), cmp.Compare(explained[x.Service], explained[y.Service]))
 	}
-	var worst []api.ServiceView // sorting all services would take long
+	var worst []status.ServiceView // sorting all services would take long
 	for _, s := range o.Services.Items {
 		i := len(worst)
 		for i > 0 && compare(s, worst[i-1]) < 0 {
@@ -192,8 +193,8 @@ func (o *Overview) listed() []api.ServiceView {
 }
 
 // TotalsText counts services and endpoints by their status.
-func TotalsText(all []api.ServiceView) string {
-	services, endpoints := api.Totals(all)
+func TotalsText(all []status.ServiceView) string {
+	services, endpoints := status.Totals(all)
 	text := fmt.Sprintf("%s: %s; %s: %s", services.Of, services.States, endpoints.Of, endpoints.States)
 	dead := 0
 	for i := range all {
@@ -206,7 +207,7 @@ func TotalsText(all []api.ServiceView) string {
 }
 
 // writeServices writes a table of services, each with the reasons for its status.
-func (o *Overview) writeServices(b *strings.Builder, items []api.ServiceView, hints Hints, now time.Time) {
+func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView, hints Hints, now time.Time) {
 	overrides := map[string][]string{}
 	for _, v := range o.Overrides.Items {
 		name := v.Endpoint.Service.Short()
@@ -241,7 +242,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []api.ServiceView, hi
 }
 
 // WriteWarnings writes what is wrong with a node.
-func WriteWarnings(b *strings.Builder, s *api.ClusterStatus) {
+func WriteWarnings(b *strings.Builder, s *status.ClusterStatus) {
 	if s.Removed {
 		b.WriteString("REMOVED: this node is no longer a member of the cluster\n")
 	}
@@ -260,7 +261,7 @@ func WriteWarnings(b *strings.Builder, s *api.ClusterStatus) {
 func (o *Overview) Bad() bool {
 	bad := slices.ContainsFunc(o.Services.Items, IsBad)
 	for _, p := range o.Publishers.Items {
-		bad = bad || slices.ContainsFunc(p.Zones, func(z api.PublishedZone) bool { return z.Code == string(publish.CodeConflict) })
+		bad = bad || slices.ContainsFunc(p.Zones, func(z status.PublishedZone) bool { return z.Code == string(publish.CodeConflict) })
 	}
 	return bad
 }

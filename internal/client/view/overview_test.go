@@ -8,17 +8,18 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Healthy services never push others out of the table, and a failure of many does not hide that of one.
 func TestTroubleIsListedFirst(t *testing.T) {
-	o := Overview{Problems: &api.List[api.Problem]{Items: make([]api.Problem, 1)}}
+	o := Overview{Problems: &api.List[status.Problem]{Items: make([]status.Problem, 1)}}
 	for i := range MaxListed {
 		hurt := fmt.Sprint("hurt", i)
-		o.Services.Items = append(o.Services.Items, api.ServiceView{Service: fmt.Sprint("good", i), Status: "up"}, api.ServiceView{Service: hurt, Status: "degraded"})
+		o.Services.Items = append(o.Services.Items, status.ServiceView{Service: fmt.Sprint("good", i), Status: "up"}, status.ServiceView{Service: hurt, Status: "degraded"})
 		o.Problems.Items[0].Services = append(o.Problems.Items[0].Services, hurt)
 	}
-	o.Services.Items = append(o.Services.Items, api.ServiceView{Service: "alone", Status: "degraded"})
+	o.Services.Items = append(o.Services.Items, status.ServiceView{Service: "alone", Status: "degraded"})
 	if got := o.listed(); len(got) != MaxListed || got[0].Service != "alone" || got[MaxListed-1].Status != "degraded" {
 		t.Errorf("%d services, from %s to %s", len(got), got[0].Service, got[len(got)-1].Service)
 	}
@@ -39,8 +40,8 @@ func TestStatusBeginsWithFreezes(t *testing.T) {
 
 // If another cluster writes to the DNS, `rota status` does not name a leader that writes.
 func TestStatusOfClusterThatWritesNothing(t *testing.T) {
-	o := Overview{Cluster: &api.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "sto", Leader: "fra"}, ClusterHealth: api.ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}}
-	o.Publishers.Items = []api.PublisherStatus{{Publisher: "bind"}}
+	o := Overview{Cluster: &status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "sto", Leader: "fra"}, ClusterHealth: status.ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}}
+	o.Publishers.Items = []status.PublisherStatus{{Publisher: "bind"}}
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
 	if !strings.Contains(b.String(), "publishers: this cluster writes to no DNS") || strings.Contains(b.String(), "fra writes") {

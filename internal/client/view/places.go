@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // WriteClient writes the steps from the address of a client to its answer, and a blank line. c may be nil.
-func WriteClient(b *strings.Builder, c *api.ClientView) {
+func WriteClient(b *strings.Builder, c *status.ClientView) {
 	if c == nil {
 		return
 	}
@@ -20,13 +20,13 @@ func WriteClient(b *strings.Builder, c *api.ClientView) {
 }
 
 // WriteRoutes writes which site serves whom, and a blank line; or nothing if the service has no places.
-func WriteRoutes(b *strings.Builder, x *api.Explained, hints Hints) {
+func WriteRoutes(b *strings.Builder, x *status.Explained, hints Hints) {
 	if len(x.Routes) == 0 {
 		return
 	}
 	t := &Table{Head: []string{"SITE", "SERVED BY", "IF THAT FAILS", "CLIENTS"}}
 	for _, r := range x.Routes {
-		t.Add(r.Place, api.SitesText(r.Serving), api.SitesText(r.Standby), r.Clients)
+		t.Add(r.Place, status.SitesText(r.Serving), status.SitesText(r.Standby), r.Clients)
 		if r.Note != "" {
 			t.Note(r.Note)
 		}
@@ -36,7 +36,7 @@ func WriteRoutes(b *strings.Builder, x *api.Explained, hints Hints) {
 }
 
 // WriteDerived writes the HTTPS and SRV records of a service, if it has any.
-func WriteDerived(b *strings.Builder, x *api.Explained) {
+func WriteDerived(b *strings.Builder, x *status.Explained) {
 	if len(x.Derived) == 0 {
 		return
 	}
@@ -44,5 +44,5 @@ func WriteDerived(b *strings.Builder, x *api.Explained) {
 	if len(x.Routes) > 1 {
 		b.WriteString(", for the clients of " + x.Routes[rota.DefaultPlace].Place)
 	}
-	b.WriteString(":\n  " + strings.Join(api.DerivedLines(x.Derived), "\n  ") + "\n")
+	b.WriteString(":\n  " + strings.Join(status.DerivedLines(x.Derived), "\n  ") + "\n")
 }

@@ -7,14 +7,14 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // problemWidth is the width to which the texts of problems are wrapped.
 const problemWidth = 100
 
 // writeProblems writes what is wrong, the worst first, and a blank line.
-func writeProblems(b *strings.Builder, problems []api.Problem, hints Hints, now time.Time) {
+func writeProblems(b *strings.Builder, problems []status.Problem, hints Hints, now time.Time) {
 	if len(problems) == 0 {
 		return
 	}
@@ -65,18 +65,18 @@ func wrapped(text string, width int) []string {
 }
 
 // RememberedText is what to write before numbers of endpoints that are up, if a problem makes them outdated.
-func RememberedText(problems []api.Problem) string {
-	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Alone }) {
+func RememberedText(problems []status.Problem) string {
+	if slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Alone }) {
 		return "AS THIS NODE SEES IT: "
 	}
-	if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.StopsVerdicts() }) {
+	if slices.ContainsFunc(problems, func(p status.Problem) bool { return p.StopsVerdicts() }) {
 		return "LAST KNOWN, may be wrong now: "
 	}
 	return ""
 }
 
 // problemText writes a problem in a line, with the first sentence of its text.
-func problemText(p *api.Problem) string {
+func problemText(p *status.Problem) string {
 	text, _, _ := strings.Cut(p.Text, ". ")
 	text, _, _ = strings.Cut(strings.TrimSuffix(text, "."), "; ")
 	text = strings.TrimSuffix(text, ": ")
@@ -91,12 +91,12 @@ func problemText(p *api.Problem) string {
 }
 
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
-func failsOnTrial(s api.ServiceView) bool {
-	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, api.OnTrial) })
+func failsOnTrial(s status.ServiceView) bool {
+	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, status.OnTrial) })
 }
 
 // deadTexts returns what clients get because of a problem with dead addresses, and who sees what. The API has them as the first two sentences.
-func deadTexts(p *api.Problem) (first, second string) {
+func deadTexts(p *status.Problem) (first, second string) {
 	first, rest, _ := strings.Cut(strings.TrimSuffix(p.Text, "."), ". ")
 	second, _, _ = strings.Cut(rest, ". ")
 	return strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(first), second

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -16,7 +16,7 @@ import (
 const maxNoted = 3
 
 // writeProof writes the problems for `rota status` that rota found by asking the name servers of all zones.
-func writeProof(b *strings.Builder, p *api.Proof, now time.Time) {
+func writeProof(b *strings.Builder, p *status.Proof, now time.Time) {
 	if p == nil {
 		return
 	}
@@ -48,7 +48,7 @@ func writeProof(b *strings.Builder, p *api.Proof, now time.Time) {
 }
 
 // WriteServiceProof writes the problems for `rota explain` that rota found by asking the name servers of the service's zones.
-func WriteServiceProof(b *strings.Builder, p *api.Proof, service string, now time.Time) {
+func WriteServiceProof(b *strings.Builder, p *status.Proof, service string, now time.Time) {
 	if p == nil {
 		return
 	}

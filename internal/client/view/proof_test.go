@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // `rota status` shows the problems of name servers, with advice.
 func TestStatusShowsPropagation(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	p := &api.Proof{
+	p := &status.Proof{
 		Zones: []rota.ProofZone{{Zone: "example.test", Publisher: "bind", Pending: 2, Oldest: now.Add(-2 * time.Minute), Findings: []rota.ProofFinding{
 			{Code: "stuck-secondary", Server: "ns2 192.0.2.53:53", Since: now.Add(-time.Hour), Text: "stays at serial 1", Advice: "see its log"},
 		}}},
@@ -34,7 +34,7 @@ func TestStatusShowsPropagation(t *testing.T) {
 	back := func(name string, ttl uint32) rota.Denial {
 		return rota.Denial{Name: name, Type: rota.TypeA, TTL: ttl, Until: now.Add(time.Duration(ttl) * time.Second)}
 	}
-	p = &api.Proof{Zones: []rota.ProofZone{{Zone: "example.test", Notes: []string{"test does not delegate it"}, Denials: []rota.Denial{
+	p = &status.Proof{Zones: []rota.ProofZone{{Zone: "example.test", Notes: []string{"test does not delegate it"}, Denials: []rota.Denial{
 		back("a.example.test", 3600), back("b.example.test", 5), back("c.example.test", 3600), back("d.example.test", 3600), back("e.example.test", 3600),
 	}}}}
 	writeProof(&b, p, now)
@@ -46,7 +46,7 @@ func TestStatusShowsPropagation(t *testing.T) {
 			t.Errorf("%q is not said:\n%s", want, b.String())
 		}
 	}
-	many := &api.Proof{}
+	many := &status.Proof{}
 	for i := range 300 {
 		many.Zones = append(many.Zones, rota.ProofZone{Zone: fmt.Sprintf("z%d.test", i), Notes: []string{"test does not delegate it"}})
 	}

@@ -12,33 +12,34 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Selection is what `rota status NAME` shows: the endpoints that NAME matches, with their services and the problems of these.
 type Selection struct {
-	Services  []api.ServiceView  `json:"services"`
-	Endpoints []api.EndpointView `json:"endpoints"`
-	Problems  []api.Problem      `json:"problems"`
+	Services  []status.ServiceView  `json:"services"`
+	Endpoints []status.EndpointView `json:"endpoints"`
+	Problems  []status.Problem      `json:"problems"`
 }
 
 // ReadSelection reads what matches, or everything if match is empty.
 func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selection, error) {
-	s := &Selection{Problems: []api.Problem{}}
+	s := &Selection{Problems: []status.Problem{}}
 	q := client.Query(map[string]string{"match": match})
-	var endpoints api.List[api.EndpointView]
+	var endpoints api.List[status.EndpointView]
 	err := cl.Get(ctx, "/api/v1/endpoints", q, &endpoints)
 	if err != nil { // a service without endpoints matches none
-		var one api.ServiceDetail
+		var one status.ServiceDetail
 		if unknown := cl.Get(ctx, "/api/v1/services/"+url.PathEscape(match), nil, &one); unknown != nil {
 			if strings.ContainsAny(match, "*/:") {
 				return nil, err
 			}
 			return nil, unknown // it names similar services
 		}
-		s.Services, s.Endpoints = []api.ServiceView{one.Service}, one.Members
+		s.Services, s.Endpoints = []status.ServiceView{one.Service}, one.Members
 	} else {
-		var services api.List[api.ServiceView]
+		var services api.List[status.ServiceView]
 		if err := cl.Get(ctx, "/api/v1/services", q, &services); err != nil {
 			return nil, err
 		}
@@ -47,7 +48,7 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 			matching[e.Service] = true
 		}
 		s.Endpoints = endpoints.Items
-		s.Services = slices.DeleteFunc(services.Items, func(x api.ServiceView) bool { return match != "" && !matching[x.Service] })
+		s.Services = slices.DeleteFunc(services.Items, func(x status.ServiceView) bool { return match != "" && !matching[x.Service] })
 	}
 	name := ""
 	if match != "" && len(s.Services) == 1 {
@@ -58,7 +59,7 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 		return s, err
 	}
 	for _, p := range problems.Items {
-		if match == "" || p.StopsVerdicts() || slices.ContainsFunc(s.Services, func(x api.ServiceView) bool {
+		if match == "" || p.StopsVerdicts() || slices.ContainsFunc(s.Services, func(x status.ServiceView) bool {
 			return p.Concerns(x.Service) || p.Bogus && p.Zone != "" && rota.Name(x.Service+".").In(rota.Name(p.Zone+"."))
 		}) {
 			s.Problems = append(s.Problems, p)
@@ -76,7 +77,7 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 	if len(s.Services) == 1 {
 		x := &s.Services[0]
 		fmt.Fprintf(b, "%s: %s, %d of %s up\nclients get %s (ttl %d)", x.Service, ServiceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"),
-			cmp.Or(humanize.Few(ClientsOf(x), " "), "no address")+api.ByPlace(x.Place, ClientsOf(x)), x.TTL)
+			cmp.Or(humanize.Few(ClientsOf(x), " "), "no address")+status.ByPlace(x.Place, ClientsOf(x)), x.TTL)
 		if !x.Changed.IsZero() && !getOther(x) {
 			fmt.Fprintf(b, " for %s", Age(x.Changed, now))
 		}
@@ -112,20 +113,20 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 		writeProblems(&text, s.Problems, hints, now)
 		b.WriteString(strings.TrimSuffix(text.String(), "\n"))
 	}
-	down := func(e api.EndpointView) bool {
+	down := func(e status.EndpointView) bool {
 		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
 	}
 	if len(s.Endpoints) > 0 &&
-		!slices.ContainsFunc(s.Services, func(x api.ServiceView) bool { return len(x.Replaced) > 0 }) &&
-		!slices.ContainsFunc(s.Endpoints, func(e api.EndpointView) bool { return !down(e) }) {
+		!slices.ContainsFunc(s.Services, func(x status.ServiceView) bool { return len(x.Replaced) > 0 }) &&
+		!slices.ContainsFunc(s.Endpoints, func(e status.EndpointView) bool { return !down(e) }) {
 		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `%s`\n", hints.Command("rota drain "+rota.ShellWord(match)+" --reason repair"))
 	}
 }
 
 // writeEndpoints writes a table of endpoints, the worst first. Endpoints with the same address and state in several services are one row.
-func writeEndpoints(b *strings.Builder, endpoints []api.EndpointView, withService bool, hints Hints, now time.Time) {
+func writeEndpoints(b *strings.Builder, endpoints []status.EndpointView, withService bool, hints Hints, now time.Time) {
 	type row struct {
-		api.EndpointView
+		status.EndpointView
 		services int
 	}
 	var rows []row

@@ -7,24 +7,24 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // IsBad reports whether a service is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
 // written is not bad, and neither is a dry run.
-func IsBad(s api.ServiceView) bool {
+func IsBad(s status.ServiceView) bool {
 	return len(s.Dead)+len(s.Unreachable) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
 }
 
 // getOther reports whether clients get something else than rota wants, or may do so.
-func getOther(s *api.ServiceView) bool {
+func getOther(s *status.ServiceView) bool {
 	return s.Blocked != "" && s.Blocked != "standby" && !slices.Equal(slices.Sorted(slices.Values(ClientsOf(s))), slices.Sorted(slices.Values(wantedOf(s))))
 }
 
 // wantedOf returns what rota wants in the DNS that is blocked.
-func wantedOf(s *api.ServiceView) []string {
+func wantedOf(s *status.ServiceView) []string {
 	if len(s.Wanted) > 0 {
 		return s.Wanted
 	}
@@ -35,7 +35,7 @@ func wantedOf(s *api.ServiceView) []string {
 const notKnown = "what the DNS has (not known)"
 
 // ClientsOf returns what clients of a service get. Nodes of earlier versions do not say it, and those that do not lead do not know it: then it is the answer.
-func ClientsOf(s *api.ServiceView) []string {
+func ClientsOf(s *status.ServiceView) []string {
 	switch {
 	case s.Clients == nil, s.Blocked == "standby" && len(s.Clients) == 0:
 		return s.Answer
@@ -49,16 +49,16 @@ func ClientsOf(s *api.ServiceView) []string {
 const maxAddresses = 5
 
 // clientsGet says what clients of a service get, and if it is something else, what rota wants.
-func clientsGet(s *api.ServiceView) string {
+func clientsGet(s *status.ServiceView) string {
 	get := cmp.Or(humanize.Names(ClientsOf(s), maxAddresses), "no address")
 	if !getOther(s) {
-		return "clients get " + get + api.ByPlace(s.Place, ClientsOf(s))
+		return "clients get " + get + status.ByPlace(s.Place, ClientsOf(s))
 	}
 	return fmt.Sprintf("clients get %s; rota wants %s", get, cmp.Or(humanize.Names(wantedOf(s), maxAddresses), "no address"))
 }
 
 // panicText says in plain words whom a service answers whose status is PANIC, and why.
-func panicText(s *api.ServiceView) string {
+func panicText(s *status.ServiceView) string {
 	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
 		return ""
 	}
@@ -87,13 +87,13 @@ func panicText(s *api.ServiceView) string {
 }
 
 // trialText says why a service that fails on trial is up, and what to do.
-func trialText(s *api.ServiceView) string {
+func trialText(s *status.ServiceView) string {
 	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
 		", so this check cannot remove a failed endpoint; if it is wrong, correct it and reload"
 }
 
 // ServiceStatusText writes the status of a service, and during a panic the mode that selects the answer.
-func ServiceStatusText(s api.ServiceView) string {
+func ServiceStatusText(s status.ServiceView) string {
 	text := humanize.Emphasized(s.Status)
 	switch {
 	case len(s.Replaced) > 0:
@@ -125,10 +125,10 @@ func ServiceStatusText(s api.ServiceView) string {
 }
 
 // otherNotes returns the notes of a service without the one about dead addresses, which its problem has.
-func otherNotes(s *api.ServiceView) []string { return s.Notes[min(len(s.Dead), len(s.Notes), 1):] }
+func otherNotes(s *status.ServiceView) []string { return s.Notes[min(len(s.Dead), len(s.Notes), 1):] }
 
 // EndpointRank orders endpoints, the worst first.
-func EndpointRank(e *api.EndpointView) int {
+func EndpointRank(e *status.EndpointView) int {
 	switch {
 	case e.Override != nil && e.Override.Action != rota.ActionForceUp:
 		return 2
@@ -143,7 +143,7 @@ func EndpointRank(e *api.EndpointView) int {
 }
 
 // EndpointStatusText writes the verdict of an endpoint, and its override.
-func EndpointStatusText(e *api.EndpointView) string {
+func EndpointStatusText(e *status.EndpointView) string {
 	text := EndpointVerdictText(e)
 	if e.Override != nil {
 		text += ", " + humanize.Emphasized(e.State)
@@ -152,7 +152,7 @@ func EndpointStatusText(e *api.EndpointView) string {
 }
 
 // EndpointVerdictText writes the verdict of an endpoint, and whether it is of a check on trial.
-func EndpointVerdictText(e *api.EndpointView) string {
+func EndpointVerdictText(e *status.EndpointView) string {
 	if e.Expected {
 		return "down (expected)"
 	}
@@ -164,7 +164,7 @@ func EndpointVerdictText(e *api.EndpointView) string {
 }
 
 // LatencyText writes how long the last probe took, if it was successful.
-func LatencyText(e *api.EndpointView) string {
+func LatencyText(e *status.EndpointView) string {
 	if e.Last != rota.Up && e.Last != rota.Draining {
 		return string(e.Class)
 	}
@@ -172,7 +172,7 @@ func LatencyText(e *api.EndpointView) string {
 }
 
 // HasLastProbe reports whether the node still has the details of its last probe of a target.
-func HasLastProbe(p *api.TargetProbes) bool {
+func HasLastProbe(p *status.TargetProbes) bool {
 	return len(p.Recent) > 0 && p.Recent[len(p.Recent)-1].At.Equal(p.Streak.Last.At)
 }
 
@@ -186,7 +186,7 @@ func ResultText(o rota.Observation) string {
 }
 
 // MissingProbeNote says why the last probe of a target cannot be shown in full, or returns "" if it can. match is what the user asked for.
-func MissingProbeNote(v api.CheckView, match string) string {
+func MissingProbeNote(v status.CheckView, match string) string {
 	switch {
 	case v.Probes == nil && v.Kind == rota.KindAgent:
 		return NotProbed

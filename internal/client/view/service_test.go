@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestStatusWords(t *testing.T) {
-	for want, s := range map[string]api.ServiceView{
+	for want, s := range map[string]status.ServiceView{
 		"up":                     {Status: "up", ModeA: rota.ModeNormal},
 		"DOWN, PANIC (keep)":     {Status: "down", ModeA: rota.ModeKeep},
 		"PANIC (all)":            {Status: "panic", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeAll},
@@ -26,12 +26,12 @@ func TestStatusWords(t *testing.T) {
 // If the details of the last probe are gone, --last still shows its result, so that an older probe does not look like the last one.
 func TestMissingProbeNote(t *testing.T) {
 	last := rota.Observation{Status: rota.Down, Reason: "connect: refused", At: t0}
-	older := api.Probe{Observation: rota.Observation{Status: rota.Up, At: t0.Add(-time.Hour)}}
+	older := status.Probe{Observation: rota.Observation{Status: rota.Up, At: t0.Add(-time.Hour)}}
 	for _, c := range []struct {
-		recent  []api.Probe
+		recent  []status.Probe
 		missing bool
-	}{{nil, true}, {[]api.Probe{older}, true}, {[]api.Probe{older, {Observation: last}}, false}} {
-		got := MissingProbeNote(api.CheckView{Probes: &api.TargetProbes{Streak: rota.Streak{Last: last}, Recent: c.recent}}, "www.example.org")
+	}{{nil, true}, {[]status.Probe{older}, true}, {[]status.Probe{older, {Observation: last}}, false}} {
+		got := MissingProbeNote(status.CheckView{Probes: &status.TargetProbes{Streak: rota.Streak{Last: last}, Recent: c.recent}}, "www.example.org")
 		complete := strings.Contains(got, "DOWN, connect: refused") && strings.Contains(got, "`rota check www.example.org`")
 		if c.missing && !complete || !c.missing && got != "" {
 			t.Errorf("with %d probes: %q", len(c.recent), got)
@@ -48,7 +48,7 @@ func TestPanicText(t *testing.T) {
 		{rota.ModeKeep, rota.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
 		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up (panic mode), so clients get all endpoints"},
 	} {
-		if got := panicText(&api.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
+		if got := panicText(&status.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
 			t.Errorf("%s and %s: %q, want %q", x.v4, x.v6, got, x.want)
 		}
 	}
@@ -72,7 +72,7 @@ func TestBadService(t *testing.T) {
 		{"up", "dry-run", other, false},
 		{"up", "standby", nil, false},
 	} {
-		if got := IsBad(api.ServiceView{Status: x.status, Blocked: x.blocked, Clients: x.clients, Answer: []string{"192.0.2.1"}}); got != x.want {
+		if got := IsBad(status.ServiceView{Status: x.status, Blocked: x.blocked, Clients: x.clients, Answer: []string{"192.0.2.1"}}); got != x.want {
 			t.Errorf("%s, %q: %v, want %v", x.status, x.blocked, got, x.want)
 		}
 	}
@@ -80,7 +80,7 @@ func TestBadService(t *testing.T) {
 
 // An address family that has left a name is no panic, and neither are addresses that serve until their replacements are up.
 func TestNoPanic(t *testing.T) {
-	for want, s := range map[string]api.ServiceView{
+	for want, s := range map[string]status.ServiceView{
 		"degraded (no IPv6)":           {Status: "degraded", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeNone, Lost: "IPv6"},
 		"degraded (no IPv4, fallback)": {Status: "degraded", ModeA: rota.ModeFallback, ModeAAAA: rota.ModeFallback, Lost: "IPv4"},
 		"DOWN (old addresses serve)":   {Status: "down", ModeA: rota.ModeKeep, Replaced: []string{"192.0.2.1"}},

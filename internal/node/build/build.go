@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"runtime/debug"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/probe"
@@ -68,16 +68,16 @@ func After(st *rota.State, cfg *config.Config, backendOf func(config.Publisher, 
 }
 
 // tokensOf returns the API tokens of a configuration.
-func tokensOf(c config.API) ([]api.Token, error) {
-	var out []api.Token
+func tokensOf(c config.API) ([]auth.Token, error) {
+	var out []auth.Token
 	var errs []error
 	for _, t := range c.Tokens {
-		role, err := api.ParseRole(string(t.Role))
+		role, err := auth.ParseRole(string(t.Role))
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		token, err := api.NewToken(t.Name, role, t.Token.Reveal())
+		token, err := auth.NewToken(t.Name, role, t.Token.Reveal())
 		token.Names = t.Names
 		errs = append(errs, err)
 		out = append(out, token)
@@ -102,14 +102,14 @@ func ConfiguredAddress(c config.Cluster) (address, port string, err error) {
 }
 
 // AdmissionOf returns who may use the API, without a certificate that rota makes.
-func AdmissionOf(c config.API) (api.Admission, error) {
+func AdmissionOf(c config.API) (auth.Admission, error) {
 	tokens, err := tokensOf(c)
-	a := api.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens}
+	a := auth.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens}
 	switch {
 	case c.AnonymousActs:
-		a.LocalRole = api.RoleOperator
+		a.LocalRole = auth.RoleOperator
 	case c.AnonymousLocal:
-		a.LocalRole = api.RoleAnonymous
+		a.LocalRole = auth.RoleAnonymous
 	}
 	return a, err
 }

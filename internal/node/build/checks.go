@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -23,8 +23,8 @@ func NewProber(o probe.Options, own func() *config.Config) *probe.Prober {
 }
 
 // APIProbe returns a probe as the API shows it.
-func APIProbe(t probe.Trace) api.Probe {
-	return api.Probe{
+func APIProbe(t probe.Trace) status.Probe {
+	return status.Probe{
 		Observation: t.Observation, Started: t.Started, Steps: t.Steps, Sent: t.Sent, Received: t.Received, ReceivedSize: t.ReceivedSize, TLS: t.TLS,
 	}
 }

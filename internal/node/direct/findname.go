@@ -16,12 +16,12 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
@@ -225,7 +225,7 @@ func keysToTry(name rota.Name, registry []rota.Name) []rota.Key {
 }
 
 // TryCheck probes all addresses of a service once with a check, a URL with {}. once is ProbeOnce, or replaces it in tests.
-func TryCheck(ctx context.Context, name rota.Name, addresses []netip.Addr, check string, once func(context.Context, *config.Config, rota.Target) api.Probe) (firststeps.Trial, error) {
+func TryCheck(ctx context.Context, name rota.Name, addresses []netip.Addr, check string, once func(context.Context, *config.Config, rota.Target) status.Probe) (firststeps.Trial, error) {
 	text := firststeps.Configuration([]firststeps.Service{{Name: name, Addresses: addresses, Check: check, Zone: name.Parent()}})
 	cfg, err := config.Parse("--check", []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
 	if err != nil {

@@ -8,20 +8,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // ProbeOnce runs one probe of a target from this process.
-func ProbeOnce(ctx context.Context, cfg *config.Config, t rota.Target) api.Probe {
+func ProbeOnce(ctx context.Context, cfg *config.Config, t rota.Target) status.Probe {
 	if cfg == nil {
 		return build.APIProbe(probe.New(probe.Options{}).Once(ctx, t))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -76,7 +77,7 @@ func recordsOf(a scenario.Answer) (out []api.ForecastRecord) {
 }
 
 // noteHeld names the held changes that no answer shows, because without names only those are listed that change or fail.
-func (s *simulation) noteHeld(publishers []api.PublisherStatus) {
+func (s *simulation) noteHeld(publishers []status.PublisherStatus) {
 	for _, p := range publishers {
 		if held := s.outage.Held(p.Publisher); len(held) > 0 && s.question.Names == nil {
 			s.note("Publisher %s would hold %s, such as that of %s: %s", p.Publisher, humanize.Count(len(held), "change"), held[0].Change.Key().Name.Short(), held[0].Why)

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -21,7 +21,7 @@ type Present struct {
 	Frozen     bool // this node alone
 	Members    []rota.ClusterMember
 	Reports    []*rota.Report
-	Publishers []api.PublisherStatus
+	Publishers []status.PublisherStatus
 	Writes     []publish.PastWrite // of all leaders, the oldest first
 
 	ReadEdit func() (Edit, error) // for a question about a reload
@@ -110,14 +110,14 @@ func (p Present) silent(st *rota.State) (names []string) {
 }
 
 // zones returns what the leader knows of the DNS of a publisher.
-func (p Present) zones(publisher string) []api.PublishedZone {
-	if i := slices.IndexFunc(p.Publishers, func(x api.PublisherStatus) bool { return x.Publisher == publisher }); i >= 0 && p.Leads {
+func (p Present) zones(publisher string) []status.PublishedZone {
+	if i := slices.IndexFunc(p.Publishers, func(x status.PublisherStatus) bool { return x.Publisher == publisher }); i >= 0 && p.Leads {
 		return p.Publishers[i].Zones
 	}
 	return nil
 }
 
-func (p Present) isUnwritable(z api.PublishedZone) bool {
+func (p Present) isUnwritable(z status.PublishedZone) bool {
 	return z.State == "failing" && z.Zone != "" && z.Names == nil || p.Frozen
 }
 

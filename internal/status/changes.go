@@ -1,0 +1,62 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Changes returns the changes of answers and of published records in these events, oldest first.
+func Changes(records []rota.Record) []ChangeView {
+	out := []ChangeView{}
+	for _, r := range records {
+		for i := range r.Transitions {
+			out = append(out, answerChange(&r.Event, &r.Transitions[i]))
+		}
+		if p := r.Event.Published; p != nil {
+			for _, c := range p.Changes {
+				if c.Old.Equal(c.New) { // the records that it was to remove were gone
+					continue
+				}
+				x := ChangeView{
+					Event: r.Event.Index, At: r.Event.At, What: "published", Service: c.Key().Name.Short(), Type: c.Key().Type,
+					Publisher: p.Publisher, Zone: shortName(p.Zone), Before: c.Old.Data, After: c.New.Data, Why: []string{},
+				}
+				if c.Why != "" {
+					x.Why = append(x.Why, c.Why)
+				}
+				out = append(out, x)
+			}
+		}
+	}
+	return out
+}
+
+func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
+	why := t.Why
+	if e.Kind == EventLocal {
+		why = append([]string{e.Reason}, why...)
+	}
+	return ChangeView{
+		Event: e.Index, At: e.At, What: "answer", Service: t.Service.Short(), Type: t.Type,
+		Before: t.Before, After: t.After, Mode: t.Mode, Was: t.Was, Why: why,
+	}
+}
+
+// lastAnswerChange returns the last change of one answer, or nil. To make the list of all changes takes seconds with 100,000 services.
+// changed is the event that changed the answer last.
+func lastAnswerChange(records []rota.Record, n rota.Name, typ rota.Type, changed uint64) *ChangeView {
+	for i := range slices.Backward(records) {
+		r := &records[i]
+		for j := range slices.Backward(r.Transitions) {
+			if t := &r.Transitions[j]; t.Service == n && t.Type == typ {
+				c := answerChange(&r.Event, t)
+				return &c
+			}
+		}
+		if r.Omitted.Transitions > 0 && r.Event.Index <= changed {
+			break // an earlier change may not be the last one
+		}
+	}
+	return nil
+}

@@ -1,0 +1,379 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// One rule finds all cases in which clients get an address that does not work: it compares what they get with what the checks find, and asks for the
+// reason only afterwards. So a new guard cannot keep such an address without anybody being told.
+
+// passingFor is how long it may take in an ordinary failover until votes are a verdict, or until a verdict is in the DNS.
+const passingFor = 10 * time.Second
+
+// failure is an endpoint that fails its checks.
+type failure struct {
+	*rota.Endpoint
+	verdict rota.Verdict // on the target that fails; if it is not down, too few vote for a new one
+	votes   []rota.Vote
+	since   time.Time
+	check   *rota.Check
+}
+
+// failure returns why an endpoint fails its checks, whether that counts for the answer or not; or nil. If all vantages that have an opinion agree, it
+// counts instead of the verdict, which may be only remembered.
+func (v *evidence) failure(e *rota.Endpoint) *failure {
+	var unjudged *failure
+	for _, u := range e.Checks {
+		if u.Observe {
+			continue
+		}
+		id := e.Target(u).ID
+		f := &failure{Endpoint: e, verdict: v.State.Verdict(id), check: u.Check}
+		if v.undecided != "" {
+			f.votes = v.State.Ballot(v.reports, v.Now).Votes(id)
+		} else {
+			f.votes = v.votes(id)
+		}
+		var seen rota.StatusCounts
+		for _, x := range f.votes {
+			if seen.Add(x.Status); x.Status == rota.Down && (f.since.IsZero() || x.Since.Before(f.since)) {
+				f.since = x.Since
+			}
+		}
+		switch {
+		case seen.Down == 0 && seen.Up > 0:
+		case f.verdict.Status == rota.Down:
+			f.since = f.verdict.Since
+			return f
+		case seen.Down > 0 && seen.Up+seen.Draining == 0 && (v.HasAllReports || v.undecided != "") && v.Now.Sub(f.since) >= passingFor:
+			unjudged = cmp.Or(unjudged, f)
+		}
+	}
+	return unjudged
+}
+
+// deadAnswer is the endpoints that clients of a service get although they fail their checks.
+type deadAnswer struct {
+	failures []*failure
+	healthy  []string // that clients get, too
+	since    time.Time
+	keeper        // of the first one
+	inDNS    bool // that is a publisher
+}
+
+// keeper is what keeps a failed endpoint in an answer.
+type keeper struct {
+	why    string // follows "because"
+	advice string // sentences
+	next   string // a command; empty: it depends on the service, see command
+	ends   bool   // the command ends it
+	limit  bool   // it is a safety limit, which holds no removal by an override
+
+	publisher string // that fails, or has the limit
+}
+
+// deadAnswer returns what clients of a service get although it fails its checks, or nil.
+func (v *View) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
+	var d *deadAnswer
+	var wanted []netip.Addr
+	var others []*rota.Endpoint
+	outlets, panicked := v.outlets(svc), panicOf(v.State, svc, sel)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		m := sel.Candidate(e.Address)
+		if m == nil || !m.Serves() && aliasServes(sel, m.Alias) {
+			continue
+		}
+		at := slices.IndexFunc(outlets, func(o outlet) bool { return o.gives(m) })
+		if at < 0 {
+			continue
+		}
+		f := v.failure(e)
+		if f == nil {
+			others = append(others, e)
+			continue
+		}
+		var k keeper
+		var passing bool
+		if m.Serves() {
+			k, passing = v.keeperInSelection(svc, sel, &panicked, m, f)
+		} else {
+			k, passing = v.keeperInDNS(svc, &outlets[at])
+		}
+		if passing && v.Now.Sub(laterOf(f.since, sel.At)) < passingFor {
+			continue
+		}
+		if m.Serves() {
+			wanted = append(wanted, e.Address)
+		}
+		if d == nil {
+			d = &deadAnswer{keeper: k, inDNS: !m.Serves() && outlets[at].zone != nil}
+		}
+		d.failures, d.since = append(d.failures, f), laterOf(d.since, f.since)
+	}
+	if d == nil {
+		return nil
+	}
+	for _, e := range others { // by the verdict, because a freeze keeps old health in the selection
+		if verdict, _, ok := v.State.DecidingVerdict(svc.Name, e); ok && verdict.Status == rota.Up && panicked.sel.Candidate(e.Address) != nil {
+			d.healthy = append(d.healthy, answeredAs(e))
+		}
+	}
+	if svc.HasAliases() {
+		dead := d.addresses()
+		d.healthy = slices.DeleteFunc(humanize.Distinct(d.healthy), func(name string) bool { return slices.Contains(dead, name) })
+	}
+	if d.next == "" {
+		v.chooseRemedy(d, svc, sel, wanted, outlets)
+	}
+	return d
+}
+
+// outlet is a DNS in which a service is published.
+type outlet struct {
+	publisher string
+	zone      *PublishedZone // nil: rota's own name server, or it is not known
+	has       map[string]bool
+	known     bool   // has is what clients get; otherwise they get the answer
+	lags      string // why it lacks what this node has decided alone, after "because"
+}
+
+func (v *View) outlets(svc *rota.Service) []outlet {
+	out := make([]outlet, len(svc.Publish))
+	for i, publisher := range svc.Publish {
+		if publisher != rota.Embedded && v.State.DecidedLocally(svc.Name) {
+			out[i] = v.committedOutlet(svc, publisher, "only a leader writes to "+publisher)
+			continue
+		}
+		o := outlet{publisher: publisher}
+		var data []string
+		if publisher != rota.Embedded {
+			o.zone = v.Publishers.zoneOf(publisher, svc)
+			o.known = v.HasAllReports && o.zone != nil && (!o.zone.Read.IsZero() || len(o.zone.Records) > 0)
+			for _, s := range o.zone.recordsOf(svc.Name) {
+				data = append(data, s.Data...)
+			}
+		} else if o.known = v.nodeFreeze != nil || v.State.Selection(svc.Name).WarmingUp(); o.known {
+			state := v.State
+			if v.nodeFreeze != nil {
+				state = v.answered
+			}
+			for _, set := range state.Records(svc.Name) {
+				data = append(data, set.Data()...)
+			}
+		}
+		if len(data) > 0 {
+			o.has = make(map[string]bool, len(data))
+		}
+		for _, d := range data {
+			o.has[d] = true
+		}
+		out[i] = o
+	}
+	if v.State.DecidedLocally(svc.Name) && isTransferred(v.State, svc) {
+		out = append(out, v.committedOutlet(svc, rota.Embedded, "secondaries get only what a leader decides"))
+	}
+	return out
+}
+
+// gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
+func (o *outlet) gives(m *rota.Candidate) bool {
+	if o.known {
+		_, data := recordOf(m)
+		return o.has[data]
+	}
+	return m.Serves() && (o.publisher == rota.Embedded || !m.New && m.Health != rota.Unknown)
+}
+
+// keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
+func (v *View) keeperInSelection(svc *rota.Service, sel *rota.Selection, panicked *placePanic, m *rota.Candidate, f *failure) (k keeper, passing bool) {
+	p := panicked.sel.Panic()
+	o := v.State.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
+	overridden := v.State.IsActive(o, v.Now)
+	switch {
+	case overridden && o.Action == rota.ActionForceUp:
+		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."
+	case overridden:
+		k.why = "no other endpoint is left"
+	case !sel.DisabledSince.IsZero():
+		k.why, k.advice = "the service is disabled", "Checks count again when `disabled` is removed from its configuration."
+	case v.State.Frozen() != nil && m.Health != rota.Down:
+		k.why, k.advice = cmp.Or(v.State.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
+	case f.verdict.Status != rota.Down:
+		k.why = cmp.Or(v.undecided, tooFewVotes)
+	case v.State.Health().OnTrial(svc.Name, f.check):
+		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
+	case v.whyWaits(svc, m) != "":
+		k.why = v.whyWaits(svc, m)
+	case p != nil && p.Up == 0 && p.Drained > 0:
+		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
+	case p != nil && p.Up == 0:
+		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up" + panicked.forWhom()
+		if panicked.who != "" && svc.Policy.Stay {
+			k.advice = "policy.stay forbids a move to the other sites: repair an endpoint, or add a site to next."
+		}
+	case p != nil:
+		k.why = "too few endpoints are up" + panicked.forWhom() + " (panic mode)"
+	default:
+		return keeper{why: "other endpoints have no verdict yet"}, true
+	}
+	return k, false
+}
+
+// keeperInDNS says why a DNS still has an endpoint that rota does not want there. passing is as in keeperInSelection.
+func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool) {
+	z := o.zone
+	if v.nodeFreeze != nil {
+		return keeper{why: cmp.Or(v.nodeFreeze.Actor, "somebody") + " froze this node", next: "rota thaw", ends: true}, false
+	}
+	if o.lags != "" {
+		return keeper{why: o.lags, advice: "Unless another node leads, the record stays there until the cluster decides again.", next: "rota cluster status"}, false
+	}
+	if z == nil {
+		return keeper{}, true
+	}
+	place := rota.ShellWord(o.publisher + "/" + z.Zone.Short())
+	held := z.HeldOf(svc.Name)
+	switch {
+	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
+		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
+	case z.State == "released":
+		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
+	case z.State == "dry-run":
+		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
+	case len(held) > 0 && held[0].Forceable:
+		why, _, _ := strings.Cut(held[0].Why, "; ")
+		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
+	case len(held) > 0:
+		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
+	}
+	return keeper{why: o.publisher + " does not have the change yet", next: "rota get publishers"}, true
+}
+
+// chooseRemedy finds out whether a drain ends it. An override counts in a panic, in a freeze, in a disabled service, without a quorum and
+// against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
+func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selection, wanted []netip.Addr, outlets []outlet) {
+	if v.takesNoOrders {
+		d.next, d.advice = "rota cluster status", "This lasts until the cluster decides again, or an endpoint is repaired."
+		if command := v.remedyHere(svc, sel, wanted); command != "" {
+			d.next, d.advice = command, "Make sure that it is really down, and not only cut off from this node. Then run this on each node that clients reach."
+		}
+		return
+	}
+	drained := map[netip.Addr]bool{}
+	for _, a := range v.drainable(svc, sel) {
+		drained[a] = true
+	}
+	if slices.ContainsFunc(wanted, func(a netip.Addr) bool { return !drained[a] }) {
+		d.advice = cmp.Or(d.advice, "No other endpoint can serve instead: repair one, or the check.")
+		return
+	}
+	for i := range outlets {
+		if k, passing := v.keeperInDNS(svc, &outlets[i]); !passing && !k.limit {
+			d.next, d.advice = k.next, strings.TrimSpace(d.advice+" Also, "+k.why+".")
+			return
+		}
+	}
+	d.ends, d.advice = true, strings.TrimSpace(d.advice+" A drain keeps failed endpoints out for 24 hours, or until `rota ready`.")
+}
+
+// drainable returns the endpoints of a service that fail their checks, and whose clients can get another one.
+func (v *evidence) drainable(svc *rota.Service, all *rota.Selection) []netip.Addr {
+	out := v.drainableIn(svc, all)
+	for _, p := range panicOf(v.State, svc, all).places {
+		sel := v.State.SelectionFor(svc.Name, p)
+		own := v.drainableIn(svc, sel)
+		out = slices.DeleteFunc(out, func(a netip.Addr) bool { return sel.Candidate(a) != nil && !slices.Contains(own, a) })
+	}
+	return out
+}
+
+// drainableIn returns the endpoints in a selection that fail their checks, in the address families that have another one to answer with.
+func (v *evidence) drainableIn(svc *rota.Service, sel *rota.Selection) []netip.Addr {
+	var out []netip.Addr
+	left := map[bool]bool{} // by whether it is IPv4
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		switch m := sel.Candidate(e.Address); {
+		case m == nil, m.Cause.Origin() == rota.ByPerson, m.Cause == rota.CauseUnpublished:
+		case v.failure(e) != nil:
+			out = append(out, e.Address)
+		case m.Health != rota.Down || m.Cause == rota.CauseForcedUp:
+			left[e.Address.Is4()] = true
+		}
+	}
+	return slices.DeleteFunc(out, func(a netip.Addr) bool { return !left[a.Is4()] })
+}
+
+// OnlyDead returns those of the endpoints that clients get although they fail their checks, and in whose place another one can serve. It changes ids.
+func (v *View) OnlyDead(ids []rota.EndpointID) []rota.EndpointID {
+	seen, dead := map[rota.Name]bool{}, map[rota.EndpointID]bool{}
+	for _, id := range ids {
+		if seen[id.Service] {
+			continue
+		}
+		seen[id.Service] = true
+		if svc, sel := v.State.Service(id.Service), v.State.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
+			for _, a := range v.drainable(svc, sel) {
+				dead[rota.EndpointID{Service: id.Service, Address: a}] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !dead[id] })
+}
+
+func (d *deadAnswer) addresses() []string {
+	out := make([]string, len(d.failures))
+	for i, f := range d.failures {
+		out[i] = answeredAs(f.Endpoint)
+	}
+	return slices.Compact(out)
+}
+
+// text says what clients get, and why.
+func (d *deadAnswer) text() string { return d.given() + ", because " + d.why }
+
+// given names the addresses that clients get, the healthy ones too. It is empty if d is nil.
+func (d *deadAnswer) given() string {
+	switch {
+	case d == nil:
+		return ""
+	case len(d.healthy) == 0:
+		return failingText(d.addresses())
+	}
+	return humanize.Names(d.healthy, maxNamed) + " (up), but also " + failingText(d.addresses())
+}
+
+func failingText(addresses []string) string {
+	if len(addresses) == 1 {
+		return addresses[0] + ", which fails its checks"
+	}
+	return humanize.Names(addresses, maxNamed) + ", which fail their checks"
+}
+
+// command returns what to type about one service.
+func (d *deadAnswer) command(service string) string {
+	switch {
+	case d.next != "":
+		return d.next
+	case d.ends:
+		return rota.DrainDead(service)
+	}
+	return "rota explain " + rota.ShellWord(service)
+}
+
+// NextText names a command, and says whether it ends a problem.
+func NextText(command string, ends bool) string {
+	if ends {
+		return "to end it: `" + command + "`"
+	}
+	return "next: `" + command + "`"
+}

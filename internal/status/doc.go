@@ -1,0 +1,13 @@
+// Package status says what a node knows at one moment: the state of services, endpoints and vantages, what clients get,
+// and what is wrong. It has no input or output: Sources gives it the values, and the API, the pages, the commands and
+// the notifications show the results. See DESIGN.md beside this file.
+//
+// # Files
+//
+//   - The view of one moment: view.go, types.go, local.go
+//   - Services: services.go, brief.go, endpoints.go, checks.go, reasons.go, aliases.go, places.go, failback.go
+//   - What clients get: clients.go, deadanswer.go, explain*.go
+//   - The rest of the cluster: vantages.go, zones.go, maintenance.go, removed.go
+//   - Problems: problems*.go
+//   - Past events: eventtext.go, changes.go, latestchanges.go
+package status

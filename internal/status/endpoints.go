@@ -1,0 +1,181 @@
+package status
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Endpoints returns the wanted endpoints of a service.
+func (v *View) Endpoints(svc *rota.Service, wanted func(*rota.Endpoint) bool) []EndpointView {
+	out := []EndpointView{}
+	for i := range svc.Endpoints {
+		if e := &svc.Endpoints[i]; wanted(e) {
+			out = append(out, v.endpoint(svc, e))
+		}
+	}
+	if len(out) > 0 {
+		setReasons(v.State, svc, out)
+	}
+	return out
+}
+
+// endpoint returns the view of a service's endpoint.
+func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
+	id := rota.EndpointID{Service: svc.Name, Address: e.Address}
+	out := EndpointView{
+		Service: svc.Name.Short(), Endpoint: e.Address, State: "ready", Weight: e.Weight, Priority: e.Priority, Site: e.Site,
+		Labels: e.Labels, Published: []PublishedIn{}, Verdict: rota.Up,
+	}
+	if e.Name != "" {
+		out.Name, out.Alias = e.Name.Short(), e.Alias
+	}
+	if o := v.State.Override(id); v.State.IsActive(o, v.Now) {
+		out.Override, out.State = o, string(o.Action)
+	}
+	v.health(svc.Name, e, &out)
+	out.Unprobed = v.notProbedReason(v.votesByCheck(e))
+	sel := v.State.Selection(svc.Name)
+	if sel == nil {
+		return out
+	}
+	if m := sel.Candidate(e.Address); m != nil {
+		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
+		out.Expected = out.Verdict == rota.Down && svc.Expectation(sel).Down(m)
+		out.Published = v.published(svc, m, sel)
+	}
+	return out
+}
+
+// health sets the fields that depend on the decisive verdict.
+func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
+	worst, trial, ok := v.State.DecidingVerdict(n, e)
+	if !ok {
+		return
+	}
+	out.Trial = trial
+	out.Verdict, out.Since = worst.Status, worst.Since
+	votes := v.votes(worst.Target)
+	c := v.State.Catalog().Count(worst.Target, votes)
+	out.Votes.For, out.Votes.Of = c.Agreeing(c.Votes, worst.Status), c.Voices
+	out.Votes.Need, _ = c.Needed(c.Voices)
+	for _, vote := range votes {
+		if vote.Status != worst.Status && (worst.Status != rota.Down || vote.Status != rota.Draining) {
+			what := vote.Status.String()
+			if vote.Status == rota.Unknown {
+				what = vote.Reason
+			}
+			out.Votes.Against = append(out.Votes.Against, vote.Vantage+" "+what)
+		}
+	}
+	if p, ok := v.probes(worst.Target); ok {
+		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
+		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
+	}
+	out.Passed = v.passed(e)
+}
+
+// passed returns when this node's last probes of an endpoint began if all were up, else the zero time.
+func (v *View) passed(e *rota.Endpoint) time.Time {
+	var first time.Time
+	for _, u := range e.Checks {
+		p, ok := v.probes(e.Target(u).ID)
+		if u.Observe || !ok {
+			continue
+		}
+		last := p.Streak.Last
+		if last.Status != rota.Up {
+			return time.Time{}
+		}
+		if began := last.At.Add(-last.Took); first.IsZero() || began.Before(first) {
+			first = began
+		}
+	}
+	return first
+}
+
+// published returns for each publisher whether its DNS has the endpoint.
+func (v *View) published(svc *rota.Service, m *rota.Candidate, sel *rota.Selection) []PublishedIn {
+	out := []PublishedIn{}
+	t, data := recordOf(m)
+	family := sel.Family(familyOf(m.Address))
+	quiet := family.Mode == rota.ModeWarmup || family.Mode == rota.ModeAbsent
+	for _, name := range svc.Publish {
+		if name == rota.Embedded {
+			if m.Serves() || aliasServes(sel, m.Alias) {
+				out = append(out, PublishedIn{name, "in"})
+			}
+			continue
+		}
+		z := v.Publishers.zoneOf(name, svc)
+		wanted := !quiet && v.wantedAt(name, z, sel, m)
+		switch {
+		case z == nil || z.Read.IsZero():
+			if wanted {
+				out = append(out, PublishedIn{name, "unread"})
+			}
+		default:
+			there := slices.ContainsFunc(z.recordsOf(svc.Name), func(s rota.RRset) bool { return s.Type == t && slices.Contains(s.Data, data) })
+			held := slices.ContainsFunc(z.HeldOf(svc.Name), func(h rota.HeldChange) bool { return h.Change.Key().Type == t })
+			switch {
+			case held && wanted != there:
+				out = append(out, PublishedIn{name, "held"})
+			case there && (wanted || quiet):
+				out = append(out, PublishedIn{name, "in"})
+			case there:
+				out = append(out, PublishedIn{name, "leaving"})
+			case wanted:
+				out = append(out, PublishedIn{name, "pending"})
+			}
+		}
+	}
+	return out
+}
+
+// wantedAt reports whether a publisher should have a candidate of all, the selection for all clients. z is its zone, or nil.
+func (v *View) wantedAt(publisher string, z *PublishedZone, all *rota.Selection, m *rota.Candidate) bool {
+	if answersByClient(z.recordsOf(all.Service)) {
+		return m.Step == rota.StepKept || aliasServes(all, m.Alias)
+	}
+	sel := v.State.SelectionFor(all.Service, v.State.Catalog().SiteMap().OfPublisher(publisher))
+	if m.Alias != "" {
+		return m.Alias == sel.LastFallback && aliasServes(sel, m.Alias)
+	}
+	own := sel.Candidate(m.Address)
+	return own != nil && own.Step == rota.StepKept
+}
+
+func familyOf(a netip.Addr) rota.Type {
+	if a.Is4() {
+		return rota.TypeA
+	}
+	return rota.TypeAAAA
+}
+
+// setReasons sets the reasons. It explains each address family once for all endpoints.
+func setReasons(st *rota.State, svc *rota.Service, es []EndpointView) {
+	why := map[netip.Addr]string{}
+	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
+		x, ok := st.Explain(svc.Name, t)
+		if !ok {
+			return
+		}
+		for _, e := range x.Endpoints {
+			why[e.Address] = e.Why
+		}
+	}
+	for i := range es {
+		es[i].Why = withCause(why[es[i].Endpoint], es[i].Unprobed)
+	}
+}
+
+// withCause appends to the reason why the endpoint cannot be probed.
+func withCause(why, unprobed string) string {
+	why = rota.CleanReason("%s", why)
+	if unprobed != "" {
+		why += "; " + unprobed
+	}
+	return why
+}

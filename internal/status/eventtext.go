@@ -1,0 +1,294 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// DataChange writes the data that a change removed and added.
+func DataChange(before, after []string) string {
+	c := rota.Change{Old: rota.RRset{Data: before}, New: rota.RRset{Data: after}}
+	var gone, come []string
+	for _, d := range c.Removed() {
+		gone = append(gone, "-"+d)
+	}
+	for _, d := range c.Added() {
+		come = append(come, "+"+d)
+	}
+	return strings.TrimSpace(humanize.Few(gone, " ") + " " + humanize.Few(come, " "))
+}
+
+// ActorText names for people who caused an event. Callers on the unix socket are known by the number of their user, whose name other machines may not know.
+func ActorText(actor string) string {
+	uid, ok := strings.CutPrefix(actor, "unix:")
+	switch {
+	case actor == "":
+		return "–"
+	case ok && uid == "0":
+		return "root"
+	case ok:
+		return "user " + uid
+	}
+	return actor
+}
+
+// editedParts names what an edit of the configuration changed.
+func editedParts(x *rota.SpecEdit) []string {
+	var out []string
+	for i := range x.Services {
+		out = append(out, x.Services[i].Name.Short())
+	}
+	for _, n := range x.Gone {
+		out = append(out, n.Short()+" (removed)")
+	}
+	if x.Rest != nil {
+		out = append(out, "settings for all services")
+	}
+	return out
+}
+
+// zonesText names the zones of which an event has new records.
+func zonesText(file *rota.NodeZones) string {
+	var names []string
+	for _, z := range file.Zones {
+		if _, known := slices.BinarySearch(file.Known, z.Name); !known {
+			names = append(names, z.Name.Short())
+		}
+	}
+	if len(names) == 0 {
+		return "the node answers for " + humanize.Count(len(file.Zones), "zone")
+	}
+	return "static records of " + humanize.Few(names, ", ")
+}
+
+// EventText writes in one line what an event did.
+func EventText(r rota.Record) string {
+	e := r.Event
+	var out []string
+	switch e.Kind {
+	case rota.EventSpec:
+		if e.Zones != nil && e.Spec == nil {
+			out = append(out, zonesText(e.Zones))
+		}
+		if e.Spec != nil {
+			out = append(out, "configuration of "+humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service"))
+		}
+		if e.Edit != nil {
+			if parts := editedParts(e.Edit); len(parts) > 0 { // a filter may have left none
+				out = append(out, "edited "+humanize.Few(parts, ", "))
+			}
+		}
+	case rota.EventService:
+		for i := range e.Added {
+			out = append(out, addedText(&e.Added[i]))
+		}
+		out = []string{humanize.Few(out, "; ")}
+	case EventLocal:
+		out = append(out, e.Reason)
+	case rota.EventVantages:
+		out = append(out, humanize.Count(len(e.Vantages), "vantage"))
+	case rota.EventNodes:
+		for _, x := range e.Nodes {
+			switch {
+			case x.Gone:
+				out = append(out, "node "+cmp.Or(x.Name, x.ID)+" removed")
+			case x.Site != "" && x.Site != x.Name:
+				out = append(out, "node "+x.Name+" in "+x.Site)
+			default:
+				out = append(out, "node "+x.Name)
+			}
+		}
+	case rota.EventRestore:
+		if e.Spec != nil {
+			out = append(out, "restored the configuration of "+humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service")+" and "+humanize.Count(len(e.Overrides), "override"))
+		}
+		if e.Frozen != nil {
+			out = append(out, "FROZEN")
+		}
+	case rota.EventVerdicts:
+		verdicts := make([]string, len(e.Verdicts))
+		for i, v := range e.Verdicts {
+			verdicts[i] = v.Target.Question() + " " + humanize.Emphasized(v.Status.String())
+			if !v.Since.IsZero() && e.At.Sub(v.Since) > 2*time.Second && v.Status == rota.Down { // it is no new fall: only the kind of failure has changed
+				verdicts[i] += " since " + v.Since.UTC().Format(time.DateTime+"Z")
+			}
+		}
+		out = append(out, humanize.Few(verdicts, "; "))
+	case rota.EventOverride:
+		set := make([]string, len(e.Overrides))
+		for i, o := range e.Overrides {
+			set[i] = humanize.Emphasized(string(o.Action)) + " " + o.Endpoint.String()
+		}
+		out = append(out, humanize.Few(set, "; "))
+	case rota.EventLift:
+		lifted := make([]string, len(e.Lift))
+		for i, id := range e.Lift {
+			lifted[i] = "ready " + id.String()
+		}
+		out = append(out, humanize.Few(lifted, "; "))
+	case rota.EventFailback:
+		if len(e.Failback) > 0 { // a filter may have left none
+			out = append(out, "failback "+humanize.Few(ShortNames(e.Failback), ", "))
+		}
+	case rota.EventDNSSEC:
+		zones := make([]string, len(e.Signed))
+		for i, z := range e.Signed {
+			zones[i] = z.String()
+		}
+		out = append(out, humanize.Few(zones, "; "))
+	case rota.EventLoad:
+		for _, b := range e.Balances {
+			out = append(out, b.String())
+		}
+		out = []string{humanize.Few(out, "; ")}
+	case rota.EventTick:
+		out = append(out, "an override or a waiting time has ended")
+	case rota.EventFreeze:
+		out = append(out, "FROZEN: verdicts and time no longer change answers")
+	case rota.EventThaw:
+		out = append(out, "thawed")
+	case rota.EventInstruct:
+		if x := e.Instruction; x != nil {
+			out = append(out, InstructionText(*x))
+		}
+	case rota.EventRegister, rota.EventDeregister:
+		for _, x := range e.Registrations {
+			out = append(out, strings.TrimSpace(x.Host+" "+strings.Join(humanize.Addresses(x.Addresses), " ")))
+		}
+	case rota.EventUpdate:
+		if e.Update != nil {
+			out = append(out, humanize.Few(e.Update.Commands(), "; "))
+		}
+	case rota.EventDiscover:
+		if d := e.Discovered; d != nil {
+			if len(d.Services) > 0 {
+				out = append(out, d.Source+" has "+humanize.Count(len(d.Services), "new or changed service"))
+			}
+			if len(d.Gone) > 0 {
+				out = append(out, d.Source+" no longer has "+humanize.Count(len(d.Gone), "service"))
+			}
+			if len(out) == 0 && len(d.Inputs) > 0 {
+				out = append(out, d.Source+" was read, and its services are the same")
+			}
+		}
+	case rota.EventResolve:
+		for _, r := range e.Resolved {
+			switch {
+			case r.Failing:
+				out = append(out, r.Name.Short()+" does not resolve")
+			case len(r.Addresses) == 0:
+				out = append(out, r.Name.Short()+" has no known address")
+			default:
+				out = append(out, r.Name.Short()+" has "+strings.Join(humanize.Addresses(r.Addresses), " "))
+			}
+		}
+		out = []string{humanize.Few(out, "; ")}
+	case rota.EventJoin:
+		if e.Join != nil {
+			out = append(out, "agent "+e.Join.Agent+" joined")
+		}
+	case rota.EventAuthority:
+		if a := e.Authority; a != nil {
+			out = append(out, authorityText(a))
+		}
+	case rota.EventTold:
+		if e.Told != nil {
+			out = append(out, "notified "+e.Told.Receiver+": "+e.Reason)
+		}
+	case rota.EventLead:
+		if e.Lead != nil {
+			out = append(out, fmt.Sprintf("%s leads, term %d", e.Lead.Node, e.Lead.Term))
+		}
+	case rota.EventPublished:
+		if p := e.Published; p != nil {
+			for _, c := range p.Changes {
+				text := p.Publisher + " " + c.String()
+				if c.Old.Equal(c.New) {
+					text += " has nothing to remove"
+				}
+				out = append(out, text)
+			}
+		}
+	}
+	out = slices.DeleteFunc(out, func(text string) bool { return text == "" })
+	var moved []string
+	empty := len(out) == 0 // a filter may have left only a change of the mode
+	for _, t := range r.Transitions {
+		d := DataChange(t.Before, t.After)
+		if d != "" {
+			moved = append(moved, fmt.Sprintf("%s %s %s", t.Service.Short(), t.Type, d))
+		}
+		if t.Mode != t.Was && (t.Mode.Panic() || t.Was.Panic() || empty && d == "") {
+			moved = append(moved, fmt.Sprintf("%s %s %s → %s", t.Service.Short(), t.Type, t.Was, t.Mode))
+		}
+	}
+	if len(moved) > 0 {
+		out = append(out, humanize.Few(moved, "; "))
+	}
+	if x := r.Omitted; x.Verdicts+x.Transitions > 0 || x.Services > 0 && e.Edit != nil {
+		out = append(out, "the event was too large to keep all of it")
+	}
+	if r.Refused != "" {
+		out = append(out, "REFUSED: "+r.Refused)
+	}
+	switch e.Kind {
+	case rota.EventOverride, rota.EventLift, rota.EventVantages, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventFailback, rota.EventService:
+		if e.Reason != "" {
+			return strings.TrimSpace(strings.Join(out, "; ") + " (" + e.Reason + ")")
+		}
+	}
+	return strings.Join(out, "; ")
+}
+
+// addedText says what a request has made of a name.
+func addedText(x *rota.AddedChange) string {
+	name := x.Service.Name.Short()
+	var endpoints []string
+	for _, e := range x.Endpoints {
+		endpoints = append(endpoints, e.Key)
+	}
+	switch {
+	case endpoints == nil:
+		return "deleted what the API had added to " + name
+	case x.OnlyEndpoints():
+		return name + " also has " + humanize.Few(endpoints, " ")
+	case x.Of == 0:
+		return "created " + name + " with " + humanize.Few(endpoints, " ")
+	}
+	return "changed " + name + ", which has " + humanize.Few(endpoints, " ")
+}
+
+// authorityText describes a step of a change of the cluster's CA.
+func authorityText(a *rota.Authority) string {
+	switch {
+	case a.Next != "":
+		return "change of the cluster's CA: nodes and agents must trust the new CA"
+	case a.Changing():
+		return "change of the cluster's CA: nodes and agents get certificates from the new CA"
+	}
+	return "change of the cluster's CA: the old CA is no longer trusted"
+}
+
+// InstructionText describes an instruction to publishers.
+func InstructionText(x rota.Instruction) string {
+	text := string(x.Verb) + " " + cmp.Or(x.Publisher, "every publisher")
+	if x.Zone != "" {
+		text += " " + x.Zone.Short()
+	}
+	if x.From != "" {
+		text += " from " + x.From
+	}
+	if x.To != "" {
+		text += " to " + x.To
+	}
+	if names := ShortNames(x.Names); len(names) > 0 {
+		text += ": " + humanize.Few(names, " ")
+	}
+	return text
+}

@@ -1,0 +1,33 @@
+package status
+
+import (
+	"testing"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+func TestActorText(t *testing.T) {
+	for actor, want := range map[string]string{"": "–", "unix:0": "root", "unix:1000": "user 1000", "ams": "ams"} {
+		if got := ActorText(actor); got != want {
+			t.Errorf("%q is shown as %q, want %q", actor, got, want)
+		}
+	}
+}
+
+// An event of this kind has no content, and its name alone says nothing.
+func TestTickHasAText(t *testing.T) {
+	if got := EventText(rota.Record{Event: rota.Event{Kind: rota.EventTick}}); got != "an override or a waiting time has ended" {
+		t.Errorf("%q", got)
+	}
+}
+
+// The verdicts on former checks are not selected. What is left of their event still has a text.
+func TestEventWithOnlyAnotherMode(t *testing.T) {
+	same := []string{"192.0.2.1"}
+	r := rota.Record{Event: rota.Event{Kind: rota.EventVerdicts}, Transitions: []rota.Transition{
+		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: rota.ModeWarmup, Mode: rota.ModeNormal},
+	}}
+	if text := EventText(r); text != "www.example.org A warmup → normal" {
+		t.Errorf("the text is %q", text)
+	}
+}

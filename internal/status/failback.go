@@ -1,0 +1,114 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// FailedBack is what a failback does to one service.
+type FailedBack struct {
+	Service string   `json:"service"`
+	Result  string   `json:"result" enum:"now,later,nothing" doc:"now: a better priority serves again; later: it will as soon as it is up; nothing: the service was not waiting."`
+	Answer  []string `json:"answer" nullable:"false" doc:"Addresses or names that may be answered afterwards."`
+	Text    string   `json:"text" doc:"The same in words for people."`
+}
+
+// FailedBack says how a service differs in the view after its failback.
+func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
+	st, after := v.State, then.State
+	out := FailedBack{Service: n.Short(), Result: "nothing", Answer: answerOf(after.Records(n))}
+	get := clientsGetText(then, n)
+	sel := st.Selection(n)
+	better, _ := failoverOf(st, st.Service(n), sel).Words()
+	switch {
+	case st.Service(n).Policy.Failback != rota.FailbackManual:
+		out.Text = "nothing was waiting, because its failback is automatic"
+	case sel == nil || sel.FailedOverTo() == 0:
+		out.Text = "nothing was waiting; " + get
+	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(st.Records(n))), isPlaced(st.Service(n)) && after.Selection(n).Index != sel.Index: // it also ends min_hold
+		out.Result, out.Text = "now", "fails back now; "+get
+	case st.Frozen() != nil:
+		out.Result, out.Text = "later", "fails back after `rota thaw`, as soon as "+better+" is up; until then "+get
+	default:
+		out.Result, out.Text = "later", "fails back as soon as "+better+" is up; until then "+get
+	}
+	if o := failoverDrain(st, n); o != nil {
+		out.Text += "; a failover by hand lasts until `" + EndCommand(o) + "`"
+	}
+	return out
+}
+
+// Failover says where manual failback holds the clients of a service.
+type Failover struct {
+	Priority uint16   // 0: nowhere
+	Sites    []string // nil: no client has left its site
+}
+
+// Failover returns where manual failback holds its clients.
+func (s *ServiceView) Failover() Failover { return Failover{s.FailedOverTo, s.FailedOverSites} }
+
+// failoverOf returns where the clients of a service are held. all is its selection, or nil.
+func failoverOf(st *rota.State, svc *rota.Service, all *rota.Selection) Failover {
+	if all == nil || all.FailedOverTo() == 0 {
+		return Failover{}
+	}
+	out := Failover{Priority: all.FailedOverTo()}
+	if !isPlaced(svc) {
+		return out
+	}
+	waits := all.AwaitsFailback() // then the texts are about the places that can return
+	for p := range st.Catalog().SiteMap().Places() {
+		if sel := st.SelectionFor(svc.Name, p); sel.FailedOverTo() != 0 && sel.AwaitsFailback() == waits && len(movedFrom(svc, sel)) > 0 {
+			out.Sites = siteNames(append(out.Sites, sitesWith(svc, sel, rota.Candidate.Serves)...))
+		}
+	}
+	return out
+}
+
+// Words names what the clients return to, and what serves them until then.
+func (f Failover) Words() (better, standby string) {
+	if len(f.Sites) > 0 {
+		return "a nearer site", "site " + strings.Join(f.Sites, " or ")
+	}
+	return "a better priority", fmt.Sprint("priority ", f.Priority)
+}
+
+// failbackNote says that a service stays at its standby until a person comes, or is empty.
+func failbackNote(s *ServiceView) string {
+	if !s.AwaitsFailback && s.FailedOverTo == 0 {
+		return ""
+	}
+	command := "`rota failback " + rota.ShellWord(s.Service) + "`"
+	better, standby := s.Failover().Words()
+	if s.AwaitsFailback {
+		return fmt.Sprintf("%s is up again, and %s serves until %s", better, standby, command)
+	}
+	if len(s.FailedOverSites) > 0 {
+		return fmt.Sprintf("some clients have failed over to %s, and stay there until %s", standby, command)
+	}
+	return fmt.Sprintf("it has failed over to %s, and stays there until %s", standby, command)
+}
+
+// EndCommand returns the command that ends an override.
+func EndCommand(o *rota.Override) string {
+	if o.Author == rota.FailoverAuthor {
+		return "rota failover " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
+	}
+	return "rota ready " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
+}
+
+// failoverDrain returns an override with which a failover keeps clients from an endpoint of a service, or nil.
+func failoverDrain(st *rota.State, n rota.Name) *rota.Override {
+	for _, e := range st.Service(n).Endpoints {
+		for _, o := range st.OverridesOf(rota.EndpointID{Service: n, Address: e.Address}) {
+			if o.Author == rota.FailoverAuthor {
+				return &o
+			}
+		}
+	}
+	return nil
+}

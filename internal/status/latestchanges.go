@@ -1,0 +1,145 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// LatestChange is what happened to the answers of some services at one moment, in words for people.
+type LatestChange struct {
+	At       time.Time
+	Text     string
+	Services []string // sorted
+}
+
+// LatestChanges returns the last changes of the answers of a service, or of all if it is empty; the newest first.
+func (v *View) LatestChanges(service string, most int) []LatestChange {
+	out := latestChanges(v.State.Committed(), v.history(), service, most)
+	for i := range out {
+		slices.Sort(out[i].Services)
+		out[i].Services = slices.Compact(out[i].Services)
+	}
+	return out
+}
+
+func latestChanges(st *rota.State, records []rota.Record, service string, most int) []LatestChange {
+	var out []LatestChange
+	last := map[[2]string]int{} // by service and address: the row of its next change. An older one stays below it, so that flapping shows.
+	for i := range slices.Backward(records) {
+		e := &records[i].Event
+		if len(out) == most && out[most-1].At.Sub(e.At) > sameMoment {
+			break
+		}
+		var reasons map[rota.Name]string
+		for _, t := range records[i].Transitions {
+			if t.Mode == rota.ModeWarmup || service != "" && t.Service.Short() != service {
+				continue
+			}
+			if reasons == nil {
+				reasons = verdictReasons(st, e)
+			}
+			text, moved := transitionText(&t, cmp.Or(reasons[t.Service], eventCause(e)))
+			if text == "" {
+				continue
+			}
+			row := 0
+			for _, what := range moved {
+				row = max(row, last[[2]string{string(t.Service), what}])
+			}
+			for row < len(out) && (out[row].Text != text || out[row].At.Sub(e.At) > sameMoment) {
+				row++
+			}
+			for _, what := range moved {
+				last[[2]string{string(t.Service), what}] = row
+			}
+			if row == most {
+				continue
+			}
+			if row == len(out) {
+				out = append(out, LatestChange{At: e.At, Text: text})
+			}
+			out[row].Services = append(out[row].Services, t.Service.Short())
+		}
+	}
+	return out
+}
+
+// transitionText says how an answer changed, or is empty if only its reasons did. moved has the addresses, and "mode" if that changed.
+func transitionText(t *rota.Transition, reason string) (text string, moved []string) {
+	var parts []string
+	switch {
+	case t.Mode == t.Was:
+	case t.Mode == rota.ModeFallback:
+		parts = append(parts, "fallback in use")
+	case t.Was == rota.ModeFallback:
+		parts = append(parts, "fallback ended")
+	case t.Mode.Panic() && !t.Was.Panic():
+		parts = append(parts, "panic began")
+	case t.Was.Panic() && !t.Mode.Panic():
+		parts = append(parts, "panic ended")
+	}
+	if len(parts) > 0 { // the reason is that of the mode, and the addresses follow from it
+		parts[0] += humanize.InBrackets(reason)
+		reason, moved = "", []string{"mode"}
+	}
+	c := rota.Change{Old: rota.RRset{Data: t.Before}, New: rota.RRset{Data: t.After}}
+	if gone := c.Removed(); len(gone) > 0 {
+		parts = append(parts, humanize.Names(gone, maxNamed)+" removed")
+	}
+	if added := c.Added(); len(added) > 0 {
+		parts = append(parts, humanize.Names(added, maxNamed)+" added")
+	}
+	if len(parts) == 0 {
+		return "", nil
+	}
+	return rota.CleanText(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
+}
+
+// verdictReasons returns, by service, what the checks have found that got a verdict in an event. A failure comes before a success.
+func verdictReasons(st *rota.State, e *rota.Event) map[rota.Name]string {
+	out := map[rota.Name]string{}
+	for _, d := range e.Verdicts {
+		reason := cmp.Or(downReason(d.Votes), d.Status.String())
+		for _, n := range st.Catalog().ServicesWith(d.Target) {
+			if d.Status != rota.Up {
+				out[n] = reason
+			} else if out[n] == "" {
+				out[n] = "checks pass"
+			}
+		}
+	}
+	return out
+}
+
+// eventCause says in a few words why an event without verdicts changed answers.
+func eventCause(e *rota.Event) string {
+	switch {
+	case e.Kind == rota.EventOverride && len(e.Overrides) > 0:
+		o := &e.Overrides[0]
+		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")
+	case e.Kind == EventLocal:
+		return e.Reason
+	case e.Kind == rota.EventService:
+		return "changed by " + ActorText(cmp.Or(e.Actor, "the configuration"))
+	case e.Kind == rota.EventLift:
+		return "override ended by " + cmp.Or(e.Author, ActorText(e.Actor))
+	}
+	return eventCauses[e.Kind]
+}
+
+var eventCauses = map[rota.EventKind]string{
+	rota.EventSpec:       "configuration changed",
+	rota.EventRestore:    "backup restored",
+	rota.EventTick:       "an override or a waiting time ended",
+	rota.EventThaw:       "freeze ended",
+	rota.EventFailback:   "failback",
+	rota.EventRegister:   "host registered",
+	rota.EventDeregister: "host deregistered",
+	rota.EventDiscover:   "service discovery",
+	rota.EventResolve:    "host name resolved",
+}

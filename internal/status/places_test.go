@@ -1,0 +1,61 @@
+package status_test
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
+)
+
+func TestProblemsOfGeoIP(t *testing.T) {
+	for want, db := range map[string]*rota.GeoIPStatus{
+		"!GeoIP":                    {Hash: "1", Built: statustest.Start.AddDate(0, 0, -89)},
+		"older than 90 days":        {Hash: "1", Built: statustest.Start.AddDate(0, 0, -91)},
+		"cut. The last good one":    {Hash: "1", Built: statustest.Start, Error: "cut"},
+		"missing. This node does n": {Error: "missing"},
+		"Set dns.geoip":             nil,
+	} {
+		x := statustest.WithSites(t, nil)
+		code := x.Sources.Cluster()
+		code.GeoIP = db
+		x.Sources.Cluster, x.Sources.NameServer = func() status.ClusterStatus { return code }, func() status.NameServer { return status.NameServer{} }
+		statustest.Mentions(t, x.List(), want)
+	}
+}
+
+// In any state, a client gets a part of the answer of its service, and the summary has words for all that is wrong.
+func TestRoutesInRandomStates(t *testing.T) {
+	var st *rota.State
+	s := status.Sources{State: func() *rota.State { return st }, Now: func() time.Time { return st.At() }}
+	rapid.Check(t, func(t *rapid.T) {
+		randomstate.WalkSteered(t, func(next *rota.State) { st = next })
+		v, clients := s.View(), rota.NewClientMap(st.Catalog().SiteMap(), nil)
+		v.Summary(nil)
+		for svc := range st.ServiceList().All() {
+			d := v.Detail(svc)
+			x := v.ExplainForClient(svc, rota.TypeA, netip.MustParsePrefix("10.0.0.1/32"), func() *rota.ClientMap { return clients })
+			for _, route := range append(d.Routes, status.RouteView{Answer: x.ForClient.Answer}) {
+				if !x.ForClient.Spills && slices.ContainsFunc(route.Answer, func(a string) bool { return !slices.Contains(d.Service.Answer, a) }) {
+					t.Fatalf("%+v is not within %v", route, d.Service.Answer)
+				}
+			}
+		}
+	})
+}
+
+func TestStoredVotesAreNotCurrent(t *testing.T) {
+	x := statustest.NewCluster(t)
+	x.Fail(time.Minute, statustest.AtLon, "connect: refused", "ams", "fra")
+	statustest.Mentions(t, x.List(), "nyc still reaches it")
+	code := x.Sources.Cluster()
+	code.Leader, code.Leading = "fra", false
+	x.Sources.Cluster = func() status.ClusterStatus { return code }
+	statustest.Mentions(t, x.List(), "cannot connect", "!still reach")
+}

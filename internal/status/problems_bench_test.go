@@ -1,0 +1,90 @@
+package status_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+// large returns 10,000 services with 4 endpoints each. In the first ones an endpoint is down.
+func large(tb testing.TB, troubled int) *statustest.Log {
+	f := statustest.NewLog()
+	spec := &rota.Spec{Vantages: statustest.Vantages}
+	var up, down []rota.Verdict
+	for i := range 10000 {
+		var addrs []string
+		for j := range 4 {
+			a := netip.AddrFrom4([4]byte{10, byte(i >> 8), byte(i), byte(j)}).String()
+			addrs = append(addrs, a)
+			up = append(up, statustest.Verdict(a, rota.Up, ""))
+			if i < troubled && j == 0 {
+				down = append(down, statustest.Verdict(a, rota.Down, "connect: refused"))
+			}
+		}
+		spec.Services = append(spec.Services, statustest.Service(fmt.Sprintf("s%d.example.org", i), addrs...))
+	}
+	for _, e := range []rota.Event{{Kind: rota.EventSpec, Spec: spec}, {Kind: rota.EventVerdicts, Verdicts: up}, {Kind: rota.EventVerdicts, Verdicts: down}} {
+		e.At = statustest.Start
+		if _, err := f.Append(tb.Context(), e); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return f
+}
+
+func largeSources(tb testing.TB, troubled int) *status.Sources {
+	f := large(tb, troubled)
+	var rs []*rota.Report
+	for _, v := range statustest.Vantages {
+		r := &rota.Report{Vantage: v.Name, Seq: 1, At: statustest.Start}
+		for _, t := range f.State().Targets() {
+			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: f.State().Verdict(t.ID).Status, Reason: "connect: refused", Since: statustest.Start})
+		}
+		slices.SortFunc(r.Opinions, func(a, b *rota.Opinion) int { return strings.Compare(string(a.Target), string(b.Target)) })
+		rs = append(rs, r)
+	}
+	return &status.Sources{
+		State: f.State, Records: func() []rota.Record { return f.Records(0, 0) },
+		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return statustest.Start },
+	}
+}
+
+func BenchmarkProblems(b *testing.B) {
+	for _, troubled := range []int{0, 20, 10000} {
+		b.Run(fmt.Sprintf("%d of 10000 services", troubled), func(b *testing.B) {
+			s := largeSources(b, troubled)
+			for b.Loop() {
+				s.View().Problems()
+			}
+		})
+	}
+}
+
+// In a large outage only some problems are returned, and the last one counts the others.
+func TestProblemsAreLimited(t *testing.T) {
+	all := largeSources(t, 1000).View().Problems()
+	if len(all) != 200 {
+		t.Fatalf("%d problems", len(all))
+	}
+	if last := all[len(all)-1]; last.Subject != "801 more problems" || last.Kind != "degraded" {
+		t.Errorf("the last is %+v", last)
+	}
+}
+
+// The problem of a service is found whatever happens to others, at a cost that does not grow with their number.
+func TestProblemsOfOneService(t *testing.T) {
+	s := largeSources(t, 1000)
+	for name, kind := range map[string]string{"s999.example.org": "degraded", "s1000.example.org": ""} {
+		found := s.View().ProblemsOf(s.State().Service(rota.Name(name + ".")))
+		if kind == "" && len(found) != 0 || kind != "" && (len(found) != 1 || found[0].Service != name || found[0].Kind != kind) {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}

@@ -1,0 +1,239 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// electionTime is how long a node may be without a leader before that is a problem.
+const electionTime = 15 * time.Second
+
+// clusterProblems returns what is wrong with this node, the other nodes and the vantages.
+func (in *situation) clusterProblems() []foundProblem {
+	var out []foundProblem
+	add := func(p Problem) { out = append(out, foundProblem{Problem: p}) }
+	vantages := in.vantageProblems()
+	if c := in.cluster; c != nil {
+		silent := silentNodes(c)
+		state, _ := nodeState(c, silent, in.now)
+		if state != nil {
+			add(*state)
+		}
+		for _, m := range silent {
+			i := slices.IndexFunc(vantages, func(p Problem) bool { return p.Kind == problemSilent && p.Vantage == m.Name })
+			switch {
+			case i >= 0: // a node that does not answer sends no reports either
+				vantages[i].Node, vantages[i].Since = m.Label(), m.SilentSince
+				vantages[i].Text += " " + silentNode
+			case state == nil || c.Leader != "": // else its silence is the reason why there is no leader
+				add(Problem{Kind: problemNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Text: silentNode, Next: "rota cluster status"})
+			}
+		}
+		for _, p := range nodeTrouble(c, silent) {
+			add(p)
+		}
+	}
+	for _, p := range vantages {
+		add(p)
+	}
+	return out
+}
+
+const silentNode = "It does not answer other nodes. If it still runs, its name server may answer with old addresses."
+
+func silentNodes(c *ClusterStatus) []rota.ClusterMember {
+	return slices.DeleteFunc(slices.Clone(c.Members), func(m rota.ClusterMember) bool { return m.SilentSince.IsZero() })
+}
+
+func labels(members []rota.ClusterMember) []string {
+	var out []string
+	for _, m := range members {
+		out = append(out, m.Label())
+	}
+	return out
+}
+
+// nodeTrouble returns what nodes report of themselves, without what other problems tell.
+func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
+	var out []Problem
+	next := "rota cluster status"
+	if len(c.Members) < 2 {
+		next = "" // it would say the same
+	}
+	for _, t := range c.Troubles {
+		node, text := cmp.Or(t.Node, c.Node), strings.TrimSuffix(t.Text, ".")
+		if t.Kind == rota.TroubleStale {
+			text = "it " + text
+		}
+		switch {
+		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
+		case t.Kind == rota.TroubleDead:
+			out = append(out, deadAtLeader(node, text))
+		default:
+			out = append(out, Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Text: sentence(text), Next: next})
+		}
+	}
+	return out
+}
+
+// firstTrouble returns the kind of the first trouble that is wanted, and a sentence about it. Both are empty if there is none.
+func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text string) {
+	for _, t := range c.Troubles {
+		if wanted(t) {
+			return t.Kind, sentence(strings.TrimSuffix(t.String(), "."))
+		}
+	}
+	return "", ""
+}
+
+// nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
+// noQuorum means that only votes are missing.
+func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) (_ *Problem, noQuorum bool) {
+	p := Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}
+	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
+	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
+	const old = "What it shows and answers may be old."
+	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
+	switch {
+	case c.Removed:
+		p.Kind, p.Text = problemOutdated, "This node is no longer a member of the cluster. "+old+" Use another node."
+	case len(c.YieldsTo) > 0:
+		p.Kind, p.Subject = problemUndecided, "the cluster"
+		p.Text = cmp.Or(twoClusters, "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use "+humanize.Names(c.YieldsTo, maxNamed)+".")
+	case c.TwoClusters:
+		p.Kind, p.Subject, p.Text = problemNode, "the cluster", cmp.Or(twoClusters, "There are two clusters with the same id.")
+	case !c.AloneSince.IsZero():
+		return aloneProblem(c, silent), false
+	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
+		p.Kind = problemOutdated
+		p.Text = fmt.Sprintf("%s reaches no other node: it is cut off, or the others have stopped. Nothing can be decided here. %s", c.Node, old)
+	case stale && c.Leader != "":
+		p.Kind = problemOutdated
+		p.Text = fmt.Sprintf("%s receives nothing new from the leader %s. %s", c.Node, c.Leader, old)
+	case undecided != "":
+		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", undecided+" Answers stay as they are."
+		if noQuorum = kind == rota.TroubleNoQuorum; noQuorum {
+			p.Next = "rota get vantages"
+		}
+		if len(silent) > 0 && c.Leader == "" {
+			p.Text += " These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + "."
+		}
+	case stale && c.Leader == "":
+		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", "No node leads, so nothing can be decided. Answers stay as they are."
+	default:
+		return nil, false
+	}
+	return &p, noQuorum
+}
+
+// vantageProblems returns the vantages that do not vote; if too few are left for a verdict, one problem about all.
+func (in *situation) vantageProblems() []Problem {
+	vs := &in.vantages
+	if vs.Voting < 0 || len(vs.Items) == 0 {
+		return nil // only the leader knows
+	}
+	led := in.ledSince()
+	var out []Problem
+	var names []string
+	for _, x := range vs.Items {
+		p := Problem{Kind: problemSilent, Subject: x.Vantage, Vantage: x.Vantage, Since: x.Report, Next: "rota get vantages"}
+		switch x.State {
+		case "silent":
+			if in.now.Sub(led) < rota.DefaultMaxAge { // a new leader has not heard everybody yet
+				continue
+			}
+			p.Text, p.Since = "It has sent no report.", led
+		case "stale":
+			p.Text = "It sends no reports any more."
+		case "abstaining":
+			p.Text, p.Since = "It abstains: "+x.Reason+".", time.Time{}
+		default:
+			continue
+		}
+		names = append(names, x.Vantage)
+		out = append(out, p)
+	}
+	for i := range out {
+		out[i].Text += fmt.Sprintf(" %d of %d still vote, and %d are needed.", vs.Voting, vs.Voices, vs.Need)
+	}
+	if vs.Voting >= vs.Need || len(names) == 0 {
+		return out
+	}
+	p := Problem{Kind: problemUndecided, Subject: "the vantages", Since: out[0].Since, Next: "rota get vantages"}
+	for _, x := range out {
+		p.Since = laterOf(p.Since, x.Since)
+	}
+	p.Text = fmt.Sprintf("%d of %d vote, and %d are needed, so answers stay as they are, whatever fails. Missing: %s.", vs.Voting, vs.Voices, vs.Need, humanize.Names(names, maxNamed))
+	if len(out) == 1 {
+		p.Vantage = out[0].Vantage
+	}
+	return []Problem{p}
+}
+
+// ledSince returns when the present leader began to lead, as far as history reaches back.
+func (in *situation) ledSince() time.Time {
+	for _, r := range slices.Backward(in.history()) {
+		if r.Event.Kind == rota.EventLead {
+			return r.Event.At
+		}
+	}
+	return time.Time{}
+}
+
+// freezeProblems returns the freezes of the cluster and of this node.
+func (in *situation) freezeProblems() []foundProblem {
+	var out []foundProblem
+	add := func(f *rota.Freeze, subject, node, text string) {
+		if f != nil {
+			if f.Reason != "" {
+				text += " Reason: “" + f.Reason + "”."
+			}
+			out = append(out, foundProblem{Problem: Problem{Kind: problemFrozen, Subject: subject, Node: node, Text: text, Next: "rota thaw", Since: f.At, By: f.Actor}})
+		}
+	}
+	add(in.freeze.Cluster, "all services", "", "Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count.")
+	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
+		return out // one command freezes this node first, and then the cluster
+	}
+	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.")
+	return out
+}
+
+// LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, and that another DNS keeps a
+// dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+func (v *View) LeaderTrouble() []string {
+	if !v.HasAllReports {
+		return nil
+	}
+	var out []string
+	in := v.situation()
+	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
+		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
+	}
+	stopped := func(p PublisherStatus) bool {
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })
+	}
+	if !slices.ContainsFunc(v.Publishers, stopped) {
+		return out
+	}
+	for _, f := range in.serviceProblems(ServicesAmong(v.State, v.Unusual())) {
+		if f.inDNS {
+			p := f.complete()
+			first, _, _ := strings.Cut(p.Text, ". ")
+			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, first, NextText(p.Next, p.Ends)))
+		}
+	}
+	return out
+}
+
+// deadAtLeader returns the problem for a text of LeaderTrouble about a dead address, in words for another node.
+func deadAtLeader(leader, text string) Problem {
+	text = strings.Replace(strings.TrimPrefix(text, rota.TroubleDead+": "), "; on this node", "; on "+leader, 1)
+	return Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader, Text: text + "."}
+}

@@ -1,0 +1,314 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason
+// are one problem.
+func (in *situation) publisherProblems() []foundProblem {
+	var out []foundProblem
+	for i := range in.publishers {
+		p := &in.publishers[i]
+		var causes []string
+		failing := map[string][]*PublishedZone{}
+		for j := range p.Zones {
+			z := &p.Zones[j]
+			if isHeld(in.now, z) {
+				out = append(out, in.heldProblem(p.Publisher, z))
+			}
+			if z.State != "failing" {
+				if z.Damage != "" {
+					out = append(out, damageProblem(p.Publisher, z))
+				}
+				continue
+			}
+			cause := cmp.Or(z.Code, z.Error)
+			if failing[cause] == nil {
+				causes = append(causes, cause)
+			}
+			failing[cause] = append(failing[cause], z)
+		}
+		for _, c := range causes {
+			out = append(out, in.failingProblem(p.Publisher, failing[c]))
+		}
+	}
+	return out
+}
+
+// damageProblem is a write that has damaged a name. It was repaired, but the next write may do the same.
+func damageProblem(publisher string, z *PublishedZone) foundProblem {
+	subject := publisher + " " + z.Zone.Short()
+	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged, Next: "rota status"}
+	return foundProblem{Problem: p, about: []string{subject}, write: func(p *Problem) { p.Text = z.Damage + "." }}
+}
+
+// heldAfter is how long a change may wait for other reasons than a safety limit, such as missing verdicts after a start.
+const heldAfter = time.Minute
+
+// isHeld reports whether a change waits for too long, or for a person. While a change that was released is written, the state is still held, but nothing is.
+func isHeld(now time.Time, z *PublishedZone) bool {
+	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > heldAfter })
+}
+
+func (in *situation) failingProblem(publisher string, zones []*PublishedZone) foundProblem {
+	var names []string
+	p := Problem{Kind: problemFailing, Publisher: publisher, Next: "rota get publishers", Services: refusedServices(in.state, zones)}
+	for _, z := range zones {
+		if z.Zone != "" {
+			names = append(names, z.Zone.Short())
+		}
+		p.Since = laterOf(p.Since, z.Since)
+	}
+	p.Subject = strings.TrimSuffix(publisher+" "+humanize.Names(names, maxNamed), " ")
+	if len(names) == 1 {
+		p.Zone = names[0]
+	}
+	var about []string
+	for _, n := range names {
+		about = append(about, publisher+" "+n)
+	}
+	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
+	what, rest := "", ""
+	if only := ShortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
+		if len(only) == 1 {
+			why = strings.TrimPrefix(why, only[0]+": ")
+		}
+		what, rest = " "+humanize.Names(only, maxNamed), " Other names of the zone are written."
+	}
+	return foundProblem{Problem: p, about: about, cause: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
+		p.Text = "It cannot write" + what + ": " + why + ". " + staleRecords(in.state, zones) + rest
+	}}
+}
+
+// refusedServices returns the services with the names that cannot be written, or nil if more than these fails.
+func refusedServices(st *rota.State, zones []*PublishedZone) []string {
+	var out []string
+	for _, z := range zones {
+		if len(z.Names) == 0 {
+			return nil
+		}
+		for _, n := range z.Names {
+			if st.Service(n) == nil {
+				return nil
+			}
+			out = append(out, n.Short())
+		}
+	}
+	return humanize.Distinct(out)
+}
+
+// staleRecords says which endpoints that are down are still in the DNS of a publisher.
+func staleRecords(st *rota.State, zones []*PublishedZone) string {
+	var down, of []string
+	for _, z := range zones {
+		for _, s := range z.Records {
+			sel := st.Selection(s.Name)
+			if len(z.Names) > 0 && !slices.Contains(z.Names, s.Name) || sel == nil {
+				continue
+			}
+			for _, m := range sel.Candidates() {
+				if m.Serves() || m.Health != rota.Down || aliasServes(sel, m.Alias) {
+					continue
+				}
+				if t, data := recordOf(&m); t == s.Type && slices.Contains(s.Data, data) {
+					down, of = append(down, strings.TrimSuffix(data, ".")), append(of, s.Name.Short())
+				}
+			}
+		}
+	}
+	down, of = humanize.Distinct(down), humanize.Distinct(of)
+	switch len(down) {
+	case 0:
+		return "The records there stay as they are."
+	case 1:
+		return fmt.Sprintf("Clients of %s may still get %s, which is down.", humanize.Names(of, maxNamed), down[0])
+	}
+	return fmt.Sprintf("Clients of %s may still get %s, which are down.", humanize.Names(of, maxNamed), humanize.Names(down, maxNamed))
+}
+
+// heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
+func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProblem {
+	zone := shortName(z.Zone)
+	p := Problem{Kind: problemHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
+	var names []string
+	for _, h := range z.Held {
+		names = append(names, h.Change.Key().Name.Short())
+		p.Since = laterOf(p.Since, h.Since)
+	}
+	if names = humanize.Distinct(names); len(names) == 1 {
+		p.Subject, p.Service = names[0], names[0]
+	}
+	return foundProblem{Problem: p, about: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
+		var data []string
+		for _, h := range z.Held {
+			data = append(data, h.Change.Removed()...)
+		}
+		what := "A change of "
+		if len(data) > 0 {
+			what = "Removing " + humanize.Names(humanize.Distinct(data), maxNamed) + " from "
+		}
+		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
+		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)
+		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == rota.EventSpec {
+			p.By = in.person(r.Event.Actor)
+			p.Text += " " + cmp.Or(p.By, "Somebody") + " edited the configuration."
+		}
+	}}
+}
+
+// person returns the actor of an event, or "" if it is a node.
+func (in *situation) person(actor string) string {
+	if in.view.kind(actor) == "node" {
+		return ""
+	}
+	return actor
+}
+
+// removedBy returns the newest event in history that removed the data of a change from its service's answer, or nil.
+func (in *situation) removedBy(c rota.Change) *rota.Record {
+	k, gone := c.Key(), c.Removed()
+	history := in.history()
+	for i := range slices.Backward(history) {
+		for _, t := range history[i].Transitions {
+			if t.Service == k.Name && t.Type == k.Type && slices.ContainsFunc(gone, func(a string) bool { return slices.Contains(t.Before, a) && !slices.Contains(t.After, a) }) {
+				return &history[i]
+			}
+		}
+	}
+	return nil
+}
+
+// nameServerProblems returns what name servers answer and should not. A server that has the same fault in many zones is one problem, and what
+// follows from a publisher that does not write is none.
+func (in *situation) nameServerProblems() []foundProblem {
+	if in.proof == nil {
+		return nil
+	}
+	type cause struct{ code, server, name string }
+	type seen struct {
+		rota.ProofFinding
+		publisher string
+		zones     []string
+	}
+	var order []cause
+	found := map[cause]*seen{}
+	for _, z := range in.proof.Zones {
+		behind := in.publishers.writesNot(z.Publisher, z.Zone)
+		for _, f := range z.Findings {
+			if behind && f.Name != "" {
+				continue
+			}
+			k := cause{f.Code, f.Server, ""}
+			if f.Server == "" {
+				k.name = z.Zone + f.Name
+			}
+			if found[k] == nil {
+				order = append(order, k)
+				found[k] = &seen{f, z.Publisher, nil}
+			}
+			s := found[k]
+			if !slices.Contains(s.zones, z.Zone) {
+				s.zones = append(s.zones, z.Zone)
+			}
+			s.Since = laterOf(f.Since, s.Since)
+		}
+	}
+	var out []foundProblem
+	for _, k := range order {
+		s := found[k]
+		p := Problem{Kind: problemDiffers, Publisher: s.publisher, Subject: humanize.Names(s.zones, maxNamed), Since: s.Since, Next: "rota get zones"}
+		if len(s.zones) == 1 {
+			p.Zone = s.zones[0]
+		}
+		if s.Code == "stuck-secondary" {
+			p.Next = propagationCommand(in.state, s.publisher, rota.Name(s.zones[0]+"."))
+		}
+		if p.Bogus = s.Code == "wrong-ds"; p.Bogus && in.state.Revision().Signed().Zone(rota.Name(p.Zone+".")) != nil {
+			p.Next = "rota dnssec status " + rota.ShellWord(p.Zone)
+		}
+		if s.Name != "" {
+			p.Next = "rota propagation " + rota.ShellWord(s.Name)
+			if in.state.Service(rota.Name(s.Name+".")) != nil {
+				p.Subject, p.Service = s.Name, s.Name
+			}
+		}
+		text := strings.TrimSpace(s.Server + " " + s.Text)
+		if s.Server == "" {
+			text = strings.ToUpper(text[:1]) + text[1:]
+		}
+		p.Text = text + "."
+		if s.Advice != "" {
+			p.Text += " " + sentence(s.Advice)
+		}
+		about := make([]string, len(s.zones))
+		for i, z := range s.zones {
+			about[i] = strings.TrimSpace(z + " " + s.Name + " " + s.Server + " " + s.Code)
+		}
+		out = append(out, foundProblem{Problem: p, about: about})
+	}
+	for _, d := range in.proof.Disagreements {
+		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {
+			continue
+		}
+		out = append(out, foundProblem{Problem: Problem{
+			Kind: problemDiffers, Subject: d.Service, Service: d.Service, Text: sentence(strings.TrimSuffix(d.Text, ".")), Since: d.Since, Next: "rota get publishers",
+		}})
+	}
+	return out
+}
+
+// propagationCommand returns a command that shows the serial of each server of a zone, or "" if the zone has no service.
+func propagationCommand(st *rota.State, publisher string, zone rota.Name) string {
+	for n := range st.ServiceList().Names() {
+		if n.In(zone) && st.Catalog().Publishes(n, publisher) {
+			return "rota propagation " + rota.ShellWord(n.Short())
+		}
+	}
+	return ""
+}
+
+// keepsOld reports whether a publisher does not write, and so has other records of a service than wanted. A zone can fail because of other names only, so
+// the records that it had when it was last read decide, if there are any.
+func (in *situation) keepsOld(publisher string, t *serviceTrouble) bool {
+	if !in.publishers.writesNot(publisher, t.Name.Short()) {
+		return false
+	}
+	var have []rota.RRset
+	for _, z := range in.publishers.zonesOf(publisher) {
+		have = append(have, z.recordsOf(t.Name)...)
+	}
+	read := slices.ContainsFunc(have, func(s rota.RRset) bool { return len(s.Data) > 0 })
+	return !read || hasUnwanted(in.state, t.Service, publisher, have)
+}
+
+// signatureWarning is reached after five days without a renewal. The alert RotaSigningFails has the same limit.
+const signatureWarning = 10 * 24 * time.Hour
+
+// signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
+func signatureProblems(signed rota.SignedZones, now time.Time) []foundProblem {
+	var zones []string
+	first := now.Add(signatureWarning)
+	for _, z := range signed {
+		if len(z.Signing()) > 0 && z.Expires().Sub(now) < signatureWarning {
+			if zones = append(zones, z.Name.Short()); z.Expires().Before(first) {
+				first = z.Expires()
+			}
+		}
+	}
+	if len(zones) == 0 {
+		return nil
+	}
+	return []foundProblem{{Problem: Problem{
+		Kind: problemNode, Subject: "the cluster", Since: first.Add(-signatureWarning), Next: "rota cluster status",
+		Text: fmt.Sprintf("The signatures of %s are not renewed: there is no leader, or a clock is wrong. Each node renews its own, but those at secondaries are valid only until %s.",
+			humanize.Names(zones, maxNamed), first.Format(time.DateOnly)),
+	}}}
+}

@@ -1,0 +1,243 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// troubleGroup is the services that have the same trouble for the same cause.
+type troubleGroup struct {
+	kind     string
+	lostSite bool // the cause is that sites are lost
+	since    time.Time
+	services []serviceTrouble // at least one
+}
+
+// cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
+func (t *serviceTrouble) cause(kind string) string {
+	switch {
+	case t.sel == nil || len(t.Endpoints) == 0 || kind == problemHeld:
+		return ""
+	case kind == problemWarmup:
+		return kind
+	case kind == problemDead:
+		return fmt.Sprint(kind, t.dead.keeper)
+	case kind == problemDegraded && t.onlySitesLost():
+		return "sites " + strings.Join(t.LostSitesOf(t.sel), " ")
+	case len(t.failing) > 0:
+		slices.Sort(t.seen)
+		cause := kind + t.panicked.who + " " + t.PanicKey(t.panicked.sel) + strings.Join(t.seen, ", ")
+		if t.sel.LostFamily() != "" {
+			cause += lostFamilyText(t.sel)
+		}
+		if t.dead != nil {
+			cause += fmt.Sprint(t.dead.keeper)
+		}
+		return cause
+	case len(t.taken) > 0:
+		last := lastTaken(t.taken)
+		return kind + t.panicked.who + " by " + last.Author + " " + last.Set.String()
+	}
+	return ""
+}
+
+// onlySitesLost reports whether all failing endpoints are down with their sites.
+func (t *serviceTrouble) onlySitesLost() bool {
+	return !slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {
+		m := t.sel.Candidate(e.Address)
+		return m == nil || !m.SiteLost
+	})
+}
+
+// deadAddresses returns the first addresses that clients of the services get although they fail their checks.
+func (g *troubleGroup) deadAddresses() []string {
+	all := g.distinct((*serviceTrouble).deadAddresses)
+	return all[:min(len(all), rota.MaxAnswer)]
+}
+
+// deadText is deadAnswer.given for all services.
+func (g *troubleGroup) deadText() string {
+	if len(g.services) == 1 {
+		return g.services[0].dead.given()
+	}
+	text := failingText(g.distinct((*serviceTrouble).deadAddresses))
+	if slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead == nil || len(t.dead.healthy) == 0 }) {
+		return text
+	}
+	return "healthy addresses, but also " + text
+}
+
+// distinct returns each text of the services once.
+func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
+	var all []string
+	for i := range g.services {
+		all = append(all, texts(&g.services[i])...)
+	}
+	return humanize.Distinct(all)
+}
+
+func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.failing) }
+
+func addressesOf(endpoints []*rota.Endpoint) []string {
+	out := make([]string, len(endpoints))
+	for i, e := range endpoints {
+		out[i] = e.Address.String()
+	}
+	return out
+}
+
+// downReason returns the reason that most votes against an endpoint have.
+func downReason(votes []rota.Vote) string {
+	most, count := "", map[string]int{}
+	for i := range votes {
+		if v := &votes[i]; v.Status == rota.Down || v.Status == rota.Draining {
+			if count[v.Reason]++; most == "" || count[v.Reason] > count[most] {
+				most = v.Reason
+			}
+		}
+	}
+	return most
+}
+
+// groupProblem returns one problem for services that have the same trouble.
+func (in *situation) groupProblem(g *troubleGroup) foundProblem {
+	p := Problem{Kind: g.kind, Since: g.since}
+	for i := range g.services {
+		p.Services = append(p.Services, g.services[i].Name.Short())
+	}
+	first := &g.services[0]
+	many := humanize.Count(len(g.services), "service")
+	switch {
+	case g.kind == problemWarmup:
+		p.Subject, p.Next = many, "rota get endpoints"
+	case g.kind == problemDead:
+		p.Subject, p.Next = many, "rota status "+first.dead.addresses()[0]
+	case g.lostSite:
+		sites := first.LostSitesOf(first.sel)
+		p.Subject, p.Next = sitesText(sites), "rota status "+rota.ShellWord("site:"+sites[0])
+	case len(first.failing) > 0:
+		addresses := first.failingAddresses()
+		p.Subject, p.Next = humanize.Names(addresses, maxNamed)+" in "+many, "rota status "+addresses[0]
+	default:
+		p.Subject, p.Next = many, "rota get overrides"
+	}
+	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
+		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
+	}
+	return foundProblem{Problem: p, group: g, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
+}
+
+// writeGroup puts the trouble of several services into words. It takes the details from the first one.
+func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
+	first := &g.services[0]
+	switch {
+	case p.Kind == problemWarmup:
+		p.Text = in.waitingText(first)
+		if before, _, ok := strings.Cut(p.Text, ". "); ok {
+			p.Text = before + "."
+		}
+		p.Text = "They wait for their first verdicts. " + first.Name.Short() + ": " + p.Text
+	case p.Kind == problemDead:
+		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(in.view.deadSights(first.dead)) + first.dead.advice
+	case g.lostSite:
+		p.Text = fmt.Sprintf("Outage of %s: %s down, and %s. %s", p.Subject,
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), "clients get the other endpoints"),
+			sightsText(in.view.sights(first.Name, first.failing)))
+	case len(first.failing) == 0:
+		last := lastTaken(first.taken)
+		p.By, p.Since = last.Author, last.Set
+		p.Text = last.Author + " took out the last endpoint of each" + first.panicked.forWhom() + inQuotes(last.Reason) + ". " + g.answers(in.state)
+		if len(first.alsoDown) > 0 {
+			p.Text += " The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + "."
+		}
+	default:
+		p.Text = sightsText(in.view.sights(first.Name, first.failing)) + in.groupOutcome(g) + in.movedText(g.services...) + in.expiredText(first)
+	}
+	if p.Kind == problemDown || p.Kind == problemPanic {
+		first.explainPanic(p, "Their clients get "+g.deadText())
+	}
+	p.Text = strings.TrimSpace(p.Text) + " Services: " + humanize.Names(p.Services, maxNamed) + "."
+}
+
+// areCount returns such as "1 address is" or "3 addresses are".
+func areCount(n int) string {
+	if n == 1 {
+		return "1 address is"
+	}
+	return fmt.Sprintf("%d addresses are", n)
+}
+
+// groupOutcome says what follows for the answers of the services.
+func (in *situation) groupOutcome(g *troubleGroup) string {
+	they, them := "It", "it"
+	if len(g.services[0].failing) > 1 {
+		they, them = "They", "them"
+	}
+	switch first := &g.services[0]; {
+	case g.kind == problemDown && first.sel.LostFamily() != "":
+		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
+	case g.kind == problemDown && first.dead != nil: // the first sentence says why
+		return g.answers(in.state)
+	case g.kind == problemDown:
+		return "No endpoint of these services is up. " + g.answers(in.state)
+	case first.panicked.who != "":
+		return "No site is left" + first.panicked.forWhom() + ". Other clients get healthy endpoints."
+	case g.kind == problemDegraded && first.onlyPartsOfAliases():
+		return first.aliasStaysText()
+	case g.kind == problemPanic:
+		return "Too few of their endpoints are up, so rota ignores the checks. " + g.answers(in.state)
+	}
+	var old []string
+	for i := range g.services {
+		t := &g.services[i]
+		if in.state.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves) {
+			return "A freeze keeps " + them + " in the answers."
+		}
+		for _, publisher := range t.Publish {
+			if !slices.Contains(old, publisher) && in.keepsOld(publisher, t) {
+				old = append(old, publisher)
+			}
+		}
+	}
+	if len(old) > 0 {
+		return they + " should leave the answers, but " + humanize.Names(old, maxNamed) + " still has old records."
+	}
+	return they + " left the answers, and clients get the other endpoints."
+}
+
+// answers says what clients of services without a good endpoint get.
+func (g *troubleGroup) answers(st *rota.State) string {
+	empty := 0
+	for i := range g.services {
+		if records := st.Records(g.services[i].Name); records.Alias() == "" && len(records.Addresses()) == 0 {
+			empty++
+		}
+	}
+	if !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !t.sel.Fallback() }) {
+		return "Clients get the fallback."
+	}
+	switch empty {
+	case 0:
+		return "Clients get what on_all_down says, by default the last good answers."
+	case len(g.services):
+		return "Clients get no address."
+	}
+	return fmt.Sprintf("Clients of %d of them get no address.", empty)
+}
+
+func lastTaken(taken []*rota.Override) *rota.Override {
+	return slices.MaxFunc(taken, func(a, b *rota.Override) int { return a.Set.Compare(b.Set) })
+}
+
+func inQuotes(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (“" + text + "”)"
+}

@@ -1,0 +1,146 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Impact is what clients of a service notice. The status of a service does not say it: a degraded one works, unless a DNS keeps its dead address.
+type Impact int
+
+// The impacts, the worst first.
+const (
+	ImpactDown       Impact = iota // they get no address that works
+	ImpactDead                     // they get dead addresses beside healthy ones
+	ImpactFamilyDown               // no endpoint of one address family is up
+	ImpactMaybeDead                // an endpoint is down, and a DNS that is not in sync may still have it; a DNS may not answer the name; or a region cannot reach its answer
+	ImpactFallback                 // they get the fallback, which nobody checks
+	ImpactPanic                    // health is ignored, but they get no address that is known to fail
+	ImpactNotInSync                // a DNS has other records than wanted, or cannot be read
+	ImpactUnknown                  // they get an address on which no check has a current result
+	ImpactUpdating                 // a change is being written
+	ImpactUnchecked                // the service is disabled, or has no checks
+	ImpactNone
+)
+
+// Harms reports whether requests of clients fail.
+func (i Impact) Harms() bool { return i <= ImpactMaybeDead }
+
+// dnsFaults is what the propagation check has found that can reach clients.
+type dnsFaults struct {
+	stale, unresolvable []rota.Name     // zones
+	disputed            map[string]bool // services whose publishers disagree
+}
+
+// findDNSFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
+func findDNSFaults(st *rota.State, p *Proof) dnsFaults {
+	out := dnsFaults{disputed: map[string]bool{}}
+	if p == nil {
+		return out
+	}
+	for i := range p.Zones {
+		z := &p.Zones[i]
+		if unresolvable(z) {
+			out.unresolvable = append(out.unresolvable, rota.Name(z.Zone+"."))
+		}
+		if slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+			return f.Code == "stuck-secondary" || st.Service(rota.Name(f.Name+".")) != nil
+		}) {
+			out.stale = append(out.stale, rota.Name(z.Zone+"."))
+		}
+	}
+	for _, d := range p.Disagreements {
+		out.disputed[d.Service] = true
+	}
+	return out
+}
+
+// unresolvable reports whether resolvers may get no answer from a zone. If only some of its servers are lame, they ask the others.
+func unresolvable(z *rota.ProofZone) bool {
+	public, lame := 0, 0
+	for _, s := range z.Servers {
+		if s.Origin {
+			continue
+		}
+		if public++; s.State == "lame" || s.State == "silent" {
+			lame++
+		}
+	}
+	return slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+		return f.Code == "missing-zone" || f.Code == "wrong-ds" || f.Code == "lame" && lame > 0 && lame == public
+	})
+}
+
+// impact returns the impact on a service, of which s is the view.
+func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impact {
+	out := impactOf(s, v.checked(svc), faults.disputed[s.Service] || slices.ContainsFunc(faults.stale, svc.Name.In))
+	unwritten := s.Blocked == "failing" && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
+	unreachable := len(s.Unreachable) > 0 && slices.ContainsFunc(v.brokenPaths(svc), func(b brokenPath) bool { return b.inUse })
+	if unwritten || unreachable || slices.ContainsFunc(faults.unresolvable, svc.Name.In) {
+		return min(out, ImpactMaybeDead)
+	}
+	return out
+}
+
+// impactOf returns the impact on a service whose name is answered. checked is what evidence.checked returns; stale means that a name server of its zone has wrong records.
+func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
+	alive := func(a string) bool { return !slices.Contains(s.Dead, a) }
+	inSync := s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending"
+	clients := s.Clients
+	if len(clients) == 0 {
+		clients = s.Answer
+	}
+	stale = stale && s.Agreeing < s.Servers
+	switch {
+	case len(s.Dead) > 0 && slices.ContainsFunc(clients, alive):
+		return ImpactDead
+	case len(s.Dead) > 0, len(clients) == 0 && s.Status != "warmup" && s.Status != "disabled":
+		return ImpactDown
+	case inSync && !stale && (s.ModeA == rota.ModeFallback || s.ModeAAAA == rota.ModeFallback):
+		return ImpactFallback
+	case len(s.Replaced) > 0:
+		return ImpactUnknown
+	case s.Status == "down", s.Status == "empty":
+		return ImpactDown
+	case s.Lost != "":
+		return ImpactFamilyDown
+	case s.Down > s.ExpectedDown && (stale || s.Blocked == "failing" && len(s.Clients) == 0):
+		return ImpactMaybeDead
+	case s.Status == "panic":
+		return ImpactPanic
+	case s.Status == "warmup", s.Blocked == "unread":
+		return ImpactUnknown
+	case !inSync, stale:
+		return ImpactNotInSync
+	case s.Status == "disabled":
+		return ImpactUnchecked
+	case len(s.Undecided)+len(s.Trials) > 0:
+		return ImpactUnknown
+	case s.Blocked == "pending":
+		return min(checked, ImpactUpdating)
+	}
+	return checked
+}
+
+// checked returns ImpactNone if some vantage votes on each check of the endpoints in the answer. Verdicts do not tell, because they stay when votes end.
+func (v *evidence) checked(svc *rota.Service) Impact {
+	sel := v.State.Selection(svc.Name)
+	if sel == nil || !v.HasAllReports && v.leader == "" && !v.alone {
+		return ImpactUnknown
+	}
+	out := ImpactUnchecked
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if m := sel.Candidate(e.Address); m == nil || !m.Serves() {
+			continue
+		}
+		for _, c := range v.votesByCheck(e) {
+			if !slices.ContainsFunc(c.votes, func(x rota.Vote) bool { return x.Status != rota.Unknown }) {
+				return ImpactUnknown
+			}
+			out = ImpactNone
+		}
+	}
+	return out
+}

@@ -1,0 +1,246 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Incident is one cause with all that follows from it. A dead host is several problems if some of its services are down and others only degraded,
+// because alerts select problems by their kind. To a person it is one thing to repair.
+type Incident struct {
+	Cause   string   // what to repair first; empty: the text of the effect says it
+	Effects []Effect // at least one, the worst first
+}
+
+// Effect is a problem whose text leaves out the cause of its incident.
+type Effect struct {
+	Problem
+	Advice string
+}
+
+// sameMoment is how far apart failures or changes of the same kind may be, and count as one.
+const sameMoment = 30 * time.Second
+
+// symptom is a problem with what is seen of its failing endpoints, one sight for each fault. Other problems than those of endpoints have none.
+type symptom struct {
+	*foundProblem
+	seen []sight
+}
+
+// fault names what is broken. All checks that do not reach a host have one fault, whatever their protocols.
+func (s *sight) fault() string {
+	e := s.endpoints[0]
+	host := cmp.Or(e.Monitor, e.Address).String()
+	if s.class.Unreachable() {
+		return host
+	}
+	return host + " " + s.reason
+}
+
+// distinctFaults keeps the first sight of each fault. It changes all.
+func distinctFaults(all []sight) []sight {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(all, func(s sight) bool {
+		fault := s.fault()
+		known := seen[fault]
+		seen[fault] = true
+		return known
+	})
+}
+
+func (in *situation) symptom(f *foundProblem) symptom {
+	if f.group == nil || f.Kind == problemHeld {
+		return symptom{foundProblem: f}
+	}
+	var all []sight
+	for i := range f.group.services {
+		t := &f.group.services[i]
+		for _, e := range t.failing {
+			d, _, _ := in.state.DecidingVerdict(t.Name, e)
+			all = append(all, in.view.sight(e, d, in.view.votes(d.Target)))
+		}
+		if f.Kind == problemDead {
+			for _, x := range t.dead.failures {
+				all = append(all, in.view.sight(x.Endpoint, x.verdict, x.votes))
+			}
+		}
+	}
+	return symptom{f, distinctFaults(all)}
+}
+
+// stoppedPublisher returns the publisher that fails or holds a change, if the problem is about that or follows from it.
+func (f *foundProblem) stoppedPublisher() string {
+	if f.group != nil && f.group.services[0].dead != nil {
+		return f.group.services[0].dead.publisher
+	}
+	if f.Kind == problemFailing || f.Kind == problemHeld {
+		return f.Publisher
+	}
+	return ""
+}
+
+// byCause groups problems that share a fault or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
+func (in *situation) byCause(found []foundProblem) [][]symptom {
+	type onset struct {
+		*sight
+		problem int
+	}
+	var onsets []onset
+	symptoms, sets, first := make([]symptom, len(found)), newDisjointSets(len(found)), map[string]int{}
+	share := func(i int, cause string) {
+		if j, ok := first[cause]; ok {
+			sets.join(i, j)
+		} else {
+			first[cause] = i
+		}
+	}
+	for i := range found {
+		symptoms[i] = in.symptom(&found[i])
+		for j := range symptoms[i].seen {
+			s := &symptoms[i].seen[j]
+			share(i, s.fault())
+			onsets = append(onsets, onset{s, i})
+		}
+		if p := found[i].stoppedPublisher(); p != "" {
+			share(i, "publisher "+p)
+		}
+	}
+	slices.SortFunc(onsets, func(a, b onset) int { return cmp.Or(cmp.Compare(a.reason, b.reason), a.since.Compare(b.since)) })
+	for i := 1; i < len(onsets); i++ {
+		if a, b := onsets[i-1], onsets[i]; a.reason == b.reason && b.since.Sub(a.since) <= sameMoment {
+			sets.join(a.problem, b.problem)
+		}
+	}
+	out := make([][]symptom, len(found))
+	for i, s := range symptoms {
+		at := sets.find(i)
+		out[at] = append(out[at], s)
+	}
+	return slices.DeleteFunc(out, func(s []symptom) bool { return s == nil })
+}
+
+// disjointSets is a union-find structure in which the lowest element stands for its set.
+type disjointSets []int
+
+func newDisjointSets(n int) disjointSets {
+	s := make(disjointSets, n)
+	for i := range s {
+		s[i] = i
+	}
+	return s
+}
+
+func (s disjointSets) find(i int) int {
+	for s[i] != i {
+		s[i] = s[s[i]]
+		i = s[i]
+	}
+	return i
+}
+
+func (s disjointSets) join(i, j int) {
+	i, j = s.find(i), s.find(j)
+	s[max(i, j)] = min(i, j)
+}
+
+// incident puts problems with one cause into words. Services whose clients notice the same are one effect.
+func (in *situation) incident(symptoms []symptom) Incident {
+	var seen []sight
+	var sites, writeErrors []string
+	var groups []*troubleGroup
+	var others []Effect
+	byOutcome := map[string]*troubleGroup{}
+	for _, s := range symptoms {
+		if len(s.seen) == 0 {
+			p := s.complete()
+			if len(groups) > 0 && s.cause != "" {
+				writeErrors, p.Text = append(writeErrors, s.cause), "The old records stay."
+			}
+			others = append(others, Effect{Problem: p})
+			continue
+		}
+		seen = append(seen, s.seen...)
+		for _, t := range s.group.services {
+			key := t.outcomeKey(s.Kind)
+			g := byOutcome[key]
+			if g == nil {
+				g = &troubleGroup{kind: s.Kind}
+				byOutcome[key], groups = g, append(groups, g)
+			}
+			g.since, g.services = laterOf(g.since, s.Since), append(g.services, t)
+			sites = append(sites, t.LostSitesOf(t.sel)...)
+		}
+	}
+	cause := sightsText(groupSights(distinctFaults(seen)))
+	if slices.Sort(sites); len(sites) > 0 {
+		cause = sentence(sitesText(slices.Compact(sites))+" failed") + " " + cause
+	}
+	out := Incident{Cause: rota.CleanText(strings.TrimSpace(cause))}
+	for _, g := range groups {
+		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
+	}
+	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
+		first := &out.Effects[0]
+		out.Cause, first.Text = rota.CleanText(strings.Join(writeErrors, " ")), rota.CleanText(out.Cause+" "+first.Text)
+	}
+	at := slices.IndexFunc(out.Effects, func(e Effect) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
+	if at < 0 {
+		at = len(out.Effects)
+	}
+	out.Effects = slices.Insert(out.Effects, at, others...)
+	return out
+}
+
+// outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
+func (t *serviceTrouble) outcomeKey(kind string) string {
+	key := fmt.Sprint(kind, t.PanicKey(t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
+	if t.dead != nil {
+		key += fmt.Sprint(t.dead.keeper, len(t.dead.healthy) > 0)
+	}
+	return key
+}
+
+// effect says what clients of some services get. withPublisher means that another effect says why a publisher does not write.
+func (in *situation) effect(g *troubleGroup, withPublisher bool) Effect {
+	slices.SortFunc(g.services, func(a, b serviceTrouble) int { return cmp.Compare(a.Name, b.Name) })
+	t, single := &g.services[0], len(g.services) == 1
+	out := Effect{Problem: in.troubleProblem(g).Problem}
+	switch {
+	case t.dead != nil && t.dead.publisher != "" && withPublisher:
+		out.Text = "Clients get " + g.deadText() + "."
+		if !t.dead.limit {
+			out.Advice = t.dead.advice
+		}
+	case t.dead != nil:
+		out.Text, out.Advice = "Clients get "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
+	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && in.handled(g):
+		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ", so "
+		if single {
+			out.Text += clientsGetText(in.view, t.Name) + "."
+		} else {
+			out.Text += "clients get the healthy endpoints."
+		}
+	case single:
+		out.Text = in.outcome(t, &sight{})
+	default:
+		out.Text = in.groupOutcome(g)
+	}
+	if key := t.PanicKey(t.panicked.sel); key != "" {
+		out.Advice += " " + sentence(key)
+	}
+	out.Text, out.Advice = rota.CleanText(out.Text+in.movedText(g.services...)+in.expiredText(t)), rota.CleanText(strings.TrimSpace(out.Advice))
+	return out
+}
+
+// handled reports whether the failing endpoints have left the answers, and no publisher keeps them.
+func (in *situation) handled(g *troubleGroup) bool {
+	return !slices.ContainsFunc(g.services, func(t serviceTrouble) bool {
+		return slices.ContainsFunc(t.failing, t.serves) || slices.ContainsFunc(t.Publish, func(p string) bool { return in.keepsOld(p, &t) })
+	})
+}

@@ -1,0 +1,223 @@
+package status
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// maxGeoIPDays is the age from which a GeoIP database is a problem.
+const maxGeoIPDays = 90
+
+// servesAreas reports whether the sites need a GeoIP database.
+func servesAreas(m *rota.SiteMap) bool {
+	return slices.ContainsFunc(m.Sites(), func(s rota.Site) bool {
+		return slices.ContainsFunc(s.Areas, func(a rota.Area) bool { return a != rota.AreaDefault })
+	})
+}
+
+// geoIPProblems returns what is wrong with the database of this node. The texts have no age, because each new text is a new notification.
+func (in *situation) geoIPProblems() []foundProblem {
+	if in.cluster == nil {
+		return nil
+	}
+	const unlocated = "This node does not know the countries of clients, so those outside the networks of sites get the answer for default."
+	p := Problem{Kind: problemNode, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
+	switch db := in.cluster.GeoIP; {
+	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
+		p.Text = "It has no GeoIP database, but sites serve countries or continents. " + unlocated + " Set dns.geoip in its configuration."
+	case db == nil:
+		return nil
+	case db.Error != "":
+		meanwhile := "The last good one stays in use."
+		if db.Hash == "" {
+			meanwhile = unlocated
+		}
+		p.Text = fmt.Sprintf("It cannot use its GeoIP database: %s. %s rota reads the file again when it changes.", db.Error, meanwhile)
+	case !db.Built.IsZero() && in.now.After(db.Built.AddDate(0, 0, maxGeoIPDays)):
+		p.Text = fmt.Sprintf("It has a GeoIP database of %s, which is older than %d days. Networks that have moved since then may get a farther site. Replace %s; no reload is needed.",
+			db.Built.UTC().Format(time.DateOnly), maxGeoIPDays, db.Path)
+	default:
+		return nil
+	}
+	return []foundProblem{{Problem: p}}
+}
+
+// siteVantageProblems returns the sites whose vantages can never agree, because too few of them are vantages of the cluster.
+func (in *situation) siteVantageProblems() []foundProblem {
+	var out []foundProblem
+	for _, site := range in.state.Catalog().SiteMap().Sites() {
+		unknown := where(site.Vantages, func(name string) bool {
+			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
+		})
+		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
+			out = append(out, foundProblem{Problem: Problem{
+				Kind: problemNode, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true,
+				Text: fmt.Sprintf("It has %s with a vote, and needs %d. So its clients do not leave a site that only they cannot reach. Add %s to the cluster, or correct sites.%s.vantages.",
+					humanize.Count(voters, "vantage"), rota.MinRegionVantages, humanize.Names(unknown, maxNamed), site.Name),
+			}})
+		}
+	}
+	return out
+}
+
+func judgesByRegion(m *rota.SiteMap) bool {
+	return slices.ContainsFunc(m.Sites(), func(s rota.Site) bool { return len(s.Vantages) > 0 })
+}
+
+// brokenPath is an endpoint that is up, but not for the vantages of a site whose clients may use it.
+type brokenPath struct {
+	from    *rota.Site
+	place   rota.Place // of these clients
+	to      *rota.Endpoint
+	verdict rota.Verdict
+	inUse   bool // they get it all the same
+}
+
+func (b *brokenPath) target() string { return sitesText(siteNames([]string{b.to.Site})) }
+
+func (b *brokenPath) String() string {
+	return "the vantages of site " + b.from.Name + " cannot reach " + b.target()
+}
+
+// brokenPaths returns those of a service, without the endpoints that have an override.
+func (v *evidence) brokenPaths(svc *rota.Service) []brokenPath {
+	sites := v.State.Catalog().SiteMap()
+	if !isPlaced(svc) || !judgesByRegion(sites) {
+		return nil
+	}
+	var out []brokenPath
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		for _, u := range e.Checks {
+			verdict := v.State.Verdict(e.Target(u).ID)
+			if u.Observe || len(verdict.UnreachableFrom) == 0 || v.OverrideAction(svc.Name, e.Address) != "" {
+				continue
+			}
+			for p := range sites.Places() {
+				for _, from := range where(sites.SitesOf(p), func(site string) bool { return slices.Contains(verdict.UnreachableFrom, site) }) {
+					if m := v.State.SelectionFor(svc.Name, p).Candidate(e.Address); m != nil {
+						out = append(out, brokenPath{sites.Site(from), p, e, verdict, m.Serves()})
+					}
+				}
+			}
+		}
+	}
+	return out
+}
+
+// UnreachableFromRegion reports whether a service has a broken path. judged is false if it can have none.
+func (v *evidence) UnreachableFromRegion(svc *rota.Service) (unreachable, judged bool) {
+	return len(v.brokenPaths(svc)) > 0, isPlaced(svc) && judgesByRegion(v.State.Catalog().SiteMap())
+}
+
+// pathProblems returns one problem for each pair of sites with a broken path, whatever the number of services.
+func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []foundProblem {
+	if !judgesByRegion(in.state.Catalog().SiteMap()) {
+		return nil
+	}
+	type pair struct {
+		path     brokenPath // one that is in use, if there is any
+		of       *rota.Service
+		services []string
+	}
+	pairs := map[string]*pair{}
+	for svc := range services {
+		for _, b := range in.view.brokenPaths(svc) {
+			subject := b.target() + " from " + b.from.Name
+			x := pairs[subject]
+			if x == nil {
+				x = &pair{path: b, of: svc}
+				pairs[subject] = x
+			} else if b.inUse && !x.path.inUse {
+				x.path, x.of = b, svc
+			}
+			x.services = append(x.services, svc.Name.Short())
+		}
+	}
+	var out []foundProblem
+	for subject, x := range pairs {
+		b, name := &x.path, x.of.Name.Short()
+		p := Problem{Kind: problemUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + rota.ShellWord(name)}
+		for _, vote := range b.verdict.Votes {
+			if vote.Status == rota.Down && slices.Contains(b.from.Vantages, vote.Vantage) {
+				p.Since = laterOf(p.Since, vote.Since)
+			}
+		}
+		out = append(out, foundProblem{Problem: p, write: func(p *Problem) {
+			get := "get " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
+			if b.inUse {
+				get = "still get " + answeredAs(b.to)
+			}
+			p.Text = fmt.Sprintf("%s For %s, %s %s. Services: %s.", in.view.pathText(b), name,
+				clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get, humanize.Names(p.Services, maxNamed))
+		}})
+	}
+	return out
+}
+
+// pathText says in whole sentences why a path counts as broken.
+func (v *evidence) pathText(b *brokenPath) string {
+	votes := v.votes(b.verdict.Target)
+	seen := v.sight(b.to, b.verdict, votes)
+	if !v.HasAllReports {
+		return fmt.Sprintf("At the last verdict, %s. The vantages of site %s may see it differently now, or be silent: %s.", seen.sentence(), b.from.Name, v.unknownReason())
+	}
+	by := map[rota.Status][]string{}
+	votes = where(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
+	for _, x := range votes {
+		by[x.Status] = append(by[x.Status], x.Vantage)
+	}
+	text := sentence(b.String()) + " " + seen.sentence() + "."
+	if len(by[rota.Down]) == 0 {
+		text = fmt.Sprintf("The vantages of site %s could not reach %s.", b.from.Name, b.target())
+		if up := by[rota.Up]; len(up) > 0 {
+			text += fmt.Sprintf(" %s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1))
+		}
+	}
+	if silent := by[rota.Unknown]; len(silent) > 0 && len(by[rota.Down]) <= len(votes)/2 {
+		text += fmt.Sprintf(" No vote comes from %s, and that prevents the return. Bring %[1]s back (see `rota get vantages`), or change sites.%s.vantages and reload.",
+			humanize.Names(silent, maxNamed), b.from.Name)
+	}
+	return text
+}
+
+// movedText is moves as a sentence that begins with a space.
+func (in *situation) movedText(services ...serviceTrouble) string {
+	if text := in.moves(services...); text != "" {
+		return " " + sentence(text)
+	}
+	return ""
+}
+
+// moves says where the clients of the failing sites went, or is empty. Of several services it describes the first one with places, because each costs a
+// look at all its places.
+func (in *situation) moves(services ...serviceTrouble) string {
+	i := slices.IndexFunc(services, func(t serviceTrouble) bool { return isPlaced(t.Service) && len(t.failing) > 0 })
+	if i < 0 {
+		return ""
+	}
+	t, sites := &services[i], in.state.Catalog().SiteMap()
+	var targets []string
+	moved := map[string][]rota.Place{}
+	for p := range sites.Places() {
+		sel := in.state.SelectionFor(t.Name, p)
+		from := movedFrom(t.Service, sel)
+		if sel.Panic() == nil && slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool { return slices.Contains(from, e.Site) }) {
+			to := SitesText(sitesWith(t.Service, sel, rota.Candidate.Serves))
+			targets, moved[to] = append(targets, to), append(moved[to], p)
+		}
+	}
+	var parts []string
+	for _, to := range humanize.Distinct(targets) {
+		parts = append(parts, clientsOf(sites, moved[to])+" now go to "+to)
+	}
+	if len(parts) > 0 && len(services) > 1 {
+		parts[0] = "for " + t.Name.Short() + " " + parts[0]
+	}
+	return humanize.Few(parts, "; ")
+}

@@ -1,0 +1,132 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
+func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundProblem {
+	var out []foundProblem
+	var waiting []rota.Name
+	var since time.Time
+	for svc := range services {
+		if svc.Policy.Failback != rota.FailbackManual && svc.Policy.ExpectUp == 0 {
+			continue
+		}
+		sel := in.state.Selection(svc.Name)
+		if sel == nil || !sel.DisabledSince.IsZero() {
+			continue
+		}
+		if sel.AwaitsFailback() {
+			waiting, since = append(waiting, svc.Name), laterOf(since, waitsSince(in.state, svc))
+		}
+		name := svc.Name.Short()
+		p := Problem{Subject: name, Service: name, Next: "rota explain " + rota.ShellWord(name)}
+		switch health, _ := in.state.CountEndpoints(svc, in.now); {
+		case len(sel.Unexpected()) > 0:
+			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, rota.CauseUnexpected)
+			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(clientsGetText(in.view, svc.Name)) + " If only one may take writes, check all of them now."
+		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
+			p.Kind, p.Since = problemDegraded, sel.At
+			p.Text = fmt.Sprintf("It has too few endpoints for expect_up: %d. %s", svc.Policy.ExpectUp, sentence(clientsGetText(in.view, svc.Name)))
+		default:
+			continue
+		}
+		out = append(out, foundProblem{Problem: p})
+	}
+	if len(waiting) > 0 {
+		out = append(out, failbackProblem(in.view, waiting, since))
+	}
+	return out
+}
+
+// upSince returns when the last of the endpoints with this cause came up.
+func upSince(st *rota.State, svc *rota.Service, sel *rota.Selection, cause rota.Cause) (since time.Time) {
+	for i := range svc.Endpoints {
+		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Cause == cause {
+			d, _, _ := st.DecidingVerdict(svc.Name, &svc.Endpoints[i])
+			since = laterOf(since, d.Since)
+		}
+	}
+	return since
+}
+
+// waitsSince returns since when a service waits for a failback. A site that waits for its own clients may serve others meanwhile, so it asks each place.
+func waitsSince(st *rota.State, svc *rota.Service) (since time.Time) {
+	for p := range st.Catalog().SiteMap().Places() {
+		if p == rota.DefaultPlace || isPlaced(svc) {
+			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), rota.CauseAwaitsFailback))
+		}
+	}
+	return since
+}
+
+// failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
+func failbackProblem(v *View, waiting []rota.Name, since time.Time) foundProblem {
+	st, names := v.State, ShortNames(waiting)
+	words := make([]string, min(len(names), maxNamed))
+	for i := range words {
+		words[i] = rota.ShellWord(names[i])
+	}
+	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
+	better, standby := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0])).Words()
+	p.Text = sentence(better+" is up again, and waits for a manual failback") + " "
+	if len(names) == 1 {
+		p.Subject, p.Service = names[0], names[0]
+		p.Text += fmt.Sprintf("Until then %s serves: %s.", standby, clientsGetText(v, waiting[0]))
+		return foundProblem{Problem: p}
+	}
+	p.Subject, p.Services = humanize.Count(len(names), "service"), names
+	p.Text += "Until then clients get the standby. Services: " + humanize.Names(names, maxNamed) + "."
+	if len(names) > maxNamed {
+		p.Next, p.Ends = "rota failback '*' --dry-run", false
+	}
+	return foundProblem{Problem: p, about: names}
+}
+
+func clientsGetText(v *View, n rota.Name) string {
+	svc := v.State.Service(n)
+	answer := answerOf(v.givenRecords(svc))
+	text := "clients get " + cmp.Or(humanize.Names(answer, maxNamed), "no address")
+	if v.dependsOnSite(svc) {
+		text += ByPlace(svc.Policy.Place, answer)
+	}
+	return text
+}
+
+// ByPlace returns the words that follow the answer of a service if no client gets all of it.
+func ByPlace(p rota.Placement, answer []string) string {
+	if p == "" || len(answer) < 2 {
+		return ""
+	}
+	return ", depending on their site"
+}
+
+// unexpectedNote says which endpoints are up beyond expect_up, or is empty.
+func unexpectedNote(svc *rota.Service, sel *rota.Selection) string {
+	extra := stringsOf(sel.Unexpected())
+	if len(extra) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("more endpoints are up than expect_up: %d, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
+}
+
+// setPolicy sets what manual failback and expect_up mean for a service now.
+func setPolicy(st *rota.State, svc *rota.Service, sel *rota.Selection, health rota.StatusCounts, out *ServiceView) {
+	if f := failoverOf(st, svc, sel); f.Priority != 0 {
+		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
+	}
+	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
+	for _, note := range []string{failbackNote(out), unexpectedNote(svc, sel)} {
+		if note != "" {
+			out.Notes = append(out.Notes, note)
+		}
+	}
+}

@@ -1,0 +1,470 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// serviceTrouble is what is wrong with a service, before it is put into words.
+type serviceTrouble struct {
+	*rota.Service
+	sel      *rota.Selection
+	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
+	panicked placePanic
+
+	failing  []*rota.Endpoint // down, and no person has spoken of them
+	waiting  []*rota.Endpoint // without a verdict
+	draining int              // announce themselves that they drain
+	taken    []*rota.Override // of the endpoints that a person has taken out
+	alsoDown []*rota.Endpoint // of these: those that fail their checks, too
+	up       int
+	since    time.Time // when the last of the failing ones failed
+	seen     []string  // of each failing endpoint: the address that is probed, and the reason of the verdict
+
+	failsOnTrial bool // one of those without a verdict fails a check that is on trial
+}
+
+// serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
+// nothing is left to answer.
+func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundProblem {
+	var groups []*troubleGroup
+	byCause := map[string]*troubleGroup{}
+	for svc := range services {
+		t := in.serviceTrouble(svc)
+		if t.sel != nil {
+			t.dead = in.view.deadAnswer(svc, t.sel)
+		}
+		kind, since := t.judge()
+		if kind == "" {
+			continue
+		}
+		cause := t.cause(kind)
+		g := byCause[cause]
+		if g == nil {
+			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost()}
+			groups = append(groups, g)
+		}
+		if cause != "" {
+			byCause[cause] = g
+		}
+		g.since = laterOf(g.since, since)
+		g.services = append(g.services, t)
+	}
+	out := make([]foundProblem, 0, len(groups))
+	for _, g := range groups {
+		out = append(out, in.troubleProblem(g))
+	}
+	return out
+}
+
+// troubleProblem returns the problem of one service or of several.
+func (in *situation) troubleProblem(g *troubleGroup) foundProblem {
+	if len(g.services) > 1 || g.lostSite {
+		return in.groupProblem(g)
+	}
+	t := &g.services[0]
+	name := t.Name.Short()
+	p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)}
+	if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
+		p.Subject += " over " + t.sel.LostFamily()
+	}
+	if t.dead != nil {
+		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
+	}
+	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
+}
+
+// serviceTrouble counts the endpoints of a service.
+func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
+	t := serviceTrouble{Service: svc, sel: in.state.Selection(svc.Name)}
+	t.panicked = panicOf(in.state, svc, t.sel)
+	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
+		return t
+	}
+	expected := svc.Expectation(t.sel)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		m := t.sel.Candidate(e.Address)
+		o := in.state.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
+		switch {
+		case in.state.IsActive(o, in.now) && o.Action == rota.ActionForceUp:
+			t.up++
+			continue
+		case in.state.IsActive(o, in.now):
+			t.taken = append(t.taken, o)
+			if d, trial, ok := in.state.DecidingVerdict(svc.Name, e); ok && d.Status == rota.Down && !trial {
+				t.alsoDown = append(t.alsoDown, e)
+			}
+			continue
+		}
+		health := rota.Unknown
+		if m != nil {
+			health = m.Health
+		}
+		if health != rota.Up || in.state.Frozen() != nil {
+			d, trial, ok := in.state.DecidingVerdict(svc.Name, e)
+			if ok && d.Status != rota.Unknown && !trial { // a freeze keeps the health of its beginning in the selection
+				health = d.Status
+			}
+			t.failsOnTrial = t.failsOnTrial || trial
+			if health == rota.Down && expected.Down(m) {
+				continue
+			}
+			if health == rota.Down {
+				t.since = laterOf(t.since, d.Since)
+				t.seen = append(t.seen, cmp.Or(e.Monitor, e.Address).String()+" "+downReason(d.Votes))
+			}
+		}
+		switch health {
+		case rota.Up:
+			t.up++
+		case rota.Down:
+			t.failing = append(t.failing, e)
+		case rota.Draining:
+			t.draining++
+		default:
+			t.waiting = append(t.waiting, e)
+		}
+	}
+	return t
+}
+
+// judge returns the kind of the problem and since when there is one; an empty kind: there is none.
+func (t *serviceTrouble) judge() (kind string, since time.Time) {
+	sel := t.sel
+	switch {
+	case sel == nil:
+		return problemWarmup, time.Time{}
+	case !sel.DisabledSince.IsZero() && t.dead == nil:
+		return "", time.Time{}
+	case len(t.Endpoints) == 0:
+		return problemDown, sel.At
+	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
+		return problemHeld, laterOf(t.since, sel.At)
+	case t.up == 0 && len(t.failing) > 0:
+		return problemDown, t.since
+	}
+	switch p := sel.Panic(); {
+	case p != nil && sel.DisabledSince.IsZero():
+		return problemPanic, p.Since
+	case t.dead != nil:
+		return problemDead, t.dead.since
+	case sel.LostFamily() != "":
+		return problemDown, t.since
+	case len(t.failing) > 0:
+		return problemDegraded, t.since
+	case len(t.waiting) > 0:
+		return problemWarmup, sel.At
+	}
+	return "", time.Time{}
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// maxNamed is the number of endpoints, vantages or names that a text lists.
+const maxNamed = 3
+
+// ShortNames returns names without their trailing dots.
+func ShortNames(names []rota.Name) []string {
+	var out []string
+	for _, n := range names {
+		out = append(out, n.Short())
+	}
+	return out
+}
+
+// maxReasons is the number of reasons for which endpoints of one service are down that a text tells.
+const maxReasons = 2
+
+// writeService puts the trouble of a service into words: who sees what, and what clients get.
+func (in *situation) writeService(p *Problem, t *serviceTrouble) {
+	switch {
+	case t.sel == nil:
+		p.Text = "It has no answer yet."
+		return
+	case len(t.Endpoints) == 0:
+		p.Text = "It has no endpoint. "
+		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
+			p.Text += "`kubectl get events -n " + rota.ShellWord(namespace) + "` says why. "
+		}
+		if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
+			p.Text = "No address is known yet of " + humanize.Names(ShortNames(names), maxNamed) + ". "
+		}
+		p.Text += sentence(t.answer(in.state.Records(t.Name)))
+		return
+	case p.Kind == problemWarmup:
+		p.Text = in.waitingText(t)
+		return
+	case p.Kind == problemHeld:
+		in.writeReplaced(p, t)
+		return
+	case p.Kind == problemDead:
+		p.Text = "Clients get " + t.dead.text() + ". " + sightsText(in.view.deadSights(t.dead)) + t.dead.advice
+	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
+		in.writeTakenOut(p, t)
+	default:
+		seen := in.view.sights(t.Name, t.failing)
+		p.Text = sightsText(seen) + in.outcome(t, &seen[0]) + in.movedText(*t)
+		if len(t.taken) > 0 {
+			p.Text += fmt.Sprintf(" %s out by an override.", areMore(len(t.taken)))
+		}
+		p.Text += in.expiredText(t)
+	}
+	if p.Kind != problemDead {
+		t.explainPanic(p, "Clients get "+t.dead.given())
+	}
+	p.Text = strings.TrimSpace(p.Text)
+}
+
+// deadAddresses returns what clients get although it fails its checks.
+func (t *serviceTrouble) deadAddresses() []string {
+	if t.dead == nil {
+		return nil
+	}
+	return t.dead.addresses()
+}
+
+// explainPanic begins the text of a problem with the dead addresses that clients get, and ends it with what helps.
+func (t *serviceTrouble) explainPanic(p *Problem, clientsGet string) {
+	key := t.PanicKey(t.panicked.sel)
+	switch {
+	case t.dead != nil:
+		p.Text = strings.TrimSpace(clientsGet + ", because " + t.dead.why + ". " + p.Text + " " + t.dead.advice)
+	case key != "":
+		p.Text += " `" + rota.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
+	}
+	if key != "" {
+		p.Text += " " + sentence(key)
+	}
+}
+
+// sightsText says who sees what, in sentences that each end with a space.
+func sightsText(seen []sight) string {
+	text, more := "", 0
+	for i := range seen {
+		if i < maxReasons {
+			text += seen[i].sentence() + ". "
+		} else {
+			more += len(seen[i].endpoints)
+		}
+	}
+	if more > 0 {
+		text += areMore(more) + " down for other reasons. "
+	}
+	return text
+}
+
+// writeReplaced describes an edit that replaced all addresses by ones that fail.
+func (in *situation) writeReplaced(p *Problem, t *serviceTrouble) {
+	var seen []sight
+	for _, e := range slices.Concat(t.failing, t.waiting) {
+		if f := in.view.failure(e); f != nil {
+			seen = append(seen, in.view.sight(e, f.verdict, f.votes))
+		}
+	}
+	p.Text = sentence(replacedText(stringsOf(t.sel.Replaced()))) + " " + sightsText(groupSights(seen)) + sentence(useAnywayText(p.Service))
+}
+
+func replacedText(addresses []string) string {
+	return "clients still get " + humanize.Names(addresses, maxNamed) + ", no longer configured and not checked, because no new endpoint is up"
+}
+
+func useAnywayText(service string) string {
+	return "correct a wrong address or check and reload; to use the new ones anyway: `rota force up " + rota.ShellWord(service) + " --reason anyway`"
+}
+
+// lostFamilyText says what follows if all endpoints of one address family are down.
+func lostFamilyText(sel *rota.Selection) string {
+	if sel.Fallback() {
+		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so clients get the fallback"
+	}
+	return "no " + sel.LostFamily() + " endpoint is up, so clients get only addresses of the other family"
+}
+
+// sitesText returns such as "site ams" or "sites ams and fra".
+func sitesText(sites []string) string {
+	if len(sites) == 1 {
+		return "site " + sites[0]
+	}
+	return "sites " + humanize.Names(sites, maxNamed)
+}
+
+// expiredText says that an override of an endpoint that is down has expired.
+func (in *situation) expiredText(t *serviceTrouble) string {
+	for _, e := range t.failing { // an override that was over when the endpoint failed explains nothing
+		o := in.overridden()[rota.EndpointID{Service: t.Name, Address: e.Address}]
+		if d, _, _ := in.state.DecidingVerdict(t.Name, e); o != nil && !in.now.Before(o.Expires) && !d.Since.After(o.Expires) {
+			return fmt.Sprintf(" The %s of %s by %s has expired.", o.Action, e.Address, o.Author)
+		}
+	}
+	return ""
+}
+
+// areMore returns such as "1 more is" or "3 more are".
+func areMore(n int) string {
+	if n == 1 {
+		return "1 more is"
+	}
+	return fmt.Sprintf("%d more are", n)
+}
+
+// sentence ends a text with a full stop, and begins it with a capital letter, unless the first word is a name or a command.
+func sentence(text string) string {
+	word, _, _ := strings.Cut(text, " ")
+	if strings.ContainsFunc(strings.TrimRight(word, ",:"), func(r rune) bool { return r < 'A' || 'Z' < r && r < 'a' || 'z' < r }) {
+		return text + "."
+	}
+	return strings.ToUpper(text[:min(1, len(text))]) + text[min(1, len(text)):] + "."
+}
+
+// outcome says what follows for the answer.
+func (in *situation) outcome(t *serviceTrouble, s *sight) string {
+	decides := ""
+	if len(s.against) > 0 {
+		decides = "a quorum votes down, so "
+	}
+	they := "it"
+	if len(t.failing) > 1 {
+		they = "they"
+	}
+	records := in.state.Records(t.Name)
+	switch p := t.panicked.sel.Panic(); {
+	case t.panicked.who != "":
+		return in.placePanicText(t)
+	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
+		return sentence(t.answer(records))
+	case p != nil && t.up == 0:
+		return "No endpoint is up, so " + t.answer(records) + "."
+	case p != nil && p.Up == 0:
+		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), t.answer(records))
+	case p != nil:
+		return fmt.Sprintf("With %d of %d %s down, rota ignores the checks, and %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), t.answer(records))
+	case t.sel.LostFamily() != "":
+		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(records), maxNamed) + "."
+	case t.dead != nil:
+		return ""
+	case t.onlyPartsOfAliases():
+		return t.aliasStaysText()
+	case in.state.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves):
+		return "A freeze keeps " + map[string]string{"it": "it", "they": "them"}[they] + " in the answer."
+	}
+	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !in.keepsOld(p, t) }); len(old) > 0 {
+		return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
+	}
+	return sentence(decides+they+" left the answer") + " " + sentence(t.answer(records))
+}
+
+// placePanicText says what follows from a panic of only some places.
+func (in *situation) placePanicText(t *serviceTrouble) string {
+	const others = "Other clients get healthy endpoints."
+	if t.dead != nil { // the first sentence names them
+		return others
+	}
+	answer := answerOf(in.state.RecordsFor(t.Name, t.panicked.places[0]))
+	return fmt.Sprintf("No site is left%s, so they get %s. %s", t.panicked.forWhom(), cmp.Or(humanize.Names(answer, maxNamed), "no address"), others)
+}
+
+// onlyPartsOfAliases reports whether all failing endpoints are addresses of aliases that still serve.
+func (t *serviceTrouble) onlyPartsOfAliases() bool {
+	return len(t.failing) > 0 && !slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool { return !e.Alias || t.serves(e) || !aliasServes(t.sel, e.Name) })
+}
+
+func (t *serviceTrouble) aliasStaysText() string {
+	return "The alias " + t.failing[0].Name.Short() + " stays in the answer, because another of its addresses is up."
+}
+
+// serves reports whether an endpoint is in the answer.
+func (t *serviceTrouble) serves(e *rota.Endpoint) bool {
+	m := t.sel.Candidate(e.Address)
+	return m != nil && m.Serves()
+}
+
+// answer says what clients get now.
+func (t *serviceTrouble) answer(records rota.Records) string {
+	now := answerOf(records)
+	f := t.sel.Panic()
+	switch {
+	case t.sel.Fallback() && len(now) == 1:
+		return "clients get the fallback " + now[0]
+	case len(now) == 0:
+		return "clients get no address"
+	case f != nil && len(now) == len(t.Endpoints) && len(now) > 1:
+		return fmt.Sprintf("clients get all %d", len(now))
+	case f != nil && f.Mode == rota.ModeKeep:
+		return "the last good answer stays: " + humanize.Names(now, maxNamed)
+	}
+	return "clients get " + humanize.Names(now, maxNamed) + ByPlace(t.Policy.Place, now)
+}
+
+// writeTakenOut describes a panic because people took the endpoints out, or because these announced to drain.
+func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
+	who := "Every endpoint drains"
+	if len(t.taken) > 0 {
+		last := lastTaken(t.taken)
+		p.By, p.Since = last.Author, last.Set
+		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
+		p.Next = "rota ready " + rota.ShellWord(t.Name.Short())
+	}
+	records := in.state.Records(t.Name)
+	if places := t.panicked.places; places != nil {
+		records = in.state.RecordsFor(t.Name, places[0])
+	}
+	p.Text = who + t.panicked.forWhom() + ", so " + t.answer(records) + "."
+	if len(t.alsoDown) > 0 {
+		p.Text += " The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + "."
+	}
+	if len(t.alsoDown) == len(t.Endpoints) { // then the end of the overrides brings none back
+		p.Next = "rota explain " + rota.ShellWord(t.Name.Short())
+	}
+}
+
+// waitingText describes endpoints without a verdict.
+func (in *situation) waitingText(t *serviceTrouble) string {
+	why := ""
+	for _, e := range t.waiting {
+		votes := in.view.votesByCheck(e)
+		if why = cmp.Or(in.view.notProbedReason(votes), in.view.noReportReason(votes)); why != "" {
+			break
+		}
+	}
+	text := "There is no verdict yet on " + humanize.Names(addressesOf(t.waiting), maxNamed)
+	if why != "" {
+		text += ": " + why
+	}
+	if !slices.Contains(t.Publish, rota.Embedded) {
+		return text + ". Until then the DNS keeps the records that it has."
+	}
+	return text + ". " + sentence(t.answer(in.state.Records(t.Name)))
+}
+
+// lastOverrides returns the last override of each endpoint in history that nobody has ended.
+func lastOverrides(history []rota.Record) map[rota.EndpointID]*rota.Override {
+	out := map[rota.EndpointID]*rota.Override{}
+	for i := range history {
+		e := &history[i].Event
+		switch {
+		case history[i].Refused != "":
+		case e.Kind == rota.EventOverride:
+			for j := range e.Overrides {
+				out[e.Overrides[j].Endpoint] = &e.Overrides[j]
+			}
+		case e.Kind == rota.EventLift:
+			for _, id := range e.Lift {
+				delete(out, id)
+			}
+		}
+	}
+	return out
+}

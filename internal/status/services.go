@@ -1,0 +1,121 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Detail returns a service with its endpoints.
+func (v *View) Detail(svc *rota.Service) *ServiceDetail {
+	return &ServiceDetail{
+		Index: v.State.Index(), At: v.State.At(), Service: v.Service(svc), Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
+		Routes: routeViews(v.State, svc), Derived: derivedRecords(v.State, svc, rota.DefaultPlace),
+	}
+}
+
+// Service returns the state of a service.
+func (v *View) Service(svc *rota.Service) ServiceView {
+	out := ServiceView{
+		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown, Zone: shortName(svc.Zone),
+		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},
+		Place: svc.Policy.Place, Sticky: svc.Policy.Pick == rota.PickSticky,
+	}
+	if v.sources.Agreement != nil {
+		a := v.sources.Agreement(svc.Name)
+		out.Servers, out.Agreeing = a.Servers, a.Agreeing
+	}
+	sel := v.State.Selection(svc.Name)
+	if sel == nil {
+		return out
+	}
+	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
+	health, held := v.State.CountEndpoints(svc, v.Now)
+	out.Held = held
+	waits := func(m rota.Candidate) bool { return m.Cause == rota.CauseHeld } // up again, and not answered until min_hold is over
+	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
+	out.Answer = answerOf(v.State.Records(svc.Name))
+	v.setClients(svc, &out)
+	v.setNotes(svc, sel, &out)
+	setPolicy(v.State, svc, sel, health, &out)
+	expected := svc.Expectation(sel)
+	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
+	var unprobed, unsaid, undecided, observed, failing endpointNotes
+	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		votes := v.votesByCheck(e)
+		unprobed.add(e, v.notProbedReason(votes))
+		unsaid.add(e, v.noReportReason(votes))
+		undecided.add(e, v.undecidedReason(votes))
+		observed.add(e, v.ObservedReason(e))
+		switch m := sel.Candidate(e.Address); {
+		case !trouble, expected.Down(m):
+		case m != nil && waits(*m):
+			failing.add(e, v.State.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
+		default:
+			failing.add(e, v.downReason(svc.Name, e))
+		}
+	}
+	out.Unprobed, out.Unsaid, out.Undecided, out.Observed, out.Failing = unprobed.list(), unsaid.list(), undecided.list(), observed.list(), failing.list()
+	return out
+}
+
+// setNotes sets what is unusual about the answer of a service.
+func (v *View) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView) {
+	note := func(text string) {
+		if text != "" {
+			out.Notes = append(out.Notes, text)
+		}
+	}
+	if d := v.deadAnswer(svc, sel); d != nil {
+		out.Dead = d.addresses()
+		note("clients get " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
+	}
+	note(v.aloneNote(svc))
+	panicked := panicOf(v.State, svc, sel)
+	out.PanicFor = panicked.who
+	note(svc.PanicKey(panicked.sel))
+	for _, b := range v.brokenPaths(svc) {
+		if text := b.String(); !slices.Contains(out.Unreachable, text) {
+			out.Unreachable = append(out.Unreachable, text)
+			note(text)
+		}
+	}
+	if replaced := sel.Replaced(); len(replaced) > 0 {
+		out.Replaced = stringsOf(replaced)
+		note(replacedText(out.Replaced) + "; " + useAnywayText(out.Service))
+	}
+	if out.Lost = sel.LostFamily(); out.Lost != "" {
+		note(lostFamilyText(sel))
+	}
+	if sites := svc.LostSitesOf(sel); len(sites) > 0 {
+		note(sitesText(sites) + " failed")
+	}
+	var standby []string
+	for _, m := range sel.Candidates() {
+		if m.Cause == rota.CauseHandingBack {
+			standby = append(standby, m.Address.String())
+		}
+	}
+	if len(standby) > 0 {
+		note("a part of the clients stays with " + humanize.Names(standby, maxNamed) + " during the slow start of a better priority")
+	}
+}
+
+// checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
+func checksOnTrial(st *rota.State, svc *rota.Service) []string {
+	if len(st.Health().Trials(svc.Name)) == 0 {
+		return nil
+	}
+	var out []string
+	for _, e := range svc.Endpoints {
+		for _, u := range e.Checks {
+			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.Health().OnTrial(svc.Name, u.Check) {
+				out = append(out, u.Check.Name)
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,225 @@
+package status
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// evidence is what this node knows of the health of endpoints at one moment: the verdicts, and the votes of the vantages.
+type evidence struct {
+	State   *rota.State
+	Now     time.Time
+	reports []*rota.Report
+	node    string // name of this node
+
+	HasAllReports bool   // this node receives the reports of all vantages
+	leader        string // the node that does, if it is another one; empty: there is no leader
+	Removed       bool   // this node was removed from the cluster
+	undecided     string // why no new verdict reaches this node, after "because"; empty: they do
+	alone         bool   // this node decides alone, so the former votes of others do not count
+	takesNoOrders bool   // with undecided: overrides do not reach it either
+}
+
+// Sources are what a node knows. State and Now are required. For each other function that is nil, there is no such thing.
+type Sources struct {
+	Node string // name of this node
+	Now  func() time.Time
+
+	State   func() *rota.State    // the copy of a node that decides alone, or else the committed state
+	Records func() []rota.Record  // the remembered events, oldest first
+	Reports func() []*rota.Report // on the leader, the newest report of each vantage; else only this node's own
+	Cluster func() ClusterStatus
+
+	Publishers func() []PublisherStatus // sorted by name
+	NameServer func() NameServer
+	Proof      func() Proof
+	Agreement  func(rota.Name) rota.Agreement
+	Probes     func(rota.TargetID) (TargetProbes, bool)
+
+	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
+	Answered func() *rota.State  // with such a freeze: the state from which its name server answers
+
+	OrdersHere bool // this node takes orders with --here
+}
+
+// View compares the evidence with what is in the DNS. It is made for one request.
+type View struct {
+	evidence
+	sources    *Sources
+	Publishers publishers
+
+	nodeFreeze *rota.Freeze // of this node alone
+	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
+}
+
+// View returns the view of this moment.
+func (s *Sources) View() *View {
+	v := &View{evidence: evidence{State: s.State(), Now: s.Now(), node: s.Node}, sources: s}
+	if s.Reports != nil {
+		v.reports = s.Reports()
+	}
+	if s.Publishers != nil {
+		v.Publishers = s.Publishers()
+	}
+	v.readCluster(s.Cluster)
+	if s.Frozen != nil && s.Answered != nil {
+		v.nodeFreeze, v.answered = s.Frozen(), s.Answered()
+	}
+	return v
+}
+
+// WithState returns the view as it would be with another state.
+func (v *View) WithState(st *rota.State) *View {
+	next := *v
+	next.State = st
+	return &next
+}
+
+func (v *View) probes(id rota.TargetID) (TargetProbes, bool) {
+	if v.sources.Probes == nil {
+		return TargetProbes{}, false
+	}
+	return v.sources.Probes(id)
+}
+
+func (v *View) history() []rota.Record {
+	if v.sources.Records == nil {
+		return nil
+	}
+	return v.sources.Records()
+}
+
+// NameServer returns rota's own name server, or nil.
+func (v *View) NameServer() *NameServer {
+	if v.sources.NameServer == nil {
+		return nil
+	}
+	return new(v.sources.NameServer())
+}
+
+// Freeze returns what is frozen.
+func (v *View) Freeze() *FreezeView {
+	out := &FreezeView{Cluster: v.State.Committed().Frozen()}
+	if v.sources.Frozen != nil {
+		out.Node = v.sources.Frozen()
+	}
+	return out
+}
+
+// tooFewVotes is a reason why there is no new verdict.
+const tooFewVotes = "too few vantages vote"
+
+// readCluster sets whether this node receives the reports of all vantages: it does if it leads, or if it runs alone.
+func (v *evidence) readCluster(cluster func() ClusterStatus) {
+	if cluster == nil {
+		v.HasAllReports = true
+		return
+	}
+	c := cluster()
+	v.HasAllReports, v.Removed = c.Leading, c.Removed
+	v.alone = !c.AloneSince.IsZero()
+	if c.Leader != c.Node {
+		v.leader = c.Leader
+	}
+	p, noQuorum := nodeState(&c, nil, v.Now)
+	if p == nil || !p.StopsVerdicts() {
+		return
+	}
+	switch v.takesNoOrders = !noQuorum; {
+	case noQuorum:
+		v.undecided = tooFewVotes
+	case p.Kind == problemOutdated:
+		v.undecided = "this node receives no new decisions"
+	case c.Leader == "":
+		v.undecided = "no node leads"
+	default:
+		v.undecided = "the cluster cannot decide"
+	}
+}
+
+// unknownReason says which node to ask for what this one does not know.
+func (v *evidence) unknownReason() string {
+	if v.leader == "" {
+		return "there is no leader to ask"
+	}
+	return "only the leader " + v.leader + " knows this"
+}
+
+// hearsFrom reports whether this node receives the reports of a vantage.
+func (v *evidence) hearsFrom(vantage string) bool { return v.HasAllReports || vantage == v.node }
+
+// votes returns the vote of each vantage on a target. If this node does not lead, it has only its own report, and
+// returns the other votes as they were at the time of the verdict.
+func (v *evidence) votes(id rota.TargetID) []rota.Vote {
+	out := v.State.Ballot(v.reports, v.Now).Votes(id)
+	if v.HasAllReports || v.alone {
+		return out
+	}
+	then := v.State.Verdict(id).Votes
+	for i := range out {
+		if out[i].Vantage == v.node {
+			continue
+		}
+		if j := slices.IndexFunc(then, func(x rota.Vote) bool { return x.Vantage == out[i].Vantage }); j >= 0 {
+			out[i] = then[j]
+			continue
+		}
+		out[i] = rota.Vote{Vantage: out[i].Vantage, Site: out[i].Site, Reason: v.unknownReason()}
+	}
+	return out
+}
+
+// Unusual returns the services that may have a problem: rota.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
+// read an exporter. It may also have names of removed services.
+func (v *evidence) Unusual() map[rota.Name]bool {
+	out := rota.UnusualServices(v.State)
+	for _, r := range v.reports {
+		if r == nil {
+			continue
+		}
+		for _, o := range r.Opinions {
+			if o.Status == rota.Down || o.Status == rota.Draining || o.Status == rota.Unknown && o.Class == rota.ClassExporter {
+				for _, n := range v.State.Catalog().ServicesWith(o.Target) {
+					out[n] = true
+				}
+			}
+		}
+	}
+	return out
+}
+
+// ServicesAmong yields the services with these names, sorted.
+func ServicesAmong(st *rota.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
+	return func(yield func(*rota.Service) bool) {
+		for _, n := range slices.Sorted(maps.Keys(names)) {
+			if svc := st.Service(n); svc != nil && !yield(svc) {
+				return
+			}
+		}
+	}
+}
+
+func stringsOf[T fmt.Stringer](in []T) []string {
+	out := make([]string, len(in))
+	for i, x := range in {
+		out[i] = x.String()
+	}
+	return out
+}
+
+func shortName(n rota.Name) string {
+	if n == "" {
+		return ""
+	}
+	return n.Short()
+}
+
+// where returns a copy of a list with the items that are wanted.
+func where[T any](list []T, wanted func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !wanted(x) })
+}

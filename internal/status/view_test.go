@@ -1,0 +1,36 @@
+package status
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
+)
+
+// Problems, metrics and brief lists do not look at other services than the unusual ones.
+func TestUsualServicesHaveNoProblem(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		walk := randomstate.Walk
+		if rapid.Bool().Draw(t, "steered") {
+			walk = randomstate.WalkSteered
+		}
+		walk(t, func(st *rota.State) {
+			v := (&Sources{State: func() *rota.State { return st }, Now: st.At}).View()
+			in, unusual := v.situation(), v.Unusual()
+			limited(in.problems(unusual)) // no state may make the texts panic
+			for svc := range st.ServiceList().All() {
+				if unusual[svc.Name] {
+					continue
+				}
+				only := slices.Values([]*rota.Service{svc})
+				x, found := v.Service(svc), slices.Concat(in.serviceProblems(only), in.policyProblems(only), in.pathProblems(only))
+				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.NeedsAttention(svc, st.Selection(svc.Name), nil) {
+					t.Fatalf("%+v has the problems %+v", x, found)
+				}
+			}
+		})
+	})
+}
