@@ -124,7 +124,7 @@ var testOnly = map[string]string{
 // apiUsers lists packages that use the API as a client, and what else they may import.
 var apiUsers = map[string][]string{
 	"api":    {"status"},
-	"client": {"api", "status", "clock", "config", "probe", "publish", "witness"}, // a configuration may contain the address of the API
+	"client": {"api", "status", "clock", "config", "notify", "probe", "publish", "witness"}, // a configuration may contain the address of the API
 	"nagios": {"publish", "status"},
 	"page":   {"api", "status"}, // in the same process
 }
@@ -279,7 +279,7 @@ func violation(f file, imp string) string {
 		return "" // they connect the packages
 	case testOnly[imp] != "":
 		return ""
-	case f.test && mine == "config" && (theirs == "publish" || theirs == "probe"):
+	case f.test && mine == "config" && (theirs == "publish" || theirs == "probe" || theirs == "notify"):
 		return "" // tests need all types of publishers and all kinds of checks
 	}
 	return "a package may import internal/rota but no other one; internal/node connects them"

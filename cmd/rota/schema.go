@@ -7,8 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/node/build"
 )
 
 func newSchemaCommand(ui *console) *cobra.Command {
@@ -17,7 +16,7 @@ func newSchemaCommand(ui *console) *cobra.Command {
 		Use: "schema", Short: "Print the JSON Schema of the configuration", Args: cobra.NoArgs,
 		Long: "Print the JSON Schema of the configuration, for editors: # yaml-language-server: $schema=rota.schema.json",
 		RunE: func(*cobra.Command, []string) error {
-			schema := config.Schema(probe.Kinds(), publish.Kinds())
+			schema := config.Schema(build.WithKinds(config.Options{}))
 			if tests {
 				schema = config.TestsSchema()
 			}

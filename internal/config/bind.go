@@ -67,6 +67,11 @@ func toParsed[T any](parse func(string) (string, error), of func(*T) *string) bi
 	return by(func(_ *scope, n *node, v *T) { *of(v), _ = parse(n.text) }, func(v *T) any { return *of(v) })
 }
 
+// toTexts binds a key to a list of texts.
+func toTexts[T any](of func(*T) *[]string) binding {
+	return by(func(_ *scope, n *node, v *T) { *of(v) = textsOf(n) }, func(v *T) any { return *of(v) })
+}
+
 // toSecret binds a key to a secret, which stays empty when it cannot be read.
 func toSecret[T any](of func(*T) *Secret) binding {
 	return by(func(s *scope, n *node, v *T) {

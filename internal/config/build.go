@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: func(s string) error {
@@ -32,7 +33,7 @@ var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: 
 
 // examine holds the merged tree against the format.
 func (l *loader) examine(root *node) {
-	grammar(l.checkFormat, l.o.Publishers).check(&examiner{l: l}, root, top)
+	grammar(l.checkFormat, l.o.Publishers, l.o.Receivers).check(&examiner{l: l}, root, top)
 }
 
 // build reads an examined tree into a Config. What was found bad is treated as absent.
@@ -153,6 +154,13 @@ func (r *report) turnsOn(n *node, key, example string) bool {
 		r.notes = append(r.notes, n.at.problemWithoutLines(key+": {} has no effect", "write "+key+": "+example))
 	}
 	return n != nil && len(n.keys) > 0
+}
+
+func textsOf(n *node) (out []string) {
+	for _, e := range elements(n) {
+		out = append(out, e.text)
+	}
+	return out
 }
 
 func networksOf(n *node) (out []netip.Prefix) {
@@ -353,5 +361,5 @@ func readTokens(in *input, n *node) []Token {
 
 func isLoopback(hostport string) bool {
 	host, _, err := splitHostPort(hostport)
-	return err == nil && onLoopback(host)
+	return err == nil && resolve.IsLoopback(host)
 }

@@ -309,6 +309,7 @@ type Guessed struct {
 type Options struct {
 	Checks     []rota.CheckKind            // the kinds of checks that there are; none: no check can be configured
 	Publishers []settings.PublisherKind    // the types of publishers that there are; none: no publisher can be configured
+	Receivers  []settings.ReceiverKind     // the same for receivers of notifications
 	Env        func(string) (string, bool) // default os.LookupEnv
 	HostName   string                      // default os.Hostname
 	NoSecrets  bool                        // leave secrets unread: to judge a file on a machine that does not have them

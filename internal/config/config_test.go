@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -71,7 +72,7 @@ const bindKey = "key \"ddns.\" {\n\talgorithm hmac-sha512;\n\tsecret \"" + secre
 
 // options reads from files and knows nothing of the machine.
 func options(files tree) Options {
-	return Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), Env: environment("CREDENTIALS_DIRECTORY", "/run/credentials"), HostName: "ams1", filesystem: files}
+	return Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), Receivers: notify.Kinds(), Env: environment("CREDENTIALS_DIRECTORY", "/run/credentials"), HostName: "ams1", filesystem: files}
 }
 
 // wholeSpec returns the spec of a configuration with its services.

@@ -8,7 +8,7 @@
 //   - Grammar and hints: grammar.go, shape.go, scalar.go, bind.go, habits.go, keyhint.go, lookalike.go, yamlerror.go
 //   - The order of building, and the node's own sections: build.go, nodekeys.go, cluster*.go, receiver*.go, maintenance.go, timezone.go
 //   - Services, sites, checks and discovery: service*.go, site*.go, alias.go, records*.go, policy.go, check*.go, sent.go, discover.go, kubernetes.go, targets*.go
-//   - Zones and publishers: zone*.go, dnssec*.go, publisher*.go, backend.go
+//   - Zones, publishers, and the keys that their types declare: zone*.go, dnssec*.go, publisher*.go, backend.go, declaredkeys.go, settingsreader.go
 //   - Rules across services, and services from the API: crosscheck.go, answers.go, budget.go, offer.go, request*.go
 //   - Secrets, keys and certificates: secret.go, credential.go, tsig.go, keyfile.go, keytext.go, pem.go, encrypted.go
 //   - Output: effective.go, outline.go, schema.go, format.go, space.go

@@ -21,7 +21,7 @@ import (
 func (c *Config) Effective() []byte {
 	shown := *c
 	shown.Spec = c.shown()
-	return mapOf().write(grammar(newCheckFormat(nil), nil).fields, &shown).last("services").text()
+	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, &shown).last("services").text()
 }
 
 // text returns the map as a document.

@@ -249,8 +249,8 @@ var ownershipKeys = []field{
 	},
 }
 
-// grammar is the format with these checks and types of publishers.
-func grammar(checks *checkFormat, publishers []settings.PublisherKind) object {
+// grammar is the format with these checks and types of publishers and receivers.
+func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers []settings.ReceiverKind) object {
 	return object{fields: []field{
 		{key: "$schema", doc: "For editors.", shape: text},
 		{key: "version", doc: "Of the format: 1.", shape: integer(1, 1), bind: byHand(func(*Config) any { return 1 })},
@@ -352,7 +352,7 @@ func grammar(checks *checkFormat, publishers []settings.PublisherKind) object {
 		},
 		{
 			key: "notify", doc: "Receivers of notifications.",
-			shape: list{of: variants{name: "notify", tag: "type", kind: "receiver", of: receiverTypes(), common: receiverKeys}, most: MaxReceivers},
+			shape: list{of: receiverShape(receivers), most: MaxReceivers},
 			bind: byHand(func(c *Config) any {
 				var all []*mapping
 				for i := range c.Receivers {

@@ -60,7 +60,7 @@ func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) str
 	}
 	format := x.format
 	if format == nil {
-		format = grammar(x.l.checkFormat, x.l.o.Publishers)
+		format = grammar(x.l.checkFormat, x.l.o.Publishers, x.l.o.Receivers)
 	}
 	homes := homesOf(e.key, format, nil) // checks are found once, under checks
 	if len(homes) > 0 && len(homes) <= maxHomes {

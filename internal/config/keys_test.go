@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -50,7 +51,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{rota.Quorum{}, "vantageKeys", vantageKeys, []string{"Written"}},
 		{RateLimit{}, "rateLimitKeys", rateLimitKeys, nil},
 		{Ownership{}, "ownershipKeys", ownershipKeys, nil},
-		{Receiver{}, "receiverKeys", slices.Concat(receiverKeys, webhookKeys, []field{chatKey}, emailKeys, notifyCommandKeys), []string{"Type", "CommandUser"}},
+		{Receiver{}, "commonReceiverKeys", commonReceiverKeys, []string{"Type", "Settings"}},
 		{rota.Window{}, "maintenanceKeys", maintenanceKeys, []string{"Every", "Shifts"}},
 	} {
 		typ := reflect.TypeOf(c.of)
@@ -116,6 +117,7 @@ func set(t *testing.T, v reflect.Value) {
 		set(t, value)
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(reflect.ValueOf("a").Convert(v.Type().Key()), value)
+	case reflect.Interface: // settings declare their keys themselves
 	case reflect.Pointer:
 		if v.Type() != reflect.TypeFor[*rota.Check]() {
 			v.Set(reflect.New(v.Type().Elem()))
@@ -128,12 +130,16 @@ func set(t *testing.T, v reflect.Value) {
 
 // Each key that this version acts on has its line in the schema, and a place in rich, which TestEffectiveReadsBack reads, writes and reads again.
 func TestEveryKeyIsDocumentedAndRead(t *testing.T) {
+	var ofReceivers []field
+	for _, v := range receiverShape(notify.Kinds()).of {
+		ofReceivers = append(ofReceivers, v.fields...)
+	}
 	for _, table := range [][]field{
 		nodeKeys, logKeys, metricsKeys, prometheusKeys, statsdKeys, apiKeys, apiTLSKeys, dashboardKeys,
 		clusterKeys, leaseKeys, clusterTLSKeys, vantageKeys, uplinkKeys, agentsKeys, agentKeys, healthagentKeys, healthagentTLSKeys,
 		dnsKeys, zoneKeys, soaKeys, tsigKeys, commonPublisherKeys, proofKeys, ownershipKeys, registerKeys, hostRecordKeys, reverseKeys, fileKeys,
 		checkKeys, timingKeys, useKeys, endpointKeys, configuredKeys, serviceKeys, policyKeys, safetyKeys, maxChangeKeys,
-		receiverKeys, webhookKeys, emailKeys, notifyCommandKeys,
+		commonReceiverKeys, ofReceivers,
 		maintenanceKeys, siteKeys, recordsKeys, httpsKeys, srvKeys,
 		acmeKeys, dnssecKeys, transferKeys, updateKeys,
 	} {

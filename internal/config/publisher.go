@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -58,14 +56,6 @@ func (b *publisherBuilder) of(v *rota.Service) iter.Seq[*publisher] {
 	}
 }
 
-// publisherReader reads one publisher.
-type publisherReader struct {
-	b *publisherBuilder
-	n *node
-	p *publisher
-	e entry
-}
-
 // readPublisher reads a publisher that is defined under publish. It returns nil when its type is wrong or not supported yet.
 func (b *publisherBuilder) readPublisher(e entry) *publisher {
 	t := e.value.get("type")
@@ -83,13 +73,18 @@ func (b *publisherBuilder) readPublisher(e entry) *publisher {
 		p.Proof = Proof{Off: true}
 	}
 	b.readMap(commonPublisherKeys, e.value, p)
-	keys := publisherKeys{kind: k, p: &p.Publisher, r: &publisherReader{b, e.value, p, e}}
+	keys := publisherKeys{kind: k, p: &p.Publisher, keys: b.keys}
 	p.Settings.Keys(&keys)
-	keys.read()
+	keys.read(b.reader(p, e.value, e.at))
 	if p.Site != "" && p.routing() != nil {
 		b.fail(e.value.get("site").at, "remove one of them", "publisher %q has both site and routing, with which it gets the answers for all sites", p.Name)
 	}
 	return p
+}
+
+// reader returns what reads the declared keys of a publisher from a map.
+func (b *publisherBuilder) reader(p *publisher, n *node, at place) *settingsReader {
+	return &settingsReader{in: b.input, n: n, at: at, what: fmt.Sprintf("publisher %q", p.Name)}
 }
 
 // newPublisher returns a publisher with the defaults of its kind.
@@ -102,13 +97,9 @@ func newPublisher(k settings.PublisherKind) *publisher {
 
 // publisherNode writes a publisher for Effective; named gives the names of keys.
 func publisherNode(p Publisher, named func([]Key) []string) *mapping {
-	m := mapOf("type", p.Type)
 	keys := publisherKeys{p: &p, named: named}
 	p.Settings.Keys(&keys)
-	for _, one := range keys.all {
-		one.show(m)
-	}
-	return m.write(commonPublisherKeys, &publisher{Publisher: p})
+	return keys.show(mapOf("type", p.Type)).write(commonPublisherKeys, &publisher{Publisher: p})
 }
 
 // DefaultProof is how a zone is looked at from outside when the configuration does not say.
@@ -152,155 +143,6 @@ func serverAddresses(r *report, at []*node, what string) []string {
 		default:
 			out = append(out, address)
 		}
-	}
-	return out
-}
-
-func (r *publisherReader) fail(at place, hint, format string, args ...any) {
-	r.b.fail(at, hint, "publisher %q: %s", r.p.Name, fmt.Sprintf(format, args...))
-}
-
-func (r *publisherReader) bool(key string) bool { return boolOr(r.n.get(key), false) }
-
-func (r *publisherReader) path(key string) string {
-	if v := r.n.get(key); v != nil {
-		return within(v.at.src, v.text)
-	}
-	return ""
-}
-
-// secret reads a secret; the grammar has said when there is none.
-func (r *publisherReader) secret(key string) Secret {
-	s, _ := r.b.secret(r.n.get(key))
-	return s
-}
-
-// token reads a secret that is sent in a header of HTTP.
-func (r *publisherReader) token() Secret {
-	s := r.secret("token")
-	if problem, hint := headerTokenProblem(s); problem != "" {
-		r.fail(r.n.get("token").at, hint, "%s", problem)
-	}
-	return s
-}
-
-// account reads what names an account: a secret's forms are taken, and plain text is nothing to warn of.
-func (r *publisherReader) account(key string) Secret {
-	if v := r.n.get(key); v != nil && v.kind == isScalar {
-		return rota.NewSecret(v.text, "")
-	}
-	return r.secret(key)
-}
-
-// proxy reads by which proxy an API is reached. With a password it is a secret.
-func (r *publisherReader) proxy() Secret {
-	n := r.n.get("proxy")
-	if n == nil {
-		return Secret{}
-	}
-	if api := r.n.get("url"); n.text != settings.NoProxy && api != nil && strings.HasPrefix(api.text, "http://") {
-		r.fail(n.at, "remove proxy", "proxy leads to APIs by https only, and this one is reached by plain HTTP")
-	}
-	if u, err := url.Parse(n.text); n.kind == isScalar && (err != nil || u.User == nil) {
-		return rota.NewSecret(n.text, "")
-	}
-	s, ok := r.b.secret(n)
-	if ok && s.Reveal() != "" && parseProxy(s.Reveal()) != nil {
-		r.fail(n.at, "", "proxy: %s", parseProxy(s.Reveal()))
-	}
-	return s
-}
-
-// zones reads the names of the zones that a publisher keeps.
-func (r *publisherReader) zones() {
-	if r.n.has("zone") && r.n.has("zones") {
-		r.fail(r.n.get("zone").placeOr(r.e.at), "", "zone and zones are both set: remove one")
-	}
-	given := append(elements(r.n.get("zones")), elements(r.n.get("zone"))...)
-	for _, z := range given {
-		name, err := parseName(z.text)
-		switch {
-		case err != nil: // refused before
-		case z.text == "auto" && len(given) > 1:
-			r.fail(z.at, "", "zones: auto cannot be combined with other values")
-		case z.text == "auto":
-		case slices.Contains(r.p.Zones, name):
-			r.fail(z.at, "", "zone %s appears twice", name.Short())
-		default:
-			r.p.Zones = append(r.p.Zones, name)
-		}
-	}
-	slices.Sort(r.p.Zones)
-}
-
-// keys reads the TSIG keys that sign.
-func (r *publisherReader) keys() []Key {
-	single, several := r.n.get("key"), r.n.get("keys")
-	if r.n.has("key") && r.n.has("keys") {
-		r.fail(single.placeOr(several.placeOr(r.e.at)), "", "key and keys are both set: remove one")
-	}
-	if !r.n.has("key") && !r.n.has("keys") {
-		r.b.warn(r.e.at, "add key: NAME and the key under keys", "publisher %q sends its updates unsigned", r.p.Name)
-	}
-	var out []Key
-	for _, k := range append(elements(single), elements(several)...) {
-		switch key := r.b.keys.named(r.b.report, k.at, k.text); {
-		case key == nil:
-		case slices.Contains(out, *key):
-			r.fail(k.at, "", "key %q appears twice", short(k.text))
-		default:
-			out = append(out, *key)
-		}
-	}
-	return out
-}
-
-// url reads where an API listens. What goes there holds secrets or moves names: it is encrypted, or does not leave this machine.
-// encrypted: there is no way to say that it is to be in the clear all the same.
-func (r *publisherReader) url(def string, encrypted bool) string {
-	n := r.n.get("url")
-	if n == nil {
-		return def
-	}
-	u, err := url.Parse(n.text)
-	if err != nil {
-		return ""
-	}
-	insecure := r.bool("insecure")
-	switch {
-	case u.Scheme == "https" && insecure:
-		r.b.warn(r.n.get("insecure").at, "remove insecure", "publisher %q: insecure has no effect with an https URL", r.p.Name)
-	case u.Scheme == "https" || onLoopback(u.Hostname()):
-	case insecure:
-		r.b.warn(n.at, "use https", "publisher %q: its requests, secrets included, cross the network in the clear", r.p.Name)
-	case encrypted:
-		r.fail(n.at, "use https", "its requests cross the network in the clear, and the answers could be forged")
-	default:
-		r.fail(n.at, "use https, or write insecure: true", "its requests, secrets included, would cross the network in the clear")
-	}
-	if u.RawQuery != "" || strings.HasSuffix(n.text, "?") {
-		r.fail(n.at, "", "url has a query: want scheme, host and path")
-	}
-	return strings.TrimSuffix(n.text, "/")
-}
-
-// onLoopback reports whether a host is this machine.
-func onLoopback(host string) bool {
-	a, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && a.IsLoopback()
-}
-
-// command reads a program and its arguments.
-func (r *publisherReader) command(key string) []string {
-	var out []string
-	for i, w := range elements(r.n.get(key)) {
-		if i == 0 {
-			if err := program(w.text); err != nil {
-				r.fail(w.at, "", "%s: %v", key, err)
-				return nil
-			}
-		}
-		out = append(out, w.text)
 	}
 	return out
 }

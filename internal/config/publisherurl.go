@@ -37,7 +37,7 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 	p := newPublisher(k)
 	p.url, p.User = n.text, b.user
 	given := &node{at: n.at, kind: isMap} // what the URL says, as keys of a publisher
-	keys := publisherKeys{kind: k, p: &p.Publisher, r: &publisherReader{b, given, p, entry{at: n.at, value: given}}}
+	keys := publisherKeys{kind: k, p: &p.Publisher, keys: b.keys}
 	p.Settings.Keys(&keys)
 	ok := true
 	refuse := func(hint, format string, args ...any) {
@@ -110,6 +110,7 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 			}
 		}
 	}
+	keys.r = b.reader(p, given, n.at)
 	for _, one := range keys.all {
 		if v := given.get(one.key); v != nil {
 			one.read(v)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/rota-dns/rota/internal/notify"
 )
 
 func TestReceivers(t *testing.T) {
@@ -21,19 +23,21 @@ notify:
 `)
 	on := []string{"service_down", "service_panic", "too_many_up", "failback_waits", "publish_failed", "change_held", "dns_differs", "undecided", "frozen", "vantage_silent", "node_trouble"}
 	mail := func(name, server, tls string) Receiver {
-		return Receiver{Name: name, Type: "email", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Server: server, TLS: tls, From: "a@example.org", To: []string{"b@example.org"}}
+		return Receiver{Name: name, Type: "email", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Settings: &notify.Email{
+			Server: server, TLS: tls, From: "a@example.org", To: []string{"b@example.org"},
+		}}
 	}
 	first := mail("email", "smtp.example.org:587", "starttls")
 	first.On, first.Repeat = []string{"service_degraded", "undecided"}, 0
 	want := []Receiver{
-		{Name: "webhook", Type: "webhook", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Format: "json"},
+		{Name: "webhook", Type: "webhook", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Settings: &notify.Webhook{Format: "json"}},
 		first, mail("old", "smtp.example.org:465", "tls"), mail("here", "localhost:587", "off"),
-		{Name: "command", Type: "command", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Command: []string{"page"}},
+		{Name: "command", Type: "command", On: on, Wait: 15 * time.Second, Repeat: 4 * time.Hour, Settings: &notify.CommandSender{Argv: []string{"page"}}},
 	}
 	if d := cmp.Diff(want, c.Receivers, cmpopts.IgnoreTypes(Secret{})); d != "" {
 		t.Error(d)
 	}
-	if got := c.Receivers[0].URL.Reveal(); got != "https://hooks.example.org/T0/token" {
+	if got := c.Receivers[0].Settings.(*notify.Webhook).URL.Reveal(); got != "https://hooks.example.org/T0/token" {
 		t.Errorf("the URL is %s", got)
 	}
 	if got := c.Receivers[1].Kinds(); !slices.Equal(got, []string{"degraded", "dead", "unreachable", "undecided", "outdated"}) {
@@ -78,7 +82,7 @@ func TestBadReceivers(t *testing.T) {
 
 func TestSlackOnAll(t *testing.T) {
 	c := parse(t, "services: {}\nnotify: [{type: slack, on: all, url: 'https://hooks.example.org/T0/token'}]")
-	if r := c.Receivers[0]; r.Name != "slack" || r.Format != "slack" || !slices.Contains(r.Kinds(), "degraded") || !slices.Contains(r.Kinds(), "node") {
+	if r := c.Receivers[0]; r.Name != "slack" || r.Settings.(*notify.Slack).Format != "slack" || !slices.Contains(r.Kinds(), "degraded") || !slices.Contains(r.Kinds(), "node") {
 		t.Errorf("got %+v", r)
 	}
 	if text := string(c.Effective()); strings.Contains(text, "token") || !strings.Contains(text, "type: slack") {
@@ -95,8 +99,8 @@ notify:
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := c.Receivers[0]
-	got := []string{r.URL.Reveal(), r.Chat, r.Header["x-team"], r.SecretHeader["X-Other"].Reveal(), r.SecretHeader["Authorization"].Reveal(), c.Receivers[1].Hello}
+	r, mail := c.Receivers[0].Settings.(*notify.Telegram), c.Receivers[1].Settings.(*notify.Email)
+	got := []string{r.URL.Reveal(), r.Chat, r.Header["x-team"], r.SecretHeader["X-Other"].Reveal(), r.SecretHeader["Authorization"].Reveal(), mail.Hello}
 	if !slices.Equal(got, []string{"https://api.telegram.org", "-1001234567890", "ops", "s3cret-0123456789", "Basic s3cret", "lb.example.org"}) {
 		t.Errorf("got %q", got)
 	}

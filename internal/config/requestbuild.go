@@ -34,7 +34,10 @@ func (c *Config) newRequest(name rota.Name, was *rota.Added, configured *rota.Se
 		return nil, fmt.Errorf("%w: %v", rota.ErrBadService, err)
 	}
 	file := &c.Offer.builder
-	in := newInput(Options{Publishers: file.o.Publishers, HostName: c.Node.Name, NoSecrets: true, Runs: true, Env: func(string) (string, bool) { return "", false }})
+	in := newInput(Options{
+		Publishers: file.o.Publishers, Receivers: file.o.Receivers, HostName: c.Node.Name, NoSecrets: true, Runs: true,
+		Env: func(string) (string, bool) { return "", false },
+	})
 	l := &loader{input: in, checkFormat: file.checks.format, budget: maxConfig, aliased: maxAliased, literal: true}
 	return &request{in, l, c, file.with(in), name, was, configured}, nil
 }

@@ -7,19 +7,16 @@ import (
 	"slices"
 
 	"github.com/google/jsonschema-go/jsonschema"
-
-	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // schemaBase begins the name of a schema; nothing is fetched from there.
 const schemaBase = "https://rota-dns.org/schema/"
 
-// Schema returns the JSON Schema (2020-12) of the format with these kinds of checks and types of publishers, for editors: indented, with a newline at
+// Schema returns the JSON Schema (2020-12) of the format with the checks, publishers and receivers of o, for editors: indented, with a newline at
 // its end. What it accepts has the right keys and kinds of values; only Load judges the rest.
-func Schema(checks []rota.CheckKind, publishers []settings.PublisherKind) []byte {
-	w := &schemaWriter{checks: newCheckFormat(checks)}
-	return w.document(grammar(w.checks, publishers), "rota", "Configuration of rota, DNS load balancing and failover.")
+func Schema(o Options) []byte {
+	w := &schemaWriter{checks: newCheckFormat(o.Checks)}
+	return w.document(grammar(w.checks, o.Publishers, o.Receivers), "rota", "Configuration of rota, DNS load balancing and failover.")
 }
 
 // document writes the schema of a whole file.

@@ -9,14 +9,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/jsonschema-go/jsonschema"
 	"go.yaml.in/yaml/v4"
-
-	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
 )
 
 func judge(t *testing.T) func(text string) error {
 	t.Helper()
-	return judgeBy(t, Schema(probe.Kinds(), publish.Kinds()))
+	return judgeBy(t, Schema(options(nil)))
 }
 
 func judgeBy(t *testing.T, schema []byte) func(text string) error {
@@ -110,7 +107,7 @@ func TestSchemaAgreesWithTheReader(t *testing.T) {
 }
 
 func TestSchemaFileIsUpToDate(t *testing.T) {
-	for name, want := range map[string][]byte{"rota.schema.json": Schema(probe.Kinds(), publish.Kinds()), "rota_test.schema.json": TestsSchema()} {
+	for name, want := range map[string][]byte{"rota.schema.json": Schema(options(nil)), "rota_test.schema.json": TestsSchema()} {
 		path := filepath.Join("../../config", name)
 		if os.Getenv("UPDATE") != "" {
 			if err := os.WriteFile(path, want, 0o644); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -175,14 +176,15 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: "tcp://{}:1", publis
 			t.Errorf("%q: %v", form, err)
 			continue
 		}
-		got := []string{c.API.Tokens[0].Token.Reveal(), c.Receivers[0].Token.Reveal(), c.Receivers[0].Secret.Reveal(), c.Receivers[1].Password.Reveal()}
+		hook, mail := c.Receivers[0].Settings.(*notify.Webhook), c.Receivers[1].Settings.(*notify.Email)
+		got := []string{c.API.Tokens[0].Token.Reveal(), hook.Token.Reveal(), hook.Secret.Reveal(), mail.Password.Reveal()}
 		for _, s := range got {
 			if s != token {
 				t.Errorf("%q: read as %q", form, s)
 			}
 		}
-		if c.Keys["k"].Secret.Reveal() != secret64 || c.Receivers[0].URL.Reveal() != "https://hooks.example.org/a" {
-			t.Errorf("%q: key %q, URL %q", form, c.Keys["k"].Secret.Reveal(), c.Receivers[0].URL.Reveal())
+		if c.Keys["k"].Secret.Reveal() != secret64 || hook.URL.Reveal() != "https://hooks.example.org/a" {
+			t.Errorf("%q: key %q, URL %q", form, c.Keys["k"].Secret.Reveal(), hook.URL.Reveal())
 		}
 		if said := strings.Contains(said(c.Warnings), "is read without"); said != strings.ContainsAny(form, `"'=`) {
 			t.Errorf("%q: warnings: %s", form, c.Warnings)

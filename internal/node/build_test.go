@@ -17,8 +17,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -133,7 +131,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 		return doc
 	}
 	var schema map[string]any
-	if err := json.Unmarshal(config.Schema(probe.Kinds(), publish.Kinds()), &schema); err != nil {
+	if err := json.Unmarshal(config.Schema(build.WithKinds(config.Options{})), &schema); err != nil {
 		t.Fatal(err)
 	}
 	all := slices.DeleteFunc(leaves(schema, schema["$defs"].(map[string]any), nil), func(l leaf) bool {

@@ -31,6 +31,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/raftadmin"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -119,7 +120,7 @@ type environment struct {
 	backend  func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error) // connects to the DNS of a publisher
 	lookup   discover.Lookup                                                          // finds the addresses of host names
 	exchange witness.Exchange                                                         // asks name servers as any client does; nil: over the network
-	sender   func(*config.Receiver) notify.Sender                                     // connects to a receiver of notifications
+	sender   func(settings.Receiver, notify.Run) notify.Sender                        // connects to a receiver of notifications
 	disk     func(cluster.Store) cluster.Store                                        // see cluster.Options.Disk
 	lease    *underLease                                                              // nil: the node does not lead under a Lease
 	access   *kubernetesAccess                                                        // of the replica; nil: the node makes its own
@@ -127,7 +128,7 @@ type environment struct {
 	restart  *Restart                                                                 // nil: the node takes over nothing, and cannot be replaced
 }
 
-var realEnvironment = environment{nodes: (*membership.Network).Options, backend: build.BackendOf, sender: build.SenderOf, lookup: new(discover.Resolver).Lookup}
+var realEnvironment = environment{nodes: (*membership.Network).Options, backend: build.BackendOf, sender: notify.NewSender, lookup: new(discover.Resolver).Lookup}
 
 // New opens the data directory and binds the sockets, so that everything that can fail does so before anything runs.
 func New(cfg *config.Config, log *slog.Logger) (*Node, error) {

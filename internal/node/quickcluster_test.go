@@ -30,6 +30,7 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -274,7 +275,7 @@ func (m *quickNode) surroundings() environment {
 		},
 		disk:     func(s cluster.Store) cluster.Store { return smallDisk{s, &m.room} },
 		exchange: m.c.exchange,
-		sender:   func(*config.Receiver) notify.Sender { return madeUpReceiver{m} },
+		sender:   func(settings.Receiver, notify.Run) notify.Sender { return madeUpReceiver{m} },
 		lookup:   m.lookup,
 	}
 }

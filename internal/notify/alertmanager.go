@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Alertmanager resolves an alert at its endsAt. That is far ahead, because a problem is not over when rota has no leader or cannot reach Alertmanager.
@@ -16,6 +18,15 @@ const (
 
 // Alertmanager posts an alert for each problem to the API v2 of Prometheus' Alertmanager.
 type Alertmanager struct{ HTTP }
+
+func newAlertmanager() settings.Receiver { return &Alertmanager{} }
+
+// Keys declares the configuration keys.
+func (s *Alertmanager) Keys(k settings.ReceiverKeys) {
+	k.URL(&s.URL, "Of one Alertmanager.")
+	k.AuthToken(&s.Token, settings.Optional, bearerDoc)
+	s.headerAndCA(k)
+}
 
 // renewEvery is there because Alertmanager keeps alerts only in memory.
 func (*Alertmanager) renewEvery() time.Duration { return time.Minute }

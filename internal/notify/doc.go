@@ -5,5 +5,5 @@
 //
 //   - What is sent, and when: notifier.go, memory.go, message.go, renewal.go
 //   - Sending: sender.go, http.go
-//   - Receivers: alertmanager.go, email.go, ntfy.go, pagerduty.go, teams.go, telegram.go, webhook.go
+//   - The list of the types of receivers: kinds.go. Each type has a file of its name, with its keys and its Sender: *.go
 package notify

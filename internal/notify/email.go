@@ -18,8 +18,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
@@ -41,6 +43,47 @@ type Email struct {
 	To       []string // the same
 	CAFile   string   // see tlsConfig
 	Hello    string   // name in EHLO; empty: the own address
+}
+
+func newEmail() settings.Receiver { return &Email{} }
+
+// Keys declares the configuration keys.
+func (e *Email) Keys(k settings.ReceiverKeys) {
+	k.Server(&e.Server, "server", "587", "SMTP server, HOST or HOST:PORT.")
+	k.Word(&e.TLS, "tls", []string{TLSStart, TLSOn, TLSOff},
+		"starttls (default), tls (default with port 465) or off (default with a server on this machine).")
+	k.Text(&e.User, "user", settings.Optional, "For the login. Default: no login.")
+	k.Secret(&e.Password, "password", settings.Optional, "For the login.")
+	k.Mailbox(&e.From, "from", "Address of the sender.")
+	k.Mailboxes(&e.To, "to", "One or more addresses.")
+	k.HostName(&e.Hello, "ehlo", "Name by which rota greets the server. Default: its own address.")
+	k.CA(&e.CAFile)
+	k.Check(func() {
+		e.TLS = cmp.Or(e.TLS, defaultTLS(e.Server))
+		e.checkLogin(k)
+	})
+}
+
+func defaultTLS(server string) string {
+	switch host, port, _ := net.SplitHostPort(server); {
+	case port == "465":
+		return TLSOn
+	case resolve.IsLoopback(host):
+		return TLSOff
+	}
+	return TLSStart
+}
+
+func (e *Email) checkLogin(k settings.ReceiverKeys) {
+	if strings.ContainsFunc(e.Password.Reveal(), unicode.IsControl) {
+		k.Refuse("password", "the password alone, in one line", "the password has several lines")
+	}
+	switch host, _, _ := net.SplitHostPort(e.Server); {
+	case (e.User != "") != k.Has("password"):
+		k.Refuse("", "", "%q has only one of user and password: a login needs both", k.Name())
+	case e.User != "" && e.TLS == TLSOff && !resolve.IsLoopback(host):
+		k.Refuse("tls", "write tls: starttls", "%q would send its password unencrypted", k.Name())
+	}
 }
 
 // Send sends one mail to all addresses. If the server refuses some of them, the others get it. Those with a reply 4yz are deferred (RFC 5321 §4.2.1).
@@ -171,8 +214,7 @@ type loginAuth struct{ user, password, host string }
 
 // Start begins the login, like smtp.PlainAuth only if the password cannot be read on the network.
 func (a *loginAuth) Start(s *smtp.ServerInfo) (string, []byte, error) {
-	ip, _ := netip.ParseAddr(a.host)
-	if !s.TLS && a.host != "localhost" && !ip.IsLoopback() {
+	if !s.TLS && !resolve.IsLoopback(a.host) {
 		return "", nil, errors.New("the connection is not encrypted")
 	}
 	return "LOGIN", nil, nil

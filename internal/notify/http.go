@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
@@ -30,6 +31,15 @@ type HTTP struct {
 	Header       map[string]string
 	SecretHeader map[string]rota.Secret
 	CAFile       string // see tlsConfig
+}
+
+// bearerDoc documents the key of HTTP.Token.
+const bearerDoc = "Sent as Authorization: Bearer."
+
+// headerAndCA declares the last keys of each receiver that uses HTTP.
+func (h *HTTP) headerAndCA(k settings.ReceiverKeys) {
+	k.Header(&h.Header, &h.SecretHeader)
+	k.CA(&h.CAFile)
 }
 
 // request is a POST request to a receiver.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 const maxSummary = 1024
@@ -22,6 +23,19 @@ type PagerDuty struct {
 	// would never get through if each try began anew.
 	taken sync.Map
 }
+
+func newPagerDuty() settings.Receiver {
+	return &PagerDuty{HTTP: HTTP{URL: rota.NewSecret("https://events.pagerduty.com", "")}}
+}
+
+// Keys declares the configuration keys.
+func (p *PagerDuty) Keys(k settings.ReceiverKeys) {
+	k.URL(&p.URL, "Of the Events API v2.")
+	k.AuthToken(&p.Key, settings.Required, "The integration key.")
+	p.headerAndCA(k)
+}
+
+func (p *PagerDuty) open(Run) Sender { return &PagerDuty{HTTP: p.HTTP, Key: p.Key} }
 
 type pagerEvent struct {
 	RoutingKey string        `json:"routing_key"`

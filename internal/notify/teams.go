@@ -5,6 +5,8 @@ import (
 	"context"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // maxTeams is in bytes of the whole request. Teams takes 28 KB, and a workflow reports success before Teams has seen the card, so there is a margin.
@@ -12,6 +14,14 @@ const maxTeams = 14_000
 
 // Teams sends an Adaptive Card to the webhook of a workflow or connector of Microsoft Teams.
 type Teams struct{ HTTP }
+
+func newTeams() settings.Receiver { return &Teams{} }
+
+// Keys declares the configuration keys.
+func (t *Teams) Keys(k settings.ReceiverKeys) {
+	k.URL(&t.URL, "Of the webhook of a workflow.")
+	t.headerAndCA(k)
+}
 
 // Send sends a message.
 func (t *Teams) Send(ctx context.Context, m Message) (string, error) {

@@ -8,6 +8,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // Telegram sends messages as a bot (https://core.telegram.org/bots/api#sendmessage).
@@ -15,6 +16,21 @@ type Telegram struct {
 	HTTP
 	Bot  rota.Secret // its token
 	Chat string      // a number, or @NAME of a channel
+}
+
+func newTelegram() settings.Receiver {
+	return &Telegram{HTTP: HTTP{URL: rota.NewSecret("https://api.telegram.org", "")}}
+}
+
+// Keys declares the configuration keys.
+func (t *Telegram) Keys(k settings.ReceiverKeys) {
+	k.URL(&t.URL, "Of the Bot API.")
+	k.AuthToken(&t.Bot, settings.Required, "Of the bot.")
+	k.ID(&t.Chat, "chat", settings.Pattern{
+		Want: "a chat", Pattern: `^(-?[0-9]+|@\w+)$`,
+		Wrong: `is no chat: want an id such as -1001234567890, or "@NAME" of a channel`,
+	}, "Id of the chat, or @NAME of a channel.")
+	t.headerAndCA(k)
 }
 
 // Send sends a message. All of it is preformatted, because Telegram finds mentions, commands and links also in plain text.

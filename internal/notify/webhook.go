@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // The formats of a webhook's body.
@@ -39,6 +40,18 @@ type Webhook struct {
 	HTTP
 	Format string
 	Secret rota.Secret // signs the body; zero: no signature
+}
+
+func newWebhook() settings.Receiver { return &Webhook{Format: FormatJSON} }
+
+// Keys declares the configuration keys.
+func (w *Webhook) Keys(k settings.ReceiverKeys) {
+	k.URL(&w.URL, "Where to send a POST request.")
+	k.Word(&w.Format, "format", Formats,
+		"json (default), slack (also for Mattermost, Rocket.Chat and Google Chat), discord or alertmanager.")
+	k.AuthToken(&w.Token, settings.Optional, bearerDoc)
+	k.Secret(&w.Secret, "secret", settings.Optional, "Signs each message, in the header Rota-Signature.")
+	w.headerAndCA(k)
 }
 
 // Send sends a message.

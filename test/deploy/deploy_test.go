@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -231,7 +232,7 @@ func checkObjects(t *testing.T, all []object) {
 func checkConfiguration(t *testing.T, o object, text string) {
 	t.Helper()
 	_, err := config.Parse("/etc/rota/rota.yaml", []byte(text), config.Options{
-		Publishers: publish.Kinds(), NoSecrets: true, HostName: "rota-0",
+		Publishers: publish.Kinds(), Receivers: notify.Kinds(), NoSecrets: true, HostName: "rota-0",
 		Env: func(name string) (string, bool) { return "rota-0", name == "POD_NAME" },
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/process"
 )
@@ -155,39 +156,16 @@ const (
 )
 
 // ReceiversOf returns the receivers of a configuration. It opens no connection.
-func ReceiversOf(cfg *config.Config, senderOf func(*config.Receiver) notify.Sender) []notify.Receiver {
+func ReceiversOf(cfg *config.Config, newSender func(settings.Receiver, notify.Run) notify.Sender) []notify.Receiver {
 	var out []notify.Receiver
 	for i := range cfg.Receivers {
 		c := &cfg.Receivers[i]
 		out = append(out, notify.Receiver{
-			Name: c.Name, Type: c.Type, Kinds: c.Kinds(), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat}, Sender: senderOf(c),
+			Name: c.Name, Type: c.Type, Kinds: c.Kinds(), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat},
+			Sender: newSender(c.Settings, notifyRunner(cfg.Node.ProgramUser)),
 		})
 	}
 	return out
-}
-
-// SenderOf returns what sends messages to a receiver.
-func SenderOf(c *config.Receiver) notify.Sender {
-	h := notify.HTTP{URL: c.URL, Header: c.Header, SecretHeader: c.SecretHeader, CAFile: c.CAFile}
-	bearer := h
-	bearer.Token = c.Token
-	switch c.Type {
-	case config.ReceiverWebhook, config.ReceiverSlack:
-		return &notify.Webhook{HTTP: bearer, Format: c.Format, Secret: c.Secret}
-	case config.ReceiverTeams:
-		return &notify.Teams{HTTP: h}
-	case config.ReceiverTelegram:
-		return &notify.Telegram{HTTP: h, Bot: c.Token, Chat: c.Chat}
-	case config.ReceiverNtfy:
-		return &notify.Ntfy{HTTP: bearer}
-	case config.ReceiverPagerDuty:
-		return &notify.PagerDuty{HTTP: h, Key: c.Token}
-	case config.ReceiverAlertmanager:
-		return &notify.Alertmanager{HTTP: bearer}
-	case config.ReceiverEmail:
-		return &notify.Email{Server: c.Server, TLS: c.TLS, User: c.User, Password: c.Password, From: c.From, To: c.To, CAFile: c.CAFile, Hello: c.Hello}
-	}
-	return notify.CommandSender{Argv: c.Command, Run: notifyRunner(c.CommandUser)}
 }
 
 // notifyRunner runs the commands of receivers as a user.

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -36,7 +35,7 @@ func publisherTypes(t *testing.T) []string {
 			}
 		} `json:"$defs"`
 	}
-	if err := json.Unmarshal(config.Schema(probe.Kinds(), publish.Kinds()), &schema); err != nil {
+	if err := json.Unmarshal(config.Schema(WithKinds(config.Options{})), &schema); err != nil {
 		t.Fatal(err)
 	}
 	var out []string

@@ -10,14 +10,16 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// WithKinds returns the options for reading a configuration with all kinds of checks and all types of publishers.
+// WithKinds returns the options for reading a configuration with all kinds of checks and all types of publishers and receivers.
 func WithKinds(o config.Options) config.Options {
 	o.Checks, o.Publishers, o.Selector = probe.Kinds(), publish.Kinds(), kube.CheckSelector
+	o.Receivers = notify.Kinds()
 	return o
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/util/sandbox"
 )
@@ -35,7 +36,7 @@ func needsOf(cfg *config.Config) sandbox.Needs {
 		n.Programs = append(n.Programs, "checks of type exec")
 	}
 	for _, r := range cfg.Receivers {
-		if r.Type == config.ReceiverCommand {
+		if _, runs := r.Settings.(*notify.CommandSender); runs {
 			n.Programs = append(n.Programs, "notify "+r.Name)
 		}
 	}

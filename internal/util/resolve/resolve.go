@@ -278,3 +278,9 @@ func notFound(err error) bool {
 	_, other := errors.AsType[*net.AddrError](err) // /etc/hosts has only addresses of the other type
 	return other
 }
+
+// IsLoopback reports whether a host name or address is this machine. It looks nothing up.
+func IsLoopback(host string) bool {
+	a, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && a.IsLoopback()
+}
