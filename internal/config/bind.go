@@ -54,12 +54,12 @@ func by[T any](read func(s *scope, n *node, v *T), write func(v *T) any) binding
 
 // toSecretPath binds a key to the path at which this process reads a file with a secret.
 func toSecretPath[T any](of func(*T) *string) binding {
-	return by(func(s *scope, n *node, v *T) { *of(v) = s.o.secretFile(within(n.at.src, n.text)) }, func(v *T) any { return *of(v) })
+	return by(func(s *scope, n *node, v *T) { *of(v) = s.o.secretFile(n.at.path(n.text)) }, func(v *T) any { return *of(v) })
 }
 
 // toPath binds a key to the path of a file or directory.
 func toPath[T any](of func(*T) *string) binding {
-	return by(func(_ *scope, n *node, v *T) { *of(v) = within(n.at.src, n.text) }, func(v *T) any { return *of(v) })
+	return by(func(_ *scope, n *node, v *T) { *of(v) = n.at.path(n.text) }, func(v *T) any { return *of(v) })
 }
 
 // toParsed binds a key to a text that parse writes in one form.

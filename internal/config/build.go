@@ -31,14 +31,64 @@ var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: 
 	return nil
 }}
 
-// examine holds the merged tree against the format.
-func (l *loader) examine(root *node) {
-	grammar(l.checkFormat, l.o.Publishers, l.o.Receivers).check(&examiner{l: l}, root, top)
+// builder makes a Config of the tree that its parser makes of the files.
+type builder struct {
+	*input
+	parser      *parser
+	checkFormat *checkFormat
+
+	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
+	last, next *reloadCache
+	whole      bool
+	early      bool // the text of a part was warned of, which a reading as a whole does before it builds services
 }
 
-// build reads an examined tree into a Config. What was found bad is treated as absent.
-func (l *loader) build(root *node) *Config {
-	in, c := l.input, &Config{}
+// newBuilder returns a builder that reads the services in parts, and takes unchanged ones from last. If last is nil, it
+// reads the configuration as a whole.
+func newBuilder(o Options, last *reloadCache) *builder {
+	in := newInput(o)
+	parse := parserOptions{env: in.o.Env, mainKey: "services"}
+	if last != nil {
+		parse.perPart = in.o.perPart
+	}
+	return &builder{
+		input: in, parser: in.newParser(parse), checkFormat: newCheckFormat(o.Checks), last: cmp.Or(last, &reloadCache{}),
+	}
+}
+
+// load turns the text of a file, and of all it includes, into a Config.
+func (b *builder) load(name string, open func(*input) (string, error)) (*Config, error) {
+	text, err := open(b.input)
+	if err != nil {
+		b.problem(Problem{File: name, Message: err.Error()})
+		return nil, b.err()
+	}
+	root := b.parser.file(name, text)
+	if root == nil || root.kind != isMap {
+		return nil, b.err()
+	}
+	b.examine(root)
+	c := b.buildConfig(root)
+	if err := b.err(); err != nil {
+		return nil, err
+	}
+	c.Files, c.Sources, c.Warnings, c.Notes = slices.Clone(b.paths()), b.recorded(), b.allWarnings(), b.allNotes()
+	if b.o.Positions {
+		c.Positions = newPositions(root)
+	}
+	return c, nil
+}
+
+func (b *builder) examiner() *examiner { return &examiner{input: b.input, checks: b.checkFormat} }
+
+// examine holds the merged tree against the format.
+func (b *builder) examine(root *node) {
+	grammar(b.checkFormat, b.o.Publishers, b.o.Receivers).check(b.examiner(), root, top)
+}
+
+// buildConfig reads an examined tree into a Config. What was found bad is treated as absent.
+func (b *builder) buildConfig(root *node) *Config {
+	in, c := b.input, &Config{}
 	c.Node = readNode(in, root)
 	c.Log = readLog(in, root.get("log"))
 	c.Metrics = readMetrics(in, root.get("metrics"))
@@ -54,7 +104,7 @@ func (l *loader) build(root *node) *Config {
 	}
 	readVantage(in, root.get("vantage"), root.get("cluster"), c)
 
-	checks := &checkBuilder{input: in, format: l.checkFormat, defined: byName(root.child("checks")), defaults: root.get("defaults"), read: map[*node]checkSource{}}
+	checks := &checkBuilder{input: in, format: b.checkFormat, defined: byName(root.child("checks")), defaults: root.get("defaults"), read: map[*node]checkSource{}}
 	c.Uplink = checks.uplink(root.get("vantage").child("uplink"))
 	publishers := &publisherBuilder{
 		input: in, defined: byName(root.child("publish")), inUse: map[string]*publisher{},
@@ -68,7 +118,7 @@ func (l *loader) build(root *node) *Config {
 	in.readMap(defaultsKeys, root.get("defaults"), &services.base)
 	services.discover(root.get("discover"), c)
 	services.offer(root, c)
-	list := newListBuilder(l, services)
+	list := newListBuilder(b, services)
 	c.Services = list.build(slices.Concat(domainNames.entries(root.child("services")), lookups(root.get("discover"))))
 	if c.Services.Len() == 0 && !c.FindsServices() {
 		in.warn(root.get("services").placeOr(root.at), "write services: {NAME: {endpoints: [ADDRESS]}}", "no service is configured: there is nothing to do")
@@ -149,9 +199,9 @@ func elements(n *node) []*node {
 }
 
 // turnsOn reports whether a block turns its feature on. An empty one does not, as in the versions that lacked the feature.
-func (r *report) turnsOn(n *node, key, example string) bool {
+func turnsOn(r *report, n *node, key, example string) bool {
 	if n != nil && n.kind == isMap && len(n.keys) == 0 {
-		r.notes = append(r.notes, n.at.problemWithoutLines(key+": {} has no effect", "write "+key+": "+example))
+		r.note(n.at, "write "+key+": "+example, key+": {} has no effect")
 	}
 	return n != nil && len(n.keys) > 0
 }

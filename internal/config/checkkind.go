@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // checkFormat says how checks are written, which follows from the kinds that there are.
@@ -123,7 +124,7 @@ func (f *checkFormat) parseURL(t string) (rota.Check, error) {
 		if w := closest(scheme, schemes); w != "" {
 			return c, fmt.Errorf("unknown scheme %q: did you mean %q?", short(scheme), w)
 		}
-		return c, fmt.Errorf("unknown scheme %q: want %s", short(scheme), oneOf(schemes))
+		return c, fmt.Errorf("unknown scheme %q: want %s", short(scheme), humanize.OneOf(schemes))
 	}
 	c.Kind, c.TLS = kind.Kind, scheme != string(kind.Kind)
 	port, path, err := portAndPath(scheme, rest)

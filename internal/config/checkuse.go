@@ -93,13 +93,13 @@ func (s *scope) justNamed(n *node) (rota.Use, bool) {
 	}
 	u, reusable := s.part.named[general]
 	if !reusable {
-		warned, varied, ok := s.warned, len(s.b.varied), false
+		warned, varied, ok := s.warningCount(), len(s.b.varied), false
 		if u, ok = s.b.scope(s.layers[0], s.what, general.service).named(n, n, nil); !ok {
 			s.refused = true
 			return u, false
 		}
 		// A warning may point to the line of the service, so each service has to get its own.
-		if reusable = s.warned == warned && len(s.b.varied) == varied; reusable {
+		if reusable = s.warningCount() == warned && len(s.b.varied) == varied; reusable {
 			s.part.named[general] = u
 		}
 	}

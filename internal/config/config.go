@@ -349,8 +349,8 @@ func Load(path string, o Options) (*Config, error) { return NewReader(path, o).L
 
 // Parse is Load for text that was read already; name says where it came from, and relative paths in it start at name's directory.
 func Parse(name string, text []byte, o Options) (*Config, error) {
-	c, _, err := read(name, o, &reading{}, func(l *loader) (string, error) {
-		l.saw(name, string(text))
+	c, _, err := read(name, o, &reloadCache{}, func(in *input) (string, error) {
+		in.record(name, string(text))
 		return string(text), nil
 	})
 	return c, err
@@ -358,29 +358,25 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 
 // read reads a configuration in parts, or as a whole if that finds a problem: then its errors are the same whatever was read before. open returns the text of
 // the first file.
-func read(name string, o Options, last *reading, open func(*loader) (string, error)) (*Config, *reading, error) {
-	l := newLoader(o)
-	if o.Positions { // parts are not kept
-		c, err := l.load(name, open)
-		return c, &reading{}, err
+func read(name string, o Options, last *reloadCache, open func(*input) (string, error)) (*Config, *reloadCache, error) {
+	if !o.Positions { // parts are not kept
+		b := newBuilder(o, last)
+		if c, err := b.load(name, open); err == nil && !b.whole && !(b.early && b.warningsFull()) {
+			return c, b.next, nil
+		}
 	}
-	l.inParts, l.last = true, last
-	c, err := l.load(name, open)
-	if err == nil && !l.whole && !(l.early && len(l.warnings) == MaxWarnings) {
-		return c, l.next, nil
-	}
-	c, err = newLoader(o).load(name, open)
-	return c, &reading{}, err
+	c, err := newBuilder(o, nil).load(name, open)
+	return c, &reloadCache{}, err
 }
 
 // DataDir returns what the configuration at path has as node.data_dir, also when the rest of it has errors: a rota that runs goes on with what
 // was good, and is asked there. It is empty when nothing that can be read says it.
 func DataDir(path string, o Options) string {
-	l := newLoader(o)
-	text := leadingNodeBlock(l.o.filesystem, path)
+	b := newBuilder(o, nil)
+	text := leadingNodeBlock(b.o.filesystem, path)
 	if text == "" {
 		var err error
-		if text, _, err = l.o.filesystem.read(path, maxConfig); err != nil {
+		if text, _, err = b.o.filesystem.read(path, maxConfig); err != nil {
 			return ""
 		}
 	}
@@ -390,17 +386,22 @@ func DataDir(path string, o Options) string {
 	if part := nodeBlock(text); part != "" {
 		text = part
 	}
-	root := l.file(path, text)
+	root := b.parser.file(path, text)
 	if root == nil || root.kind != isMap {
 		return ""
 	}
-	l.examine(root)
+	b.examine(root)
 	d := root.get("node").get("data_dir")
 	if d == nil || d.bad || d.kind != isScalar || d.text == "" {
 		return ""
 	}
-	return within(d.at.src, d.text)
+	return d.at.path(d.text)
 }
 
 // day is the longest unit a duration knows.
 const day = 24 * time.Hour
+
+// Format returns a configuration in the layout of `rota fmt`. name is what errors call the text.
+func Format(name string, text []byte) ([]byte, error) {
+	return newInput(Options{}).newParser(parserOptions{}).format(name, text)
+}

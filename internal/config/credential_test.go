@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ type rootsFiles struct{ tree }
 
 func (r rootsFiles) read(name string, limit int) (string, fs.FileMode, error) {
 	if _, exists := r.tree[name]; exists && strings.HasPrefix(name, "/etc/") && !strings.HasSuffix(name, ".crt") {
-		return "", 0, plainPathError(fs.ErrPermission)
+		return "", 0, fmt.Errorf("may not be read by this user: %w", fs.ErrPermission)
 	}
 	return r.tree.read(name, limit)
 }

@@ -45,7 +45,7 @@ var dnssecKeys = []field{
 func algorithmWord(algorithm uint8) string { return strings.ToLower(dns.AlgorithmToString[algorithm]) }
 
 func (b *zoneBuilder) dnssec(z *zone, n *node) *DNSSEC {
-	if !b.turnsOn(n, "dnssec", "true") && textOr(n, "") != "true" {
+	if !turnsOn(b.report, n, "dnssec", "true") && textOr(n, "") != "true" {
 		return nil
 	}
 	d := &DNSSEC{}

@@ -40,7 +40,7 @@ func encryptedKey(key, doc string, defaults Encrypted, of func(*DNS) **Encrypted
 	}
 	like := fmt.Sprintf("{listen: %q}", defaults.Listen[0])
 	return field{key: key, doc: doc + " Without cert and key, rota makes a certificate.", shape: object{fields: keys, like: like}, bind: by(func(s *scope, n *node, d *DNS) {
-		if !s.turnsOn(n, key, like) {
+		if !turnsOn(s.report, n, key, like) {
 			return
 		}
 		e := defaults

@@ -2,23 +2,20 @@ package config
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"strings"
 
 	"github.com/tailscale/hujson"
 	"go.yaml.in/yaml/v4"
 )
 
-// Format returns text in the one layout: line feeds, no byte order mark, no blanks at line ends, two spaces a level, one blank line
+// format returns text in the one layout: line feeds, no byte order mark, no blanks at line ends, two spaces a level, one blank line
 // at most between others; one blank after a key's colon and after a comma of a list or map in brackets, none inside the brackets.
 // Comments, quotes, flow and block style, and the order of keys stay. It refuses what cannot be parsed, with errors that call the
-// text by name, and Format of its result changes nothing. JSON is laid out as hujson does.
-func Format(name string, text []byte) ([]byte, error) {
-	l := newLoader(Options{Env: func(string) (string, bool) { return "", true }, HostName: "-", filesystem: nowhere{}})
-	src, ok := l.clean(name, string(text), &l.budget)
-	if !ok || !l.fits(src) {
-		return nil, l.failed()
+// text by name, and a second run changes nothing. JSON is laid out as hujson does.
+func (p *parser) format(name string, text []byte) ([]byte, error) {
+	src, ok := p.in.clean(name, string(text), p.budget)
+	if !ok || !p.fits(src) {
+		return nil, p.in.err()
 	}
 	if s := strings.TrimSpace(src.text); strings.HasPrefix(s, "{") || strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {
 		if tooDeep(src.text) < 0 {
@@ -28,14 +25,14 @@ func Format(name string, text []byte) ([]byte, error) {
 			}
 		}
 	}
-	before := l.parsed(src)
+	before := p.parsed(src)
 	if before == nil {
-		return nil, l.failed()
+		return nil, p.in.err()
 	}
 	out := src.text
 	for range 4 {
 		if next := spaced(out); next != out {
-			if after := newLoader(l.o).parsed(newSource(src.name, next)); after != nil && sameTree(before, after) {
+			if after := p.parsed(newSource(src.name, next)); after != nil && sameTree(before, after) {
 				out = next
 			}
 		}
@@ -44,7 +41,7 @@ func Format(name string, text []byte) ([]byte, error) {
 			return []byte(out), nil
 		}
 		// A layout that would change what the text says is not used: then only the ends of lines are set right.
-		if after := l.parsed(newSource(src.name, next)); after == nil || !sameTree(before, after) {
+		if after := p.parsed(newSource(src.name, next)); after == nil || !sameTree(before, after) {
 			break
 		}
 		out = next
@@ -53,27 +50,17 @@ func Format(name string, text []byte) ([]byte, error) {
 		return []byte(out), nil
 	}
 	plain := strings.ReplaceAll(src.text, "\r\n", "\n")
-	if after := l.parsed(newSource(src.name, plain)); after == nil || !sameTree(before, after) {
+	if after := p.parsed(newSource(src.name, plain)); after == nil || !sameTree(before, after) {
 		return []byte(src.text), nil
 	}
 	return []byte(plain), nil
 }
 
-// nowhere is a filesystem without files.
-type nowhere struct{}
-
-func (nowhere) read(string, int) (string, fs.FileMode, error) {
-	return "", 0, errors.New("no such file")
-}
-func (nowhere) version(string) (version, error) { return version{}, fs.ErrNotExist }
-
-func (nowhere) glob(string) ([]string, error) { return nil, nil }
-
 // parsed returns the document of a text, or nil after a problem.
-func (l *loader) parsed(src *source) *yaml.Node {
+func (p *parser) parsed(src *source) *yaml.Node {
 	var doc yaml.Node
 	if err := yaml.Load([]byte(src.text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
-		l.yamlError(src, err)
+		p.yamlError(src, err)
 		return nil
 	}
 	return &doc

@@ -9,12 +9,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // top is what the outermost map is called in messages.
 const top = "the configuration"
 
-func word(ws ...string) scalar { return scalar{want: oneOf(ws), json: "string", words: ws} }
+func word(ws ...string) scalar { return scalar{want: humanize.OneOf(ws), json: "string", words: ws} }
 
 func parsed[T any](parse func(string) (T, error)) func(string) error {
 	return func(s string) error { _, err := parse(s); return err }
@@ -224,11 +225,11 @@ func (s inlineCheck) check(x *examiner, n *node, what string) {
 	case n.kind == isMap && n.has("use") && n.has("type"):
 		x.refuse(n, "", "%s has both use and type", what)
 	case n.kind == isMap && n.has("use"):
-		x.l.checkFormat.use.check(x, n, what)
+		x.checks.use.check(x, n, what)
 	case n.kind == isMap && !n.has("type"):
 		x.refuse(n, `write a URL such as "https://{}/health", or {type: tcp, port: N}`, "%s has neither use nor type", what)
 	case n.kind == isMap:
-		x.l.checkFormat.typed.check(x, n, what)
+		x.checks.typed.check(x, n, what)
 	default:
 		x.wrongKind(s, n, what)
 	}

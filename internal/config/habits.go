@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // People write values as zone files, shells and other programs take them. A value that is valid here too, but with another meaning, gets a warning. For
@@ -109,4 +111,19 @@ func kindHint(s shape, n *node) string {
 		}
 	}
 	return ""
+}
+
+// checkURLOf returns the URL that is probably meant by a check without a scheme, such as {}:443 or {}/health. It is empty
+// when there is none.
+func checkURLOf(text string) string {
+	port, path, err := portAndPath("https", text)
+	switch {
+	case err != nil:
+		return ""
+	case port != 0 && strings.Trim(path, "/") == "":
+		return "tcp://" + text
+	case webPath(&rota.Check{}, path) != nil:
+		return ""
+	}
+	return "https://" + text
 }

@@ -2,299 +2,133 @@ package config
 
 import (
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 )
 
-// Bounds of what one pattern of include may search.
-const (
-	maxListed  = 50_000 // entries of folders
-	maxFolders = 32     // folders below one another that ** enters
-)
-
-// include merges the files that a pattern names into root.
-func (l *loader) include(root, p *node) *node {
-	pattern := patternWithin(p.at.src, p.text)
-	m, err := match(l.o.filesystem, pattern)
-	l.sources.globs[pattern] = m
-	switch {
-	case errors.Is(err, filepath.ErrBadPattern):
-		l.fail(p.at, "", "include %q: malformed pattern", p.text)
-		return root
-	case err != nil:
-		// What could not be seen is unknown. Taken for empty, it would remove services from the DNS.
-		l.fail(p.at, "", "include %q: %v", p.text, err)
-		return root
-	case len(m.paths) == 0 && !strings.ContainsAny(p.text, `*?[`):
-		l.fail(p.at, "", "include %q: no such file", p.text)
+// file reads one file's text and what it includes, merged. It returns nil after a problem that leaves nothing to look at.
+func (p *parser) file(name, text string) *node {
+	src, ok := p.in.clean(name, text, p.budget)
+	if len(text) <= p.budget {
+		p.budget -= len(text)
 	}
-	for part := range strings.SplitSeq(p.text, "/") {
-		if strings.Contains(part, "**") && part != "**" {
-			l.warn(p.at, "for files in all folders below write **/ before the name: **/*.yaml",
-				"include %q: ** means folders only where it stands alone between slashes; here it means the same as *", p.text)
-		}
+	if !ok {
+		return nil
 	}
-	for _, path := range m.paths {
-		path = filepath.Clean(path)
-		if slices.Contains(l.stack, path) {
-			l.fail(p.at, "", "include %q: %s includes itself", p.text, path)
-			continue
-		}
-		if slices.Contains(l.files, path) {
-			l.fail(p.at, "", "include %q: %s is included twice", p.text, path)
-			continue
-		}
-		if l.included++; l.included > maxInclude {
-			if l.included == maxInclude+1 {
-				l.fail(p.at, "", "more than %d files are included", maxInclude)
-			}
-			return root
-		}
-		text, _, err := l.open(path, maxConfig)
-		if err != nil {
-			l.fail(p.at, "", "include %s: %v", path, err)
-			continue
-		}
-		if more := l.file(path, text); more != nil {
-			root = l.merge(root, more, "")
+	root := p.tree(src)
+	if root == nil {
+		return nil
+	}
+	if root.kind != isMap {
+		p.in.fail(root.at, "", "a configuration is a map, such as services: {…}; this is %s", root.kind)
+		return nil
+	}
+	if p.o.perPart > 0 {
+		p.takeServices(root)
+	}
+	p.stack = append(p.stack, filepath.Clean(name))
+	defer func() { p.stack = p.stack[:len(p.stack)-1] }()
+	inc := root.get("include")
+	if inc == nil {
+		return root
+	}
+	patterns := inc.items
+	if inc.kind == isScalar {
+		patterns = []*node{inc}
+	}
+	for _, pattern := range patterns {
+		if pattern.kind == isScalar && pattern.text != "" {
+			root = p.include(root, pattern)
 		}
 	}
 	return root
 }
 
-// matches is what a pattern of include found.
-type matches struct {
-	paths   []string // sorted
-	trouble string   // why it could not see all; empty: it could
-}
-
-func match(fsys filesystem, pattern string) (matches, error) {
-	paths, err := fsys.glob(pattern)
-	if err != nil {
-		return matches{trouble: err.Error()}, err
-	}
-	slices.Sort(paths)
-	return matches{paths: slices.Compact(paths)}, nil
-}
-
-// patternWithin resolves a pattern that stands in the file of src. What the folder of that file is called is no pattern.
-func patternWithin(src *source, pattern string) string {
-	if filepath.IsAbs(pattern) || src == nil {
-		return filepath.Clean(pattern)
-	}
-	return filepath.Join(strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(filepath.Dir(src.name)), pattern)
-}
-
-// glob finds files as a shell does. * does not match hidden files, nor what editors leave beside a file. ** alone between slashes stands for
-// any number of folders, none included; it follows links. Every folder that the pattern leads through has to be readable, and to be there unless
-// it is named below a wildcard: sites/*/conf.d asks for those that sites have.
-func (machine) glob(pattern string) ([]string, error) {
-	folder, rest := ".", pattern
-	if filepath.IsAbs(pattern) {
-		folder, rest = "/", strings.TrimPrefix(pattern, "/")
-	}
-	parts := strings.Split(rest, "/")
-	if _, err := filepath.Match(pattern, ""); err != nil {
-		return nil, err
-	}
-	if parts[len(parts)-1] == "**" {
-		parts = append(parts, "*")
-	}
-	parts = slices.CompactFunc(parts, func(a, b string) bool { return a == "**" && b == "**" })
-	s := &search{deep: slices.Contains(parts, "**")}
-	err := s.in(folder, parts)
-	return s.found, err
-}
-
-// search is one run of glob.
-type search struct {
-	deep   bool // the pattern has **: a folder that its last part matches is no file that was meant
-	wild   bool // a wildcard led here
-	found  []string
-	listed int // entries of folders so far
-}
-
-// in finds what the parts of a pattern match in a folder.
-func (s *search) in(folder string, parts []string) error {
-	part, rest := parts[0], parts[1:]
-	if part == "**" {
-		return s.below(folder, rest, nil)
-	}
-	if name, ok := literal(part); ok {
-		path := filepath.Join(folder, name)
-		if len(rest) > 0 {
-			if _, err := os.Lstat(path); s.wild && errors.Is(err, fs.ErrNotExist) {
-				return nil
-			}
-			return s.in(path, rest)
-		}
-		if _, err := os.Stat(folder); err != nil {
-			return folderError(folder, err)
-		}
-		if _, err := os.Lstat(path); err == nil {
-			s.found = append(s.found, path)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return folderError(folder, err)
-		}
-		return nil
-	}
-	entries, err := s.list(folder)
-	if err != nil {
-		return err
-	}
-	defer func(was bool) { s.wild = was }(s.wild)
-	s.wild = true
-	for _, e := range entries {
-		if ok, err := filepath.Match(part, e.Name()); err != nil || !ok || passedOver(e.Name(), part) {
-			continue
-		}
-		path := filepath.Join(folder, e.Name())
-		if len(rest) == 0 && !s.deep {
-			s.found = append(s.found, path)
-			continue
-		}
-		info, err := os.Stat(path)
-		switch {
-		case len(rest) == 0 && (err != nil || !info.IsDir()): // a file that cannot be read is refused when it is read
-			s.found = append(s.found, path)
-		case err != nil:
-			return folderError(path, err)
-		case len(rest) > 0 && info.IsDir():
-			if err := s.in(path, rest); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// below finds what the parts match in a folder and in all folders below it; above are those that led here.
-func (s *search) below(folder string, parts []string, above []fs.FileInfo) error {
-	here, err := os.Stat(folder)
+// include merges the files that a pattern names into root.
+func (p *parser) include(root, pattern *node) *node {
+	paths, err := p.in.glob(pattern.at.pattern(pattern.text))
 	switch {
+	case errors.Is(err, filepath.ErrBadPattern):
+		p.in.fail(pattern.at, "", "include %q: malformed pattern", pattern.text)
+		return root
 	case err != nil:
-		return folderError(folder, err)
-	case slices.ContainsFunc(above, func(i fs.FileInfo) bool { return os.SameFile(i, here) }):
-		return fmt.Errorf("folder %s leads back to a folder above it, by a link: remove the link", folder)
-	case len(above) == maxFolders:
-		return fmt.Errorf("folder %s is more than %d folders deep, which ** does not enter", folder, maxFolders)
+		// What could not be seen is unknown. Taken for empty, it would remove services from the DNS.
+		p.in.fail(pattern.at, "", "include %q: %v", pattern.text, err)
+		return root
+	case len(paths) == 0 && !strings.ContainsAny(pattern.text, `*?[`):
+		p.in.fail(pattern.at, "", "include %q: no such file", pattern.text)
 	}
-	defer func(was bool) { s.wild = was }(s.wild)
-	s.wild = s.wild || len(above) > 0
-	if err := s.in(folder, parts); err != nil {
-		return err
+	for part := range strings.SplitSeq(pattern.text, "/") {
+		if strings.Contains(part, "**") && part != "**" {
+			p.in.warn(pattern.at, "for files in all folders below write **/ before the name: **/*.yaml",
+				"include %q: ** means folders only where it stands alone between slashes; here it means the same as *", pattern.text)
+		}
 	}
-	entries, err := s.list(folder)
-	if err != nil {
-		return err
-	}
-	above = append(slices.Clip(above), here)
-	for _, e := range entries {
-		link := e.Type()&fs.ModeSymlink != 0
-		if !e.IsDir() && !link || passedOver(e.Name(), "**") {
+	for _, path := range paths {
+		path = filepath.Clean(path)
+		if slices.Contains(p.stack, path) {
+			p.in.fail(pattern.at, "", "include %q: %s includes itself", pattern.text, path)
 			continue
 		}
-		path := filepath.Join(folder, e.Name())
-		if link {
-			// A link that leads nowhere may have been to a folder, whose files are unknown then.
-			if info, err := os.Stat(path); err != nil {
-				return folderError(path, err)
-			} else if !info.IsDir() {
-				continue
-			}
-		}
-		if err := s.below(path, parts, above); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Lost says which folder is gone that a pattern names below a wildcard, of those that files of s were included from. It may have been moved or
-// unmounted, and its services would leave the DNS. Where the folder above it is gone as well, somebody removed both.
-func (s Sources) Lost(next Sources) error {
-	for pattern, was := range s.globs {
-		now, ok := next.globs[pattern]
-		if _, named := literal(filepath.Base(filepath.Dir(pattern))); !ok || !named {
+		if slices.Contains(p.in.paths(), path) {
+			p.in.fail(pattern.at, "", "include %q: %s is included twice", pattern.text, path)
 			continue
 		}
-		for _, path := range was.paths {
-			folder := filepath.Dir(path)
-			if slices.Contains(now.paths, path) {
-				continue
+		if p.included++; p.included > maxInclude {
+			if p.included == maxInclude+1 {
+				p.in.fail(pattern.at, "", "more than %d files are included", maxInclude)
 			}
-			if _, err := os.Lstat(folder); !errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			if _, err := os.Stat(filepath.Dir(folder)); err == nil {
-				return fmt.Errorf("include %s: %w", pattern, folderError(folder, fs.ErrNotExist))
-			}
+			return root
+		}
+		text, _, err := p.in.open(path, maxConfig)
+		if err != nil {
+			p.in.fail(pattern.at, "", "include %s: %v", path, err)
+			continue
+		}
+		if more := p.file(path, text); more != nil {
+			root = p.merge(root, more, "")
 		}
 	}
-	return nil
+	return root
 }
 
-// list returns what is in a folder. Without O_NONBLOCK, opening a named pipe in its place could wait for ever.
-func (s *search) list(folder string) ([]fs.DirEntry, error) {
-	f, err := os.OpenFile(folder, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, folderError(folder, err)
-	}
-	defer f.Close()
-	entries, err := f.ReadDir(maxListed - s.listed + 1)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, folderError(folder, err)
-	}
-	if s.listed += len(entries); s.listed > maxListed {
-		return nil, fmt.Errorf("the folders that it searches hold more than %d files: give the configuration folders of its own", maxListed)
-	}
-	return entries, nil
-}
-
-// folderError says why a folder cannot be searched, and what to do.
-func folderError(folder string, err error) error {
+// merge joins two trees: maps deep, lists one after the other; a scalar that both set is an error.
+func (p *parser) merge(a, b *node, path string) *node {
 	switch {
-	case errors.Is(err, syscall.ENOTDIR):
-		return fmt.Errorf("%s is no folder", folder)
-	case errors.Is(err, fs.ErrNotExist):
-		if target, err := os.Readlink(folder); err == nil {
-			return fmt.Errorf("folder %s is a link to %s, which is not there: put that back, or remove the link", folder, target)
+	case a.kind == isNull:
+		return b
+	case b.kind == isNull:
+		return a
+	case a.kind == isMap && b.kind == isMap:
+		index := make(map[string]int, len(a.keys))
+		for i, e := range a.keys {
+			index[e.key] = i
 		}
-		return fmt.Errorf("folder %s is not there: put it back, or make an empty one if nothing is to be included", folder)
-	}
-	return fmt.Errorf("folder %s: %w", folder, plainPathError(err))
-}
-
-// literal returns the name that a part of a pattern stands for when it can match only that one.
-func literal(part string) (string, bool) {
-	var name strings.Builder
-	for i := 0; i < len(part); i++ {
-		switch c := part[i]; {
-		case strings.IndexByte("*?[", c) >= 0:
-			return "", false
-		case c == '\\' && i+1 < len(part):
-			i++
+		out := *a
+		out.keys = slices.Clone(a.keys)
+		for _, e := range b.keys {
+			i, ok := index[e.key]
+			switch {
+			case path == "" && e.key == "include": // done when its own file was read
+			case ok:
+				out.keys[i].value = p.merge(out.keys[i].value, e.value, path+"."+e.key)
+			default:
+				out.keys = append(out.keys, e)
+			}
 		}
-		name.WriteByte(part[i])
+		return &out
+	case a.kind == isList && b.kind == isList:
+		out := *a
+		out.items = slices.Concat(a.items, b.items)
+		return &out
 	}
-	return name.String(), true
-}
-
-// leftover matches the end of names that editors, version control and package managers give to copies and remains of a file.
-var leftover = regexp.MustCompile(`(?i)(~|,v|\.(bak|old|orig|rej|save|tmp|swp|swo|swx|(dpkg|ucf)-[a-z]+|rpm(new|save|orig)|pac(new|save|orig)))$`)
-
-// passedOver reports whether a part of a pattern leaves out a name that it would match: a hidden one, as in a shell, and a copy of a file (a.yaml~,
-// #a.yaml#, a.yaml.dpkg-old). A part that begins or ends with the same characters means them.
-func passedOver(name, part string) bool {
-	end := leftover.FindString(name)
-	return name[0] == '.' && part[0] != '.' || name == "lost+found" || // of a file system, which root alone may read
-		end != "" && !strings.HasSuffix(part, end) ||
-		name[0] == '#' && strings.HasSuffix(name, "#") && part[0] != '#'
+	name := strings.TrimPrefix(path, ".")
+	if a.kind == b.kind {
+		p.in.fail(b.at, "", "%s is set twice: first at %s", name, a.at)
+	} else {
+		p.in.fail(b.at, "", "%s is %s here and %s at %s", name, b.kind, a.kind, a.at)
+	}
+	a.bad = true
+	return a
 }

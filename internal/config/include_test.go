@@ -43,7 +43,7 @@ func folderWith(t *testing.T, files map[string]string) string {
 // are only out of sight would leave the DNS.
 func TestIncludePatterns(t *testing.T) {
 	const a = "x-a: [1]\n"
-	many := map[string]string{"c/" + strings.Repeat("d/", maxFolders) + "a.yaml": a}
+	many := map[string]string{"c/" + strings.Repeat("d/", 32) + "a.yaml": a}
 	for _, c := range []struct {
 		name, pattern string
 		files         map[string]string
@@ -117,8 +117,6 @@ func TestIncludePatterns(t *testing.T) {
 }
 
 // A folder that goes is noticed and refused, and so is noticed whatever comes in its place.
-func changedOnDisk(s Sources) bool { return newPoller(machine{}).poll(s) != s.seen() }
-
 func TestIncludedFolderGoes(t *testing.T) {
 	dir := folderWith(t, map[string]string{"rota.yaml": "include: [c/*.yaml]\n", "c/a.yaml": "x-a: [1]\n"})
 	main := filepath.Join(dir, "rota.yaml")
@@ -129,7 +127,7 @@ func TestIncludedFolderGoes(t *testing.T) {
 	if err := os.Rename(filepath.Join(dir, "c"), filepath.Join(dir, "away")); err != nil {
 		t.Fatal(err)
 	}
-	if !changedOnDisk(c.Sources) {
+	if !watchSeesChange(t, machine{}, c.Sources) {
 		t.Error("nobody notices that the folder is gone")
 	}
 	_, err = Load(main, Options{})
@@ -137,13 +135,13 @@ func TestIncludedFolderGoes(t *testing.T) {
 	if !ok {
 		t.Fatalf("without its folder: %v", err)
 	}
-	if changedOnDisk(refused.Sources) {
+	if watchSeesChange(t, machine{}, refused.Sources) {
 		t.Error("the same trouble looks like a change")
 	}
 	if err := os.Mkdir(filepath.Join(dir, "c"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if !changedOnDisk(refused.Sources) {
+	if !watchSeesChange(t, machine{}, refused.Sources) {
 		t.Error("nobody notices the new, empty folder")
 	}
 	if _, err := Load(main, Options{}); err != nil {

@@ -44,7 +44,7 @@ func ReadKey(ref string, o Options) (Key, error) {
 	in := newInput(o)
 	k, ok := buildKey(in, place{}, rota.NewSecret(clean, ref), keyText{}, keyRules{whole: true})
 	if !ok {
-		return Key{}, fmt.Errorf("key: %s", in.problems[0].Message)
+		return Key{}, fmt.Errorf("key: %s", in.allErrors()[0].Message)
 	}
 	return k, nil
 }

@@ -5,6 +5,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // otherWords are what other programs call keys that rota has, in lower case and without hyphens and underscores.
@@ -37,9 +40,6 @@ const maxHomes = 3
 
 // unknownKeyHint says what was probably meant by a key that a map with these fields does not take. missing are the keys that it could still have.
 func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) string {
-	if len(x.l.problems) >= maxProblems { // it would not be shown
-		return ""
-	}
 	if _, err := netip.ParseAddr(e.key + ":"); err == nil {
 		return fmt.Sprintf("an address that ends with a colon needs quotes: %q", e.key+":")
 	}
@@ -55,12 +55,12 @@ func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) str
 	if strings.Contains(e.key, ".") && e.value.has("endpoints") {
 		return "a service belongs directly under services"
 	}
-	if below := nearest(homesOf(e.key, object{fields: fields}, x.l.checkFormat.typed)); len(below) > 0 && len(below) <= maxHomes {
-		return "it belongs under " + oneOf(below)
+	if below := nearest(homesOf(e.key, object{fields: fields}, x.checks.typed)); len(below) > 0 && len(below) <= maxHomes {
+		return "it belongs under " + humanize.OneOf(below)
 	}
 	format := x.format
 	if format == nil {
-		format = grammar(x.l.checkFormat, x.l.o.Publishers, x.l.o.Receivers)
+		format = grammar(x.checks, x.o.Publishers, x.o.Receivers)
 	}
 	homes := homesOf(e.key, format, nil) // checks are found once, under checks
 	if len(homes) > 0 && len(homes) <= maxHomes {
@@ -68,7 +68,7 @@ func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) str
 		for _, h := range homes {
 			where = append(where, h.String())
 		}
-		return "it belongs " + oneOf(where)
+		return "it belongs " + humanize.OneOf(where)
 	}
 	var known []string
 	for _, f := range fields {
@@ -79,7 +79,7 @@ func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) str
 	if len(known) == 0 || len(known) > maxSuggested {
 		return ""
 	}
-	return "want " + oneOf(known)
+	return "want " + humanize.OneOf(known)
 }
 
 // supported reports whether this version acts on the key.
@@ -160,4 +160,55 @@ func nearest(homes []home) []string {
 		}
 	}
 	return paths
+}
+
+// maxSuggested bounds how many names a hint lists.
+const maxSuggested = 20
+
+// closest returns the word that was probably meant, or "".
+func closest(word string, words []string) string {
+	best, distance := "", 1+max(1, utf8.RuneCountInString(word)/3)
+	for _, w := range slices.Sorted(slices.Values(words)) {
+		if d := editDistance(strings.ToLower(word), strings.ToLower(w), distance); d < distance {
+			best, distance = w, d
+		}
+	}
+	return best
+}
+
+// didYouMean is the hint that names the closest word, or "".
+func didYouMean(word string, words []string) string {
+	if w := closest(word, words); w != "" {
+		return fmt.Sprintf("did you mean %q?", w)
+	}
+	return ""
+}
+
+// editDistance counts insertions, deletions, replacements and swaps of neighbours; it gives up at limit.
+func editDistance(a, b string, limit int) int {
+	x, y := []rune(a), []rune(b)
+	if d := len(x) - len(y); d >= limit || -d >= limit {
+		return limit
+	}
+	var before, prev []int
+	row := make([]int, len(y)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := 1; i <= len(x); i++ {
+		before, prev = prev, row
+		row = make([]int, len(y)+1)
+		row[0] = i
+		for j := 1; j <= len(y); j++ {
+			cost := 1
+			if x[i-1] == y[j-1] {
+				cost = 0
+			}
+			row[j] = min(prev[j]+1, row[j-1]+1, prev[j-1]+cost)
+			if i > 1 && j > 1 && x[i-1] == y[j-2] && x[i-2] == y[j-1] {
+				row[j] = min(row[j], before[j-2]+1)
+			}
+		}
+	}
+	return row[len(y)]
 }

@@ -1,9 +1,9 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,60 +11,36 @@ import (
 	"unicode"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // keyText is what a key file says of a key.
 type keyText struct{ name, algorithm, secret string }
+
+// algorithmNames maps what people write to the names of RFC 8945 §6.
+var algorithmNames = map[string]string{
+	"hmac-md5": "hmac-md5.sig-alg.reg.int.", "hmac-sha1": "hmac-sha1.", "hmac-sha224": "hmac-sha224.",
+	"hmac-sha256": "hmac-sha256.", "hmac-sha384": "hmac-sha384.", "hmac-sha512": "hmac-sha512.",
+}
+
+// algorithms returns the names of the algorithms as people write them, sorted.
+func algorithms() []string { return slices.Sorted(maps.Keys(algorithmNames)) }
+
+// canonicalAlgorithm returns the name that an algorithm has in DNS messages, or "" if there is no such algorithm.
+func canonicalAlgorithm(name string) string { return algorithmNames[name] }
+
+// maxShownName limits the characters of a name that an error repeats.
+const maxShownName = 60
 
 // keyAlgorithms maps the algorithm numbers of KEY records that hold TSIG keys, as BIND's tools number them.
 var keyAlgorithms = map[string]string{
 	"157": "hmac-md5", "161": "hmac-sha1", "162": "hmac-sha224", "163": "hmac-sha256", "164": "hmac-sha384", "165": "hmac-sha512",
 }
 
-// SecretIn returns the secret that a file or variable holds, as the configuration reads one (rota.SecretValue).
-func SecretIn(raw []byte) (string, error) {
-	text, err := wholeText(raw)
-	if err != nil {
-		return "", err
-	}
-	value, _, problem := rota.SecretValue(string(text))
-	if problem != "" {
-		return "", errors.New(problem)
-	}
-	return value, nil
-}
-
-// wholeText returns a text without a byte order mark.
-func wholeText(raw []byte) ([]byte, error) {
-	if isUTF16(raw) {
-		return nil, errors.New("is UTF-16; save it as UTF-8")
-	}
-	return bytes.TrimPrefix(raw, []byte("\ufeff")), nil
-}
-
-// isUTF16 reports whether a text of ASCII characters was saved as UTF-16. A secret of random bytes may begin like one, but does not go on so.
-func isUTF16(raw []byte) bool {
-	high := 1
-	switch {
-	case len(raw)%2 != 0:
-		return false
-	case bytes.HasPrefix(raw, []byte("\xfe\xff")):
-		high = 0
-	case !bytes.HasPrefix(raw, []byte("\xff\xfe")):
-		return false
-	}
-	for i := 2 + high; i < len(raw); i += 2 {
-		if raw[i] != 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // pickKey returns the key that a text holds: key blocks as in BIND's named.conf, a KEY line, the keys of a configuration of Knot or NSD, a line
 // as for knsupdate or from pdnsutil, or, unless whole is set, a secret alone. Among
-// several keys it takes the one of that name. No error repeats a secret.
-func pickKey(text, name string, whole bool) (keyText, error) {
+// several keys it takes the one whose name is wanted. No error repeats a secret.
+func pickKey(text string, whole bool, wanted func(name string) bool) (keyText, error) {
 	if !strings.Contains(text, "\n") {
 		text = strings.ReplaceAll(text, "\r", "\n") // lines as old Macs ended them: a comment would reach to the end of the text
 	}
@@ -100,18 +76,14 @@ func pickKey(text, name string, whole bool) (keyText, error) {
 	case len(keys) > 1:
 		var names []string
 		for _, k := range keys {
-			names = append(names, short(k.name))
+			names = append(names, shown(k.name))
 		}
-		wanted, _ := parseName(name)
-		keys = slices.DeleteFunc(keys, func(k keyText) bool {
-			n, err := parseName(k.name)
-			return err != nil || n != wanted
-		})
+		keys = slices.DeleteFunc(keys, func(k keyText) bool { return !wanted(k.name) })
 		switch {
 		case len(keys) == 0:
-			return keyText{}, fmt.Errorf("holds several keys (%s): say which one is meant by its name, or give it a file of its own", short(strings.Join(names, ", ")))
+			return keyText{}, fmt.Errorf("holds several keys (%s): say which one is meant by its name, or give it a file of its own", shown(strings.Join(names, ", ")))
 		case len(keys) > 1:
-			return keyText{}, fmt.Errorf("holds several keys named %s: leave only the one that is in use", short(keys[0].name))
+			return keyText{}, fmt.Errorf("holds several keys named %s: leave only the one that is in use", shown(keys[0].name))
 		}
 	}
 	k := keys[0]
@@ -119,10 +91,12 @@ func pickKey(text, name string, whole bool) (keyText, error) {
 	case k.secret == "":
 		return k, errors.New("holds a key block without secret")
 	case algorithmNames[k.algorithm] == "":
-		return k, fmt.Errorf("holds a key of algorithm %q: want %s", short(k.algorithm), oneOf(algorithms()))
+		return k, fmt.Errorf("holds a key of algorithm %q: want %s", shown(k.algorithm), humanize.OneOf(algorithms()))
 	}
 	return k, nil
 }
+
+func shown(name string) string { return humanize.Shorten(name, maxShownName) }
 
 // keyLines returns the TSIG keys among KEY records, each on one line as BIND's tools write them.
 func keyLines(text string) []keyText {
@@ -294,7 +268,7 @@ func keyBlocks(text string) ([]keyText, error) {
 			return nil, l.err
 		}
 		if err != nil {
-			return nil, fmt.Errorf("holds key %s, %w", short(name.text), err)
+			return nil, fmt.Errorf("holds key %s, %w", shown(name.text), err)
 		}
 		out = append(out, k)
 	}

@@ -59,10 +59,12 @@ var keyTexts = []struct {
 	{"an open quote", "key d { algorithm hmac-sha512; secret \"YQ==; };", "", false, `quote " without its end`},
 }
 
+func isMine(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), "mine") }
+
 func TestKeyTexts(t *testing.T) {
 	checkconf, missing := exec.LookPath("named-checkconf")
 	for _, c := range keyTexts {
-		k, err := pickKey(c.text, "mine", true)
+		k, err := pickKey(c.text, true, isMine)
 		got := k.name + " " + k.algorithm + " " + strings.TrimSpace(k.secret)
 		if c.trouble == "" && (err != nil || got != c.want) {
 			t.Errorf("%s: got %s, %v; want %s", c.name, got, err, c.want)
@@ -86,7 +88,7 @@ func TestKeyTexts(t *testing.T) {
 
 func TestSecretAloneOfAKey(t *testing.T) {
 	for text, want := range map[string]string{"YXNlY3JldA==": "", "YXNlY3JldGFz\nZWNyZXQ=": "", "ddns YXNlY3JldA==": "several words"} {
-		if k, err := pickKey(text, "mine", false); want == "" && (err != nil || k.secret != text) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if k, err := pickKey(text, false, isMine); want == "" && (err != nil || k.secret != text) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
@@ -110,11 +112,11 @@ func FuzzKeyText(f *testing.F) {
 		f.Add(c.text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if k, err := pickKey(text, "mine", false); err == nil && k.secret == "" && text != "" {
+		if k, err := pickKey(text, false, isMine); err == nil && k.secret == "" && text != "" {
 			t.Errorf("a key without secret is accepted: %q", text)
 		}
 		line := strings.NewReplacer("\n", " ", "*/", "* /").Replace(text)
-		k, err := pickKey("/*"+line+" */ key d { // "+line+"\n secret \"bmV3\"; # "+line+"\n algorithm hmac-sha512; };", "", true)
+		k, err := pickKey("/*"+line+" */ key d { // "+line+"\n secret \"bmV3\"; # "+line+"\n algorithm hmac-sha512; };", true, isMine)
 		if want := (keyText{"d", "hmac-sha512", "bmV3"}); err != nil || k != want {
 			t.Errorf("got %v, %v beside %q", k, err, line)
 		}

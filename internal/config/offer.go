@@ -72,7 +72,7 @@ func (b *serviceBuilder) offer(root *node, c *Config) {
 		}
 		c.Offer, b.checks.offered = o, o.Checks
 		used := &node{kind: isList, items: nonNil(n, root.get("checks"), root.get("defaults"), root.get("safety"))}
-		c.Spec.Offer = fmt.Sprintf("%x", sha256.Sum256([]byte(jsonOf(used))))
+		c.Spec.Offer = fmt.Sprintf("%x", sha256.Sum256([]byte(used.json())))
 	}
 }
 

@@ -1,34 +1,52 @@
 package config
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"hash/crc32"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
-// part is some services that stand one after the other in a file. Each part is parsed and built alone, so that the tree of a large file is never in memory
-// as a whole, and so that a Reader can use again what it made of a part.
-type part struct {
+// textPart is some services that stand one after the other in a file. Each part is parsed and built alone, so that the tree of a large file is never in memory
+// as a whole, and so that a reload can use again what was made of a part.
+type textPart struct {
 	src    *source
 	lines  lineRange
-	indent int // of the names of services
-	text   string
+	indent int    // of the names of services
+	text   string // empty: see entries
 
 	entries []entry // instead of text, if the services were parsed with the rest of their file
-
-	key     partKey
-	last    *outcome // of the last reading; nil: there is none that can be used again
-	outcome *outcome
-	named   map[namedCheck]rota.Use // see scope.justNamed
 }
+
+// firstLine returns the number of the line at which text begins.
+func (p *textPart) firstLine() int { return p.lines.first }
 
 // lineRange is the lines of a file from first to last. The zero value is none.
 type lineRange struct{ first, last int }
 
 func (r lineRange) has(line int) bool { return line >= r.first && line <= r.last }
+
+// allParts returns the services of all files that were parsed, in their order.
+func (p *parser) allParts() []textPart { return p.parts }
+
+// digestAroundParts returns a digest of all files that were read, without their parts. A file that has nothing but
+// services does not count.
+func (p *parser) digestAroundParts() digest {
+	h := sha256.New()
+	for _, path := range p.in.paths() {
+		sum, split := p.around[path]
+		if !split {
+			whole := p.in.digest(path)
+			sum = whole[:]
+		}
+		if sum != nil {
+			fmt.Fprintf(h, "%q %x\n", path, sum)
+		}
+	}
+	return digest(h.Sum(nil))
+}
 
 // split parses a YAML file without what stands below its line "services:", and notes that as parts. It returns nil if the file has no such line, or if other
 // lines could mean something else without it.
@@ -36,12 +54,12 @@ func (r lineRange) has(line int) bool { return line >= r.first && line <= r.last
 // A part begins only where a line is indented like the first service and begins with a letter, a digit or an underscore. There YAML ends whatever began
 // above, unless it is a quoted text or brackets. With these open, the text before such a line cannot be parsed alone. Anchors and merge keys are the only
 // other way in which services depend on the lines around them, and parse refuses them.
-func (l *loader) split(src *source) *node {
+func (p *parser) split(src *source) *node {
 	key := 1
 	for key <= len(src.lines) && !isServicesKey(src.line(key)) {
 		key++
 	}
-	var parts []part
+	var parts []textPart
 	first, end := 0, key+1 // lines: of the first service, and behind the last one
 	for ; end <= len(src.lines); end++ {
 		line := src.line(end)
@@ -58,10 +76,10 @@ func (l *loader) split(src *source) *node {
 		}
 		if len(parts) == 0 {
 			first = end
-			parts = append(parts, part{src: src, lines: lineRange{first: key + 1}, indent: indent})
+			parts = append(parts, textPart{src: src, lines: lineRange{first: key + 1}, indent: indent})
 		} else if indent == parts[0].indent && isWordByte(text[0]) {
-			if crc32.ChecksumIEEE([]byte(text))%l.o.perPart == 0 {
-				parts = append(parts, part{src: src, lines: lineRange{first: end}, indent: indent})
+			if crc32.ChecksumIEEE([]byte(text))%p.o.perPart == 0 {
+				parts = append(parts, textPart{src: src, lines: lineRange{first: end}, indent: indent})
 			}
 		}
 	}
@@ -89,21 +107,21 @@ func (l *loader) split(src *source) *node {
 	}
 	src.services = lineRange{key + 1, end - 1}
 	for i := range parts {
-		p, to := &parts[i], len(src.text)-len(rest)
-		if p.lines.last = end - 1; i+1 < len(parts) {
-			p.lines.last = parts[i+1].lines.first - 1
-			to = int(src.lines[p.lines.last])
+		part, to := &parts[i], len(src.text)-len(rest)
+		if part.lines.last = end - 1; i+1 < len(parts) {
+			part.lines.last = parts[i+1].lines.first - 1
+			to = int(src.lines[part.lines.last])
 		}
-		p.text = src.text[src.lines[p.lines.first-1]:to]
+		part.text = src.text[src.lines[part.lines.first-1]:to]
 	}
-	l.parts = append(l.parts, parts...)
+	p.parts = append(p.parts, parts...)
 	if onlyComments(src.text[:src.lines[key-1]]) && onlyComments(rest) {
-		l.around[src.name] = nil
+		p.around[src.name] = nil
 	} else {
 		sum := digestOf(src.text[:begin] + "\x00" + rest)
-		l.around[src.name] = sum[:]
+		p.around[src.name] = sum[:]
 	}
-	return l.yamlNode(src, root, nil)
+	return p.yamlNode(src, root, nil)
 }
 
 // isServicesKey reports whether a line has the key services and no value.
@@ -140,8 +158,9 @@ func moveLines(y *yaml.Node, first, n int) {
 	}
 }
 
-// parse returns the services of a part, or nil if they cannot be parsed without the rest of the file.
-func (p *part) parse() *yaml.Node {
+// parse returns the services of a part, or nil if they cannot be parsed without the rest of the file. It needs only the
+// text, so it may run in another goroutine than the parser.
+func (p *textPart) parse() *yaml.Node {
 	root := parseMap("services:\n" + p.text)
 	if root == nil || len(root.Content) != 2 {
 		return nil
@@ -172,9 +191,9 @@ func hasAnchor(y *yaml.Node) bool {
 }
 
 // takeServices moves the services of a file that was parsed as a whole into a part.
-func (l *loader) takeServices(root *node) {
+func (p *parser) takeServices(root *node) {
 	if s := root.child("services"); s != nil && len(s.keys) > 0 {
-		l.parts = append(l.parts, part{src: s.at.src, entries: s.keys})
+		p.parts = append(p.parts, textPart{src: s.at.src, entries: s.keys})
 		s.keys = nil
 	}
 }

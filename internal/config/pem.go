@@ -44,7 +44,7 @@ func checkKeyPair(in *input, cert, key *node, private bool) {
 	if cert == nil || key == nil {
 		return
 	}
-	certFile, keyFile := within(cert.at.src, cert.text), in.o.secretFile(within(key.at.src, key.text))
+	certFile, keyFile := cert.at.path(cert.text), in.o.secretFile(key.at.path(key.text))
 	certPEM, _, err1 := readPEM(in, certFile)
 	keyPEM, others, err2 := readPEM(in, keyFile)
 	if err1 != nil {
@@ -72,7 +72,7 @@ func checkAuthority(in *input, n *node) {
 	if n == nil {
 		return
 	}
-	path := within(n.at.src, n.text)
+	path := n.at.path(n.text)
 	text, _, err := readPEM(in, path)
 	switch {
 	case err != nil:

@@ -33,11 +33,11 @@ func newPositions(root *node) *Positions {
 }
 
 // Of returns the position of a key, such as "cluster", "election", if it is written. Without a path, it is the beginning of the first file.
-func (p *Positions) Of(path ...string) Position { return p.root.find(path) }
+func (p *Positions) Of(path ...string) Position { return positionOf(p.root, path) }
 
 // OfService is Of for a key of a service, or else for the key of defaults or safety that it inherits. Without a path, it is the name of the service.
 func (p *Positions) OfService(n rota.Name, path ...string) Position {
-	own := p.services[n].find(path)
+	own := positionOf(p.services[n], path)
 	switch {
 	case len(path) == 0:
 		return own
@@ -47,7 +47,7 @@ func (p *Positions) OfService(n rota.Name, path ...string) Position {
 	return cmp.Or(own, p.Of(append([]string{"defaults"}, path...)...))
 }
 
-func (e entry) find(path []string) Position {
+func positionOf(e entry, path []string) Position {
 	if e.value == nil {
 		return Position{}
 	}
@@ -56,7 +56,7 @@ func (e entry) find(path []string) Position {
 	}
 	for _, inner := range e.value.keys {
 		if inner.key == path[0] {
-			return inner.find(path[1:])
+			return positionOf(inner, path[1:])
 		}
 	}
 	return Position{}

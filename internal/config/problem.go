@@ -102,15 +102,6 @@ func (e *Errors) Error() string {
 	return b.String()
 }
 
-// maxProblems bounds how many problems are listed.
-const maxProblems = 200
-
-// maxSuggested bounds how many names a hint lists.
-const maxSuggested = 20
-
-// MaxWarnings bounds how many warnings are kept. They are counted before they are shown: a template that warns does so for each of its services.
-const MaxWarnings = 10_000
-
 // maskedKey is a key whose value may be a secret, up to the value.
 const maskedKey = `(?i)(["']?\b(?:secret|token|password|passwd|authorization|cookie)["']?\s*`
 
@@ -119,16 +110,16 @@ var masks = []struct {
 	re   *regexp.Regexp
 	with string
 }{
-	{regexp.MustCompile(maskedKey + `:\s*")(?:[^"\\]|\\.)*\\?("?)`), "${1}" + hidden + "${2}"},
-	{regexp.MustCompile(maskedKey + `:\s*')(?:[^']|'')*('?)`), "${1}" + hidden + "${2}"},
+	{regexp.MustCompile(maskedKey + `:\s*")(?:[^"\\]|\\.)*\\?("?)`), "${1}" + rota.Hidden + "${2}"},
+	{regexp.MustCompile(maskedKey + `:\s*')(?:[^']|'')*('?)`), "${1}" + rota.Hidden + "${2}"},
 	// key: value, but not key: {file: …} or an anchor, alias or variable
-	{regexp.MustCompile(maskedKey + `:\s*)[^\s{\[&*|>$"'](?:[^,}]|,\S)*`), "${1}" + hidden},
+	{regexp.MustCompile(maskedKey + `:\s*)[^\s{\[&*|>$"'](?:[^,}]|,\S)*`), "${1}" + rota.Hidden},
 	// key=value, in a URL and elsewhere
-	{regexp.MustCompile(maskedKey + `=\s*)[^\s"'&,}][^"'&,}]*`), "${1}" + hidden},
+	{regexp.MustCompile(maskedKey + `=\s*)[^\s"'&,}][^"'&,}]*`), "${1}" + rota.Hidden},
 	// user:password@ in a URL. A password that is not escaped may hold what ends a name elsewhere, such as / and @.
-	{regexp.MustCompile(`("[\w+.-]+://)(?:[^"\\]|\\.)*@`), "${1}" + hidden + "@"},
-	{regexp.MustCompile(`('[\w+.-]+://)[^']*@`), "${1}" + hidden + "@"},
-	{regexp.MustCompile(`(://)(?:[^/\s"'@]+|[^/\s"'@:]*:[^\s"']*)@`), "${1}" + hidden + "@"},
+	{regexp.MustCompile(`("[\w+.-]+://)(?:[^"\\]|\\.)*@`), "${1}" + rota.Hidden + "@"},
+	{regexp.MustCompile(`('[\w+.-]+://)[^']*@`), "${1}" + rota.Hidden + "@"},
+	{regexp.MustCompile(`(://)(?:[^/\s"'@]+|[^/\s"'@:]*:[^\s"']*)@`), "${1}" + rota.Hidden + "@"},
 }
 
 var (
@@ -158,7 +149,7 @@ func mask(line string) string {
 		if reference.MatchString(s) {
 			return s
 		}
-		return s[:len("?key=")] + hidden
+		return s[:len("?key=")] + rota.Hidden
 	})
 }
 
@@ -171,52 +162,4 @@ func masked(line string, column int, hide func(string) string) (string, int) {
 		}
 	}
 	return out, column
-}
-
-// closest returns the word that was probably meant, or "".
-func closest(word string, words []string) string {
-	best, distance := "", 1+max(1, utf8.RuneCountInString(word)/3)
-	for _, w := range slices.Sorted(slices.Values(words)) {
-		if d := editDistance(strings.ToLower(word), strings.ToLower(w), distance); d < distance {
-			best, distance = w, d
-		}
-	}
-	return best
-}
-
-// didYouMean is the hint that names the closest word, or "".
-func didYouMean(word string, words []string) string {
-	if w := closest(word, words); w != "" {
-		return fmt.Sprintf("did you mean %q?", w)
-	}
-	return ""
-}
-
-// editDistance counts insertions, deletions, replacements and swaps of neighbours; it gives up at limit.
-func editDistance(a, b string, limit int) int {
-	x, y := []rune(a), []rune(b)
-	if d := len(x) - len(y); d >= limit || -d >= limit {
-		return limit
-	}
-	var before, prev []int
-	row := make([]int, len(y)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(x); i++ {
-		before, prev = prev, row
-		row = make([]int, len(y)+1)
-		row[0] = i
-		for j := 1; j <= len(y); j++ {
-			cost := 1
-			if x[i-1] == y[j-1] {
-				cost = 0
-			}
-			row[j] = min(prev[j]+1, row[j-1]+1, prev[j-1]+cost)
-			if i > 1 && j > 1 && x[i-1] == y[j-2] && x[i-2] == y[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-	}
-	return row[len(y)]
 }

@@ -31,14 +31,14 @@ type publisherBuilder struct {
 
 // all returns the publishers that are in use, and the others, sorted by name. It judges the others too, but warns of nothing in them.
 func (b *publisherBuilder) all() (inUse, idle []Publisher) {
-	warnings := len(b.warnings)
-	for _, name := range sortedKeys(b.defined) {
-		e := b.defined[name]
-		if b.inUse[name] == nil && kindOfPublisher(b.o.Publishers, textOr(e.value.get("type"), "")).New != nil {
-			idle = append(idle, b.readPublisher(e).Publisher)
+	b.withoutWarnings(func() {
+		for _, name := range sortedKeys(b.defined) {
+			e := b.defined[name]
+			if b.inUse[name] == nil && kindOfPublisher(b.o.Publishers, textOr(e.value.get("type"), "")).New != nil {
+				idle = append(idle, b.readPublisher(e).Publisher)
+			}
 		}
-	}
-	b.warnings = b.warnings[:warnings]
+	})
 	for _, name := range sortedKeys(b.inUse) {
 		inUse = append(inUse, b.inUse[name].Publisher)
 	}

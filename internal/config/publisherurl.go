@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // publisherURL makes a publisher of TYPE://SERVER[:PORT][,SERVER…]/[ZONE][?key=KEY&…], where KEY is file:PATH, env:NAME, credential:NAME or the
@@ -25,7 +26,7 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 		if k.New != nil {
 			hint = fmt.Sprintf("define one under publish: {NAME: {type: %s, …}} and write its name here", k.Type)
 		}
-		b.fail(n.at, hint, "publish URL: %q is none of the schemes: want %s://SERVER/ZONE?key=…", short(scheme), oneOf(schemes))
+		b.fail(n.at, hint, "publish URL: %q is none of the schemes: want %s://SERVER/ZONE?key=…", short(scheme), humanize.OneOf(schemes))
 		return nil
 	}
 	rest, query, _ := strings.Cut(rest, "?")
@@ -79,8 +80,8 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 			case "key":
 				key = value
 			case "algorithm":
-				if algorithm = value; algorithmNames[value] == "" {
-					refuse(didYouMean(value, algorithms()), "algorithm %q: want %s", short(value), oneOf(algorithms()))
+				if algorithm = value; canonicalAlgorithm(value) == "" {
+					refuse(didYouMean(value, algorithms()), "algorithm %q: want %s", short(value), humanize.OneOf(algorithms()))
 				}
 			case "name":
 				keyName = value
@@ -104,7 +105,7 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 					continue
 				}
 				if words := keys.words(name); !slices.Contains(words, value) {
-					refuse(didYouMean(value, words), "%s %q: want %s", name, short(value), oneOf(words))
+					refuse(didYouMean(value, words), "%s %q: want %s", name, short(value), humanize.OneOf(words))
 				}
 				given.keys = append(given.keys, entry{name, n.at, &node{at: n.at, kind: isScalar, text: value}})
 			}

@@ -21,8 +21,8 @@ import (
 
 // readWhole reads a configuration in one piece, without parts.
 func readWhole(name string, text []byte, o Options) (*Config, error) {
-	return newLoader(o).load(name, func(l *loader) (string, error) {
-		l.saw(name, string(text))
+	return newBuilder(o, nil).load(name, func(in *input) (string, error) {
+		in.record(name, string(text))
 		return string(text), nil
 	})
 }

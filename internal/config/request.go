@@ -30,7 +30,7 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 		return nil, nil, err
 	}
 	body := r.parse(q.Body)
-	if body == nil && q.Endpoint == "" && len(r.problems) == 0 { // jq prints null for a missing key, which must not remove all checks
+	if body == nil && q.Endpoint == "" && !r.failed() { // jq prints null for a missing key, which must not remove all checks
 		r.fail(place{}, "send the keys of the service, as in the configuration", "it is empty")
 	}
 	if body.has("services") {
@@ -52,7 +52,7 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 	if err == nil && was != nil && q.Endpoint == "" {
 		r.warnRemoved(was, next)
 	}
-	return next, r.sentences(r.warnings), err
+	return next, sentences(r.allWarnings()), err
 }
 
 // warnRemoved names the endpoints that a new definition lacks, because somebody else may have added them.

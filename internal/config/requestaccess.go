@@ -101,7 +101,7 @@ func (r *request) isPrivateName(name string) bool {
 	case def == nil:
 		return false
 	case def.kind == isScalar:
-		c, err := r.l.checkFormat.parseURL(def.text)
+		c, err := r.b.checks.format.parseURL(def.text)
 		return err != nil || def.varied || r.c.isPrivate(&c)
 	}
 	private := func(e entry) bool { return accessOf(anyCheckKeys, e.key) != allowed || isReference(e.value) }

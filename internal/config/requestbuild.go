@@ -15,7 +15,7 @@ import (
 // request builds what was added to one name, with the builders of the file.
 type request struct {
 	*input
-	l          *loader
+	parser     *parser
 	c          *Config
 	b          *serviceBuilder
 	name       rota.Name
@@ -38,8 +38,7 @@ func (c *Config) newRequest(name rota.Name, was *rota.Added, configured *rota.Se
 		Publishers: file.o.Publishers, Receivers: file.o.Receivers, HostName: c.Node.Name, NoSecrets: true, Runs: true,
 		Env: func(string) (string, bool) { return "", false },
 	})
-	l := &loader{input: in, checkFormat: file.checks.format, budget: maxConfig, aliased: maxAliased, literal: true}
-	return &request{in, l, c, file.with(in), name, was, configured}, nil
+	return &request{in, in.newParser(parserOptions{}), c, file.with(in), name, was, configured}, nil
 }
 
 // parse reads the body of a request. It returns nil after a problem, and for a body without a value.
@@ -48,20 +47,20 @@ func (r *request) parse(body []byte) *node {
 		r.fail(place{}, "", "the request has more than %d KiB", rota.MaxAddedText>>10)
 		return nil
 	}
-	src, ok := r.clean(requestFile, string(body), &r.l.budget)
-	if !ok || onlyComments(src.text) || strings.TrimSpace(src.text) == "null" {
+	src, ok := r.clean(requestFile, string(body), maxConfig)
+	if !ok || src.isEmpty() || strings.TrimSpace(src.text) == "null" {
 		return nil
 	}
-	n := r.l.tree(src)
-	if r.l.inserted+maxAliased-r.l.aliased > rota.MaxAddedText {
+	n := r.parser.tree(src)
+	if r.parser.expansion() > rota.MaxAddedText {
 		r.fail(place{}, "", "the aliases of the request bring more than %d KiB", rota.MaxAddedText>>10)
 	}
 	return n
 }
 
 // sentences describes the first problems. It shows nothing of the configuration file.
-func (r *request) sentences(problems []Problem) (out []string) {
-	for _, p := range r.sorted(problems)[:min(len(problems), maxSuggested)] {
+func sentences(problems []Problem) (out []string) {
+	for _, p := range problems[:min(len(problems), maxSuggested)] {
 		if p.File != requestFile {
 			p.File, p.Line = "", 0
 		}
@@ -72,10 +71,10 @@ func (r *request) sentences(problems []Problem) (out []string) {
 
 // refusal returns the problems so far as an error of this kind, or nil.
 func (r *request) refusal(kind error) error {
-	if len(r.problems) == 0 {
+	if !r.failed() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", kind, strings.Join(r.sentences(r.problems), "; "))
+	return fmt.Errorf("%w: %s", kind, strings.Join(sentences(r.allErrors()), "; "))
 }
 
 // define checks and builds a service. For one of the file, n has only endpoints.
@@ -83,7 +82,7 @@ func (r *request) define(n *node) (*rota.Added, error) {
 	if written(n.get("endpoints")) > rota.MaxAddedEndpoints {
 		return nil, fmt.Errorf("%w: the API adds at most %d endpoints to a service", rota.ErrAddedLimit, rota.MaxAddedEndpoints)
 	}
-	service().check(&examiner{l: r.l}, n, fmt.Sprintf("service %q", r.name.Short()))
+	service().check(&examiner{input: r.input, checks: r.b.checks.format}, n, fmt.Sprintf("service %q", r.name.Short()))
 	if err := r.refusal(rota.ErrBadService); err != nil {
 		return nil, err
 	}
@@ -96,7 +95,7 @@ func (r *request) define(n *node) (*rota.Added, error) {
 		r.inherit(n)
 	}
 	v := r.b.service(r.name, entry{value: n}, true)
-	if len(r.problems) == 0 {
+	if !r.failed() {
 		r.crossCheck(&v)
 	}
 	if err := r.refusal(rota.ErrBadService); err != nil {
@@ -129,7 +128,8 @@ func (r *request) define(n *node) (*rota.Added, error) {
 func (r *request) definition(n *node) (d rota.Definition) {
 	was := cmp.Or(r.was, &rota.Added{})
 	if r.configured == nil {
-		d.Settings = jsonOf(&node{kind: isMap, keys: slices.DeleteFunc(slices.Clone(n.keys), func(e entry) bool { return e.key == "endpoints" })})
+		keys := slices.DeleteFunc(slices.Clone(n.keys), func(e entry) bool { return e.key == "endpoints" })
+		d.Settings = (&node{kind: isMap, keys: keys}).json()
 	}
 	d.Size = 2 * len(d.Settings) // as text, and built
 	stamps := map[string]rota.Stamp{}
@@ -140,7 +140,7 @@ func (r *request) definition(n *node) (d rota.Definition) {
 		if address := e.get("address"); address != nil && len(e.keys) == 1 { // both forms are the same endpoint
 			e = address
 		}
-		text := jsonOf(e)
+		text := e.json()
 		d.Endpoints, d.Size = append(d.Endpoints, rota.AddedEndpoint{Key: r.keyOf(e), Text: text, Stamp: stamps[text]}), d.Size+len(text)
 	}
 	if d.Settings == was.Settings && slices.Equal(d.Endpoints, was.Endpoints) {
@@ -152,7 +152,7 @@ func (r *request) definition(n *node) (d rota.Definition) {
 // inherit prepares the building of endpoints for a service of the file, so that the rules see all its settings and endpoints.
 func (r *request) inherit(n *node) {
 	v := asConfigured(r.configured)
-	settings := r.l.yamlNode(nil, (*yaml.Node)(mapOf().write(serviceKeys, &v)), nil)
+	settings := r.parser.fromYAML(nil, (*yaml.Node)(mapOf().write(serviceKeys, &v)))
 	n.addMissing(slices.DeleteFunc(settings.keys, func(e entry) bool { return e.key == "safety" }))
 	v.Endpoints, v.ByName, v.Publish, v.Records = slices.Clip(v.Endpoints), slices.Clip(v.ByName), nil, nil
 	r.b.base = v

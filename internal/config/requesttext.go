@@ -8,45 +8,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// jsonOf writes a tree as JSON with sorted keys, so that the layout of a request does not count.
-func jsonOf(n *node) string {
-	text, _ := json.Marshal(n.plain()) // it has only texts and valid literals
-	return string(text)
-}
-
-func (n *node) plain() any {
-	switch {
-	case n.kind == isNull:
-		return nil
-	case n.kind == isMap:
-		out := map[string]any{}
-		for _, e := range n.keys {
-			out[e.key] = e.value.plain()
-		}
-		return out
-	case n.kind == isList:
-		out := []any{}
-		for _, item := range n.items {
-			out = append(out, item.plain())
-		}
-		return out
-	case !n.quoted && json.Valid([]byte(n.text)):
-		return json.RawMessage(n.text)
-	}
-	return n.text
-}
-
-// storedTree reads what jsonOf wrote. Its nodes have no place, since nobody sees that text.
-func storedTree(text string) *node {
-	l := &loader{input: &input{report: &report{said: map[Problem]bool{}}}, literal: true}
-	n := l.json(newSource("", text), false)
-	if n == nil {
-		return &node{kind: isMap}
-	}
-	n.walk(func(n *node) { n.at = place{} })
-	return n
-}
-
 // treeOf returns a definition as a service of the configuration. a may be nil.
 func treeOf(a *rota.Added) *node {
 	n, endpoints := &node{kind: isMap}, &node{kind: isList}
@@ -58,16 +19,6 @@ func treeOf(a *rota.Added) *node {
 	}
 	n.addMissing([]entry{{key: "endpoints", value: endpoints}})
 	return n
-}
-
-func (n *node) walk(visit func(*node)) {
-	visit(n)
-	for _, item := range n.items {
-		item.walk(visit)
-	}
-	for _, e := range n.keys {
-		e.value.walk(visit)
-	}
 }
 
 // DefinitionOf returns a service, or one of its endpoints, as requests have written it. What looks like a secret is hidden.
@@ -97,5 +48,5 @@ func DefinitionOf(a *rota.Added, endpoint string) json.RawMessage {
 			}
 		}
 	})
-	return json.RawMessage(jsonOf(n))
+	return json.RawMessage(n.json())
 }

@@ -35,6 +35,9 @@ func headerTokenProblem(token Secret) (problem, hint string) {
 	return "", ""
 }
 
+// forAll is the bit of a file's mode by which everybody on the machine may read it.
+const forAll fs.FileMode = 0o004
+
 func (in *input) warnWorldReadable(at place, path string) {
 	in.warn(at, "chmod o-r", "%s can be read by everybody on this machine", path)
 }
@@ -115,7 +118,7 @@ func (in *input) readSource(at place, what, form, name string, limit int) (sourc
 	c := sourceText{from: form + ":" + name}
 	switch form {
 	case "file":
-		c.path = within(at.src, name)
+		c.path = at.path(name)
 		c.from = "file:" + c.path
 	case "credential":
 		var ok bool
@@ -174,7 +177,47 @@ func ReadPlace(p rota.SecretSource, o Options) ([]byte, error) {
 	in := newInput(o)
 	c, ok := in.readSource(place{}, form, form, name, maxPEM)
 	if !ok {
-		return nil, errors.New(in.problems[0].Message)
+		return nil, errors.New(in.allErrors()[0].Message)
 	}
 	return c.whole, nil
+}
+
+// SecretIn returns the secret that a file or variable holds, as the configuration reads one (rota.SecretValue).
+func SecretIn(raw []byte) (string, error) {
+	text, err := wholeText(raw)
+	if err != nil {
+		return "", err
+	}
+	value, _, problem := rota.SecretValue(string(text))
+	if problem != "" {
+		return "", errors.New(problem)
+	}
+	return value, nil
+}
+
+// wholeText returns a text without a byte order mark.
+func wholeText(raw []byte) ([]byte, error) {
+	if isUTF16(raw) {
+		return nil, errors.New("is UTF-16; save it as UTF-8")
+	}
+	return bytes.TrimPrefix(raw, []byte("\ufeff")), nil
+}
+
+// isUTF16 reports whether a text of ASCII characters was saved as UTF-16. A secret of random bytes may begin like one, but does not go on so.
+func isUTF16(raw []byte) bool {
+	high := 1
+	switch {
+	case len(raw)%2 != 0:
+		return false
+	case bytes.HasPrefix(raw, []byte("\xfe\xff")):
+		high = 0
+	case !bytes.HasPrefix(raw, []byte("\xff\xfe")):
+		return false
+	}
+	for i := 2 + high; i < len(raw); i += 2 {
+		if raw[i] != 0 {
+			return false
+		}
+	}
+	return true
 }

@@ -131,14 +131,6 @@ func (b *serviceBuilder) common(v *rota.Service, n *node, what string, at place)
 	}
 }
 
-// placeOr returns where n stands, or def when there is no n.
-func (n *node) placeOr(def place) place {
-	if n == nil {
-		return def
-	}
-	return n.at
-}
-
 // publish finds out who publishes a service.
 func (b *serviceBuilder) publish(v *rota.Service, e entry, named bool) {
 	zone, inside := b.zones.holding(v.Name)

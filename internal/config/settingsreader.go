@@ -30,7 +30,7 @@ func (r *settingsReader) bool(key string) bool { return boolOr(r.n.get(key), fal
 
 func (r *settingsReader) path(key string) string {
 	if v := r.n.get(key); v != nil {
-		return within(v.at.src, v.text)
+		return v.at.path(v.text)
 	}
 	return ""
 }

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// shape describes what a value may be. One tree of shapes is the format: the loader holds values against it, and the JSON
+// shape describes what a value may be. One tree of shapes is the format: an examiner holds values against it, and the JSON
 // Schema is written from it.
 type shape interface {
 	// check notes what is wrong with n and marks it bad. what names n in messages.
@@ -178,7 +178,8 @@ func wants(s shape) string {
 
 // examiner holds a tree against the format.
 type examiner struct {
-	l      *loader
+	*input
+	checks *checkFormat
 	format shape  // of the whole file; nil: it is a configuration
 	hint   string // of the field whose value is checked
 }
@@ -186,7 +187,7 @@ type examiner struct {
 // refuse notes that n is wrong.
 func (x *examiner) refuse(n *node, hint, format string, args ...any) {
 	n.bad = true
-	x.l.fail(n.at, hint, format, args...)
+	x.fail(n.at, hint, format, args...)
 }
 
 func (x *examiner) wrongKind(s shape, n *node, what string) {
@@ -229,7 +230,7 @@ func isSecret(s shape) bool {
 
 // hide keeps every text in n out of what is shown.
 func (x *examiner) hide(n *node) {
-	x.l.hideSecret(n.text)
+	x.hideSecret(n.text)
 	for _, item := range n.items {
 		x.hide(item)
 	}
@@ -285,7 +286,7 @@ func (s scalar) check(x *examiner, n *node, what string) {
 				hint = "write " + word
 			}
 		}
-		x.refuse(n, cmp.Or(x.hint, hint), "%s %q: want %s", what, short(n.text), oneOf(s.words))
+		x.refuse(n, cmp.Or(x.hint, hint), "%s %q: want %s", what, short(n.text), humanize.OneOf(s.words))
 		return
 	}
 	if s.parse != nil {
@@ -294,34 +295,19 @@ func (s scalar) check(x *examiner, n *node, what string) {
 		}
 	}
 	if s.parseCheck != nil {
-		if err := s.parseCheck(x.l.checkFormat, n.text); err != nil {
+		if err := s.parseCheck(x.checks, n.text); err != nil {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
 	}
 	if s.doubt != nil && !n.bad {
 		if warning, hint := s.doubt(n.text); warning != "" {
-			x.l.warn(n.at, hint, "%s: %s", what, warning)
+			x.warn(n.at, hint, "%s: %s", what, warning)
 		}
 	}
 }
 
 // short bounds what of a value is repeated in a message.
-func short(s string) string {
-	if utf8.RuneCountInString(s) <= 60 {
-		return s
-	}
-	return string([]rune(s)[:60]) + "…"
-}
-
-func oneOf(words []string) string {
-	switch len(words) {
-	case 1:
-		return words[0]
-	case 0:
-		return "nothing"
-	}
-	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
-}
+func short(s string) string { return humanize.Shorten(s, 60) }
 
 func (s list) check(x *examiner, n *node, what string) {
 	if n.kind != isList {
@@ -354,7 +340,7 @@ func (s dict) check(x *examiner, n *node, what string) {
 		if s.key != nil {
 			if err := s.key(e.key); err != nil {
 				e.value.bad = true
-				x.l.fail(e.at, "", "%v", err)
+				x.fail(e.at, "", "%v", err)
 			}
 		}
 	}
@@ -379,7 +365,9 @@ func checkFields(x *examiner, n *node, fields []field, what string) {
 			if keys == nil {
 				keys = missingKeys(n, fields)
 			}
-			x.l.fail(e.at, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.key), what)
+			if !x.onlyCounted() {
+				x.fail(e.at, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.key), what)
+			}
 			if j := slices.IndexFunc(fields, func(f field) bool { return f.key == closest(e.key, keys) }); j >= 0 && isSecret(fields[j].shape) {
 				x.hide(e.value)
 			}
@@ -387,7 +375,7 @@ func checkFields(x *examiner, n *node, fields []field, what string) {
 		}
 		f := &fields[i]
 		if f.shape == nil {
-			x.l.fail(e.at, f.hint, "unknown key %q in %s", e.key, what)
+			x.fail(e.at, f.hint, "unknown key %q in %s", e.key, what)
 			continue
 		}
 		name := e.key
@@ -409,7 +397,7 @@ func checkFields(x *examiner, n *node, fields []field, what string) {
 			if f.lack != "" {
 				lack = what + ": " + f.lack
 			}
-			x.l.fail(n.at, "", "%s", lack)
+			x.fail(n.at, "", "%s", lack)
 		}
 	}
 }
@@ -437,7 +425,7 @@ func (s variants) check(x *examiner, n *node, what string) {
 					hint = fmt.Sprintf("did you mean %q by %q?", s.tag, short(e.key))
 				}
 			}
-			x.l.fail(n.at, hint, "%s has no %s: want %s", what, s.tag, oneOf(s.words()))
+			x.fail(n.at, hint, "%s has no %s: want %s", what, s.tag, humanize.OneOf(s.words()))
 		}
 		s.known(x, n, what)
 		return
@@ -489,3 +477,6 @@ func missingKeys(n *node, fields []field) []string {
 	}
 	return keys
 }
+
+// ignored reports whether a key is one that nobody reads.
+func ignored(key string) bool { return strings.HasPrefix(key, "_") || strings.HasPrefix(key, "x-") }

@@ -75,7 +75,7 @@ func readSites(in *input, root *node, c *Config) *siteBuilder {
 		b.fail(n.at, "", "sites has %d entries: want at most %d", len(b.defined), maxSites)
 		return b
 	}
-	before := len(b.problems) + b.more
+	before := b.errorCount()
 	publishers := b.publishers(byName(root.child("publish")))
 	for _, name := range sortedKeys(b.defined) {
 		keys, s := b.defined[name].value, rota.Site{Name: name, Publishers: publishers[name]}
@@ -84,7 +84,7 @@ func readSites(in *input, root *node, c *Config) *siteBuilder {
 		b.vantages(&s, keys.get("vantages"), c)
 		c.Spec.Sites = append(c.Spec.Sites, s)
 	}
-	if n == nil || hasFault(n) || len(b.problems)+b.more > before {
+	if n == nil || hasFault(n) || b.errorCount() > before {
 		return b
 	}
 	var err error

@@ -308,7 +308,7 @@ func TestReaderFollowsFileOfSite(t *testing.T) {
 	}{{"GB", true}, {"GB", true}, {"", false}, {"192.0.2.0/24", false}, {"NA", true}} {
 		changed := i > 0 && files[lonNets] != step.text
 		files[lonNets] = step.text
-		if seen := newPoller(files).poll(last) != last.seen(); seen != changed {
+		if seen := watchSeesChange(t, files, last); seen != changed {
 			t.Errorf("%q: Watch sees a change: %v", step.text, seen)
 		}
 		got, err := r.Load()

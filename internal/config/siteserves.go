@@ -30,7 +30,7 @@ func (b *siteBuilder) serveFile(s *rota.Site, file *node) {
 	if b.entries > maxServed || b.budget < 0 { // reported before
 		return
 	}
-	path := within(file.at.src, file.text)
+	path := file.at.path(file.text)
 	text, _, err := b.open(path, maxServedText)
 	if err != nil {
 		b.fail(file.at, "", "site %q: %s: %v", s.Name, path, err)
@@ -40,12 +40,12 @@ func (b *siteBuilder) serveFile(s *rota.Site, file *node) {
 		b.fail(file.at, "remove comments, or merge networks", "the files of all sites together are larger than %d MiB, the limit", maxServedText>>20)
 		return
 	}
-	src, ok := b.clean(path, text, new(len(text)))
+	src, ok := b.clean(path, text, len(text))
 	if !ok {
 		return
 	}
 	before := b.entries
-	for line := 1; line <= len(src.lines) && b.entries <= maxServed; line++ {
+	for line := 1; line <= src.lineCount() && b.entries <= maxServed; line++ {
 		text, _, _ := strings.Cut(src.line(line), "#")
 		if entry := strings.TrimSpace(text); entry != "" {
 			column := utf8.RuneCountInString(text[:strings.Index(text, entry)]) + 1
@@ -92,7 +92,7 @@ func (b *siteBuilder) serveArea(s *rota.Site, n *node) error {
 	}
 	if continent := rota.ContinentOfCode(string(area)); continent != "" && !slices.Contains(s.Areas, area) {
 		message := fmt.Sprintf("site %q: %s is the country %s", s.Name, area, area.Describe())
-		b.notes = append(b.notes, n.at.problemWithoutLines(message, "for the continent write "+string(continent)))
+		b.note(n.at, "for the continent write "+string(continent), message)
 	}
 	s.Areas = append(s.Areas, area)
 	if area != rota.AreaDefault && b.firstArea == nil {

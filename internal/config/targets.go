@@ -21,7 +21,7 @@ var fileKeys = []field{
 		key: "path", doc: "Files in the form of Prometheus' file_sd; patterns as in include.", shape: list{of: required, single: true, least: 1, most: 100}, must: true,
 		bind: by(func(_ *scope, n *node, f *rota.FileSource) {
 			for _, p := range elements(n) {
-				f.Paths = append(f.Paths, patternWithin(p.at.src, p.text))
+				f.Paths = append(f.Paths, p.at.pattern(p.text))
 			}
 		}, func(f *rota.FileSource) any { return f.Paths }),
 	},
@@ -98,14 +98,13 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 	var paths []string
 	var errs []error
 	for _, p := range patterns {
-		m, err := match(all.o.filesystem, p)
-		all.sources.globs[p] = m
+		found, err := all.glob(p)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", p, err))
-		} else if len(m.paths) == 0 {
+		} else if len(found) == 0 {
 			errs = append(errs, fmt.Errorf("%s: there is no such file", p))
 		}
-		paths = append(paths, m.paths...)
+		paths = append(paths, found...)
 	}
 	slices.Sort(paths)
 	paths = slices.Compact(paths)
@@ -126,7 +125,7 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 		}
 		out = append(out, f)
 	}
-	return out, all.sources, errors.Join(errs...)
+	return out, all.recorded(), errors.Join(errs...)
 }
 
 // ParseService reads the name of a service.

@@ -35,7 +35,7 @@ func TestReadTargets(t *testing.T) {
 			t.Fatal(err)
 		}
 		files, sources, err := ReadTargets([]string{filepath.Join(dir, "a.*"), filepath.Join(dir, "*")}, Options{})
-		if err != nil || len(files) != 1 || len(sources.digests) != 1 {
+		if err != nil || len(files) != 1 || watchSeesChange(t, machine{}, sources) {
 			t.Errorf("%s: %+v, %v", c.name, files, err)
 			continue
 		}

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -34,14 +32,13 @@ func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFi
 		return refuse(Problem{File: path, Message: fmt.Sprintf("the files of one block may have %d MiB; spread them over several blocks", maxConfig>>20)})
 	}
 	left.bytes -= len(text)
-	l := newLoader(o)
-	l.literal, l.lenient = true, true
+	in := newInput(o)
 	var root *node
-	if text = PlainText(text); !onlyComments(text) {
-		root = l.tree(newSource(path, text))
+	if file := newSource(path, PlainText(text)); !file.isEmpty() {
+		root = in.newParser(parserOptions{lenient: true}).tree(file)
 	}
 	switch {
-	case len(l.problems) > 0:
+	case in.failed():
 	case root == nil:
 		f := refuse(Problem{File: path, Message: "is empty (write [] for no targets)"})
 		f.Blank = !strings.EqualFold(filepath.Ext(path), ".json")
@@ -50,10 +47,10 @@ func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFi
 		for _, g := range root.items {
 			settleGroup(g)
 		}
-		targetGroups.check(&examiner{l: l}, root, "the file")
+		targetGroups.check(&examiner{input: in, checks: newCheckFormat(o.Checks)}, root, "the file")
 	}
-	if len(l.problems) > 0 {
-		return refuse(l.sorted(l.problems)[0])
+	if in.failed() {
+		return refuse(in.allErrors()[0])
 	}
 	f, after := rota.TargetFile{Path: path}, *left
 	for _, g := range root.items {
@@ -97,26 +94,6 @@ func PlainText(s string) string {
 	return lineEnds.Replace(strings.ToValidUTF8(strings.TrimPrefix(s, "\ufeff"), "\ufffd"))
 }
 
-// firstDocument parses YAML up to the end of its first document. It returns nil after a problem, or if nothing is written there.
-func (l *loader) firstDocument(src *source) *node {
-	var doc yaml.Node
-	documents, err := yaml.NewLoader(strings.NewReader(src.text), yaml.WithPlugin(yamlLimits{}))
-	if err == nil {
-		err = documents.Load(&doc)
-	}
-	if err != nil {
-		l.yamlError(src, err)
-		return nil
-	}
-	for doc.Kind == yaml.DocumentNode && len(doc.Content) > 0 {
-		doc = *doc.Content[0]
-	}
-	if doc.Tag == "!!null" && doc.Value == "" {
-		return nil
-	}
-	return l.yamlNode(src, &doc, nil)
-}
-
 // settleGroup reads the keys of a group as encoding/json does: in any case, the last of equal ones, and null as nothing.
 func settleGroup(g *node) {
 	last := map[string]*node{}
@@ -132,6 +109,6 @@ func settleGroup(g *node) {
 
 // labelLine returns the value of a label as an endpoint can have it: one line of limited length.
 func labelLine(s string) string {
-	s = strings.ToValidUTF8(bytePrefix(s, maxTargetLabel), "")
+	s = strings.ToValidUTF8(s[:min(len(s), maxTargetLabel)], "")
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // TestFile is a file for `rota test`. Its actions are still text, and its names were not compared with a configuration.
@@ -97,13 +98,13 @@ func (w Written) Unknown(what string, known []string) Problem {
 	text := strings.TrimSuffix(w.Text, ".")
 	hint := didYouMean(text, known)
 	if hint == "" && len(known) > 0 && len(known) <= maxSuggested {
-		hint = "want " + oneOf(known)
+		hint = "want " + humanize.OneOf(known)
 	}
 	return w.at.problem(fmt.Sprintf("%q is no %s", short(text), what), hint)
 }
 
 // Path resolves a path that is relative to the file of the value.
-func (w Written) Path(path string) string { return within(w.at.src, path) }
+func (w Written) Path(path string) string { return w.at.path(path) }
 
 // LoadTests reads a file with tests. The error is an *Errors.
 func LoadTests(path string) (*TestFile, error) {
@@ -116,27 +117,26 @@ func LoadTests(path string) (*TestFile, error) {
 
 // ParseTests is LoadTests for text that was read already.
 func ParseTests(name string, text []byte) (*TestFile, error) {
-	l := newLoader(Options{})
-	l.literal, l.mainKey = true, "tests"
-	src, ok := l.clean(name, string(text), &l.budget)
+	in := newInput(Options{})
+	src, ok := in.clean(name, string(text), maxConfig)
 	if !ok {
-		return nil, l.failed()
+		return nil, in.err()
 	}
-	root := l.tree(src)
+	root := in.newParser(parserOptions{mainKey: "tests"}).tree(src)
 	if root == nil {
-		return nil, l.failed()
+		return nil, in.err()
 	}
 	if !root.has("tests") && slices.ContainsFunc([]string{"services", "include", "discover"}, root.has) {
-		l.problem(Problem{File: name, Message: "is a configuration, and has no tests", Hint: "write rota test --config " + name})
-		return nil, l.failed()
+		in.problem(Problem{File: name, Message: "is a configuration, and has no tests", Hint: "write rota test --config " + name})
+		return nil, in.err()
 	}
 	format := testsGrammar()
-	format.check(&examiner{l: l, format: format}, root, testsTop)
+	format.check(&examiner{input: in, checks: newCheckFormat(nil), format: format}, root, testsTop)
 	f := &TestFile{
 		Name: name, Config: writtenOf(root.get("config")), Start: parsedOr(root.get("start"), parseStart, time.Time{}), NodesAt: writtenOf(root.get("nodes")),
-		Nodes: readTestNodes(l.report, root.get("nodes")), Hosts: readTestHosts(l.report, root.get("hosts")), Tests: readTests(l.report, root.get("tests")),
+		Nodes: readTestNodes(in.report, root.get("nodes")), Hosts: readTestHosts(in.report, root.get("hosts")), Tests: readTests(in.report, root.get("tests")),
 	}
-	if err := l.failed(); err != nil {
+	if err := in.err(); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -195,7 +195,7 @@ func readTests(r *report, list *node) (out []Test) {
 		}
 		first[t.Name.Text] = t.Name.at
 		// After another error, the expectation may be the step that could not be read.
-		if len(r.problems) == 0 && !slices.ContainsFunc(t.Steps, func(s TestStep) bool { return s.Expect != nil || s.Refused }) {
+		if !r.failed() && !slices.ContainsFunc(t.Steps, func(s TestStep) bool { return s.Expect != nil || s.Refused }) {
 			r.fail(t.Name.at, `add a step such as - 1m: {expect: "*", max_lost: 0%}`, "test %q expects nothing", short(t.Name.Text))
 		}
 		out = append(out, t)
@@ -274,8 +274,8 @@ func readExpectation(r *report, n *node) *Expectation {
 		r.fail(shares.at, "write max_share: {site:ams: 50%}", "max_share is empty")
 	case x.Node.Text != "" && cmp.Or(x.Publisher.Text, rota.Embedded) != rota.Embedded:
 		r.fail(x.Node.at, "remove node or publisher", "node asks rota's own name server, not publisher %q", short(x.Publisher.Text))
-	case len(r.problems) == 0 && !slices.ContainsFunc(conditionKeys, n.has):
-		r.fail(n.at, "add "+oneOf(conditionKeys), "the step expects nothing")
+	case !r.failed() && !slices.ContainsFunc(conditionKeys, n.has):
+		r.fail(n.at, "add "+humanize.OneOf(conditionKeys), "the step expects nothing")
 	}
 	return x
 }

@@ -4,21 +4,11 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
-
-// algorithmNames maps what people write to the names of RFC 8945 §6.
-var algorithmNames = map[string]string{
-	"hmac-md5": "hmac-md5.sig-alg.reg.int.", "hmac-sha1": "hmac-sha1.", "hmac-sha224": "hmac-sha224.",
-	"hmac-sha256": "hmac-sha256.", "hmac-sha384": "hmac-sha384.", "hmac-sha512": "hmac-sha512.",
-}
-
-func algorithms() []string { return slices.Sorted(maps.Keys(algorithmNames)) }
 
 // tsigKeys are the keys of a TSIG key. What they say is put together with the text of its secret, so that they are read together; what is guessed is not
 // shown.
@@ -125,7 +115,7 @@ func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, boo
 	}
 	if !unread {
 		var err error
-		if k, err = pickKey(s.Reveal(), cmp.Or(want.name, r.fallback), r.whole); err != nil {
+		if k, err = pickKey(s.Reveal(), r.whole, sameName(cmp.Or(want.name, r.fallback))); err != nil {
 			fail("", "%s %v", source, err)
 			unread = true
 		}
@@ -164,7 +154,7 @@ func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, boo
 	if !ok {
 		return Key{}, false
 	}
-	out := Key{Name: parsed, Algorithm: algorithmNames[algorithm], Secret: rota.NewSecret(strings.Join(strings.Fields(k.secret), ""), s.Source())}
+	out := Key{Name: parsed, Algorithm: canonicalAlgorithm(algorithm), Secret: rota.NewSecret(strings.Join(strings.Fields(k.secret), ""), s.Source())}
 	if unread {
 		out.Guessed = Guessed{Name: want.name == "", Algorithm: want.algorithm == "", AllowWeak: r.weak && want.algorithm == ""}
 		if in.o.KeyNames {
@@ -187,7 +177,7 @@ func nameKey(in *input, k *Key, s Secret, r keyRules) {
 	if !k.Guessed.Name {
 		wanted = k.Name.String()
 	}
-	got, err := pickKey(text, wanted, r.whole)
+	got, err := pickKey(text, r.whole, sameName(wanted))
 	if err != nil || got.secret == "" {
 		return
 	}
@@ -195,9 +185,18 @@ func nameKey(in *input, k *Key, s Secret, r keyRules) {
 		k.Name = name
 	}
 	if got.algorithm != "" && k.Guessed.Algorithm {
-		k.Algorithm = algorithmNames[got.algorithm]
+		k.Algorithm = canonicalAlgorithm(got.algorithm)
 	}
 	k.Guessed = Guessed{}
+}
+
+// sameName returns a function that reports whether a text is this domain name, however each is written.
+func sameName(name string) func(string) bool {
+	wanted, _ := parseName(name)
+	return func(s string) bool {
+		n, err := parseName(s)
+		return err == nil && n == wanted
+	}
 }
 
 // sourceName says where a secret came from, for messages.
@@ -211,7 +210,7 @@ func sourceName(s Secret) string {
 // algorithm is the short form of the key's algorithm.
 func (k Key) algorithm() string {
 	for _, short := range algorithms() {
-		if algorithmNames[short] == k.Algorithm {
+		if canonicalAlgorithm(short) == k.Algorithm {
 			return short
 		}
 	}

@@ -1,46 +1,10 @@
 package config
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
-	"maps"
-	"slices"
 	"time"
 )
-
-// Sources is what a configuration was made of: the files, secrets and zone files included, what they held, and which files its
-// include patterns found. The zero value is made of nothing.
-type Sources struct {
-	digests  map[string]digest
-	versions map[string]version // of these files before they were read, as far as they have one
-	globs    map[string]matches
-}
-
-// digest is a SHA-256.
-type digest [sha256.Size]byte
-
-func digestOf(text string) digest {
-	h := sha256.New()
-	w := bufio.NewWriter(h) // to convert the text to bytes would copy all of it
-	_, _ = w.WriteString(text)
-	_ = w.Flush()
-	return digest(h.Sum(nil))
-}
-
-// Fingerprint returns what tells these sources from others, in hexadecimal digits: other files, or other content.
-func (s Sources) Fingerprint() string {
-	now := s.seen()
-	return hex.EncodeToString(now[:])
-}
-
-// seen returns the digest of what was read.
-func (s Sources) seen() digest {
-	return s.total(func(path string) digest { return s.digests[path] }, func(pattern string) matches { return s.globs[pattern] })
-}
 
 // poller reads files for Watch, and remembers what they held.
 type poller struct {
@@ -87,36 +51,8 @@ func (p *poller) digest(s Sources, path string) digest {
 	return k.digest
 }
 
-func (s Sources) total(content func(string) digest, glob func(string) matches) digest {
-	h := sha256.New()
-	text := func(t string) {
-		_ = binary.Write(h, binary.BigEndian, uint64(len(t)))
-		h.Write([]byte(t))
-	}
-	for _, path := range slices.Sorted(maps.Keys(s.digests)) {
-		text(path)
-		d := content(path)
-		h.Write(d[:])
-	}
-	for _, pattern := range slices.Sorted(maps.Keys(s.globs)) {
-		text(pattern)
-		m := glob(pattern)
-		if m.trouble != "" { // only then, so that the fingerprint of what could be read stays the same in every version
-			text(m.trouble)
-		}
-		for _, path := range m.paths {
-			text(path)
-			if _, known := s.digests[path]; !known { // it came since, and may have been refused: what it holds then counts, too
-				d := content(path)
-				h.Write(d[:])
-			}
-		}
-	}
-	return digest(h.Sum(nil))
-}
-
-// DefaultWatch is how often Watch looks when it is not told.
-const DefaultWatch = 3 * time.Second
+// defaultInterval is how often Watch looks when it is not told.
+const defaultInterval = 3 * time.Second
 
 // readAll is at which poll Watch reads all files: every twelfth.
 const readAll = 12
@@ -125,12 +61,11 @@ const readAll = 12
 // what was read. A change that leaves size and time of a file as they were is seen only at every twelfth poll. A change is reported once, when two polls in a row have seen the same: a file that is
 // being written is waited for. sources returns those of the configuration in force, so that Watch follows a reload, and whether a newer one was
 // refused; after that it stays quiet until the files change again, be it back to what is in force. Watch returns when ctx ends.
-func Watch(ctx context.Context, every time.Duration, sources func() (s Sources, refused bool), changed func()) error {
-	return watch(ctx, cmp.Or(every, DefaultWatch), machine{}, sources, changed)
-}
-
-func watch(ctx context.Context, every time.Duration, fsys filesystem, sources func() (Sources, bool), changed func()) error {
-	t := time.NewTicker(every)
+func Watch(ctx context.Context, every time.Duration, fsys filesystem, sources func() (s Sources, refused bool), changed func()) error {
+	if fsys == nil {
+		fsys = machine{}
+	}
+	t := time.NewTicker(cmp.Or(every, defaultInterval))
 	defer t.Stop()
 	var last, told digest
 	files := newPoller(fsys)

@@ -43,6 +43,16 @@ func (s *shared) remove(name string) {
 	delete(s.tree, name)
 }
 
+// watchSeesChange reports whether Watch finds that the files are not as they were read.
+func watchSeesChange(t *testing.T, fsys filesystem, read Sources) (changed bool) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond) // two polls have to agree
+		defer cancel()
+		_ = Watch(ctx, time.Second, fsys, func() (Sources, bool) { return read, false }, func() { changed = true })
+	})
+	return changed
+}
+
 func TestWatch(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -66,7 +76,7 @@ func TestWatch(t *testing.T) {
 		calls, reload := 0, true
 		done := make(chan error, 1)
 		go func() {
-			done <- watch(ctx, time.Second, files, func() (Sources, bool) { return inForce.Sources, refused }, func() {
+			done <- Watch(ctx, time.Second, files, func() (Sources, bool) { return inForce.Sources, refused }, func() {
 				calls++
 				if reload {
 					load()
@@ -145,7 +155,7 @@ func TestWatchSeldomReadsWhatLooksUnchanged(t *testing.T) {
 		var changes atomic.Int64
 		files.reads.Store(0)
 		go func() {
-			_ = watch(ctx, time.Second, files, func() (Sources, bool) { return c.Sources, false }, func() { changes.Add(1) })
+			_ = Watch(ctx, time.Second, files, func() (Sources, bool) { return c.Sources, false }, func() { changes.Add(1) })
 		}()
 		step := func(wait time.Duration, wantChanges, wantReads int64) {
 			t.Helper()

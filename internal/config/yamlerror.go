@@ -9,28 +9,26 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 // yamlError notes what the parser found.
-func (l *loader) yamlError(src *source, err error) {
+func (p *parser) yamlError(src *source, err error) {
 	var all *yaml.LoadErrors
 	if errors.As(err, &all) && len(all.Errors) > 0 {
 		for _, e := range all.Errors {
-			l.yamlProblem(src, e)
+			p.yamlProblem(src, e)
 		}
 		return
 	}
 	var one *yaml.LoadError
 	if errors.As(err, &one) {
-		l.yamlProblem(src, one)
+		p.yamlProblem(src, one)
 		return
 	}
-	l.problem(Problem{File: src.name, Message: err.Error()})
+	p.in.problem(Problem{File: src.name, Message: err.Error()})
 }
 
-func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
+func (p *parser) yamlProblem(src *source, e *yaml.LoadError) {
 	at := place{src, e.Mark.Line, max(e.Mark.Column, 1), 1}
 	message := e.Message
 	if message == "" {
@@ -52,8 +50,8 @@ func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
 		at.column, at.width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
 	case bareURL(line, at.column):
 		message, hint, at.width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
-	case urlWithoutScheme(line, at.column) != "":
-		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", urlWithoutScheme(line, at.column))
+	case p.urlWithoutScheme(line, at.column) != "":
+		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", p.urlWithoutScheme(line, at.column))
 		at.column, at.width = at.column-2, 2
 	case strings.HasSuffix(message, "did not find expected key") && strings.HasSuffix(e.ContextMsg, "block mapping") && at.column == utf8.RuneCountInString(indent)+1:
 		message, hint = "this line is not indented like the lines above it", "all keys of one map begin in the same column"
@@ -83,9 +81,9 @@ func (l *loader) yamlProblem(src *source, e *yaml.LoadError) {
 		}
 		hint = src.falseBlank(begin, at.line)
 	}
-	p := at.problem(message, hint)
-	p.File = src.name
-	l.problem(p)
+	problem := at.problem(message, hint)
+	problem.File = src.name
+	p.in.problem(problem)
 }
 
 // joinedKey returns the key, with its colon, of a line such as publish:bind, which YAML takes for one word. It is empty for other lines.
@@ -105,33 +103,24 @@ func bareURL(line string, column int) bool {
 
 // urlWithoutScheme returns the URL that is probably meant when a text such as {}:443 or {}/health, whose {} ends before a column, stands for a check. It is
 // empty when there is none.
-func urlWithoutScheme(line string, column int) string {
+func (p *parser) urlWithoutScheme(line string, column int) string {
 	r := []rune(line)
-	if column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
+	if p.o.checkURL == nil || column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
 		return ""
 	}
 	rest, _, _ := strings.Cut(string(r[column-1:]), " ")
-	port, path, err := portAndPath("https", "{}"+rest)
-	switch {
-	case err != nil:
-		return ""
-	case port != 0 && strings.Trim(path, "/") == "":
-		return "tcp://{}" + rest
-	case webPath(&rota.Check{}, path) != nil:
-		return ""
-	}
-	return "https://{}" + rest
+	return p.o.checkURL("{}" + rest)
 }
 
 // keyIsNoWord notes a list or map that YAML has taken for a key.
-func (l *loader) keyIsNoWord(at place, key *yaml.Node) {
+func (p *parser) keyIsNoWord(at place, key *yaml.Node) {
 	switch value, message, hint := needsQuotes(at); {
 	case key.Kind == yaml.MappingNode:
-		l.fail(at, "if this is a template, fill it in first", "a key is a word, not a map")
+		p.in.fail(at, "if this is a template, fill it in first", "a key is a word, not a map")
 	case message != "":
-		l.fail(value, hint, "%s", message)
+		p.in.fail(value, hint, "%s", message)
 	default:
-		l.fail(at, "", "a key is a word, not a list")
+		p.in.fail(at, "", "a key is a word, not a list")
 	}
 }
 

@@ -328,7 +328,7 @@ func (b *zoneBuilder) apex(z *zone, n *node) {
 func (b *zoneBuilder) staticRecords(z *zone, n *node) {
 	if n.kind == isScalar {
 		// The text of a block starts on the line below its key; how far it is indented, the first line with text tells.
-		at := func(line int) place { return place{n.at.src, n.at.line, n.at.column, n.at.width} }
+		at := func(int) place { return n.at }
 		if n.block {
 			at = func(line int) place {
 				p := place{src: n.at.src, line: n.at.line + line}
@@ -345,7 +345,7 @@ func (b *zoneBuilder) staticRecords(z *zone, n *node) {
 	if f == nil {
 		return
 	}
-	path := within(f.at.src, f.text)
+	path := f.at.path(f.text)
 	text, err := b.zoneFile(path)
 	if err != nil {
 		b.fail(f.at, "", "zone file %s: %v", path, err)
@@ -369,19 +369,11 @@ func (b *zoneBuilder) zoneFile(path string) (*zoneText, error) {
 	if err != nil {
 		return nil, err
 	}
-	budget := maxZone
-	src, ok := b.clean(path, zoneBytes(raw), &budget)
+	src, ok := b.clean(path, zoneBytes(raw), maxZone)
 	var text *zoneText
 	if ok {
 		text = newZoneText(src.text, src.lineAt)
 	}
 	b.zoneFiles[path] = text
 	return text, nil
-}
-
-// lineAt returns the place of the text in a line.
-func (s *source) lineAt(line int) place {
-	text := strings.TrimRight(s.line(line), " \t")
-	trimmed := strings.TrimLeft(text, " \t")
-	return place{s, line, len(text) - len(trimmed) + 1, max(1, len([]rune(trimmed)))}
 }

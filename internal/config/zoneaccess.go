@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Transfer says who may transfer a zone. Both key and address must fit.
@@ -87,7 +88,7 @@ func parseUpdateNames(s string) (string, error) {
 func parseUpdateType(s string) (rota.Type, error) {
 	t := rota.Type(dns.StringToType[strings.ToUpper(s)])
 	if !slices.Contains(rota.UpdatableTypes, t) {
-		return 0, fmt.Errorf("updates cannot change records of type %q: want %s", short(s), oneOf(typeWords(rota.UpdatableTypes)))
+		return 0, fmt.Errorf("updates cannot change records of type %q: want %s", short(s), humanize.OneOf(typeWords(rota.UpdatableTypes)))
 	}
 	return t, nil
 }
@@ -120,7 +121,7 @@ func (b *zoneBuilder) tsigKey(n *node) rota.Name {
 }
 
 func (b *zoneBuilder) transfer(z *zone, n *node) *Transfer {
-	if !b.turnsOn(n, "transfer", transferExample) {
+	if !turnsOn(b.report, n, "transfer", transferExample) {
 		return nil
 	}
 	t := &Transfer{Key: b.tsigKey(n.get("key")), Allow: networksOf(n.get("allow"))}

@@ -47,7 +47,7 @@ var dnsKeys = []field{
 		shape: either{pathname, object{fields: []field{{key: "city", hint: oneDatabase}, {key: "country", hint: oneDatabase}, {key: "asn", hint: "write the networks in sites.NAME.serves"}}}},
 		bind: by(func(_ *scope, n *node, d *DNS) {
 			if n.kind == isScalar {
-				d.GeoIP = within(n.at.src, n.text)
+				d.GeoIP = n.at.path(n.text)
 			}
 		}, func(d *DNS) any { return d.GeoIP }),
 	},

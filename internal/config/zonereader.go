@@ -144,7 +144,7 @@ func (r *zoneReader) include(path string, origin []string, at place) {
 		r.fail(at, "write a path below the folder of this file", "$INCLUDE %s: only files in the folder of the zone file are read", short(path))
 		return
 	}
-	path = within(at.src, path)
+	path = at.path(path)
 	for _, before := range append([]string{at.src.name}, r.included...) {
 		if before == path {
 			r.fail(at, "", "$INCLUDE %s: the file includes itself", path)

@@ -127,14 +127,15 @@ func TestSOAAndHashFollowTheKeys(t *testing.T) {
 
 func TestSignedZonesFitIntoTheState(t *testing.T) {
 	c := parse(t, "dns: {zones: {a.test: {ns: ns.example.net}, b.test: {ns: ns.example.net, dnssec: true}}}")
-	at := place{src: &source{}}
+	at := place{src: newSource("", "")}
 	zones, size := []*zone{{Zone: c.DNS.Zones[0]}, {Zone: c.DNS.Zones[1], at: at}}, len(c.DNS.Packed[1].Records)
-	x := crossChecker{report: newInput(Options{}).report}
-	if got := x.packZones(zones, size); got[0].Records != nil || got[1].Records == nil || len(x.problems) > 0 {
-		t.Errorf("with room for one: %v, %s", got, said(x.problems))
+	in := newInput(Options{})
+	x := crossChecker{report: in.report}
+	if got := x.packZones(zones, size); got[0].Records != nil || got[1].Records == nil || in.failed() {
+		t.Errorf("with room for one: %v, %s", got, said(in.allErrors()))
 	}
-	if x.packZones(zones, size-1); len(x.problems) != 1 {
-		t.Errorf("without room: %s", said(x.problems))
+	if x.packZones(zones, size-1); in.errorCount() != 1 {
+		t.Errorf("without room: %s", said(in.allErrors()))
 	}
 }
 

@@ -289,7 +289,7 @@ func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, 
 func awaitFiles(ctx context.Context, sources config.Sources) {
 	looking, changed := context.WithCancel(ctx)
 	defer changed()
-	_ = config.Watch(looking, readFilesEvery, func() (config.Sources, bool) { return sources, false }, changed) // only the error of looking
+	_ = config.Watch(looking, readFilesEvery, nil, func() (config.Sources, bool) { return sources, false }, changed) // only the error of looking
 }
 
 // fileTrouble says what is wrong with the files that the leader reads.

@@ -88,7 +88,7 @@ func (p *Process) watchConfig(ctx context.Context, log *slog.Logger, current *cu
 	g, ctx := errgroup.WithContext(ctx)
 	if p.Load != nil {
 		g.Go(func() error {
-			return config.Watch(ctx, ReloadEvery, func() (config.Sources, bool) { return current.Load().sources() }, func() {
+			return config.Watch(ctx, ReloadEvery, nil, func() (config.Sources, bool) { return current.Load().sources() }, func() {
 				select {
 				case edited <- struct{}{}:
 				default: // a reload is due already

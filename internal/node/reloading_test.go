@@ -171,7 +171,9 @@ func TestReloadWhenMissingFileComes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changed, done := make(chan struct{}, 100), make(chan error, 1)
-		go func() { done <- config.Watch(ctx, 5*time.Millisecond, now.sources, func() { changed <- struct{}{} }) }()
+		go func() {
+			done <- config.Watch(ctx, 5*time.Millisecond, nil, now.sources, func() { changed <- struct{}{} })
+		}()
 		time.Sleep(100 * time.Millisecond)
 		if len(changed) > 0 {
 			t.Error("it is read again though nothing changed")

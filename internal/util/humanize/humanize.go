@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Count returns a number with a noun. what is the singular.
@@ -110,4 +111,23 @@ func InBrackets(text string) string {
 		return ""
 	}
 	return " (" + text + ")"
+}
+
+// Shorten returns at most so many characters of a text, followed by … if it has more.
+func Shorten(s string, most int) string {
+	if utf8.RuneCountInString(s) <= most {
+		return s
+	}
+	return string([]rune(s)[:most]) + "…"
+}
+
+// OneOf lists alternatives, as in "a, b or c".
+func OneOf(words []string) string {
+	switch len(words) {
+	case 1:
+		return words[0]
+	case 0:
+		return "nothing"
+	}
+	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }
