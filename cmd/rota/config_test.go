@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -202,7 +203,7 @@ func TestWarningsOfOneCause(t *testing.T) {
 	if lines := strings.Count(warningText(cfg.Warnings[:humanize.MaxWhole]), "has no check"); lines != humanize.MaxWhole {
 		t.Errorf("%d of %d warnings are whole", lines, humanize.MaxWhole)
 	}
-	if text := warningText(slices.Repeat(cfg.Warnings[:1], config.MaxWarnings)); !strings.Contains(text, "there may be more") {
+	if text := warningText(slices.Repeat(cfg.Warnings[:1], syntax.MaxWarnings)); !strings.Contains(text, "there may be more") {
 		t.Errorf("at the limit of warnings: %s", text)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
@@ -71,7 +72,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 	if ctx.Err() != nil && !errors.As(err, new(*exitcode.Error)) {
 		return code // the user interrupted the command
 	}
-	var wrong *config.Errors
+	var wrong *syntax.Errors
 	switch text := view.Printable(err.Error()); {
 	case text == "":
 	case errors.As(err, &wrong): // editors expect the file's name at the beginning

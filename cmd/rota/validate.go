@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/publish"
@@ -171,7 +172,7 @@ func loadAs(as, path string, o config.Options) (*config.Config, error) {
 }
 
 // warningText writes one warning per line. If many warnings have the same cause, it writes the first, and then a list of what the others are about.
-func warningText(warnings []config.Problem) string {
+func warningText(warnings []syntax.Problem) string {
 	text := func(i int) string { return warnings[i].Message + " " + warnings[i].Hint }
 	var b strings.Builder
 	for _, same := range humanize.ByCause(len(warnings), text) {
@@ -193,8 +194,8 @@ func warningText(warnings []config.Problem) string {
 		}
 		fmt.Fprintf(&b, "warning: the same for %d more: %s\n", len(about), humanize.ListSome(about, 10))
 	}
-	if len(warnings) >= config.MaxWarnings {
-		fmt.Fprintf(&b, "warning: there may be more: only the first %d warnings are counted\n", config.MaxWarnings)
+	if len(warnings) >= syntax.MaxWarnings {
+		fmt.Fprintf(&b, "warning: there may be more: only the first %d warnings are counted\n", syntax.MaxWarnings)
 	}
 	return b.String()
 }

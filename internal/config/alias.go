@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -21,13 +22,13 @@ func parseAlias(s string) (rota.Name, error) {
 }
 
 // addressOrAlias refuses the keys of an endpoint that do not fit together.
-func (s *scope) addressOrAlias(n *node) {
+func (s *scope) addressOrAlias(n *syntax.Node) {
 	switch {
-	case !n.has("alias"):
-	case n.has("address"):
-		s.fail(n.get("alias").placeOr(n.at), "keep address to answer with addresses, or alias to answer with a CNAME", "%s: an endpoint has both address and alias", s.what)
-	case n.has("monitor"):
-		s.fail(n.get("monitor").placeOr(n.at), "remove monitor", "%s: an alias cannot have a monitor: the addresses of its name are probed", s.what)
+	case !n.Has("alias"):
+	case n.Has("address"):
+		s.Fail(n.Get("alias").PlaceOr(n.At), "keep address to answer with addresses, or alias to answer with a CNAME", "%s: an endpoint has both address and alias", s.what)
+	case n.Has("monitor"):
+		s.Fail(n.Get("monitor").PlaceOr(n.At), "remove monitor", "%s: an alias cannot have a monitor: the addresses of its name are probed", s.what)
 	}
 }
 
@@ -50,7 +51,7 @@ func cnameKey(v *rota.Service) string {
 const noCNAME = "write an endpoint with address: HOST instead, and rota answers with the addresses of that name"
 
 // aliases checks the aliases of a service against the endpoints that they would share an answer with. at says where each name stands.
-func (b *serviceBuilder) aliases(v *rota.Service, at map[rota.Name]place, what string) {
+func (b *serviceBuilder) aliases(v *rota.Service, at map[rota.Name]syntax.Place, what string) {
 	if !hasAlias(v) {
 		return
 	}
@@ -65,7 +66,7 @@ func (b *serviceBuilder) aliases(v *rota.Service, at map[rota.Name]place, what s
 			continue
 		}
 		if addresses[tier{site: e.Site, priority: e.Priority}] {
-			b.fail(at[e.Name], "give it another priority, or write address instead of alias",
+			b.Fail(at[e.Name], "give it another priority, or write address instead of alias",
 				"%s: alias %s has the same site and priority as addresses: an answer has a CNAME or addresses, never both", what, e.Name.Short())
 		}
 		if e.Weight == 0 {
@@ -77,7 +78,7 @@ func (b *serviceBuilder) aliases(v *rota.Service, at map[rota.Name]place, what s
 		}
 		for p := range b.publishers.of(v) {
 			if p.routing() == nil || hasPlace(v) {
-				b.warn(at[e.Name], "give them different priorities, or let rota's own name server answer for it",
+				b.Warn(at[e.Name], "give them different priorities, or let rota's own name server answer for it",
 					"%s: of the aliases with priority %d, publisher %q gets only the one with the highest weight: a name has one CNAME", what, e.Priority, p.Name)
 			}
 		}

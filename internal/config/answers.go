@@ -69,10 +69,10 @@ func (x *crossChecker) crowded(v *rota.Service, t rota.Type, n int, others []str
 	switch at, _ := x.placeOf(v.Name); {
 	case n <= rota.MaxAnswer:
 	case v.Policy.Answers > rota.MaxAnswer:
-		x.warn(at, fmt.Sprintf("write answers: %d", rota.MaxAnswer), "service %q: an answer holds at most %d addresses, not the %d of policy.answers: %s",
+		x.Warn(at, fmt.Sprintf("write answers: %d", rota.MaxAnswer), "service %q: an answer holds at most %d addresses, not the %d of policy.answers: %s",
 			v.Name.Short(), rota.MaxAnswer, v.Policy.Answers, refusesMore)
 	case len(others) > 0 && v.Policy.Answers == 0:
-		x.warn(at, "split the service, or let rota's own name server answer for it: there all take turns",
+		x.Warn(at, "split the service, or let rota's own name server answer for it: there all take turns",
 			"service %q has %d %s endpoints, and %s gets %d of them: %s. The others are published only when some of those fail",
 			v.Name.Short(), n, t, publisherList(others), rota.MaxAnswer, refusesMore)
 	}
@@ -90,12 +90,12 @@ func (x *crossChecker) unweighted(v *rota.Service, weights map[tier][]uint32, ot
 	}
 	at, _ := x.placeOf(v.Name)
 	if differ && len(others) > 0 {
-		x.warn(at, "let rota's own name server answer for it, or leave the weights out",
+		x.Warn(at, "let rota's own name server answer for it, or leave the weights out",
 			"service %q: its endpoints have different weights, which %s cannot write: a DNS record has no weight, and clients get each address alike",
 			v.Name.Short(), publisherList(others))
 	}
 	if together && slices.Contains(v.Publish, rota.Embedded) && v.Policy.Pick != rota.PickRotate && v.Policy.Pick != rota.PickSticky {
-		x.warn(at, "write policy: {answers: 1}",
+		x.Warn(at, "write policy: {answers: 1}",
 			"service %q: its endpoints have different weights and are together in each answer: weights decide only which comes first, and resolvers and clients change the order",
 			v.Name.Short())
 	}
@@ -110,7 +110,7 @@ func (x *crossChecker) unkept(v *rota.Service, others []string) {
 	standby := slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Priority != v.Endpoints[0].Priority })
 	if v.Policy.SlowStart > 0 && standby && v.Policy.Pick != rota.PickRotate {
 		at, _ := x.placeOf(v.Name)
-		x.warn(at, "leave it out if two priorities must not serve together",
+		x.Warn(at, "leave it out if two priorities must not serve together",
 			"service %q: during policy.slow_start, %s has the addresses of two priorities, because a DNS record has no weight", v.Name.Short(), publisherList(others))
 	} else if v.Policy.SlowStart > 0 {
 		lost = append(lost, "policy.slow_start")
@@ -122,7 +122,7 @@ func (x *crossChecker) unkept(v *rota.Service, others []string) {
 		return
 	}
 	at, _ := x.placeOf(v.Name)
-	x.warn(at, "let rota's own name server answer for it, which keeps them, or leave them out",
+	x.Warn(at, "let rota's own name server answer for it, which keeps them, or leave them out",
 		"service %q: %s without effect in %s: a DNS record has no weight, and the name server there decides the order",
 		v.Name.Short(), strings.Join(lost, " and ")+map[bool]string{true: " is", false: " are"}[len(lost) == 1], publisherList(others))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -257,7 +258,7 @@ func TestLargeConfigurations(t *testing.T) {
 	if c.Services.Len() != 100_000 {
 		t.Error(c.Services.Len())
 	}
-	ps := problems(t, "x-a: '"+strings.Repeat("x", maxConfig)+"'")
+	ps := problems(t, "x-a: '"+strings.Repeat("x", source.MaxSize)+"'")
 	if !strings.Contains(said(ps), "more than 16 MiB") {
 		t.Error(said(ps))
 	}

@@ -5,12 +5,13 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // binding says to which field of a struct a key belongs. The zero value is of a key that is read and written by hand.
 type binding struct {
-	read func(s *scope, n *node, into any)
+	read func(s *scope, n *syntax.Node, into any)
 	// write returns the value as Effective writes it, and false when into is of another type.
 	write func(from any) (any, bool)
 }
@@ -21,23 +22,23 @@ type scope struct {
 	b        *checkBuilder        // nil in a map that has no checks
 	what     string               // in messages
 	service  string               // what a web server is asked for unless a check says otherwise; empty: the endpoint's own address
-	layers   []*node              // service, defaults: where timing comes from when a check does not say
+	layers   []*syntax.Node       // service, defaults: where timing comes from when a check does not say
 	refused  bool                 // a check was refused, so its lack is no oversight
-	loopback []*node              // endpoints that have such an address
+	loopback []*syntax.Node       // endpoints that have such an address
 	own      []rota.Use           // the service's, which endpoints share that have none of their own
 	ports    map[rota.Kind]uint16 // of rota.FileSource; nil: each check has its port
 }
 
 // to binds a key to a field of a T, whose type says how it is read and written. of returns a pointer to the field.
 func to[T any](of func(*T) any) binding {
-	return by(func(_ *scope, n *node, v *T) { setField(of(v), n) }, func(v *T) any { return reflect.ValueOf(of(v)).Elem().Interface() })
+	return by(func(_ *scope, n *syntax.Node, v *T) { setField(of(v), n) }, func(v *T) any { return reflect.ValueOf(of(v)).Elem().Interface() })
 }
 
 // by is for a key whose value is not simply that of one field: read reads it into a T, and write returns it from there. read gets only values that were found
 // right.
-func by[T any](read func(s *scope, n *node, v *T), write func(v *T) any) binding {
+func by[T any](read func(s *scope, n *syntax.Node, v *T), write func(v *T) any) binding {
 	return binding{
-		read: func(s *scope, n *node, into any) {
+		read: func(s *scope, n *syntax.Node, into any) {
 			if v, ok := into.(*T); ok {
 				read(s, n, v)
 			}
@@ -54,27 +55,27 @@ func by[T any](read func(s *scope, n *node, v *T), write func(v *T) any) binding
 
 // toSecretPath binds a key to the path at which this process reads a file with a secret.
 func toSecretPath[T any](of func(*T) *string) binding {
-	return by(func(s *scope, n *node, v *T) { *of(v) = s.o.secretFile(n.at.path(n.text)) }, func(v *T) any { return *of(v) })
+	return by(func(s *scope, n *syntax.Node, v *T) { *of(v) = s.o.secretFile(n.At.Path(n.Text)) }, func(v *T) any { return *of(v) })
 }
 
 // toPath binds a key to the path of a file or directory.
 func toPath[T any](of func(*T) *string) binding {
-	return by(func(_ *scope, n *node, v *T) { *of(v) = n.at.path(n.text) }, func(v *T) any { return *of(v) })
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v) = n.At.Path(n.Text) }, func(v *T) any { return *of(v) })
 }
 
 // toParsed binds a key to a text that parse writes in one form.
 func toParsed[T any](parse func(string) (string, error), of func(*T) *string) binding {
-	return by(func(_ *scope, n *node, v *T) { *of(v), _ = parse(n.text) }, func(v *T) any { return *of(v) })
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v), _ = parse(n.Text) }, func(v *T) any { return *of(v) })
 }
 
 // toTexts binds a key to a list of texts.
 func toTexts[T any](of func(*T) *[]string) binding {
-	return by(func(_ *scope, n *node, v *T) { *of(v) = textsOf(n) }, func(v *T) any { return *of(v) })
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v) = textsOf(n) }, func(v *T) any { return *of(v) })
 }
 
 // toSecret binds a key to a secret, which stays empty when it cannot be read.
 func toSecret[T any](of func(*T) *Secret) binding {
-	return by(func(s *scope, n *node, v *T) {
+	return by(func(s *scope, n *syntax.Node, v *T) {
 		if secret, ok := s.secret(n); ok {
 			*of(v) = secret
 		}
@@ -83,7 +84,7 @@ func toSecret[T any](of func(*T) *Secret) binding {
 
 // inside binds a key whose value is a map to a struct in a T. keys are bound to fields of that struct, and of returns a pointer to it.
 func inside[T any](keys []field, of func(*T) any) binding {
-	return by(func(s *scope, n *node, v *T) { s.read(keys, []*node{n}, of(v)) }, func(v *T) any { return mapOf().write(keys, of(v)) })
+	return by(func(s *scope, n *syntax.Node, v *T) { s.read(keys, []*syntax.Node{n}, of(v)) }, func(v *T) any { return mapOf().write(keys, of(v)) })
 }
 
 // byHand is for a key that is read by hand; write returns its value.
@@ -95,9 +96,9 @@ func byHand[T any](write func(v *T) any) binding {
 
 // toCertificate binds a key to the files of a listener's certificate. keys are those of certificateKeys.
 func toCertificate[T any](keys []field, use certificateUse) binding {
-	return by(func(s *scope, n *node, v *T) {
+	return by(func(s *scope, n *syntax.Node, v *T) {
 		if checkCertificate(s.input, n, keys, use) {
-			s.read(keys, []*node{n}, v)
+			s.read(keys, []*syntax.Node{n}, v)
 		}
 	}, func(v *T) any { return mapOf().write(keys, v) })
 }
@@ -116,7 +117,7 @@ func unlessTrue(v bool) any {
 }
 
 // setField reads a value into the field that p points to.
-func setField(p any, n *node) {
+func setField(p any, n *syntax.Node) {
 	switch p := p.(type) {
 	case *string:
 		*p = textOr(n, *p)
@@ -146,22 +147,22 @@ func setField(p any, n *node) {
 }
 
 // readMap reads a map that has no checks into v, which holds the defaults.
-func (in *input) readMap(fields []field, n *node, v any) {
-	(&scope{input: in}).read(fields, []*node{n}, v)
+func (in *input) readMap(fields []field, n *syntax.Node, v any) {
+	(&scope{input: in}).read(fields, []*syntax.Node{n}, v)
 }
 
 // first returns the value of a key in the first map that has it.
-func first(from []*node, key string) *node {
+func first(from []*syntax.Node, key string) *syntax.Node {
 	for _, n := range from {
-		if n == nil || n.kind != isMap {
+		if n == nil || n.Kind != syntax.Map {
 			continue
 		}
-		for i := range n.keys {
-			if e := &n.keys[i]; e.key == key {
-				if e.value.bad {
+		for i := range n.Entries {
+			if e := &n.Entries[i]; e.Key == key {
+				if e.Value.Bad {
 					return nil
 				}
-				return e.value
+				return e.Value
 			}
 		}
 	}
@@ -170,7 +171,7 @@ func first(from []*node, key string) *node {
 
 // read reads the keys of a map into v, a pointer to a struct, as far as they are bound to its fields. When several maps are given, the first that has a
 // key counts.
-func (s *scope) read(fields []field, from []*node, v any) {
+func (s *scope) read(fields []field, from []*syntax.Node, v any) {
 	for i := range fields {
 		f := &fields[i]
 		if f.bind.read == nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,7 +19,7 @@ type loss struct {
 
 // budgets warns of each publisher whose budget of changes is too small for the death of one of its addresses or sites: then some names keep
 // the dead for a while. Zones are not known before the publisher has found them, so that all of its services are taken together.
-func (x *crossChecker) budgets(root *node) {
+func (x *crossChecker) budgets(root *syntax.Node) {
 	for _, p := range x.c.Publishers {
 		total, worst, m := lossOf(x.c.Services, p.Name)
 		if m.Share >= 1 || total < m.MinRecords {
@@ -28,8 +29,8 @@ func (x *crossChecker) budgets(root *node) {
 		if worst.records <= allowed {
 			continue
 		}
-		at := root.get("safety").get("max_change").placeOr(root.child("services").placeOr(root.at))
-		x.warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
+		at := root.Get("safety").Get("max_change").PlaceOr(root.Child("services").PlaceOr(root.At))
+		x.Warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
 			int(math.Ceil(100*float64(worst.records)/float64(total)))),
 			"publisher %q: when %s dies, %d of %d records should leave, and max_change lets %d go: the others stay for %s",
 			p.Name, worst.what, worst.records, total, allowed, formatDuration(m.Per))

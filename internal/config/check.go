@@ -13,11 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // fill sets what the maps say, the first that says it winning.
-func (s *scope) fill(c rota.Check, from []*node) rota.Check {
+func (s *scope) fill(c rota.Check, from []*syntax.Node) rota.Check {
 	fields, known := s.b.format.keys(c.Kind)
 	if !known { // said before: what can be judged without the kind is
 		fields = s.b.format.use.fields
@@ -30,35 +31,35 @@ func (s *scope) fill(c rota.Check, from []*node) rota.Check {
 const bodyIgnored = "ignore"
 
 // joined writes the words of a list in order, each once.
-func joined(ns []*node) string {
+func joined(ns []*syntax.Node) string {
 	var ws []string
 	for _, n := range ns {
-		ws = append(ws, n.text)
+		ws = append(ws, n.Text)
 	}
 	slices.Sort(ws)
 	return strings.Join(slices.Compact(ws), ",")
 }
 
 // jsonRules reads what the values of a JSON answer have to be. What stands in quotes is a text, unless it is a comparison.
-func jsonRules(r *report, n *node) []rota.JSONRule {
+func jsonRules(r *syntax.Report, n *syntax.Node) []rota.JSONRule {
 	var rs []rota.JSONRule
 	for _, e := range anyKey.entries(n) {
-		if e.value.bad {
+		if e.Value.Bad {
 			continue
 		}
-		if i := slices.IndexFunc(e.value.items, func(n *node) bool { return comparison.MatchString(n.text) }); i >= 0 {
-			r.fail(e.value.items[i].at, "write one comparison without brackets", "a list of values cannot have a comparison")
+		if i := slices.IndexFunc(e.Value.Items, func(n *syntax.Node) bool { return comparison.MatchString(n.Text) }); i >= 0 {
+			r.Fail(e.Value.Items[i].At, "write one comparison without brackets", "a list of values cannot have a comparison")
 			continue
 		}
-		rule := rota.JSONRule{Pointer: e.key, Want: jsonWant(e.value)}
+		rule := rota.JSONRule{Pointer: e.Key, Want: jsonWant(e.Value)}
 		if _, err := rota.ParseJSONRule(rule); err != nil {
-			r.fail(e.at, "", "%v", err)
+			r.Fail(e.At, "", "%v", err)
 			continue
 		}
 		rs = append(rs, rule)
 	}
 	if len(rs) > rota.MaxJSONRules {
-		r.fail(n.at, "", "%d values: want at most %d", len(rs), rota.MaxJSONRules)
+		r.Fail(n.At, "", "%d values: want at most %d", len(rs), rota.MaxJSONRules)
 	}
 	slices.SortFunc(rs, func(a, b rota.JSONRule) int { return cmp.Compare(a.Pointer, b.Pointer) })
 	return rs
@@ -67,25 +68,25 @@ func jsonRules(r *report, n *node) []rota.JSONRule {
 // comparison is how a number in a JSON answer is held against another.
 var comparison = regexp.MustCompile(`^\s*(<=|>=|==|!=|<|>)\s*(.*)$`)
 
-func jsonWant(n *node) string {
-	if n.kind == isNull {
+func jsonWant(n *syntax.Node) string {
+	if n.Kind == syntax.Null {
 		return "null"
 	}
-	if n.kind == isList {
+	if n.Kind == syntax.List {
 		var values []string
-		for _, item := range n.items {
+		for _, item := range n.Items {
 			values = append(values, jsonWant(item))
 		}
 		slices.Sort(values)
 		return rota.WantOneOf(slices.Compact(values))
 	}
-	if m := comparison.FindStringSubmatch(n.text); m != nil {
+	if m := comparison.FindStringSubmatch(n.Text); m != nil {
 		return m[1] + " " + strings.TrimSpace(m[2])
 	}
-	if !n.quoted && json.Valid([]byte(n.text)) { // a number, true or false
-		return n.text
+	if !n.Quoted && json.Valid([]byte(n.Text)) { // a number, true or false
+		return n.Text
 	}
-	text, err := json.Marshal(n.text)
+	text, err := json.Marshal(n.Text)
 	if err != nil {
 		panic(fmt.Sprintf("config: text of a JSON rule: %v", err)) // a string is always encoded
 	}
@@ -93,30 +94,30 @@ func jsonWant(n *node) string {
 }
 
 // auth reads who asks.
-func (b *checkBuilder) auth(n *node) rota.Auth {
+func (b *checkBuilder) auth(n *syntax.Node) rota.Auth {
 	if n == nil {
 		return rota.Auth{}
 	}
-	basic, bearer := n.has("user") || n.has("password"), n.has("bearer")
+	basic, bearer := n.Has("user") || n.Has("password"), n.Has("bearer")
 	switch {
 	case basic == bearer:
-		b.fail(n.at, "", "auth needs {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}")
+		b.Fail(n.At, "", "auth needs {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}")
 		return rota.Auth{}
 	case bearer:
-		return rota.Auth{Secret: b.authSecret(n.get("bearer"))}
-	case !n.has("user") || !n.has("password"):
-		b.fail(n.at, "", "auth needs both user and password")
+		return rota.Auth{Secret: b.authSecret(n.Get("bearer"))}
+	case !n.Has("user") || !n.Has("password"):
+		b.Fail(n.At, "", "auth needs both user and password")
 		return rota.Auth{}
 	}
-	return rota.Auth{User: textOr(n.get("user"), ""), Secret: b.authSecret(n.get("password"))}
+	return rota.Auth{User: textOr(n.Get("user"), ""), Secret: b.authSecret(n.Get("password"))}
 }
 
 // authSecret returns the source of a password or token. It says once what is wrong with the text there, or what does not count of it.
-func (b *checkBuilder) authSecret(n *node) rota.SecretSource {
+func (b *checkBuilder) authSecret(n *syntax.Node) rota.SecretSource {
 	_, known := b.read[n]
 	f := b.source(n, "secret", maxSecret)
 	if !known && len(f.text) > 0 {
-		b.secretValue(n.at, string(f.from), string(f.text))
+		b.secretValue(n.At, string(f.from), string(f.text))
 	}
 	return f.from
 }
@@ -132,24 +133,24 @@ type checkSource struct {
 
 // source reads what a check names: a path, or an object with file, env or credential. From then on, this configuration allows this
 // machine to read it. The zero value is for what is not there, which is said once.
-func (b *checkBuilder) source(n *node, what string, limit int) checkSource {
+func (b *checkBuilder) source(n *syntax.Node, what string, limit int) checkSource {
 	if n == nil {
 		return checkSource{}
 	}
-	b.usesAt("place", n.at)
+	b.usesAt("place", n.At)
 	if f, known := b.read[n]; known {
 		return f
 	}
 	form, v := "file", n
-	if n.kind == isMap {
+	if n.Kind == syntax.Map {
 		form, v = b.secretForm(n)
 	}
 	var f checkSource
 	if v != nil {
-		if c, ok := b.readSource(v.at, what, form, v.text, limit); ok {
+		if c, ok := b.readSource(v.At, what, form, v.Text, limit); ok {
 			f = checkSource{rota.SecretSource(c.from), c.text}
 			if form == "file" && what != "certificate" && what != "certificate of the CA" && c.others&forAll != 0 {
-				b.warnWorldReadable(v.at, c.path)
+				b.warnWorldReadable(v.At, c.path)
 			}
 			if path, err := filepath.Abs(c.path); err == nil && form == "file" {
 				f.from = rota.SecretSource("file:" + path)
@@ -162,23 +163,23 @@ func (b *checkBuilder) source(n *node, what string, limit int) checkSource {
 }
 
 // command reads what a check runs. From then on, this configuration allows this machine to run it.
-func (b *checkBuilder) command(n *node) []string {
+func (b *checkBuilder) command(n *syntax.Node) []string {
 	var words []string
 	for i, w := range elements(n) {
 		if i == 0 {
-			if err := program(w.text); err != nil {
-				b.fail(w.at, "", "command: %v", err)
+			if err := program(w.Text); err != nil {
+				b.Fail(w.At, "", "command: %v", err)
 				return nil
 			}
 		}
-		words = append(words, w.text)
+		words = append(words, w.Text)
 	}
-	b.usesAt("command", n.at)
+	b.usesAt("command", n.At)
 	if words != nil && !slices.ContainsFunc(b.commands, func(c []string) bool { return slices.Equal(c, words) }) {
 		b.commands = append(b.commands, words)
 		if b.o.Program != nil {
 			if err := b.o.Program(words[0]); err != nil {
-				b.warn(n.at, "", "command: %v", err)
+				b.Warn(n.At, "", "command: %v", err)
 			}
 		}
 	}
@@ -186,31 +187,31 @@ func (b *checkBuilder) command(n *node) []string {
 }
 
 // metricRules reads what a machine's numbers have to keep: names with comparisons, or names that have theirs by default.
-func metricRules(r *report, n *node) []rota.Rule {
+func metricRules(r *syntax.Report, n *syntax.Node) []rota.Rule {
 	var rs []rota.Rule
 	for _, e := range anyKey.entries(n) {
-		if e.value.bad {
+		if e.Value.Bad {
 			continue
 		}
-		p, err := rota.ParseRule(rota.Rule{Name: e.key, Want: e.value.text})
+		p, err := rota.ParseRule(rota.Rule{Name: e.Key, Want: e.Value.Text})
 		if err != nil {
-			r.fail(e.at, "", "%v", err)
+			r.Fail(e.At, "", "%v", err)
 			continue
 		}
 		rs = append(rs, p.Rule())
 	}
 	for _, name := range elements(n) {
-		if name.kind != isScalar {
+		if name.Kind != syntax.Scalar {
 			continue
 		}
-		some, err := rota.DefaultRules(name.text)
+		some, err := rota.DefaultRules(name.Text)
 		if err != nil {
-			r.fail(name.at, "", "%v", err)
+			r.Fail(name.At, "", "%v", err)
 		}
 		rs = append(rs, some...)
 	}
 	if rs = sortRules(rs); len(rs) > rota.MaxRules {
-		r.fail(n.at, "", "%d rules: want at most %d", len(rs), rota.MaxRules)
+		r.Fail(n.At, "", "%d rules: want at most %d", len(rs), rota.MaxRules)
 	}
 	return rs
 }
@@ -231,9 +232,9 @@ func machineRules() []rota.Rule {
 }
 
 // judge refuses what a check says against itself, and warns of what is probably not meant. at names it in messages.
-func (s *scope) judge(at *node, c rota.Check, from []*node) {
+func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 	b := s.b
-	where := func(key string) place { return first(from, key).placeOr(at.at) }
+	where := func(key string) syntax.Place { return first(from, key).PlaceOr(at.At) }
 	if c.Method == "HEAD" && (c.Body != "" || c.BodyNot != "" || len(c.JSON) > 0) {
 		key := "json"
 		if c.Body != "" {
@@ -241,52 +242,52 @@ func (s *scope) judge(at *node, c rota.Check, from []*node) {
 		} else if c.BodyNot != "" {
 			key = "body_not"
 		}
-		b.fail(where(key), "", "check %q: an answer to HEAD has no body to match", c.Name)
+		b.Fail(where(key), "", "check %q: an answer to HEAD has no body to match", c.Name)
 	}
 	if c.MaxBody == rota.NoBody {
-		says := 1 + slices.IndexFunc(from, func(n *node) bool { return n.has("body") })
+		says := 1 + slices.IndexFunc(from, func(n *syntax.Node) bool { return n.Has("body") })
 		for _, key := range []string{"body_not", "json", "max_body", "reuse", "watch"} {
 			among := from
 			if key == "max_body" { // of a check that is taken with another body, it is of no use any more, and does no harm
 				among = from[:says]
 			}
-			if n := first(among, key); n != nil && n.text != "false" {
-				b.fail(n.at, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.Name, key)
+			if n := first(among, key); n != nil && n.Text != "false" {
+				b.Fail(n.At, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.Name, key)
 			}
 		}
 	}
 	if (c.Data != "" || c.DataFrom != "") && !slices.Contains([]string{"POST", "PUT", "PATCH"}, c.Method) {
-		b.fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.Name)
+		b.Fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.Name)
 	}
 	b.pair(c, from)
 	secure := b.format.usesTLS(c)
 	if kind, _ := b.format.kind(c.Kind); kind.TLS == rota.MaybeTLS && !secure {
 		for _, f := range tlsKeys {
 			if n := first(from, f.key); n != nil {
-				b.fail(n.at, "write tls: true", "check %q: %s belongs to TLS", c.Name, f.key)
+				b.Fail(n.At, "write tls: true", "check %q: %s belongs to TLS", c.Name, f.key)
 			}
 		}
 	}
 	if c.Verify == rota.VerifyNone && c.CA != "" {
-		b.fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.Name)
+		b.Fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.Name)
 	}
 	if c.Kind == rota.KindTCP && c.Count > 1 && (!c.OnlyConnects() || c.Watch) {
-		b.fail(where("count"), "leave it out", "check %q: count is for connections without greeting, send, expect, proxy_protocol and watch", c.Name)
+		b.Fail(where("count"), "leave it out", "check %q: count is for connections without greeting, send, expect, proxy_protocol and watch", c.Name)
 	}
 	if c.HTTP2 && (c.Reuse || c.Watch) {
-		b.fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
+		b.Fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
 	}
 	if c.Auth.Secret != "" && slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Authorization") }) {
-		b.fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.Name)
+		b.Fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.Name)
 	}
 	switch {
 	case c.Auth.Secret == "":
 	case c.Kind == rota.KindGRPC && !secure:
-		b.fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.Name)
+		b.Fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.Name)
 	case !secure:
-		b.warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.Name, credential(c.Auth))
+		b.Warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.Name, credential(c.Auth))
 	case c.Verify == rota.VerifyNone:
-		b.warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.Name, credential(c.Auth))
+		b.Warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.Name, credential(c.Auth))
 	}
 	b.judgeDialog(at, &c, from)
 	b.judgeUpgrade(&c, first(from, "header"))
@@ -301,17 +302,17 @@ func credential(a rota.Auth) string {
 }
 
 // pair makes sure that a client's certificate and key are both there and fit, and that a CA is one.
-func (b *checkBuilder) pair(c rota.Check, from []*node) {
+func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
 	cert, key, ca := first(from, "client_cert"), first(from, "client_key"), first(from, "ca")
 	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
-		b.fail(ca.at, "", "check %q: %s holds no certificate in PEM", c.Name, x.from)
+		b.Fail(ca.At, "", "check %q: %s holds no certificate in PEM", c.Name, x.from)
 	}
 	if cert == nil && key == nil {
 		return
 	}
 	if cert == nil || key == nil {
 		if !anyBad(from, "client_cert") && !anyBad(from, "client_key") {
-			b.fail(cmp.Or(cert, key).at, "", "check %q needs both client_cert and client_key", c.Name)
+			b.Fail(cmp.Or(cert, key).At, "", "check %q needs both client_cert and client_key", c.Name)
 		}
 		return
 	}
@@ -320,15 +321,15 @@ func (b *checkBuilder) pair(c rota.Check, from []*node) {
 		return
 	}
 	if _, err := tls.X509KeyPair(chain.text, private.text); err != nil {
-		b.fail(cert.at, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
+		b.Fail(cert.At, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
 
-func headers(n *node) []rota.Header {
+func headers(n *syntax.Node) []rota.Header {
 	var hs []rota.Header
 	for _, e := range anyKey.entries(n) {
-		if !e.value.bad {
-			hs = append(hs, rota.Header{Name: e.key, Value: e.value.text})
+		if !e.Value.Bad {
+			hs = append(hs, rota.Header{Name: e.Key, Value: e.Value.Text})
 		}
 	}
 	slices.SortFunc(hs, func(a, b rota.Header) int { return cmp.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)) })
@@ -349,7 +350,7 @@ func asciiHost(h string) string {
 }
 
 // finish fills the defaults of a check's kind and its timing. from are the maps that belong to the check itself.
-func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
+func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota.Use, bool) {
 	portless, name := false, s.service
 	kind, known := s.b.format.kind(c.Kind)
 	if s.ports != nil && !kind.NoPort {
@@ -359,7 +360,7 @@ func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
 		if c.Name == "" {
 			what = "a check"
 		}
-		s.fail(at.at, "write port: N", "%s of type %s has no port", what, c.Kind)
+		s.Fail(at.At, "write port: N", "%s of type %s has no port", what, c.Kind)
 		s.refused, portless = true, true
 	}
 	c.FillDefaults(s.b.format.usesTLS(c))
@@ -387,7 +388,7 @@ func (s *scope) finish(at *node, c rota.Check, from []*node) (rota.Use, bool) {
 		c.Timing = s.timing(at, c.Name, from)
 	}
 	if c.Timeout < twoSamples && slices.ContainsFunc(c.Rules, rate) {
-		s.warn(first(from, "timeout").placeOr(at.at), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
+		s.Warn(first(from, "timeout").PlaceOr(at.At), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
 	}
 	u := rota.Use{Check: s.b.shared.Share(c)}
 	s.read(useKeys, from, &u)
@@ -408,19 +409,19 @@ const twoSamples = 500 * time.Millisecond
 // rate reports whether a rule compares two samples.
 func rate(r rota.Rule) bool { return r.Name == "cpu" || strings.HasPrefix(r.Name, "net(") }
 
-func anyBad(from []*node, key string) bool {
+func anyBad(from []*syntax.Node, key string) bool {
 	v := first(from, key)
-	return v == nil && len(from) > 0 && from[0].has(key)
+	return v == nil && len(from) > 0 && from[0].Has(key)
 }
 
 // timing reads a check's timing: what the use says, then the check, then the service, then defaults. A timeout or fast interval
 // that comes from farther away than the interval gives way to it; one that stands beside it is held against it.
-func (s *scope) timing(at *node, name string, from []*node) rota.Timing {
+func (s *scope) timing(at *syntax.Node, name string, from []*syntax.Node) rota.Timing {
 	layers := slices.Concat(from, nonNil(s.layers...))
-	find := func(key string) (*node, int) {
+	find := func(key string) (*syntax.Node, int) {
 		for i, n := range layers {
-			if n.has(key) {
-				return n.get(key), i
+			if n.Has(key) {
+				return n.Get(key), i
 			}
 		}
 		return nil, len(layers)
@@ -454,13 +455,13 @@ func (s *scope) timing(at *node, name string, from []*node) rota.Timing {
 	}
 	if len(s.layers) > 0 && expectsUp(s.layers[0]) && t.SlowInterval > t.Interval { // replicas are down for ever, and any of them may be promoted
 		if slow != nil && m <= len(from) { // written for the check or the service, not under defaults
-			s.warn(slow.at, "remove it", "%s: with expect_up and a slow_interval of %s, a new primary is seen late", s.what, formatDuration(t.SlowInterval))
+			s.Warn(slow.At, "remove it", "%s: with expect_up and a slow_interval of %s, a new primary is seen late", s.what, formatDuration(t.SlowInterval))
 		} else {
 			t.SlowInterval = t.Interval
 		}
 	}
 	if iv != nil && t.Interval > 10*time.Minute {
-		s.warn(iv.at, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
+		s.Warn(iv.At, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
 	}
 	return t
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -28,18 +29,18 @@ func parseHexPattern(s string) (string, error) {
 	return s, parseRegexp(s)
 }
 
-func (b *checkBuilder) sentHex(n *node) string {
-	digits, _ := parseHex(n.text)
-	if n.varied {
+func (b *checkBuilder) sentHex(n *syntax.Node) string {
+	digits, _ := parseHex(n.Text)
+	if n.HasVariable {
 		b.varied = append(b.varied, rota.NewSecret(digits, ""))
 	}
 	return digits
 }
 
 // judgeDialog is the part of judge for what a check sends and expects.
-func (b *checkBuilder) judgeDialog(at *node, c *rota.Check, from []*node) {
+func (b *checkBuilder) judgeDialog(at *syntax.Node, c *rota.Check, from []*syntax.Node) {
 	refuse := func(key, hint, why string) {
-		b.fail(first(from, key).placeOr(at.at), hint, "check %q: %s", c.Name, why)
+		b.Fail(first(from, key).PlaceOr(at.At), hint, "check %q: %s", c.Name, why)
 	}
 	if c.SendHex != "" && (c.Send != "" || c.SendFrom != "") {
 		refuse("send_hex", "leave out one of them", "send and send_hex are both set")
@@ -54,8 +55,8 @@ func (b *checkBuilder) judgeDialog(at *node, c *rota.Check, from []*node) {
 		refuse("type", "write send or send_hex", "a UDP server answers only if it is asked")
 	}
 	for _, x := range []struct{ key, instead string }{{"send", "send_hex or {file: PATH}"}, {"data", "{file: PATH}"}, {"expect", "expect_hex"}} {
-		if n := first(from, x.key); n != nil && (meansBytes(n) || x.key == "expect" && highEscape.MatchString(n.text)) {
-			b.warn(n.at, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, rota.Hide(c.Name), x.key)
+		if n := first(from, x.key); n != nil && (meansBytes(n) || x.key == "expect" && highEscape.MatchString(n.Text)) {
+			b.Warn(n.At, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, rota.Hide(c.Name), x.key)
 		}
 	}
 }
@@ -64,20 +65,20 @@ var highEscape = regexp.MustCompile(`\\x[89a-fA-F][[:xdigit:]]`)
 
 // meansBytes reports whether a text has characters that were probably meant as bytes above 127: they are written with \x, which is a character in
 // YAML (1.2, §5.7), or the rest is binary too.
-func meansBytes(n *node) bool {
+func meansBytes(n *syntax.Node) bool {
 	high := func(r rune) bool { return 0x80 <= r && r <= 0xff }
 	binary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
-	return strings.ContainsFunc(n.text, high) && (strings.ContainsFunc(n.text, binary) || highEscape.MatchString(n.at.src.line(n.at.line)))
+	return strings.ContainsFunc(n.Text, high) && (strings.ContainsFunc(n.Text, binary) || highEscape.MatchString(n.At.File.Line(n.At.Line)))
 }
 
 // judgeUpgrade is the part of judge for the header fields that ask for another protocol.
-func (b *checkBuilder) judgeUpgrade(c *rota.Check, header *node) {
+func (b *checkBuilder) judgeUpgrade(c *rota.Check, header *syntax.Node) {
 	for _, e := range anyKey.entries(header) {
-		switch name := strings.ToLower(e.key); {
-		case name == "connection" && !(c.Upgrade && strings.EqualFold(e.value.text, "Upgrade")):
-			b.fail(e.at, "for a WebSocket write header: {Upgrade: websocket}", "header %s belongs to the connection and cannot be set", e.key)
+		switch name := strings.ToLower(e.Key); {
+		case name == "connection" && !(c.Upgrade && strings.EqualFold(e.Value.Text, "Upgrade")):
+			b.Fail(e.At, "for a WebSocket write header: {Upgrade: websocket}", "header %s belongs to the connection and cannot be set", e.Key)
 		case name == "upgrade" && (c.HTTP2 || c.Reuse || c.Watch):
-			b.fail(e.at, "leave out http2, reuse and watch", "check %q: header %s needs a new connection with HTTP/1.1", c.Name, e.key)
+			b.Fail(e.At, "leave out http2, reuse and watch", "check %q: header %s needs a new connection with HTTP/1.1", c.Name, e.Key)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -63,8 +64,10 @@ var (
 func connectsToPort(k rota.CheckKind) bool { return !k.NoPort }
 
 func sendsPackets(k rota.CheckKind) bool { return k.Kind != rota.KindExec && k.Kind != rota.KindAgent }
-func canUseTLS(k rota.CheckKind) bool    { return k.TLS != rota.NeverTLS }
-func choosesTLS(k rota.CheckKind) bool   { return k.TLS == rota.MaybeTLS }
+
+func canUseTLS(k rota.CheckKind) bool { return k.TLS != rota.NeverTLS }
+
+func choosesTLS(k rota.CheckKind) bool { return k.TLS == rota.MaybeTLS }
 
 // checkKeys are the keys of what a check asks, in the order of the documentation. A new key is a row here and a field of rota.Check.
 var checkKeys = slices.Concat([]field{
@@ -76,9 +79,9 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "source", doc: "Addresses or interfaces to probe from. Each vantage uses the first that it has; without any, its result is unknown.", when: sendsPackets,
 		shape: list{of: scalar{want: "an address or an interface", json: "string", parse: parseProbeSource}, single: true, least: 1, most: 64},
-		bind: by(func(_ *scope, n *node, c *rota.Check) {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
 			for _, n := range elements(n) {
-				c.Source = append(c.Source, n.text)
+				c.Source = append(c.Source, n.Text)
 			}
 		}, func(c *rota.Check) any { return c.Source }),
 	},
@@ -92,7 +95,7 @@ var checkKeys = slices.Concat([]field{
 		key: "host", request: allowed,
 		doc:   "Host header, and SNI unless server_name says otherwise; {}: the endpoint's address. Default: the service's name.",
 		shape: checkHost, only: web,
-		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Host = n.text }, func(c *rota.Check) any { return cmp.Or(c.Host, itself) }),
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.Host = n.Text }, func(c *rota.Check) any { return cmp.Or(c.Host, itself) }),
 	},
 	{
 		key: "method", request: allowed,
@@ -110,9 +113,9 @@ var checkKeys = slices.Concat([]field{
 		shape: list{
 			of: scalar{want: "a status", pattern: `^([1-5][0-9][0-9](-[1-5][0-9][0-9])?|[1-5]xx)$`, parse: parsed(parseStatus)}, single: true, least: 1,
 		},
-		bind: by(func(_ *scope, n *node, c *rota.Check) {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
 			for _, n := range elements(n) {
-				if r, err := parseStatus(n.text); err == nil {
+				if r, err := parseStatus(n.Text); err == nil {
 					c.Status = append(c.Status, r)
 				}
 			}
@@ -122,8 +125,8 @@ var checkKeys = slices.Concat([]field{
 		key: "body", request: allowed,
 		doc:   "Regular expression (RE2) that the body must match; ignore: the head of an answer is enough, as for pages without end.",
 		shape: regexpr, only: web,
-		bind: by(func(_ *scope, n *node, c *rota.Check) {
-			if c.Body = n.text; c.Body == bodyIgnored {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
+			if c.Body = n.Text; c.Body == bodyIgnored {
 				c.Body, c.MaxBody = "", rota.NoBody
 			}
 		}, func(c *rota.Check) any {
@@ -140,7 +143,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "header", request: ownValueOnly, doc: "Header fields to send.", only: web,
 		shape: dict{what: "header", keys: anyKey, key: sentHeader, of: placed(scalar{want: "a text", parse: lines(rota.MaxSend)})},
-		bind: by(func(s *scope, n *node, c *rota.Check) {
+		bind: by(func(s *scope, n *syntax.Node, c *rota.Check) {
 			c.Header = s.b.sentHeaders(n)
 			c.Upgrade = slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Upgrade") })
 		}, func(c *rota.Check) any { return headersNode(c.Header) }),
@@ -149,24 +152,24 @@ var checkKeys = slices.Concat([]field{
 		key: "expect_header", request: allowed,
 		doc: "Header fields of the answer: regular expressions (RE2); empty: present.", only: web,
 		shape: dict{what: "header", keys: anyKey, key: headerName, of: regexpr},
-		bind:  by(func(_ *scope, n *node, c *rota.Check) { c.ExpectHeader = headers(n) }, func(c *rota.Check) any { return headersNode(c.ExpectHeader) }),
+		bind:  by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.ExpectHeader = headers(n) }, func(c *rota.Check) any { return headersNode(c.ExpectHeader) }),
 	},
 	{
 		key: "json", request: allowed,
 		doc: "Values that a JSON answer must have, by pointer (RFC 6901): what they equal, a list of accepted values, or a comparison such as \"< 90\".", only: web,
 		shape: dict{what: "value", keys: anyKey, of: list{of: scalar{want: "a value", null: true}, single: true, least: 1, most: 16}},
-		bind:  by(func(s *scope, n *node, c *rota.Check) { c.JSON = jsonRules(s.report, n) }, func(c *rota.Check) any { return jsonNode(c.JSON) }),
+		bind:  by(func(s *scope, n *syntax.Node, c *rota.Check) { c.JSON = jsonRules(s.Report, n) }, func(c *rota.Check) any { return jsonNode(c.JSON) }),
 	},
 	{
 		key: "follow", request: allowed,
 		doc: "Redirects: false (default) or same: to the same address and port.", shape: word("false", "same"), only: web,
-		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Follow = n.text == "same" }, func(c *rota.Check) any {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.Follow = n.Text == "same" }, func(c *rota.Check) any {
 			return map[bool]string{true: "same"}[c.Follow]
 		}),
 	},
 	{
 		key: "query", request: allowed, doc: "Name asked for.", shape: domain, must: true, only: queries,
-		bind: by(func(_ *scope, n *node, c *rota.Check) { c.Query = nameOr(n, "").String() }, func(c *rota.Check) any { return c.Query }),
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.Query = nameOr(n, "").String() }, func(c *rota.Check) any { return c.Query }),
 	},
 	{
 		key: "query_type", request: allowed,
@@ -176,7 +179,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "rcode", request: allowed,
 		doc: "Accepted answers. Default: NOERROR.", shape: list{of: word(rcodes()...), single: true, least: 1}, only: queries,
-		bind: by(func(_ *scope, n *node, c *rota.Check) { c.RCode = joined(elements(n)) }, func(c *rota.Check) any { return strings.Split(c.RCode, ",") }),
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.RCode = joined(elements(n)) }, func(c *rota.Check) any { return strings.Split(c.RCode, ",") }),
 	},
 	{
 		key: "transport", request: allowed, doc: "udp (default) or tcp.", shape: word("udp", "tcp"), only: queries,
@@ -208,7 +211,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "send_hex", request: ownValueOnly, doc: "Instead of send: bytes in hexadecimal. Spaces are ignored.", only: dialogs,
 		shape: scalar{want: "bytes in hexadecimal", json: "string", parse: parsed(parseHex)},
-		bind:  by(func(s *scope, n *node, c *rota.Check) { c.SendHex = s.b.sentHex(n) }, func(c *rota.Check) any { return c.SendHex }),
+		bind:  by(func(s *scope, n *syntax.Node, c *rota.Check) { c.SendHex = s.b.sentHex(n) }, func(c *rota.Check) any { return c.SendHex }),
 	},
 	{
 		key: "expect_hex", request: allowed,
@@ -235,7 +238,7 @@ var checkKeys = slices.Concat([]field{
 		key: "max_body", request: allowed,
 		doc: "Bytes read of an answer. Default: 65536, and 4 MiB of a node_exporter.", shape: integer(1, rota.LimitMaxBody),
 		only: slices.Concat(web, streams, exporters),
-		bind: by(func(_ *scope, n *node, c *rota.Check) {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
 			if c.MaxBody != rota.NoBody {
 				c.MaxBody = intOr(n, c.MaxBody)
 			}
@@ -245,7 +248,7 @@ var checkKeys = slices.Concat([]field{
 		key: "rules", request: allowed,
 		doc:   "Limits for the machine's metrics: names, or names with comparisons. Default: all, which is cpu, mem_free and load1.",
 		shape: rules(), only: exporters,
-		bind: by(func(s *scope, n *node, c *rota.Check) { c.Rules = metricRules(s.report, n) }, func(c *rota.Check) any {
+		bind: by(func(s *scope, n *syntax.Node, c *rota.Check) { c.Rules = metricRules(s.Report, n) }, func(c *rota.Check) any {
 			m := mapOf()
 			for _, r := range c.Rules {
 				m.set(r.Name, r.Want)
@@ -256,13 +259,13 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "command", doc: "Program and arguments; no shell reads them; {} is the endpoint's address.", shape: commandLine(), must: true,
 		only: []rota.Kind{rota.KindExec},
-		bind: by(func(s *scope, n *node, c *rota.Check) { c.Command = s.b.command(n) }, func(c *rota.Check) any { return c.Command }),
+		bind: by(func(s *scope, n *syntax.Node, c *rota.Check) { c.Command = s.b.command(n) }, func(c *rota.Check) any { return c.Command }),
 	},
 	{
 		key: "on_error", request: allowed, doc: "State of the endpoint when its exporter, command or agent fails. Default: unknown.",
 		shape: word("unknown", "down"), only: []rota.Kind{rota.KindNodeExporter, rota.KindExec, rota.KindAgentCheck},
-		bind: by(func(_ *scope, n *node, c *rota.Check) {
-			if n.text == rota.Down.String() {
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
+			if n.Text == rota.Down.String() {
 				c.OnError = rota.Down
 			}
 		}, func(c *rota.Check) any { return c.OnError.String() }),
@@ -270,7 +273,7 @@ var checkKeys = slices.Concat([]field{
 	{
 		key: "ping", request: allowed,
 		doc: "false: the exporter is asked although the machine answers no ICMP. Default: true.", shape: boolean, zero: true, only: exporters,
-		bind: by(func(_ *scope, n *node, c *rota.Check) { c.NoPing = !boolOr(n, true) }, func(c *rota.Check) any { return !c.NoPing }),
+		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) { c.NoPing = !boolOr(n, true) }, func(c *rota.Check) any { return !c.NoPing }),
 	},
 	{
 		key: "service", request: allowed,
@@ -289,7 +292,7 @@ var checkKeys = slices.Concat([]field{
 			{key: "password", doc: "Where it is.", shape: checkSecret},
 			{key: "bearer", doc: "Where the token is.", shape: checkSecret},
 		}},
-		bind: by(func(s *scope, n *node, c *rota.Check) { c.Auth = s.b.auth(n) }, func(c *rota.Check) any { return authNode(c.Auth) }),
+		bind: by(func(s *scope, n *syntax.Node, c *rota.Check) { c.Auth = s.b.auth(n) }, func(c *rota.Check) any { return authNode(c.Auth) }),
 	},
 	{
 		key: "http2", request: allowed, doc: "true: HTTP/2 is required.", shape: boolean, only: web,
@@ -361,7 +364,7 @@ var useKeys = []field{
 	{
 		key: "role", request: allowed,
 		doc: "required (default) or observe: reported, never decides.", shape: word("required", "observe"),
-		bind: by(func(_ *scope, n *node, u *rota.Use) { u.Observe = n.text == "observe" }, func(u *rota.Use) any {
+		bind: by(func(_ *scope, n *syntax.Node, u *rota.Use) { u.Observe = n.Text == "observe" }, func(u *rota.Use) any {
 			return map[bool]string{true: "observe", false: "required"}[u.Observe]
 		}),
 	},
@@ -369,7 +372,7 @@ var useKeys = []field{
 
 // bindSent binds a key to a text that is sent, or to the place where it is.
 func bindSent(key string, of func(*rota.Check) (*string, *rota.SecretSource)) binding {
-	return by(func(s *scope, n *node, c *rota.Check) {
+	return by(func(s *scope, n *syntax.Node, c *rota.Check) {
 		text, from := of(c)
 		*text, *from = s.b.sent(key, n, *text)
 	}, func(c *rota.Check) any {
@@ -383,7 +386,7 @@ func bindSent(key string, of func(*rota.Check) (*string, *rota.SecretSource)) bi
 
 // bindPEM binds a key to the place of a certificate or key; what names it in messages.
 func bindPEM(what string, of func(*rota.Check) *rota.SecretSource) binding {
-	return by(func(s *scope, n *node, c *rota.Check) { *of(c) = s.b.source(n, what, maxPEM).from }, func(c *rota.Check) any { return *of(c) })
+	return by(func(s *scope, n *syntax.Node, c *rota.Check) { *of(c) = s.b.source(n, what, maxPEM).from }, func(c *rota.Check) any { return *of(c) })
 }
 
 // keysOfKind returns the keys that checks of a kind have.

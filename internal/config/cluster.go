@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,12 +19,12 @@ const defaultClusterListen = ":3648"
 const defaultClusterID = "rota"
 
 // says reports whether there is a value and it holds something: an empty list or map asks for nothing.
-func says(n *node) bool { return n != nil && (n.text != "" || len(n.items)+len(n.keys) > 0) }
+func says(n *syntax.Node) bool { return n != nil && (n.Text != "" || len(n.Items)+len(n.Entries) > 0) }
 
 // written counts what stands in a list, right or wrong; a lone value is one.
-func written(n *node) int {
-	if n != nil && n.kind == isList {
-		return len(n.items)
+func written(n *syntax.Node) int {
+	if n != nil && n.Kind == syntax.List {
+		return len(n.Items)
 	}
 	return len(withFaults(n))
 }
@@ -44,21 +45,21 @@ func parseKubernetesName(most int) func(string) error {
 }
 
 // readCluster reads how nodes agree. What only one kind of election has is judged in any case, and kept with that one only.
-func readCluster(in *input, root *node, name string) Cluster {
-	n := root.get("cluster")
+func readCluster(in *input, root *syntax.Node, name string) Cluster {
+	n := root.Get("cluster")
 	c := Cluster{Election: Singleton, Listen: defaultClusterListen, Lease: Lease{Name: "rota", LeaseTiming: rota.DefaultLeaseTiming()}}
 	in.readMap(clusterKeys, n, &c)
-	known := n.get("election") != nil || !n.has("election")
+	known := n.Get("election") != nil || !n.Has("election")
 	for _, f := range clusterKeys {
-		v := n.get(f.key)
+		v := n.Get(f.key)
 		switch {
 		case !known || f.key == "election" || !says(v):
 		case f.key == "lease" && c.Election != Kubernetes:
-			in.fail(v.at, "write election: kubernetes, or remove it", "cluster: lease needs election: kubernetes")
+			in.Fail(v.At, "write election: kubernetes, or remove it", "cluster: lease needs election: kubernetes")
 		case f.key != "lease" && c.Election == Kubernetes:
-			in.fail(v.at, "remove it, or write election: raft", "cluster: %s needs election: raft; replicas under a Lease do not talk to each other", f.key)
+			in.Fail(v.At, "remove it, or write election: raft", "cluster: %s needs election: raft; replicas under a Lease do not talk to each other", f.key)
 		case f.key != "lease" && c.Election == Singleton:
-			in.fail(v.at, "write election: raft, or remove it", "cluster: %s needs election: raft; a single node has no peers", f.key)
+			in.Fail(v.At, "write election: raft, or remove it", "cluster: %s needs election: raft; a single node has no peers", f.key)
 		}
 	}
 	switch c.Election {
@@ -66,36 +67,36 @@ func readCluster(in *input, root *node, name string) Cluster {
 		return Cluster{Election: c.Election}
 	case Kubernetes:
 		if l := c.Lease; l.RenewDeadline >= l.Duration || 2*l.RetryPeriod > l.RenewDeadline {
-			in.fail(n.get("lease").at, "make duration longer than renew_deadline, and that at least twice retry_period",
+			in.Fail(n.Get("lease").At, "make duration longer than renew_deadline, and that at least twice retry_period",
 				"cluster: lease has duration %s, renew_deadline %s and retry_period %s", formatDuration(l.Duration), formatDuration(l.RenewDeadline), formatDuration(l.RetryPeriod))
 		}
 		return Cluster{Election: c.Election, Lease: c.Lease}
 	}
 	c.Lease = Lease{}
-	tls := n.get("tls")
-	if len(c.Nodes) > 0 && (!n.has("tls") || tls != nil && !says(tls)) {
-		in.fail(n.get("nodes").at, "write tls: {cert: FILE, key: FILE, ca: FILE}, or remove it",
+	tls := n.Get("tls")
+	if len(c.Nodes) > 0 && (!n.Has("tls") || tls != nil && !says(tls)) {
+		in.Fail(n.Get("nodes").At, "write tls: {cert: FILE, key: FILE, ca: FILE}, or remove it",
 			"cluster: nodes lists the names in certificates of cluster.tls, and there is no cluster.tls; rota's own certificates say it themselves")
 	}
 	switch {
 	case c.CertFile != "":
 		c.ID = cmp.Or(c.ID, defaultClusterID)
-	case c.ID != "" && !n.has("tls"):
-		in.fail(n.get("id").at, "remove it", "cluster: id is for certificates of cluster.tls; rota's own carry an id that nobody has to choose")
+	case c.ID != "" && !n.Has("tls"):
+		in.Fail(n.Get("id").At, "remove it", "cluster: id is for certificates of cluster.tls; rota's own carry an id that nobody has to choose")
 	default:
 		c.ID = ""
 	}
 	if err := parseVantageName(name); err != nil && name != "" {
-		in.fail(root.get("node").get("name").placeOr(root.at), "write node: {name: NAME}", "node: name: %v", err)
+		in.Fail(root.Get("node").Get("name").PlaceOr(root.At), "write node: {name: NAME}", "node: name: %v", err)
 	}
-	if v := n.get("listen"); v != nil && strings.HasSuffix(c.Listen, ":0") {
-		in.warn(v.at, "write a port", "cluster: listen: port 0 is another port at every start, and the other nodes look for this one at the last")
+	if v := n.Get("listen"); v != nil && strings.HasSuffix(c.Listen, ":0") {
+		in.Warn(v.At, "write a port", "cluster: listen: port 0 is another port at every start, and the other nodes look for this one at the last")
 	}
 	return c
 }
 
 // readJoin reads the addresses of other nodes. The node's own one is left out, so that all nodes can have the same list.
-func readJoin(r *report, n *node, c *Cluster) []string {
+func readJoin(r *syntax.Report, n *syntax.Node, c *Cluster) []string {
 	own := c.Advertise
 	if host, _, _ := splitHostPort(c.Listen); own == "" && host != "" {
 		if a, err := netip.ParseAddr(host); err != nil || !a.IsUnspecified() {
@@ -103,32 +104,32 @@ func readJoin(r *report, n *node, c *Cluster) []string {
 		}
 	}
 	var out []string
-	seen := map[string]place{}
+	seen := map[string]syntax.Place{}
 	for _, j := range elements(n) {
-		at, _ := parsePeer(j.text)
+		at, _ := parsePeer(j.Text)
 		switch first, twice := seen[at]; {
 		case twice:
-			r.fail(j.at, "", "cluster: join: %s appears twice: first at %s", at, first.as(j.at))
+			r.Fail(j.At, "", "cluster: join: %s appears twice: first at %s", at, first.SeenFrom(j.At))
 		case at == own:
 		default:
 			out = append(out, at)
 		}
-		seen[at] = j.at
+		seen[at] = j.At
 	}
 	return out
 }
 
 // readNodeNames reads the names of nodes in certificates that rota did not make.
-func readNodeNames(r *report, n *node) []string {
+func readNodeNames(r *syntax.Report, n *syntax.Node) []string {
 	var out []string
-	seen := map[string]place{}
+	seen := map[string]syntax.Place{}
 	for _, v := range elements(n) {
-		if at, twice := seen[v.text]; twice {
-			r.fail(v.at, "", "cluster: nodes: %q appears twice: first at %s", v.text, at.as(v.at))
+		if at, twice := seen[v.Text]; twice {
+			r.Fail(v.At, "", "cluster: nodes: %q appears twice: first at %s", v.Text, at.SeenFrom(v.At))
 			continue
 		}
-		seen[v.text] = v.at
-		out = append(out, v.text)
+		seen[v.Text] = v.At
+		out = append(out, v.Text)
 	}
 	slices.Sort(out)
 	return out
@@ -142,16 +143,16 @@ type vantageBuilder struct {
 }
 
 // readVantage reads whose word counts, and how much of it is needed.
-func readVantage(in *input, v, cluster *node, c *Config) {
-	b := &vantageBuilder{input: in, c: c, alone: c.Cluster.Election != Raft && (cluster.get("election") != nil || !cluster.has("election"))}
+func readVantage(in *input, v, cluster *syntax.Node, c *Config) {
+	b := &vantageBuilder{input: in, c: c, alone: c.Cluster.Election != Raft && (cluster.Get("election") != nil || !cluster.Has("election"))}
 	q := rota.Quorum{Need: "majority", Of: "nodes", MaxAge: rota.DefaultMaxAge, Dynamic: true}
 	b.readMap(vantageKeys, v, &q)
 	whole := b.agents(v)
 	c.NodesVote = true
 	var vantages []rota.Vantage
-	if n := v.get("nodes"); n != nil && n.text == "false" {
+	if n := v.Get("nodes"); n != nil && n.Text == "false" {
 		if c.NodesVote = whole && len(c.Agents) == 0; c.NodesVote {
-			b.fail(n.at, "write agents: {accept: [NAME]}, or remove it", "vantage: nodes: false leaves nobody who votes: no agents are accepted")
+			b.Fail(n.At, "write agents: {accept: [NAME]}, or remove it", "vantage: nodes: false leaves nobody who votes: no agents are accepted")
 		}
 	}
 	if c.NodesVote {
@@ -163,49 +164,49 @@ func readVantage(in *input, v, cluster *node, c *Config) {
 	slices.SortFunc(vantages, func(a, b rota.Vantage) int { return cmp.Compare(a.Name, b.Name) })
 	c.Spec.Quorum, c.Spec.Vantages = q, vantages
 	// How many nodes a cluster has is in no file.
-	if n := v.get("quorum"); n != nil && whole && b.alone {
+	if n := v.Get("quorum"); n != nil && whole && b.alone {
 		if _, err := q.Needed(q.VotesOf(vantages)); err != nil {
-			b.fail(n.at, "", "%v", err)
+			b.Fail(n.At, "", "%v", err)
 		}
 	}
 }
 
 // agents reads the vantages that are no nodes, and reports whether all that were written could be read.
-func (b *vantageBuilder) agents(v *node) (whole bool) {
-	n := v.get("agents")
-	accept := n.get("accept")
+func (b *vantageBuilder) agents(v *syntax.Node) (whole bool) {
+	n := v.Get("agents")
+	accept := n.Get("accept")
 	list := withFaults(accept)
-	whole = (n != nil || !v.has("agents")) && (accept != nil || !n.has("accept")) && len(list) == written(accept)
-	seen := map[string]place{}
+	whole = (n != nil || !v.Has("agents")) && (accept != nil || !n.Has("accept")) && len(list) == written(accept)
+	seen := map[string]syntax.Place{}
 	for _, a := range list {
 		name := a
-		if a.kind == isMap {
-			name = a.get("name")
+		if a.Kind == syntax.Map {
+			name = a.Get("name")
 		}
 		if name == nil {
 			whole = false
 			continue
 		}
-		at, twice := seen[name.text]
+		at, twice := seen[name.Text]
 		switch {
 		case twice:
-			b.fail(name.at, "", "agent %q appears twice: first at %s", name.text, at.as(name.at))
+			b.Fail(name.At, "", "agent %q appears twice: first at %s", name.Text, at.SeenFrom(name.At))
 			whole = false
 			continue
-		case name.text == b.c.Node.Name:
-			b.fail(name.at, "give one of them another name", "agent %q has the name of this node, and a name is one vantage", name.text)
-		case slices.Contains(b.c.Cluster.Nodes, name.text):
-			b.fail(name.at, "keep one", "agent %q is a node, too, in cluster.nodes", name.text)
+		case name.Text == b.c.Node.Name:
+			b.Fail(name.At, "give one of them another name", "agent %q has the name of this node, and a name is one vantage", name.Text)
+		case slices.Contains(b.c.Cluster.Nodes, name.Text):
+			b.Fail(name.At, "keep one", "agent %q is a node, too, in cluster.nodes", name.Text)
 		}
-		seen[name.text] = name.at
-		agent := Agent{Name: name.text}
+		seen[name.Text] = name.At
+		agent := Agent{Name: name.Text}
 		b.readMap(agentKeys, a, &agent)
 		b.c.Agents = append(b.c.Agents, agent)
 	}
 	slices.SortFunc(b.c.Agents, func(a, b Agent) int { return cmp.Compare(a.Name, b.Name) })
-	b.healthagent(n.child("healthagent"), n)
-	if len(b.c.Agents) > 0 && !n.has("healthagent") && b.alone {
-		b.warn(accept.at, "add healthagent, or cluster: {election: raft}",
+	b.healthagent(n.Child("healthagent"), n)
+	if len(b.c.Agents) > 0 && !n.Has("healthagent") && b.alone {
+		b.Warn(accept.At, "add healthagent, or cluster: {election: raft}",
 			"vantage: agents have nowhere to report: rota's own come in at cluster.listen, which needs election: raft, healthagents at healthagent.listen")
 	}
 	return whole
@@ -215,44 +216,44 @@ func (b *vantageBuilder) agents(v *node) (whole bool) {
 const inHealthagent = "vantage: agents: healthagent"
 
 // healthagent reads the listener for healthagents. agents is what it stands in.
-func (b *vantageBuilder) healthagent(n, agents *node) {
+func (b *vantageBuilder) healthagent(n, agents *syntax.Node) {
 	if n == nil {
 		return
 	}
 	h := &Healthagent{}
 	b.readMap(healthagentKeys, n, h)
-	if tls := n.get("tls"); tls != nil && !says(tls) {
-		b.fail(tls.at, "", "%s: tls needs cert, key and client_ca", inHealthagent)
+	if tls := n.Get("tls"); tls != nil && !says(tls) {
+		b.Fail(tls.At, "", "%s: tls needs cert, key and client_ca", inHealthagent)
 	}
-	if accept := agents.get("accept"); !agents.has("accept") || accept != nil && !says(accept) {
-		b.fail(n.at, "write accept: [NAME] with the names in the agents' certificates", "%s would accept no connection: accept names no agent", inHealthagent)
+	if accept := agents.Get("accept"); !agents.Has("accept") || accept != nil && !says(accept) {
+		b.Fail(n.At, "write accept: [NAME] with the names in the agents' certificates", "%s would accept no connection: accept names no agent", inHealthagent)
 	}
 	b.c.Healthagent = h
 }
 
 // uplink reads how this node finds out that it is cut off.
-func (b *checkBuilder) uplink(n *node) *Uplink {
+func (b *checkBuilder) uplink(n *syntax.Node) *Uplink {
 	if n == nil {
 		return nil
 	}
 	s := &scope{input: b.input, b: b, what: "vantage: uplink"}
 	u := &Uplink{Need: 1}
-	s.read(uplinkKeys, []*node{n}, u)
+	s.read(uplinkKeys, []*syntax.Node{n}, u)
 	s.warnLoopback("it answers when this node is cut off, too")
-	checks := n.get("checks")
-	if need := n.get("need"); need != nil && checks != nil && u.Need > written(checks) {
-		b.fail(need.at, "", "%s: need %d is above the %d in checks: this node would always abstain", s.what, u.Need, written(checks))
+	checks := n.Get("checks")
+	if need := n.Get("need"); need != nil && checks != nil && u.Need > written(checks) {
+		b.Fail(need.At, "", "%s: need %d is above the %d in checks: this node would always abstain", s.what, u.Need, written(checks))
 	}
 	return u
 }
 
 // uplinkChecks reads what the uplink is asked by.
-func (s *scope) uplinkChecks(n *node) []rota.Target {
+func (s *scope) uplinkChecks(n *syntax.Node) []rota.Target {
 	var out []rota.Target
-	seen := map[rota.TargetID]place{}
+	seen := map[rota.TargetID]syntax.Place{}
 	for _, c := range elements(n) {
 		addr, ok := s.address(s.hostOfURL(c))
-		use, fine := s.urlCheck(c, endpointTemplate(c.text))
+		use, fine := s.urlCheck(c, endpointTemplate(c.Text))
 		if !ok || !fine {
 			continue
 		}
@@ -260,10 +261,10 @@ func (s *scope) uplinkChecks(n *node) []rota.Target {
 		asked.Name, asked.Timing = asked.Describe(), rota.UplinkTiming()
 		t := rota.NewTarget(addr, asked)
 		if at, twice := seen[t.ID]; twice {
-			s.fail(c.at, "", "%s: %s appears twice: first at %s", s.what, uplinkURL(t), at.as(c.at))
+			s.Fail(c.At, "", "%s: %s appears twice: first at %s", s.what, uplinkURL(t), at.SeenFrom(c.At))
 			continue
 		}
-		seen[t.ID] = c.at
+		seen[t.ID] = c.At
 		out = append(out, t)
 	}
 	return out

@@ -3,6 +3,7 @@ package config
 import (
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -22,7 +23,7 @@ var clusterKeys = []field{
 	},
 	{
 		key: "join", doc: "Addresses of other nodes.", shape: list{of: peer, single: true, most: maxNodes},
-		bind: by(func(s *scope, n *node, c *Cluster) { c.Join = readJoin(s.report, n, c) }, func(c *Cluster) any { return c.Join }),
+		bind: by(func(s *scope, n *syntax.Node, c *Cluster) { c.Join = readJoin(s.Report, n, c) }, func(c *Cluster) any { return c.Join }),
 	},
 	{
 		key: "tls", doc: "Certificates of your own CA. Default: rota's own, in data_dir.", shape: object{fields: clusterTLSKeys},
@@ -30,11 +31,11 @@ var clusterKeys = []field{
 	},
 	{
 		key: "nodes", doc: "Names of nodes in certificates of tls.", shape: list{of: vantageName, single: true, most: maxNodes},
-		bind: by(func(s *scope, n *node, c *Cluster) { c.Nodes = readNodeNames(s.report, n) }, func(c *Cluster) any { return c.Nodes }),
+		bind: by(func(s *scope, n *syntax.Node, c *Cluster) { c.Nodes = readNodeNames(s.Report, n) }, func(c *Cluster) any { return c.Nodes }),
 	},
 	{
 		key: "id", doc: "Distinguishes clusters of one CA, with tls. Default: rota.", shape: clusterID,
-		bind: by(func(_ *scope, n *node, c *Cluster) { c.ID = n.text }, func(c *Cluster) any {
+		bind: by(func(_ *scope, n *syntax.Node, c *Cluster) { c.ID = n.Text }, func(c *Cluster) any {
 			if c.ID == defaultClusterID {
 				return nil
 			}
@@ -85,7 +86,7 @@ var vantageKeys = []field{
 	{
 		key: "quorum", doc: "any, majority, all, a count or a share such as 60%; of all configured vantages. Default: a majority of those that can vote.",
 		shape: scalar{want: "any, majority, all, a count or a share such as 60%", parse: parseQuorum},
-		bind: by(func(_ *scope, n *node, q *rota.Quorum) { q.Need, q.Dynamic, q.Written = n.text, false, true }, func(q *rota.Quorum) any {
+		bind: by(func(_ *scope, n *syntax.Node, q *rota.Quorum) { q.Need, q.Dynamic, q.Written = n.Text, false, true }, func(q *rota.Quorum) any {
 			if q.Dynamic {
 				return unwritten("a majority of the vantages that can vote")
 			}
@@ -112,7 +113,7 @@ var uplinkKeys = []field{
 	{
 		key: "checks", doc: "URLs such as icmp://192.0.2.1 or tcp://192.0.2.1:443, asked every second.",
 		shape: list{of: uplinkCheck, single: true, least: 1, most: maxUplink}, must: true,
-		bind: by(func(s *scope, n *node, u *Uplink) { u.Checks = s.uplinkChecks(n) }, func(u *Uplink) any {
+		bind: by(func(s *scope, n *syntax.Node, u *Uplink) { u.Checks = s.uplinkChecks(n) }, func(u *Uplink) any {
 			var urls []string
 			for _, t := range u.Checks {
 				urls = append(urls, uplinkURL(t))

@@ -10,6 +10,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
@@ -53,10 +55,10 @@ type Config struct {
 
 	varied []Secret // data and what is sent that a variable is part of
 
-	Files    []string  // read to make this, the first being the one asked for: configuration, zone files, secrets
-	Warnings []Problem // what is allowed and probably not meant
-	Notes    []Problem // what is probably meant, but easy to misread
-	Sources  Sources   // what was read, for Watch
+	Files    []string         // read to make this, the first being the one asked for: configuration, zone files, secrets
+	Warnings []syntax.Problem // what is allowed and probably not meant
+	Notes    []syntax.Problem // what is probably meant, but easy to misread
+	Sources  source.Files     // what was read, for Watch
 
 	Positions *Positions // nil without Options.Positions
 }
@@ -320,7 +322,7 @@ type Options struct {
 	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	Positions  bool                        // fill Config.Positions
 	Now        func() time.Time            // default time.Now
-	filesystem filesystem                  // default: the machine's
+	filesystem source.FS                   // default: the machine's
 	perPart    uint32                      // services in a part, on average; default 64
 }
 
@@ -337,7 +339,7 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	if o.filesystem == nil {
-		o.filesystem = machine{}
+		o.filesystem = source.Disk{}
 	}
 	o.perPart = cmp.Or(o.perPart, 64)
 	return o
@@ -350,7 +352,7 @@ func Load(path string, o Options) (*Config, error) { return NewReader(path, o).L
 // Parse is Load for text that was read already; name says where it came from, and relative paths in it start at name's directory.
 func Parse(name string, text []byte, o Options) (*Config, error) {
 	c, _, err := read(name, o, &reloadCache{}, func(in *input) (string, error) {
-		in.record(name, string(text))
+		in.Record(name, string(text))
 		return string(text), nil
 	})
 	return c, err
@@ -361,7 +363,7 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 func read(name string, o Options, last *reloadCache, open func(*input) (string, error)) (*Config, *reloadCache, error) {
 	if !o.Positions { // parts are not kept
 		b := newBuilder(o, last)
-		if c, err := b.load(name, open); err == nil && !b.whole && !(b.early && b.warningsFull()) {
+		if c, err := b.load(name, open); err == nil && !b.whole && !(b.early && b.WarningsFull()) {
 			return c, b.next, nil
 		}
 	}
@@ -376,7 +378,7 @@ func DataDir(path string, o Options) string {
 	text := leadingNodeBlock(b.o.filesystem, path)
 	if text == "" {
 		var err error
-		if text, _, err = b.o.filesystem.read(path, maxConfig); err != nil {
+		if text, _, err = b.o.filesystem.Read(path, source.MaxSize); err != nil {
 			return ""
 		}
 	}
@@ -386,16 +388,16 @@ func DataDir(path string, o Options) string {
 	if part := nodeBlock(text); part != "" {
 		text = part
 	}
-	root := b.parser.file(path, text)
-	if root == nil || root.kind != isMap {
+	root := b.parser.Load(path, text)
+	if root == nil || root.Kind != syntax.Map {
 		return ""
 	}
 	b.examine(root)
-	d := root.get("node").get("data_dir")
-	if d == nil || d.bad || d.kind != isScalar || d.text == "" {
+	d := root.Get("node").Get("data_dir")
+	if d == nil || d.Bad || d.Kind != syntax.Scalar || d.Text == "" {
 		return ""
 	}
-	return d.at.path(d.text)
+	return d.At.Path(d.Text)
 }
 
 // day is the longest unit a duration knows.
@@ -403,5 +405,5 @@ const day = 24 * time.Hour
 
 // Format returns a configuration in the layout of `rota fmt`. name is what errors call the text.
 func Format(name string, text []byte) ([]byte, error) {
-	return newInput(Options{}).newParser(parserOptions{}).format(name, text)
+	return newInput(Options{}).newParser(syntax.Options{}).Format(name, text)
 }

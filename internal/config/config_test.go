@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
@@ -24,24 +26,24 @@ import (
 // tree is a filesystem in memory.
 type tree map[string]string
 
-func (t tree) read(name string, limit int) (string, fs.FileMode, error) {
+func (t tree) Read(name string, limit int) (string, fs.FileMode, error) {
 	s, ok := t[name]
 	switch {
 	case !ok:
 		return "", 0, errors.New("no such file")
 	case len(s) > limit:
-		return "", 0, tooLarge(limit)
+		return "", 0, source.TooLarge(limit)
 	case strings.HasSuffix(name, ".open"):
 		return s, 0o044, nil
 	}
 	return s, 0, nil
 }
 
-func (t tree) version(string) (version, error) {
-	return version{}, errors.New("files in memory have no times")
+func (t tree) Version(string) (source.Version, error) {
+	return source.Version{}, errors.New("files in memory have no times")
 }
 
-func (t tree) glob(pattern string) ([]string, error) {
+func (t tree) Glob(pattern string) ([]string, error) {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(t)) {
 		ok, err := path.Match(pattern, name)
@@ -111,7 +113,7 @@ func merged(files []tree) tree {
 }
 
 // problems reads text that has to be wrong and returns what is.
-func problems(t testing.TB, text string, files ...tree) []Problem {
+func problems(t testing.TB, text string, files ...tree) []syntax.Problem {
 	t.Helper()
 	c, err := Parse("/etc/rota/rota.yaml", []byte(text), options(merged(files)))
 	if err == nil {
@@ -120,14 +122,14 @@ func problems(t testing.TB, text string, files ...tree) []Problem {
 	if c != nil {
 		t.Fatal("a configuration beside an error")
 	}
-	all, ok := errors.AsType[*Errors](err)
+	all, ok := errors.AsType[*syntax.Errors](err)
 	if !ok {
 		t.Fatalf("%T: %v", err, err)
 	}
 	return all.Problems
 }
 
-func said(ps []Problem) string {
+func said(ps []syntax.Problem) string {
 	var b strings.Builder
 	for _, p := range ps {
 		fmt.Fprintf(&b, "%d:%d: %s", p.Line, p.Column, p.Message)

@@ -18,11 +18,11 @@ func (o *Options) secretFile(path string) string {
 	if !passed || o.NoSecrets || filepath.Dir(path) != unitFolder {
 		return path
 	}
-	if _, _, err := o.filesystem.read(path, maxPEM); !errors.Is(err, fs.ErrPermission) {
+	if _, _, err := o.filesystem.Read(path, maxPEM); !errors.Is(err, fs.ErrPermission) {
 		return path
 	}
 	credential := filepath.Join(dir, filepath.Base(path))
-	if text, _, _ := o.filesystem.read(credential, maxPEM); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
+	if text, _, _ := o.filesystem.Read(credential, maxPEM); strings.TrimSpace(text) == "" { // the unit's default: there was no file at the start
 		return path
 	}
 	return credential
@@ -34,7 +34,7 @@ func (o *Options) credentialFile(name string) (string, bool) {
 		return filepath.Join(dir, name), true
 	}
 	path := filepath.Join(unitFolder, name)
-	_, _, err := o.filesystem.read(path, maxPEM)
+	_, _, err := o.filesystem.Read(path, maxPEM)
 	return path, err == nil || errors.Is(err, fs.ErrPermission)
 }
 

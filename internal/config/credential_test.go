@@ -10,11 +10,11 @@ import (
 // rootsFiles is a tree whose files below /etc, except certificates, only root may read.
 type rootsFiles struct{ tree }
 
-func (r rootsFiles) read(name string, limit int) (string, fs.FileMode, error) {
+func (r rootsFiles) Read(name string, limit int) (string, fs.FileMode, error) {
 	if _, exists := r.tree[name]; exists && strings.HasPrefix(name, "/etc/") && !strings.HasSuffix(name, ".crt") {
 		return "", 0, fmt.Errorf("may not be read by this user: %w", fs.ErrPermission)
 	}
-	return r.tree.read(name, limit)
+	return r.tree.Read(name, limit)
 }
 
 // A file in /etc/rota and the credential of its name are the same secret, for root and for the user of the unit.

@@ -9,17 +9,18 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // crossChecker finds the problems that show only when all services are known.
 type crossChecker struct {
-	*report
+	*syntax.Report
 	c       *Config
 	zones   ownZones
 	kinds   []settings.PublisherKind
-	placeOf func(service rota.Name) (place, bool)
+	placeOf func(service rota.Name) (syntax.Place, bool)
 }
 
 // loops refuses endpoints whose host name is that of a service: their addresses would be what rota has published before.
@@ -30,10 +31,10 @@ func (x *crossChecker) loops(hosts []endpointHost) {
 		_, below := x.placeOf(wild)
 		switch {
 		case direct:
-			x.fail(e.at, "write the endpoints of that service here, or names that rota does not publish",
+			x.Fail(e.at, "write the endpoints of that service here, or names that rota does not publish",
 				"service %q: endpoint %s is a service itself, whose addresses rota chooses", e.service.Short(), e.host.Short())
 		case below:
-			x.warn(e.at, "", "service %q: endpoint %s gets the addresses of service %s, unless the zone has records of that name", e.service.Short(), e.host.Short(), wild.Short())
+			x.Warn(e.at, "", "service %q: endpoint %s gets the addresses of service %s, unless the zone has records of that name", e.service.Short(), e.host.Short(), wild.Short())
 		}
 	}
 }
@@ -60,7 +61,7 @@ func (x *crossChecker) fallbacks() {
 				loop = append(loop, name.Short())
 			}
 			at, _ := x.placeOf(n)
-			x.fail(at, "name something else to fall back to", "service %q falls back to itself: %s", n.Short(), strings.Join(loop, " → "))
+			x.Fail(at, "name something else to fall back to", "service %q falls back to itself: %s", n.Short(), strings.Join(loop, " → "))
 		}
 	}
 }
@@ -83,7 +84,7 @@ func (x *crossChecker) registryNames() {
 		}
 		if err != nil && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
 			at, _ := x.placeOf(v.Name)
-			x.fail(at, "shorten the name or ownership.prefix, or leave the registry out", "service %q: the registry's record of it would have no valid name: %v", v.Name.Short(), err)
+			x.Fail(at, "shorten the name or ownership.prefix, or leave the registry out", "service %q: the registry's record of it would have no valid name: %v", v.Name.Short(), err)
 		}
 	}
 }
@@ -126,9 +127,9 @@ func (x *crossChecker) crossZones(zones []*zone) {
 	for _, z := range zones {
 		if least, ok := shortest[z.Name]; ok {
 			if z.minimum != nil {
-				x.fail(z.minimum.at, fmt.Sprintf("write minimum: %ds", least.ttl),
+				x.Fail(z.minimum.At, fmt.Sprintf("write minimum: %ds", least.ttl),
 					"zone %s: minimum %s is above the TTL %ds of service %s: \"no such name\" would outlive its answers",
-					z.Name.Short(), z.minimum.text, least.ttl, least.service.Short())
+					z.Name.Short(), z.minimum.Text, least.ttl, least.service.Short())
 			}
 			z.Minimum = least.ttl
 		}
@@ -166,7 +167,7 @@ func (x *crossChecker) aliasTargets(zones []*zone, records map[rota.Name]map[rot
 		return
 	}
 	for _, z := range zones {
-		check := func(at place, t string, target rota.Name, rfc string) {
+		check := func(at syntax.Place, t string, target rota.Name, rfc string) {
 			zone, _ := x.zones.holding(target)
 			exists := func(n rota.Name) bool { return n == zone || x.c.Services.Has(n) || records[zone][n] != nil }
 			service := target
@@ -174,7 +175,7 @@ func (x *crossChecker) aliasTargets(zones []*zone, records map[rota.Name]map[rot
 				service = n.Parent().Wildcard()
 			}
 			if key := keys[service]; key != "" {
-				x.warn(at, "in the service, "+noCNAME, "zone %s: the target of an %s record must not be an alias (RFC %s), but service %q may become a CNAME (%s)",
+				x.Warn(at, "in the service, "+noCNAME, "zone %s: the target of an %s record must not be an alias (RFC %s), but service %q may become a CNAME (%s)",
 					z.Name.Short(), t, rfc, service.Short(), key)
 			}
 		}
@@ -227,7 +228,7 @@ func (x *crossChecker) leadsOn(z *zone, v *rota.Service, byName map[rota.Name][]
 	for range maxAliases {
 		switch {
 		case n == v.Name:
-			x.warn(at, "name something else to fall back to", "service %q: its fallback %s leads back to it by an alias",
+			x.Warn(at, "name something else to fall back to", "service %q: its fallback %s leads back to it by an alias",
 				v.Name.Short(), v.Safety.Fallback.Short())
 			return
 		case n == "" || !n.In(z.Name):
@@ -245,7 +246,7 @@ func (x *crossChecker) leadsOn(z *zone, v *rota.Service, byName map[rota.Name][]
 				delegated = delegated || slices.Contains(byName[up], rota.TypeNS) || len(byName["*."+up.Parent()]) > 0
 			}
 			if len(byName[n]) == 0 && !delegated {
-				x.warn(at, "add its record to the zone", "service %q: zone %s has no %s, which is its fallback", v.Name.Short(), z.Name.Short(), n.Short())
+				x.Warn(at, "add its record to the zone", "service %q: zone %s has no %s, which is its fallback", v.Name.Short(), z.Name.Short(), n.Short())
 			}
 			return
 		}
@@ -261,7 +262,7 @@ const maxAliases = 16
 func (x *crossChecker) collide(z *zone, v *rota.Service, byName map[rota.Name][]rota.Type) {
 	fail := func(hint, format string, args ...any) {
 		at, _ := x.placeOf(v.Name)
-		x.fail(at, hint, format, args...)
+		x.Fail(at, hint, format, args...)
 	}
 	for _, t := range byName[v.Name] {
 		if t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME {
@@ -294,7 +295,7 @@ func (x *crossChecker) glue(z *zone, byName map[rota.Name][]rota.Type) {
 		has := slices.ContainsFunc(byName[ns], func(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA }) ||
 			x.c.Services.Has(ns)
 		if !has {
-			x.warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
+			x.Warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
 		}
 	}
 }

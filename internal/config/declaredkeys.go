@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
@@ -13,8 +14,8 @@ import (
 // declaredKey is one key of a publisher or receiver: what it may be, how it is read and how it is shown.
 type declaredKey struct {
 	field
-	read func(*node)    // the value that is given and right, or nil
-	show func(*mapping) // for Effective
+	read func(*syntax.Node) // the value that is given and right, or nil
+	show func(*mapping)     // for Effective
 }
 
 // declaredKeys collects the keys that a type of publishers or receivers declares, as settings.Keys.
@@ -24,7 +25,7 @@ type declaredKeys struct {
 	r      *settingsReader // nil: the keys are documented or shown, and not read
 }
 
-func (k *declaredKeys) add(f field, read func(*node), show func(*mapping)) {
+func (k *declaredKeys) add(f field, read func(*syntax.Node), show func(*mapping)) {
 	k.all = append(k.all, declaredKey{f, read, show})
 }
 
@@ -32,7 +33,7 @@ func (k *declaredKeys) add(f field, read func(*node), show func(*mapping)) {
 func (k *declaredKeys) read(r *settingsReader) {
 	k.r = r
 	for _, one := range k.all {
-		one.read(k.r.n.get(one.key))
+		one.read(k.r.n.Get(one.key))
 	}
 	for _, check := range k.checks {
 		check()
@@ -107,8 +108,8 @@ func (k *declaredKeys) api(url *string, proxy *Secret, byDefault string, encrypt
 	if byDefault == "" {
 		f.doc, f.must = "Where it listens.", true
 	}
-	k.add(f, func(*node) { *url = k.r.url(*url, encrypted) }, showing("url", url))
-	k.add(proxyField(), func(*node) { *proxy = k.r.proxy() }, func(m *mapping) {
+	k.add(f, func(*syntax.Node) { *url = k.r.url(*url, encrypted) }, showing("url", url))
+	k.add(proxyField(), func(*syntax.Node) { *proxy = k.r.proxy() }, func(m *mapping) {
 		if u, err := neturl.Parse(proxy.Reveal()); proxy.Source() == "" && err == nil && u.User == nil {
 			showing("proxy", new(proxy.Reveal()))(m)
 		} else {
@@ -118,7 +119,7 @@ func (k *declaredKeys) api(url *string, proxy *Secret, byDefault string, encrypt
 }
 
 func (k *declaredKeys) insecure(url *string) {
-	k.add(field{key: "insecure", doc: "Allow plain HTTP to another machine. Default: false.", shape: boolean}, func(*node) {}, func(m *mapping) {
+	k.add(field{key: "insecure", doc: "Allow plain HTTP to another machine. Default: false.", shape: boolean}, func(*syntax.Node) {}, func(m *mapping) {
 		if u, err := neturl.Parse(*url); err == nil && u.Scheme == "http" && !resolve.IsLoopback(u.Hostname()) {
 			m.set("insecure", true)
 		}
@@ -130,17 +131,17 @@ func (k *declaredKeys) Token(to *Secret) { k.token(to, settings.Required, "API t
 
 func (k *declaredKeys) token(to *Secret, need settings.Need, doc string) {
 	f := field{key: "token", doc: doc, shape: secret(), must: bool(need)}
-	k.add(f, func(*node) { *to = k.r.token() }, showing("token", to))
+	k.add(f, func(*syntax.Node) { *to = k.r.token() }, showing("token", to))
 }
 
 // Secret is a value of which only the place is shown.
 func (k *declaredKeys) Secret(to *Secret, key string, need settings.Need, doc string) {
-	k.add(field{key: key, doc: doc, shape: secret(), must: bool(need)}, func(*node) { *to = k.r.secret(key) }, showing(key, to))
+	k.add(field{key: key, doc: doc, shape: secret(), must: bool(need)}, func(*syntax.Node) { *to = k.r.secret(key) }, showing(key, to))
 }
 
 // Account is the name of an account.
 func (k *declaredKeys) Account(to *Secret, key string, need settings.Need, doc string) {
-	k.add(field{key: key, doc: doc, shape: either{secretObject(), required}, must: bool(need)}, func(*node) { *to = k.r.account(key) }, func(m *mapping) {
+	k.add(field{key: key, doc: doc, shape: either{secretObject(), required}, must: bool(need)}, func(*syntax.Node) { *to = k.r.account(key) }, func(m *mapping) {
 		if to.Source() == "" { // a name in the configuration is no secret
 			showing(key, new(to.Reveal()))(m)
 		} else {
@@ -158,7 +159,7 @@ func (k *declaredKeys) Text(to *string, key string, need settings.Need, doc stri
 }
 
 func (k *declaredKeys) text(to *string, f field) {
-	k.add(f, func(n *node) { *to = textOr(n, *to) }, showing(f.key, to))
+	k.add(f, func(n *syntax.Node) { *to = textOr(n, *to) }, showing(f.key, to))
 }
 
 // Pattern is a text of a certain form.
@@ -182,22 +183,22 @@ func (k *declaredKeys) Word(to *string, key string, words []string, doc string) 
 // Choice is one of two words.
 func (k *declaredKeys) Choice(to *bool, key, yes, no, doc string) {
 	words := map[bool]string{true: yes, false: no}
-	k.add(field{key: key, doc: doc, shape: word(words[*to], words[!*to])}, func(n *node) { *to = textOr(n, words[*to]) == yes }, func(m *mapping) { m.set(key, words[*to]) })
+	k.add(field{key: key, doc: doc, shape: word(words[*to], words[!*to])}, func(n *syntax.Node) { *to = textOr(n, words[*to]) == yes }, func(m *mapping) { m.set(key, words[*to]) })
 }
 
 // Bool is true or false.
 func (k *declaredKeys) Bool(to *bool, key, doc string) {
-	k.add(field{key: key, doc: fmt.Sprintf("%s Default: %t.", doc, *to), shape: boolean}, func(n *node) { *to = boolOr(n, *to) }, showing(key, to))
+	k.add(field{key: key, doc: fmt.Sprintf("%s Default: %t.", doc, *to), shape: boolean}, func(n *syntax.Node) { *to = boolOr(n, *to) }, showing(key, to))
 }
 
 // Number is a whole number.
 func (k *declaredKeys) Number(to *int, key string, from, most int, doc string) {
-	k.add(field{key: key, doc: doc, shape: integer(int64(from), int64(most))}, func(n *node) { *to = intOr(n, *to) }, showing(key, to))
+	k.add(field{key: key, doc: doc, shape: integer(int64(from), int64(most))}, func(n *syntax.Node) { *to = intOr(n, *to) }, showing(key, to))
 }
 
 // Path is a file.
 func (k *declaredKeys) Path(to *string, key, doc string) {
-	k.add(field{key: key, doc: doc, shape: pathname, must: true}, func(*node) { *to = k.r.path(key) }, showing(key, to))
+	k.add(field{key: key, doc: doc, shape: pathname, must: true}, func(*syntax.Node) { *to = k.r.path(key) }, showing(key, to))
 }
 
 // Command is a program and its arguments.
@@ -211,8 +212,8 @@ func (k *declaredKeys) Program(to *[]string, key, doc string) {
 }
 
 func (k *declaredKeys) command(to *[]string, f field) {
-	k.add(f, func(*node) {
-		if k.r.n.has(f.key) {
+	k.add(f, func(*syntax.Node) {
+		if k.r.n.Has(f.key) {
 			*to = k.r.command(f.key)
 		}
 	}, showing(f.key, to))
@@ -220,24 +221,24 @@ func (k *declaredKeys) command(to *[]string, f field) {
 
 // Servers are name servers.
 func (k *declaredKeys) Servers(to *[]string, key string, need settings.Need, doc string) {
-	k.add(field{key: key, doc: doc, shape: list{of: server, single: true, least: 1, most: maxServers}, must: bool(need)}, func(n *node) {
-		*to = serverAddresses(k.r.in.report, elements(n), k.r.what+": server")
+	k.add(field{key: key, doc: doc, shape: list{of: server, single: true, least: 1, most: maxServers}, must: bool(need)}, func(n *syntax.Node) {
+		*to = serverAddresses(k.r.in.Report, elements(n), k.r.what+": server")
 	}, showing(key, to))
 }
 
 // Timeout has the key timeout.
 func (k *declaredKeys) Timeout(to *time.Duration) {
 	k.add(field{key: "timeout", doc: "For all of one request or run. Default: " + formatDuration(*to) + ".", shape: duration(time.Second, time.Minute)},
-		func(n *node) { *to = durationOr(n, *to) }, showing("timeout", to))
+		func(n *syntax.Node) { *to = durationOr(n, *to) }, showing("timeout", to))
 }
 
 // Check has a function called when all keys were read.
 func (k *declaredKeys) Check(f func()) { k.checks = append(k.checks, f) }
 
 // Has reports whether the configuration has a key.
-func (k *declaredKeys) Has(key string) bool { return k.r.n.has(key) }
+func (k *declaredKeys) Has(key string) bool { return k.r.n.Has(key) }
 
 // Refuse says what is wrong with a key, or with all settings.
 func (k *declaredKeys) Refuse(key, advice, format string, args ...any) {
-	k.r.fail(k.r.n.get(key).placeOr(k.r.at), advice, format, args...)
+	k.r.fail(k.r.n.Get(key).PlaceOr(k.r.at), advice, format, args...)
 }

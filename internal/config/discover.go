@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -41,7 +42,7 @@ var registerKeys = []field{
 	{
 		key: "expire_after", doc: "A host that has not renewed for so long is taken out; never (default).",
 		shape: scalar{want: "never or a duration", json: "string", pattern: "^never$|" + durationForm, parse: parseExpiry},
-		bind: by(func(_ *scope, n *node, t *rota.RegisterTemplate) { t.ExpireAfter = durationOr(n, 0) }, func(t *rota.RegisterTemplate) any {
+		bind: by(func(_ *scope, n *syntax.Node, t *rota.RegisterTemplate) { t.ExpireAfter = durationOr(n, 0) }, func(t *rota.RegisterTemplate) any {
 			if t.ExpireAfter == 0 {
 				return "never"
 			}
@@ -50,9 +51,9 @@ var registerKeys = []field{
 	},
 	{
 		key: "networks", doc: "Addresses that may be claimed. Default: all that can be published.", shape: list{of: prefix, single: true, least: 1, most: 1000},
-		bind: by(func(_ *scope, n *node, t *rota.RegisterTemplate) {
+		bind: by(func(_ *scope, n *syntax.Node, t *rota.RegisterTemplate) {
 			for _, p := range elements(n) {
-				t.Networks = append(t.Networks, networkOf(p.text))
+				t.Networks = append(t.Networks, networkOf(p.Text))
 			}
 		}, func(t *rota.RegisterTemplate) any {
 			var networks []string
@@ -68,10 +69,10 @@ var registerKeys = []field{
 			of: scalar{want: "a host's name, or a pattern such as {id}-{service}-{env}", json: "string", parse: parseAgentHost}, single: true, most: rota.MaxRegistered,
 		},
 		zero: true,
-		bind: by(func(_ *scope, n *node, t *rota.RegisterTemplate) {
+		bind: by(func(_ *scope, n *syntax.Node, t *rota.RegisterTemplate) {
 			t.Agents = []string{}
 			for _, a := range elements(n) {
-				t.Agents = append(t.Agents, a.text)
+				t.Agents = append(t.Agents, a.Text)
 			}
 		}, func(t *rota.RegisterTemplate) any {
 			if t.Agents == nil {
@@ -145,20 +146,20 @@ var lookupKeys = []field{
 }
 
 // lookups returns the services of the discover blocks of type dns, as if they stood under services with the host name as their endpoint.
-func lookups(discover *node) []entry {
-	var out []entry
+func lookups(discover *syntax.Node) []syntax.Entry {
+	var out []syntax.Entry
 	for _, n := range withFaults(discover) {
-		name, service := n.get("name"), n.get("service")
-		if textOr(n.get("type"), "") != "dns" || name == nil || service == nil {
+		name, service := n.Get("name"), n.Get("service")
+		if textOr(n.Get("type"), "") != "dns" || name == nil || service == nil {
 			continue
 		}
-		v := &node{at: n.at, kind: isMap, keys: []entry{{key: "endpoints", at: name.at, value: &node{at: name.at, kind: isList, items: []*node{name}}}}}
-		for _, e := range n.keys {
-			if !slices.ContainsFunc(lookupKeys, func(f field) bool { return f.key == e.key }) && e.key != "type" {
-				v.keys = append(v.keys, e)
+		v := &syntax.Node{At: n.At, Kind: syntax.Map, Entries: []syntax.Entry{{Key: "endpoints", At: name.At, Value: &syntax.Node{At: name.At, Kind: syntax.List, Items: []*syntax.Node{name}}}}}
+		for _, e := range n.Entries {
+			if !slices.ContainsFunc(lookupKeys, func(f field) bool { return f.key == e.Key }) && e.Key != "type" {
+				v.Entries = append(v.Entries, e)
 			}
 		}
-		out = append(out, entry{key: service.text, at: service.at, value: v})
+		out = append(out, syntax.Entry{Key: service.Text, At: service.At, Value: v})
 	}
 	return out
 }
@@ -200,11 +201,11 @@ func parseExpiry(s string) error {
 }
 
 // discover reads the sources of services into c, which has its agents and tokens.
-func (b *serviceBuilder) discover(list *node, c *Config) {
-	seen := map[string]place{}
+func (b *serviceBuilder) discover(list *syntax.Node, c *Config) {
+	seen := map[string]syntax.Place{}
 	count := map[string]int{}
 	for _, n := range withFaults(list) {
-		typ := textOr(n.get("type"), "")
+		typ := textOr(n.Get("type"), "")
 		key := map[string]string{"register": "name", "kubernetes": "cluster", "file": "name", "srv": "service"}[typ] // that names the block
 		if key == "" {
 			continue
@@ -213,15 +214,15 @@ func (b *serviceBuilder) discover(list *node, c *Config) {
 		if count[typ]++; count[typ] > 1 {
 			name = fmt.Sprintf("%s-%d", typ, count[typ])
 		}
-		at, hint := n.at, "write "+key+": NAME"
-		if v := n.get(key); v != nil {
-			name, at = v.text, v.at
+		at, hint := n.At, "write "+key+": NAME"
+		if v := n.Get(key); v != nil {
+			name, at = v.Text, v.At
 			if typ == "srv" {
 				name, hint = "srv:"+nameOr(v, "").Short(), "write one block with a list under name"
 			}
 		}
 		if before, twice := seen[name]; twice {
-			b.fail(at, hint, "discover: %q appears twice: first at %s", name, before.as(at))
+			b.Fail(at, hint, "discover: %q appears twice: first at %s", name, before.SeenFrom(at))
 		}
 		seen[name] = at
 		if typ == "kubernetes" {
@@ -237,83 +238,83 @@ func (b *serviceBuilder) discover(list *node, c *Config) {
 }
 
 // register reads what hosts that announce themselves may claim.
-func (b *serviceBuilder) register(n *node, name string, c *Config) rota.RegisterTemplate {
+func (b *serviceBuilder) register(n *syntax.Node, name string, c *Config) rota.RegisterTemplate {
 	what := fmt.Sprintf("discover %q", name)
-	also := n.child("also")
+	also := n.Child("also")
 	t := rota.RegisterTemplate{Name: name, Service: b.base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1}}
-	b.common(&t.Service, n, what, n.at)
+	b.common(&t.Service, n, what, n.At)
 	b.readMap(registerKeys, n, &t)
 	b.readMap(hostRecordKeys, also, &t)
-	if may := mayRegister(c, &t); len(may) > 0 && !n.has("agents") {
+	if may := mayRegister(c, &t); len(may) > 0 && !n.Has("agents") {
 		if more := len(may) - 5; more > 0 {
 			may = append(may[:5], fmt.Sprintf("%d more", more))
 		}
-		b.warn(n.at, "write agents: with those that should, [] for none, \"{host}\" for all",
+		b.Warn(n.At, "write agents: with those that should, [] for none, \"{host}\" for all",
 			"%s: agents may register themselves, although they may only be meant to probe or to report: %s", what, strings.Join(may, ", "))
 	}
 	s := b.checks.scope(n, what, t.ServiceName)
 	t.Endpoint.Checks = s.checks(n)
-	balanceFits(b.report, &t.Service, []rota.Endpoint{t.Endpoint}, n, what)
+	balanceFits(b.Report, &t.Service, []rota.Endpoint{t.Endpoint}, n, what)
 
 	r := &registerReader{b: b.publishers, what: what, zones: b.zones}
-	service := r.template(n.get("service_name"), func(text string) rota.RegisterTemplate {
+	service := r.template(n.Get("service_name"), func(text string) rota.RegisterTemplate {
 		return rota.RegisterTemplate{HostName: t.HostName, ServiceName: text}
 	})
-	record := r.template(also.get("host_record"), func(text string) rota.RegisterTemplate {
+	record := r.template(also.Get("host_record"), func(text string) rota.RegisterTemplate {
 		return rota.RegisterTemplate{HostName: t.HostName, HostRecord: text}
 	})
-	if !n.has("service_name") && !also.has("host_record") {
-		b.fail(n.at, "write service_name: \"{service}.ZONE\"", "%s has neither service_name nor also: host_record: a host would get no name", what)
+	if !n.Has("service_name") && !also.Has("host_record") {
+		b.Fail(n.At, "write service_name: \"{service}.ZONE\"", "%s has neither service_name nor also: host_record: a host would get no name", what)
 	}
 	if t.ServiceName != "" && t.ServiceName == t.HostRecord {
-		b.fail(also.get("host_record").at, "", "%s: a host's own name is that of its service", what)
+		b.Fail(also.Get("host_record").At, "", "%s: a host's own name is that of its service", what)
 	}
-	if !n.has("publish") && t.ServiceName == "" && t.HostRecord != "" {
+	if !n.Has("publish") && t.ServiceName == "" && t.HostRecord != "" {
 		service = record
 	}
 	t.Service.Publish, t.Service.Zone = r.publish(n, n, "service_name", service, t.Service, t.Service.Zone)
 	b.answerable(&t.Service, n, what)
 	if hasPlace(&t.Service) {
-		b.sites.endpoint(n.get("endpoint"), n.at, what)
+		b.sites.endpoint(n.Get("endpoint"), n.At, what)
 	}
 	switch {
-	case t.HostRecord == "" && (also.has("ptr") || also.has("publish") || also.has("zone")):
-		b.fail(also.at, "write host_record: \"{host}.ZONE\"", "%s: also has no host_record, which is what the rest is about", what)
+	case t.HostRecord == "" && (also.Has("ptr") || also.Has("publish") || also.Has("zone")):
+		b.Fail(also.At, "write host_record: \"{host}.ZONE\"", "%s: also has no host_record, which is what the rest is about", what)
 	case t.HostRecord != "":
 		from := also
-		if !also.has("publish") {
+		if !also.Has("publish") {
 			from = n
 		}
 		t.HostPublish, t.HostZone = r.publish(from, also, "host_record", record, rota.Service{Name: t.Service.Name, TTL: t.Service.TTL}, t.HostZone)
 	}
 	seen := map[rota.Name]bool{}
-	for _, p := range withFaults(also.get("ptr")) {
-		zone, at := p, p.at
-		if p.kind == isMap {
-			zone = p.get("zone")
+	for _, p := range withFaults(also.Get("ptr")) {
+		zone, at := p, p.At
+		if p.Kind == syntax.Map {
+			zone = p.Get("zone")
 		}
 		if zone == nil {
 			continue
 		}
 		e := rota.Reverse{}
-		if zone.text != "auto" {
+		if zone.Text != "auto" {
 			e.Zone = nameOr(zone, "")
 		}
 		if seen[e.Zone] {
-			b.fail(zone.at, "", "%s: ptr %s appears twice", what, cmp.Or(e.Zone.Short(), "auto"))
+			b.Fail(zone.At, "", "%s: ptr %s appears twice", what, cmp.Or(e.Zone.Short(), "auto"))
 			continue
 		}
 		seen[e.Zone] = true
 		_, own := rota.LongestZone(e.Zone, b.zones)
 		switch {
-		case p.has("publish"):
+		case p.Has("publish"):
 			e.Publish, _ = r.publish(p, p, "ptr", e.Zone, rota.Service{TTL: t.Service.TTL}, "")
 		case own && e.Zone != "":
 			e.Publish = []string{rota.Embedded}
 		default:
 			e.Publish = slices.DeleteFunc(slices.Clone(t.HostPublish), func(name string) bool { return name == rota.Embedded || !r.reaches(name, e.Zone) })
 			if len(e.Publish) == 0 && len(t.HostPublish) > 0 {
-				b.fail(at, "write {zone: ZONE, publish: NAME}, or add the zone to dns.zones", "%s: no publisher has the PTR records in %s", what, cmp.Or(e.Zone.Short(), "zones of others"))
+				b.Fail(at, "write {zone: ZONE, publish: NAME}, or add the zone to dns.zones", "%s: no publisher has the PTR records in %s", what, cmp.Or(e.Zone.Short(), "zones of others"))
 			}
 		}
 		t.Reverse = append(t.Reverse, e)
@@ -348,19 +349,19 @@ type registerReader struct {
 }
 
 // template checks a template of names by making one, and returns what of its names is always the same.
-func (r *registerReader) template(n *node, with func(string) rota.RegisterTemplate) rota.Name {
+func (r *registerReader) template(n *syntax.Node, with func(string) rota.RegisterTemplate) rota.Name {
 	if n == nil {
 		return ""
 	}
 	switch {
-	case strings.ContainsFunc(n.text, func(c rune) bool { return c > 0x7e }):
-		r.b.fail(n.at, "write xn--…", "%s: template %q holds letters outside ASCII", r.what, short(n.text))
+	case strings.ContainsFunc(n.Text, func(c rune) bool { return c > 0x7e }):
+		r.b.Fail(n.At, "write xn--…", "%s: template %q holds letters outside ASCII", r.what, short(n.Text))
 		return ""
-	case strings.ContainsAny(n.text, " \t"):
-		r.b.fail(n.at, "", "%s: template %q contains a space", r.what, short(n.text))
+	case strings.ContainsAny(n.Text, " \t"):
+		r.b.Fail(n.At, "", "%s: template %q contains a space", r.what, short(n.Text))
 		return ""
 	}
-	t := with(n.text)
+	t := with(n.Text)
 	p, err := rota.ParseHostPattern(t.HostName)
 	if err != nil {
 		t.HostName = "{id}-{service}-{env}" // said before; which placeholders it would fill nobody knows
@@ -371,45 +372,45 @@ func (r *registerReader) template(n *node, with func(string) rota.RegisterTempla
 		_, err = parseHost(cmp.Or(service, record).String())
 	}
 	if err != nil {
-		r.b.fail(n.at, "", "%s: %v", r.what, err)
+		r.b.Fail(n.At, "", "%s: %v", r.what, err)
 		return ""
 	}
-	i := strings.LastIndex(n.text, "}")
+	i := strings.LastIndex(n.Text, "}")
 	if i < 0 {
-		name, _ := parseName(n.text)
+		name, _ := parseName(n.Text)
 		return name
 	}
-	_, rest, _ := strings.Cut(n.text[i:], ".")
+	_, rest, _ := strings.Cut(n.Text[i:], ".")
 	name, _ := parseName(cmp.Or(rest, "."))
 	return name
 }
 
 // publish finds out who publishes the names that end in suffix, and in which zone where that has to be known. from has the key
 // publish, and at is where its lack is said.
-func (r *registerReader) publish(from, at *node, key string, suffix rota.Name, like rota.Service, zone rota.Name) ([]string, rota.Name) {
+func (r *registerReader) publish(from, at *syntax.Node, key string, suffix rota.Name, like rota.Service, zone rota.Name) ([]string, rota.Name) {
 	own, inside := rota.LongestZone(suffix, r.zones)
 	if zone != "" && suffix != "" && !suffix.In(zone) && !zone.In(suffix) {
-		r.b.fail(at.get("zone").placeOr(at.at), "", "%s: no name of %s is in zone %s", r.what, key, zone.Short())
+		r.b.Fail(at.Get("zone").PlaceOr(at.At), "", "%s: no name of %s is in zone %s", r.what, key, zone.Short())
 	}
-	if from.get("publish") == nil {
+	if from.Get("publish") == nil {
 		switch {
-		case suffix == "" || from.has("publish"):
+		case suffix == "" || from.Has("publish"):
 		case inside:
 			return []string{rota.Embedded}, own
 		case len(r.zones) > 0:
-			r.b.fail(at.at, "write publish: NAME, or add the zone to dns.zones", "%s: names of %s are in no zone under dns.zones (%s), and no publisher is set", r.what, key, zoneList(r.zones))
+			r.b.Fail(at.At, "write publish: NAME, or add the zone to dns.zones", "%s: names of %s are in no zone under dns.zones (%s), and no publisher is set", r.what, key, zoneList(r.zones))
 		default:
-			r.b.fail(at.at, "write publish: NAME, or add dns: with its zone", "%s has no publisher", r.what)
+			r.b.Fail(at.At, "write publish: NAME, or add dns: with its zone", "%s has no publisher", r.what)
 		}
 		return nil, zone
 	}
 	var out []string
-	for _, u := range elements(from.get("publish")) {
-		name := u.text
+	for _, u := range elements(from.Get("publish")) {
+		name := u.Text
 		switch {
 		case name == rota.Embedded && suffix == "":
 		case name == rota.Embedded && !inside:
-			r.b.fail(u.at, "", "%s: names of %s cannot be answered by rota itself: they are in no zone under dns.zones", r.what, key)
+			r.b.Fail(u.At, "", "%s: names of %s cannot be answered by rota itself: they are in no zone under dns.zones", r.what, key)
 			continue
 		case name == rota.Embedded:
 			zone = own
@@ -420,12 +421,12 @@ func (r *registerReader) publish(from, at *node, key string, suffix rota.Name, l
 			}
 			name = p.Name
 			if suffix != "" && !r.reaches(name, suffix) {
-				r.b.fail(u.at, "", "%s: no name of %s is in a zone of publisher %q (%s)", r.what, key, name, zoneList(p.Zones))
+				r.b.Fail(u.At, "", "%s: no name of %s is in a zone of publisher %q (%s)", r.what, key, name, zoneList(p.Zones))
 			}
 			r.b.raised(r.what, like.TTL, p, u)
 		}
 		if slices.Contains(out, name) {
-			r.b.fail(u.at, "", "%s names publisher %q twice", r.what, name)
+			r.b.Fail(u.At, "", "%s names publisher %q twice", r.what, name)
 			continue
 		}
 		out = append(out, name)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -24,12 +25,14 @@ func (d *DNSSEC) Signer() crypto.Signer {
 var dnssecKeys = []field{
 	{
 		key: "algorithm", doc: "Default: that of key, or ecdsap256sha256.", shape: word("ecdsap256sha256", "ed25519"),
-		bind: by(func(_ *scope, n *node, d *DNSSEC) { d.Algorithm = dns.StringToAlgorithm[strings.ToUpper(n.text)] },
+		bind: by(func(_ *scope, n *syntax.Node, d *DNSSEC) {
+			d.Algorithm = dns.StringToAlgorithm[strings.ToUpper(n.Text)]
+		},
 			func(d *DNSSEC) any { return algorithmWord(d.Algorithm) }),
 	},
 	{
 		key: "nsec", doc: "chain (default): everybody can list the names. compact (RFC 9824): they cannot, but each unknown name costs a signature.", shape: word("chain", "compact"),
-		bind: by(func(_ *scope, n *node, d *DNSSEC) { d.Compact = n.text == "compact" }, func(d *DNSSEC) any {
+		bind: by(func(_ *scope, n *syntax.Node, d *DNSSEC) { d.Compact = n.Text == "compact" }, func(d *DNSSEC) any {
 			if d.Compact {
 				return "compact"
 			}
@@ -44,25 +47,25 @@ var dnssecKeys = []field{
 
 func algorithmWord(algorithm uint8) string { return strings.ToLower(dns.AlgorithmToString[algorithm]) }
 
-func (b *zoneBuilder) dnssec(z *zone, n *node) *DNSSEC {
-	if !turnsOn(b.report, n, "dnssec", "true") && textOr(n, "") != "true" {
+func (b *zoneBuilder) dnssec(z *zone, n *syntax.Node) *DNSSEC {
+	if !turnsOn(b.Report, n, "dnssec", "true") && textOr(n, "") != "true" {
 		return nil
 	}
 	d := &DNSSEC{}
 	b.readMap(dnssecKeys, n, d)
-	if key := n.get("key"); key != nil {
+	if key := n.Get("key"); key != nil {
 		b.signingKey(z.Name, key, d)
 	} else if d.Algorithm == 0 {
 		d.Algorithm = dns.ECDSAP256SHA256
 	}
 	if d.Compact && z.Transfer != nil {
-		b.fail(n.get("nsec").at, "remove nsec or transfer", "zone %s: nsec: compact signs when a name is asked, which a secondary cannot do", z.Name.Short())
+		b.Fail(n.Get("nsec").At, "remove nsec or transfer", "zone %s: nsec: compact signs when a name is asked, which a secondary cannot do", z.Name.Short())
 	}
 	return d
 }
 
 // signingKey reads the configured key into d.
-func (b *zoneBuilder) signingKey(zone rota.Name, n *node, d *DNSSEC) {
+func (b *zoneBuilder) signingKey(zone rota.Name, n *syntax.Node, d *DNSSEC) {
 	var ok bool
 	if d.Key, ok = b.secret(n); !ok || b.o.NoSecrets {
 		return
@@ -70,15 +73,15 @@ func (b *zoneBuilder) signingKey(zone rota.Name, n *node, d *DNSSEC) {
 	k, err := ParseSigningKey(d.Key.Reveal())
 	path, isFile := strings.CutPrefix(d.Key.Source(), "file:")
 	if base, paired := strings.CutSuffix(path, ".private"); err == nil && isFile && paired {
-		if public, _, missing := b.o.filesystem.read(base+".key", maxSecret); missing == nil {
+		if public, _, missing := b.o.filesystem.Read(base+".key", maxSecret); missing == nil {
 			err = k.checkPublic(public)
 		}
 	}
 	switch {
 	case err != nil:
-		b.fail(n.at, "", "zone %s: dnssec: key %s %v", zone.Short(), d.Key.Source(), err)
+		b.Fail(n.At, "", "zone %s: dnssec: key %s %v", zone.Short(), d.Key.Source(), err)
 	case d.Algorithm != 0 && d.Algorithm != k.Algorithm:
-		b.fail(n.at, "remove algorithm", "zone %s: dnssec: key %s has the algorithm %s, but the configuration says %s",
+		b.Fail(n.At, "remove algorithm", "zone %s: dnssec: key %s has the algorithm %s, but the configuration says %s",
 			zone.Short(), d.Key.Source(), algorithmWord(k.Algorithm), algorithmWord(d.Algorithm))
 	}
 	d.Algorithm, d.PublicKey = k.Algorithm, k.Public

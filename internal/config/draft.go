@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
 // draftSuffix ends the name of a draft. A node applies an edited file by itself, so an edit that is only to be tried needs another name.
@@ -15,25 +17,25 @@ const draftSuffix = ".draft.tmp"
 // Load does not wait for it.
 func (r *Reader) LoadDraft() (*Config, []string, error) {
 	o := r.o.withDefaults()
-	files := &withDrafts{filesystem: o.filesystem, found: map[string]bool{}}
+	files := &withDrafts{FS: o.filesystem, found: map[string]bool{}}
 	o.filesystem = files
 	c, err := Load(r.path, o)
 	return c, slices.Sorted(maps.Keys(files.found)), err
 }
 
 type withDrafts struct {
-	filesystem
+	source.FS
 
 	mu    sync.Mutex // guards found
 	found map[string]bool
 }
 
-func (d *withDrafts) read(path string, limit int) (string, fs.FileMode, error) {
-	if _, err := d.version(path + draftSuffix); err == nil {
+func (d *withDrafts) Read(path string, limit int) (string, fs.FileMode, error) {
+	if _, err := d.Version(path + draftSuffix); err == nil {
 		path += draftSuffix
 		d.mu.Lock()
 		d.found[path] = true
 		d.mu.Unlock()
 	}
-	return d.filesystem.read(path, limit)
+	return d.FS.Read(path, limit)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -33,14 +34,14 @@ var dohPathKey = field{
 func encryptedKey(key, doc string, defaults Encrypted, of func(*DNS) **Encrypted) field {
 	keys := append([]field{{
 		key: "listen", doc: fmt.Sprintf("Default: %q.", defaults.Listen[0]), shape: list{of: listen, single: true, least: 1},
-		bind: by(func(s *scope, n *node, e *Encrypted) { e.Listen = dnsListen(s.report, n) }, func(e *Encrypted) any { return e.Listen }),
+		bind: by(func(s *scope, n *syntax.Node, e *Encrypted) { e.Listen = dnsListen(s.Report, n) }, func(e *Encrypted) any { return e.Listen }),
 	}}, encryptedTLSKeys...)
 	if defaults.Path != "" {
 		keys = append(keys, dohPathKey)
 	}
 	like := fmt.Sprintf("{listen: %q}", defaults.Listen[0])
-	return field{key: key, doc: doc + " Without cert and key, rota makes a certificate.", shape: object{fields: keys, like: like}, bind: by(func(s *scope, n *node, d *DNS) {
-		if !turnsOn(s.report, n, key, like) {
+	return field{key: key, doc: doc + " Without cert and key, rota makes a certificate.", shape: object{fields: keys, like: like}, bind: by(func(s *scope, n *syntax.Node, d *DNS) {
+		if !turnsOn(s.Report, n, key, like) {
 			return
 		}
 		e := defaults
@@ -52,7 +53,7 @@ func encryptedKey(key, doc string, defaults Encrypted, of func(*DNS) **Encrypted
 		}
 		for _, at := range e.Listen {
 			if slices.ContainsFunc(taken, func(other string) bool { return sameSocket(at, other) }) {
-				s.fail(n.at, "use another port", "dns: %s: another listener of the name server has %s", key, at)
+				s.Fail(n.At, "use another port", "dns: %s: another listener of the name server has %s", key, at)
 			}
 		}
 		*of(d) = &e
@@ -83,7 +84,7 @@ var acmeKeys = []field{
 			_, err := parseHost(strings.TrimPrefix(s, "*."))
 			return err
 		}}},
-		bind: by(func(_ *scope, n *node, a *ACME) {
+		bind: by(func(_ *scope, n *syntax.Node, a *ACME) {
 			for _, e := range elements(n) {
 				if name := nameOr(e, ""); !slices.Contains(a.Names, name) {
 					a.Names = append(a.Names, name)
@@ -108,23 +109,23 @@ var acmeKeys = []field{
 }
 
 // readACME reads the key acme of api.tls.
-func readACME(in *input, tls *node) *ACME {
-	n, a := tls.get("acme"), &ACME{Directory: letsEncrypt}
-	if tls.has("cert") || tls.has("key") {
-		in.fail(tls.at, "remove one of them", "api: tls has both acme and the files of a certificate")
+func readACME(in *input, tls *syntax.Node) *ACME {
+	n, a := tls.Get("acme"), &ACME{Directory: letsEncrypt}
+	if tls.Has("cert") || tls.Has("key") {
+		in.Fail(tls.At, "remove one of them", "api: tls has both acme and the files of a certificate")
 	}
 	if !in.o.NoSecrets {
-		checkAuthority(in, n.get("ca"))
+		checkAuthority(in, n.Get("ca"))
 	}
 	in.readMap(acmeKeys, n, a)
 	return a
 }
 
 // acmeNames refuses names whose challenges rota cannot answer.
-func (x *crossChecker) acmeNames(names *node) {
+func (x *crossChecker) acmeNames(names *syntax.Node) {
 	for _, e := range elements(names) {
 		if _, own := x.zones.holding(nameOr(e, ".")); !own {
-			x.fail(e.at, "use a name in one of dns.zones, or write tls: {cert: FILE, key: FILE}", "api: tls: acme: rota does not answer for %s, so it cannot answer its challenge", short(e.text))
+			x.Fail(e.At, "use a name in one of dns.zones, or write tls: {cert: FILE, key: FILE}", "api: tls: acme: rota does not answer for %s, so it cannot answer its challenge", short(e.Text))
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 func FuzzParse(f *testing.F) {
@@ -91,7 +93,7 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		all, ok := errors.AsType[*Errors](err)
+		all, ok := errors.AsType[*syntax.Errors](err)
 		if c != nil || !ok || len(all.Problems) == 0 {
 			t.Fatalf("%v beside %v", c, err)
 		}

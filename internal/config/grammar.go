@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -148,8 +149,8 @@ func secretObject() object {
 	return object{name: "secret", fields: []field{
 		{key: "file", doc: "Path of a file that holds the secret; relative to the configuration.", shape: pathname},
 		{key: "env", doc: "Name of an environment variable that holds the secret.", shape: scalar{
-			want: "the name of a variable", json: "string", pattern: variable.String(), parse: func(s string) error {
-				if !variable.MatchString(s) {
+			want: "the name of a variable", json: "string", pattern: syntax.VariableName.String(), parse: func(s string) error {
+				if !syntax.VariableName.MatchString(s) {
 					return fmt.Errorf("%q is no name of an environment variable", s)
 				}
 				return nil
@@ -218,17 +219,17 @@ type inlineCheck struct{}
 // checkWord is an inlineCheck that is one word.
 var checkWord = scalar{want: "the name of a check or a URL with {}", json: "string", parse: filledLine}
 
-func (s inlineCheck) check(x *examiner, n *node, what string) {
+func (s inlineCheck) check(x *examiner, n *syntax.Node, what string) {
 	switch {
-	case n.kind == isScalar:
+	case n.Kind == syntax.Scalar:
 		checkWord.check(x, n, what)
-	case n.kind == isMap && n.has("use") && n.has("type"):
+	case n.Kind == syntax.Map && n.Has("use") && n.Has("type"):
 		x.refuse(n, "", "%s has both use and type", what)
-	case n.kind == isMap && n.has("use"):
+	case n.Kind == syntax.Map && n.Has("use"):
 		x.checks.use.check(x, n, what)
-	case n.kind == isMap && !n.has("type"):
+	case n.Kind == syntax.Map && !n.Has("type"):
 		x.refuse(n, `write a URL such as "https://{}/health", or {type: tcp, port: N}`, "%s has neither use nor type", what)
-	case n.kind == isMap:
+	case n.Kind == syntax.Map:
 		x.checks.typed.check(x, n, what)
 	default:
 		x.wrongKind(s, n, what)

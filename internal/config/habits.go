@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -62,7 +63,7 @@ func notAHostName(s string) error {
 	case s == "@":
 		return fmt.Errorf("%q means the zone only in a zone file: write the zone's name", s)
 	case strings.Contains(s, "://"):
-		return fmt.Errorf("%q is a URL: write only the host name", short(mask(s)))
+		return fmt.Errorf("%q is a URL: write only the host name", short(syntax.Mask(s)))
 	case strings.HasPrefix(s, "$"):
 		return fmt.Errorf(`%q is not replaced: a variable is written "${NAME}", and only in values, not in keys`, short(s))
 	}
@@ -90,23 +91,23 @@ func listenHint(s string) string {
 }
 
 // kindHint says how to write a value that has the wrong kind for a shape, or returns "".
-func kindHint(s shape, n *node) string {
+func kindHint(s shape, n *syntax.Node) string {
 	switch s.(type) {
 	case list:
-		if addresses := addressList(n.text); addresses != "" {
+		if addresses := addressList(n.Text); addresses != "" {
 			return "write " + addresses
 		}
-		if n.kind == isMap || strings.HasPrefix(n.text, "-") {
+		if n.Kind == syntax.Map || strings.HasPrefix(n.Text, "-") {
 			return "begin each entry with a hyphen and a space"
 		}
 	case dict:
-		if n.kind == isList {
+		if n.Kind == syntax.List {
 			return "write each entry as NAME: …, without a hyphen before it"
 		}
 	case inlineCheck:
 		return "a list of checks belongs directly under checks"
 	default:
-		if accepts(s, isScalar) && n.kind == isMap && len(n.keys) == 0 {
+		if accepts(s, syntax.Scalar) && n.Kind == syntax.Map && len(n.Entries) == 0 {
 			return `{} needs quotes: "{}"`
 		}
 	}

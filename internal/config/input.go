@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 // input gives the builders their options, files, secrets and variables, and remembers which ones they took.
 type input struct {
-	*fileInput
+	*syntax.Input
 	o         Options
 	variables []string        // that were asked for, with their values
 	used      map[string]bool // see uses
@@ -17,8 +19,8 @@ type input struct {
 
 func newInput(o Options) *input {
 	in := &input{o: o.withDefaults(), used: map[string]bool{}}
-	in.fileInput = newFileInput(in.o.filesystem)
-	in.withoutLines = o.Runs
+	in.Input = syntax.NewInput(in.o.filesystem)
+	in.WithoutLines = o.Runs
 	env := in.o.Env
 	in.o.Env = func(name string) (string, bool) {
 		in.variables = append(in.variables, variableText(name, env))
@@ -34,9 +36,9 @@ func variableText(name string, env func(string) (string, bool)) string {
 }
 
 // newParser returns a parser that reads by in.
-func (in *input) newParser(o parserOptions) *parser {
-	o.checkURL = checkURLOf
-	return newParser(in.fileInput, o)
+func (in *input) newParser(o syntax.Options) *syntax.Parser {
+	o.CheckURL = checkURLOf
+	return syntax.NewParser(in.Input, o)
 }
 
 // uses notes that a service uses something that is defined outside of it. The first use may do what later ones do not, such as reading a file. So a part that
@@ -57,8 +59,8 @@ func (in *input) uses(kind, what string) (first bool) {
 }
 
 // usesAt is uses for what has a place and no name.
-func (in *input) usesAt(kind string, at place) {
-	if at.src != nil {
-		in.uses(kind, at.stableName())
+func (in *input) usesAt(kind string, at syntax.Place) {
+	if at.File != nil {
+		in.uses(kind, at.StableName())
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"os"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/config/tsigkey"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -26,7 +29,7 @@ func ReadKey(ref string, o Options) (Key, error) {
 			return Key{}, fmt.Errorf("key: %w", err)
 		}
 		if len(b) > maxSecret {
-			return Key{}, fmt.Errorf("key: %s %w", at, tooLarge(maxSecret))
+			return Key{}, fmt.Errorf("key: %s %w", at, source.TooLarge(maxSecret))
 		}
 		text = string(b)
 	case kind == "env" && at != "":
@@ -42,9 +45,9 @@ func ReadKey(ref string, o Options) (Key, error) {
 		return Key{}, fmt.Errorf("key: %s %w", ref, err)
 	}
 	in := newInput(o)
-	k, ok := buildKey(in, place{}, rota.NewSecret(clean, ref), keyText{}, keyRules{whole: true})
+	k, ok := buildKey(in, syntax.Place{}, rota.NewSecret(clean, ref), tsigkey.Key{}, keyRules{whole: true})
 	if !ok {
-		return Key{}, fmt.Errorf("key: %s", in.allErrors()[0].Message)
+		return Key{}, fmt.Errorf("key: %s", in.Errors()[0].Message)
 	}
 	return k, nil
 }

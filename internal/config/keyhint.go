@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -39,30 +40,30 @@ func otherWord(key string, keys []string) string {
 const maxHomes = 3
 
 // unknownKeyHint says what was probably meant by a key that a map with these fields does not take. missing are the keys that it could still have.
-func (x *examiner) unknownKeyHint(e entry, fields []field, missing []string) string {
-	if _, err := netip.ParseAddr(e.key + ":"); err == nil {
-		return fmt.Sprintf("an address that ends with a colon needs quotes: %q", e.key+":")
+func (x *examiner) unknownKeyHint(e syntax.Entry, fields []field, missing []string) string {
+	if _, err := netip.ParseAddr(e.Key + ":"); err == nil {
+		return fmt.Sprintf("an address that ends with a colon needs quotes: %q", e.Key+":")
 	}
-	if i := strings.IndexAny(e.key, ":= "); i > 0 && slices.Contains(missing, e.key[:i]) {
-		return "write a colon and a space after " + e.key[:i]
+	if i := strings.IndexAny(e.Key, ":= "); i > 0 && slices.Contains(missing, e.Key[:i]) {
+		return "write a colon and a space after " + e.Key[:i]
 	}
-	if w := otherWord(e.key, missing); w != "" {
+	if w := otherWord(e.Key, missing); w != "" {
 		return "write " + w
 	}
-	if hint := didYouMean(e.key, missing); hint != "" {
+	if hint := didYouMean(e.Key, missing); hint != "" {
 		return hint
 	}
-	if strings.Contains(e.key, ".") && e.value.has("endpoints") {
+	if strings.Contains(e.Key, ".") && e.Value.Has("endpoints") {
 		return "a service belongs directly under services"
 	}
-	if below := nearest(homesOf(e.key, object{fields: fields}, x.checks.typed)); len(below) > 0 && len(below) <= maxHomes {
+	if below := nearest(homesOf(e.Key, object{fields: fields}, x.checks.typed)); len(below) > 0 && len(below) <= maxHomes {
 		return "it belongs under " + humanize.OneOf(below)
 	}
 	format := x.format
 	if format == nil {
 		format = grammar(x.checks, x.o.Publishers, x.o.Receivers)
 	}
-	homes := homesOf(e.key, format, nil) // checks are found once, under checks
+	homes := homesOf(e.Key, format, nil) // checks are found once, under checks
 	if len(homes) > 0 && len(homes) <= maxHomes {
 		var where []string
 		for _, h := range homes {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -42,9 +43,9 @@ var kubernetesKeys = []field{
 	},
 	{
 		key: "nodes", doc: "Which nodes are published: with-ready-pods (default), all-ready, or a map.", shape: either{publishedNodes, object{fields: nodesKeys}},
-		bind: by(func(s *scope, n *node, k *rota.KubernetesSource) {
-			if k.AllReadyNodes = n.text == "all-ready"; n.kind == isMap {
-				s.read(nodesKeys, []*node{n}, k)
+		bind: by(func(s *scope, n *syntax.Node, k *rota.KubernetesSource) {
+			if k.AllReadyNodes = n.Text == "all-ready"; n.Kind == syntax.Map {
+				s.read(nodesKeys, []*syntax.Node{n}, k)
 			}
 		}, func(k *rota.KubernetesSource) any {
 			if k.NodeSelector == "" && !k.DrainCordoned {
@@ -57,7 +58,7 @@ var kubernetesKeys = []field{
 	{
 		key: "node_ports", doc: "Ports that nodes need themselves, such as 22, but that Services may take from them. Default: none.",
 		shape: list{of: integer(1, 65535), single: true, most: 100},
-		bind: by(func(_ *scope, n *node, k *rota.KubernetesSource) {
+		bind: by(func(_ *scope, n *syntax.Node, k *rota.KubernetesSource) {
 			for _, p := range elements(n) {
 				k.NodePorts = append(k.NodePorts, uint16(intOr(p, 0)))
 			}
@@ -75,8 +76,8 @@ var kubernetesKeys = []field{
 	},
 	{
 		key: "name", doc: "DNS name of each Service, such as {service}.{namespace}.lb.example.org. Default: none.", shape: required,
-		bind: by(func(_ *scope, n *node, k *rota.KubernetesSource) {
-			k.Names = append(k.Names, rota.NameTemplate{Name: n.text})
+		bind: by(func(_ *scope, n *syntax.Node, k *rota.KubernetesSource) {
+			k.Names = append(k.Names, rota.NameTemplate{Name: n.Text})
 		}, func(k *rota.KubernetesSource) any {
 			for _, t := range k.Names {
 				if t.Namespace == "" {
@@ -88,10 +89,10 @@ var kubernetesKeys = []field{
 	},
 	{
 		key: "alias", doc: "A further name for the Services of one namespace.", shape: list{of: object{name: "alias", fields: aliasKeys}, single: true, most: 100},
-		bind: by(func(s *scope, n *node, k *rota.KubernetesSource) {
+		bind: by(func(s *scope, n *syntax.Node, k *rota.KubernetesSource) {
 			for _, a := range elements(n) {
 				var t rota.NameTemplate
-				s.read(aliasKeys, []*node{a}, &t)
+				s.read(aliasKeys, []*syntax.Node{a}, &t)
 				k.Names = append(k.Names, t)
 			}
 		}, func(k *rota.KubernetesSource) any {
@@ -100,10 +101,10 @@ var kubernetesKeys = []field{
 	},
 	{
 		key: "hostnames", doc: "Names that annotations, Ingresses and routes may ask for. Default: none.", shape: list{of: object{name: "hostnames", fields: grantKeys}, single: true, most: 1000},
-		bind: by(func(s *scope, n *node, k *rota.KubernetesSource) {
+		bind: by(func(s *scope, n *syntax.Node, k *rota.KubernetesSource) {
 			for _, g := range elements(n) {
 				var grant rota.NameGrant
-				s.read(grantKeys, []*node{g}, &grant)
+				s.read(grantKeys, []*syntax.Node{g}, &grant)
 				k.Hostnames = append(k.Hostnames, grant)
 			}
 		}, func(k *rota.KubernetesSource) any { return mapsOf(grantKeys, k.Hostnames) }),
@@ -154,7 +155,7 @@ func publishedNodesOf(k *rota.KubernetesSource) any {
 var nodesKeys = []field{
 	{
 		key: "publish", doc: "with-ready-pods (default), or all-ready for Services with externalTrafficPolicy Cluster.", shape: publishedNodes,
-		bind: by(func(_ *scope, n *node, k *rota.KubernetesSource) { k.AllReadyNodes = n.text == "all-ready" }, publishedNodesOf),
+		bind: by(func(_ *scope, n *syntax.Node, k *rota.KubernetesSource) { k.AllReadyNodes = n.Text == "all-ready" }, publishedNodesOf),
 	},
 	{
 		key: "selector", doc: "Only nodes with these labels, such as pool=edge. Default: all.", shape: selector,
@@ -167,12 +168,12 @@ var selector = scalar{want: "a selector as for kubectl, such as pool=edge", json
 
 // bindSelector binds a key to a label selector.
 func bindSelector(of func(*rota.KubernetesSource) *string) binding {
-	return by(func(s *scope, n *node, k *rota.KubernetesSource) {
-		if *of(k) = n.text; s.o.Selector == nil {
+	return by(func(s *scope, n *syntax.Node, k *rota.KubernetesSource) {
+		if *of(k) = n.Text; s.o.Selector == nil {
 			return
 		}
-		if err := s.o.Selector(n.text); err != nil {
-			s.fail(n.at, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.text), selectorFault(err))
+		if err := s.o.Selector(n.Text); err != nil {
+			s.Fail(n.At, "write it as for kubectl --selector, such as pool=edge", "%q is no selector: %s", short(n.Text), selectorFault(err))
 		}
 	}, func(k *rota.KubernetesSource) any { return *of(k) })
 }
@@ -214,7 +215,7 @@ var grantKeys = []field{
 	},
 	{
 		key: "domains", doc: "Domains; the names in them, and they themselves.", shape: list{of: domain, single: true, least: 1, most: 1000}, must: true,
-		bind: by(func(_ *scope, n *node, g *rota.NameGrant) {
+		bind: by(func(_ *scope, n *syntax.Node, g *rota.NameGrant) {
 			for _, d := range elements(n) {
 				g.Domains = append(g.Domains, nameOr(d, ""))
 			}
@@ -234,19 +235,19 @@ var grantKeys = []field{
 
 // bindTexts binds a key to a list of texts, which replaces the default.
 func bindTexts[T any](of func(*T) *[]string) binding {
-	return by(func(_ *scope, n *node, v *T) {
+	return by(func(_ *scope, n *syntax.Node, v *T) {
 		*of(v) = []string{}
 		for _, e := range elements(n) {
-			*of(v) = append(*of(v), e.text)
+			*of(v) = append(*of(v), e.Text)
 		}
 	}, func(v *T) any { return *of(v) })
 }
 
 // bindUnlessAuto binds a key whose word auto is the empty text.
 func bindUnlessAuto[T any, W ~string](of func(*T) *W) binding {
-	return by(func(_ *scope, n *node, v *T) {
-		if n.text != "auto" {
-			*of(v) = W(n.text)
+	return by(func(_ *scope, n *syntax.Node, v *T) {
+		if n.Text != "auto" {
+			*of(v) = W(n.Text)
 		}
 	}, func(v *T) any { return string(*of(v)) })
 }
@@ -274,38 +275,38 @@ func parseClusterLabel(s string) error {
 }
 
 // kubernetes reads a Kubernetes cluster as a source of services.
-func (b *serviceBuilder) kubernetes(n *node, name string, others []rota.KubernetesSource) rota.KubernetesSource {
+func (b *serviceBuilder) kubernetes(n *syntax.Node, name string, others []rota.KubernetesSource) rota.KubernetesSource {
 	what := fmt.Sprintf("discover %q", name)
 	k := rota.KubernetesSource{
 		Name: name, Resync: 5 * time.Minute, OwnZones: b.zones, Site: name, Priority: 1, Weight: 1,
 		AddressAnnotations: []string{"rota-dns.org/address", "dnslb.loadworks.com/address"}, AddressTypes: []string{"ExternalIP", "InternalIP"},
 		Service: b.base, Endpoint: rota.Endpoint{Weight: 1, Priority: 1},
 	}
-	b.common(&k.Service, n, what, n.at)
+	b.common(&k.Service, n, what, n.At)
 	b.readMap(kubernetesKeys, n, &k)
 	s := b.checks.scope(n, what, rota.NameOfService)
 	k.Endpoint.Checks = s.checks(n)
 	k.Timing = s.timing(n, "of the nodes", nil)
 	for _, key := range []string{"site", "priority", "weight"} {
-		if v := n.get(key); v != nil && !k.SharesNames() && (k.Site != name || k.Priority != 1 || k.Weight != 1) {
-			b.warn(v.at, "write shared: true in hostnames", "%s: %s has no effect, because the cluster shares no name", what, key)
+		if v := n.Get(key); v != nil && !k.SharesNames() && (k.Site != name || k.Priority != 1 || k.Weight != 1) {
+			b.Warn(v.At, "write shared: true in hostnames", "%s: %s has no effect, because the cluster shares no name", what, key)
 		}
 	}
 	own := false
-	for _, at := range append(withFaults(n.get("alias")), n.get("name")) {
+	for _, at := range append(withFaults(n.Get("alias")), n.Get("name")) {
 		if at == nil {
 			continue
 		}
 		text := at
-		if at.kind == isMap {
-			text = at.get("name")
+		if at.Kind == syntax.Map {
+			text = at.Get("name")
 		}
 		example, err := rota.NameTemplate{Name: textOr(text, "x")}.For("web", "default")
 		if err == nil {
 			_, err = parseHost(example.Short())
 		}
 		if err != nil {
-			b.fail(text.at, "", "%s: %v", what, err)
+			b.Fail(text.At, "", "%s: %v", what, err)
 			continue
 		}
 		_, inside := rota.LongestZone(example, b.zones)
@@ -316,19 +317,19 @@ func (b *serviceBuilder) kubernetes(n *node, name string, others []rota.Kubernet
 	switch {
 	case !hasPlace(&k.Service) || len(b.sites.defined) == 0:
 	case k.SharesNames():
-		b.sites.known(k.Site, n.get("site").placeOr(n.at), what)
+		b.sites.known(k.Site, n.Get("site").PlaceOr(n.At), what)
 	default:
-		b.fail(n.get("policy").get("place").at, "write shared: true in hostnames", "%s: place needs endpoints with a site, which only shared names have", what)
+		b.Fail(n.Get("policy").Get("place").At, "write shared: true in hostnames", "%s: place needs endpoints with a site, which only shared names have", what)
 	}
 	b.checkSharedSettings(n, what, &k, others)
 	if len(k.Service.Publish) == 0 && len(k.Names)+len(k.Hostnames) > 0 || slices.Equal(k.Service.Publish, []string{rota.Embedded}) && len(k.Names) > 0 && !own {
-		b.warn(n.at, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names have no publisher", what)
+		b.Warn(n.At, "write publish: NAME, or add the zone to dns.zones", "%s: its DNS names have no publisher", what)
 	}
 	return k
 }
 
 // checkSharedSettings refuses clusters that could share a name and have different settings for it. The name is one service.
-func (b *serviceBuilder) checkSharedSettings(n *node, what string, k *rota.KubernetesSource, others []rota.KubernetesSource) {
+func (b *serviceBuilder) checkSharedSettings(n *syntax.Node, what string, k *rota.KubernetesSource, others []rota.KubernetesSource) {
 	domains := func(k *rota.KubernetesSource) (out []rota.Name) {
 		for _, g := range k.Hostnames {
 			if g.Shared {
@@ -347,28 +348,28 @@ func (b *serviceBuilder) checkSharedSettings(n *node, what string, k *rota.Kuber
 		}
 		if !slices.Equal(slices.Sorted(slices.Values(k.Service.Publish)), slices.Sorted(slices.Values(other.Service.Publish))) ||
 			k.Service.Policy != other.Service.Policy || k.Service.Safety != other.Service.Safety {
-			b.fail(n.at, "write the same in both blocks", "%s shares names with discover %q, but has other publishers of names, another policy or another safety", what, other.Name)
+			b.Fail(n.At, "write the same in both blocks", "%s shares names with discover %q, but has other publishers of names, another policy or another safety", what, other.Name)
 		}
 		if !reflect.DeepEqual(k.Service.Records, other.Service.Records) {
-			b.fail(n.get("records").placeOr(n.at), "write the same in both blocks", "%s shares names with discover %q, but has other records", what, other.Name)
+			b.Fail(n.Get("records").PlaceOr(n.At), "write the same in both blocks", "%s shares names with discover %q, but has other records", what, other.Name)
 		}
 	}
 }
 
 // publishersOf finds out who publishes the names and the status of Services.
-func (b *serviceBuilder) publishersOf(n *node, what string, k *rota.KubernetesSource) {
+func (b *serviceBuilder) publishersOf(n *syntax.Node, what string, k *rota.KubernetesSource) {
 	k.Service.Publish = nil
-	if len(k.OwnZones) > 0 && !n.has("publish") {
+	if len(k.OwnZones) > 0 && !n.Has("publish") {
 		k.Service.Publish = []string{rota.Embedded}
 	}
-	if !n.has("publish") {
+	if !n.Has("publish") {
 		k.StatusPublish = []string{b.publishers.statusPublisher()}
 		return
 	}
-	for _, u := range elements(n.get("publish")) {
-		if u.text == rota.Embedded {
+	for _, u := range elements(n.Get("publish")) {
+		if u.Text == rota.Embedded {
 			if len(k.OwnZones) == 0 {
-				b.fail(u.at, "add dns: with the zone of the names", "%s: rota's own name server has no zone", what)
+				b.Fail(u.At, "add dns: with the zone of the names", "%s: rota's own name server has no zone", what)
 			}
 			k.Service.Publish = append(k.Service.Publish, rota.Embedded)
 			continue
@@ -377,7 +378,7 @@ func (b *serviceBuilder) publishersOf(n *node, what string, k *rota.KubernetesSo
 		switch {
 		case p == nil:
 		case slices.Contains(k.Service.Publish, p.Name) || slices.Contains(k.StatusPublish, p.Name):
-			b.fail(u.at, "", "%s names publisher %q twice", what, p.Name)
+			b.Fail(u.At, "", "%s names publisher %q twice", what, p.Name)
 		case p.Type == serviceStatusType:
 			k.StatusPublish = append(k.StatusPublish, p.Name)
 		default:
@@ -389,7 +390,7 @@ func (b *serviceBuilder) publishersOf(n *node, what string, k *rota.KubernetesSo
 // statusPublisher returns the publisher that writes the status of Services when the configuration does not name one.
 func (b *publisherBuilder) statusPublisher() string {
 	for _, name := range sortedKeys(b.defined) {
-		if textOr(b.defined[name].value.get("type"), "") == serviceStatusType {
+		if textOr(b.defined[name].Value.Get("type"), "") == serviceStatusType {
 			if b.inUse[name] == nil {
 				b.inUse[name] = b.readPublisher(b.defined[name])
 			}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -66,7 +68,7 @@ func TestLimitsOfTargets(t *testing.T) {
 	group := func(targets, labels int) string {
 		return fmt.Sprintf(`[{"targets": [%s], "labels": {%s}}]`, numberedTexts(targets, `"h%d.test"`, ","), numberedTexts(labels, `"l%d": "x"`, ","))
 	}
-	left := targetBudget{bytes: maxConfig, targets: 10, labels: 20}
+	left := targetBudget{bytes: source.MaxSize, targets: 10, labels: 20}
 	for i, c := range []struct{ text, trouble string }{
 		{group(6, 1), ""}, {group(5, 1), "may have 250000 targets"}, {group(4, 4), "may have 2500000 labels"}, {group(4, 3), ""},
 	} {
@@ -81,11 +83,11 @@ func TestLimitsOfTargets(t *testing.T) {
 // A file above the limit is reported as one that cannot be used, not as one that is gone.
 func TestTooManyFilesWithTargets(t *testing.T) {
 	all := tree{}
-	for i := range maxInclude + 1 {
+	for i := range syntax.MaxIncluded + 1 {
 		all[fmt.Sprintf("/t/%04d.json", i)] = `[{"targets": ["192.0.2.1"]}]`
 	}
 	files, _, err := ReadTargets([]string{"/t/*.json"}, options(all))
-	if err != nil || len(files) != maxInclude+1 || files[maxInclude-1].Trouble != "" || !strings.Contains(files[maxInclude].Trouble, "may have 1000 files") {
+	if err != nil || len(files) != syntax.MaxIncluded+1 || files[syntax.MaxIncluded-1].Trouble != "" || !strings.Contains(files[syntax.MaxIncluded].Trouble, "may have 1000 files") {
 		t.Errorf("%d files, the last %+v, %v", len(files), files[len(files)-1], err)
 	}
 }

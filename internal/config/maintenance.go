@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -14,7 +15,7 @@ var maintenanceKeys = []field{
 	{
 		key: "match", doc: "What is taken out: as in `rota drain`, or a map with site and labels, which must all hold.", must: true,
 		shape: either{scalar{want: "a pattern such as site:ams or 192.0.2.10", json: "string", parse: filledLine}, labels},
-		bind: by(func(_ *scope, n *node, w *rota.Window) { w.Match = patterns(n) }, func(w *rota.Window) any {
+		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Match = patterns(n) }, func(w *rota.Window) any {
 			if len(w.Match) == 1 {
 				return w.Match[0]
 			}
@@ -32,7 +33,7 @@ var maintenanceKeys = []field{
 	},
 	{
 		key: "from", doc: "When it begins. With time_zone it needs no offset.", shape: scalar{want: "a time such as 2026-12-01T01:00:00Z", json: "string", parse: parsed(parseTime)}, must: true,
-		bind: by(func(_ *scope, n *node, w *rota.Window) { w.From, _ = parseTime(n.text) }, func(w *rota.Window) any { return w.From.Format(time.RFC3339) }),
+		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.From, _ = parseTime(n.Text) }, func(w *rota.Window) any { return w.From.Format(time.RFC3339) }),
 	},
 	{
 		key: "time_zone", doc: "The time zone of from and every, such as Europe/Berlin, with its daylight saving time. Default: UTC.",
@@ -42,7 +43,7 @@ var maintenanceKeys = []field{
 	{key: "for", doc: "How long it lasts, at most 366 days.", shape: span, must: true, bind: to(func(w *rota.Window) any { return &w.For })},
 	{
 		key: "every", doc: "day or week: it begins again each day or week, at the same time in time_zone. Default: once.", shape: word("day", "week"),
-		bind: by(func(_ *scope, n *node, w *rota.Window) { w.Every = repeats[n.text] }, func(w *rota.Window) any {
+		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Every = repeats[n.Text] }, func(w *rota.Window) any {
 			for _, word := range []string{"day", "week"} {
 				if repeats[word] == w.Every {
 					return word
@@ -57,23 +58,23 @@ var maintenanceKeys = []field{
 	},
 	{
 		key: "reason", doc: "Why, for people.", shape: text,
-		bind: by(func(_ *scope, n *node, w *rota.Window) { w.Reason = rota.CleanReason("%s", n.text) }, func(w *rota.Window) any { return w.Reason }),
+		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Reason = rota.CleanReason("%s", n.Text) }, func(w *rota.Window) any { return w.Reason }),
 	},
 }
 
 var repeats = map[string]time.Duration{"day": day, "week": 7 * day}
 
 // patterns returns what a match says, as Matcher.Match takes it.
-func patterns(n *node) []string {
-	if n.kind == isScalar {
-		return []string{n.text}
+func patterns(n *syntax.Node) []string {
+	if n.Kind == syntax.Scalar {
+		return []string{n.Text}
 	}
 	var out []string
 	for _, e := range anyKey.entries(n) {
-		if e.key == "site" {
-			out = append(out, "site:"+e.value.text)
+		if e.Key == "site" {
+			out = append(out, "site:"+e.Value.Text)
 		} else {
-			out = append(out, "label:"+e.key+"="+e.value.text)
+			out = append(out, "label:"+e.Key+"="+e.Value.Text)
 		}
 	}
 	return out
@@ -115,31 +116,31 @@ func useTimeZone(w *rota.Window, from string) error {
 }
 
 // readMaintenance reads the planned absences. c has the services.
-func readMaintenance(in *input, list *node, c *Config) (windows []rota.Window) {
-	var places []place
+func readMaintenance(in *input, list *syntax.Node, c *Config) (windows []rota.Window) {
+	var places []syntax.Place
 	for _, n := range elements(list) {
 		w := rota.Window{Action: rota.ActionDrain}
 		in.readMap(maintenanceKeys, n, &w)
-		if from := n.get("from"); from != nil {
-			if err := useTimeZone(&w, from.text); err != nil {
-				in.fail(from.at, "", "maintenance: %v", err)
+		if from := n.Get("from"); from != nil {
+			if err := useTimeZone(&w, from.Text); err != nil {
+				in.Fail(from.At, "", "maintenance: %v", err)
 				continue
 			}
 		}
 		if err := w.Check(); err != nil {
-			in.fail(n.at, "", "maintenance: %v", err)
+			in.Fail(n.At, "", "maintenance: %v", err)
 			continue
 		}
 		if i := slices.IndexFunc(windows, func(o rota.Window) bool { return slices.Equal(o.Match, w.Match) && overlap(&o, &w) }); i >= 0 {
-			in.fail(n.at, "write one that lasts as long as both", "maintenance of %s overlaps the one at %s", w.Pattern(), places[i].as(n.at))
+			in.Fail(n.At, "write one that lasts as long as both", "maintenance of %s overlaps the one at %s", w.Pattern(), places[i].SeenFrom(n.At))
 			continue
 		}
-		windows, places = append(windows, w), append(places, n.at)
+		windows, places = append(windows, w), append(places, n.At)
 		if _, until, ok := w.At(in.o.Now()); !ok {
-			in.warn(n.at, "remove it", "maintenance of %s is over since %s", w.Pattern(), until.Format("2006-01-02 15:04Z"))
+			in.Warn(n.At, "remove it", "maintenance of %s is over since %s", w.Pattern(), until.Format("2006-01-02 15:04Z"))
 			continue
 		}
-		warnOfReach(in.report, c, n.at, &w)
+		warnOfReach(in.Report, c, n.At, &w)
 	}
 	return windows
 }
@@ -155,7 +156,7 @@ func overlap(a, b *rota.Window) bool {
 }
 
 // warnOfReach warns of a window that takes out nothing, or all of a service.
-func warnOfReach(r *report, c *Config, at place, w *rota.Window) {
+func warnOfReach(r *syntax.Report, c *Config, at syntax.Place, w *rota.Window) {
 	some := c.FindsServices()
 	matches := w.Matcher()
 	for v := range c.Services.Like(nil) {
@@ -169,10 +170,10 @@ func warnOfReach(r *report, c *Config, at place, w *rota.Window) {
 		}
 		some = some || n > 0
 		if n > 0 && n == len(v.Endpoints)+len(v.ByName) {
-			r.warn(at, "", "maintenance of %s would take out every endpoint of service %q, so they stay in use there", w.Pattern(), v.Name.Short())
+			r.Warn(at, "", "maintenance of %s would take out every endpoint of service %q, so they stay in use there", w.Pattern(), v.Name.Short())
 		}
 	}
 	if !some {
-		r.warn(at, "", "maintenance of %s matches no endpoint", w.Pattern())
+		r.Warn(at, "", "maintenance of %s matches no endpoint", w.Pattern())
 	}
 }

@@ -4,15 +4,17 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
 // manyLines is the size of a file from which on only the block node is parsed to find the data directory: to parse 100,000 services takes seconds.
 const manyLines = 256 << 10
 
 // leadingNodeBlock returns the block node of a large file if it is near the beginning and has data_dir, or "". It does not read the rest.
-func leadingNodeBlock(fsys filesystem, path string) string {
-	_, onDisk := fsys.(machine)
-	if v, err := fsys.version(path); !onDisk || err != nil || v.size <= manyLines { // a pipe has no size
+func leadingNodeBlock(fsys source.FS, path string) string {
+	_, onDisk := fsys.(source.Disk)
+	if v, err := fsys.Version(path); !onDisk || err != nil || v.Size <= manyLines { // a pipe has no size
 		return ""
 	}
 	f, err := os.Open(path)

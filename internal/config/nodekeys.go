@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 // nodeKeys are the keys of this process. Like the other tables of this file, a new key is a row here and a field of the struct that it is bound to.
@@ -28,7 +30,7 @@ var nodeKeys = []field{
 var logKeys = []field{
 	{
 		key: "level", doc: "debug, info (default), warn or error.", shape: word("debug", "info", "warn", "error"),
-		bind: by(func(_ *scope, n *node, l *Log) { _ = l.Level.UnmarshalText([]byte(n.text)) }, func(l *Log) any { return strings.ToLower(l.Level.String()) }),
+		bind: by(func(_ *scope, n *syntax.Node, l *Log) { _ = l.Level.UnmarshalText([]byte(n.Text)) }, func(l *Log) any { return strings.ToLower(l.Level.String()) }),
 	},
 	{
 		key: "format", doc: "auto (default): journald under systemd, colour on a terminal, JSON elsewhere.",
@@ -52,7 +54,7 @@ var statsdKeys = []field{
 	{
 		key: "address", doc: "HOST:PORT, by UDP.", must: true,
 		shape: scalar{want: "HOST:PORT", json: "string", parse: func(s string) error { _, err := parseServer(s, statsdPort); return err }},
-		bind:  by(func(_ *scope, n *node, d *StatsD) { d.Address, _ = parseServer(n.text, statsdPort) }, func(d *StatsD) any { return d.Address }),
+		bind:  by(func(_ *scope, n *syntax.Node, d *StatsD) { d.Address, _ = parseServer(n.Text, statsdPort) }, func(d *StatsD) any { return d.Address }),
 	},
 	{
 		key: "dialect", doc: "plain (default): labels are parts of the name; dogstatsd: they are tags.", shape: word("plain", "dogstatsd"),
@@ -107,7 +109,7 @@ var apiKeys = []field{
 	{key: "dashboard", doc: "The page.", shape: object{fields: dashboardKeys}, bind: inside(dashboardKeys, func(a *API) any { return a })},
 	{
 		key: "tokens", doc: "Who may do what.", shape: list{of: object{fields: tokenKeys}},
-		bind: by(func(s *scope, n *node, a *API) { a.Tokens = readTokens(s.input, n) }, func(a *API) any { return mapsOf(tokenKeys, a.Tokens) }),
+		bind: by(func(s *scope, n *syntax.Node, a *API) { a.Tokens = readTokens(s.input, n) }, func(a *API) any { return mapsOf(tokenKeys, a.Tokens) }),
 	},
 }
 
@@ -122,8 +124,8 @@ var dashboardKeys = []field{
 	{
 		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name; none. Default: local on a loopback address, none elsewhere.",
 		shape: word("none", "local", "read"),
-		bind: by(func(_ *scope, n *node, a *API) {
-			a.AnonymousRead, a.AnonymousLocal = n.text == "read", n.text == "local"
+		bind: by(func(_ *scope, n *syntax.Node, a *API) {
+			a.AnonymousRead, a.AnonymousLocal = n.Text == "read", n.Text == "local"
 		}, func(a *API) any {
 			switch {
 			case a.AnonymousRead:
@@ -143,7 +145,7 @@ var tokenKeys = []field{
 	{
 		key: "names", doc: "The only services that it may read and change; *.DOMAIN is all below a domain. Default: all.",
 		shape: list{of: scalar{want: "a name or *.DOMAIN", json: "string", parse: func(s string) error { _, err := parseHost(s); return err }}, single: true, least: 1, most: 1000},
-		bind: by(func(_ *scope, n *node, t *Token) {
+		bind: by(func(_ *scope, n *syntax.Node, t *Token) {
 			for _, name := range elements(n) {
 				t.Names = append(t.Names, nameOr(name, ""))
 			}

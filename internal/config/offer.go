@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -47,43 +48,43 @@ var offerKeys = []field{
 }
 
 // offer reads the block of type api into c.
-func (b *serviceBuilder) offer(root *node, c *Config) {
-	for _, n := range withFaults(root.get("discover")) {
-		if textOr(n.get("type"), "") != "api" {
+func (b *serviceBuilder) offer(root *syntax.Node, c *Config) {
+	for _, n := range withFaults(root.Get("discover")) {
+		if textOr(n.Get("type"), "") != "api" {
 			continue
 		}
 		if c.Offer != nil {
-			b.fail(n.at, "join them", "discover has two blocks of type api")
+			b.Fail(n.At, "join them", "discover has two blocks of type api")
 		}
-		o := &Offer{Networks: networksOf(n.get("networks"))}
-		for _, p := range elements(n.get("publish")) {
-			if p.text != rota.Embedded && b.publishers.use(p) != nil {
-				o.Publish = append(o.Publish, p.text)
+		o := &Offer{Networks: networksOf(n.Get("networks"))}
+		for _, p := range elements(n.Get("publish")) {
+			if p.Text != rota.Embedded && b.publishers.use(p) != nil {
+				o.Publish = append(o.Publish, p.Text)
 			}
 		}
-		for _, name := range elements(n.get("checks")) {
-			if _, known := b.checks.defined[name.text]; !known {
-				b.fail(name.at, cmp.Or(didYouMean(name.text, sortedKeys(b.checks.defined)), "define it under checks"), "unknown check %q", short(name.text))
+		for _, name := range elements(n.Get("checks")) {
+			if _, known := b.checks.defined[name.Text]; !known {
+				b.Fail(name.At, cmp.Or(didYouMean(name.Text, sortedKeys(b.checks.defined)), "define it under checks"), "unknown check %q", short(name.Text))
 			}
-			o.Checks = append(o.Checks, name.text)
+			o.Checks = append(o.Checks, name.Text)
 		}
-		if len(o.Checks) > 0 && !n.has("networks") {
-			b.fail(n.get("checks").at, "add networks: with those of your servers", "discover: requests could send the secrets of these checks to any address")
+		if len(o.Checks) > 0 && !n.Has("networks") {
+			b.Fail(n.Get("checks").At, "add networks: with those of your servers", "discover: requests could send the secrets of these checks to any address")
 		}
 		c.Offer, b.checks.offered = o, o.Checks
-		used := &node{kind: isList, items: nonNil(n, root.get("checks"), root.get("defaults"), root.get("safety"))}
-		c.Spec.Offer = fmt.Sprintf("%x", sha256.Sum256([]byte(used.json())))
+		used := &syntax.Node{Kind: syntax.List, Items: nonNil(n, root.Get("checks"), root.Get("defaults"), root.Get("safety"))}
+		c.Spec.Offer = fmt.Sprintf("%x", sha256.Sum256([]byte(used.JSON())))
 	}
 }
 
 // keep takes what requests need from a finished reading.
 func (o *Offer) keep(b *serviceBuilder, zones []*zone) {
 	o.builder, o.zones, o.records = *b.with(&input{o: b.o}), zones, typesByName(zones)
-	named := map[*node]bool{}
+	named := map[*syntax.Node]bool{}
 	for _, e := range b.checks.defined {
-		e.value.walk(func(n *node) { named[n] = true })
+		e.Value.Walk(func(n *syntax.Node) { named[n] = true })
 	}
-	maps.DeleteFunc(o.builder.checks.read, func(n *node, _ checkSource) bool { return !named[n] })
+	maps.DeleteFunc(o.builder.checks.read, func(n *syntax.Node, _ checkSource) bool { return !named[n] })
 }
 
 // with returns a builder for another reading, with the same defaults, named checks, publishers in use and sites. It changes nothing of b.

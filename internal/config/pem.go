@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 // certificateUse says what files of certificates are for.
@@ -18,83 +20,83 @@ type certificateUse struct {
 
 // checkCertificate judges the files that a listener's TLS is made of, and reports whether they are given. None of them and nothing else than all of them
 // are right. fields are those of certificateKeys.
-func checkCertificate(in *input, n *node, fields []field, use certificateUse) bool {
+func checkCertificate(in *input, n *syntax.Node, fields []field, use certificateUse) bool {
 	var keys []string
 	for _, f := range fields {
 		keys = append(keys, f.key)
 	}
-	if !slices.ContainsFunc(keys, n.has) {
+	if !slices.ContainsFunc(keys, n.Has) {
 		return false
 	}
-	if slices.ContainsFunc(keys, func(k string) bool { return !n.has(k) }) {
-		in.fail(n.at, "", "%s: tls needs %s and %s", use.what, strings.Join(keys[:len(keys)-1], ", "), keys[len(keys)-1])
+	if slices.ContainsFunc(keys, func(k string) bool { return !n.Has(k) }) {
+		in.Fail(n.At, "", "%s: tls needs %s and %s", use.what, strings.Join(keys[:len(keys)-1], ", "), keys[len(keys)-1])
 		return false
 	}
 	if !in.o.NoSecrets {
 		for _, authority := range keys[2:] {
-			checkAuthority(in, n.get(authority))
+			checkAuthority(in, n.Get(authority))
 		}
-		checkKeyPair(in, n.get(keys[0]), n.get(keys[1]), use.private)
+		checkKeyPair(in, n.Get(keys[0]), n.Get(keys[1]), use.private)
 	}
 	return true
 }
 
 // checkKeyPair makes sure of the files of a certificate and its private key. private: nobody but its owner may read the key.
-func checkKeyPair(in *input, cert, key *node, private bool) {
+func checkKeyPair(in *input, cert, key *syntax.Node, private bool) {
 	if cert == nil || key == nil {
 		return
 	}
-	certFile, keyFile := cert.at.path(cert.text), in.o.secretFile(key.at.path(key.text))
+	certFile, keyFile := cert.At.Path(cert.Text), in.o.secretFile(key.At.Path(key.Text))
 	certPEM, _, err1 := readPEM(in, certFile)
 	keyPEM, others, err2 := readPEM(in, keyFile)
 	if err1 != nil {
-		unusableCertificate(in, cert.at, "", "certificate %s: %v", certFile, err1)
+		unusableCertificate(in, cert.At, "", "certificate %s: %v", certFile, err1)
 	}
 	if err2 != nil {
-		unusableCertificate(in, key.at, in.o.credentialHint(keyFile, `"${CREDENTIALS_DIRECTORY}/%s"`, err2), "private key %s: %v", keyFile, err2)
+		unusableCertificate(in, key.At, in.o.credentialHint(keyFile, `"${CREDENTIALS_DIRECTORY}/%s"`, err2), "private key %s: %v", keyFile, err2)
 	}
 	if err1 != nil || err2 != nil {
 		return
 	}
 	switch {
 	case private && others != 0:
-		unusableCertificate(in, key.at, "chmod 600; a Secret in Kubernetes: defaultMode: 0400", "private key %s: others than its owner may read or write it", keyFile)
+		unusableCertificate(in, key.At, "chmod 600; a Secret in Kubernetes: defaultMode: 0400", "private key %s: others than its owner may read or write it", keyFile)
 	case others&forAll != 0:
-		in.warnWorldReadable(key.at, keyFile)
+		in.warnWorldReadable(key.At, keyFile)
 	}
 	if _, err := tls.X509KeyPair(certPEM, keyPEM); err != nil {
-		unusableCertificate(in, cert.at, "", "certificate %s and key %s cannot be used: %s", certFile, keyFile, strings.TrimPrefix(err.Error(), "tls: "))
+		unusableCertificate(in, cert.At, "", "certificate %s and key %s cannot be used: %s", certFile, keyFile, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
 
 // checkAuthority makes sure of a file with the certificates of an authority.
-func checkAuthority(in *input, n *node) {
+func checkAuthority(in *input, n *syntax.Node) {
 	if n == nil {
 		return
 	}
-	path := n.at.path(n.text)
+	path := n.At.Path(n.Text)
 	text, _, err := readPEM(in, path)
 	switch {
 	case err != nil:
-		unusableCertificate(in, n.at, "", "certificate of the CA %s: %v", path, err)
+		unusableCertificate(in, n.At, "", "certificate of the CA %s: %v", path, err)
 	case !x509.NewCertPool().AppendCertsFromPEM(text):
-		unusableCertificate(in, n.at, "", "%s holds no certificate in PEM", path)
+		unusableCertificate(in, n.At, "", "%s holds no certificate in PEM", path)
 	}
 }
 
 // unusableCertificate notes that a file of a certificate cannot be used. A node that runs answers without it, and takes it into use when it is right.
-func unusableCertificate(in *input, at place, hint, format string, args ...any) {
+func unusableCertificate(in *input, at syntax.Place, hint, format string, args ...any) {
 	if in.o.Runs {
-		in.warn(at, hint, format, args...)
+		in.Warn(at, hint, format, args...)
 		return
 	}
-	in.fail(at, hint, format, args...)
+	in.Fail(at, hint, format, args...)
 }
 
 // readPEM reads a file of certificates or a private key. It refuses, with the cause, what PEM readers take for another text: they pass over what they do
 // not know, and so over the first certificate behind a byte order mark.
 func readPEM(in *input, path string) ([]byte, fs.FileMode, error) {
-	raw, others, err := in.open(path, maxPEM)
+	raw, others, err := in.Open(path, maxPEM)
 	text := []byte(raw)
 	if err == nil {
 		err = notPEM(text)

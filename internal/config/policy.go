@@ -4,40 +4,41 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // expectsUp reports whether a service or template has policy.expect_up.
-func expectsUp(n *node) bool { return n.get("policy").has("expect_up") }
+func expectsUp(n *syntax.Node) bool { return n.Get("policy").Has("expect_up") }
 
 // againstExpectUp warns of keys of a service or template that expect_up overrules, or that defeat it.
-func againstExpectUp(r *report, v *rota.Service, n *node, what string) {
+func againstExpectUp(r *syntax.Report, v *rota.Service, n *syntax.Node, what string) {
 	if v.Policy.ExpectUp == 0 {
 		return
 	}
-	safety := n.get("safety") // what is written for all services is meant for the others
-	if at := safety.get("fail_open_below"); at != nil {
-		r.warn(at.at, "remove it", "%s: fail_open_below has no effect with expect_up: health counts while one endpoint is up", what)
+	safety := n.Get("safety") // what is written for all services is meant for the others
+	if at := safety.Get("fail_open_below"); at != nil {
+		r.Warn(at.At, "remove it", "%s: fail_open_below has no effect with expect_up: health counts while one endpoint is up", what)
 	}
-	if at := safety.get("min_published"); at != nil && v.Safety.MinPublished > 1 {
-		r.warn(at.at, "remove it", "%s: min_published has no effect with expect_up: health counts while one endpoint is up", what)
+	if at := safety.Get("min_published"); at != nil && v.Safety.MinPublished > 1 {
+		r.Warn(at.At, "remove it", "%s: min_published has no effect with expect_up: health counts while one endpoint is up", what)
 	}
 	if v.Safety.OnAllDown == rota.OnAllDownAll {
-		r.warn(safety.get("on_all_down").placeOr(n.get("policy").get("expect_up").at), "write on_all_down: keep for this service",
+		r.Warn(safety.Get("on_all_down").PlaceOr(n.Get("policy").Get("expect_up").At), "write on_all_down: keep for this service",
 			"%s: with on_all_down: all, clients also get the replicas while no endpoint is up", what)
 	}
 }
 
 // policyFits judges the policy of a configured service by its endpoints.
-func policyFits(r *report, v *rota.Service, n *node, what string) {
+func policyFits(r *syntax.Report, v *rota.Service, n *syntax.Node, what string) {
 	if v.Policy.Balance != "" {
 		balanceFits(r, v, slices.Concat(v.Endpoints, v.ByName), n, what)
 	}
 	if v.Policy.Failback == rota.FailbackManual && !hasPlace(v) && !v.HasAliases() { // sites and aliases stand by without a priority
 		all := slices.Concat(v.Endpoints, v.ByName)
 		if len(all) > 0 && !slices.ContainsFunc(all, func(e rota.Endpoint) bool { return e.Priority != all[0].Priority }) {
-			r.warn(n.get("policy").get("failback").at, "give the standby a higher number, such as priority: 2",
+			r.Warn(n.Get("policy").Get("failback").At, "give the standby a higher number, such as priority: 2",
 				"%s: failback: manual has no effect: all endpoints have priority %d", what, all[0].Priority)
 		}
 	}
@@ -55,34 +56,34 @@ func policyFits(r *report, v *rota.Service, n *node, what string) {
 	}
 	for _, family := range sortedKeys(count) {
 		if count[family] < v.Policy.ExpectUp {
-			r.fail(n.get("policy").get("expect_up").at, "it counts for IPv4 and for IPv6 separately",
+			r.Fail(n.Get("policy").Get("expect_up").At, "it counts for IPv4 and for IPv6 separately",
 				"%s: expect_up is %d, and it has only %s", what, v.Policy.ExpectUp, humanize.Count(count[family], family+" endpoint"))
 		}
 	}
 }
 
 // againstBalance judges the keys of a service or template that balance and spill_above depend on.
-func againstBalance(r *report, v *rota.Service, n *node, what string) {
-	policy := n.get("policy")
-	if v.Policy.SpillAbove > 0 && !policy.has("place") {
-		r.fail(policy.get("spill_above").at, "add place: nearest, or remove it", "%s: spill_above moves clients between sites, which needs policy.place", what)
+func againstBalance(r *syntax.Report, v *rota.Service, n *syntax.Node, what string) {
+	policy := n.Get("policy")
+	if v.Policy.SpillAbove > 0 && !policy.Has("place") {
+		r.Fail(policy.Get("spill_above").At, "add place: nearest, or remove it", "%s: spill_above moves clients between sites, which needs policy.place", what)
 	}
-	if v.Policy.SpillAbove > 0 && !policy.has("balance") {
-		r.fail(policy.get("spill_above").at, "add balance: cpu, or another load", "%s: spill_above needs policy.balance, which names the load", what)
+	if v.Policy.SpillAbove > 0 && !policy.Has("balance") {
+		r.Fail(policy.Get("spill_above").At, "add balance: cpu, or another load", "%s: spill_above needs policy.balance, which names the load", what)
 	}
 	if v.Policy.Balance != "" && v.Policy.Pick == rota.PickRotate {
-		r.fail(policy.get("balance").at, "remove pick", "%s: balance changes weights, which pick: rotate ignores", what)
+		r.Fail(policy.Get("balance").At, "remove pick", "%s: balance changes weights, which pick: rotate ignores", what)
 	}
 }
 
 // balanceFits judges whether the checks of a service or template measure its policy.balance.
-func balanceFits(r *report, v *rota.Service, endpoints []rota.Endpoint, n *node, what string) {
+func balanceFits(r *syntax.Report, v *rota.Service, endpoints []rota.Endpoint, n *syntax.Node, what string) {
 	if v.Policy.Balance == "" {
 		return
 	}
-	at := n.get("policy").get("balance").at
+	at := n.Get("policy").Get("balance").At
 	if v.HasAliases() {
-		r.fail(at, "give the aliases fixed weights", "%s: balance cannot be used with aliases: rota cannot measure their load", what)
+		r.Fail(at, "give the aliases fixed weights", "%s: balance cannot be used with aliases: rota cannot measure their load", what)
 		return
 	}
 	var first rota.Gauge
@@ -90,17 +91,17 @@ func balanceFits(r *report, v *rota.Service, endpoints []rota.Endpoint, n *node,
 		e := &endpoints[i]
 		switch g, check := e.Gauge(v.Policy.Balance); {
 		case check < 0:
-			r.fail(at, gaugeAdvice(e, v.Policy.Balance), "%s: no check%s measures the load %q", what, ofEndpoint(e), short(v.Policy.Balance))
+			r.Fail(at, gaugeAdvice(e, v.Policy.Balance), "%s: no check%s measures the load %q", what, ofEndpoint(e), short(v.Policy.Balance))
 			return
 		case i == 0:
 			first = g
 		case g.Percent != first.Percent:
-			r.fail(at, "write the limit in cores for all endpoints, or for none", "%s: the rule %s%s has another unit than that%s", what, g.Name, ofEndpoint(e), ofEndpoint(&endpoints[0]))
+			r.Fail(at, "write the limit in cores for all endpoints, or for none", "%s: the rule %s%s has another unit than that%s", what, g.Name, ofEndpoint(e), ofEndpoint(&endpoints[0]))
 			return
 		}
 	}
 	if limit := v.Policy.SpillAbove; first.Percent && limit > 0 && limit <= 1 {
-		r.warn(n.get("policy").get("spill_above").at, "write a percentage, such as 80%", "%s: %s is measured in percent, so clients spill above %g %%", what, first.Name, limit)
+		r.Warn(n.Get("policy").Get("spill_above").At, "write a percentage, such as 80%", "%s: %s is measured in percent, so clients spill above %g %%", what, first.Name, limit)
 	}
 }
 
@@ -143,16 +144,16 @@ func (x *crossChecker) unbalanced(v *rota.Service, others []string) {
 	at, _ := x.placeOf(v.Name)
 	const advice = "let rota's own name server answer for it"
 	if v.Policy.SpillAbove > 0 && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
-		x.warn(at, advice, "service %q: policy.spill_above has no effect in other name servers", v.Name.Short())
+		x.Warn(at, advice, "service %q: policy.spill_above has no effect in other name servers", v.Name.Short())
 	}
 	if v.Policy.Balance == "" || hasSRV(v) {
 		return
 	}
 	if len(others) > 0 {
-		x.warn(at, advice, "service %q: policy.balance has no effect in %s: a DNS record has no weight", v.Name.Short(), publisherList(others))
+		x.Warn(at, advice, "service %q: policy.balance has no effect in %s: a DNS record has no weight", v.Name.Short(), publisherList(others))
 	}
 	if v.Policy.Answers == 0 && v.Policy.Pick != rota.PickSticky && slices.Contains(v.Publish, rota.Embedded) {
-		x.warn(at, "add answers: 1 to the policy",
+		x.Warn(at, "add answers: 1 to the policy",
 			"service %q: with all addresses in each answer, policy.balance decides only which comes first, and resolvers and clients change the order", v.Name.Short())
 	}
 }

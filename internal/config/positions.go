@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,14 +19,14 @@ func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) 
 
 // Positions knows where the keys of a configuration are written. It keeps all files in memory, so only Options.Positions makes it.
 type Positions struct {
-	root     entry
-	services map[rota.Name]entry
+	root     syntax.Entry
+	services map[rota.Name]syntax.Entry
 }
 
-func newPositions(root *node) *Positions {
-	p := &Positions{entry{at: root.at, value: root}, map[rota.Name]entry{}}
-	for _, e := range slices.Concat(domainNames.entries(root.child("services")), lookups(root.get("discover"))) {
-		if name, err := parseName(e.key); err == nil {
+func newPositions(root *syntax.Node) *Positions {
+	p := &Positions{syntax.Entry{At: root.At, Value: root}, map[rota.Name]syntax.Entry{}}
+	for _, e := range slices.Concat(domainNames.entries(root.Child("services")), lookups(root.Get("discover"))) {
+		if name, err := parseName(e.Key); err == nil {
 			p.services[name] = e
 		}
 	}
@@ -47,15 +48,15 @@ func (p *Positions) OfService(n rota.Name, path ...string) Position {
 	return cmp.Or(own, p.Of(append([]string{"defaults"}, path...)...))
 }
 
-func positionOf(e entry, path []string) Position {
-	if e.value == nil {
+func positionOf(e syntax.Entry, path []string) Position {
+	if e.Value == nil {
 		return Position{}
 	}
 	if len(path) == 0 {
-		return Position{e.at.src.name, e.at.line}
+		return Position{e.At.File.Name, e.At.Line}
 	}
-	for _, inner := range e.value.keys {
-		if inner.key == path[0] {
+	for _, inner := range e.Value.Entries {
+		if inner.Key == path[0] {
 			return positionOf(inner, path[1:])
 		}
 	}

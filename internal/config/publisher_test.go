@@ -12,6 +12,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -337,7 +338,7 @@ func TestSecretsOfPublishersAreNotRepeated(t *testing.T) {
 			t.Errorf("%s: accepted", in)
 			continue
 		}
-		all, _ := errors.AsType[*Errors](err)
+		all, _ := errors.AsType[*syntax.Errors](err)
 		j, _ := json.Marshal(all)
 		if strings.Contains(err.Error()+string(j), hush) {
 			t.Errorf("%s: repeated:\n%v", in, err)

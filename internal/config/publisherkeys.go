@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
@@ -22,7 +23,7 @@ func (k *publisherKeys) MinTTL(to *uint32, doc string) {
 	if k.kind.MinTTL > 0 {
 		byDefault = formatDuration(time.Duration(k.kind.MinTTL) * time.Second)
 	}
-	k.add(field{key: "min_ttl", doc: doc + " Default: " + byDefault + ".", shape: ttl}, func(n *node) {
+	k.add(field{key: "min_ttl", doc: doc + " Default: " + byDefault + ".", shape: ttl}, func(n *syntax.Node) {
 		k.p.MinTTL = ttlOr(n, k.p.MinTTL)
 		*to = k.p.MinTTL
 	}, showing("min_ttl", to))
@@ -30,7 +31,7 @@ func (k *publisherKeys) MinTTL(to *uint32, doc string) {
 
 // TSIG has the keys key, keys and plain_reads.
 func (k *publisherKeys) TSIG(plainReads *bool) {
-	k.add(field{key: "key", doc: "Name of a TSIG key under keys.", shape: required}, func(*node) { k.p.Keys = k.readTSIG() }, func(m *mapping) {
+	k.add(field{key: "key", doc: "Name of a TSIG key under keys.", shape: required}, func(*syntax.Node) { k.p.Keys = k.readTSIG() }, func(m *mapping) {
 		switch names := k.named(k.p.Keys); len(names) {
 		case 0:
 		case 1:
@@ -42,7 +43,7 @@ func (k *publisherKeys) TSIG(plainReads *bool) {
 	k.add(field{
 		key: "keys", doc: "Instead of key: the new one and the old, for as long as the servers change; the old signs where the new is not known.",
 		shape: list{of: required, single: true, least: 1, most: maxKeys},
-	}, func(*node) {}, func(*mapping) {})
+	}, func(*syntax.Node) {}, func(*mapping) {})
 	k.Bool(plainReads, "plain_reads", "Leave queries unsigned, where the server's view for the key differs from everybody's.")
 }
 
@@ -51,7 +52,7 @@ func (k *publisherKeys) Zones() {
 	k.add(field{
 		key: "zones", doc: "auto (default): found by asking; or names, and then there are no others.",
 		shape: list{of: autoOrName, single: true, least: 1, most: maxZones},
-	}, func(*node) { k.readZones() }, func(m *mapping) {
+	}, func(*syntax.Node) { k.readZones() }, func(m *mapping) {
 		if len(k.p.Zones) > 0 {
 			m.set("zones", k.p.Zones)
 		} else {
@@ -62,7 +63,7 @@ func (k *publisherKeys) Zones() {
 
 // ZoneOrZones has the keys zone and zones.
 func (k *publisherKeys) ZoneOrZones() {
-	k.add(field{key: "zone", doc: "The same as zones, for one.", shape: autoOrName}, func(*node) {}, func(*mapping) {})
+	k.add(field{key: "zone", doc: "The same as zones, for one.", shape: autoOrName}, func(*syntax.Node) {}, func(*mapping) {})
 	k.Zones()
 }
 
@@ -70,7 +71,7 @@ var autoOrName = scalar{want: "auto or a domain name", json: "string", parse: pa
 
 // Zone has the key zone alone.
 func (k *publisherKeys) Zone(doc string) {
-	k.add(field{key: "zone", doc: doc, shape: domain}, func(*node) { k.readZones() }, func(m *mapping) {
+	k.add(field{key: "zone", doc: doc, shape: domain}, func(*syntax.Node) { k.readZones() }, func(m *mapping) {
 		if len(k.p.Zones) > 0 {
 			m.set("zone", k.p.Zones[0])
 		}
@@ -87,19 +88,19 @@ func (k *publisherKeys) NoProof() {
 // readZones reads the names of the zones that a publisher keeps.
 func (k *publisherKeys) readZones() {
 	r := k.r
-	if r.n.has("zone") && r.n.has("zones") {
-		r.fail(r.n.get("zone").placeOr(r.at), "", "zone and zones are both set: remove one")
+	if r.n.Has("zone") && r.n.Has("zones") {
+		r.fail(r.n.Get("zone").PlaceOr(r.at), "", "zone and zones are both set: remove one")
 	}
-	given := append(elements(r.n.get("zones")), elements(r.n.get("zone"))...)
+	given := append(elements(r.n.Get("zones")), elements(r.n.Get("zone"))...)
 	for _, z := range given {
-		name, err := parseName(z.text)
+		name, err := parseName(z.Text)
 		switch {
 		case err != nil: // refused before
-		case z.text == "auto" && len(given) > 1:
-			r.fail(z.at, "", "zones: auto cannot be combined with other values")
-		case z.text == "auto":
+		case z.Text == "auto" && len(given) > 1:
+			r.fail(z.At, "", "zones: auto cannot be combined with other values")
+		case z.Text == "auto":
 		case slices.Contains(k.p.Zones, name):
-			r.fail(z.at, "", "zone %s appears twice", name.Short())
+			r.fail(z.At, "", "zone %s appears twice", name.Short())
 		default:
 			k.p.Zones = append(k.p.Zones, name)
 		}
@@ -110,19 +111,19 @@ func (k *publisherKeys) readZones() {
 // readTSIG reads the TSIG keys that sign.
 func (k *publisherKeys) readTSIG() []Key {
 	r := k.r
-	single, several := r.n.get("key"), r.n.get("keys")
-	if r.n.has("key") && r.n.has("keys") {
-		r.fail(single.placeOr(several.placeOr(r.at)), "", "key and keys are both set: remove one")
+	single, several := r.n.Get("key"), r.n.Get("keys")
+	if r.n.Has("key") && r.n.Has("keys") {
+		r.fail(single.PlaceOr(several.PlaceOr(r.at)), "", "key and keys are both set: remove one")
 	}
-	if !r.n.has("key") && !r.n.has("keys") {
-		r.in.warn(r.at, "add key: NAME and the key under keys", "%s sends its updates unsigned", r.what)
+	if !r.n.Has("key") && !r.n.Has("keys") {
+		r.in.Warn(r.at, "add key: NAME and the key under keys", "%s sends its updates unsigned", r.what)
 	}
 	var out []Key
 	for _, n := range append(elements(single), elements(several)...) {
-		switch key := k.keys.named(r.in.report, n.at, n.text); {
+		switch key := k.keys.named(r.in.Report, n.At, n.Text); {
 		case key == nil:
 		case slices.Contains(out, *key):
-			r.fail(n.at, "", "key %q appears twice", short(n.text))
+			r.fail(n.At, "", "key %q appears twice", short(n.Text))
 		default:
 			out = append(out, *key)
 		}

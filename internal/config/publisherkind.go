@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
@@ -58,7 +59,7 @@ var commonPublisherKeys = []field{
 	{
 		key: "proof", doc: "Propagation check: whether all name servers answer what was written; off: none.",
 		shape: either{word("off"), object{name: "proof", fields: proofKeys}},
-		bind: by(func(s *scope, n *node, p *publisher) { readProof(s.input, n, p) }, func(p *publisher) any {
+		bind: by(func(s *scope, n *syntax.Node, p *publisher) { readProof(s.input, n, p) }, func(p *publisher) any {
 			if p.Proof.Off {
 				return "off"
 			}
@@ -77,7 +78,7 @@ var proofKeys = []field{
 			_, err := parseServer(s, "53")
 			return err
 		}}, single: true, least: 1, most: maxServers},
-		bind: by(func(s *scope, n *node, p *publisher) { p.Proof.Servers = proofServers(s.report, n, p, "server") }, func(p *publisher) any {
+		bind: by(func(s *scope, n *syntax.Node, p *publisher) { p.Proof.Servers = proofServers(s.Report, n, p, "server") }, func(p *publisher) any {
 			if len(p.Proof.Servers) == 0 {
 				return "auto"
 			}
@@ -86,7 +87,9 @@ var proofKeys = []field{
 	},
 	{
 		key: "resolvers", doc: "Resolvers that look up the name servers. Default: the machine's.", shape: list{of: server, single: true, most: maxServers},
-		bind: by(func(s *scope, n *node, p *publisher) { p.Proof.Resolvers = proofServers(s.report, n, p, "resolver") }, func(p *publisher) any { return p.Proof.Resolvers }),
+		bind: by(func(s *scope, n *syntax.Node, p *publisher) {
+			p.Proof.Resolvers = proofServers(s.Report, n, p, "resolver")
+		}, func(p *publisher) any { return p.Proof.Resolvers }),
 	},
 	{key: "within", doc: "A change that has not propagated after this time is a problem. Default: 2m.", shape: duration(time.Second, day), bind: to(func(p *publisher) any { return &p.Proof.Within })},
 	{

@@ -6,14 +6,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/config/tsigkey"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // publisherURL makes a publisher of TYPE://SERVER[:PORT][,SERVER…]/[ZONE][?key=KEY&…], where KEY is file:PATH, env:NAME, credential:NAME or the
 // name of a key. The types that can be written so say it by their URLKeys.
-func (b *publisherBuilder) publisherURL(n *node) *publisher {
-	scheme, rest, _ := strings.Cut(n.text, "://")
+func (b *publisherBuilder) publisherURL(n *syntax.Node) *publisher {
+	scheme, rest, _ := strings.Cut(n.Text, "://")
 	k := kindOfPublisher(b.o.Publishers, scheme)
 	if k.URLKeys == nil {
 		var schemes []string
@@ -26,26 +28,26 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 		if k.New != nil {
 			hint = fmt.Sprintf("define one under publish: {NAME: {type: %s, …}} and write its name here", k.Type)
 		}
-		b.fail(n.at, hint, "publish URL: %q is none of the schemes: want %s://SERVER/ZONE?key=…", short(scheme), humanize.OneOf(schemes))
+		b.Fail(n.At, hint, "publish URL: %q is none of the schemes: want %s://SERVER/ZONE?key=…", short(scheme), humanize.OneOf(schemes))
 		return nil
 	}
 	rest, query, _ := strings.Cut(rest, "?")
 	servers, zone, _ := strings.Cut(rest, "/")
 	if strings.Contains(servers, "@") {
-		b.fail(n.at, "write ?key=file:PATH", "publish URL: a name server takes no user and password")
+		b.Fail(n.At, "write ?key=file:PATH", "publish URL: a name server takes no user and password")
 		return nil
 	}
 	p := newPublisher(k)
-	p.url, p.User = n.text, b.user
-	given := &node{at: n.at, kind: isMap} // what the URL says, as keys of a publisher
+	p.url, p.User = n.Text, b.user
+	given := &syntax.Node{At: n.At, Kind: syntax.Map} // what the URL says, as keys of a publisher
 	keys := publisherKeys{kind: k, p: &p.Publisher, keys: b.keys}
 	p.Settings.Keys(&keys)
 	ok := true
 	refuse := func(hint, format string, args ...any) {
 		ok = false
-		b.fail(n.at, hint, "publish URL: "+format, args...)
+		b.Fail(n.At, hint, "publish URL: "+format, args...)
 	}
-	list := &node{at: n.at, kind: isList}
+	list := &syntax.Node{At: n.At, Kind: syntax.List}
 	var addresses []string
 	for s := range strings.SplitSeq(servers, ",") {
 		server, err := parseServer(s, "53")
@@ -55,10 +57,10 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 		}
 		if !slices.Contains(addresses, server) {
 			addresses = append(addresses, server)
-			list.items = append(list.items, &node{at: n.at, kind: isScalar, text: server})
+			list.Items = append(list.Items, &syntax.Node{At: n.At, Kind: syntax.Scalar, Text: server})
 		}
 	}
-	given.keys = append(given.keys, entry{"servers", n.at, list})
+	given.Entries = append(given.Entries, syntax.Entry{Key: "servers", At: n.At, Value: list})
 	if zone = strings.TrimSuffix(zone, "/"); zone != "" && zone != "auto" {
 		z, err := parseName(zone)
 		if err != nil {
@@ -80,8 +82,8 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 			case "key":
 				key = value
 			case "algorithm":
-				if algorithm = value; canonicalAlgorithm(value) == "" {
-					refuse(didYouMean(value, algorithms()), "algorithm %q: want %s", short(value), humanize.OneOf(algorithms()))
+				if algorithm = value; tsigkey.CanonicalAlgorithm(value) == "" {
+					refuse(didYouMean(value, tsigkey.Algorithms()), "algorithm %q: want %s", short(value), humanize.OneOf(tsigkey.Algorithms()))
 				}
 			case "name":
 				keyName = value
@@ -107,24 +109,24 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 				if words := keys.words(name); !slices.Contains(words, value) {
 					refuse(didYouMean(value, words), "%s %q: want %s", name, short(value), humanize.OneOf(words))
 				}
-				given.keys = append(given.keys, entry{name, n.at, &node{at: n.at, kind: isScalar, text: value}})
+				given.Entries = append(given.Entries, syntax.Entry{Key: name, At: n.At, Value: &syntax.Node{At: n.At, Kind: syntax.Scalar, Text: value}})
 			}
 		}
 	}
-	keys.r = b.reader(p, given, n.at)
+	keys.r = b.reader(p, given, n.At)
 	for _, one := range keys.all {
-		if v := given.get(one.key); v != nil {
+		if v := given.Get(one.key); v != nil {
 			one.read(v)
 		}
 	}
 	for _, known := range b.inUse {
-		if known.url == n.text {
-			b.uses("publisher", n.text+" as "+known.Name)
+		if known.url == n.Text {
+			b.uses("publisher", n.Text+" as "+known.Name)
 			return known
 		}
 	}
 	if key != "" {
-		signs, read := b.urlKey(n.at, key, keyText{name: keyName, algorithm: algorithm}, weak)
+		signs, read := b.urlKey(n.At, key, tsigkey.Key{Name: keyName, Algorithm: algorithm}, weak)
 		ok = ok && read
 		if read {
 			p.Keys = []Key{*signs}
@@ -134,13 +136,13 @@ func (b *publisherBuilder) publisherURL(n *node) *publisher {
 		return nil
 	}
 	if key == "" {
-		b.warn(n.at, "add ?key=file:PATH", "publisher %s sends its updates unsigned", p.Name)
+		b.Warn(n.At, "add ?key=file:PATH", "publisher %s sends its updates unsigned", p.Name)
 	}
-	for i, plain := 2, p.Name; b.inUse[p.Name] != nil || b.defined[p.Name].value != nil; i++ {
+	for i, plain := 2, p.Name; b.inUse[p.Name] != nil || b.defined[p.Name].Value != nil; i++ {
 		p.Name = fmt.Sprintf("%s#%d", plain, i)
 	}
 	b.inUse[p.Name] = p
-	b.uses("publisher", n.text+" as "+p.Name)
+	b.uses("publisher", n.Text+" as "+p.Name)
 	return p
 }
 
@@ -157,11 +159,11 @@ func urlName(servers []string, zones []rota.Name) string {
 }
 
 // urlKey reads the key of a publish URL. What is no form of a reference is not repeated: it may be the secret itself.
-func (b *publisherBuilder) urlKey(at place, key string, want keyText, weak bool) (*Key, bool) {
+func (b *publisherBuilder) urlKey(at syntax.Place, key string, want tsigkey.Key, weak bool) (*Key, bool) {
 	form, name, isForm := strings.Cut(key, ":")
 	if isForm && slices.Contains([]string{"file", "env", "credential"}, form) && name != "" {
 		s, ok := b.secretFrom(at, form, name)
-		k, ok := buildKey(b.input, at, s, want, keyRules{whole: want.name == "" && form == "file", weak: weak, unread: !ok})
+		k, ok := buildKey(b.input, at, s, want, keyRules{whole: want.Name == "" && form == "file", weak: weak, unread: !ok})
 		return &k, ok
 	}
 	if k, ok := b.keys.valid[key]; ok {
@@ -169,12 +171,12 @@ func (b *publisherBuilder) urlKey(at place, key string, want keyText, weak bool)
 	}
 	var known []string
 	for _, e := range words.entries(b.keys.defined) {
-		if e.key == key {
+		if e.Key == key {
 			return nil, false
 		}
-		known = append(known, e.key)
+		known = append(known, e.Key)
 	}
 	hint := didYouMean(key, known)
-	b.fail(at, hint, "publish URL: key= needs file:PATH, env:NAME, credential:NAME or the name of a key under keys")
+	b.Fail(at, hint, "publish URL: key= needs file:PATH, env:NAME, credential:NAME or the name of a key under keys")
 	return nil, false
 }

@@ -10,6 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -40,7 +42,7 @@ func (r *Reader) Load() (*Config, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c, next, err := read(r.path, r.o, r.last, func(in *input) (string, error) {
-		text, _, err := in.open(r.path, maxConfig)
+		text, _, err := in.Open(r.path, source.MaxSize)
 		return text, err
 	})
 	if err == nil { // after an error, the next reading is probably like the last good one
@@ -51,7 +53,7 @@ func (r *Reader) Load() (*Config, error) {
 
 // reloadCache holds the parts of the last load, to reuse unchanged ones. The zero value is empty.
 type reloadCache struct {
-	around   digest // of all that services depend on beside their own text
+	around   source.Digest // of all that services depend on beside their own text
 	outcomes map[partKey]*outcome
 	newest   uint32 // number of an outcome
 	services rota.ServiceList
@@ -60,7 +62,7 @@ type reloadCache struct {
 
 // part is some services of a file, with what building them did.
 type part struct {
-	*textPart
+	*syntax.Part
 	key     partKey
 	last    *outcome // of the last reading; nil: there is none that can be used again
 	outcome *outcome
@@ -70,7 +72,7 @@ type part struct {
 // partKey tells parts apart by the name of their file and their text.
 type partKey struct {
 	file string
-	text digest
+	text source.Digest
 }
 
 // origin says where a service stands. It is small, because there is one for each service. The zero value is for one that is not from a part.
@@ -92,35 +94,35 @@ type outcome struct {
 
 // remark is a warning. Its place in the file may have changed when it is given again.
 type remark struct {
-	at            spot
+	at            syntax.Spot
 	hint, message string
 }
 
 // partHost is an endpointHost of a part.
 type partHost struct {
 	service, host rota.Name
-	at            spot
+	at            syntax.Spot
 }
 
-func (p *part) origin(at place) origin {
+func (p *part) origin(at syntax.Place) origin {
 	if p == nil {
 		return origin{}
 	}
-	o := origin{p.outcome.number, uint16(at.line - p.firstLine()), uint8(at.column), uint8(at.width)}
+	o := origin{p.outcome.number, uint16(at.Line - p.FirstLine()), uint8(at.Column), uint8(at.Width)}
 	if p.placeOf(o) != at {
 		p.outcome.rebuild = true // the numbers are too large
 	}
 	return o
 }
 
-func (p *part) placeOf(o origin) place {
-	return place{p.src, p.firstLine() + int(o.line), int(o.column), int(o.width)}
+func (p *part) placeOf(o origin) syntax.Place {
+	return syntax.Place{File: p.File, Line: p.FirstLine() + int(o.line), Column: int(o.column), Width: int(o.width)}
 }
 
 // note keeps a warning for the next reading.
-func (p *part) note(at place, hint, message string) {
+func (p *part) note(at syntax.Place, hint, message string) {
 	o := p.outcome
-	s, ok := p.spot(at)
+	s, ok := p.Spot(at)
 	if r := (remark{s, hint, message}); !ok {
 		o.rebuild = true
 	} else if !slices.Contains(o.remarks, r) {
@@ -130,8 +132,8 @@ func (p *part) note(at place, hint, message string) {
 
 // aroundServices returns the digest of all that services depend on beside their own text: the rest of the configuration, other files that it names, and
 // variables.
-func (b *builder) aroundServices() digest {
-	return digestOf(fmt.Sprintf("%x %q %q", b.parser.digestAroundParts(), b.o.HostName, b.variables))
+func (b *builder) aroundServices() source.Digest {
+	return source.DigestOf(fmt.Sprintf("%x %q %q", b.parser.DigestAroundParts(), b.o.HostName, b.variables))
 }
 
 // listBuilder makes the list of all services from those that it builds and those of the last reading.
@@ -141,9 +143,9 @@ type listBuilder struct {
 	shape    shape // of all services
 	edit     *rota.ListEdit
 	built    []builtService
-	places   map[rota.Name]place // of services that were built
-	kept     map[uint32]*part    // parts that are used again, by the number of their outcome
-	ignored  map[string]bool     // keys among the services that nobody reads
+	places   map[rota.Name]syntax.Place // of services that were built
+	kept     map[uint32]*part           // parts that are used again, by the number of their outcome
+	ignored  map[string]bool            // keys among the services that nobody reads
 }
 
 // newListBuilder begins the next reading. It forgets the last one if none of its services can be used again.
@@ -155,12 +157,12 @@ func newListBuilder(b *builder, services *serviceBuilder) *listBuilder {
 	b.next = &reloadCache{around: around, newest: b.last.newest, outcomes: map[partKey]*outcome{}}
 	return &listBuilder{
 		builder: b, services: services, shape: servicesShape(), edit: b.last.services.Edit(),
-		places: map[rota.Name]place{}, kept: map[uint32]*part{}, ignored: map[string]bool{},
+		places: map[rota.Name]syntax.Place{}, kept: map[uint32]*part{}, ignored: map[string]bool{},
 	}
 }
 
 // build returns the services of all parts, together with those that are in no part.
-func (b *listBuilder) build(others []entry) rota.ServiceList {
+func (b *listBuilder) build(others []syntax.Entry) rota.ServiceList {
 	b.buildParts()
 	for _, e := range others {
 		b.add(e)
@@ -174,13 +176,13 @@ const parsedAhead = 16
 
 // buildParts builds the parts in their order. Parsing YAML is almost half of the work and needs only the text, so another goroutine does it meanwhile.
 func (b *listBuilder) buildParts() {
-	texts := b.parser.allParts()
+	texts := b.parser.Parts()
 	parts := make([]part, len(texts))
 	var changed []*part
 	for i := range parts {
 		p := &parts[i]
-		if p.textPart = &texts[i]; p.text != "" {
-			p.key = partKey{p.src.name, digestOf(p.text)}
+		if p.Part = &texts[i]; p.Text != "" {
+			p.key = partKey{p.File.Name, source.DigestOf(p.Text)}
 			if p.last = b.last.outcomes[p.key]; p.last == nil {
 				changed = append(changed, p)
 			}
@@ -193,7 +195,7 @@ func (b *listBuilder) buildParts() {
 	ahead.Go(func() {
 		for _, p := range changed {
 			select {
-			case trees <- p.parse():
+			case trees <- p.Parse():
 			case <-stop:
 				return
 			}
@@ -201,95 +203,95 @@ func (b *listBuilder) buildParts() {
 	})
 	for i := range parts {
 		switch p := &parts[i]; {
-		case b.failed() || b.whole:
+		case b.Failed() || b.whole:
 			return
-		case p.text == "":
+		case p.Text == "":
 			b.buildPart(p, nil)
 		case p.last == nil:
 			b.buildPart(p, <-trees)
 		case !b.reuse(p):
-			b.buildPart(p, p.parse())
+			b.buildPart(p, p.Parse())
 		}
 	}
 }
 
 // add builds one service.
-func (b *listBuilder) add(e entry) {
-	if e.value.kind != isMap {
+func (b *listBuilder) add(e syntax.Entry) {
+	if e.Value.Kind != syntax.Map {
 		return
 	}
-	name, err := parseHost(e.key)
+	name, err := parseHost(e.Key)
 	if err != nil { // refused before; what stands under it is judged without its name
-		b.services.service(rota.Name(e.key), e, false)
+		b.services.service(rota.Name(e.Key), e, false)
 		return
 	}
 	if at, twice := b.places[name]; twice {
-		b.fail(e.at, "", "service %q appears twice: first at %s", name.Short(), at.as(e.at))
+		b.Fail(e.At, "", "service %q appears twice: first at %s", name.Short(), at.SeenFrom(e.At))
 		b.services.service(name, e, false)
 		return
 	}
-	b.places[name] = e.at
-	if warning, hint := relativeName(e.key); warning != "" && !b.services.zones.has(name) {
-		b.warn(e.at, hint, "service %s", warning)
+	b.places[name] = e.At
+	if warning, hint := relativeName(e.Key); warning != "" && !b.services.zones.has(name) {
+		b.Warn(e.At, hint, "service %s", warning)
 	}
 	v := b.services.service(name, e, true)
 	if err := b.edit.Set(&v); err != nil {
-		b.fail(e.at, "", "%v", err)
+		b.Fail(e.At, "", "%v", err)
 		return
 	}
-	b.built = append(b.built, builtService{name, b.part.origin(e.at)})
+	b.built = append(b.built, builtService{name, b.part.origin(e.At)})
 }
 
 // reuse takes the services of a part from the last reading, and returns false if they have to be built.
 func (b *listBuilder) reuse(p *part) bool {
 	o := p.last
-	if o.cut && !b.warningsFull() || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
+	if o.cut && !b.WarningsFull() || slices.ContainsFunc(o.uses, func(what string) bool { return !b.used[what] }) {
 		return false
 	}
 	b.whole = b.whole || b.kept[o.number] != nil // the same services appear twice
 	b.kept[o.number], b.next.outcomes[p.key] = p, o
 	for _, r := range o.remarks {
-		b.warn(b.parser.placeAt(r.at, p.textPart), r.hint, "%s", r.message)
+		b.Warn(b.parser.PlaceOf(r.at, p.Part), r.hint, "%s", r.message)
 	}
 	for _, h := range o.hosts {
-		b.services.hosts = append(b.services.hosts, endpointHost{h.service, h.host, b.parser.placeAt(h.at, p.textPart)})
+		b.services.hosts = append(b.services.hosts, endpointHost{h.service, h.host, b.parser.PlaceOf(h.at, p.Part)})
 	}
 	return true
 }
 
 // buildPart builds the services of a part. tree is what parse made of its text, if it has one.
 func (b *listBuilder) buildPart(p *part, tree *yaml.Node) {
-	warned, secrets, varied, hosts := b.warningCount(), b.secretCount(), len(b.services.checks.varied), len(b.services.hosts)
-	all := &node{kind: isMap, keys: p.entries}
+	warned, secrets, varied, hosts := b.WarningCount(), b.SecretCount(), len(b.services.checks.varied), len(b.services.hosts)
+	all := &syntax.Node{Kind: syntax.Map, Entries: p.Entries}
 	if tree != nil {
-		all.keys = b.parser.fromYAML(p.src, tree).keys
-	} else if p.text != "" {
+		all.Entries = b.parser.FromYAML(p.File, tree).Entries
+	} else if p.Text != "" {
 		b.whole = true
 		return
 	}
 	b.shape.check(b.examiner(), all, "services")
 	b.next.newest++
-	o := &outcome{number: b.next.newest, rebuild: strings.Contains(p.text, "${")}
-	if p.text != "" && b.warningCount() > warned {
+	o := &outcome{number: b.next.newest, rebuild: strings.Contains(p.Text, "${")}
+	if p.Text != "" && b.WarningCount() > warned {
 		o.rebuild, b.early = true, true
 	}
-	b.part, b.onWarning, p.outcome, p.named = p, p.note, o, map[namedCheck]rota.Use{}
-	for _, e := range all.keys {
-		if domainNames.reads(e.key) {
+	b.part, b.OnWarning, p.outcome, p.named = p, p.note, o, map[namedCheck]rota.Use{}
+	for _, e := range all.Entries {
+		if domainNames.reads(e.Key) {
 			b.add(e)
 			continue
 		}
-		o.rebuild, b.whole = true, b.whole || b.ignored[e.key]
-		b.ignored[e.key] = true
+		o.rebuild, b.whole = true, b.whole || b.ignored[e.Key]
+		b.ignored[e.Key] = true
 	}
-	b.part, b.onWarning, p.named = nil, nil, nil
-	o.cut = b.warningsFull() && b.warningCount() > warned
+	b.part, b.OnWarning, p.named = nil, nil, nil
+	o.cut = b.WarningsFull() && b.WarningCount() > warned
 	for _, h := range b.services.hosts[hosts:] {
-		at, _ := p.spot(h.at)
+		at, _ := p.Spot(h.at)
 		o.hosts = append(o.hosts, partHost{h.service, h.host, at})
 	}
-	o.rebuild = o.rebuild || b.secretCount() > secrets || len(b.services.checks.varied) > varied
-	if p.text != "" && !o.rebuild {
+	o.rebuild = o.rebuild || b.SecretCount() > secrets || len(b.services.checks.varied) > varied
+	if p.Text != "" && !o.rebuild {
 		b.next.outcomes[p.key] = o
 	}
 }
@@ -325,13 +327,13 @@ func (b *listBuilder) withKept() (rota.ServiceList, []origin) {
 }
 
 // placeOf returns where a service stands, and false if there is no such service.
-func (b *listBuilder) placeOf(name rota.Name) (place, bool) {
+func (b *listBuilder) placeOf(name rota.Name) (syntax.Place, bool) {
 	if at, ok := b.places[name]; ok || len(b.kept) == 0 || b.whole {
 		return at, ok
 	}
 	i, ok := b.next.services.Position(name)
 	if !ok {
-		return place{}, false
+		return syntax.Place{}, false
 	}
 	o := b.next.origins[i]
 	return b.kept[o.of].placeOf(o), true

@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -22,7 +24,7 @@ import (
 // readWhole reads a configuration in one piece, without parts.
 func readWhole(name string, text []byte, o Options) (*Config, error) {
 	return newBuilder(o, nil).load(name, func(in *input) (string, error) {
-		in.record(name, string(text))
+		in.Record(name, string(text))
 		return string(text), nil
 	})
 }
@@ -344,7 +346,7 @@ func TestWarningsOfNodeHaveNoLines(t *testing.T) {
 func TestReaderKeepsTheSameWarnings(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("dns: {zones: {lb.example.org: {ns: [ns1.example.org]}}}\nservices:\n")
-	for i := range MaxWarnings + 200 {
+	for i := range syntax.MaxWarnings + 200 {
 		fmt.Fprintf(&text, "  s%d.lb.example.org: {endpoints: [192.0.2.1]}\n", i) // without a check
 	}
 	files := tree{"rota.yaml": text.String()}
@@ -363,12 +365,12 @@ func TestReaderKeepsTheSameWarnings(t *testing.T) {
 
 // weakTexts is the filesystem of the machine, with a weak pointer to each text that was read.
 type weakTexts struct {
-	machine
+	source.Disk
 	texts map[string]weak.Pointer[byte]
 }
 
-func (w weakTexts) read(path string, limit int) (string, fs.FileMode, error) {
-	text, mode, err := w.machine.read(path, limit)
+func (w weakTexts) Read(path string, limit int) (string, fs.FileMode, error) {
+	text, mode, err := w.Disk.Read(path, limit)
 	w.texts[path] = weak.Make((*byte)(reflect.ValueOf(text).UnsafePointer()))
 	return text, mode, err
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
@@ -113,10 +114,10 @@ func receiverShape(kinds []settings.ReceiverKind) variants {
 	return v
 }
 
-func readReceivers(in *input, list *node, c *Config) (receivers []Receiver) {
-	seen := map[string]place{}
+func readReceivers(in *input, list *syntax.Node, c *Config) (receivers []Receiver) {
+	seen := map[string]syntax.Place{}
 	for _, n := range elements(list) {
-		kind := textOr(n.get("type"), "")
+		kind := textOr(n.Get("type"), "")
 		i := slices.IndexFunc(in.o.Receivers, func(k settings.ReceiverKind) bool { return k.Type == kind })
 		if i < 0 { // refused before
 			continue
@@ -129,19 +130,19 @@ func readReceivers(in *input, list *node, c *Config) (receivers []Receiver) {
 			}
 		}
 		in.readMap(commonReceiverKeys, n, &r)
-		warnOfUnmatched(in.report, c, n.get("match").placeOr(n.at), r.Match)
-		keysOfReceiver(&r).read(&settingsReader{in: in, n: n, at: n.at, what: "notify"})
+		warnOfUnmatched(in.Report, c, n.Get("match").PlaceOr(n.At), r.Match)
+		keysOfReceiver(&r).read(&settingsReader{in: in, n: n, at: n.At, what: "notify"})
 		if at, twice := seen[r.Name]; twice {
-			in.fail(n.get("name").placeOr(n.at), "give each one a name: {name: NAME, …}", "notify: two receivers are called %q: the first is at %s", r.Name, at.as(n.at))
+			in.Fail(n.Get("name").PlaceOr(n.At), "give each one a name: {name: NAME, …}", "notify: two receivers are called %q: the first is at %s", r.Name, at.SeenFrom(n.At))
 		}
-		seen[r.Name] = n.at
+		seen[r.Name] = n.At
 		receivers = append(receivers, r)
 	}
 	return receivers
 }
 
 // warnOfUnmatched warns of patterns that name no service, because the receiver would miss the problems of the one that was meant.
-func warnOfUnmatched(r *report, c *Config, at place, patterns []string) {
+func warnOfUnmatched(r *syntax.Report, c *Config, at syntax.Place, patterns []string) {
 	if len(patterns) == 0 || c.FindsServices() {
 		return
 	}
@@ -164,7 +165,7 @@ func warnOfUnmatched(r *report, c *Config, at place, patterns []string) {
 	}
 	for _, p := range patterns {
 		if left[p] != nil {
-			r.warn(at, "write the full name of a service, or use *", "notify: %q matches no service", p)
+			r.Warn(at, "write the full name of a service, or use *", "notify: %q matches no service", p)
 		}
 	}
 }

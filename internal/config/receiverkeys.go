@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
@@ -37,7 +38,7 @@ func (k *receiverKeys) URL(to *Secret, doc string) {
 	if !f.must {
 		f.doc += " Default: " + to.Reveal() + "."
 	}
-	k.add(f, func(n *node) {
+	k.add(f, func(n *syntax.Node) {
 		if n != nil {
 			*to = readWebhookURL(k.r.in, n)
 		}
@@ -62,14 +63,14 @@ func webhookTarget(s string) error {
 }
 
 // readWebhookURL reads a URL that may have a token in its path, and so may be a secret.
-func readWebhookURL(in *input, n *node) Secret {
-	if n.kind == isScalar && n.whole == "" {
-		return rota.NewSecret(n.text, "")
+func readWebhookURL(in *input, n *syntax.Node) Secret {
+	if n.Kind == syntax.Scalar && n.WholeVariable == "" {
+		return rota.NewSecret(n.Text, "")
 	}
 	s, ok := in.secret(n)
 	if ok && s.Reveal() != "" {
 		if err := webhookTarget(s.Reveal()); err != nil {
-			in.fail(n.at, "", "url: what %s holds is no URL: %v", s.Source(), err)
+			in.Fail(n.At, "", "url: what %s holds is no URL: %v", s.Source(), err)
 		}
 	}
 	return s
@@ -95,7 +96,7 @@ func (k *receiverKeys) Header(texts *map[string]string, secrets *map[string]Secr
 	f := field{key: "header", doc: "Header fields to send: texts or secrets.", shape: dict{
 		what: "header", keys: anyKey, key: receiverHeader, of: placed(scalar{want: "a text", secret: true, parse: lines(4096)}),
 	}}
-	k.add(f, func(n *node) {
+	k.add(f, func(n *syntax.Node) {
 		if n != nil {
 			*texts, *secrets = k.readHeader(n)
 		}
@@ -119,24 +120,24 @@ func receiverHeader(name string) error {
 }
 
 // readHeader takes a value for a secret if it is not written in the file, or if its name says so.
-func (k *receiverKeys) readHeader(n *node) (texts map[string]string, secrets map[string]Secret) {
+func (k *receiverKeys) readHeader(n *syntax.Node) (texts map[string]string, secrets map[string]Secret) {
 	texts, secrets = map[string]string{}, map[string]Secret{}
 	seen := map[string]bool{}
 	for _, e := range anyKey.entries(n) {
-		if seen[strings.ToLower(e.key)] {
-			k.r.fail(e.at, "", "header %s is there twice", e.key)
+		if seen[strings.ToLower(e.Key)] {
+			k.r.fail(e.At, "", "header %s is there twice", e.Key)
 		}
-		seen[strings.ToLower(e.key)] = true
-		switch v := e.value; {
-		case v.varied && v.kind == isScalar && v.whole == "":
-			secrets[e.key] = rota.NewSecret(v.text, "")
-		case v.varied || v.kind != isScalar || rota.SecretName(e.key):
-			secrets[e.key], _ = k.r.in.secret(v)
+		seen[strings.ToLower(e.Key)] = true
+		switch v := e.Value; {
+		case v.HasVariable && v.Kind == syntax.Scalar && v.WholeVariable == "":
+			secrets[e.Key] = rota.NewSecret(v.Text, "")
+		case v.HasVariable || v.Kind != syntax.Scalar || rota.SecretName(e.Key):
+			secrets[e.Key], _ = k.r.in.secret(v)
 		default:
-			texts[e.key] = v.text
+			texts[e.Key] = v.Text
 		}
-		if strings.ContainsFunc(secrets[e.key].Reveal(), unicode.IsControl) {
-			k.r.fail(e.at, "the value alone, in one line", "header %s has several lines", e.key)
+		if strings.ContainsFunc(secrets[e.Key].Reveal(), unicode.IsControl) {
+			k.r.fail(e.At, "the value alone, in one line", "header %s has several lines", e.Key)
 		}
 	}
 	return texts, secrets
@@ -145,7 +146,7 @@ func (k *receiverKeys) readHeader(n *node) (texts map[string]string, secrets map
 // CA has the key ca.
 func (k *receiverKeys) CA(to *string) {
 	f := field{key: "ca", doc: "PEM file of the authorities that are trusted instead of the system's.", shape: pathname}
-	k.add(f, func(n *node) {
+	k.add(f, func(n *syntax.Node) {
 		*to = k.r.path("ca")
 		if !k.r.in.o.NoSecrets {
 			checkAuthority(k.r.in, n)
@@ -167,13 +168,13 @@ func (k *receiverKeys) Server(to *string, key, port, doc string) {
 		key: key, doc: doc + " Default port: " + port + ".", must: true,
 		shape: scalar{want: "HOST:PORT", json: "string", parse: parsed(parse)},
 	}
-	k.add(f, func(n *node) { *to = parsedOr(n, parse, *to) }, showing(key, to))
+	k.add(f, func(n *syntax.Node) { *to = parsedOr(n, parse, *to) }, showing(key, to))
 }
 
 // HostName is the name of a machine.
 func (k *receiverKeys) HostName(to *string, key, doc string) {
 	f := field{key: key, doc: doc, shape: scalar{want: "a host name", json: "string", parse: parsed(parseHost)}}
-	k.add(f, func(n *node) {
+	k.add(f, func(n *syntax.Node) {
 		if n != nil {
 			*to = nameOr(n, "").Short()
 		}
@@ -188,7 +189,7 @@ func (k *receiverKeys) Mailbox(to *string, key, doc string) {
 // Mailboxes are mail addresses.
 func (k *receiverKeys) Mailboxes(to *[]string, key, doc string) {
 	f := field{key: key, doc: doc, shape: list{of: mailbox, single: true, least: 1, most: 50}, must: true}
-	k.add(f, func(n *node) { *to = textsOf(n) }, showing(key, to))
+	k.add(f, func(n *syntax.Node) { *to = textsOf(n) }, showing(key, to))
 }
 
 var mailbox = scalar{want: "a mail address", json: "string", parse: func(s string) error {
@@ -205,15 +206,15 @@ var mailbox = scalar{want: "a mail address", json: "string", parse: func(s strin
 // Command is a program and its arguments. A program that this machine lacks gets a warning, because nothing runs it
 // before the first problem.
 func (k *receiverKeys) Command(to *[]string, key string, need settings.Need, doc string) {
-	k.add(field{key: key, doc: doc, shape: commandLine(), must: bool(need)}, func(n *node) {
+	k.add(field{key: key, doc: doc, shape: commandLine(), must: bool(need)}, func(n *syntax.Node) {
 		if *to = textsOf(n); len(*to) == 0 {
 			return
 		}
 		if err := program((*to)[0]); err != nil {
-			k.r.fail(n.at, "", "%s: %v", key, err)
+			k.r.fail(n.At, "", "%s: %v", key, err)
 		} else if find := k.r.in.o.Program; find != nil {
 			if err := find((*to)[0]); err != nil {
-				k.r.warn(n.at, "", "%s: %v", key, err)
+				k.r.warn(n.At, "", "%s: %v", key, err)
 			}
 		}
 	}, showing(key, to))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -13,7 +14,7 @@ import (
 var recordsKeys = []field{
 	{
 		key: "https", doc: "An HTTPS record (RFC 9460) at the name of the service.", shape: object{fields: httpsKeys}, zero: true,
-		bind: by(func(s *scope, n *node, r *rota.DerivedRecords) {
+		bind: by(func(s *scope, n *syntax.Node, r *rota.DerivedRecords) {
 			r.HTTPS = &rota.HTTPSRecord{}
 			s.readMap(httpsKeys, n, r.HTTPS)
 		}, func(r *rota.DerivedRecords) any {
@@ -75,29 +76,29 @@ func parseSRVName(s string) (string, error) {
 	return strings.ToLower(s), nil
 }
 
-func readRecords(s *scope, n *node, v *rota.Service) {
+func readRecords(s *scope, n *syntax.Node, v *rota.Service) {
 	r := &rota.DerivedRecords{}
 	if s.readMap(recordsKeys, n, r); r.HTTPS != nil || len(r.SRV) > 0 {
 		v.Records = r
 	}
 }
 
-func readALPN(s *scope, list *node, h *rota.HTTPSRecord) {
+func readALPN(s *scope, list *syntax.Node, h *rota.HTTPSRecord) {
 	for _, n := range elements(list) {
-		if slices.Contains(h.ALPN, n.text) {
-			s.fail(n.at, "remove one", "records: https: alpn has %s twice", n.text)
+		if slices.Contains(h.ALPN, n.Text) {
+			s.Fail(n.At, "remove one", "records: https: alpn has %s twice", n.Text)
 		}
-		h.ALPN = append(h.ALPN, n.text)
+		h.ALPN = append(h.ALPN, n.Text)
 	}
 }
 
-func readSRV(s *scope, list *node, r *rota.DerivedRecords) {
+func readSRV(s *scope, list *syntax.Node, r *rota.DerivedRecords) {
 	for _, n := range elements(list) {
 		var srv rota.SRVRecord
 		switch s.readMap(srvKeys, n, &srv); {
 		case srv.Name == "": // refused before
 		case slices.ContainsFunc(r.SRV, func(o rota.SRVRecord) bool { return o.Name == srv.Name }):
-			s.fail(n.get("name").at, "remove one: a name has one port", "records: srv has %s twice", srv.Name)
+			s.Fail(n.Get("name").At, "remove one: a name has one port", "records: srv has %s twice", srv.Name)
 		default:
 			r.SRV = append(r.SRV, srv)
 		}

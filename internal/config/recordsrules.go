@@ -6,6 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -14,14 +15,14 @@ func hasSRV(v *rota.Service) bool { return v.Records != nil && len(v.Records.SRV
 func hasHTTPS(v *rota.Service) bool { return v.Records != nil && v.Records.HTTPS != nil }
 
 // unpublished warns of records of a service or template that one of its publishers does not have.
-func (b *serviceBuilder) unpublished(v *rota.Service, n *node, what string) {
+func (b *serviceBuilder) unpublished(v *rota.Service, n *syntax.Node, what string) {
 	if v.Records == nil {
 		return
 	}
 	for p := range b.publishers.of(v) {
 		for _, t := range p.kind.Lacks {
 			if t == rota.TypeHTTPS && hasHTTPS(v) || t == rota.TypeSRV && hasSRV(v) {
-				b.warn(n.get("records").get(strings.ToLower(t.String())).at, "remove it, or use another publisher",
+				b.Warn(n.Get("records").Get(strings.ToLower(t.String())).At, "remove it, or use another publisher",
 					"%s: publisher %q does not get the %s record: type %s cannot write it", what, p.Name, t, p.Type)
 			}
 		}
@@ -29,23 +30,23 @@ func (b *serviceBuilder) unpublished(v *rota.Service, n *node, what string) {
 }
 
 // recordsFit checks the records of a configured service against its name and its endpoints.
-func recordsFit(r *report, v *rota.Service, records *node, what string) {
+func recordsFit(r *syntax.Report, v *rota.Service, records *syntax.Node, what string) {
 	if hasHTTPS(v) && len(v.Endpoints) == 0 && !v.Shared && !slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return !e.Alias }) {
-		r.warn(records.get("https").at, "remove it: clients get the HTTPS record of the alias", "%s: https has no effect, because all endpoints are aliases", what)
+		r.Warn(records.Get("https").At, "remove it: clients get the HTTPS record of the alias", "%s: https has no effect, because all endpoints are aliases", what)
 	}
 	if !hasSRV(v) {
 		return
 	}
-	at := records.get("srv").at
+	at := records.Get("srv").At
 	switch {
 	case v.Name.Label() == "*":
-		r.fail(at, "write srv in a service without a wildcard", "%s cannot have SRV records: * is a wildcard only as the first label of a name", what)
+		r.Fail(at, "write srv in a service without a wildcard", "%s cannot have SRV records: * is a wildcard only as the first label of a name", what)
 	case hasAlias(v):
-		r.fail(at, "write address instead of alias, or remove srv", "%s cannot have SRV records: their target must not be an alias (RFC 2782)", what)
+		r.Fail(at, "write address instead of alias, or remove srv", "%s cannot have SRV records: their target must not be an alias (RFC 2782)", what)
 	}
 	for _, labels := range labelsBelow(v) {
 		if _, err := rota.ParseName(labels + "." + v.Name.String()); err != nil {
-			r.fail(at, "shorten the name of the service", "%s: srv needs names such as %s.SERVICE, which would be longer than 253 characters", what, labels)
+			r.Fail(at, "shorten the name of the service", "%s: srv needs names such as %s.SERVICE, which would be longer than 253 characters", what, labels)
 			return
 		}
 	}
@@ -71,11 +72,11 @@ func (x *crossChecker) srvNames() {
 	for v := range x.c.Services.Like(hasSRV) {
 		for _, n := range v.DerivedNames() {
 			if at, taken := x.placeOf(n); taken {
-				x.fail(at, "give it another name", "service %q has a name that service %q needs for its SRV records", n.Short(), v.Name.Short())
+				x.Fail(at, "give it another name", "service %q has a name that service %q needs for its SRV records", n.Short(), v.Name.Short())
 			}
 			if zone, ok := x.zones.holding(n); ok && !v.Name.In(zone) && slices.Contains(v.Publish, rota.Embedded) {
 				at, _ := x.placeOf(v.Name)
-				x.fail(at, "remove srv, or that zone", "service %q needs %s for its SRV records, which is in the other zone %s", v.Name.Short(), n.Short(), zone.Short())
+				x.Fail(at, "remove srv, or that zone", "service %q needs %s for its SRV records, which is in the other zone %s", v.Name.Short(), n.Short(), zone.Short())
 			}
 		}
 	}
@@ -87,7 +88,7 @@ func (x *crossChecker) collideDerived(z *zone, v *rota.Service, byName map[rota.
 		for _, t := range byName[n] {
 			if slices.Contains(types, t) {
 				at, _ := x.placeOf(v.Name)
-				x.fail(at, "remove one of them", "service %q: records.%s collides with the static %s record of %s in zone %s", v.Name.Short(), key, t, n.Short(), z.Name.Short())
+				x.Fail(at, "remove one of them", "service %q: records.%s collides with the static %s record of %s in zone %s", v.Name.Short(), key, t, n.Short(), z.Name.Short())
 			}
 		}
 	}
@@ -122,7 +123,7 @@ func (x *crossChecker) staticHints(z *zone) {
 		}
 		for _, name := range []string{svcb.Hdr.Name, svcb.Target} {
 			if n, err := rota.ParseName(name); err == nil && x.c.Services.Has(n) {
-				x.warn(r.at, hint, "zone %s: the hints of a static %s record do not change with service %q: clients may connect to an address that is down or drained",
+				x.Warn(r.at, hint, "zone %s: the hints of a static %s record do not change with service %q: clients may connect to an address that is down or drained",
 					z.Name.Short(), dns.Type(svcb.Hdr.Rrtype), n.Short())
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -30,21 +31,21 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 		return nil, nil, err
 	}
 	body := r.parse(q.Body)
-	if body == nil && q.Endpoint == "" && !r.failed() { // jq prints null for a missing key, which must not remove all checks
-		r.fail(place{}, "send the keys of the service, as in the configuration", "it is empty")
+	if body == nil && q.Endpoint == "" && !r.Failed() { // jq prints null for a missing key, which must not remove all checks
+		r.Fail(syntax.Place{}, "send the keys of the service, as in the configuration", "it is empty")
 	}
-	if body.has("services") {
-		r.fail(body.at, "send only the keys below the name of the service", "it is a whole configuration")
+	if body.Has("services") {
+		r.Fail(body.At, "send only the keys below the name of the service", "it is a whole configuration")
 	}
 	if err := r.refusal(rota.ErrBadService); err != nil {
 		return nil, nil, err
 	}
 	n := treeOf(was)
 	if q.Endpoint != "" {
-		r.setEndpoint(n.get("endpoints"), q.Endpoint, cmp.Or(body, &node{kind: isMap}))
+		r.setEndpoint(n.Get("endpoints"), q.Endpoint, cmp.Or(body, &syntax.Node{Kind: syntax.Map}))
 	} else {
 		if was != nil {
-			body.addMissing([]entry{{key: "endpoints", value: n.get("endpoints")}})
+			body.AddMissing([]syntax.Entry{{Key: "endpoints", Value: n.Get("endpoints")}})
 		}
 		n = body
 	}
@@ -52,7 +53,7 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 	if err == nil && was != nil && q.Endpoint == "" {
 		r.warnRemoved(was, next)
 	}
-	return next, sentences(r.allWarnings()), err
+	return next, sentences(r.Warnings()), err
 }
 
 // warnRemoved names the endpoints that a new definition lacks, because somebody else may have added them.
@@ -68,7 +69,7 @@ func (r *request) warnRemoved(was, next *rota.Added) {
 		}
 	}
 	if len(removed) > 0 {
-		r.warn(place{}, "a request without the key endpoints removes none", "this request removes %s", humanize.Few(removed, ", "))
+		r.Warn(syntax.Place{}, "a request without the key endpoints removes none", "this request removes %s", humanize.Few(removed, ", "))
 	}
 }
 
@@ -106,26 +107,26 @@ func isHidden(a *rota.Added, configured *rota.Service) bool {
 }
 
 // setEndpoint puts an endpoint into the list of the stored ones.
-func (r *request) setEndpoint(all *node, key string, e *node) {
-	if e.kind == isMap && !e.has("alias") {
-		e.addMissing([]entry{{key: "address", value: &node{kind: isScalar, text: key, quoted: true}}})
+func (r *request) setEndpoint(all *syntax.Node, key string, e *syntax.Node) {
+	if e.Kind == syntax.Map && !e.Has("alias") {
+		e.AddMissing([]syntax.Entry{{Key: "address", Value: &syntax.Node{Kind: syntax.Scalar, Text: key, Quoted: true}}})
 	}
 	if got := r.keyOf(e); got != key {
-		r.fail(e.at, "write the address only in the path, and a host name in ASCII", "the request is for endpoint %s, but it defines %q", short(key), short(got))
+		r.Fail(e.At, "write the address only in the path, and a host name in ASCII", "the request is for endpoint %s, but it defines %q", short(key), short(got))
 	}
-	if i := slices.IndexFunc(all.items, func(n *node) bool { return r.keyOf(n) == key }); i >= 0 {
-		all.items[i] = e
+	if i := slices.IndexFunc(all.Items, func(n *syntax.Node) bool { return r.keyOf(n) == key }); i >= 0 {
+		all.Items[i] = e
 	} else {
-		all.items = append(all.items, e)
+		all.Items = append(all.Items, e)
 	}
 }
 
 // keyOf returns rota.Endpoint.Key of an endpoint as it is written.
-func (r *request) keyOf(n *node) string {
-	if strings.Contains(n.text, "://") {
+func (r *request) keyOf(n *syntax.Node) string {
+	if strings.Contains(n.Text, "://") {
 		n = (&scope{input: r.input, what: "endpoint"}).hostOfURL(n)
 	}
-	return rota.EndpointKey(asciiHost(textOr(cmp.Or(n.get("address"), n.get("alias"), n), "")))
+	return rota.EndpointKey(asciiHost(textOr(cmp.Or(n.Get("address"), n.Get("alias"), n), "")))
 }
 
 // remove deletes an endpoint, or with "" all. It also works for what the file hides or no longer allows.

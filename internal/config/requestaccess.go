@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -44,68 +45,68 @@ var (
 const offerHint = "see the discover block of type api in the configuration file"
 
 // only refuses the keys of a map that a request may not write.
-func (r *request) only(n *node, fields []field, hint string) {
+func (r *request) only(n *syntax.Node, fields []field, hint string) {
 	for _, e := range anyKey.entries(n) {
-		if accessOf(fields, e.key) == fileOnly {
-			r.fail(e.at, hint, "a request cannot set %q here", short(e.key))
+		if accessOf(fields, e.Key) == fileOnly {
+			r.Fail(e.At, hint, "a request cannot set %q here", short(e.Key))
 		}
 	}
 }
 
 // allowService refuses what a request may not write in an examined service. It runs before anything is built.
-func (r *request) allowService(n *node) {
+func (r *request) allowService(n *syntax.Node) {
 	const hint = "only the configuration file can"
 	r.only(n, service().fields, hint)
-	r.only(n.get("safety"), safetyKeys, hint)
+	r.only(n.Get("safety"), safetyKeys, hint)
 	r.allowChecks(n)
-	for _, p := range elements(n.get("publish")) {
-		if p.text != rota.Embedded && !slices.Contains(r.c.Offer.Publish, p.text) {
-			r.fail(p.at, offerHint, "publisher %q is not offered", short(mask(p.text)))
+	for _, p := range elements(n.Get("publish")) {
+		if p.Text != rota.Embedded && !slices.Contains(r.c.Offer.Publish, p.Text) {
+			r.Fail(p.At, offerHint, "publisher %q is not offered", short(syntax.Mask(p.Text)))
 		}
 	}
-	for _, e := range elements(n.get("endpoints")) {
+	for _, e := range elements(n.Get("endpoints")) {
 		r.only(e, endpointKeys, hint)
 		r.allowChecks(e)
 	}
 }
 
-func (r *request) allowChecks(of *node) {
+func (r *request) allowChecks(of *syntax.Node) {
 	const hint = "define the check in the configuration file, and offer it"
-	for _, n := range slices.Concat(elements(of.get("check")), elements(of.get("checks"))) {
-		if name := textOr(n.get("use"), n.text); r.isPrivateName(name) {
-			r.needsOffer(n.at, name)
+	for _, n := range slices.Concat(elements(of.Get("check")), elements(of.Get("checks"))) {
+		if name := textOr(n.Get("use"), n.Text); r.isPrivateName(name) {
+			r.needsOffer(n.At, name)
 			r.only(n, offeredCheckKeys, "of an offered check it can change only the timing and the role")
 			continue
 		}
 		r.only(n, anyCheckKeys, hint)
-		for _, e := range slices.Concat(n.keys, anyKey.entries(n.get("header"))) {
-			if isReference(e.value) && e.value != n.get("header") && e.value != n.get("expect_header") {
-				r.fail(e.at, hint, "a request cannot read %q from a file, a variable or a credential", short(e.key))
+		for _, e := range slices.Concat(n.Entries, anyKey.entries(n.Get("header"))) {
+			if isReference(e.Value) && e.Value != n.Get("header") && e.Value != n.Get("expect_header") {
+				r.Fail(e.At, hint, "a request cannot read %q from a file, a variable or a credential", short(e.Key))
 			}
 		}
 	}
 }
 
-func isReference(n *node) bool { return n.has("file") || n.has("env") || n.has("credential") }
+func isReference(n *syntax.Node) bool { return n.Has("file") || n.Has("env") || n.Has("credential") }
 
-func (r *request) needsOffer(at place, check string) {
+func (r *request) needsOffer(at syntax.Place, check string) {
 	if !slices.Contains(r.c.Offer.Checks, check) {
-		r.fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file or may send a secret", rota.Hide(check))
+		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file or may send a secret", rota.Hide(check))
 	}
 }
 
 // isPrivateName is isPrivate for a check under checks.
 func (r *request) isPrivateName(name string) bool {
-	def := r.b.checks.defined[name].value
+	def := r.b.checks.defined[name].Value
 	switch {
 	case def == nil:
 		return false
-	case def.kind == isScalar:
-		c, err := r.b.checks.format.parseURL(def.text)
-		return err != nil || def.varied || r.c.isPrivate(&c)
+	case def.Kind == syntax.Scalar:
+		c, err := r.b.checks.format.parseURL(def.Text)
+		return err != nil || def.HasVariable || r.c.isPrivate(&c)
 	}
-	private := func(e entry) bool { return accessOf(anyCheckKeys, e.key) != allowed || isReference(e.value) }
-	return slices.ContainsFunc(words.entries(def), private) || r.c.isPrivate(&rota.Check{Path: textOr(def.get("path"), "")})
+	private := func(e syntax.Entry) bool { return accessOf(anyCheckKeys, e.Key) != allowed || isReference(e.Value) }
+	return slices.ContainsFunc(words.entries(def), private) || r.c.isPrivate(&rota.Check{Path: textOr(def.Get("path"), "")})
 }
 
 // isPrivate reports whether a check of the file must be offered before a request can aim it at an address. Any header and any data may be a secret.

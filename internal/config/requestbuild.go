@@ -9,13 +9,15 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // request builds what was added to one name, with the builders of the file.
 type request struct {
 	*input
-	parser     *parser
+	parser     *syntax.Parser
 	c          *Config
 	b          *serviceBuilder
 	name       rota.Name
@@ -38,28 +40,28 @@ func (c *Config) newRequest(name rota.Name, was *rota.Added, configured *rota.Se
 		Publishers: file.o.Publishers, Receivers: file.o.Receivers, HostName: c.Node.Name, NoSecrets: true, Runs: true,
 		Env: func(string) (string, bool) { return "", false },
 	})
-	return &request{in, in.newParser(parserOptions{}), c, file.with(in), name, was, configured}, nil
+	return &request{in, in.newParser(syntax.Options{}), c, file.with(in), name, was, configured}, nil
 }
 
 // parse reads the body of a request. It returns nil after a problem, and for a body without a value.
-func (r *request) parse(body []byte) *node {
+func (r *request) parse(body []byte) *syntax.Node {
 	if len(body) > rota.MaxAddedText {
-		r.fail(place{}, "", "the request has more than %d KiB", rota.MaxAddedText>>10)
+		r.Fail(syntax.Place{}, "", "the request has more than %d KiB", rota.MaxAddedText>>10)
 		return nil
 	}
-	src, ok := r.clean(requestFile, string(body), maxConfig)
-	if !ok || src.isEmpty() || strings.TrimSpace(src.text) == "null" {
+	src, ok := r.Decode(requestFile, string(body), source.MaxSize)
+	if !ok || src.IsEmpty() || strings.TrimSpace(src.Text) == "null" {
 		return nil
 	}
-	n := r.parser.tree(src)
-	if r.parser.expansion() > rota.MaxAddedText {
-		r.fail(place{}, "", "the aliases of the request bring more than %d KiB", rota.MaxAddedText>>10)
+	n := r.parser.Parse(src)
+	if r.parser.Expansion() > rota.MaxAddedText {
+		r.Fail(syntax.Place{}, "", "the aliases of the request bring more than %d KiB", rota.MaxAddedText>>10)
 	}
 	return n
 }
 
 // sentences describes the first problems. It shows nothing of the configuration file.
-func sentences(problems []Problem) (out []string) {
+func sentences(problems []syntax.Problem) (out []string) {
 	for _, p := range problems[:min(len(problems), maxSuggested)] {
 		if p.File != requestFile {
 			p.File, p.Line = "", 0
@@ -71,15 +73,15 @@ func sentences(problems []Problem) (out []string) {
 
 // refusal returns the problems so far as an error of this kind, or nil.
 func (r *request) refusal(kind error) error {
-	if !r.failed() {
+	if !r.Failed() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", kind, strings.Join(sentences(r.allErrors()), "; "))
+	return fmt.Errorf("%w: %s", kind, strings.Join(sentences(r.Errors()), "; "))
 }
 
 // define checks and builds a service. For one of the file, n has only endpoints.
-func (r *request) define(n *node) (*rota.Added, error) {
-	if written(n.get("endpoints")) > rota.MaxAddedEndpoints {
+func (r *request) define(n *syntax.Node) (*rota.Added, error) {
+	if written(n.Get("endpoints")) > rota.MaxAddedEndpoints {
 		return nil, fmt.Errorf("%w: the API adds at most %d endpoints to a service", rota.ErrAddedLimit, rota.MaxAddedEndpoints)
 	}
 	service().check(&examiner{input: r.input, checks: r.b.checks.format}, n, fmt.Sprintf("service %q", r.name.Short()))
@@ -94,8 +96,8 @@ func (r *request) define(n *node) (*rota.Added, error) {
 	if r.configured != nil {
 		r.inherit(n)
 	}
-	v := r.b.service(r.name, entry{value: n}, true)
-	if !r.failed() {
+	v := r.b.service(r.name, syntax.Entry{Value: n}, true)
+	if !r.Failed() {
 		r.crossCheck(&v)
 	}
 	if err := r.refusal(rota.ErrBadService); err != nil {
@@ -109,12 +111,12 @@ func (r *request) define(n *node) (*rota.Added, error) {
 	}
 	for _, u := range r.b.inherited {
 		if r.c.isPrivate(u.Check) || r.isPrivateName(u.Check.Name) {
-			r.needsOffer(place{}, u.Check.Name)
+			r.needsOffer(syntax.Place{}, u.Check.Name)
 		}
 	}
 	for _, e := range slices.Concat(a.Service.Endpoints, a.Service.ByName) {
 		if why := r.c.Offer.whyNotAt(&e); why != "" {
-			r.fail(place{}, "see networks in the discover block of type api", "%s", why)
+			r.Fail(syntax.Place{}, "see networks in the discover block of type api", "%s", why)
 		}
 		built, _ := json.Marshal(e) // an error shows when the event is written
 		if a.Size += len(built); a.Size > rota.MaxAddedSize {
@@ -125,22 +127,22 @@ func (r *request) define(n *node) (*rota.Added, error) {
 }
 
 // definition returns the texts of a service. What is written as before keeps its stamp.
-func (r *request) definition(n *node) (d rota.Definition) {
+func (r *request) definition(n *syntax.Node) (d rota.Definition) {
 	was := cmp.Or(r.was, &rota.Added{})
 	if r.configured == nil {
-		keys := slices.DeleteFunc(slices.Clone(n.keys), func(e entry) bool { return e.key == "endpoints" })
-		d.Settings = (&node{kind: isMap, keys: keys}).json()
+		keys := slices.DeleteFunc(slices.Clone(n.Entries), func(e syntax.Entry) bool { return e.Key == "endpoints" })
+		d.Settings = (&syntax.Node{Kind: syntax.Map, Entries: keys}).JSON()
 	}
 	d.Size = 2 * len(d.Settings) // as text, and built
 	stamps := map[string]rota.Stamp{}
 	for _, e := range was.Endpoints {
 		stamps[e.Text] = e.Stamp
 	}
-	for _, e := range elements(n.get("endpoints")) {
-		if address := e.get("address"); address != nil && len(e.keys) == 1 { // both forms are the same endpoint
+	for _, e := range elements(n.Get("endpoints")) {
+		if address := e.Get("address"); address != nil && len(e.Entries) == 1 { // both forms are the same endpoint
 			e = address
 		}
-		text := e.json()
+		text := e.JSON()
 		d.Endpoints, d.Size = append(d.Endpoints, rota.AddedEndpoint{Key: r.keyOf(e), Text: text, Stamp: stamps[text]}), d.Size+len(text)
 	}
 	if d.Settings == was.Settings && slices.Equal(d.Endpoints, was.Endpoints) {
@@ -150,22 +152,24 @@ func (r *request) definition(n *node) (d rota.Definition) {
 }
 
 // inherit prepares the building of endpoints for a service of the file, so that the rules see all its settings and endpoints.
-func (r *request) inherit(n *node) {
+func (r *request) inherit(n *syntax.Node) {
 	v := asConfigured(r.configured)
-	settings := r.parser.fromYAML(nil, (*yaml.Node)(mapOf().write(serviceKeys, &v)))
-	n.addMissing(slices.DeleteFunc(settings.keys, func(e entry) bool { return e.key == "safety" }))
+	settings := r.parser.FromYAML(nil, (*yaml.Node)(mapOf().write(serviceKeys, &v)))
+	n.AddMissing(slices.DeleteFunc(settings.Entries, func(e syntax.Entry) bool { return e.Key == "safety" }))
 	v.Endpoints, v.ByName, v.Publish, v.Records = slices.Clip(v.Endpoints), slices.Clip(v.ByName), nil, nil
 	r.b.base = v
 
 	all := slices.Concat(v.Endpoints, v.ByName)
-	inherits := func(e *node) bool { return !e.has("check") && !e.has("checks") && !strings.Contains(e.text, "://") }
-	if len(all) == 0 || !slices.ContainsFunc(elements(n.get("endpoints")), inherits) {
+	inherits := func(e *syntax.Node) bool {
+		return !e.Has("check") && !e.Has("checks") && !strings.Contains(e.Text, "://")
+	}
+	if len(all) == 0 || !slices.ContainsFunc(elements(n.Get("endpoints")), inherits) {
 		return
 	}
 	r.b.inherited = all[0].Checks
 	same := func(a, b rota.Use) bool { return a == b || a.Observe == b.Observe && a.Check.Key() == b.Check.Key() }
 	if slices.ContainsFunc(all, func(e rota.Endpoint) bool { return !slices.EqualFunc(e.Checks, r.b.inherited, same) }) {
-		r.fail(place{}, "give the added endpoint its own check", "the endpoints of service %q have different checks", r.name.Short())
+		r.Fail(syntax.Place{}, "give the added endpoint its own check", "the endpoints of service %q have different checks", r.name.Short())
 	}
 }
 
@@ -173,12 +177,12 @@ func (r *request) inherit(n *node) {
 func (r *request) crossCheck(v *rota.Service) {
 	one, err := rota.ListOf([]rota.Service{*v})
 	if err != nil {
-		r.fail(place{}, "", "%v", err)
+		r.Fail(syntax.Place{}, "", "%v", err)
 		return
 	}
 	x := &crossChecker{
-		report: r.report, c: &Config{Services: one, Publishers: r.c.Publishers, Ownership: r.c.Ownership}, zones: r.b.zones, kinds: r.o.Publishers,
-		placeOf: func(n rota.Name) (place, bool) { return place{}, n == v.Name },
+		Report: r.Report, c: &Config{Services: one, Publishers: r.c.Publishers, Ownership: r.c.Ownership}, zones: r.b.zones, kinds: r.o.Publishers,
+		placeOf: func(n rota.Name) (syntax.Place, bool) { return syntax.Place{}, n == v.Name },
 	}
 	x.fallbacks()
 	x.srvNames()
@@ -205,6 +209,6 @@ func (r *request) crossCheck(v *rota.Service) {
 		x.transferred(z)
 	}
 	if v.TTL < z.Minimum {
-		x.warn(place{}, "lower soa.minimum in the configuration file", "zone %s: \"no such name\" is kept for %ds, which is longer than this TTL", name.Short(), z.Minimum)
+		x.Warn(syntax.Place{}, "lower soa.minimum in the configuration file", "zone %s: \"no such name\" is kept for %ds, which is longer than this TTL", name.Short(), z.Minimum)
 	}
 }

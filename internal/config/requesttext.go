@@ -5,48 +5,49 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // treeOf returns a definition as a service of the configuration. a may be nil.
-func treeOf(a *rota.Added) *node {
-	n, endpoints := &node{kind: isMap}, &node{kind: isList}
+func treeOf(a *rota.Added) *syntax.Node {
+	n, endpoints := &syntax.Node{Kind: syntax.Map}, &syntax.Node{Kind: syntax.List}
 	if a != nil {
-		n = storedTree(a.Settings)
+		n = syntax.FromJSON(a.Settings)
 		for _, e := range a.Endpoints {
-			endpoints.items = append(endpoints.items, storedTree(e.Text))
+			endpoints.Items = append(endpoints.Items, syntax.FromJSON(e.Text))
 		}
 	}
-	n.addMissing([]entry{{key: "endpoints", value: endpoints}})
+	n.AddMissing([]syntax.Entry{{Key: "endpoints", Value: endpoints}})
 	return n
 }
 
 // DefinitionOf returns a service, or one of its endpoints, as requests have written it. What looks like a secret is hidden.
 func DefinitionOf(a *rota.Added, endpoint string) json.RawMessage {
-	var n *node
+	var n *syntax.Node
 	if e := a.Endpoint(endpoint); e != nil {
-		if n = storedTree(e.Text); n.kind == isScalar && !strings.Contains(n.text, "://") { // clients expect a map, with or without further keys
-			n = &node{kind: isMap, keys: []entry{{key: "address", value: n}}}
+		if n = syntax.FromJSON(e.Text); n.Kind == syntax.Scalar && !strings.Contains(n.Text, "://") { // clients expect a map, with or without further keys
+			n = &syntax.Node{Kind: syntax.Map, Entries: []syntax.Entry{{Key: "address", Value: n}}}
 		}
 	} else {
 		n = treeOf(a)
 	}
-	n.walk(func(n *node) {
-		if strings.Contains(n.text, "://") {
-			n.text = rota.Hide(n.text)
+	n.Walk(func(n *syntax.Node) {
+		if strings.Contains(n.Text, "://") {
+			n.Text = rota.Hide(n.Text)
 		}
-		for _, c := range slices.Concat(elements(n.get("check")), elements(n.get("checks"))) {
-			for _, e := range c.keys {
-				if e.key == "path" {
-					e.value.text = rota.HidePath(e.value.text)
-				} else if (e.key == "data" || e.key == "send") && tells(e.value.text) {
-					e.value.text = hidden
+		for _, c := range slices.Concat(elements(n.Get("check")), elements(n.Get("checks"))) {
+			for _, e := range c.Entries {
+				if e.Key == "path" {
+					e.Value.Text = rota.HidePath(e.Value.Text)
+				} else if (e.Key == "data" || e.Key == "send") && tells(e.Value.Text) {
+					e.Value.Text = hidden
 				}
 			}
-			for _, h := range anyKey.entries(c.get("header")) {
-				h.value.text = rota.HideHeader(h.key, h.value.text)
+			for _, h := range anyKey.entries(c.Get("header")) {
+				h.Value.Text = rota.HideHeader(h.Key, h.Value.Text)
 			}
 		}
 	})
-	return json.RawMessage(n.json())
+	return json.RawMessage(n.JSON())
 }

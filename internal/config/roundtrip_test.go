@@ -23,8 +23,8 @@ import (
 // anyFile has every file that an example names, with what its name says.
 type anyFile struct{ tree }
 
-func (f anyFile) read(name string, limit int) (string, fs.FileMode, error) {
-	if text, mode, err := f.tree.read(name, limit); err == nil {
+func (f anyFile) Read(name string, limit int) (string, fs.FileMode, error) {
+	if text, mode, err := f.tree.Read(name, limit); err == nil {
 		return text, mode, nil
 	}
 	base := filepath.Base(name)
@@ -46,7 +46,7 @@ func (f anyFile) read(name string, limit int) (string, fs.FileMode, error) {
 	return "0123456789abcdef0123456789abcdef", 0, nil
 }
 
-func (anyFile) glob(string) ([]string, error) { return nil, nil }
+func (anyFile) Glob(string) ([]string, error) { return nil, nil }
 
 // readsBack fails unless the effective configuration of a text is valid and means the same. It returns false if the text itself is refused, or has a
 // secret in itself, which is hidden and then refused.

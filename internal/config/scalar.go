@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/net/idna"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
@@ -217,8 +218,8 @@ func parseName(s string) (rota.Name, error) {
 	for i := 0; i < len(s); i++ {
 		ascii = ascii && s[i] < 0x80
 	}
-	if !ascii && strings.ContainsFunc(s, unicode.IsSpace) && lookalike(s) != "" {
-		return "", fmt.Errorf("domain name %q holds %s: write %q", s, lookalike(s), strings.Map(plain, s))
+	if !ascii && strings.ContainsFunc(s, unicode.IsSpace) && syntax.Lookalike(s) != "" {
+		return "", fmt.Errorf("domain name %q holds %s: write %q", s, syntax.Lookalike(s), strings.Map(syntax.PlainRune, s))
 	}
 	if !ascii && strings.Contains(s, `\`) {
 		return "", fmt.Errorf("domain name %q mixes escapes with letters outside ASCII", s)
@@ -237,8 +238,8 @@ func parseName(s string) (rota.Name, error) {
 				return "", fmt.Errorf("domain name %q: label %q is no valid A-label", s, label)
 			}
 			// RFC 5892 allows no dash but the hyphen, and no quotes.
-			if !ascii && strings.ContainsFunc(u, func(r rune) bool { return isDash(r) || isTypographic(r) }) {
-				return "", fmt.Errorf("domain name %q holds %s: write %q", s, lookalike(s), strings.Map(plain, s))
+			if !ascii && strings.ContainsFunc(u, func(r rune) bool { return syntax.IsDash(r) || syntax.IsTypographic(r) }) {
+				return "", fmt.Errorf("domain name %q holds %s: write %q", s, syntax.Lookalike(s), strings.Map(syntax.PlainRune, s))
 			}
 		}
 		s = a
@@ -328,8 +329,8 @@ func addressList(s string) string {
 
 // addressError says why s is no address.
 func addressError(s string) error {
-	if odd := lookalike(s); odd != "" {
-		return fmt.Errorf("%q holds %s: write %s", s, odd, strings.Map(plain, s))
+	if odd := syntax.Lookalike(s); odd != "" {
+		return fmt.Errorf("%q holds %s: write %s", s, odd, strings.Map(syntax.PlainRune, s))
 	}
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return fmt.Errorf("%s is a network: want one address, such as %s", s, p.Addr())
@@ -582,7 +583,7 @@ func parsePath(s string) error {
 	case strings.Contains(s, "#"):
 		return fmt.Errorf("path %q has a fragment, which is never sent", s)
 	case strings.ContainsFunc(s, func(r rune) bool { return rota.FalseBlank(r) != "" }):
-		return fmt.Errorf("path %q holds %s: write it without", s, lookalike(s))
+		return fmt.Errorf("path %q holds %s: write it without", s, syntax.Lookalike(s))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -38,47 +39,47 @@ func headerTokenProblem(token Secret) (problem, hint string) {
 // forAll is the bit of a file's mode by which everybody on the machine may read it.
 const forAll fs.FileMode = 0o004
 
-func (in *input) warnWorldReadable(at place, path string) {
-	in.warn(at, "chmod o-r", "%s can be read by everybody on this machine", path)
+func (in *input) warnWorldReadable(at syntax.Place, path string) {
+	in.Warn(at, "chmod o-r", "%s can be read by everybody on this machine", path)
 }
 
 // secret reads what a secret names. It returns false when there is none or it was refused.
-func (in *input) secret(n *node) (Secret, bool) {
-	if n == nil || n.bad {
+func (in *input) secret(n *syntax.Node) (Secret, bool) {
+	if n == nil || n.Bad {
 		return Secret{}, false
 	}
-	if n.kind == isScalar && n.whole != "" {
-		value, ok := in.secretValue(n.at, "env:"+n.whole, n.text)
-		return rota.NewSecret(value, "env:"+n.whole), ok
+	if n.Kind == syntax.Scalar && n.WholeVariable != "" {
+		value, ok := in.secretValue(n.At, "env:"+n.WholeVariable, n.Text)
+		return rota.NewSecret(value, "env:"+n.WholeVariable), ok
 	}
-	if n.kind == isScalar {
-		in.warn(n.at, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret is written in the configuration itself")
-		return rota.NewSecret(n.text, ""), true
+	if n.Kind == syntax.Scalar {
+		in.Warn(n.At, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret is written in the configuration itself")
+		return rota.NewSecret(n.Text, ""), true
 	}
 	form, v := in.secretForm(n)
 	if v == nil {
 		return Secret{}, false
 	}
-	return in.secretFrom(v.at, form, v.text)
+	return in.secretFrom(v.At, form, v.Text)
 }
 
 // secretForm returns which of file, env and credential an object has, and its value, or nil when there is none or it was refused.
-func (in *input) secretForm(n *node) (string, *node) {
+func (in *input) secretForm(n *syntax.Node) (string, *syntax.Node) {
 	var given []string
 	for _, f := range secretObject().fields {
-		if n.has(f.key) {
+		if n.Has(f.key) {
 			given = append(given, f.key)
 		}
 	}
 	if len(given) != 1 {
-		in.fail(n.at, "", "a secret needs one of {file: PATH}, {env: NAME} and {credential: NAME}")
+		in.Fail(n.At, "", "a secret needs one of {file: PATH}, {env: NAME} and {credential: NAME}")
 		return "", nil
 	}
-	return given[0], n.get(given[0])
+	return given[0], n.Get(given[0])
 }
 
 // secretFrom reads a secret of the form file, env or credential.
-func (in *input) secretFrom(at place, form, name string) (Secret, bool) {
+func (in *input) secretFrom(at syntax.Place, form, name string) (Secret, bool) {
 	c, ok := in.readSource(at, "secret", form, name, maxSecret)
 	if ok && form == "file" && c.others&forAll != 0 {
 		in.warnWorldReadable(at, c.path)
@@ -91,14 +92,14 @@ func (in *input) secretFrom(at place, form, name string) (Secret, bool) {
 }
 
 // secretValue returns the secret in the text of a source, and says when it takes only a part of the text.
-func (in *input) secretValue(at place, from, text string) (string, bool) {
+func (in *input) secretValue(at syntax.Place, from, text string) (string, bool) {
 	value, left, problem := rota.SecretValue(text)
 	if problem != "" {
-		in.fail(at, "", "secret %s %s", from, problem)
+		in.Fail(at, "", "secret %s %s", from, problem)
 		return "", false
 	}
 	if left != "" {
-		in.warn(at, "leave only the secret there; one that begins and ends with a quote itself needs a second pair", "secret %s is read without %s", from, left)
+		in.Warn(at, "leave only the secret there; one that begins and ends with a quote itself needs a second pair", "secret %s is read without %s", from, left)
 	}
 	return value, true
 }
@@ -107,23 +108,23 @@ func (in *input) secretValue(at place, from, text string) (string, bool) {
 type sourceText struct {
 	from   string      // file:PATH, env:NAME or credential:NAME
 	path   string      // of a file or credential
-	others fs.FileMode // see filesystem
+	others fs.FileMode // see source.FS
 	whole  []byte      // as it is, without a byte order mark; empty when secrets are left unread
 	text   []byte      // without space round it
 }
 
 // readSource reads a source of the form file, env or credential, at most limit bytes. It returns false when there is none or it
 // was refused; what names it in messages.
-func (in *input) readSource(at place, what, form, name string, limit int) (sourceText, bool) {
+func (in *input) readSource(at syntax.Place, what, form, name string, limit int) (sourceText, bool) {
 	c := sourceText{from: form + ":" + name}
 	switch form {
 	case "file":
-		c.path = at.path(name)
+		c.path = at.Path(name)
 		c.from = "file:" + c.path
 	case "credential":
 		var ok bool
 		if c.path, ok = in.o.credentialFile(name); !ok && !in.o.NoSecrets {
-			in.fail(at, "create "+filepath.Join(unitFolder, name)+", add LoadCredential= to the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
+			in.Fail(at, "create "+filepath.Join(unitFolder, name)+", add LoadCredential= to the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
 			return c, false
 		}
 	}
@@ -136,27 +137,27 @@ func (in *input) readSource(at place, what, form, name string, limit int) (sourc
 		text := bytes.TrimSpace(whole)
 		switch {
 		case err != nil:
-			in.fail(at, "", "environment variable %s %v", name, err)
+			in.Fail(at, "", "environment variable %s %v", name, err)
 			return c, false
 		case len(text) == 0:
-			in.fail(at, "", "environment variable %s is %s", name, map[bool]string{true: "empty", false: "not set"}[ok])
+			in.Fail(at, "", "environment variable %s is %s", name, map[bool]string{true: "empty", false: "not set"}[ok])
 			return c, false
 		}
 		c.whole, c.text = whole, text
 		return c, true
 	}
-	raw, others, err := in.open(in.o.secretFile(c.path), limit)
+	raw, others, err := in.Open(in.o.secretFile(c.path), limit)
 	if err != nil {
-		in.fail(at, in.o.credentialHint(c.path, "{credential: %s}", err), "%s %s: %v", what, c.path, err)
+		in.Fail(at, in.o.credentialHint(c.path, "{credential: %s}", err), "%s %s: %v", what, c.path, err)
 		return c, false
 	}
 	c.others = others
 	if c.whole, err = wholeText([]byte(raw)); err != nil {
-		in.fail(at, "", "%s %s %v", what, c.path, err)
+		in.Fail(at, "", "%s %s %v", what, c.path, err)
 		return c, false
 	}
 	if c.text = bytes.TrimSpace(c.whole); len(c.text) == 0 {
-		in.fail(at, "", "%s %s is empty", what, c.path)
+		in.Fail(at, "", "%s %s is empty", what, c.path)
 		return c, false
 	}
 	return c, true
@@ -175,9 +176,9 @@ func ReadPlace(p rota.SecretSource, o Options) ([]byte, error) {
 		return nil, fmt.Errorf("%s is no name of a credential", p)
 	}
 	in := newInput(o)
-	c, ok := in.readSource(place{}, form, form, name, maxPEM)
+	c, ok := in.readSource(syntax.Place{}, form, form, name, maxPEM)
 	if !ok {
-		return nil, errors.New(in.allErrors()[0].Message)
+		return nil, errors.New(in.Errors()[0].Message)
 	}
 	return c.whole, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -104,7 +105,7 @@ func TestBadSecretsAreNotRepeated(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 			continue
 		}
-		all, _ := errors.AsType[*Errors](err)
+		all, _ := errors.AsType[*syntax.Errors](err)
 		j, _ := json.Marshal(all)
 		if strings.Contains(err.Error()+string(j), hush) {
 			t.Errorf("%s: repeated:\n%v", name, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -13,10 +14,10 @@ import (
 // vantage reads for itself.
 
 // sent reads the path, the data or what is sent: a text, or where it is. text is what counts when nothing is said.
-func (b *checkBuilder) sent(key string, n *node, text string) (string, rota.SecretSource) {
-	if n == nil || n.kind != isMap {
-		if n != nil && n.varied {
-			b.varied = append(b.varied, rota.NewSecret(n.text, ""))
+func (b *checkBuilder) sent(key string, n *syntax.Node, text string) (string, rota.SecretSource) {
+	if n == nil || n.Kind != syntax.Map {
+		if n != nil && n.HasVariable {
+			b.varied = append(b.varied, rota.NewSecret(n.Text, ""))
 		}
 		return textOr(n, text), ""
 	}
@@ -24,33 +25,33 @@ func (b *checkBuilder) sent(key string, n *node, text string) (string, rota.Secr
 }
 
 // sendable returns the source of a text that is sent, once what is there can be sent.
-func (b *checkBuilder) sendable(key string, n *node) rota.SecretSource {
+func (b *checkBuilder) sendable(key string, n *syntax.Node) rota.SecretSource {
 	f := b.source(n, "secret", maxSecret)
 	if len(f.text) > 0 {
 		if why := rota.SentTextProblem(key, string(f.text)); why != "" {
-			b.fail(n.at, "", "%s: %s %s", key, f.from, why)
+			b.Fail(n.At, "", "%s: %s %s", key, f.from, why)
 		}
 	}
 	return f.from
 }
 
 // sentHeaders reads the header fields that are sent.
-func (b *checkBuilder) sentHeaders(n *node) []rota.Header {
+func (b *checkBuilder) sentHeaders(n *syntax.Node) []rota.Header {
 	hs := headers(n)
 	for _, e := range anyKey.entries(n) {
-		i := slices.IndexFunc(hs, func(h rota.Header) bool { return h.Name == e.key })
+		i := slices.IndexFunc(hs, func(h rota.Header) bool { return h.Name == e.Key })
 		if i < 0 {
 			continue
 		}
-		if e.value.kind == isMap {
-			hs[i].From = b.sendable("header", e.value)
+		if e.Value.Kind == syntax.Map {
+			hs[i].From = b.sendable("header", e.Value)
 			continue
 		}
-		switch strings.ToLower(e.key) {
+		switch strings.ToLower(e.Key) {
 		case "authorization":
-			b.fail(e.at, "", "header Authorization would show a secret: write auth: {user: NAME, password: {file: PATH}}, auth: {bearer: {file: PATH}}, or header: {Authorization: {file: PATH}}")
+			b.Fail(e.At, "", "header Authorization would show a secret: write auth: {user: NAME, password: {file: PATH}}, auth: {bearer: {file: PATH}}, or header: {Authorization: {file: PATH}}")
 		case "proxy-authorization", "cookie":
-			b.fail(e.at, "", "header %s would show a secret: write header: {%s: {file: PATH}}", e.key, e.key)
+			b.Fail(e.At, "", "header %s would show a secret: write header: {%s: {file: PATH}}", e.Key, e.Key)
 		}
 	}
 	return hs
@@ -65,8 +66,8 @@ func tells(text string) bool {
 }
 
 // plain warns of secrets that stand in the check itself, and keeps them out of what is shown of the configuration.
-func (s *scope) plain(at *node, c rota.Check, from []*node) {
-	warn := func(n *node, name, text string, secret, isHidden bool) {
+func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
+	warn := func(n *syntax.Node, name, text string, secret, isHidden bool) {
 		if text == "" {
 			return
 		}
@@ -74,32 +75,32 @@ func (s *scope) plain(at *node, c rota.Check, from []*node) {
 		why := ""
 		switch {
 		case isHidden:
-			s.fail(n.at, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
+			s.Fail(n.At, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
 			return
-		case n.secret != "":
-			why = "holds the variable " + n.secret + ", so that its value is stored in the state of every node and in backups"
+		case n.SecretVariable != "":
+			why = "holds the variable " + n.SecretVariable + ", so that its value is stored in the state of every node and in backups"
 		case secret:
 			why = "looks like a secret, and is stored in the state of every node and in backups"
 		default:
 			return
 		}
-		s.warn(n.at, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
+		s.Warn(n.At, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
 	}
 	looks := c
 	looks.Data, looks.Send, looks.SendHex = "", "", ""
 	for _, secret := range looks.Secrets() {
-		s.hideSecret(secret)
+		s.HideSecret(secret)
 	}
 	warn(first(from, "path"), "its path", c.Path, rota.HidePath(c.Path) != c.Path, strings.Contains(c.Path, hidden))
 	for key, text := range map[string]string{"data": c.Data, "send": c.Send, "send_hex": c.SendHex} {
 		if tells(text) {
-			s.hideSecret(text)
+			s.HideSecret(text)
 		}
 		warn(first(from, key), key, text, tells(text), text == hidden) // these are hidden whole
 	}
 	fields := first(from, "header")
 	for _, h := range c.Header {
-		warn(fields.get(h.Name), "header "+h.Name, h.Value, rota.HideHeader(h.Name, h.Value) != h.Value, strings.Contains(h.Value, hidden))
+		warn(fields.Get(h.Name), "header "+h.Name, h.Value, rota.HideHeader(h.Name, h.Value) != h.Value, strings.Contains(h.Value, hidden))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -22,7 +23,7 @@ type serviceBuilder struct {
 	base       rota.Service // what a service has that says nothing
 	inherited  []rota.Use   // checks of base, if that is a service of the file
 	zones      ownZones
-	dns        *node          // keys of the name server; nil: there is none
+	dns        *syntax.Node   // keys of the name server; nil: there is none
 	dnsRefused bool           // so zones may be missing
 	hosts      []endpointHost // of all services so far
 }
@@ -30,54 +31,54 @@ type serviceBuilder struct {
 // endpointHost is an endpoint that is configured by host name.
 type endpointHost struct {
 	service, host rota.Name
-	at            place
+	at            syntax.Place
 }
 
 // service reads one service. Unless it is named, its name was refused and nothing is judged by it.
-func (b *serviceBuilder) service(name rota.Name, e entry, named bool) rota.Service {
-	n := e.value
+func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rota.Service {
+	n := e.Value
 	what := fmt.Sprintf("service %q", name.Short())
 	v := b.base
-	b.common(&v, n, what, e.at)
+	b.common(&v, n, what, e.At)
 	v.Name = name
 	if named && v.Zone != "" && !name.In(v.Zone) {
-		b.fail(n.get("zone").at, "", "%s is not in zone %s", what, v.Zone.Short())
+		b.Fail(n.Get("zone").At, "", "%s is not in zone %s", what, v.Zone.Short())
 	}
 	s := b.checks.scope(n, what, "")
 	if name.Label() != "*" {
 		s.service = name.Short()
 	}
-	s.read(configuredKeys, []*node{n}, &v)
+	s.read(configuredKeys, []*syntax.Node{n}, &v)
 	s.own = s.checks(n) // they may be wrong though no endpoint has them
 	if s.own == nil {
 		s.own = b.inherited
 	}
-	seen := map[netip.Addr]place{}
-	names := map[rota.Name]place{}
-	endpoints := withFaults(n.get("endpoints"))
+	seen := map[netip.Addr]syntax.Place{}
+	names := map[rota.Name]syntax.Place{}
+	endpoints := withFaults(n.Get("endpoints"))
 	for _, en := range endpoints {
 		if hasPlace(&v) {
-			b.sites.endpoint(en, en.at, what)
+			b.sites.endpoint(en, en.At, what)
 		}
 		if ep, ok := s.endpoint(en); ok && ep.Alias && ep.Name == name {
-			b.fail(en.get("alias").at, "write the name that the CDN or load balancer gave you", "%s is an alias of itself", what)
+			b.Fail(en.Get("alias").At, "write the name that the CDN or load balancer gave you", "%s is an alias of itself", what)
 		} else if ok && ep.Name != "" {
 			if at, twice := names[ep.Name]; twice {
-				b.fail(en.at, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Name.Short(), at.as(en.at))
+				b.Fail(en.At, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Name.Short(), at.SeenFrom(en.At))
 				continue
 			}
-			names[ep.Name] = en.at
+			names[ep.Name] = en.At
 			if warning, hint := almostAddress(ep.Name.Short()); warning != "" {
-				b.warn(en.at, hint, "%s: %s", what, warning)
+				b.Warn(en.At, hint, "%s: %s", what, warning)
 			}
-			b.hosts = append(b.hosts, endpointHost{service: name, host: ep.Name, at: en.at})
+			b.hosts = append(b.hosts, endpointHost{service: name, host: ep.Name, at: en.At})
 			v.ByName = append(v.ByName, ep)
 		} else if ok {
 			if at, twice := seen[ep.Address]; twice {
-				b.fail(en.at, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Address, at.as(en.at))
+				b.Fail(en.At, "", "service %q: endpoint %s appears twice in the list: first at %s", name.Short(), ep.Address, at.SeenFrom(en.At))
 				continue
 			}
-			seen[ep.Address] = en.at
+			seen[ep.Address] = en.At
 			if v.Endpoints == nil {
 				v.Endpoints = make([]rota.Endpoint, 0, len(endpoints))
 			}
@@ -87,60 +88,60 @@ func (b *serviceBuilder) service(name rota.Name, e entry, named bool) rota.Servi
 	s.warnLoopback("clients on other machines would connect to themselves")
 	checked := func(ep rota.Endpoint) bool { return len(ep.Checks) > 0 }
 	if len(v.Endpoints)+len(v.ByName) > 0 && !slices.ContainsFunc(v.Endpoints, checked) && !slices.ContainsFunc(v.ByName, checked) && !s.refused {
-		b.warn(e.at, "add check: https://{}/health or another", "service %q has no check: its endpoints always count as up", name.Short())
+		b.Warn(e.At, "add check: https://{}/health or another", "service %q has no check: its endpoints always count as up", name.Short())
 	}
-	policyFits(b.report, &v, n, what)
+	policyFits(b.Report, &v, n, what)
 	if v.Safety.MinPublished > len(v.Endpoints) && v.Policy.ExpectUp == 0 && len(v.Endpoints) > 0 && len(v.ByName) == 0 {
-		b.warn(n.get("safety").get("min_published").placeOr(e.at), "", "service %q: min_published %d is above its %d endpoints: it is always in panic",
+		b.Warn(n.Get("safety").Get("min_published").PlaceOr(e.At), "", "service %q: min_published %d is above its %d endpoints: it is always in panic",
 			name.Short(), v.Safety.MinPublished, len(v.Endpoints))
 	}
 	b.publish(&v, e, named)
 	b.answerable(&v, n, what)
 	b.aliases(&v, names, what)
 	if named {
-		recordsFit(b.report, &v, n.get("records"), what)
+		recordsFit(b.Report, &v, n.Get("records"), what)
 	}
-	if hasPlace(&v) && len(v.Endpoints)+len(v.ByName) == len(b.base.Endpoints)+len(b.base.ByName)+written(n.get("endpoints")) {
-		b.sites.servesAll(&v, n.get("policy").get("place").at, what)
+	if hasPlace(&v) && len(v.Endpoints)+len(v.ByName) == len(b.base.Endpoints)+len(b.base.ByName)+written(n.Get("endpoints")) {
+		b.sites.servesAll(&v, n.Get("policy").Get("place").At, what)
 	}
 	return v
 }
 
 // answerable checks the policy and the records of a service or template against those who answer for it.
-func (b *serviceBuilder) answerable(v *rota.Service, n *node, what string) {
+func (b *serviceBuilder) answerable(v *rota.Service, n *syntax.Node, what string) {
 	b.byClient(v, n, what)
 	b.unpublished(v, n, what)
 }
 
 // common reads what a service has beside its endpoints, whether it is configured or made of a template, on top of what it has by default; what names it in
 // messages.
-func (b *serviceBuilder) common(v *rota.Service, n *node, what string, at place) {
-	v.Safety = readSafety(b.input, n.child("safety"), v.Safety)
+func (b *serviceBuilder) common(v *rota.Service, n *syntax.Node, what string, at syntax.Place) {
+	v.Safety = readSafety(b.input, n.Child("safety"), v.Safety)
 	b.readMap(serviceKeys, n, v)
-	againstExpectUp(b.report, v, n, what)
-	againstBalance(b.report, v, n, what)
-	if n.has("check") && n.has("checks") {
-		b.fail(n.get("check").placeOr(at), "", "%s has both check and checks", what)
+	againstExpectUp(b.Report, v, n, what)
+	againstBalance(b.Report, v, n, what)
+	if n.Has("check") && n.Has("checks") {
+		b.Fail(n.Get("check").PlaceOr(at), "", "%s has both check and checks", what)
 	}
-	at = n.get("ttl").placeOr(at)
+	at = n.Get("ttl").PlaceOr(at)
 	switch {
 	case v.TTL == 0:
-		b.warn(at, "", "%s: TTL 0 makes every client ask for every connection", what)
+		b.Warn(at, "", "%s: TTL 0 makes every client ask for every connection", what)
 	case v.TTL > 3600:
-		b.warn(at, "30s is usual", "%s: with a TTL of %s clients keep a dead address that long", what, formatDuration(time.Duration(v.TTL)*time.Second))
+		b.Warn(at, "30s is usual", "%s: with a TTL of %s clients keep a dead address that long", what, formatDuration(time.Duration(v.TTL)*time.Second))
 	}
 }
 
 // publish finds out who publishes a service.
-func (b *serviceBuilder) publish(v *rota.Service, e entry, named bool) {
+func (b *serviceBuilder) publish(v *rota.Service, e syntax.Entry, named bool) {
 	zone, inside := b.zones.holding(v.Name)
 	if inside && v.Zone != "" && v.Zone != zone && b.zones.has(v.Zone) {
-		b.fail(e.value.get("zone").placeOr(e.at), "", "service %q is in zone %s, which lies below %s", v.Name.Short(), zone.Short(), v.Zone.Short())
+		b.Fail(e.Value.Get("zone").PlaceOr(e.At), "", "service %q is in zone %s, which lies below %s", v.Name.Short(), zone.Short(), v.Zone.Short())
 	}
-	p := e.value.get("publish")
+	p := e.Value.Get("publish")
 	if p == nil {
 		switch {
-		case !named || e.value.has("publish") || b.dnsRefused:
+		case !named || e.Value.Has("publish") || b.dnsRefused:
 		case inside:
 			v.Publish, v.Zone = []string{rota.Embedded}, zone
 		case len(b.zones) > 0:
@@ -148,19 +149,19 @@ func (b *serviceBuilder) publish(v *rota.Service, e entry, named bool) {
 			if v.Name.Parent() == "." {
 				hint = "write the full name, such as " + v.Name.String() + b.zones[0].Short()
 			}
-			b.fail(e.at, hint, "service %q is in no zone under dns.zones (%s), and no publisher is set",
+			b.Fail(e.At, hint, "service %q is in no zone under dns.zones (%s), and no publisher is set",
 				v.Name.Short(), zoneList(b.zones))
 		default:
-			b.fail(e.at, "write publish: NAME, or add dns: with its zone", "service %q has no publisher", v.Name.Short())
+			b.Fail(e.At, "write publish: NAME, or add dns: with its zone", "service %q has no publisher", v.Name.Short())
 		}
 		return
 	}
 	for _, u := range elements(p) {
-		name := u.text
+		name := u.Text
 		switch {
 		case name == rota.Embedded && !named:
 		case name == rota.Embedded && !inside:
-			b.fail(u.at, "", "service %q cannot be answered by rota itself: it is in no zone under dns.zones", v.Name.Short())
+			b.Fail(u.At, "", "service %q cannot be answered by rota itself: it is in no zone under dns.zones", v.Name.Short())
 			continue
 		case name == rota.Embedded:
 			v.Zone = zone
@@ -173,7 +174,7 @@ func (b *serviceBuilder) publish(v *rota.Service, e entry, named bool) {
 			b.publishers.limits(v, pub, u, named)
 		}
 		if slices.Contains(v.Publish, name) {
-			b.fail(u.at, "", "service %q names publisher %q twice", v.Name.Short(), name)
+			b.Fail(u.At, "", "service %q names publisher %q twice", v.Name.Short(), name)
 			continue
 		}
 		v.Publish = slices.Clip(append(v.Publish, name))
@@ -194,12 +195,12 @@ func zoneList(zones []rota.Name) string {
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // endpoint reads one endpoint. Without a right address the rest of it is judged all the same.
-func (s *scope) endpoint(n *node) (ep rota.Endpoint, ok bool) {
+func (s *scope) endpoint(n *syntax.Node) (ep rota.Endpoint, ok bool) {
 	ep = rota.Endpoint{Weight: 1, Priority: 1, Checks: s.own}
-	var inURL *node
-	switch n.kind {
-	case isScalar:
-		if strings.Contains(n.text, "://") {
+	var inURL *syntax.Node
+	switch n.Kind {
+	case syntax.Scalar:
+		if strings.Contains(n.Text, "://") {
 			inURL = n
 			if at := s.hostOfURL(n); at != nil {
 				ok = s.addressOrHost(at, &ep)
@@ -207,19 +208,19 @@ func (s *scope) endpoint(n *node) (ep rota.Endpoint, ok bool) {
 			break
 		}
 		ok = s.addressOrHost(n, &ep)
-	case isMap:
+	case syntax.Map:
 		ep = s.endpointMap(n, ep)
 		ok = ep.Address.IsValid() || ep.Name != ""
 		s.addressOrAlias(n)
-		if n.has("check") || n.has("checks") {
+		if n.Has("check") || n.Has("checks") {
 			ep.Checks = s.checks(n)
 		}
-		if n.has("check") && n.has("checks") {
-			s.fail(n.at, "", "endpoint %s has both check and checks", textOr(n.get("address"), ""))
+		if n.Has("check") && n.Has("checks") {
+			s.Fail(n.At, "", "endpoint %s has both check and checks", textOr(n.Get("address"), ""))
 		}
 	}
 	if inURL != nil {
-		if u, ok := s.urlCheck(inURL, endpointTemplate(inURL.text)); ok {
+		if u, ok := s.urlCheck(inURL, endpointTemplate(inURL.Text)); ok {
 			ep.Checks = []rota.Use{u}
 		}
 		return ep, ok
@@ -227,16 +228,16 @@ func (s *scope) endpoint(n *node) (ep rota.Endpoint, ok bool) {
 	said := slices.ContainsFunc(ep.Checks, func(u rota.Use) bool { return u.Check.Kind == rota.KindAgent })
 	switch {
 	case said && ep.Agent == "":
-		s.warn(n.at, "write agent: NAME, the name of a token of role agent", "%s: only operators can report the state of endpoint %s: it has a check of type agent and names no agent", s.what, ep.Address)
+		s.Warn(n.At, "write agent: NAME, the name of a token of role agent", "%s: only operators can report the state of endpoint %s: it has a check of type agent and names no agent", s.what, ep.Address)
 	case !said && ep.Agent != "" && !s.refused:
-		s.warn(n.get("agent").at, "add {type: agent} to its checks", "%s: agent has no effect: endpoint %s has no check of type agent", s.what, ep.Address)
+		s.Warn(n.Get("agent").At, "add {type: agent} to its checks", "%s: agent has no effect: endpoint %s has no check of type agent", s.what, ep.Address)
 	}
 	return ep, ok
 }
 
 // endpointMap reads the keys of an endpoint on top of its defaults.
-func (s *scope) endpointMap(n *node, ep rota.Endpoint) rota.Endpoint {
-	s.read(endpointKeys, []*node{n}, &ep)
+func (s *scope) endpointMap(n *syntax.Node, ep rota.Endpoint) rota.Endpoint {
+	s.read(endpointKeys, []*syntax.Node{n}, &ep)
 	return ep
 }
 
@@ -245,42 +246,42 @@ func (s *scope) warnLoopback(why string) {
 	if len(s.loopback) == 0 {
 		return
 	}
-	which := s.loopback[0].text + " is a loopback address"
+	which := s.loopback[0].Text + " is a loopback address"
 	if n := len(s.loopback); n > 1 {
-		which = fmt.Sprintf("%s and %d more are loopback addresses", s.loopback[0].text, n-1)
+		which = fmt.Sprintf("%s and %d more are loopback addresses", s.loopback[0].Text, n-1)
 	}
-	s.warn(s.loopback[0].at, "", "%s: %s: %s", s.what, which, why)
+	s.Warn(s.loopback[0].At, "", "%s: %s: %s", s.what, which, why)
 }
 
 // addressOrHost reads the address or the host name of an endpoint.
-func (s *scope) addressOrHost(n *node, ep *rota.Endpoint) (ok bool) {
-	host, err := parseEndpointHost(n.text)
+func (s *scope) addressOrHost(n *syntax.Node, ep *rota.Endpoint) (ok bool) {
+	host, err := parseEndpointHost(n.Text)
 	switch {
 	case errors.Is(err, errNoHost):
 		ep.Address, ok = s.address(n)
 		return ok
 	case err != nil:
-		s.fail(n.at, "", "%s: %v", s.what, err)
+		s.Fail(n.At, "", "%s: %v", s.what, err)
 		return false
 	}
 	ep.Name = host
 	return true
 }
 
-func (s *scope) address(n *node) (netip.Addr, bool) {
+func (s *scope) address(n *syntax.Node) (netip.Addr, bool) {
 	if n == nil {
 		return netip.Addr{}, false
 	}
-	a, doubt, err := parseAddress(n.text)
+	a, doubt, err := parseAddress(n.Text)
 	if err != nil {
-		s.fail(n.at, "", "%s: %v", s.what, err)
+		s.Fail(n.At, "", "%s: %v", s.what, err)
 		return a, false
 	}
 	switch {
 	case doubt != "" && a.IsLoopback():
 		s.loopback = append(s.loopback, n)
 	case doubt != "":
-		s.warn(n.at, "", "%s: %s", s.what, doubt)
+		s.Warn(n.At, "", "%s: %s", s.what, doubt)
 	}
 	return a, true
 }
@@ -300,43 +301,43 @@ func endpointTemplate(s string) string {
 }
 
 // hostOfURL returns what stands for the host in the URL of an endpoint, or nil when that is refused.
-func (s *scope) hostOfURL(n *node) *node {
-	_, rest, _ := strings.Cut(n.text, "://")
+func (s *scope) hostOfURL(n *syntax.Node) *syntax.Node {
+	_, rest, _ := strings.Cut(n.Text, "://")
 	hostport := rest
 	if i := strings.IndexAny(rest, "/?"); i >= 0 {
 		hostport = rest[:i]
 	}
 	if hostport == "{}" || strings.HasPrefix(hostport, "{}:") {
-		s.fail(n.at, "{} belongs to check:, where it stands for each endpoint's address", "%s: an endpoint needs an address", s.what)
+		s.Fail(n.At, "{} belongs to check:, where it stands for each endpoint's address", "%s: an endpoint needs an address", s.what)
 		return nil
 	}
 	// In a URL the % before a zone is written %25 (RFC 6874); many write it as it is.
 	h, _, err := splitHostPort(strings.Replace(hostport, "%25", "%", 1))
 	if err != nil {
-		s.fail(n.at, "", "%s: %q: %v", s.what, short(n.text), err)
+		s.Fail(n.At, "", "%s: %q: %v", s.what, short(n.Text), err)
 		return nil
 	}
 	at := *n
-	at.text = h
+	at.Text = h
 	return &at
 }
 
 // readSafety reads a safety map on top of another.
-func readSafety(in *input, n *node, base rota.Safety) rota.Safety {
+func readSafety(in *input, n *syntax.Node, base rota.Safety) rota.Safety {
 	if n == nil {
 		return base
 	}
 	s := base
 	in.readMap(safetyKeys, n, &s)
-	cname := n.get("fallback").get("cname")
+	cname := n.Get("fallback").Get("cname")
 	if cname != nil && s.Fallback != "" {
-		warnOfTarget(in.report, cname.at, "the fallback", s.Fallback, "")
+		warnOfTarget(in.Report, cname.At, "the fallback", s.Fallback, "")
 	}
 	switch {
-	case s.OnAllDown == rota.OnAllDownFallback && s.Fallback == "" && !n.has("fallback"):
-		in.fail(cmp.Or(n.get("on_all_down"), n).at, "", "on_all_down: fallback needs fallback: {cname: NAME}")
+	case s.OnAllDown == rota.OnAllDownFallback && s.Fallback == "" && !n.Has("fallback"):
+		in.Fail(cmp.Or(n.Get("on_all_down"), n).At, "", "on_all_down: fallback needs fallback: {cname: NAME}")
 	case s.OnAllDown != rota.OnAllDownFallback && cname != nil:
-		in.warn(cname.at, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown)
+		in.Warn(cname.At, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown)
 		s.Fallback = ""
 	case s.OnAllDown != rota.OnAllDownFallback:
 		s.Fallback = ""

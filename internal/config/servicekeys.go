@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -16,7 +17,7 @@ var endpointKeys = []field{
 		key: "address", request: allowed,
 		doc: "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published.", shape: addressOrHost, must: true, or: "alias",
 		lack: "an endpoint without an address: write address: 192.0.2.10, also with a check of type agent",
-		bind: by(func(s *scope, n *node, e *rota.Endpoint) { s.addressOrHost(n, e) }, func(e *rota.Endpoint) any {
+		bind: by(func(s *scope, n *syntax.Node, e *rota.Endpoint) { s.addressOrHost(n, e) }, func(e *rota.Endpoint) any {
 			if e.Alias {
 				return nil
 			}
@@ -30,7 +31,7 @@ var endpointKeys = []field{
 		key: "alias", request: allowed,
 		doc:   "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it.",
 		shape: scalar{want: "a host name", json: "string", parse: parsed(parseAlias), doubt: relativeName}, zero: true,
-		bind: by(func(_ *scope, n *node, e *rota.Endpoint) { e.Name, e.Alias = nameOr(n, ""), true }, func(e *rota.Endpoint) any {
+		bind: by(func(_ *scope, n *syntax.Node, e *rota.Endpoint) { e.Name, e.Alias = nameOr(n, ""), true }, func(e *rota.Endpoint) any {
 			if !e.Alias {
 				return nil
 			}
@@ -76,7 +77,7 @@ var templateEndpointKeys = slices.DeleteFunc(slices.Clone(endpointKeys), func(f 
 
 // bindAddress binds a key to an address of an endpoint.
 func bindAddress(of func(*rota.Endpoint) *netip.Addr) binding {
-	return by(func(s *scope, n *node, e *rota.Endpoint) {
+	return by(func(s *scope, n *syntax.Node, e *rota.Endpoint) {
 		if a, ok := s.address(n); ok {
 			*of(e) = a
 		}
@@ -175,8 +176,8 @@ var policyKeys = []field{
 	{
 		key: "failback", doc: "automatic (default; also auto): a better priority is used as soon as it is up. manual: after a failover, not before rota failback.",
 		shape: word("automatic", "auto", "manual"),
-		bind: by(func(_ *scope, n *node, p *rota.Policy) {
-			if n.text == string(rota.FailbackManual) {
+		bind: by(func(_ *scope, n *syntax.Node, p *rota.Policy) {
+			if n.Text == string(rota.FailbackManual) {
 				p.Failback = rota.FailbackManual
 			}
 		}, func(p *rota.Policy) any { return string(p.Failback) }),
@@ -205,7 +206,7 @@ var policyKeys = []field{
 	{
 		key: "spill_above", doc: "Load of a site, such as 80% or 500, above which some of its clients go to their next site.",
 		shape: scalar{want: "a percentage or a number", parse: parsed(parseLoad)},
-		bind:  by(func(_ *scope, n *node, p *rota.Policy) { p.SpillAbove, _ = parseLoad(n.text) }, func(p *rota.Policy) any { return formatLoad(p.SpillAbove) }),
+		bind:  by(func(_ *scope, n *syntax.Node, p *rota.Policy) { p.SpillAbove, _ = parseLoad(n.Text) }, func(p *rota.Policy) any { return formatLoad(p.SpillAbove) }),
 	},
 	{key: "best_of", hint: "write balance: cpu, or the name of another measured load"},
 }
@@ -219,7 +220,7 @@ var safetyKeys = []field{
 		key: "fail_open_below", request: allowed,
 		doc:   "Panic (fail open) if a smaller share of an address family is up. Default: 50%, not counting a lost site.",
 		shape: percent, zero: true,
-		bind: by(func(_ *scope, n *node, s *rota.Safety) {
+		bind: by(func(_ *scope, n *syntax.Node, s *rota.Safety) {
 			s.FailOpenBelow = percentOr(n, s.FailOpenBelow)
 			s.FailOpenBelowSet = s.FailOpenBelow == rota.DefaultSafety().FailOpenBelow // any other value shows by itself that it was written
 		}, func(s *rota.Safety) any {
@@ -240,9 +241,9 @@ var safetyKeys = []field{
 	{
 		key: "max_change", doc: "Limit on removals from a zone; further ones are held. Without this key, one host or site may always leave.",
 		shape: object{fields: maxChangeKeys},
-		bind: by(func(sc *scope, n *node, s *rota.Safety) {
-			sc.read(maxChangeKeys, []*node{n}, &s.MaxChange)
-			written := s.MaxChangeSet || slices.ContainsFunc(maxChangeKeys, func(f field) bool { return n.has(f.key) })
+		bind: by(func(sc *scope, n *syntax.Node, s *rota.Safety) {
+			sc.read(maxChangeKeys, []*syntax.Node{n}, &s.MaxChange)
+			written := s.MaxChangeSet || slices.ContainsFunc(maxChangeKeys, func(f field) bool { return n.Has(f.key) })
 			s.MaxChangeSet = written && s.MaxChange == rota.DefaultMaxChange()
 		}, func(s *rota.Safety) any {
 			if m := s.MaxChange; s.CountsCauses() {

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
@@ -13,31 +14,31 @@ import (
 // settingsReader reads the values of declared keys from the map of one publisher or receiver.
 type settingsReader struct {
 	in   *input
-	n    *node
-	at   place  // of a problem that belongs to no key
-	what string // begins each message
+	n    *syntax.Node
+	at   syntax.Place // of a problem that belongs to no key
+	what string       // begins each message
 }
 
-func (r *settingsReader) fail(at place, hint, format string, args ...any) {
-	r.in.fail(at, hint, "%s: %s", r.what, fmt.Sprintf(format, args...))
+func (r *settingsReader) fail(at syntax.Place, hint, format string, args ...any) {
+	r.in.Fail(at, hint, "%s: %s", r.what, fmt.Sprintf(format, args...))
 }
 
-func (r *settingsReader) warn(at place, hint, format string, args ...any) {
-	r.in.warn(at, hint, "%s: %s", r.what, fmt.Sprintf(format, args...))
+func (r *settingsReader) warn(at syntax.Place, hint, format string, args ...any) {
+	r.in.Warn(at, hint, "%s: %s", r.what, fmt.Sprintf(format, args...))
 }
 
-func (r *settingsReader) bool(key string) bool { return boolOr(r.n.get(key), false) }
+func (r *settingsReader) bool(key string) bool { return boolOr(r.n.Get(key), false) }
 
 func (r *settingsReader) path(key string) string {
-	if v := r.n.get(key); v != nil {
-		return v.at.path(v.text)
+	if v := r.n.Get(key); v != nil {
+		return v.At.Path(v.Text)
 	}
 	return ""
 }
 
 // secret reads a secret; the grammar has said when there is none.
 func (r *settingsReader) secret(key string) Secret {
-	s, _ := r.in.secret(r.n.get(key))
+	s, _ := r.in.secret(r.n.Get(key))
 	return s
 }
 
@@ -45,34 +46,34 @@ func (r *settingsReader) secret(key string) Secret {
 func (r *settingsReader) token() Secret {
 	s := r.secret("token")
 	if problem, hint := headerTokenProblem(s); problem != "" {
-		r.fail(r.n.get("token").at, hint, "%s", problem)
+		r.fail(r.n.Get("token").At, hint, "%s", problem)
 	}
 	return s
 }
 
 // account reads what names an account: a secret's forms are taken, and plain text is nothing to warn of.
 func (r *settingsReader) account(key string) Secret {
-	if v := r.n.get(key); v != nil && v.kind == isScalar {
-		return rota.NewSecret(v.text, "")
+	if v := r.n.Get(key); v != nil && v.Kind == syntax.Scalar {
+		return rota.NewSecret(v.Text, "")
 	}
 	return r.secret(key)
 }
 
 // proxy reads by which proxy an API is reached. With a password it is a secret.
 func (r *settingsReader) proxy() Secret {
-	n := r.n.get("proxy")
+	n := r.n.Get("proxy")
 	if n == nil {
 		return Secret{}
 	}
-	if api := r.n.get("url"); n.text != settings.NoProxy && api != nil && strings.HasPrefix(api.text, "http://") {
-		r.fail(n.at, "remove proxy", "proxy leads to APIs by https only, and this one is reached by plain HTTP")
+	if api := r.n.Get("url"); n.Text != settings.NoProxy && api != nil && strings.HasPrefix(api.Text, "http://") {
+		r.fail(n.At, "remove proxy", "proxy leads to APIs by https only, and this one is reached by plain HTTP")
 	}
-	if u, err := url.Parse(n.text); n.kind == isScalar && (err != nil || u.User == nil) {
-		return rota.NewSecret(n.text, "")
+	if u, err := url.Parse(n.Text); n.Kind == syntax.Scalar && (err != nil || u.User == nil) {
+		return rota.NewSecret(n.Text, "")
 	}
 	s, ok := r.in.secret(n)
 	if ok && s.Reveal() != "" && parseProxy(s.Reveal()) != nil {
-		r.fail(n.at, "", "proxy: %s", parseProxy(s.Reveal()))
+		r.fail(n.At, "", "proxy: %s", parseProxy(s.Reveal()))
 	}
 	return s
 }
@@ -80,43 +81,43 @@ func (r *settingsReader) proxy() Secret {
 // url reads where an API listens. What goes there holds secrets or moves names: it is encrypted, or does not leave this machine.
 // encrypted: there is no way to say that it is to be in the clear all the same.
 func (r *settingsReader) url(def string, encrypted bool) string {
-	n := r.n.get("url")
+	n := r.n.Get("url")
 	if n == nil {
 		return def
 	}
-	u, err := url.Parse(n.text)
+	u, err := url.Parse(n.Text)
 	if err != nil {
 		return ""
 	}
 	insecure := r.bool("insecure")
 	switch {
 	case u.Scheme == "https" && insecure:
-		r.warn(r.n.get("insecure").at, "remove insecure", "insecure has no effect with an https URL")
+		r.warn(r.n.Get("insecure").At, "remove insecure", "insecure has no effect with an https URL")
 	case u.Scheme == "https" || resolve.IsLoopback(u.Hostname()):
 	case insecure:
-		r.warn(n.at, "use https", "its requests, secrets included, cross the network in the clear")
+		r.warn(n.At, "use https", "its requests, secrets included, cross the network in the clear")
 	case encrypted:
-		r.fail(n.at, "use https", "its requests cross the network in the clear, and the answers could be forged")
+		r.fail(n.At, "use https", "its requests cross the network in the clear, and the answers could be forged")
 	default:
-		r.fail(n.at, "use https, or write insecure: true", "its requests, secrets included, would cross the network in the clear")
+		r.fail(n.At, "use https, or write insecure: true", "its requests, secrets included, would cross the network in the clear")
 	}
-	if u.RawQuery != "" || strings.HasSuffix(n.text, "?") {
-		r.fail(n.at, "", "url has a query: want scheme, host and path")
+	if u.RawQuery != "" || strings.HasSuffix(n.Text, "?") {
+		r.fail(n.At, "", "url has a query: want scheme, host and path")
 	}
-	return strings.TrimSuffix(n.text, "/")
+	return strings.TrimSuffix(n.Text, "/")
 }
 
 // command reads a program and its arguments.
 func (r *settingsReader) command(key string) []string {
 	var out []string
-	for i, w := range elements(r.n.get(key)) {
+	for i, w := range elements(r.n.Get(key)) {
 		if i == 0 {
-			if err := program(w.text); err != nil {
-				r.fail(w.at, "", "%s: %v", key, err)
+			if err := program(w.Text); err != nil {
+				r.fail(w.At, "", "%s: %v", key, err)
 				return nil
 			}
 		}
-		out = append(out, w.text)
+		out = append(out, w.Text)
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -14,7 +15,7 @@ import (
 // Schema is written from it.
 type shape interface {
 	// check notes what is wrong with n and marks it bad. what names n in messages.
-	check(x *examiner, n *node, what string)
+	check(x *examiner, n *syntax.Node, what string)
 }
 
 // field is one key of an object.
@@ -78,18 +79,18 @@ const (
 )
 
 // entries returns the keys of a dict that are read.
-func (r keyRule) entries(n *node) []entry {
-	if n == nil || n.kind != isMap {
+func (r keyRule) entries(n *syntax.Node) []syntax.Entry {
+	if n == nil || n.Kind != syntax.Map {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(n.keys), func(e entry) bool { return !r.reads(e.key) })
+	return slices.DeleteFunc(slices.Clone(n.Entries), func(e syntax.Entry) bool { return !r.reads(e.Key) })
 }
 
 // byName returns the entries of a dict whose keys are words.
-func byName(n *node) map[string]entry {
-	all := map[string]entry{}
+func byName(n *syntax.Node) map[string]syntax.Entry {
+	all := map[string]syntax.Entry{}
 	for _, e := range words.entries(n) {
-		all[e.key] = e
+		all[e.Key] = e
 	}
 	return all
 }
@@ -126,16 +127,16 @@ type scalar struct {
 type either []shape
 
 // accepts reports whether a shape takes a kind of value at all.
-func accepts(s shape, k shapeOf) bool {
+func accepts(s shape, k syntax.Kind) bool {
 	switch s := s.(type) {
 	case object, variants, dict:
-		return k == isMap
+		return k == syntax.Map
 	case list:
-		return k == isList || s.single && accepts(s.of, k)
+		return k == syntax.List || s.single && accepts(s.of, k)
 	case scalar:
-		return k == isScalar || s.null && k == isNull
+		return k == syntax.Scalar || s.null && k == syntax.Null
 	case inlineCheck:
-		return k == isScalar || k == isMap
+		return k == syntax.Scalar || k == syntax.Map
 	case either:
 		return slices.ContainsFunc(s, func(s shape) bool { return accepts(s, k) })
 	}
@@ -185,25 +186,25 @@ type examiner struct {
 }
 
 // refuse notes that n is wrong.
-func (x *examiner) refuse(n *node, hint, format string, args ...any) {
-	n.bad = true
-	x.fail(n.at, hint, format, args...)
+func (x *examiner) refuse(n *syntax.Node, hint, format string, args ...any) {
+	n.Bad = true
+	x.Fail(n.At, hint, format, args...)
 }
 
-func (x *examiner) wrongKind(s shape, n *node, what string) {
-	if n.bad {
+func (x *examiner) wrongKind(s shape, n *syntax.Node, what string) {
+	if n.Bad {
 		return
 	}
-	if n.kind == isNull {
+	if n.Kind == syntax.Null {
 		x.refuse(n, "remove the key or give it one; lines that belong to it must be indented more than it", "%s has no value", what)
 		return
 	}
-	x.refuse(n, cmp.Or(x.hint, kindHint(s, n)), "%s is %s: want %s", what, n.kind, wants(s))
+	x.refuse(n, cmp.Or(x.hint, kindHint(s, n)), "%s is %s: want %s", what, n.Kind, wants(s))
 }
 
-func (e either) check(x *examiner, n *node, what string) {
+func (e either) check(x *examiner, n *syntax.Node, what string) {
 	for _, s := range e {
-		if accepts(s, n.kind) {
+		if accepts(s, n.Kind) {
 			if o, isMap := s.(object); isMap && isSecret(e) {
 				x.hideUnknown(o, n)
 			}
@@ -229,30 +230,30 @@ func isSecret(s shape) bool {
 }
 
 // hide keeps every text in n out of what is shown.
-func (x *examiner) hide(n *node) {
-	x.hideSecret(n.text)
-	for _, item := range n.items {
+func (x *examiner) hide(n *syntax.Node) {
+	x.HideSecret(n.Text)
+	for _, item := range n.Items {
 		x.hide(item)
 	}
-	for _, e := range n.keys {
-		x.hide(e.value)
+	for _, e := range n.Entries {
+		x.hide(e.Value)
 	}
 }
 
 // hideUnknown keeps every text in n out of what is shown but for those under keys of o: what stands under another may be the secret itself.
-func (x *examiner) hideUnknown(o object, n *node) {
-	for _, e := range n.keys {
-		if !slices.ContainsFunc(o.fields, func(f field) bool { return f.key == e.key }) {
-			x.hide(e.value)
+func (x *examiner) hideUnknown(o object, n *syntax.Node) {
+	for _, e := range n.Entries {
+		if !slices.ContainsFunc(o.fields, func(f field) bool { return f.key == e.Key }) {
+			x.hide(e.Value)
 		}
 	}
 }
 
 // settle writes a boolean as rota compares it: True and TRUE are true in YAML as well (1.2, §10.3.2).
-func (s scalar) settle(n *node) {
-	if word := strings.ToLower(n.text); !n.quoted && word != n.text && slices.Contains(s.words, word) {
-		if _, err := parseBool(n.text); err == nil {
-			n.text = word
+func (s scalar) settle(n *syntax.Node) {
+	if word := strings.ToLower(n.Text); !n.Quoted && word != n.Text && slices.Contains(s.words, word) {
+		if _, err := parseBool(n.Text); err == nil {
+			n.Text = word
 		}
 	}
 }
@@ -263,45 +264,45 @@ var truthWords = map[string]string{
 	"no": "false", "off": "false", "n": "false", "0": "false", "f": "false", "disabled": "false",
 }
 
-func (s scalar) check(x *examiner, n *node, what string) {
-	if s.null && n.kind == isNull {
+func (s scalar) check(x *examiner, n *syntax.Node, what string) {
+	if s.null && n.Kind == syntax.Null {
 		return
 	}
-	if n.kind != isScalar {
+	if n.Kind != syntax.Scalar {
 		x.wrongKind(s, n, what)
 		return
 	}
-	if s.secret || strings.Contains(n.text, "-----BEGIN ") { // a key that stands where its path belongs
+	if s.secret || strings.Contains(n.Text, "-----BEGIN ") { // a key that stands where its path belongs
 		x.hide(n)
 	}
-	if n.bad {
+	if n.Bad {
 		return
 	}
 	s.settle(n)
-	if s.words != nil && !slices.Contains(s.words, n.text) {
-		hint := didYouMean(n.text, s.words)
+	if s.words != nil && !slices.Contains(s.words, n.Text) {
+		hint := didYouMean(n.Text, s.words)
 		if s.json == "boolean" {
 			hint = "write true or false"
-			if word := truthWords[strings.ToLower(n.text)]; word != "" {
+			if word := truthWords[strings.ToLower(n.Text)]; word != "" {
 				hint = "write " + word
 			}
 		}
-		x.refuse(n, cmp.Or(x.hint, hint), "%s %q: want %s", what, short(n.text), humanize.OneOf(s.words))
+		x.refuse(n, cmp.Or(x.hint, hint), "%s %q: want %s", what, short(n.Text), humanize.OneOf(s.words))
 		return
 	}
 	if s.parse != nil {
-		if err := s.parse(n.text); err != nil {
+		if err := s.parse(n.Text); err != nil {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
 	}
 	if s.parseCheck != nil {
-		if err := s.parseCheck(x.checks, n.text); err != nil {
+		if err := s.parseCheck(x.checks, n.Text); err != nil {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
 	}
-	if s.doubt != nil && !n.bad {
-		if warning, hint := s.doubt(n.text); warning != "" {
-			x.warn(n.at, hint, "%s: %s", what, warning)
+	if s.doubt != nil && !n.Bad {
+		if warning, hint := s.doubt(n.Text); warning != "" {
+			x.Warn(n.At, hint, "%s: %s", what, warning)
 		}
 	}
 }
@@ -309,95 +310,95 @@ func (s scalar) check(x *examiner, n *node, what string) {
 // short bounds what of a value is repeated in a message.
 func short(s string) string { return humanize.Shorten(s, 60) }
 
-func (s list) check(x *examiner, n *node, what string) {
-	if n.kind != isList {
-		if s.single && accepts(s.of, n.kind) {
+func (s list) check(x *examiner, n *syntax.Node, what string) {
+	if n.Kind != syntax.List {
+		if s.single && accepts(s.of, n.Kind) {
 			s.of.check(x, n, what)
 			return
 		}
 		x.wrongKind(s, n, what)
 		return
 	}
-	if len(n.items) < s.least {
+	if len(n.Items) < s.least {
 		x.refuse(n, "", "%s is empty: want at least %d", what, s.least)
 	}
-	if s.most > 0 && len(n.items) > s.most {
-		x.refuse(n, "", "%s has %d entries: want at most %d", what, len(n.items), s.most)
+	if s.most > 0 && len(n.Items) > s.most {
+		x.refuse(n, "", "%s has %d entries: want at most %d", what, len(n.Items), s.most)
 		return
 	}
-	for _, item := range n.items {
+	for _, item := range n.Items {
 		s.of.check(x, item, what)
 	}
 }
 
-func (s dict) check(x *examiner, n *node, what string) {
-	if n.kind != isMap {
+func (s dict) check(x *examiner, n *syntax.Node, what string) {
+	if n.Kind != syntax.Map {
 		x.wrongKind(s, n, what)
 		return
 	}
 	for _, e := range s.keys.entries(n) {
-		s.of.check(x, e.value, fmt.Sprintf("%s %q", s.what, short(e.key)))
+		s.of.check(x, e.Value, fmt.Sprintf("%s %q", s.what, short(e.Key)))
 		if s.key != nil {
-			if err := s.key(e.key); err != nil {
-				e.value.bad = true
-				x.fail(e.at, "", "%v", err)
+			if err := s.key(e.Key); err != nil {
+				e.Value.Bad = true
+				x.Fail(e.At, "", "%v", err)
 			}
 		}
 	}
 }
 
-func (s object) check(x *examiner, n *node, what string) {
-	if n.kind != isMap {
+func (s object) check(x *examiner, n *syntax.Node, what string) {
+	if n.Kind != syntax.Map {
 		x.wrongKind(s, n, what)
 		return
 	}
 	checkFields(x, n, s.fields, what)
 }
 
-func checkFields(x *examiner, n *node, fields []field, what string) {
+func checkFields(x *examiner, n *syntax.Node, fields []field, what string) {
 	var keys []string // that an unknown one may have been meant as
-	for _, e := range n.keys {
-		if ignored(e.key) {
+	for _, e := range n.Entries {
+		if ignored(e.Key) {
 			continue
 		}
-		i := slices.IndexFunc(fields, func(f field) bool { return f.key == e.key })
+		i := slices.IndexFunc(fields, func(f field) bool { return f.key == e.Key })
 		if i < 0 {
 			if keys == nil {
 				keys = missingKeys(n, fields)
 			}
-			if !x.onlyCounted() {
-				x.fail(e.at, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.key), what)
+			if !x.OnlyCounted() {
+				x.Fail(e.At, x.unknownKeyHint(e, fields, keys), "unknown key %q in %s", short(e.Key), what)
 			}
-			if j := slices.IndexFunc(fields, func(f field) bool { return f.key == closest(e.key, keys) }); j >= 0 && isSecret(fields[j].shape) {
-				x.hide(e.value)
+			if j := slices.IndexFunc(fields, func(f field) bool { return f.key == closest(e.Key, keys) }); j >= 0 && isSecret(fields[j].shape) {
+				x.hide(e.Value)
 			}
 			continue
 		}
 		f := &fields[i]
 		if f.shape == nil {
-			x.fail(e.at, f.hint, "unknown key %q in %s", e.key, what)
+			x.Fail(e.At, f.hint, "unknown key %q in %s", e.Key, what)
 			continue
 		}
-		name := e.key
+		name := e.Key
 		if what != "" && what != top && what != testsTop {
-			name = what + ": " + e.key
+			name = what + ": " + e.Key
 		}
 		if s, ok := f.shape.(scalar); ok {
-			s.settle(e.value)
+			s.settle(e.Value)
 		}
 		outer := x.hint
 		x.hint = f.hint
-		f.shape.check(x, e.value, name)
+		f.shape.check(x, e.Value, name)
 		x.hint = outer
 	}
 	for _, f := range fields {
-		if f.must && !n.has(f.key) && (f.or == "" || !n.has(f.or)) {
-			n.bad = true
+		if f.must && !n.Has(f.key) && (f.or == "" || !n.Has(f.or)) {
+			n.Bad = true
 			lack := what + " has no " + f.key
 			if f.lack != "" {
 				lack = what + ": " + f.lack
 			}
-			x.fail(n.at, "", "%s", lack)
+			x.Fail(n.At, "", "%s", lack)
 		}
 	}
 }
@@ -410,35 +411,35 @@ func (s variants) words() []string {
 	return ws
 }
 
-func (s variants) check(x *examiner, n *node, what string) {
-	if n.kind != isMap {
+func (s variants) check(x *examiner, n *syntax.Node, what string) {
+	if n.Kind != syntax.Map {
 		x.wrongKind(s, n, what)
 		return
 	}
-	tag := n.get(s.tag)
+	tag := n.Get(s.tag)
 	if tag == nil {
-		if !n.has(s.tag) {
-			n.bad = true
+		if !n.Has(s.tag) {
+			n.Bad = true
 			hint := ""
-			for _, e := range n.keys {
-				if closest(e.key, []string{s.tag}) != "" && !s.takes(e.key) {
-					hint = fmt.Sprintf("did you mean %q by %q?", s.tag, short(e.key))
+			for _, e := range n.Entries {
+				if closest(e.Key, []string{s.tag}) != "" && !s.takes(e.Key) {
+					hint = fmt.Sprintf("did you mean %q by %q?", s.tag, short(e.Key))
 				}
 			}
-			x.fail(n.at, hint, "%s has no %s: want %s", what, s.tag, humanize.OneOf(s.words()))
+			x.Fail(n.At, hint, "%s has no %s: want %s", what, s.tag, humanize.OneOf(s.words()))
 		}
 		s.known(x, n, what)
 		return
 	}
 	scalar{want: "a word", words: s.words()}.check(x, tag, what+": "+s.tag)
-	if tag.bad {
-		n.bad = true
+	if tag.Bad {
+		n.Bad = true
 		s.known(x, n, what)
 		return
 	}
-	i := slices.IndexFunc(s.of, func(v variant) bool { return v.word == tag.text })
+	i := slices.IndexFunc(s.of, func(v variant) bool { return v.word == tag.Text })
 	fields := slices.Concat([]field{{key: s.tag, shape: scalar{want: "a word"}}}, s.of[i].fields, s.common)
-	what = fmt.Sprintf("%s (%s)", what, tag.text)
+	what = fmt.Sprintf("%s (%s)", what, tag.Text)
 	checkFields(x, n, fields, what)
 }
 
@@ -450,28 +451,28 @@ func (s variants) takes(key string) bool {
 }
 
 // known judges those keys of a map without a valid tag that mean the same whatever the tag would be.
-func (s variants) known(x *examiner, n *node, what string) {
-	for _, e := range n.keys {
+func (s variants) known(x *examiner, n *syntax.Node, what string) {
+	for _, e := range n.Entries {
 		var shapes []shape
 		for _, v := range append(slices.Clone(s.of), variant{fields: s.common}) {
 			for _, f := range v.fields {
-				if f.key == e.key {
+				if f.key == e.Key {
 					shapes = append(shapes, f.shape)
 				}
 			}
 		}
 		// A key that several kinds of checks have is the same in all of them.
 		if len(shapes) == 1 || len(shapes) > 1 && s.kind == "check" {
-			shapes[0].check(x, e.value, what+": "+e.key)
+			shapes[0].check(x, e.Value, what+": "+e.Key)
 		}
 	}
 }
 
 // missingKeys returns the keys that a map could have and does not. The result is never nil.
-func missingKeys(n *node, fields []field) []string {
+func missingKeys(n *syntax.Node, fields []field) []string {
 	keys := make([]string, 0, len(fields))
 	for _, f := range fields {
-		if f.shape != nil && !n.has(f.key) {
+		if f.shape != nil && !n.Has(f.key) {
 			keys = append(keys, f.key)
 		}
 	}

@@ -6,49 +6,50 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // byClient checks the policies of a service or template that depend on the client. v has its publishers.
-func (b *serviceBuilder) byClient(v *rota.Service, n *node, what string) {
-	policy := n.get("policy")
+func (b *serviceBuilder) byClient(v *rota.Service, n *syntax.Node, what string) {
+	policy := n.Get("policy")
 	if v.Policy.Stay {
-		switch at, answer := policy.get("stay").at, v.Safety.OnAllDown; {
-		case !policy.has("place"):
-			b.fail(at, "add place: nearest", "%s: stay needs place", what)
+		switch at, answer := policy.Get("stay").At, v.Safety.OnAllDown; {
+		case !policy.Has("place"):
+			b.Fail(at, "add place: nearest", "%s: stay needs place", what)
 		case answer == rota.OnAllDownNone || answer == rota.OnAllDownFallback:
-			b.fail(at, "write safety: {on_all_down: keep} here, or remove stay",
+			b.Fail(at, "write safety: {on_all_down: keep} here, or remove stay",
 				"%s: stay cannot be combined with on_all_down: %s: resolvers could keep the answer of one failed site for all clients", what, answer)
 		}
 	}
 	if v.Policy.Place != "" {
-		b.place(v, policy.get("place").at, what)
+		b.place(v, policy.Get("place").At, what)
 	}
 	if v.Policy.Pick == rota.PickSticky {
 		b.sticky(v, policy, what)
 	}
 }
 
-func (b *serviceBuilder) place(v *rota.Service, at place, what string) {
+func (b *serviceBuilder) place(v *rota.Service, at syntax.Place, what string) {
 	if len(b.sites.defined) == 0 && !b.sites.refused {
-		b.fail(at, "write sites: {NAME: {serves: [europe, default]}} at the top level", "%s: place needs sites, which says who serves which clients", what)
+		b.Fail(at, "write sites: {NAME: {serves: [europe, default]}} at the top level", "%s: place needs sites, which says who serves which clients", what)
 	}
 	if v.Policy.ExpectUp > 0 {
-		b.fail(at, "remove one of them", "%s: place cannot be combined with expect_up, which gives all clients the same endpoints", what)
+		b.Fail(at, "remove one of them", "%s: place cannot be combined with expect_up, which gives all clients the same endpoints", what)
 	}
 	if slices.Contains(v.Publish, rota.Embedded) {
 		b.wantsECS()
 		if area := b.sites.firstArea; area != nil && b.lacksGeoIP() {
-			b.fail(area.at, "write dns: {geoip: PATH} with a database in MaxMind format (.mmdb)", "sites: without dns.geoip, rota cannot know which clients are in %s", area.text)
+			b.Fail(area.At, "write dns: {geoip: PATH} with a database in MaxMind format (.mmdb)", "sites: without dns.geoip, rota cannot know which clients are in %s", area.Text)
 		}
 	}
 	for p := range b.publishers.of(v) {
 		if r := p.routing(); r != nil {
 			b.sites.routable(p.Name, r)
 		} else if p.Site == "" {
-			b.warn(at, viaCNAME+", or write site: NAME in the publisher", "%s: publisher %q cannot answer by client: all its clients get the answer for default", what, p.Name)
+			b.Warn(at, viaCNAME+", or write site: NAME in the publisher", "%s: publisher %q cannot answer by client: all its clients get the answer for default", what, p.Name)
 		}
 	}
 }
@@ -56,28 +57,28 @@ func (b *serviceBuilder) place(v *rota.Service, at place, what string) {
 // viaCNAME is the usual way to answer by client for a name in another DNS.
 const viaCNAME = "point a CNAME there to a service in a zone under dns.zones"
 
-func (b *serviceBuilder) sticky(v *rota.Service, policy *node, what string) {
+func (b *serviceBuilder) sticky(v *rota.Service, policy *syntax.Node, what string) {
 	if v.Policy.Answers > 1 {
-		b.fail(policy.get("answers").at, "remove answers", "%s: pick: sticky answers with one address of each family, not with %d", what, v.Policy.Answers)
+		b.Fail(policy.Get("answers").At, "remove answers", "%s: pick: sticky answers with one address of each family, not with %d", what, v.Policy.Answers)
 	}
 	if slices.Contains(v.Publish, rota.Embedded) {
 		b.wantsECS()
 	}
 	for p := range b.publishers.of(v) {
-		b.warn(policy.get("pick").at, viaCNAME, "%s: publisher %q cannot answer by client: pick: sticky has no effect there", what, p.Name)
+		b.Warn(policy.Get("pick").At, viaCNAME, "%s: publisher %q cannot answer by client: pick: sticky has no effect there", what, p.Name)
 	}
 }
 
 // wantsECS gives the same warning for each service, so that it is shown once.
 func (b *serviceBuilder) wantsECS() {
-	if ecs := b.dns.get("ecs"); b.dns != nil && !boolOr(ecs, false) {
-		b.warn(ecs.placeOr(b.dns.at), "write ecs: true", "dns: without ecs, place and sticky use the address of the resolver: all its users count as one client")
+	if ecs := b.dns.Get("ecs"); b.dns != nil && !boolOr(ecs, false) {
+		b.Warn(ecs.PlaceOr(b.dns.At), "write ecs: true", "dns: without ecs, place and sticky use the address of the resolver: all its users count as one client")
 	}
 }
 
 func (b *serviceBuilder) lacksGeoIP() bool {
-	old := b.dns.child("geoip")
-	return b.dns != nil && (!b.dns.has("geoip") || old != nil && len(old.keys) == 0)
+	old := b.dns.Child("geoip")
+	return b.dns != nil && (!b.dns.Has("geoip") || old != nil && len(old.Entries) == 0)
 }
 
 // maxRoutedAreas is the 100 sets that Route 53 has for one name, without the set for all other clients.
@@ -90,9 +91,9 @@ func (b *siteBuilder) routable(publisher string, r settings.Routing) {
 	}
 	routed := map[rota.Area]bool{}
 	for _, s := range b.siteMap.Sites() {
-		at := b.defined[s.Name].at
+		at := b.defined[s.Name].At
 		if lost := r.Unroutable(s); len(lost) > 0 {
-			b.warn(at, viaCNAME, "site %q: publisher %q cannot answer by %s: these clients get the answer for their country, their continent or default",
+			b.Warn(at, viaCNAME, "site %q: publisher %q cannot answer by %s: these clients get the answer for their country, their continent or default",
 				s.Name, publisher, humanize.Names(lost, maxSuggested))
 		}
 		for _, a := range s.Areas {
@@ -102,22 +103,22 @@ func (b *siteBuilder) routable(publisher string, r settings.Routing) {
 		}
 	}
 	if len(routed) > maxRoutedAreas {
-		b.fail(b.at, "use continents, and name only the countries that differ", "sites name %d regions, countries and continents, and publisher %q takes %d", len(routed), publisher, maxRoutedAreas)
+		b.Fail(b.at, "use continents, and name only the countries that differ", "sites name %d regions, countries and continents, and publisher %q takes %d", len(routed), publisher, maxRoutedAreas)
 	}
 }
 
 // endpoint checks the site of an endpoint of a service with place. n has the keys of the endpoint; if it is nil, at is where they are missing.
-func (b *siteBuilder) endpoint(n *node, at place, what string) {
-	switch site := n.get("site"); {
+func (b *siteBuilder) endpoint(n *syntax.Node, at syntax.Place, what string) {
+	switch site := n.Get("site"); {
 	case len(b.defined) == 0: // reported at place
 	case site != nil:
-		b.known(site.text, site.at, what)
+		b.known(site.Text, site.At, what)
 	case n == nil:
-		b.fail(at, "write endpoint: {site: NAME}", "%s: with place, each endpoint needs a site", what)
-	case n.kind == isScalar:
-		b.fail(n.at, "write {address: ADDRESS, site: NAME}", "%s: with place, each endpoint needs a site", what)
-	case !n.has("site"):
-		b.fail(n.at, "add site: NAME", "%s: with place, each endpoint needs a site", what)
+		b.Fail(at, "write endpoint: {site: NAME}", "%s: with place, each endpoint needs a site", what)
+	case n.Kind == syntax.Scalar:
+		b.Fail(n.At, "write {address: ADDRESS, site: NAME}", "%s: with place, each endpoint needs a site", what)
+	case !n.Has("site"):
+		b.Fail(n.At, "add site: NAME", "%s: with place, each endpoint needs a site", what)
 	}
 }
 
@@ -142,7 +143,7 @@ func (b *siteBuilder) placesOf(u siteUse) *big.Int {
 }
 
 // servesAll refuses a service that has no endpoint for some clients, in an address family that it has for others.
-func (b *siteBuilder) servesAll(v *rota.Service, at place, what string) {
+func (b *siteBuilder) servesAll(v *rota.Service, at syntax.Place, what string) {
 	if b.siteMap == nil || v.Shared { // clusters add endpoints to a shared service
 		return
 	}
@@ -175,7 +176,7 @@ func (b *siteBuilder) servesAll(v *rota.Service, at place, what string) {
 		bits := served[kind]
 		for p := range b.siteMap.Places() {
 			if bits.Bit(int(p)) == 0 {
-				if b.onlyCounted() {
+				if b.OnlyCounted() {
 					return
 				}
 				b.unserved(p, v.Policy.Stay, at, what+" has no "+kind)
@@ -185,18 +186,18 @@ func (b *siteBuilder) servesAll(v *rota.Service, at place, what string) {
 }
 
 // unserved says why the clients of a place may use none of the sites of a service.
-func (b *siteBuilder) unserved(p rota.Place, stay bool, at place, what string) {
+func (b *siteBuilder) unserved(p rota.Place, stay bool, at syntax.Place, what string) {
 	const private = "a site that serves only networks takes other clients only through next"
 	own := b.siteMap.SitesOf(p)
 	if len(own) == 0 {
-		b.fail(at, "add default to serves of a site that has one", "%s for the clients that no site serves: %s", what, private)
+		b.Fail(at, "add default to serves of a site that has one", "%s for the clients that no site serves: %s", what, private)
 		return
 	}
 	why := private
 	if stay {
 		why = "with stay, they use only their own site and its next"
 	}
-	b.fail(at, fmt.Sprintf("add one there, or add a site that has one to sites.%s.next", own[0]), "%s for the clients of %s: %s", what, strings.Join(own, " and "), why)
+	b.Fail(at, fmt.Sprintf("add one there, or add a site that has one to sites.%s.next", own[0]), "%s for the clients of %s: %s", what, strings.Join(own, " and "), why)
 }
 
 func hasPlace(v *rota.Service) bool { return v.Policy.Place != "" }
@@ -238,10 +239,10 @@ func (b *siteBuilder) unused(c *Config) {
 		}
 	}
 	if !asked {
-		b.warn(b.at, "write policy: {place: nearest} in a service", "sites has no effect: no service has place")
+		b.Warn(b.at, "write policy: {place: nearest} in a service", "sites has no effect: no service has place")
 		return
 	}
 	for _, name := range sortedKeys(idle) {
-		b.warn(b.defined[name].at, "write site: "+name+" in an endpoint, or next: with the sites for its clients", "site %q has no endpoint in any service with place", name)
+		b.Warn(b.defined[name].At, "write site: "+name+" in an endpoint, or next: with the sites for its clients", "site %q has no endpoint in any service with place", name)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -54,107 +55,107 @@ func siteName(s string) error {
 // siteBuilder reads the sites, and then tells services about them.
 type siteBuilder struct {
 	*input
-	at      place
-	defined map[string]entry     // under sites
-	refused bool                 // the key sites as a whole, so names may be missing
-	siteMap *rota.SiteMap        // nil after an error in a site
-	places  map[siteUse]*big.Int // see placesOf
+	at      syntax.Place
+	defined map[string]syntax.Entry // under sites
+	refused bool                    // the key sites as a whole, so names may be missing
+	siteMap *rota.SiteMap           // nil after an error in a site
+	places  map[siteUse]*big.Int    // see placesOf
 
-	firstArea *node // that needs a database; nil: none does
-	entries   int   // of serves so far
-	budget    int   // bytes of files left
+	firstArea *syntax.Node // that needs a database; nil: none does
+	entries   int          // of serves so far
+	budget    int          // bytes of files left
 }
 
 // readSites reads the sites into c, which has its vantages.
-func readSites(in *input, root *node, c *Config) *siteBuilder {
-	n := root.get("sites")
+func readSites(in *input, root *syntax.Node, c *Config) *siteBuilder {
+	n := root.Get("sites")
 	b := &siteBuilder{
-		input: in, at: n.placeOr(root.at), defined: byName(n), refused: n == nil && root.has("sites"), places: map[siteUse]*big.Int{}, budget: maxServedText,
+		input: in, at: n.PlaceOr(root.At), defined: byName(n), refused: n == nil && root.Has("sites"), places: map[siteUse]*big.Int{}, budget: maxServedText,
 	}
 	if len(b.defined) > maxSites {
-		b.fail(n.at, "", "sites has %d entries: want at most %d", len(b.defined), maxSites)
+		b.Fail(n.At, "", "sites has %d entries: want at most %d", len(b.defined), maxSites)
 		return b
 	}
-	before := b.errorCount()
-	publishers := b.publishers(byName(root.child("publish")))
+	before := b.ErrorCount()
+	publishers := b.publishers(byName(root.Child("publish")))
 	for _, name := range sortedKeys(b.defined) {
-		keys, s := b.defined[name].value, rota.Site{Name: name, Publishers: publishers[name]}
-		b.serves(&s, keys.get("serves"))
-		b.next(&s, keys.get("next"))
-		b.vantages(&s, keys.get("vantages"), c)
+		keys, s := b.defined[name].Value, rota.Site{Name: name, Publishers: publishers[name]}
+		b.serves(&s, keys.Get("serves"))
+		b.next(&s, keys.Get("next"))
+		b.vantages(&s, keys.Get("vantages"), c)
 		c.Spec.Sites = append(c.Spec.Sites, s)
 	}
-	if n == nil || hasFault(n) || b.errorCount() > before {
+	if n == nil || hasFault(n) || b.ErrorCount() > before {
 		return b
 	}
 	var err error
 	if b.siteMap, err = rota.NewSiteMap(c.Spec.Sites); err != nil {
-		b.fail(n.at, "let fewer sites, or combinations of sites, have serves", "sites: %v", err)
+		b.Fail(n.At, "let fewer sites, or combinations of sites, have serves", "sites: %v", err)
 	}
 	return b
 }
 
 // hasFault reports whether a value, or one inside it, was refused.
-func hasFault(n *node) bool {
-	return n.bad || slices.ContainsFunc(n.items, hasFault) || slices.ContainsFunc(n.keys, func(e entry) bool { return hasFault(e.value) })
+func hasFault(n *syntax.Node) bool {
+	return n.Bad || slices.ContainsFunc(n.Items, hasFault) || slices.ContainsFunc(n.Entries, func(e syntax.Entry) bool { return hasFault(e.Value) })
 }
 
 // known reports whether a site is defined, and refuses its name if not.
-func (b *siteBuilder) known(name string, at place, what string) bool {
+func (b *siteBuilder) known(name string, at syntax.Place, what string) bool {
 	_, ok := b.defined[name]
-	if !ok && !b.refused && !b.onlyCounted() {
+	if !ok && !b.refused && !b.OnlyCounted() {
 		names := sortedKeys(b.defined)
 		hint := "add it to sites"
 		if len(names) > 0 {
 			hint = cmp.Or(didYouMean(name, names), hint+", which has "+humanize.Names(names, maxSuggested))
 		}
-		b.fail(at, hint, "%s: unknown site %q", what, short(name))
+		b.Fail(at, hint, "%s: unknown site %q", what, short(name))
 	}
 	return ok
 }
 
 // publishers returns the names of the publishers of each site.
-func (b *siteBuilder) publishers(defined map[string]entry) map[string][]string {
+func (b *siteBuilder) publishers(defined map[string]syntax.Entry) map[string][]string {
 	bySite := map[string][]string{}
 	for _, name := range sortedKeys(defined) {
-		if n := defined[name].value.get("site"); n != nil && b.known(n.text, n.at, fmt.Sprintf("publisher %q", name)) {
-			bySite[n.text] = append(bySite[n.text], name)
+		if n := defined[name].Value.Get("site"); n != nil && b.known(n.Text, n.At, fmt.Sprintf("publisher %q", name)) {
+			bySite[n.Text] = append(bySite[n.Text], name)
 		}
 	}
 	return bySite
 }
 
-func (b *siteBuilder) next(s *rota.Site, list *node) {
+func (b *siteBuilder) next(s *rota.Site, list *syntax.Node) {
 	what := fmt.Sprintf("site %q: next", s.Name)
 	for _, n := range elements(list) {
 		switch {
-		case n.text == s.Name:
-			b.fail(n.at, "remove it: its clients always try it first", "%s names the site itself", what)
-		case slices.Contains(s.Next, n.text):
-			b.fail(n.at, "remove one", "%s names %q twice", what, n.text)
-		case b.known(n.text, n.at, what):
-			s.Next = append(s.Next, n.text)
+		case n.Text == s.Name:
+			b.Fail(n.At, "remove it: its clients always try it first", "%s names the site itself", what)
+		case slices.Contains(s.Next, n.Text):
+			b.Fail(n.At, "remove one", "%s names %q twice", what, n.Text)
+		case b.known(n.Text, n.At, what):
+			s.Next = append(s.Next, n.Text)
 		}
 	}
 }
 
-func (b *siteBuilder) vantages(s *rota.Site, list *node, c *Config) {
+func (b *siteBuilder) vantages(s *rota.Site, list *syntax.Node, c *Config) {
 	named := elements(list)
 	if len(named) == 0 {
 		return
 	}
 	if len(named) == 1 && !hasFault(list) {
-		b.fail(list.at, "add a second node or agent near its clients, or remove vantages", "site %q has only one vantage, and one vantage alone never moves clients", s.Name)
+		b.Fail(list.At, "add a second node or agent near its clients, or remove vantages", "site %q has only one vantage, and one vantage alone never moves clients", s.Name)
 	}
 	voters, complete := knownVoters(c)
 	for _, n := range named {
 		switch {
-		case slices.Contains(s.Vantages, n.text):
-			b.fail(n.at, "name another one", "site %q names vantage %q twice", s.Name, short(n.text))
-		case complete && !slices.Contains(voters, n.text) && !b.onlyCounted():
-			b.fail(n.at, cmp.Or(didYouMean(n.text, voters), "add it to vantage.agents.accept"), "site %q: %q is no node or agent that votes", s.Name, short(n.text))
+		case slices.Contains(s.Vantages, n.Text):
+			b.Fail(n.At, "name another one", "site %q names vantage %q twice", s.Name, short(n.Text))
+		case complete && !slices.Contains(voters, n.Text) && !b.OnlyCounted():
+			b.Fail(n.At, cmp.Or(didYouMean(n.Text, voters), "add it to vantage.agents.accept"), "site %q: %q is no node or agent that votes", s.Name, short(n.Text))
 		}
-		s.Vantages = append(s.Vantages, n.text)
+		s.Vantages = append(s.Vantages, n.Text)
 	}
 	slices.Sort(s.Vantages)
 	if c.Spec.Quorum.Written && len(named) > 1 && isQuorum(c, s.Vantages, voters) {
@@ -162,7 +163,7 @@ func (b *siteBuilder) vantages(s *rota.Site, list *node, c *Config) {
 		if !complete {
 			unless = ", unless the cluster has enough other nodes"
 		}
-		b.warn(list.at, "remove vantage.quorum: then they decide only for the clients of this site",
+		b.Warn(list.At, "remove vantage.quorum: then they decide only for the clients of this site",
 			"site %q: its vantages alone are a quorum%s, so an endpoint that only they cannot reach can be down for all clients", s.Name, unless)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
@@ -232,7 +233,9 @@ func TestSteeringWarnings(t *testing.T) {
 type router struct{}
 
 func (router) Keys(settings.PublisherKeys) {}
-func (router) Routes() bool                { return true }
+
+func (router) Routes() bool { return true }
+
 func (router) Unroutable(s rota.Site) (lost []string) {
 	for _, n := range s.Networks {
 		lost = append(lost, n.String())
@@ -301,7 +304,7 @@ func TestReaderFollowsFileOfSite(t *testing.T) {
 	o := options(files)
 	o.perPart = 1
 	r := NewReader(path, o)
-	var last Sources
+	var last source.Files
 	for i, step := range []struct {
 		text string
 		good bool

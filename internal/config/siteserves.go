@@ -8,15 +8,16 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // serves reads the clients of a site. They are sorted, so that another order in a generated file changes nothing.
-func (b *siteBuilder) serves(s *rota.Site, list *node) {
+func (b *siteBuilder) serves(s *rota.Site, list *syntax.Node) {
 	for _, n := range elements(list) {
-		if n.kind == isScalar {
+		if n.Kind == syntax.Scalar {
 			b.serve(s, n)
-		} else if file := n.get("file"); file != nil {
+		} else if file := n.Get("file"); file != nil {
 			b.serveFile(s, file)
 		}
 	}
@@ -26,73 +27,73 @@ func (b *siteBuilder) serves(s *rota.Site, list *node) {
 }
 
 // serveFile reads a file with one entry in each line.
-func (b *siteBuilder) serveFile(s *rota.Site, file *node) {
+func (b *siteBuilder) serveFile(s *rota.Site, file *syntax.Node) {
 	if b.entries > maxServed || b.budget < 0 { // reported before
 		return
 	}
-	path := file.at.path(file.text)
-	text, _, err := b.open(path, maxServedText)
+	path := file.At.Path(file.Text)
+	text, _, err := b.Open(path, maxServedText)
 	if err != nil {
-		b.fail(file.at, "", "site %q: %s: %v", s.Name, path, err)
+		b.Fail(file.At, "", "site %q: %s: %v", s.Name, path, err)
 		return
 	}
 	if b.budget -= len(text); b.budget < 0 {
-		b.fail(file.at, "remove comments, or merge networks", "the files of all sites together are larger than %d MiB, the limit", maxServedText>>20)
+		b.Fail(file.At, "remove comments, or merge networks", "the files of all sites together are larger than %d MiB, the limit", maxServedText>>20)
 		return
 	}
-	src, ok := b.clean(path, text, len(text))
+	src, ok := b.Decode(path, text, len(text))
 	if !ok {
 		return
 	}
 	before := b.entries
-	for line := 1; line <= src.lineCount() && b.entries <= maxServed; line++ {
-		text, _, _ := strings.Cut(src.line(line), "#")
+	for line := 1; line <= src.LineCount() && b.entries <= maxServed; line++ {
+		text, _, _ := strings.Cut(src.Line(line), "#")
 		if entry := strings.TrimSpace(text); entry != "" {
 			column := utf8.RuneCountInString(text[:strings.Index(text, entry)]) + 1
-			b.serve(s, &node{kind: isScalar, text: entry, at: place{src, line, column, utf8.RuneCountInString(entry)}})
+			b.serve(s, &syntax.Node{Kind: syntax.Scalar, Text: entry, At: syntax.Place{File: src, Line: line, Column: column, Width: utf8.RuneCountInString(entry)}})
 		}
 	}
 	if b.entries == before { // a failed download leaves such a file, and all its clients would move
-		b.fail(file.at, "write one network or country in each line, or remove the file from serves", "site %q: %s has no entries", s.Name, path)
+		b.Fail(file.At, "write one network or country in each line, or remove the file from serves", "site %q: %s has no entries", s.Name, path)
 	}
 }
 
 // serve adds one network or area to a site.
-func (b *siteBuilder) serve(s *rota.Site, n *node) {
+func (b *siteBuilder) serve(s *rota.Site, n *syntax.Node) {
 	var err error
 	switch b.entries++; {
 	case b.entries == maxServed+1:
-		b.fail(n.at, "merge networks, or use countries", "all sites together serve more than %d entries, the limit", maxServed)
+		b.Fail(n.At, "merge networks, or use countries", "all sites together serve more than %d entries, the limit", maxServed)
 	case b.entries > maxServed:
-	case lookalike(n.text) != "":
-		err = fmt.Errorf("%q holds %s: write %s", short(n.text), lookalike(n.text), short(strings.Map(plain, n.text)))
-	case strings.ContainsAny(n.text, `"'`):
-		err = fmt.Errorf("%s has quotes: write it without", short(n.text))
-	case strings.ContainsAny(n.text, ",;") || meantAsNetwork(n.text) && strings.ContainsFunc(n.text, unicode.IsSpace):
-		err = fmt.Errorf("%q is not one entry: write a list as [GB, 10.0.0.0/8]; in a file, write only one entry in each line, and comments after #", short(n.text))
-	case meantAsNetwork(n.text):
+	case syntax.Lookalike(n.Text) != "":
+		err = fmt.Errorf("%q holds %s: write %s", short(n.Text), syntax.Lookalike(n.Text), short(strings.Map(syntax.PlainRune, n.Text)))
+	case strings.ContainsAny(n.Text, `"'`):
+		err = fmt.Errorf("%s has quotes: write it without", short(n.Text))
+	case strings.ContainsAny(n.Text, ",;") || meantAsNetwork(n.Text) && strings.ContainsFunc(n.Text, unicode.IsSpace):
+		err = fmt.Errorf("%q is not one entry: write a list as [GB, 10.0.0.0/8]; in a file, write only one entry in each line, and comments after #", short(n.Text))
+	case meantAsNetwork(n.Text):
 		var network netip.Prefix
-		if network, err = parseClientNetwork(n.text); err == nil {
+		if network, err = parseClientNetwork(n.Text); err == nil {
 			s.Networks = append(s.Networks, network)
 		}
 	default:
 		err = b.serveArea(s, n)
 	}
 	if err != nil {
-		b.fail(n.at, "", "site %q: serves: %v", s.Name, err)
+		b.Fail(n.At, "", "site %q: serves: %v", s.Name, err)
 	}
 }
 
 func meantAsNetwork(s string) bool { return strings.ContainsAny(s, ".:/") }
 
-func (b *siteBuilder) serveArea(s *rota.Site, n *node) error {
-	area, err := rota.ParseArea(strings.Clone(short(n.text)))
+func (b *siteBuilder) serveArea(s *rota.Site, n *syntax.Node) error {
+	area, err := rota.ParseArea(strings.Clone(short(n.Text)))
 	if err != nil {
 		return err
 	}
 	if continent := rota.ContinentOfCode(string(area)); continent != "" && !slices.Contains(s.Areas, area) {
 		message := fmt.Sprintf("site %q: %s is the country %s", s.Name, area, area.Describe())
-		b.note(n.at, "for the continent write "+string(continent), message)
+		b.Note(n.At, "for the continent write "+string(continent), message)
 	}
 	s.Areas = append(s.Areas, area)
 	if area != rota.AreaDefault && b.firstArea == nil {

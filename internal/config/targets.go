@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -19,9 +21,9 @@ var fileKeys = []field{
 	},
 	{
 		key: "path", doc: "Files in the form of Prometheus' file_sd; patterns as in include.", shape: list{of: required, single: true, least: 1, most: 100}, must: true,
-		bind: by(func(_ *scope, n *node, f *rota.FileSource) {
+		bind: by(func(_ *scope, n *syntax.Node, f *rota.FileSource) {
 			for _, p := range elements(n) {
-				f.Paths = append(f.Paths, p.at.pattern(p.text))
+				f.Paths = append(f.Paths, p.At.Pattern(p.Text))
 			}
 		}, func(f *rota.FileSource) any { return f.Paths }),
 	},
@@ -35,7 +37,7 @@ var fileKeys = []field{
 var srvSourceKeys = []field{
 	{
 		key: "name", doc: "Domain names with SRV records, such as web.service.consul.", shape: list{of: host, single: true, least: 1, most: maxSRV}, must: true,
-		bind: by(func(_ *scope, n *node, f *rota.FileSource) {
+		bind: by(func(_ *scope, n *syntax.Node, f *rota.FileSource) {
 			for _, name := range elements(n) {
 				f.Paths = append(f.Paths, nameOr(name, "").Short())
 			}
@@ -62,25 +64,25 @@ func targetsType(f *rota.FileSource) (string, []field) {
 var labelInBraces = regexp.MustCompile(`\{[^{}]+\}`)
 
 // targetFiles reads a block of type file or srv. It does not read the targets.
-func (b *serviceBuilder) targetFiles(n *node, name string) rota.FileSource {
+func (b *serviceBuilder) targetFiles(n *syntax.Node, name string) rota.FileSource {
 	what := fmt.Sprintf("discover %q", name)
-	f := rota.FileSource{Name: name, Service: b.base, Ports: map[rota.Kind]uint16{}, SRV: textOr(n.get("type"), "") == "srv"}
-	b.common(&f.Service, n, what, n.at)
+	f := rota.FileSource{Name: name, Service: b.base, Ports: map[rota.Kind]uint16{}, SRV: textOr(n.Get("type"), "") == "srv"}
+	b.common(&f.Service, n, what, n.At)
 	_, keys := targetsType(&f)
 	b.readMap(keys, n, &f)
 	s := b.checks.scope(n, what, rota.NameOfService)
 	s.ports = f.Ports
 	f.Endpoint.Checks = s.checks(n)
 	f.Timing = s.timing(n, "of the targets", nil)
-	service := n.get("service")
+	service := n.Get("service")
 	if service == nil {
 		return f
 	}
-	if _, err := parseHost(labelInBraces.ReplaceAllString(service.text, "x")); err != nil {
-		b.fail(service.at, "", "%s: service %q: %v", what, short(service.text), err)
+	if _, err := parseHost(labelInBraces.ReplaceAllString(service.Text, "x")); err != nil {
+		b.Fail(service.At, "", "%s: service %q: %v", what, short(service.Text), err)
 		return f
 	}
-	suffix := service.text
+	suffix := service.Text
 	if i := strings.LastIndex(suffix, "}"); i >= 0 {
 		_, suffix, _ = strings.Cut(suffix[i:], ".")
 	}
@@ -93,12 +95,12 @@ func (b *serviceBuilder) targetFiles(n *node, name string) rota.FileSource {
 
 // ReadTargets reads the files that patterns name, as those of include, sorted by path. A file that cannot be used has its Trouble. The error says which
 // patterns find no file, or could not see all; Watch takes the Sources.
-func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, error) {
+func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, source.Files, error) {
 	all := newInput(o)
 	var paths []string
 	var errs []error
 	for _, p := range patterns {
-		found, err := all.glob(p)
+		found, err := all.Glob(p)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", p, err))
 		} else if len(found) == 0 {
@@ -109,23 +111,23 @@ func ReadTargets(patterns []string, o Options) ([]rota.TargetFile, Sources, erro
 	slices.Sort(paths)
 	paths = slices.Compact(paths)
 	var out []rota.TargetFile
-	left := targetBudget{bytes: maxConfig, targets: maxTargets, labels: maxTargetLabels}
+	left := targetBudget{bytes: source.MaxSize, targets: maxTargets, labels: maxTargetLabels}
 	for i, path := range paths {
 		f := rota.TargetFile{Path: path}
-		if i >= maxInclude {
-			f.Trouble = Problem{File: path, Message: fmt.Sprintf("is not read: one block may have %d files, and has %d; put more targets into each", maxInclude, len(paths))}.Error()
+		if i >= syntax.MaxIncluded {
+			f.Trouble = syntax.Problem{File: path, Message: fmt.Sprintf("is not read: one block may have %d files, and has %d; put more targets into each", syntax.MaxIncluded, len(paths))}.Error()
 			out = append(out, f)
 			continue
 		}
-		text, _, err := all.open(path, maxConfig)
+		text, _, err := all.Open(path, source.MaxSize)
 		if err != nil {
-			f.Trouble = Problem{File: path, Message: err.Error()}.Error()
+			f.Trouble = syntax.Problem{File: path, Message: err.Error()}.Error()
 		} else {
 			f = readTargets(path, text, &left, o)
 		}
 		out = append(out, f)
 	}
-	return out, all.recorded(), errors.Join(errs...)
+	return out, all.Recorded(), errors.Join(errs...)
 }
 
 // ParseService reads the name of a service.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
 // Files are read as people save them, or the cause is named.
@@ -35,7 +37,7 @@ func TestReadTargets(t *testing.T) {
 			t.Fatal(err)
 		}
 		files, sources, err := ReadTargets([]string{filepath.Join(dir, "a.*"), filepath.Join(dir, "*")}, Options{})
-		if err != nil || len(files) != 1 || watchSeesChange(t, machine{}, sources) {
+		if err != nil || len(files) != 1 || watchSeesChange(t, source.Disk{}, sources) {
 			t.Errorf("%s: %+v, %v", c.name, files, err)
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode/utf16"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -27,46 +29,46 @@ type targetBudget struct{ bytes, targets, labels int }
 
 // readTargets reads the text of one file. Trouble has the first problem.
 func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFile {
-	refuse := func(p Problem) rota.TargetFile { return rota.TargetFile{Path: path, Trouble: p.Error()} }
+	refuse := func(p syntax.Problem) rota.TargetFile { return rota.TargetFile{Path: path, Trouble: p.Error()} }
 	if len(text) > left.bytes {
-		return refuse(Problem{File: path, Message: fmt.Sprintf("the files of one block may have %d MiB; spread them over several blocks", maxConfig>>20)})
+		return refuse(syntax.Problem{File: path, Message: fmt.Sprintf("the files of one block may have %d MiB; spread them over several blocks", source.MaxSize>>20)})
 	}
 	left.bytes -= len(text)
 	in := newInput(o)
-	var root *node
-	if file := newSource(path, PlainText(text)); !file.isEmpty() {
-		root = in.newParser(parserOptions{lenient: true}).tree(file)
+	var root *syntax.Node
+	if file := syntax.NewFile(path, PlainText(text)); !file.IsEmpty() {
+		root = in.newParser(syntax.Options{Lenient: true}).Parse(file)
 	}
 	switch {
-	case in.failed():
+	case in.Failed():
 	case root == nil:
-		f := refuse(Problem{File: path, Message: "is empty (write [] for no targets)"})
+		f := refuse(syntax.Problem{File: path, Message: "is empty (write [] for no targets)"})
 		f.Blank = !strings.EqualFold(filepath.Ext(path), ".json")
 		return f
-	case root.kind != isNull: // Go writes null for a list without elements
-		for _, g := range root.items {
+	case root.Kind != syntax.Null: // Go writes null for a list without elements
+		for _, g := range root.Items {
 			settleGroup(g)
 		}
 		targetGroups.check(&examiner{input: in, checks: newCheckFormat(o.Checks)}, root, "the file")
 	}
-	if in.failed() {
-		return refuse(in.allErrors()[0])
+	if in.Failed() {
+		return refuse(in.Errors()[0])
 	}
 	f, after := rota.TargetFile{Path: path}, *left
-	for _, g := range root.items {
-		list, labels := elements(g.get("targets")), pairs(g.get("labels"))
+	for _, g := range root.Items {
+		list, labels := elements(g.Get("targets")), pairs(g.Get("labels"))
 		if after.targets -= len(list); after.targets < 0 {
-			return refuse(g.at.problemWithoutLines(fmt.Sprintf("the files of one block may have %d targets; spread them over several blocks", maxTargets), ""))
+			return refuse(g.At.ProblemWithoutLines(fmt.Sprintf("the files of one block may have %d targets; spread them over several blocks", maxTargets), ""))
 		}
 		if len(list) > 0 && len(labels) > after.labels/len(list) {
-			return refuse(g.at.problemWithoutLines(fmt.Sprintf("the targets of one block may have %d labels together; remove some labels", maxTargetLabels), ""))
+			return refuse(g.At.ProblemWithoutLines(fmt.Sprintf("the targets of one block may have %d labels together; remove some labels", maxTargetLabels), ""))
 		}
 		after.labels -= len(list) * len(labels)
 		for key, value := range labels {
 			labels[key] = labelLine(value)
 		}
 		for _, t := range list {
-			f.Targets = append(f.Targets, rota.FileTarget{Place: t.at.String(), Address: strings.TrimSpace(t.text), Labels: labels})
+			f.Targets = append(f.Targets, rota.FileTarget{Place: t.At.String(), Address: strings.TrimSpace(t.Text), Labels: labels})
 		}
 	}
 	*left = after
@@ -95,15 +97,15 @@ func PlainText(s string) string {
 }
 
 // settleGroup reads the keys of a group as encoding/json does: in any case, the last of equal ones, and null as nothing.
-func settleGroup(g *node) {
-	last := map[string]*node{}
-	for i := range g.keys {
-		e := &g.keys[i]
-		e.key = strings.ToLower(e.key)
-		last[e.key] = e.value
+func settleGroup(g *syntax.Node) {
+	last := map[string]*syntax.Node{}
+	for i := range g.Entries {
+		e := &g.Entries[i]
+		e.Key = strings.ToLower(e.Key)
+		last[e.Key] = e.Value
 	}
-	g.keys = slices.DeleteFunc(g.keys, func(e entry) bool {
-		return last[e.key] != e.value || e.value.kind == isNull && (e.key == "targets" || e.key == "labels")
+	g.Entries = slices.DeleteFunc(g.Entries, func(e syntax.Entry) bool {
+		return last[e.Key] != e.Value || e.Value.Kind == syntax.Null && (e.Key == "targets" || e.Key == "labels")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -38,7 +39,7 @@ var filesOfPrometheus = []struct{ ext, text, want string }{
 }
 
 func readTargetText(ext, text string) rota.TargetFile {
-	return readTargets("t."+ext, text, &targetBudget{maxConfig, maxTargets, maxTargetLabels}, Options{})
+	return readTargets("t."+ext, text, &targetBudget{source.MaxSize, maxTargets, maxTargetLabels}, Options{})
 }
 
 func TestFilesThatPromtoolAccepts(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -81,36 +83,36 @@ type MaxShare struct {
 // Written is a value with its position, for errors that are found after reading.
 type Written struct {
 	Text string
-	at   place
+	at   syntax.Place
 }
 
 // Line returns the line of the value, from 1.
-func (w Written) Line() int { return w.at.line }
+func (w Written) Line() int { return w.at.Line }
 
 // Column returns the column of the value, from 1.
-func (w Written) Column() int { return w.at.column }
+func (w Written) Column() int { return w.at.Column }
 
 // Problem returns a problem that shows the value in its line.
-func (w Written) Problem(message string) Problem { return w.at.problem(message, "") }
+func (w Written) Problem(message string) syntax.Problem { return w.at.Problem(message, "") }
 
 // Unknown returns the problem that the value is none of the known ones.
-func (w Written) Unknown(what string, known []string) Problem {
+func (w Written) Unknown(what string, known []string) syntax.Problem {
 	text := strings.TrimSuffix(w.Text, ".")
 	hint := didYouMean(text, known)
 	if hint == "" && len(known) > 0 && len(known) <= maxSuggested {
 		hint = "want " + humanize.OneOf(known)
 	}
-	return w.at.problem(fmt.Sprintf("%q is no %s", short(text), what), hint)
+	return w.at.Problem(fmt.Sprintf("%q is no %s", short(text), what), hint)
 }
 
 // Path resolves a path that is relative to the file of the value.
-func (w Written) Path(path string) string { return w.at.path(path) }
+func (w Written) Path(path string) string { return w.at.Path(path) }
 
 // LoadTests reads a file with tests. The error is an *Errors.
 func LoadTests(path string) (*TestFile, error) {
-	text, _, err := machine{}.read(path, maxConfig)
+	text, _, err := source.Disk{}.Read(path, source.MaxSize)
 	if err != nil {
-		return nil, &Errors{Problems: []Problem{{File: path, Message: err.Error()}}}
+		return nil, &syntax.Errors{Problems: []syntax.Problem{{File: path, Message: err.Error()}}}
 	}
 	return ParseTests(path, []byte(text))
 }
@@ -118,65 +120,65 @@ func LoadTests(path string) (*TestFile, error) {
 // ParseTests is LoadTests for text that was read already.
 func ParseTests(name string, text []byte) (*TestFile, error) {
 	in := newInput(Options{})
-	src, ok := in.clean(name, string(text), maxConfig)
+	src, ok := in.Decode(name, string(text), source.MaxSize)
 	if !ok {
-		return nil, in.err()
+		return nil, in.Err()
 	}
-	root := in.newParser(parserOptions{mainKey: "tests"}).tree(src)
+	root := in.newParser(syntax.Options{MainKey: "tests"}).Parse(src)
 	if root == nil {
-		return nil, in.err()
+		return nil, in.Err()
 	}
-	if !root.has("tests") && slices.ContainsFunc([]string{"services", "include", "discover"}, root.has) {
-		in.problem(Problem{File: name, Message: "is a configuration, and has no tests", Hint: "write rota test --config " + name})
-		return nil, in.err()
+	if !root.Has("tests") && slices.ContainsFunc([]string{"services", "include", "discover"}, root.Has) {
+		in.Add(syntax.Problem{File: name, Message: "is a configuration, and has no tests", Hint: "write rota test --config " + name})
+		return nil, in.Err()
 	}
 	format := testsGrammar()
 	format.check(&examiner{input: in, checks: newCheckFormat(nil), format: format}, root, testsTop)
 	f := &TestFile{
-		Name: name, Config: writtenOf(root.get("config")), Start: parsedOr(root.get("start"), parseStart, time.Time{}), NodesAt: writtenOf(root.get("nodes")),
-		Nodes: readTestNodes(in.report, root.get("nodes")), Hosts: readTestHosts(in.report, root.get("hosts")), Tests: readTests(in.report, root.get("tests")),
+		Name: name, Config: writtenOf(root.Get("config")), Start: parsedOr(root.Get("start"), parseStart, time.Time{}), NodesAt: writtenOf(root.Get("nodes")),
+		Nodes: readTestNodes(in.Report, root.Get("nodes")), Hosts: readTestHosts(in.Report, root.Get("hosts")), Tests: readTests(in.Report, root.Get("tests")),
 	}
-	if err := in.err(); err != nil {
+	if err := in.Err(); err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-func writtenOf(n *node) Written {
+func writtenOf(n *syntax.Node) Written {
 	if n == nil {
 		return Written{}
 	}
-	return Written{n.text, n.at}
+	return Written{n.Text, n.At}
 }
 
 // writtenList returns the values of a list in the form that parse gives them.
-func writtenList(n *node, parse func(string) (string, error)) (out []Written) {
+func writtenList(n *syntax.Node, parse func(string) (string, error)) (out []Written) {
 	for _, e := range elements(n) {
-		out = append(out, Written{parsedOr(e, parse, ""), e.at})
+		out = append(out, Written{parsedOr(e, parse, ""), e.At})
 	}
 	return out
 }
 
-func readTestNodes(r *report, n *node) (out []TestNode) {
+func readTestNodes(r *syntax.Report, n *syntax.Node) (out []TestNode) {
 	for _, e := range anyKey.entries(n) {
-		out = append(out, TestNode{e.key, textOr(cmp.Or(e.value.get("site"), e.value), e.key), !boolOr(e.value.get("voter"), true)})
+		out = append(out, TestNode{e.Key, textOr(cmp.Or(e.Value.Get("site"), e.Value), e.Key), !boolOr(e.Value.Get("voter"), true)})
 	}
 	if n != nil && (len(out) > maxNodes || !slices.ContainsFunc(out, func(n TestNode) bool { return !n.Nonvoter })) {
-		r.fail(n.at, "", "nodes: want at least one voter, and at most %d nodes", maxNodes)
+		r.Fail(n.At, "", "nodes: want at least one voter, and at most %d nodes", maxNodes)
 	}
 	return out
 }
 
-func readTestHosts(r *report, n *node) (out []rota.ResolvedName) {
+func readTestHosts(r *syntax.Report, n *syntax.Node) (out []rota.ResolvedName) {
 	seen := map[rota.Name]bool{}
 	for _, e := range anyKey.entries(n) {
-		name, err := parseHost(e.key)
+		name, err := parseHost(e.Key)
 		if err == nil && seen[name] {
-			r.fail(e.at, "write its addresses as one list", "host %s appears twice", name.Short())
+			r.Fail(e.At, "write its addresses as one list", "host %s appears twice", name.Short())
 		}
 		seen[name] = true
 		var all []netip.Addr
-		for _, a := range elements(e.value) {
+		for _, a := range elements(e.Value) {
 			all = append(all, parsedOr(a, netip.ParseAddr, netip.Addr{}))
 		}
 		slices.SortFunc(all, netip.Addr.Compare)
@@ -186,96 +188,96 @@ func readTestHosts(r *report, n *node) (out []rota.ResolvedName) {
 	return out
 }
 
-func readTests(r *report, list *node) (out []Test) {
-	first := map[string]place{}
+func readTests(r *syntax.Report, list *syntax.Node) (out []Test) {
+	first := map[string]syntax.Place{}
 	for _, n := range elements(list) {
-		t := Test{Name: writtenOf(n.get("name")), Steps: readTestSteps(r, n.get("steps"))}
+		t := Test{Name: writtenOf(n.Get("name")), Steps: readTestSteps(r, n.Get("steps"))}
 		if at, twice := first[t.Name.Text]; twice && t.Name.Text != "" {
-			r.fail(t.Name.at, "", "test %q appears twice: first at %s", short(t.Name.Text), at.as(t.Name.at))
+			r.Fail(t.Name.at, "", "test %q appears twice: first at %s", short(t.Name.Text), at.SeenFrom(t.Name.at))
 		}
 		first[t.Name.Text] = t.Name.at
 		// After another error, the expectation may be the step that could not be read.
-		if !r.failed() && !slices.ContainsFunc(t.Steps, func(s TestStep) bool { return s.Expect != nil || s.Refused }) {
-			r.fail(t.Name.at, `add a step such as - 1m: {expect: "*", max_lost: 0%}`, "test %q expects nothing", short(t.Name.Text))
+		if !r.Failed() && !slices.ContainsFunc(t.Steps, func(s TestStep) bool { return s.Expect != nil || s.Refused }) {
+			r.Fail(t.Name.at, `add a step such as - 1m: {expect: "*", max_lost: 0%}`, "test %q expects nothing", short(t.Name.Text))
 		}
 		out = append(out, t)
 	}
 	return out
 }
 
-func readTestSteps(r *report, list *node) (out []TestStep) {
+func readTestSteps(r *syntax.Report, list *syntax.Node) (out []TestStep) {
 	var last time.Duration
 	for _, n := range elements(list) {
-		e := n.keys[0]
-		if e.value.bad {
+		e := n.Entries[0]
+		if e.Value.Bad {
 			continue
 		}
-		s := readTestStep(r, e.value)
-		if s.At, _ = parseDuration(e.key); s.At < last {
-			r.fail(e.at, "times count from the start of the test", "step %q comes after one at %s", e.key, formatDuration(last))
+		s := readTestStep(r, e.Value)
+		if s.At, _ = parseDuration(e.Key); s.At < last {
+			r.Fail(e.At, "times count from the start of the test", "step %q comes after one at %s", e.Key, formatDuration(last))
 		}
 		if s.Expect != nil && s.At+s.Expect.Within+s.Expect.For > maxTestTime {
-			r.fail(e.at, "", "step %q ends after more than %s, the limit", e.key, formatDuration(maxTestTime))
+			r.Fail(e.At, "", "step %q ends after more than %s, the limit", e.Key, formatDuration(maxTestTime))
 		}
 		out, last = append(out, s), s.At
 	}
 	return out
 }
 
-func readTestStep(r *report, n *node) TestStep {
-	if n.kind == isScalar {
+func readTestStep(r *syntax.Report, n *syntax.Node) TestStep {
+	if n.Kind == syntax.Scalar {
 		return TestStep{Action: writtenOf(n)}
 	}
-	acts := n.has("do")
+	acts := n.Has("do")
 	for _, e := range words.entries(n) {
-		if ofAction := e.key == "do" || e.key == "refused"; ofAction != acts {
-			r.fail(e.at, "write two steps with the same time", "%s: a step has either do and refused, or expect and its keys", short(e.key))
+		if ofAction := e.Key == "do" || e.Key == "refused"; ofAction != acts {
+			r.Fail(e.At, "write two steps with the same time", "%s: a step has either do and refused, or expect and its keys", short(e.Key))
 			break
 		}
 	}
 	if !acts {
 		return TestStep{Action: writtenOf(n), Expect: readExpectation(r, n)}
 	}
-	s := TestStep{Action: writtenOf(n.get("do"))}
-	text := textOr(n.get("refused"), "false")
+	s := TestStep{Action: writtenOf(n.Get("do"))}
+	text := textOr(n.Get("refused"), "false")
 	var err error
 	if s.Refused, err = parseBool(text); err != nil {
 		s.Refused, s.Refusal = true, text
 		if word := truthWords[strings.ToLower(text)]; word != "" {
-			r.fail(n.get("refused").at, "write "+word, "refused %q: want true, or a part of the message", text)
+			r.Fail(n.Get("refused").At, "write "+word, "refused %q: want true, or a part of the message", text)
 		}
 	}
 	return s
 }
 
-func readExpectation(r *report, n *node) *Expectation {
+func readExpectation(r *syntax.Report, n *syntax.Node) *Expectation {
 	x := &Expectation{
-		Names:  writtenList(n.get("expect"), parseExpected),
-		Client: writtenOf(n.get("client")), Publisher: writtenOf(n.get("publisher")), Node: writtenOf(n.get("node")),
-		From:   parsedOr(n.get("client"), parseTestClient, TestClient{}),
-		Type:   map[string]rota.Type{"A": rota.TypeA, "AAAA": rota.TypeAAAA}[textOr(n.get("type"), "")],
-		Within: durationOr(n.get("within"), 0), For: durationOr(n.get("for"), 0), Cached: boolOr(n.get("cached"), false),
-		Exact: n.has("answer"), Answer: writtenList(n.get("answer"), parseAnswerItem),
-		Includes: writtenList(n.get("includes"), parseAnswerItem), Excludes: writtenList(n.get("excludes"), parseAnswerItem),
+		Names:  writtenList(n.Get("expect"), parseExpected),
+		Client: writtenOf(n.Get("client")), Publisher: writtenOf(n.Get("publisher")), Node: writtenOf(n.Get("node")),
+		From:   parsedOr(n.Get("client"), parseTestClient, TestClient{}),
+		Type:   map[string]rota.Type{"A": rota.TypeA, "AAAA": rota.TypeAAAA}[textOr(n.Get("type"), "")],
+		Within: durationOr(n.Get("within"), 0), For: durationOr(n.Get("for"), 0), Cached: boolOr(n.Get("cached"), false),
+		Exact: n.Has("answer"), Answer: writtenList(n.Get("answer"), parseAnswerItem),
+		Includes: writtenList(n.Get("includes"), parseAnswerItem), Excludes: writtenList(n.Get("excludes"), parseAnswerItem),
 	}
-	if v := n.get("max_lost"); v != nil {
+	if v := n.Get("max_lost"); v != nil {
 		x.MaxLost = new(percentOr(v, 0))
 	}
-	if v := n.get("max_ttl"); v != nil {
+	if v := n.Get("max_ttl"); v != nil {
 		x.MaxTTL = new(ttlOr(v, 0))
 	}
-	shares := n.get("max_share")
+	shares := n.Get("max_share")
 	for _, e := range anyKey.entries(shares) {
-		item, _ := parseAnswerItem(e.key)
-		x.MaxShares = append(x.MaxShares, MaxShare{Written{item, e.at}, percentOr(e.value, 0)})
+		item, _ := parseAnswerItem(e.Key)
+		x.MaxShares = append(x.MaxShares, MaxShare{Written{item, e.At}, percentOr(e.Value, 0)})
 	}
 	switch {
-	case shares != nil && len(shares.keys) == 0:
-		r.fail(shares.at, "write max_share: {site:ams: 50%}", "max_share is empty")
+	case shares != nil && len(shares.Entries) == 0:
+		r.Fail(shares.At, "write max_share: {site:ams: 50%}", "max_share is empty")
 	case x.Node.Text != "" && cmp.Or(x.Publisher.Text, rota.Embedded) != rota.Embedded:
-		r.fail(x.Node.at, "remove node or publisher", "node asks rota's own name server, not publisher %q", short(x.Publisher.Text))
-	case !r.failed() && !slices.ContainsFunc(conditionKeys, n.has):
-		r.fail(n.at, "add "+humanize.OneOf(conditionKeys), "the step expects nothing")
+		r.Fail(x.Node.at, "remove node or publisher", "node asks rota's own name server, not publisher %q", short(x.Publisher.Text))
+	case !r.Failed() && !slices.ContainsFunc(conditionKeys, n.Has):
+		r.Fail(n.At, "add "+humanize.OneOf(conditionKeys), "the step expects nothing")
 	}
 	return x
 }

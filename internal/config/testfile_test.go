@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 const allTestKeys = `config: rota.yaml
@@ -67,7 +69,7 @@ func TestEachMistakeInATestFileIsOneError(t *testing.T) {
 		{withSteps("30d: {expect: a.b, answer: [], for: 2d}"), "more than 31d"},
 	} {
 		_, err := ParseTests("t.yaml", []byte(c[0]))
-		if all, ok := errors.AsType[*Errors](err); !ok || len(all.Problems) != 1 || !strings.Contains(all.Problems[0].Error(), c[1]) {
+		if all, ok := errors.AsType[*syntax.Errors](err); !ok || len(all.Problems) != 1 || !strings.Contains(all.Problems[0].Error(), c[1]) {
 			t.Errorf("%s\ngot %v\nwant %s", c[0], err, c[1])
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -28,8 +30,8 @@ const AllServices = "*"
 // timedStep is a step of a test: a map whose only key is a time.
 type timedStep struct{ of shape }
 
-func (s timedStep) check(x *examiner, n *node, what string) {
-	if len(n.keys) != 1 {
+func (s timedStep) check(x *examiner, n *syntax.Node, what string) {
+	if len(n.Entries) != 1 {
 		x.refuse(n, "write - 10s: down site:ams, or - 10s: {expect: …}", "a step has one key, its time")
 		return
 	}
@@ -38,7 +40,7 @@ func (s timedStep) check(x *examiner, n *node, what string) {
 
 // testsGrammar is the format of a file with tests.
 func testsGrammar() object {
-	action := scalar{want: "an action such as down site:ams", json: "string", parse: lines(maxConfig)}
+	action := scalar{want: "an action such as down site:ams", json: "string", parse: lines(source.MaxSize)}
 	step := timedStep{either{action, object{
 		name: "expectation", like: "{expect: www.example.org, answer: [192.0.2.1]}", fields: append(expectationKeys(),
 			field{key: "do", doc: "An action, such as drain site:ams or reload new.yaml.", shape: action},

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/config/tsigkey"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -19,7 +21,7 @@ var tsigKeys = []field{
 		}
 		return k.Name.String()
 	})},
-	{key: "algorithm", doc: "Default: hmac-sha256, or what the file says.", shape: word(algorithms()...), bind: byHand(func(k *Key) any {
+	{key: "algorithm", doc: "Default: hmac-sha256, or what the file says.", shape: word(tsigkey.Algorithms()...), bind: byHand(func(k *Key) any {
 		if k.Guessed.Algorithm {
 			return nil
 		}
@@ -37,27 +39,27 @@ var tsigKeys = []field{
 func isWeak(algorithm string) bool { return algorithm == "hmac-sha1" || algorithm == "hmac-md5" }
 
 // readTSIGKeys reads the TSIG keys.
-func readTSIGKeys(in *input, all *node) map[string]Key {
+func readTSIGKeys(in *input, all *syntax.Node) map[string]Key {
 	keys := map[string]Key{}
 	for _, e := range words.entries(all) {
-		n := e.value
-		if n.kind != isMap {
+		n := e.Value
+		if n.Kind != syntax.Map {
 			continue
 		}
-		file, secret := n.get("file"), n.get("secret")
+		file, secret := n.Get("file"), n.Get("secret")
 		var s Secret
 		var ok bool
 		switch {
-		case n.has("file") == n.has("secret"):
-			in.fail(e.at, "", "key %q needs either secret or file", e.key)
+		case n.Has("file") == n.Has("secret"):
+			in.Fail(e.At, "", "key %q needs either secret or file", e.Key)
 		case file != nil:
-			s, ok = in.secretFrom(file.at, "file", file.text)
+			s, ok = in.secretFrom(file.At, "file", file.Text)
 		default:
 			s, ok = in.secret(secret)
 		}
-		want := keyText{name: textOr(n.get("name"), ""), algorithm: textOr(n.get("algorithm"), "")}
-		if k, ok := buildKey(in, e.at, s, want, keyRules{fallback: e.key, whole: file != nil, weak: boolOr(n.get("allow_weak"), false), unread: !ok}); ok {
-			keys[e.key] = k
+		want := tsigkey.Key{Name: textOr(n.Get("name"), ""), Algorithm: textOr(n.Get("algorithm"), "")}
+		if k, ok := buildKey(in, e.At, s, want, keyRules{fallback: e.Key, whole: file != nil, weak: boolOr(n.Get("allow_weak"), false), unread: !ok}); ok {
+			keys[e.Key] = k
 		}
 	}
 	return keys
@@ -66,20 +68,20 @@ func readTSIGKeys(in *input, all *node) map[string]Key {
 // keyring has the TSIG keys for publishers and zones.
 type keyring struct {
 	valid   map[string]Key
-	defined *node // also those that were refused
+	defined *syntax.Node // also those that were refused
 }
 
 // named returns the key of that name under keys, or nil after a problem.
-func (keys keyring) named(r *report, at place, name string) *Key {
+func (keys keyring) named(r *syntax.Report, at syntax.Place, name string) *Key {
 	if k, ok := keys.valid[name]; ok {
 		return &k
 	}
 	var known []string
 	for _, e := range words.entries(keys.defined) {
-		if e.key == name {
+		if e.Key == name {
 			return nil // refused where it stands
 		}
-		known = append(known, e.key)
+		known = append(known, e.Key)
 	}
 	hint := didYouMean(name, known)
 	switch {
@@ -88,7 +90,7 @@ func (keys keyring) named(r *report, at place, name string) *Key {
 	case hint == "":
 		hint = "defined are: " + humanize.Names(known, maxSuggested)
 	}
-	r.fail(at, hint, "unknown key %q", short(name))
+	r.Fail(at, hint, "unknown key %q", short(name))
 	return nil
 }
 
@@ -102,8 +104,8 @@ type keyRules struct {
 
 // buildKey makes a TSIG key of a secret's text, which may be base64 or a whole key, and of what the configuration says beside it. It
 // returns false after a problem, and has noted all there are.
-func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, bool) {
-	var k keyText
+func buildKey(in *input, at syntax.Place, s Secret, want tsigkey.Key, r keyRules) (Key, bool) {
+	var k tsigkey.Key
 	source, where := sourceName(s), ""
 	if s.Source() != "" {
 		where = ", in " + source
@@ -111,20 +113,20 @@ func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, boo
 	unread, ok := in.o.NoSecrets || r.unread, !r.unread
 	fail := func(hint, format string, args ...any) {
 		ok = false
-		in.fail(at, hint, format, args...)
+		in.Fail(at, hint, format, args...)
 	}
 	if !unread {
 		var err error
-		if k, err = pickKey(s.Reveal(), r.whole, sameName(cmp.Or(want.name, r.fallback))); err != nil {
+		if k, err = tsigkey.Parse(s.Reveal(), r.whole, sameName(cmp.Or(want.Name, r.fallback))); err != nil {
 			fail("", "%s %v", source, err)
 			unread = true
 		}
 	}
-	if want.algorithm != "" && k.algorithm != "" && want.algorithm != k.algorithm {
-		fail("", "the key in %s has the algorithm %s, but the configuration says %s", source, k.algorithm, want.algorithm)
+	if want.Algorithm != "" && k.Algorithm != "" && want.Algorithm != k.Algorithm {
+		fail("", "the key in %s has the algorithm %s, but the configuration says %s", source, k.Algorithm, want.Algorithm)
 	}
-	algorithm := cmp.Or(want.algorithm, k.algorithm, "hmac-sha256")
-	name := cmp.Or(want.name, k.name, nameOfKeyFile(s.Source()), r.fallback)
+	algorithm := cmp.Or(want.Algorithm, k.Algorithm, "hmac-sha256")
+	name := cmp.Or(want.Name, k.Name, tsigkey.NameOfFile(s.Source()), r.fallback)
 	if name == "" && unread {
 		name = "unread" // the key's own file names it
 	}
@@ -133,13 +135,13 @@ func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, boo
 		fail("write name: NAME", "key: %v", err)
 		parsed = "unnamed."
 	}
-	if k.name != "" && want.name != "" {
-		if inFile, err := parseName(k.name); err == nil && inFile != parsed {
+	if k.Name != "" && want.Name != "" {
+		if inFile, err := parseName(k.Name); err == nil && inFile != parsed {
 			fail("", "the key in %s is called %s, but the configuration calls it %s", source, inFile.Short(), parsed.Short())
 		}
 	}
 	if !unread {
-		raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(k.secret), ""))
+		raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(k.Secret), ""))
 		if err != nil || len(raw) == 0 {
 			fail("", "the secret of key %q is not base64%s", parsed.Short(), where)
 		}
@@ -148,15 +150,15 @@ func buildKey(in *input, at place, s Secret, want keyText, r keyRules) (Key, boo
 		if !r.weak {
 			fail("use hmac-sha256, or write allow_weak: true", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, where)
 		} else {
-			in.warn(at, "use hmac-sha256", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, where)
+			in.Warn(at, "use hmac-sha256", "key %q is of the weak algorithm %s%s", parsed.Short(), algorithm, where)
 		}
 	}
 	if !ok {
 		return Key{}, false
 	}
-	out := Key{Name: parsed, Algorithm: canonicalAlgorithm(algorithm), Secret: rota.NewSecret(strings.Join(strings.Fields(k.secret), ""), s.Source())}
+	out := Key{Name: parsed, Algorithm: tsigkey.CanonicalAlgorithm(algorithm), Secret: rota.NewSecret(strings.Join(strings.Fields(k.Secret), ""), s.Source())}
 	if unread {
-		out.Guessed = Guessed{Name: want.name == "", Algorithm: want.algorithm == "", AllowWeak: r.weak && want.algorithm == ""}
+		out.Guessed = Guessed{Name: want.Name == "", Algorithm: want.Algorithm == "", AllowWeak: r.weak && want.Algorithm == ""}
 		if in.o.KeyNames {
 			nameKey(in, &out, s, r)
 		}
@@ -170,22 +172,22 @@ func nameKey(in *input, k *Key, s Secret, r keyRules) {
 	if form, name, ok := strings.Cut(s.Source(), ":"); ok {
 		o := in.o
 		o.NoSecrets = false
-		c, _ := newInput(o).readSource(place{}, "secret", form, name, maxSecret)
+		c, _ := newInput(o).readSource(syntax.Place{}, "secret", form, name, maxSecret)
 		text = string(c.text)
 	}
 	wanted := r.fallback
 	if !k.Guessed.Name {
 		wanted = k.Name.String()
 	}
-	got, err := pickKey(text, r.whole, sameName(wanted))
-	if err != nil || got.secret == "" {
+	got, err := tsigkey.Parse(text, r.whole, sameName(wanted))
+	if err != nil || got.Secret == "" {
 		return
 	}
-	if name, err := parseName(cmp.Or(got.name, nameOfKeyFile(s.Source()))); err == nil && k.Guessed.Name {
+	if name, err := parseName(cmp.Or(got.Name, tsigkey.NameOfFile(s.Source()))); err == nil && k.Guessed.Name {
 		k.Name = name
 	}
-	if got.algorithm != "" && k.Guessed.Algorithm {
-		k.Algorithm = canonicalAlgorithm(got.algorithm)
+	if got.Algorithm != "" && k.Guessed.Algorithm {
+		k.Algorithm = tsigkey.CanonicalAlgorithm(got.Algorithm)
 	}
 	k.Guessed = Guessed{}
 }
@@ -209,8 +211,8 @@ func sourceName(s Secret) string {
 
 // algorithm is the short form of the key's algorithm.
 func (k Key) algorithm() string {
-	for _, short := range algorithms() {
-		if canonicalAlgorithm(short) == k.Algorithm {
+	for _, short := range tsigkey.Algorithms() {
+		if tsigkey.CanonicalAlgorithm(short) == k.Algorithm {
 			return short
 		}
 	}

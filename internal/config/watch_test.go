@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
 // shared is a tree that changes while it is watched.
@@ -19,16 +21,16 @@ type shared struct {
 	tree
 }
 
-func (s *shared) read(name string, limit int) (string, fs.FileMode, error) {
+func (s *shared) Read(name string, limit int) (string, fs.FileMode, error) {
 	s.Lock()
 	defer s.Unlock()
-	return s.tree.read(name, limit)
+	return s.tree.Read(name, limit)
 }
 
-func (s *shared) glob(pattern string) ([]string, error) {
+func (s *shared) Glob(pattern string) ([]string, error) {
 	s.Lock()
 	defer s.Unlock()
-	return s.tree.glob(pattern)
+	return s.tree.Glob(pattern)
 }
 
 func (s *shared) put(name, text string) {
@@ -44,11 +46,11 @@ func (s *shared) remove(name string) {
 }
 
 // watchSeesChange reports whether Watch finds that the files are not as they were read.
-func watchSeesChange(t *testing.T, fsys filesystem, read Sources) (changed bool) {
+func watchSeesChange(t *testing.T, fsys source.FS, read source.Files) (changed bool) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond) // two polls have to agree
 		defer cancel()
-		_ = Watch(ctx, time.Second, fsys, func() (Sources, bool) { return read, false }, func() { changed = true })
+		_ = source.Watch(ctx, time.Second, fsys, func() (source.Files, bool) { return read, false }, func() { changed = true })
 	})
 	return changed
 }
@@ -76,7 +78,7 @@ func TestWatch(t *testing.T) {
 		calls, reload := 0, true
 		done := make(chan error, 1)
 		go func() {
-			done <- Watch(ctx, time.Second, files, func() (Sources, bool) { return inForce.Sources, refused }, func() {
+			done <- source.Watch(ctx, time.Second, files, func() (source.Files, bool) { return inForce.Sources, refused }, func() {
 				calls++
 				if reload {
 					load()
@@ -132,14 +134,14 @@ type timed struct {
 	reads atomic.Int64
 }
 
-func (t *timed) version(name string) (version, error) {
-	text, _, err := t.shared.read(name, maxConfig)
-	return version{size: int64(len(text))}, err
+func (t *timed) Version(name string) (source.Version, error) {
+	text, _, err := t.shared.Read(name, source.MaxSize)
+	return source.Version{Size: int64(len(text))}, err
 }
 
-func (t *timed) read(name string, limit int) (string, fs.FileMode, error) {
+func (t *timed) Read(name string, limit int) (string, fs.FileMode, error) {
 	t.reads.Add(1)
-	return t.shared.read(name, limit)
+	return t.shared.Read(name, limit)
 }
 
 func TestWatchSeldomReadsWhatLooksUnchanged(t *testing.T) {
@@ -155,7 +157,7 @@ func TestWatchSeldomReadsWhatLooksUnchanged(t *testing.T) {
 		var changes atomic.Int64
 		files.reads.Store(0)
 		go func() {
-			_ = Watch(ctx, time.Second, files, func() (Sources, bool) { return c.Sources, false }, func() { changes.Add(1) })
+			_ = source.Watch(ctx, time.Second, files, func() (source.Files, bool) { return c.Sources, false }, func() { changes.Add(1) })
 		}()
 		step := func(wait time.Duration, wantChanges, wantReads int64) {
 			t.Helper()

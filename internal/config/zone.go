@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -42,19 +43,19 @@ const (
 // record is a static record with its place.
 type record struct {
 	rr   dns.RR
-	at   place
+	at   syntax.Place
 	data string // in canonical form
 }
 
 // zone is a Zone being made.
 type zone struct {
 	Zone
-	at      place
-	node    *node
-	nsAt    []place // of NS
+	at      syntax.Place
+	node    *syntax.Node
+	nsAt    []syntax.Place // of NS
 	records []record
-	minimum *node // as configured
-	unread  bool  // its records are beyond a limit
+	minimum *syntax.Node // as configured
+	unread  bool         // its records are beyond a limit
 
 	keyNames map[rota.Name]string // of DNS, for Effective
 }
@@ -85,7 +86,7 @@ type zoneBuilder struct {
 }
 
 // readDNS reads the name server and its zones, which crossZones adds to it.
-func readDNS(in *input, n *node, keys keyring) (*DNS, []*zone) {
+func readDNS(in *input, n *syntax.Node, keys keyring) (*DNS, []*zone) {
 	if n == nil {
 		return nil, nil
 	}
@@ -93,20 +94,20 @@ func readDNS(in *input, n *node, keys keyring) (*DNS, []*zone) {
 	b := &zoneBuilder{input: in, zoneFiles: map[string]*zoneText{}, keys: keys, dns: d}
 	b.readMap(dnsKeys, n, d)
 	var zones []*zone
-	first := map[rota.Name]place{}
-	for _, e := range domainNames.entries(n.get("zones")) {
-		if e.value.kind != isMap {
+	first := map[rota.Name]syntax.Place{}
+	for _, e := range domainNames.entries(n.Get("zones")) {
+		if e.Value.Kind != syntax.Map {
 			continue
 		}
-		name, err := parseName(e.key)
+		name, err := parseName(e.Key)
 		if err != nil {
 			continue
 		}
 		if at, twice := first[name]; twice {
-			b.fail(e.at, "", "zone %s appears twice: first at %s", name.Short(), at.as(e.at))
+			b.Fail(e.At, "", "zone %s appears twice: first at %s", name.Short(), at.SeenFrom(e.At))
 			continue
 		}
-		first[name] = e.at
+		first[name] = e.At
 		zones = append(zones, b.zone(name, e))
 	}
 	slices.SortFunc(zones, func(a, z *zone) int { return cmp.Compare(a.Name, z.Name) })
@@ -115,36 +116,36 @@ func readDNS(in *input, n *node, keys keyring) (*DNS, []*zone) {
 }
 
 // dnsListen reads where the name server listens.
-func dnsListen(r *report, n *node) []string {
+func dnsListen(r *syntax.Report, n *syntax.Node) []string {
 	var out []string
 	seen := map[string]bool{}
 	for _, e := range elements(n) {
-		at, _ := parseListen(e.text)
+		at, _ := parseListen(e.Text)
 		if port, local := strings.CutPrefix(at, "localhost:"); local {
 			at = "127.0.0.1:" + port
 		}
 		if seen[at] && !strings.HasSuffix(at, ":0") {
-			r.fail(e.at, "", "dns: listen %s appears twice", at)
+			r.Fail(e.At, "", "dns: listen %s appears twice", at)
 		}
 		seen[at] = true
 		out = append(out, at)
 	}
 	for _, e := range elements(n) {
-		at, _ := parseListen(e.text)
+		at, _ := parseListen(e.Text)
 		if host, port, _ := splitHostPort(at); port != "0" && seen[":"+port] && host != "" {
-			r.fail(e.at, "", "dns: listen %s is among the addresses of :%s, which are all: leave one of them out", at, port)
+			r.Fail(e.At, "", "dns: listen %s is among the addresses of :%s, which are all: leave one of them out", at, port)
 		}
 	}
 	return out
 }
 
-func (b *zoneBuilder) zone(name rota.Name, e entry) *zone {
-	n := e.value
-	z := &zone{Zone: Zone{Name: name, TTL: defaultZoneTTL, Minimum: defaultMinimum}, at: e.at, node: n}
+func (b *zoneBuilder) zone(name rota.Name, e syntax.Entry) *zone {
+	n := e.Value
+	z := &zone{Zone: Zone{Name: name, TTL: defaultZoneTTL, Minimum: defaultMinimum}, at: e.At, node: n}
 	b.readMap(zoneKeys, n, z)
-	z.Update, z.Transfer = b.update(z, n.get("update")), b.transfer(z, n.get("transfer"))
-	z.DNSSEC = b.dnssec(z, n.get("dnssec"))
-	if records := n.get("records"); records != nil {
+	z.Update, z.Transfer = b.update(z, n.Get("update")), b.transfer(z, n.Get("transfer"))
+	z.DNSSEC = b.dnssec(z, n.Get("dnssec"))
+	if records := n.Get("records"); records != nil {
 		b.staticRecords(z, records)
 	}
 	b.apex(z, n)
@@ -164,8 +165,8 @@ func (b *zoneBuilder) zone(name rota.Name, e entry) *zone {
 		z.Expire = cmp.Or(z.Expire, signedExpire)
 	}
 	z.Refresh, z.Retry, z.Expire = cmp.Or(z.Refresh, defaultRefresh), cmp.Or(z.Retry, defaultRetry), cmp.Or(z.Expire, defaultExpire)
-	z.minimum = n.get("soa").get("minimum")
-	b.readMap(soaKeys, n.get("soa"), &z.Zone)
+	z.minimum = n.Get("soa").Get("minimum")
+	b.readMap(soaKeys, n.Get("soa"), &z.Zone)
 	maps.DeleteFunc(z.ApexTTLs, func(_ rota.Type, ttl uint32) bool { return ttl == cmp.Or(z.TTL, defaultZoneTTL) })
 	if len(z.ApexTTLs) == 0 {
 		z.ApexTTLs = nil
@@ -175,15 +176,15 @@ func (b *zoneBuilder) zone(name rota.Name, e entry) *zone {
 }
 
 // nameServers reads the names of a zone's name servers.
-func nameServers(r *report, n *node, z *zone) {
+func nameServers(r *syntax.Report, n *syntax.Node, z *zone) {
 	for _, s := range elements(n) {
 		ns := nameOr(s, "")
 		if slices.Contains(z.NS, ns) {
-			r.fail(s.at, "", "zone %s: ns %s appears twice", z.Name.Short(), ns.Short())
+			r.Fail(s.At, "", "zone %s: ns %s appears twice", z.Name.Short(), ns.Short())
 			continue
 		}
-		z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, s.at)
-		warnOfTarget(r, s.at, "zone "+z.Name.Short()+": ns", ns, "")
+		z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, s.At)
+		warnOfTarget(r, s.At, "zone "+z.Name.Short()+": ns", ns, "")
 	}
 }
 
@@ -277,7 +278,7 @@ func (d *DNS) Fingerprint() string {
 }
 
 // apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
-func (b *zoneBuilder) apex(z *zone, n *node) {
+func (b *zoneBuilder) apex(z *zone, n *syntax.Node) {
 	haveSOA, haveNS := false, len(z.NS) > 0
 	z.ApexTTLs = map[rota.Type]uint32{}
 	z.records = slices.DeleteFunc(z.records, func(r record) bool {
@@ -287,24 +288,24 @@ func (b *zoneBuilder) apex(z *zone, n *node) {
 		switch rr := r.rr.(type) {
 		case *dns.SOA:
 			switch {
-			case n.has("soa"):
-				b.fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
+			case n.Has("soa"):
+				b.Fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
 			case haveSOA:
-				b.fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
+				b.Fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
 			default:
 				haveSOA = true
 				z.MName, _ = parseName(rr.Ns)
 				z.RName, _ = parseName(rr.Mbox)
 				z.Serial, z.Refresh, z.Retry, z.Expire = rr.Serial, rr.Refresh, rr.Retry, rr.Expire
 				z.Minimum, z.ApexTTLs[rota.TypeSOA] = rr.Minttl, rr.Hdr.Ttl
-				if !n.has("ttl") {
+				if !n.Has("ttl") {
 					z.TTL = rr.Hdr.Ttl
 				}
 			}
 			return true
 		case *dns.NS:
 			if haveNS {
-				b.fail(r.at, "", "zone %s: NS of the zone itself is both in the records and under ns", z.Name.Short())
+				b.Fail(r.at, "", "zone %s: NS of the zone itself is both in the records and under ns", z.Name.Short())
 				return true
 			}
 			if ns, err := parseName(rr.Ns); err == nil && !slices.Contains(z.NS, ns) {
@@ -312,51 +313,51 @@ func (b *zoneBuilder) apex(z *zone, n *node) {
 			}
 			ttl := rr.Hdr.Ttl
 			if before, ok := z.ApexTTLs[rota.TypeNS]; ok {
-				ttl = commonTTL(b.report, z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
+				ttl = commonTTL(b.Report, z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
 			}
 			z.ApexTTLs[rota.TypeNS] = ttl
 			return true
 		}
 		return false
 	})
-	if len(z.NS) == 0 && !n.has("ns") && !z.unread {
-		b.fail(z.at, "write ns: [NAME]", "zone %s has no name servers", z.Name.Short())
+	if len(z.NS) == 0 && !n.Has("ns") && !z.unread {
+		b.Fail(z.at, "write ns: [NAME]", "zone %s has no name servers", z.Name.Short())
 	}
 }
 
 // staticRecords reads the records of a zone: text in the configuration, or a zone file.
-func (b *zoneBuilder) staticRecords(z *zone, n *node) {
-	if n.kind == isScalar {
+func (b *zoneBuilder) staticRecords(z *zone, n *syntax.Node) {
+	if n.Kind == syntax.Scalar {
 		// The text of a block starts on the line below its key; how far it is indented, the first line with text tells.
-		at := func(int) place { return n.at }
-		if n.block {
-			at = func(line int) place {
-				p := place{src: n.at.src, line: n.at.line + line}
-				s := p.src.line(p.line)
+		at := func(int) syntax.Place { return n.At }
+		if n.Block {
+			at = func(line int) syntax.Place {
+				p := syntax.Place{File: n.At.File, Line: n.At.Line + line}
+				s := p.File.Line(p.Line)
 				t := strings.TrimLeft(s, " \t")
-				p.column, p.width = len(s)-len(t)+1, max(1, len([]rune(strings.TrimRight(t, " \t"))))
+				p.Column, p.Width = len(s)-len(t)+1, max(1, len([]rune(strings.TrimRight(t, " \t"))))
 				return p
 			}
 		}
-		b.readZone(z, newZoneText(n.text, at), n.at)
+		b.readZone(z, newZoneText(n.Text, at), n.At)
 		return
 	}
-	f := n.get("file")
+	f := n.Get("file")
 	if f == nil {
 		return
 	}
-	path := f.at.path(f.text)
+	path := f.At.Path(f.Text)
 	text, err := b.zoneFile(path)
 	if err != nil {
-		b.fail(f.at, "", "zone file %s: %v", path, err)
+		b.Fail(f.At, "", "zone file %s: %v", path, err)
 		return
 	}
 	switch {
 	case text == nil:
-	case strings.TrimSpace(text.at(1).src.text) == "": // as a failed export leaves it
-		b.fail(f.at, "put its records back, or remove records from the zone", "zone file %s is empty", path)
+	case strings.TrimSpace(text.at(1).File.Text) == "": // as a failed export leaves it
+		b.Fail(f.At, "put its records back, or remove records from the zone", "zone file %s is empty", path)
 	default:
-		b.readZone(z, text, f.at)
+		b.readZone(z, text, f.At)
 	}
 }
 
@@ -365,14 +366,14 @@ func (b *zoneBuilder) zoneFile(path string) (*zoneText, error) {
 	if text, read := b.zoneFiles[path]; read {
 		return text, nil
 	}
-	raw, _, err := b.open(path, maxZone)
+	raw, _, err := b.Open(path, maxZone)
 	if err != nil {
 		return nil, err
 	}
-	src, ok := b.clean(path, zoneBytes(raw), maxZone)
+	src, ok := b.Decode(path, zoneBytes(raw), maxZone)
 	var text *zoneText
 	if ok {
-		text = newZoneText(src.text, src.lineAt)
+		text = newZoneText(src.Text, src.LineAt)
 	}
 	b.zoneFiles[path] = text
 	return text, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -146,7 +147,7 @@ func TestStaticRecordsThatAreOdd(t *testing.T) {
 		"m MX 10 mail.example.org":                            "has the name of the zone twice",
 	} {
 		c := parse(t, zoneOf(in))
-		got := said(slices.DeleteFunc(c.Warnings, func(p Problem) bool { return strings.Contains(p.Message, "has no check") }))
+		got := said(slices.DeleteFunc(c.Warnings, func(p syntax.Problem) bool { return strings.Contains(p.Message, "has no check") }))
 		if want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", in, got, want)
 		}
@@ -200,7 +201,7 @@ func TestRecordsNeverAnswered(t *testing.T) {
 		"cut NS ns.example.net.\ncut MX 1 y":  "zone example.org: cut.example.org is delegated to other name servers, so its MX is never answered",
 	} {
 		c := parse(t, zoneOf(in))
-		if !slices.ContainsFunc(c.Warnings, func(p Problem) bool { return p.Message == want && p.Line == 7 }) {
+		if !slices.ContainsFunc(c.Warnings, func(p syntax.Problem) bool { return p.Message == want && p.Line == 7 }) {
 			t.Errorf("%q: %v", in, c.Warnings)
 		}
 	}

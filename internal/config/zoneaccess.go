@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -101,11 +102,11 @@ func typeWords(types []rota.Type) (out []string) {
 }
 
 // tsigKey gives a key to the name server, and returns the name that it has in messages.
-func (b *zoneBuilder) tsigKey(n *node) rota.Name {
+func (b *zoneBuilder) tsigKey(n *syntax.Node) rota.Name {
 	if n == nil {
 		return ""
 	}
-	k := b.keys.named(b.report, n.at, n.text)
+	k := b.keys.named(b.Report, n.At, n.Text)
 	if k == nil {
 		return ""
 	}
@@ -113,50 +114,50 @@ func (b *zoneBuilder) tsigKey(n *node) rota.Name {
 		b.dns.KeyNames = map[rota.Name]string{}
 	}
 	if first, used := b.dns.KeyNames[k.Name]; !used {
-		b.dns.KeyNames[k.Name], b.dns.Keys = n.text, append(b.dns.Keys, *k)
-	} else if first != n.text {
-		b.fail(n.at, "use one of them, or make a key with another name", "keys %q and %q have the same name in messages: %s", first, n.text, k.Name.Short())
+		b.dns.KeyNames[k.Name], b.dns.Keys = n.Text, append(b.dns.Keys, *k)
+	} else if first != n.Text {
+		b.Fail(n.At, "use one of them, or make a key with another name", "keys %q and %q have the same name in messages: %s", first, n.Text, k.Name.Short())
 	}
 	return k.Name
 }
 
-func (b *zoneBuilder) transfer(z *zone, n *node) *Transfer {
-	if !turnsOn(b.report, n, "transfer", transferExample) {
+func (b *zoneBuilder) transfer(z *zone, n *syntax.Node) *Transfer {
+	if !turnsOn(b.Report, n, "transfer", transferExample) {
 		return nil
 	}
-	t := &Transfer{Key: b.tsigKey(n.get("key")), Allow: networksOf(n.get("allow"))}
-	for _, e := range elements(n.get("notify")) {
-		if to, _ := parseSecondary(e.text); !slices.Contains(t.Notify, to) {
+	t := &Transfer{Key: b.tsigKey(n.Get("key")), Allow: networksOf(n.Get("allow"))}
+	for _, e := range elements(n.Get("notify")) {
+		if to, _ := parseSecondary(e.Text); !slices.Contains(t.Notify, to) {
 			t.Notify = append(t.Notify, to)
 		}
 	}
-	if !n.has("key") {
-		b.fail(n.at, "make one with `tsig-keygen xfr`, add it to keys, and write key: xfr", "zone %s: transfer has no key", z.Name.Short())
+	if !n.Has("key") {
+		b.Fail(n.At, "make one with `tsig-keygen xfr`, add it to keys, and write key: xfr", "zone %s: transfer has no key", z.Name.Short())
 	}
 	empty := func(key string) bool {
-		v := n.get(key)
-		return !n.has(key) || v != nil && v.kind == isList && len(v.items) == 0
+		v := n.Get(key)
+		return !n.Has(key) || v != nil && v.Kind == syntax.List && len(v.Items) == 0
 	}
 	if empty("notify") && empty("allow") {
-		b.fail(n.at, "write notify: [ADDRESS]", "zone %s: transfer names no secondary", z.Name.Short())
+		b.Fail(n.At, "write notify: [ADDRESS]", "zone %s: transfer names no secondary", z.Name.Short())
 	}
 	return t
 }
 
-func (b *zoneBuilder) update(z *zone, n *node) (rules []rota.UpdateRule) {
-	for _, e := range append([]*node{n}, elements(n.get("allow"))...) { // the block itself is a rule with the defaults
-		if e.get("key") == nil {
+func (b *zoneBuilder) update(z *zone, n *syntax.Node) (rules []rota.UpdateRule) {
+	for _, e := range append([]*syntax.Node{n}, elements(n.Get("allow"))...) { // the block itself is a rule with the defaults
+		if e.Get("key") == nil {
 			continue
 		}
-		r := rota.UpdateRule{Key: b.tsigKey(e.get("key"))}
-		for _, name := range elements(e.get("names")) {
-			pattern, _ := parseUpdateNames(name.text)
+		r := rota.UpdateRule{Key: b.tsigKey(e.Get("key"))}
+		for _, name := range elements(e.Get("names")) {
+			pattern, _ := parseUpdateNames(name.Text)
 			if !strings.HasSuffix(pattern, "*") && !rota.Name(pattern).In(z.Name) {
-				b.fail(name.at, "write the whole name, with the zone at its end", "zone %s: update: %s is outside the zone", z.Name.Short(), short(name.text))
+				b.Fail(name.At, "write the whole name, with the zone at its end", "zone %s: update: %s is outside the zone", z.Name.Short(), short(name.Text))
 			}
 			r.Names = append(r.Names, pattern)
 		}
-		for _, t := range elements(e.get("types")) {
+		for _, t := range elements(e.Get("types")) {
 			r.Types = append(r.Types, parsedOr(t, parseUpdateType, 0))
 		}
 		if r.Names == nil {

@@ -5,10 +5,12 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 // generate writes a record for each number of a range, as BIND does: $GENERATE FIRST-LAST[/STEP] OWNER [TTL] [CLASS] TYPE DATA.
-func (r *zoneReader) generate(words []string, at place) {
+func (r *zoneReader) generate(words []string, at syntax.Place) {
 	m := generateRange.FindStringSubmatch(words[0])
 	if m == nil || len(words) < 4 {
 		r.fail(at, "", "$GENERATE: want FIRST-LAST[/STEP] OWNER TYPE DATA")

@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -14,13 +15,13 @@ import (
 var dnsKeys = []field{
 	{
 		key: "listen", doc: "Default: \":53\".", shape: list{of: listen, single: true, least: 1},
-		bind: by(func(s *scope, n *node, d *DNS) { d.Listen = dnsListen(s.report, n) }, func(d *DNS) any { return d.Listen }),
+		bind: by(func(s *scope, n *syntax.Node, d *DNS) { d.Listen = dnsListen(s.Report, n) }, func(d *DNS) any { return d.Listen }),
 	},
 	encryptedKey("dot", "DNS over TLS.", Encrypted{Listen: []string{":853"}}, func(d *DNS) **Encrypted { return &d.DoT }),
 	encryptedKey("doh", "DNS over HTTPS.", Encrypted{Listen: []string{":443"}, Path: "/dns-query"}, func(d *DNS) **Encrypted { return &d.DoH }),
 	{
 		key: "cookies", doc: "DNS cookies (RFC 7873), which show that a client is no victim of forged queries. Default: true.", shape: boolean, zero: true,
-		bind: by(func(_ *scope, n *node, d *DNS) { d.NoCookies = n.text == "false" }, func(d *DNS) any { return !d.NoCookies }),
+		bind: by(func(_ *scope, n *syntax.Node, d *DNS) { d.NoCookies = n.Text == "false" }, func(d *DNS) any { return !d.NoCookies }),
 	},
 	{
 		key: "ecs", doc: "true: place and sticky use the client's network if the resolver sends it (EDNS Client Subnet, RFC 7871). Default: false, the resolver's address.",
@@ -33,7 +34,7 @@ var dnsKeys = []field{
 	{
 		key: "exempt_clients", doc: "Addresses and networks of proxies or NATs in front of rota: they have no rate limit, and no limit of their own on TCP connections. This machine is always exempt.",
 		shape: list{of: prefix, single: true, most: 1000},
-		bind: by(func(_ *scope, n *node, d *DNS) { d.ExemptClients = networksOf(n) }, func(d *DNS) any {
+		bind: by(func(_ *scope, n *syntax.Node, d *DNS) { d.ExemptClients = networksOf(n) }, func(d *DNS) any {
 			var networks []string
 			for _, n := range d.ExemptClients {
 				networks = append(networks, n.String())
@@ -45,9 +46,9 @@ var dnsKeys = []field{
 		key: "geoip", doc: "Database of countries or cities in MaxMind format (.mmdb), for sites that serve regions, countries or continents.",
 		// Released versions accept an empty map.
 		shape: either{pathname, object{fields: []field{{key: "city", hint: oneDatabase}, {key: "country", hint: oneDatabase}, {key: "asn", hint: "write the networks in sites.NAME.serves"}}}},
-		bind: by(func(_ *scope, n *node, d *DNS) {
-			if n.kind == isScalar {
-				d.GeoIP = n.at.path(n.text)
+		bind: by(func(_ *scope, n *syntax.Node, d *DNS) {
+			if n.Kind == syntax.Scalar {
+				d.GeoIP = n.At.Path(n.Text)
 			}
 		}, func(d *DNS) any { return d.GeoIP }),
 	},
@@ -80,7 +81,7 @@ var rateLimitKeys = []field{
 var zoneKeys = []field{
 	{
 		key: "ns", doc: "Names of the zone's name servers.", shape: list{of: host, single: true, least: 1},
-		bind: by(func(s *scope, n *node, z *zone) { nameServers(s.report, n, z) }, func(z *zone) any {
+		bind: by(func(s *scope, n *syntax.Node, z *zone) { nameServers(s.Report, n, z) }, func(z *zone) any {
 			if z.standsInRecords(dns.TypeNS) {
 				return nil // they stand in the records
 			}
@@ -103,13 +104,13 @@ var zoneKeys = []field{
 	{
 		key: "delegated", doc: "false: the zone above need not delegate it, as for a zone that is only asked for here. Default: true, and rota says when it does not.",
 		shape: boolean, zero: true,
-		bind: by(func(_ *scope, n *node, z *zone) { z.Undelegated = !boolOr(n, true) }, func(z *zone) any { return unlessTrue(!z.Undelegated) }),
+		bind: by(func(_ *scope, n *syntax.Node, z *zone) { z.Undelegated = !boolOr(n, true) }, func(z *zone) any { return unlessTrue(!z.Undelegated) }),
 	},
 	{
 		key: "parent_servers", doc: "Name servers of the parent zone, which are asked for DS records. Default: all that the machine's resolvers find.",
 		shape: list{of: server, single: true, least: 1, most: maxParentServers},
-		bind: by(func(s *scope, n *node, z *zone) {
-			z.ParentServers = serverAddresses(s.report, elements(n), "zone "+z.Name.Short()+": parent server")
+		bind: by(func(s *scope, n *syntax.Node, z *zone) {
+			z.ParentServers = serverAddresses(s.Report, elements(n), "zone "+z.Name.Short()+": parent server")
 		}, func(z *zone) any { return z.ParentServers }),
 	},
 	{
@@ -138,7 +139,7 @@ var soaKeys = []field{
 	{
 		key: "rname", doc: "Mailbox of who is responsible, as a name. Default: hostmaster under the zone.",
 		shape: scalar{want: "a mailbox", json: "string", parse: parsed(parseMailbox), doubt: relativeName},
-		bind:  by(func(_ *scope, n *node, z *Zone) { z.RName, _ = parseMailbox(n.text) }, func(z *Zone) any { return z.RName }),
+		bind:  by(func(_ *scope, n *syntax.Node, z *Zone) { z.RName, _ = parseMailbox(n.Text) }, func(z *Zone) any { return z.RName }),
 	},
 	{key: "refresh", doc: "Default: 2h; with transfer 1m.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Refresh })},
 	{key: "retry", doc: "Default: 30m; with transfer 10s.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Retry })},
@@ -149,7 +150,7 @@ var soaKeys = []field{
 	},
 	{
 		key: "ttl", doc: "Default: the zone's.", shape: ttl, zero: true,
-		bind: by(func(_ *scope, n *node, z *Zone) {
+		bind: by(func(_ *scope, n *syntax.Node, z *Zone) {
 			z.TTL = ttlOr(n, z.TTL)
 			z.ApexTTLs[rota.TypeSOA] = z.TTL
 		}, func(z *Zone) any {

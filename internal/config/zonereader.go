@@ -7,6 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -33,11 +34,11 @@ type zoneReader struct {
 type zoneText struct {
 	entries []zoneEntry
 	size    int // bytes
-	at      func(line int) place
+	at      func(line int) syntax.Place
 	counted bool // to read it once more is a repetition
 }
 
-func newZoneText(text string, at func(line int) place) *zoneText {
+func newZoneText(text string, at func(line int) syntax.Place) *zoneText {
 	return &zoneText{entries: zoneEntries(text), size: len(text), at: at}
 }
 
@@ -50,40 +51,40 @@ func (x zoneRepeats) tooMany() bool {
 
 // readZone reads the records of a zone, whose text is named at a place. It counts them first: eight short files that each include the next one ten times would
 // take hours.
-func (b *zoneBuilder) readZone(z *zone, text *zoneText, at place) {
+func (b *zoneBuilder) readZone(z *zone, text *zoneText, at syntax.Place) {
 	(&zoneReader{b: b, z: z, origin: z.Name, counting: true}).read(text, at)
 	if b.repeats.tooMany() {
 		z.unread = true
 		return
 	}
 	r := &zoneReader{b: b, z: z, origin: z.Name}
-	r.ttl = zoneDefaultTTL{value: z.TTL, said: z.node.has("ttl")}
+	r.ttl = zoneDefaultTTL{value: z.TTL, said: z.node.Has("ttl")}
 	r.read(text, at)
 	if r.wrong > maxZoneProblems {
-		b.fail(text.at(1), "", "zone %s: %d more records cannot be read", z.Name.Short(), r.wrong-maxZoneProblems)
+		b.Fail(text.at(1), "", "zone %s: %d more records cannot be read", z.Name.Short(), r.wrong-maxZoneProblems)
 	}
 }
 
-func (r *zoneReader) fail(at place, hint, format string, args ...any) {
+func (r *zoneReader) fail(at syntax.Place, hint, format string, args ...any) {
 	if r.wrong++; r.wrong <= maxZoneProblems && !r.counting {
-		r.b.fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
+		r.b.Fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
 	}
 }
 
 // repeat counts records that are not in the files as often as they are read.
-func (r *zoneReader) repeat(at place, records, bytes int64) {
+func (r *zoneReader) repeat(at syntax.Place, records, bytes int64) {
 	x := &r.b.repeats
 	if x.tooMany() {
 		return
 	}
 	if x.records, x.bytes = x.records+records, x.bytes+bytes; x.tooMany() {
-		r.b.fail(at, "generate fewer records, or use each file less often", "zone %s: $GENERATE and files that are read more than once give more than %d records or %d MiB",
+		r.b.Fail(at, "generate fewer records, or use each file less often", "zone %s: $GENERATE and files that are read more than once give more than %d records or %d MiB",
 			r.z.Name.Short(), maxRepeatedRecords, maxRepeatedText>>20)
 	}
 }
 
 // read reads a text that is named at a place.
-func (r *zoneReader) read(text *zoneText, named place) {
+func (r *zoneReader) read(text *zoneText, named syntax.Place) {
 	if r.counting && text.counted {
 		r.repeat(named, int64(len(text.entries)), int64(text.size))
 	}
@@ -106,7 +107,7 @@ func (r *zoneReader) read(text *zoneText, named place) {
 }
 
 // directive follows a line that begins with $.
-func (r *zoneReader) directive(text string, at place) {
+func (r *zoneReader) directive(text string, at syntax.Place) {
 	words := strings.Fields(inOneLine(text))
 	argument := ""
 	if len(words) > 1 {
@@ -139,13 +140,13 @@ func (r *zoneReader) directive(text string, at place) {
 }
 
 // include reads another file. Its origin and its last owner end with it (RFC 1035 §5.1).
-func (r *zoneReader) include(path string, origin []string, at place) {
+func (r *zoneReader) include(path string, origin []string, at syntax.Place) {
 	if !filepath.IsLocal(path) {
 		r.fail(at, "write a path below the folder of this file", "$INCLUDE %s: only files in the folder of the zone file are read", short(path))
 		return
 	}
-	path = at.path(path)
-	for _, before := range append([]string{at.src.name}, r.included...) {
+	path = at.Path(path)
+	for _, before := range append([]string{at.File.Name}, r.included...) {
 		if before == path {
 			r.fail(at, "", "$INCLUDE %s: the file includes itself", path)
 			return
@@ -179,7 +180,7 @@ func (r *zoneReader) include(path string, origin []string, at place) {
 }
 
 // record reads one record.
-func (r *zoneReader) record(text string, at place) {
+func (r *zoneReader) record(text string, at syntax.Place) {
 	if text[0] == ' ' || text[0] == '\t' {
 		if r.owner == "" {
 			r.fail(at, "begin it with a name, or with @ for the zone", "a record that begins with a space belongs to the one before, and there is none")
@@ -195,7 +196,7 @@ func (r *zoneReader) record(text string, at place) {
 		r.owner = string(name)
 	}
 	form := formOf(text)
-	if r.z.refusesType(r.b.report, at, dns.StringToType[form.typ]) {
+	if r.z.refusesType(r.b.Report, at, dns.StringToType[form.typ]) {
 		return
 	}
 	text, err := form.forParser(text)
@@ -214,9 +215,9 @@ func (r *zoneReader) record(text string, at place) {
 		r.fail(at, "", "%s", message)
 		return
 	}
-	r.b.warnOfLookalikes(at, text, true)
+	r.b.WarnOfLookalikes(at, text, true)
 	r.ttl.of(rr, form.hasTTL)
-	addZoneRecord(r.b.report, r.z, rr, at)
+	addZoneRecord(r.b.Report, r.z, rr, at)
 }
 
 // zoneDefaultTTL decides the TTL of records that state none.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -22,7 +23,7 @@ type staticSet struct {
 
 // zoneRules holds the static records of a zone against each other. The name server answers what passes, and judges nothing itself.
 type zoneRules struct {
-	*report
+	*syntax.Report
 	z      *zone
 	sets   map[rota.Key]*staticSet
 	byName map[rota.Name][]*staticSet
@@ -32,7 +33,7 @@ type zoneRules struct {
 
 // static turns the records of a zone into RRsets and checks them against each other.
 func (b *zoneBuilder) static(z *zone) {
-	r := &zoneRules{report: b.report, z: z, sets: map[rota.Key]*staticSet{}, byName: map[rota.Name][]*staticSet{}}
+	r := &zoneRules{Report: b.Report, z: z, sets: map[rota.Key]*staticSet{}, byName: map[rota.Name][]*staticSet{}}
 	sets := r.group()
 	for _, s := range sets {
 		r.alias(s)
@@ -61,8 +62,8 @@ func (b *zoneBuilder) static(z *zone) {
 }
 
 // fail notes an error of the zone.
-func (r *zoneRules) fail(at place, hint, format string, args ...any) {
-	r.report.fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
+func (r *zoneRules) fail(at syntax.Place, hint, format string, args ...any) {
+	r.Report.Fail(at, hint, "zone %s: %s", r.z.Name.Short(), fmt.Sprintf(format, args...))
 }
 
 // group returns the RRsets in the order of the text, each with its data sorted and without what stands twice.
@@ -85,7 +86,7 @@ func (r *zoneRules) group() []*staticSet {
 			r.moves = r.moves || k.Type == typeDNAME
 			sets = append(sets, s)
 		}
-		s.TTL = commonTTL(r.report, r.z, k, s.TTL, x)
+		s.TTL = commonTTL(r.Report, r.z, k, s.TTL, x)
 		s.records = append(s.records, x)
 	}
 	for _, s := range sets {
@@ -99,10 +100,10 @@ func (r *zoneRules) group() []*staticSet {
 }
 
 // commonTTL returns the TTL of an RRset that gets one more record.
-func commonTTL(r *report, z *zone, k rota.Key, ttl uint32, x record) uint32 {
+func commonTTL(r *syntax.Report, z *zone, k rota.Key, ttl uint32, x record) uint32 {
 	if other := x.rr.Header().Ttl; other != ttl {
 		ttl = min(ttl, other)
-		r.warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", z.Name.Short(), k, ttl)
+		r.Warn(x.at, "", "zone %s: records of %s have different TTLs; %d is used for all (RFC 2181 §5.2)", z.Name.Short(), k, ttl)
 	}
 	return ttl
 }
@@ -121,14 +122,14 @@ func (r *zoneRules) alias(s *staticSet) {
 	}
 	for _, o := range r.byName[s.Name] {
 		if o != s {
-			r.fail(o.first(), "", "%s has a CNAME (%s) and so no other data (RFC 1034 §3.6.2)", s.Name.Short(), first.as(o.first()))
+			r.fail(o.first(), "", "%s has a CNAME (%s) and so no other data (RFC 1034 §3.6.2)", s.Name.Short(), first.SeenFrom(o.first()))
 		}
 	}
 }
 
 // first is the place of the record that comes first in the text.
-func (s *staticSet) first() place {
-	return slices.MinFunc(s.records, func(a, c record) int { return cmp.Compare(a.at.line, c.at.line) }).at
+func (s *staticSet) first() syntax.Place {
+	return slices.MinFunc(s.records, func(a, c record) int { return cmp.Compare(a.at.Line, c.at.Line) }).at
 }
 
 // delegation warns of what is never answered, since the name belongs to other name servers.
@@ -144,12 +145,12 @@ func (r *zoneRules) delegation(s *staticSet) {
 		return // of a name server
 	}
 	if s.Type != rota.TypeNS && s.Type != rota.Type(dns.TypeDS) && s.Type != typeDNAME && r.delegates(s.Name) {
-		r.warn(s.first(), "remove it", "zone %s: %s is delegated to other name servers, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), dns.Type(s.Type))
+		r.Warn(s.first(), "remove it", "zone %s: %s is delegated to other name servers, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), dns.Type(s.Type))
 		return
 	}
 	for n := s.Name.Parent(); n.In(r.z.Name) && n != r.z.Name; n = n.Parent() {
 		if r.delegates(n) {
-			r.warn(s.first(), "remove it", "zone %s: %s lies in %s, which is delegated to other name servers, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), n.Short(), dns.Type(s.Type))
+			r.Warn(s.first(), "remove it", "zone %s: %s lies in %s, which is delegated to other name servers, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), n.Short(), dns.Type(s.Type))
 			return
 		}
 	}
@@ -169,7 +170,7 @@ func (r *zoneRules) redirection(s *staticSet) {
 		n = n.Parent()
 		if r.sets[rota.Key{Name: n, Type: typeDNAME}] != nil {
 			if s.Type != rota.TypeA && s.Type != rota.TypeAAAA {
-				r.warn(s.first(), "remove it", "zone %s: %s lies below the DNAME of %s, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), n.Short(), dns.Type(s.Type))
+				r.Warn(s.first(), "remove it", "zone %s: %s lies below the DNAME of %s, so its %s is never answered", r.z.Name.Short(), s.Name.Short(), n.Short(), dns.Type(s.Type))
 			}
 			return
 		}
@@ -181,13 +182,13 @@ func (r *zoneRules) delegates(n rota.Name) bool {
 }
 
 // nameServer refuses a name server that is an alias, and warns of one that cannot be found.
-func (r *zoneRules) nameServer(of, host rota.Name, at place) {
+func (r *zoneRules) nameServer(of, host rota.Name, at syntax.Place) {
 	has := func(t rota.Type) bool { return r.sets[rota.Key{Name: host, Type: t}] != nil }
 	if has(rota.TypeCNAME) {
 		r.fail(at, "name the host itself", "name server %s of %s is an alias (RFC 2181 §10.3)", host.Short(), of.Short())
 	}
 	if of != r.z.Name && host.In(of) && !has(rota.TypeA) && !has(rota.TypeAAAA) {
-		r.warn(at, "add its A or AAAA record", "zone %s: name server %s lies in %s, which is delegated to it, and has no address here: nobody can find it",
+		r.Warn(at, "add its A or AAAA record", "zone %s: name server %s lies in %s, which is delegated to it, and has no address here: nobody can find it",
 			r.z.Name.Short(), host.Short(), of.Short())
 	}
 }
@@ -201,6 +202,6 @@ func (r *zoneRules) size(s *staticSet) {
 	if octets > maxRRsetSize {
 		r.fail(s.first(), "spread them over several names", "the %s records of %s take %d octets: an answer holds %d", dns.Type(s.Type), s.Name.Short(), octets, maxRRsetSize)
 	} else if n := len(s.records); n > rota.MaxAnswer {
-		r.warn(s.first(), "spread them over several names", "zone %s: %s has %d records: %s than %d", r.z.Name.Short(), s.Key(), n, refusesMore, rota.MaxAnswer)
+		r.Warn(s.first(), "spread them over several names", "zone %s: %s has %d records: %s than %d", r.z.Name.Short(), s.Key(), n, refusesMore, rota.MaxAnswer)
 	}
 }

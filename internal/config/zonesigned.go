@@ -10,11 +10,12 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // refusesType reports an error for the records of DNSSEC that a zone's text cannot have.
-func (z *zone) refusesType(r *report, at place, t uint16) bool {
+func (z *zone) refusesType(r *syntax.Report, at syntax.Place, t uint16) bool {
 	switch t {
 	case dns.TypeDNSKEY:
 		if z.DNSSEC != nil {
@@ -24,7 +25,7 @@ func (z *zone) refusesType(r *report, at place, t uint16) bool {
 	default:
 		return false
 	}
-	r.fail(at, "use the unsigned zone file", "zone %s: %s cannot be a static record: with dnssec: true, rota signs the zone itself", z.Name.Short(), dns.Type(t))
+	r.Fail(at, "use the unsigned zone file", "zone %s: %s cannot be a static record: with dnssec: true, rota signs the zone itself", z.Name.Short(), dns.Type(t))
 	return true
 }
 
@@ -37,9 +38,9 @@ func damagedKey(rr *dns.DNSKEY) bool {
 
 // signed refuses what would make validators fail in a signed zone. byName has its static records.
 func (x *crossChecker) signed(z *zone, byName map[rota.Name][]rota.Type) {
-	n := z.node.get("dnssec")
-	if x.c.Cluster.Election == Kubernetes && !n.has("key") {
-		x.fail(n.at, "make one with `dnssec-keygen -a ECDSAP256SHA256 -f KSK "+z.Name.Short()+"`, put it into a Secret, and write dnssec: {key: {file: PATH}}",
+	n := z.node.Get("dnssec")
+	if x.c.Cluster.Election == Kubernetes && !n.Has("key") {
+		x.Fail(n.At, "make one with `dnssec-keygen -a ECDSAP256SHA256 -f KSK "+z.Name.Short()+"`, put it into a Secret, and write dnssec: {key: {file: PATH}}",
 			"zone %s: dnssec needs a key, because replicas under a Lease have no disk to keep one", z.Name.Short())
 	}
 	for _, r := range z.records {
@@ -47,15 +48,15 @@ func (x *crossChecker) signed(z *zone, byName map[rota.Name][]rota.Type) {
 		switch rr := r.rr.(type) {
 		case *dns.DS:
 			if name == z.Name || !slices.Contains(byName[name], rota.TypeNS) && !x.zones.has(name) {
-				x.fail(r.at, "a DS record belongs beside the NS records in the parent zone", "zone %s: %s has a DS record, but is not delegated here", z.Name.Short(), name.Short())
+				x.Fail(r.at, "a DS record belongs beside the NS records in the parent zone", "zone %s: %s has a DS record, but is not delegated here", z.Name.Short(), name.Short())
 			}
 		case *dns.DNSKEY:
 			if name != z.Name {
-				x.fail(r.at, "write @ as its name", "zone %s: only the zone's own name can have DNSKEY records", z.Name.Short())
+				x.Fail(r.at, "write @ as its name", "zone %s: only the zone's own name can have DNSKEY records", z.Name.Short())
 			} else if damagedKey(rr) {
-				x.fail(r.at, "copy it again from the other provider", "zone %s: this is no valid key of algorithm %d, and validators may refuse the whole zone", z.Name.Short(), rr.Algorithm)
+				x.Fail(r.at, "copy it again from the other provider", "zone %s: this is no valid key of algorithm %d, and validators may refuse the whole zone", z.Name.Short(), rr.Algorithm)
 			} else if own := z.DNSSEC.Algorithm; own != 0 && rr.Algorithm != own {
-				x.warn(r.at, "let all providers use one algorithm (RFC 8901 §4)", "zone %s: this key has algorithm %d, and rota signs with %d: some validators refuse that",
+				x.Warn(r.at, "let all providers use one algorithm (RFC 8901 §4)", "zone %s: this key has algorithm %d, and rota signs with %d: some validators refuse that",
 					z.Name.Short(), rr.Algorithm, own)
 			}
 		}
@@ -71,9 +72,9 @@ func (x *crossChecker) publishedElsewhere(z *zone, byName map[rota.Name][]rota.T
 	other := func(name string) bool {
 		return slices.ContainsFunc(x.c.Publishers, func(p Publisher) bool { return p.Name == name && !kindOfPublisher(x.kinds, p.Type).Unseen })
 	}
-	check := func(at place, what string, publish []string) {
+	check := func(at syntax.Place, what string, publish []string) {
 		if i := slices.IndexFunc(publish, other); i >= 0 {
-			x.fail(at, "make that server a secondary with transfer; or, if it signs too, add its DNSKEY records to the zone (RFC 8901)",
+			x.Fail(at, "make that server a secondary with transfer; or, if it signs too, add its DNSKEY records to the zone (RFC 8901)",
 				"%s has publisher %q, but rota signs zone %s: validating resolvers would refuse the answers of the other server", what, publish[i], z.Name.Short())
 		}
 	}
@@ -89,7 +90,7 @@ func (x *crossChecker) publishedElsewhere(z *zone, byName map[rota.Name][]rota.T
 	}
 	block := func(name string, zone rota.Name, publish []string) {
 		if zone == z.Name {
-			check(z.node.get("dnssec").at, fmt.Sprintf("discover %q", name), publish)
+			check(z.node.Get("dnssec").At, fmt.Sprintf("discover %q", name), publish)
 		}
 	}
 	for _, t := range x.c.Spec.Registers {
@@ -101,21 +102,21 @@ func (x *crossChecker) publishedElsewhere(z *zone, byName map[rota.Name][]rota.T
 	}
 	for _, k := range x.c.Kubernetes { // its names are not known here
 		if i := slices.IndexFunc(k.Service.Publish, other); i >= 0 && answeredIn(&k.Service, z.Name) {
-			x.warn(z.node.get("dnssec").at, "", "discover %q also has publisher %q: if that serves zone %s, validating resolvers refuse its answers", k.Name, k.Service.Publish[i], z.Name.Short())
+			x.Warn(z.node.Get("dnssec").At, "", "discover %q also has publisher %q: if that serves zone %s, validating resolvers refuse its answers", k.Name, k.Service.Publish[i], z.Name.Short())
 		}
 	}
 }
 
 // transferred says what secondaries cannot do with a zone.
 func (x *crossChecker) transferred(z *zone) {
-	transfer := z.node.get("transfer").at
+	transfer := z.node.Get("transfer").At
 	if expire := z.SOA().Expire; z.DNSSEC != nil && expire > signedExpire {
-		x.fail(z.node.get("soa").get("expire").placeOr(transfer), fmt.Sprintf("write at most %d, which is 7 days", signedExpire),
+		x.Fail(z.node.Get("soa").Get("expire").PlaceOr(transfer), fmt.Sprintf("write at most %d, which is 7 days", signedExpire),
 			"zone %s: its SOA has expire %d, so a secondary that cannot reach rota would give expired signatures", z.Name.Short(), expire)
 	}
-	check := func(at place, what string, v *rota.Service) {
+	check := func(at syntax.Place, what string, v *rota.Service) {
 		if lost := lostAtSecondaries(v); lost != nil {
-			x.warn(at, "move it to a zone without transfer, if it needs that",
+			x.Warn(at, "move it to a zone without transfer, if it needs that",
 				"%s: the secondaries of zone %s give all clients the same addresses, without %s", what, z.Name.Short(), strings.Join(lost, ", "))
 		}
 	}
@@ -162,7 +163,7 @@ func (x *crossChecker) packZones(zones []*zone, room int) []rota.StaticZone {
 		if out[i].Records == nil {
 			x.unpackable(z)
 		} else if out[i].Within(&room).Records == nil {
-			x.fail(z.at, "move records to a zone without dnssec and transfer",
+			x.Fail(z.at, "move records to a zone without dnssec and transfer",
 				"zone %s: the static records of all signed and transferred zones take more than %d MiB", z.Name.Short(), maxPackedZones>>20)
 		}
 	}
@@ -178,7 +179,7 @@ func (x *crossChecker) packZones(zones []*zone, room int) []rota.StaticZone {
 func (x *crossChecker) unpackable(z *zone) {
 	for _, r := range z.records {
 		if _, err := (&dns.Msg{Answer: []dns.RR{r.rr}}).Pack(); err != nil {
-			x.fail(r.at, "", "zone %s: %s: %v", z.Name.Short(), dns.Type(r.rr.Header().Rrtype), err)
+			x.Fail(r.at, "", "zone %s: %s: %v", z.Name.Short(), dns.Type(r.rr.Header().Rrtype), err)
 		}
 	}
 }

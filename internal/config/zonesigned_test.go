@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -127,15 +128,15 @@ func TestSOAAndHashFollowTheKeys(t *testing.T) {
 
 func TestSignedZonesFitIntoTheState(t *testing.T) {
 	c := parse(t, "dns: {zones: {a.test: {ns: ns.example.net}, b.test: {ns: ns.example.net, dnssec: true}}}")
-	at := place{src: newSource("", "")}
+	at := syntax.Place{File: syntax.NewFile("", "")}
 	zones, size := []*zone{{Zone: c.DNS.Zones[0]}, {Zone: c.DNS.Zones[1], at: at}}, len(c.DNS.Packed[1].Records)
 	in := newInput(Options{})
-	x := crossChecker{report: in.report}
-	if got := x.packZones(zones, size); got[0].Records != nil || got[1].Records == nil || in.failed() {
-		t.Errorf("with room for one: %v, %s", got, said(in.allErrors()))
+	x := crossChecker{Report: in.Report}
+	if got := x.packZones(zones, size); got[0].Records != nil || got[1].Records == nil || in.Failed() {
+		t.Errorf("with room for one: %v, %s", got, said(in.Errors()))
 	}
-	if x.packZones(zones, size-1); in.errorCount() != 1 {
-		t.Errorf("without room: %s", said(in.allErrors()))
+	if x.packZones(zones, size-1); in.ErrorCount() != 1 {
+		t.Errorf("without room: %s", said(in.Errors()))
 	}
 }
 

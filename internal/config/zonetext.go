@@ -9,6 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -69,32 +70,32 @@ func zoneEntries(text string) []zoneEntry {
 var parserPosition = regexp.MustCompile(` at line: \d+:\d+$`)
 
 // addZoneRecord takes one record into a zone or refuses it.
-func addZoneRecord(r *report, z *zone, rr dns.RR, at place) {
+func addZoneRecord(r *syntax.Report, z *zone, rr dns.RR, at syntax.Place) {
 	h := rr.Header()
 	name, err := parseName(h.Name)
 	switch {
 	case err != nil:
-		r.fail(at, "", "zone %s: %v", z.Name.Short(), err)
+		r.Fail(at, "", "zone %s: %v", z.Name.Short(), err)
 		return
 	case !name.In(z.Name):
-		r.fail(at, "", "zone %s: %s is outside the zone", z.Name.Short(), name.Short())
+		r.Fail(at, "", "zone %s: %s is outside the zone", z.Name.Short(), name.Short())
 		return
 	case h.Class != dns.ClassINET:
-		r.fail(at, "", "zone %s: class %s is not served", z.Name.Short(), dns.ClassToString[h.Class])
+		r.Fail(at, "", "zone %s: class %s is not served", z.Name.Short(), dns.ClassToString[h.Class])
 		return
 	case h.Ttl > maxTTL:
-		r.fail(at, "", "zone %s: TTL %d is out of range: a TTL is 0 to %d seconds", z.Name.Short(), h.Ttl, uint32(maxTTL))
+		r.Fail(at, "", "zone %s: TTL %d is out of range: a TTL is 0 to %d seconds", z.Name.Short(), h.Ttl, uint32(maxTTL))
 		return
 	}
 	switch {
 	case z.refusesType(r, at, h.Rrtype):
 		return
 	case h.Rrtype == dns.TypeSOA && name != z.Name:
-		r.fail(at, "", "zone %s: an SOA of another name, %s", z.Name.Short(), name.Short())
+		r.Fail(at, "", "zone %s: an SOA of another name, %s", z.Name.Short(), name.Short())
 		return
 	}
 	if t := h.Rrtype; t == 0 || t == dns.TypeOPT || t >= 128 && t < 256 { // RFC 6895 §3.1
-		r.fail(at, "", "zone %s: %s is no type of a record in a zone", z.Name.Short(), dns.Type(t))
+		r.Fail(at, "", "zone %s: %s is no type of a record in a zone", z.Name.Short(), dns.Type(t))
 		return
 	}
 	h.Name = string(name)
@@ -130,16 +131,16 @@ func namesIn(rr dns.RR) []*string {
 }
 
 // warnOfTarget warns of a name that nobody means: an address, or, in a zone, one that had the zone's name already and no dot at its end.
-func warnOfTarget(r *report, at place, what string, n, zone rota.Name) {
+func warnOfTarget(r *syntax.Report, at syntax.Place, what string, n, zone rota.Name) {
 	typed := n
 	if relative, in := strings.CutSuffix(string(n), "."+string(zone)); in && zone != "" && zone != "." {
 		typed = rota.Name(relative + ".")
 	}
 	switch _, err := netip.ParseAddr(strings.TrimSuffix(string(typed), ".")); {
 	case err == nil:
-		r.warn(at, "write the name of the host that has it", "%s points to %s, which is an address and no name: nobody can resolve it", what, typed.Short())
+		r.Warn(at, "write the name of the host that has it", "%s points to %s, which is an address and no name: nobody can resolve it", what, typed.Short())
 	case typed != n && typed.In(zone):
-		r.warn(at, fmt.Sprintf("write %s with its last dot", typed), "%s points to %s, which has the name of the zone twice", what, n.Short())
+		r.Warn(at, fmt.Sprintf("write %s with its last dot", typed), "%s points to %s, which has the name of the zone twice", what, n.Short())
 	}
 }
 

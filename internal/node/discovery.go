@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -286,10 +287,10 @@ func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, 
 }
 
 // awaitFiles returns when files have changed, or when ctx ends.
-func awaitFiles(ctx context.Context, sources config.Sources) {
+func awaitFiles(ctx context.Context, sources source.Files) {
 	looking, changed := context.WithCancel(ctx)
 	defer changed()
-	_ = config.Watch(looking, readFilesEvery, nil, func() (config.Sources, bool) { return sources, false }, changed) // only the error of looking
+	_ = source.Watch(looking, readFilesEvery, source.Disk{}, func() (source.Files, bool) { return sources, false }, changed) // only the error of looking
 }
 
 // fileTrouble says what is wrong with the files that the leader reads.

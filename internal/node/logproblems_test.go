@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/util/logging"
 )
@@ -24,7 +25,7 @@ func TestLogProblems(t *testing.T) {
 	}
 	_, wrong := config.Parse("rota.yaml", []byte("node: {nam: x}\nlog: {level: lout}\nkeys: {k: {secret: hush-hush-hush}}\n"), build.WithKinds(config.Options{}))
 	logProblems(log, "refused", fmt.Errorf("reload: %w", wrong), "because", "SIGHUP")
-	logProblems(log, "refused", &config.Errors{Problems: []config.Problem{{File: "a", Message: "is empty"}}, More: 3})
+	logProblems(log, "refused", &syntax.Errors{Problems: []syntax.Problem{{File: "a", Message: "is empty"}}, More: 3})
 	logProblems(log, "refused", errors.New("no quorum"), "because", "SIGHUP")
 	var got []map[string]any
 	for line := range strings.Lines(out.String()) {

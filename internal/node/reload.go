@@ -18,6 +18,8 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/notify"
@@ -88,7 +90,7 @@ func (p *Process) watchConfig(ctx context.Context, log *slog.Logger, current *cu
 	g, ctx := errgroup.WithContext(ctx)
 	if p.Load != nil {
 		g.Go(func() error {
-			return config.Watch(ctx, ReloadEvery, nil, func() (config.Sources, bool) { return current.Load().sources() }, func() {
+			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return current.Load().sources() }, func() {
 				select {
 				case edited <- struct{}{}:
 				default: // a reload is due already
@@ -141,10 +143,10 @@ func (p *Process) readAgain(old *config.Config) (*config.Config, error) {
 	return next, nil
 }
 
-// sources returns the files that config.Watch checks for changes. After a refused edit these are the files of the refused configuration, which may name a
+// sources returns the files that source.Watch checks for changes. After a refused edit these are the files of the refused configuration, which may name a
 // missing file that the configuration in force does not have.
-func (f *activeConfig) sources() (s config.Sources, refused bool) {
-	if wrong, ok := errors.AsType[*config.Errors](f.failed); ok {
+func (f *activeConfig) sources() (s source.Files, refused bool) {
+	if wrong, ok := errors.AsType[*syntax.Errors](f.failed); ok {
 		return wrong.Sources, false
 	}
 	return f.cfg.Sources, f.failed != nil
@@ -494,7 +496,7 @@ func withTLSOf(c, other config.API) config.API {
 // logProblems logs why a configuration cannot be used: a record for each problem with its place, or one record for an error of
 // another kind. Lines of the configuration are not logged.
 func logProblems(log *slog.Logger, message string, err error, args ...any) {
-	wrong, ok := errors.AsType[*config.Errors](err)
+	wrong, ok := errors.AsType[*syntax.Errors](err)
 	if !ok {
 		log.Error(message, append(args[:len(args):len(args)], "err", err)...)
 		return

@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -172,7 +173,7 @@ func TestReloadWhenMissingFileComes(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changed, done := make(chan struct{}, 100), make(chan error, 1)
 		go func() {
-			done <- config.Watch(ctx, 5*time.Millisecond, nil, now.sources, func() { changed <- struct{}{} })
+			done <- source.Watch(ctx, 5*time.Millisecond, source.Disk{}, now.sources, func() { changed <- struct{}{} })
 		}()
 		time.Sleep(100 * time.Millisecond)
 		if len(changed) > 0 {

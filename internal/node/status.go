@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/rota"
@@ -121,7 +122,7 @@ func (n *Node) FailingPublishers() []string {
 
 // firstError returns an error of a configuration on one line: the first problem, and the number of others.
 func firstError(err error) string {
-	all, ok := errors.AsType[*config.Errors](err)
+	all, ok := errors.AsType[*syntax.Errors](err)
 	if !ok || len(all.Problems) == 0 {
 		return membership.OneLine(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -119,7 +120,7 @@ func TestStaticRecordsAreAnswered(t *testing.T) {
 			// Name servers elsewhere have the name. Addresses may be there for the name servers themselves, and of all other records there is a warning.
 			elsewhere := !in.Authoritative && len(in.Ns) > 0 || len(in.Answer) > 0 && in.Answer[0].Header().Rrtype == dns.TypeDNAME
 			referral := elsewhere && (slices.Contains([]rota.Type{rota.TypeNS, rota.TypeA, rota.TypeAAAA, rota.Type(dns.TypeDNAME)}, set.Type) ||
-				slices.ContainsFunc(cfg.Warnings, func(w config.Problem) bool {
+				slices.ContainsFunc(cfg.Warnings, func(w syntax.Problem) bool {
 					return strings.HasSuffix(w.Message, fmt.Sprintf("so its %s is never answered", dns.Type(set.Type)))
 				}))
 			if in.Rcode != dns.RcodeSuccess && !referral || answers != len(set.Data) && !referral {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
@@ -95,7 +96,7 @@ func CheckOfURL(pattern string) (*rota.Check, error) {
 		Placeholder, strconv.Quote(pattern))
 	c, err := config.Parse("check", []byte(text), WithKinds(config.Options{NoSecrets: true}))
 	if err != nil {
-		var all *config.Errors
+		var all *syntax.Errors
 		if errors.As(err, &all) && len(all.Problems) > 0 {
 			return nil, errors.New(strings.TrimPrefix(all.Problems[0].Message, fmt.Sprintf("service %q: check: ", Placeholder)))
 		}

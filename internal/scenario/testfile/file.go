@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
 )
@@ -41,7 +42,7 @@ type file struct {
 	first    *configuration
 	reloaded map[string]*configuration // by path
 	hosts    map[string][]netip.Addr   // of all configurations, because a DNS may keep what a reload removes; the names have no last dot
-	problems []config.Problem
+	problems []syntax.Problem
 	assumed  []string
 }
 
@@ -137,7 +138,7 @@ func resultOf(p *plan, runs []*run) Test {
 	return t
 }
 
-func (f *file) report(p config.Problem) {
+func (f *file) report(p syntax.Problem) {
 	if !f.isFull() && !slices.Contains(f.problems, p) {
 		f.problems = append(f.problems, p)
 	}
@@ -145,7 +146,7 @@ func (f *file) report(p config.Problem) {
 
 // reportError reports the problems of a configuration in their own file, and any other error at a value.
 func (f *file) reportError(at config.Written, err error) {
-	all, ok := errors.AsType[*config.Errors](err)
+	all, ok := errors.AsType[*syntax.Errors](err)
 	if !ok {
 		f.report(at.Problem(err.Error()))
 		return
@@ -161,10 +162,10 @@ func (f *file) failed() error {
 	if len(f.problems) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(f.problems, func(a, b config.Problem) int {
+	slices.SortStableFunc(f.problems, func(a, b syntax.Problem) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column)
 	})
-	return &config.Errors{Problems: f.problems}
+	return &syntax.Errors{Problems: f.problems}
 }
 
 func (f *file) assume(sentences ...string) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
 )
@@ -180,7 +180,7 @@ func (r *run) try(s *step) (refusal string, err error) {
 }
 
 func (r *run) reload(c *configuration) (refusal string) {
-	if all, ok := errors.AsType[*config.Errors](c.err); ok {
+	if all, ok := errors.AsType[*syntax.Errors](c.err); ok {
 		var texts []string // without the lines of the file, in which the expected text might be found
 		for _, p := range all.Problems {
 			texts = append(texts, p.Error())

@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"fmt"
@@ -6,45 +6,46 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// fileInput reads files, and collects the problems that are found in them.
-type fileInput struct {
-	*report
-	*recorder
-	texts map[string]*source // by name
+// Input reads files, and collects the problems that are found in them.
+type Input struct {
+	*Report
+	*source.Recorder
+	texts map[string]*File // by name
 }
 
-// newFileInput returns a fileInput that has read nothing yet.
-func newFileInput(fsys filesystem) *fileInput {
-	return &fileInput{
-		report:   &report{said: map[Problem]bool{}, warnedOf: map[Problem]bool{}},
-		recorder: newRecorder(fsys), texts: map[string]*source{},
+// NewInput returns an Input that has read nothing yet.
+func NewInput(fsys source.FS) *Input {
+	return &Input{
+		Report:   &Report{said: map[Problem]bool{}, warnedOf: map[Problem]bool{}},
+		Recorder: source.NewRecorder(fsys), texts: map[string]*File{},
 	}
 }
 
-// err returns all errors as *Errors, or nil.
-func (in *fileInput) err() error {
-	if !in.failed() {
+// Err returns all errors as *Errors, or nil.
+func (in *Input) Err() error {
+	if !in.Failed() {
 		return nil
 	}
-	return &Errors{Problems: in.allErrors(), More: in.more, Sources: in.recorded()}
+	return &Errors{Problems: in.Errors(), More: in.more, Sources: in.Recorded()}
 }
 
-// allErrors returns the errors in the order of the files and lines, with secrets hidden.
-func (in *fileInput) allErrors() []Problem { return in.sorted(in.problems) }
+// Errors returns the errors in the order of the files and lines, with secrets hidden.
+func (in *Input) Errors() []Problem { return in.sorted(in.problems) }
 
-// allWarnings returns the warnings in the same way.
-func (in *fileInput) allWarnings() []Problem { return in.sorted(in.warnings) }
+// Warnings returns the warnings in the same way.
+func (in *Input) Warnings() []Problem { return in.sorted(in.warnings) }
 
-// allNotes returns the notes in the same way.
-func (in *fileInput) allNotes() []Problem { return in.sorted(in.notes) }
+// Notes returns the notes in the same way.
+func (in *Input) Notes() []Problem { return in.sorted(in.notes) }
 
 // sorted sorts problems by file, in the order of reading, line and column.
-func (in *fileInput) sorted(ps []Problem) []Problem {
-	rank := make(map[string]int, len(in.paths()))
-	for i, f := range in.paths() {
+func (in *Input) sorted(ps []Problem) []Problem {
+	rank := make(map[string]int, len(in.Paths()))
+	for i, f := range in.Paths() {
 		if _, ok := rank[f]; !ok {
 			rank[f] = i
 		}
@@ -77,24 +78,24 @@ func (in *fileInput) sorted(ps []Problem) []Problem {
 	return ps
 }
 
-// clean checks the bytes of a file and returns its text: UTF-8, without byte order mark and without characters that have no
+// Decode checks the bytes of a file and returns its text: UTF-8, without byte order mark and without characters that have no
 // place in a configuration. The first fault is noted and ends the reading. limit is in bytes.
-func (in *fileInput) clean(name, s string, limit int) (*source, bool) {
-	whole := func(format string, args ...any) (*source, bool) {
-		in.problem(Problem{File: name, Message: fmt.Sprintf(format, args...)})
+func (in *Input) Decode(name, s string, limit int) (*File, bool) {
+	whole := func(format string, args ...any) (*File, bool) {
+		in.Add(Problem{File: name, Message: fmt.Sprintf(format, args...)})
 		return nil, false
 	}
 	if len(s) > limit {
-		return whole("configuration of more than %d MiB in all files together is not read", maxConfig>>20)
+		return whole("configuration of more than %d MiB in all files together is not read", source.MaxSize>>20)
 	}
 	if strings.HasPrefix(s, "\xff\xfe") || strings.HasPrefix(s, "\xfe\xff") {
 		return whole("is UTF-16; save it as UTF-8")
 	}
 	s = strings.TrimPrefix(s, "\ufeff")
-	src := newSource(name, s)
+	src := NewFile(name, s)
 	in.texts[name] = src
 	if strings.HasPrefix(strings.TrimSpace(s), "```") {
-		in.fail(place{src, 1, 1, 3}, "remove this line, and the one at the end", "a line of Markdown")
+		in.Fail(Place{src, 1, 1, 3}, "remove this line, and the one at the end", "a line of Markdown")
 		return nil, false
 	}
 	for i, r := range s {
@@ -116,7 +117,7 @@ func (in *fileInput) clean(name, s string, limit int) (*source, bool) {
 		}
 		if bad != "" {
 			line, column := src.position(i)
-			in.fail(place{src, line, column, 1}, hint, "%s", bad)
+			in.Fail(Place{src, line, column, 1}, hint, "%s", bad)
 			return nil, false
 		}
 	}

@@ -1,7 +1,6 @@
-package config
+package tsigkey
 
 import (
-	"encoding/base64"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,8 +63,8 @@ func isMine(name string) bool { return strings.EqualFold(strings.TrimSuffix(name
 func TestKeyTexts(t *testing.T) {
 	checkconf, missing := exec.LookPath("named-checkconf")
 	for _, c := range keyTexts {
-		k, err := pickKey(c.text, true, isMine)
-		got := k.name + " " + k.algorithm + " " + strings.TrimSpace(k.secret)
+		k, err := Parse(c.text, true, isMine)
+		got := k.Name + " " + k.Algorithm + " " + strings.TrimSpace(k.Secret)
 		if c.trouble == "" && (err != nil || got != c.want) {
 			t.Errorf("%s: got %s, %v; want %s", c.name, got, err, c.want)
 		}
@@ -88,21 +87,9 @@ func TestKeyTexts(t *testing.T) {
 
 func TestSecretAloneOfAKey(t *testing.T) {
 	for text, want := range map[string]string{"YXNlY3JldA==": "", "YXNlY3JldGFz\nZWNyZXQ=": "", "ddns YXNlY3JldA==": "several words"} {
-		if k, err := pickKey(text, false, isMine); want == "" && (err != nil || k.secret != text) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if k, err := Parse(text, false, isMine); want == "" && (err != nil || k.Secret != text) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
-	}
-}
-
-// The name of a file K*.private has the name of its key, and the file has none.
-func TestPrivateKeyFile(t *testing.T) {
-	o := options(tree{"/etc/rota/Kddns.example.org.+163+12345.private": "Private-key-format: v1.3\nAlgorithm: 163 (HMAC_SHA256)\nKey: " + secret64 + "\n"})
-	c, err := Parse("/etc/rota/rota.yaml", []byte("keys: {k: {file: Kddns.example.org.+163+12345.private}}"), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if k := c.Keys["k"]; k.Name != "ddns.example.org." || k.Algorithm != "hmac-sha256." || k.Secret.Reveal() != secret64 {
-		t.Errorf("got %s %s", k.Name, k.Algorithm)
 	}
 }
 
@@ -112,73 +99,13 @@ func FuzzKeyText(f *testing.F) {
 		f.Add(c.text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if k, err := pickKey(text, false, isMine); err == nil && k.secret == "" && text != "" {
+		if k, err := Parse(text, false, isMine); err == nil && k.Secret == "" && text != "" {
 			t.Errorf("a key without secret is accepted: %q", text)
 		}
 		line := strings.NewReplacer("\n", " ", "*/", "* /").Replace(text)
-		k, err := pickKey("/*"+line+" */ key d { // "+line+"\n secret \"bmV3\"; # "+line+"\n algorithm hmac-sha512; };", true, isMine)
-		if want := (keyText{"d", "hmac-sha512", "bmV3"}); err != nil || k != want {
+		k, err := Parse("/*"+line+" */ key d { // "+line+"\n secret \"bmV3\"; # "+line+"\n algorithm hmac-sha512; };", true, isMine)
+		if want := (Key{"d", "hmac-sha512", "bmV3"}); err != nil || k != want {
 			t.Errorf("got %v, %v beside %q", k, err, line)
 		}
 	})
-}
-
-// Editors and shells put things round a secret that are not of it.
-func TestSecretIn(t *testing.T) {
-	for in, want := range map[string]string{
-		"abc\n": "abc", "\ufeffabc\r\n": "abc", "\ufeff \n": "", "\xff\xfe\x01\x02": "\xff\xfe\x01\x02", "export T='abc'": "abc",
-		"\xff\xfea\x00b\x00": "UTF-16", "\xfe\xff\x00a\x00b": "UTF-16",
-	} {
-		got, err := SecretIn([]byte(in))
-		if want == "UTF-16" && err != nil && strings.Contains(err.Error(), want) {
-			continue
-		}
-		if err != nil || got != want {
-			t.Errorf("%q: got %q, %v; want %q", in, got, err, want)
-		}
-	}
-	token := "api: {tokens: [{name: a, role: viewer, token: {file: t}}, {name: b, role: viewer, token: {env: T}}]}"
-	o := options(tree{"/etc/rota/t": "\ufeff0123456789abcdef\r\n"})
-	o.Env = environment("T", "\ufeff0123456789abcdef\n")
-	c, err := Parse("/etc/rota/rota.yaml", []byte(token), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range c.API.Tokens {
-		if a.Token.Reveal() != "0123456789abcdef" {
-			t.Errorf("token %s is %q", a.Name, a.Token.Reveal())
-		}
-	}
-}
-
-// What is shown of a key without its secret is what its file says; where that cannot be read nothing is made up.
-func TestEffectiveKeys(t *testing.T) {
-	const text = `keys:
-  file: {file: k}
-  alone: {secret: {file: base}}
-  gone: {file: none, allow_weak: true}
-  said: {file: none, name: x, algorithm: hmac-sha384}
-  several: {file: two, name: b}
-`
-	raw := base64.StdEncoding.EncodeToString([]byte("new"))
-	o := options(tree{
-		"/etc/rota/k": bindKey, "/etc/rota/base": raw,
-		"/etc/rota/two": `key a { algorithm hmac-sha1; secret "` + raw + `"; }; key b { algorithm hmac-sha224; secret "` + raw + `"; };`,
-	})
-	o.NoSecrets, o.KeyNames = true, true
-	c, err := Parse("/etc/rota/rota.yaml", []byte(text), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, keys, _ := strings.Cut(string(c.Effective()), "keys:\n")
-	keys, _, _ = strings.Cut(keys, "\nsafety:")
-	got := strings.Join(strings.Fields(keys), " ")
-	const want = "alone: name: alone. algorithm: hmac-sha256 secret: {file: /etc/rota/base} " +
-		"file: name: ddns. algorithm: hmac-sha512 secret: {file: /etc/rota/k} " +
-		"gone: secret: {file: /etc/rota/none} allow_weak: true " +
-		"said: name: x. algorithm: hmac-sha384 secret: {file: /etc/rota/none} " +
-		"several: name: b. algorithm: hmac-sha224 secret: {file: /etc/rota/two}"
-	if !strings.HasPrefix(got, want) {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
 }

@@ -1,4 +1,6 @@
-package config
+// Package tsigkey finds a TSIG key (RFC 8945) in the text of a file, as BIND, Knot, NSD, PowerDNS, certbot or lego write
+// it. It reads no file, and does not judge whether an algorithm is strong enough.
+package tsigkey
 
 import (
 	"errors"
@@ -14,8 +16,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// keyText is what a key file says of a key.
-type keyText struct{ name, algorithm, secret string }
+// Key is what a key file says of a key.
+type Key struct{ Name, Algorithm, Secret string }
 
 // algorithmNames maps what people write to the names of RFC 8945 §6.
 var algorithmNames = map[string]string{
@@ -23,11 +25,11 @@ var algorithmNames = map[string]string{
 	"hmac-sha256": "hmac-sha256.", "hmac-sha384": "hmac-sha384.", "hmac-sha512": "hmac-sha512.",
 }
 
-// algorithms returns the names of the algorithms as people write them, sorted.
-func algorithms() []string { return slices.Sorted(maps.Keys(algorithmNames)) }
+// Algorithms returns the names of the algorithms as people write them, sorted.
+func Algorithms() []string { return slices.Sorted(maps.Keys(algorithmNames)) }
 
-// canonicalAlgorithm returns the name that an algorithm has in DNS messages, or "" if there is no such algorithm.
-func canonicalAlgorithm(name string) string { return algorithmNames[name] }
+// CanonicalAlgorithm returns the name that an algorithm has in DNS messages, or "" if there is no such algorithm.
+func CanonicalAlgorithm(name string) string { return algorithmNames[name] }
 
 // maxShownName limits the characters of a name that an error repeats.
 const maxShownName = 60
@@ -37,10 +39,10 @@ var keyAlgorithms = map[string]string{
 	"157": "hmac-md5", "161": "hmac-sha1", "162": "hmac-sha224", "163": "hmac-sha256", "164": "hmac-sha384", "165": "hmac-sha512",
 }
 
-// pickKey returns the key that a text holds: key blocks as in BIND's named.conf, a KEY line, the keys of a configuration of Knot or NSD, a line
+// Parse returns the key that a text holds: key blocks as in BIND's named.conf, a KEY line, the keys of a configuration of Knot or NSD, a line
 // as for knsupdate or from pdnsutil, or, unless whole is set, a secret alone. Among
 // several keys it takes the one whose name is wanted. No error repeats a secret.
-func pickKey(text string, whole bool, wanted func(name string) bool) (keyText, error) {
+func Parse(text string, whole bool, wanted func(name string) bool) (Key, error) {
 	if !strings.Contains(text, "\n") {
 		text = strings.ReplaceAll(text, "\r", "\n") // lines as old Macs ended them: a comment would reach to the end of the text
 	}
@@ -55,7 +57,7 @@ func pickKey(text string, whole bool, wanted func(name string) bool) (keyText, e
 	}, text)
 	keys, err := keyBlocks(text)
 	if len(keys) == 0 {
-		for _, read := range []func(string) []keyText{keyLines, keySections, keyTriples, keySettings, privateKey} {
+		for _, read := range []func(string) []Key{keyLines, keySections, keyTriples, keySettings, privateKey} {
 			if found := read(text); len(found) > 0 {
 				keys, err = found, nil
 				break
@@ -64,34 +66,34 @@ func pickKey(text string, whole bool, wanted func(name string) bool) (keyText, e
 	}
 	switch {
 	case err != nil:
-		return keyText{}, err
+		return Key{}, err
 	case len(keys) == 0 && notTSIG(text) != "":
-		return keyText{}, errors.New(notTSIG(text))
+		return Key{}, errors.New(notTSIG(text))
 	case len(keys) == 0 && !whole && severalWords(text):
-		return keyText{}, errors.New("holds several words, and nothing says which one is the secret: leave only the secret")
+		return Key{}, errors.New("holds several words, and nothing says which one is the secret: leave only the secret")
 	case len(keys) == 0 && whole:
-		return keyText{}, errors.New(`has no TSIG key as BIND, Knot or NSD write it: want key NAME { algorithm hmac-sha256; secret "…"; };`)
+		return Key{}, errors.New(`has no TSIG key as BIND, Knot or NSD write it: want key NAME { algorithm hmac-sha256; secret "…"; };`)
 	case len(keys) == 0:
-		return keyText{secret: text}, nil
+		return Key{Secret: text}, nil
 	case len(keys) > 1:
 		var names []string
 		for _, k := range keys {
-			names = append(names, shown(k.name))
+			names = append(names, shown(k.Name))
 		}
-		keys = slices.DeleteFunc(keys, func(k keyText) bool { return !wanted(k.name) })
+		keys = slices.DeleteFunc(keys, func(k Key) bool { return !wanted(k.Name) })
 		switch {
 		case len(keys) == 0:
-			return keyText{}, fmt.Errorf("holds several keys (%s): say which one is meant by its name, or give it a file of its own", shown(strings.Join(names, ", ")))
+			return Key{}, fmt.Errorf("holds several keys (%s): say which one is meant by its name, or give it a file of its own", shown(strings.Join(names, ", ")))
 		case len(keys) > 1:
-			return keyText{}, fmt.Errorf("holds several keys named %s: leave only the one that is in use", shown(keys[0].name))
+			return Key{}, fmt.Errorf("holds several keys named %s: leave only the one that is in use", shown(keys[0].Name))
 		}
 	}
 	k := keys[0]
 	switch {
-	case k.secret == "":
+	case k.Secret == "":
 		return k, errors.New("holds a key block without secret")
-	case algorithmNames[k.algorithm] == "":
-		return k, fmt.Errorf("holds a key of algorithm %q: want %s", shown(k.algorithm), humanize.OneOf(algorithms()))
+	case algorithmNames[k.Algorithm] == "":
+		return k, fmt.Errorf("holds a key of algorithm %q: want %s", shown(k.Algorithm), humanize.OneOf(Algorithms()))
 	}
 	return k, nil
 }
@@ -99,17 +101,17 @@ func pickKey(text string, whole bool, wanted func(name string) bool) (keyText, e
 func shown(name string) string { return humanize.Shorten(name, maxShownName) }
 
 // keyLines returns the TSIG keys among KEY records, each on one line as BIND's tools write them.
-func keyLines(text string) []keyText {
-	var out []keyText
+func keyLines(text string) []Key {
+	var out []Key
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, ";")
 		m := keyLine.FindStringSubmatch(strings.TrimSpace(line))
 		if m == nil || strings.HasPrefix(m[1], "#") || strings.HasPrefix(m[1], "//") {
 			continue
 		}
-		k := keyText{name: m[1], algorithm: keyAlgorithms[m[2]], secret: m[3]}
-		if k.algorithm == "" {
-			k.algorithm = m[2]
+		k := Key{Name: m[1], Algorithm: keyAlgorithms[m[2]], Secret: m[3]}
+		if k.Algorithm == "" {
+			k.Algorithm = m[2]
 		}
 		out = append(out, k)
 	}
@@ -119,8 +121,8 @@ func keyLines(text string) []keyText {
 var keyLine = regexp.MustCompile(`(?i)^(\S+)\s+(?:\d+\s+)?(?:IN\s+)?(?:\d+\s+)?KEY\s+\d+\s+\d+\s+(\d+)\s+([A-Za-z0-9+/=\s]+)$`)
 
 // keySections returns the keys below "key:" in a configuration of Knot or NSD, as keymgr -t prints them, too.
-func keySections(text string) []keyText {
-	var out []keyText
+func keySections(text string) []Key {
+	var out []Key
 	inside := false
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, " \t\r\n")
@@ -136,16 +138,16 @@ func keySections(text string) []keyText {
 			continue
 		}
 		if m[1] == "id" || m[1] == "name" {
-			out = append(out, keyText{name: m[2]})
+			out = append(out, Key{Name: m[2]})
 			continue
 		}
 		if len(out) == 0 {
 			continue
 		}
 		if k := &out[len(out)-1]; m[1] == "secret" {
-			k.secret = m[2]
+			k.Secret = m[2]
 		} else {
-			k.algorithm = strings.ToLower(m[2])
+			k.Algorithm = strings.ToLower(m[2])
 		}
 	}
 	return out
@@ -154,14 +156,14 @@ func keySections(text string) []keyText {
 var keySetting = regexp.MustCompile(`^[ \t]*(?:-[ \t]*)?(id|name|algorithm|secret):[ \t]*["']?([^\s"'#]+)["']?[ \t]*(?:#.*)?$`)
 
 // keyTriples returns the keys in lines ALGORITHM:NAME:SECRET, as for knsupdate and kdig, and NAME ALGORITHM SECRET, as from pdnsutil list-tsig-keys.
-func keyTriples(text string) []keyText {
-	var out []keyText
+func keyTriples(text string) []Key {
+	var out []Key
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if m := keyTriple.FindStringSubmatch(line); m != nil {
-			out = append(out, keyText{name: m[2], algorithm: strings.ToLower(m[1]), secret: m[3]})
+			out = append(out, Key{Name: m[2], Algorithm: strings.ToLower(m[1]), Secret: m[3]})
 		} else if m := listedKey.FindStringSubmatch(line); m != nil {
-			out = append(out, keyText{name: m[1], algorithm: strings.ToLower(m[2]), secret: m[3]})
+			out = append(out, Key{Name: m[1], Algorithm: strings.ToLower(m[2]), Secret: m[3]})
 		}
 	}
 	return out
@@ -173,8 +175,8 @@ var (
 )
 
 // keySettings returns the key of a file with settings, one NAME=VALUE on each line, as certbot (dns_rfc2136_secret) and lego (RFC2136_TSIG_SECRET) have it.
-func keySettings(text string) []keyText {
-	var k keyText
+func keySettings(text string) []Key {
+	var k Key
 	for line := range strings.Lines(text) {
 		m := tsigSetting.FindStringSubmatch(strings.TrimSpace(line))
 		if m == nil {
@@ -182,28 +184,28 @@ func keySettings(text string) []keyText {
 		}
 		switch value := strings.Trim(m[2], `"'`); strings.ToLower(m[1]) {
 		case "secret":
-			k.secret = value
+			k.Secret = value
 		case "algorithm":
-			k.algorithm = strings.ToLower(strings.TrimSuffix(value, "."))
+			k.Algorithm = strings.ToLower(strings.TrimSuffix(value, "."))
 		default:
-			k.name = value
+			k.Name = value
 		}
 	}
-	if k.name == "" || k.secret == "" {
+	if k.Name == "" || k.Secret == "" {
 		return nil
 	}
-	return []keyText{k}
+	return []Key{k}
 }
 
 var tsigSetting = regexp.MustCompile(`(?i)^(?:export\s+)?(?:dns_)?rfc2136_(?:tsig_)?(name|key|secret|algorithm)\s*=\s*(\S+)$`)
 
 // privateKey returns the key of a file K*.private, which has no name for it.
-func privateKey(text string) []keyText {
+func privateKey(text string) []Key {
 	algorithm, secret := privateAlgorithm.FindStringSubmatch(text), privateSecret.FindStringSubmatch(text)
 	if algorithm == nil || secret == nil || keyAlgorithms[algorithm[1]] == "" {
 		return nil
 	}
-	return []keyText{{algorithm: keyAlgorithms[algorithm[1]], secret: secret[1]}}
+	return []Key{{Algorithm: keyAlgorithms[algorithm[1]], Secret: secret[1]}}
 }
 
 var (
@@ -212,8 +214,8 @@ var (
 	privateFile      = regexp.MustCompile(`^K(.+)\.\+\d+\+\d+\.private$`)
 )
 
-// nameOfKeyFile returns the name of the key that BIND's tools put into the name of a file K*.private; empty: it is no such file.
-func nameOfKeyFile(path string) string {
+// NameOfFile returns the name of the key that BIND's tools put into the name of a file K*.private; empty: it is no such file.
+func NameOfFile(path string) string {
 	if m := privateFile.FindStringSubmatch(filepath.Base(path)); m != nil {
 		return m[1]
 	}
@@ -247,8 +249,8 @@ func severalWords(text string) bool {
 var keyPair = regexp.MustCompile(`^[A-Za-z0-9._-]+:[A-Za-z0-9+/]+=*$`)
 
 // keyBlocks returns the keys of a text in the grammar of BIND's named.conf. Other statements may stand round them.
-func keyBlocks(text string) ([]keyText, error) {
-	var out []keyText
+func keyBlocks(text string) ([]Key, error) {
+	var out []Key
 	l := &keyLexer{text: text}
 	for {
 		switch t := l.next(); {
@@ -275,8 +277,8 @@ func keyBlocks(text string) ([]keyText, error) {
 }
 
 // block reads the clauses of a key up to its closing brace, in whatever order.
-func (l *keyLexer) block(name string) (keyText, error) {
-	k := keyText{name: name}
+func (l *keyLexer) block(name string) (Key, error) {
+	k := Key{Name: name}
 	for {
 		clause := l.next()
 		switch clause.kind {
@@ -290,13 +292,13 @@ func (l *keyLexer) block(name string) (keyText, error) {
 		var to *string
 		switch {
 		case clause.is("algorithm"):
-			to = &k.algorithm
+			to = &k.Algorithm
 		case clause.is("secret"):
-			to = &k.secret
+			to = &k.Secret
 		default:
 			return k, errors.New("with something other than algorithm and secret")
 		}
-		l.inSecret = to == &k.secret
+		l.inSecret = to == &k.Secret
 		value := l.next()
 		l.inSecret = false
 		switch {
@@ -307,10 +309,10 @@ func (l *keyLexer) block(name string) (keyText, error) {
 		case l.next().kind != ';':
 			return k, fmt.Errorf("in which the semicolon after %s is missing", strings.ToLower(clause.text))
 		}
-		if *to = value.text; to == &k.algorithm {
-			k.algorithm = strings.ToLower(strings.TrimSuffix(value.text, "."))
-			if k.algorithm == "hmac-md5.sig-alg.reg.int" {
-				k.algorithm = "hmac-md5"
+		if *to = value.text; to == &k.Algorithm {
+			k.Algorithm = strings.ToLower(strings.TrimSuffix(value.text, "."))
+			if k.Algorithm == "hmac-md5.sig-alg.reg.int" {
+				k.Algorithm = "hmac-md5"
 			}
 		}
 	}

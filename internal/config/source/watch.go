@@ -1,4 +1,4 @@
-package config
+package source
 
 import (
 	"cmp"
@@ -8,31 +8,31 @@ import (
 
 // poller reads files for Watch, and remembers what they held.
 type poller struct {
-	filesystem
+	FS
 	all   bool // read also those whose version is known
 	known map[string]known
 }
 
-func newPoller(fsys filesystem) *poller { return &poller{filesystem: fsys, known: map[string]known{}} }
+func newPoller(fsys FS) *poller { return &poller{FS: fsys, known: map[string]known{}} }
 
 // known is what a file held when it had a version.
 type known struct {
-	version
-	digest digest
+	Version
+	digest Digest
 }
 
 // poll returns the digest of what the files hold now.
-func (p *poller) poll(s Sources) digest {
-	return s.total(func(path string) digest { return p.digest(s, path) }, func(pattern string) matches {
+func (p *poller) poll(s Files) Digest {
+	return s.total(func(path string) Digest { return p.digest(s, path) }, func(pattern string) matches {
 		m, _ := match(p, pattern) // m holds the error, too
 		return m
 	})
 }
 
-func (p *poller) digest(s Sources, path string) digest {
-	v, unseen := p.version(path) // before the file is read: a change in between is seen at the next poll
+func (p *poller) digest(s Files, path string) Digest {
+	v, unseen := p.Version(path) // before the file is read: a change in between is seen at the next poll
 	if !p.all && unseen == nil {
-		if k, ok := p.known[path]; ok && k.version == v {
+		if k, ok := p.known[path]; ok && k.Version == v {
 			return k.digest
 		}
 		if was, ok := s.versions[path]; ok && was == v {
@@ -40,11 +40,11 @@ func (p *poller) digest(s Sources, path string) digest {
 		}
 	}
 	delete(p.known, path)
-	text, _, err := p.read(path, maxConfig)
+	text, _, err := p.Read(path, MaxSize)
 	if err != nil {
-		return digestOf("error: " + err.Error())
+		return DigestOf("error: " + err.Error())
 	}
-	k := known{v, digestOf(text)}
+	k := known{v, DigestOf(text)}
 	if unseen == nil {
 		p.known[path] = k
 	}
@@ -61,13 +61,10 @@ const readAll = 12
 // what was read. A change that leaves size and time of a file as they were is seen only at every twelfth poll. A change is reported once, when two polls in a row have seen the same: a file that is
 // being written is waited for. sources returns those of the configuration in force, so that Watch follows a reload, and whether a newer one was
 // refused; after that it stays quiet until the files change again, be it back to what is in force. Watch returns when ctx ends.
-func Watch(ctx context.Context, every time.Duration, fsys filesystem, sources func() (s Sources, refused bool), changed func()) error {
-	if fsys == nil {
-		fsys = machine{}
-	}
+func Watch(ctx context.Context, every time.Duration, fsys FS, sources func() (s Files, refused bool), changed func()) error {
 	t := time.NewTicker(cmp.Or(every, defaultInterval))
 	defer t.Stop()
-	var last, told digest
+	var last, told Digest
 	files := newPoller(fsys)
 	for n := 1; ; n++ {
 		select {
@@ -84,7 +81,7 @@ func Watch(ctx context.Context, every time.Duration, fsys filesystem, sources fu
 			changed()
 		}
 		if !news {
-			told = digest{}
+			told = Digest{}
 		}
 		last = now
 	}

@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -80,8 +81,8 @@ func printableLine(s string) string { return printable(strings.ReplaceAll(s, "\t
 // Errors are all the errors of a configuration, in the order of the files and lines.
 type Errors struct {
 	Problems []Problem
-	More     int     // further ones that are not listed
-	Sources  Sources // what was read, for Watch
+	More     int          // further ones that are not listed
+	Sources  source.Files // what was read, for Watch
 }
 
 // Error prints every problem as Problem.String does, and their number.
@@ -136,8 +137,8 @@ func maySecret(line string) bool {
 	return slices.ContainsFunc([]string{"secret", "token", "password", "passwd", "authorization", "cookie", "@", "key="}, func(part string) bool { return strings.Contains(line, part) })
 }
 
-// mask hides what may be a secret.
-func mask(line string) string {
+// Mask hides what may be a secret.
+func Mask(line string) string {
 	if !maySecret(line) {
 		return line
 	}

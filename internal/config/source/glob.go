@@ -1,4 +1,4 @@
-package config
+package source
 
 import (
 	"errors"
@@ -25,8 +25,8 @@ type matches struct {
 	trouble string   // why it could not see all; empty: it could
 }
 
-func match(fsys filesystem, pattern string) (matches, error) {
-	paths, err := fsys.glob(pattern)
+func match(fsys FS, pattern string) (matches, error) {
+	paths, err := fsys.Glob(pattern)
 	if err != nil {
 		return matches{trouble: err.Error()}, err
 	}
@@ -34,10 +34,10 @@ func match(fsys filesystem, pattern string) (matches, error) {
 	return matches{paths: slices.Compact(paths)}, nil
 }
 
-// glob finds files as a shell does. * does not match hidden files, nor what editors leave beside a file. ** alone between slashes stands for
+// Glob finds files as a shell does. * does not match hidden files, nor what editors leave beside a file. ** alone between slashes stands for
 // any number of folders, none included; it follows links. Every folder that the pattern leads through has to be readable, and to be there unless
 // it is named below a wildcard: sites/*/conf.d asks for those that sites have.
-func (machine) glob(pattern string) ([]string, error) {
+func (Disk) Glob(pattern string) ([]string, error) {
 	folder, rest := ".", pattern
 	if filepath.IsAbs(pattern) {
 		folder, rest = "/", strings.TrimPrefix(pattern, "/")
@@ -161,7 +161,7 @@ func (s *search) below(folder string, parts []string, above []fs.FileInfo) error
 
 // Lost says which folder is gone that a pattern names below a wildcard, of those that files of s were included from. It may have been moved or
 // unmounted, and its services would leave the DNS. Where the folder above it is gone as well, somebody removed both.
-func (s Sources) Lost(next Sources) error {
+func (s Files) Lost(next Files) error {
 	for pattern, was := range s.globs {
 		now, ok := next.globs[pattern]
 		if _, named := literal(filepath.Base(filepath.Dir(pattern))); !ok || !named {

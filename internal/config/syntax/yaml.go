@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"fmt"
@@ -10,23 +10,23 @@ import (
 )
 
 // yaml parses YAML.
-func (p *parser) yaml(src *source) *node {
-	if p.o.lenient {
+func (p *Parser) yaml(src *File) *Node {
+	if p.o.Lenient {
 		return p.firstDocument(src)
 	}
-	if p.o.perPart > 0 {
+	if p.o.PerPart > 0 {
 		if n := p.split(src); n != nil {
 			return n
 		}
 	}
 	var doc yaml.Node
-	err := yaml.Load([]byte(src.text), &doc, yaml.WithPlugin(yamlLimits{}))
+	err := yaml.Load([]byte(src.Text), &doc, yaml.WithPlugin(yamlLimits{}))
 	if err != nil {
-		if onlyComments(src.text) {
-			if len(p.stack) > 0 && strings.Contains(src.text, "#") { // an included file of which all is commented out
-				return &node{at: place{src, 1, 1, 1}, kind: isMap}
+		if onlyComments(src.Text) {
+			if len(p.stack) > 0 && strings.Contains(src.Text, "#") { // an included file of which all is commented out
+				return &Node{At: Place{src, 1, 1, 1}, Kind: Map}
 			}
-			p.in.problem(Problem{File: src.name, Message: "is empty; it needs at least " + p.o.mainKey + ":"})
+			p.in.Add(Problem{File: src.Name, Message: "is empty; it needs at least " + p.o.MainKey + ":"})
 			return nil
 		}
 		p.yamlError(src, err)
@@ -36,17 +36,17 @@ func (p *parser) yaml(src *source) *node {
 		doc = *doc.Content[0]
 	}
 	n := p.yamlNode(src, &doc, nil)
-	if n.kind == isNull {
-		p.in.problem(Problem{File: src.name, Message: "is empty; it needs at least " + p.o.mainKey + ":"})
+	if n.Kind == Null {
+		p.in.Add(Problem{File: src.Name, Message: "is empty; it needs at least " + p.o.MainKey + ":"})
 		return nil
 	}
 	return n
 }
 
 // firstDocument parses YAML up to the end of its first document. It returns nil after a problem, or if nothing is written there.
-func (p *parser) firstDocument(src *source) *node {
+func (p *Parser) firstDocument(src *File) *Node {
 	var doc yaml.Node
-	documents, err := yaml.NewLoader(strings.NewReader(src.text), yaml.WithPlugin(yamlLimits{}))
+	documents, err := yaml.NewLoader(strings.NewReader(src.Text), yaml.WithPlugin(yamlLimits{}))
 	if err == nil {
 		err = documents.Load(&doc)
 	}
@@ -77,92 +77,92 @@ func (yamlLimits) CheckDepth(depth int, _ *yaml.DepthContext) error {
 // CheckAlias accepts every ratio: the parser counts expanded values itself.
 func (yamlLimits) CheckAlias(_, _ int) error { return nil }
 
-// fromYAML returns the tree of a value that the YAML library has parsed or that was made for it. src is its file, or nil.
-func (p *parser) fromYAML(src *source, y *yaml.Node) *node { return p.yamlNode(src, y, nil) }
+// FromYAML returns the tree of a value that the YAML library has parsed or that was made for it. src is its file, or nil.
+func (p *Parser) FromYAML(src *File, y *yaml.Node) *Node { return p.yamlNode(src, y, nil) }
 
 // yamlNode turns a parsed value into a node; aliases become copies, merge keys are merged.
-func (p *parser) yamlNode(src *source, y *yaml.Node, aliases []*yaml.Node) *node {
-	n := &node{at: place{src, max(y.Line, 1), max(y.Column, 1), 1}}
-	if len(aliases) > 0 && !(p.count(n.at) && p.insert(n.at, len(y.Value))) {
-		n.bad = true
+func (p *Parser) yamlNode(src *File, y *yaml.Node, aliases []*yaml.Node) *Node {
+	n := &Node{At: Place{src, max(y.Line, 1), max(y.Column, 1), 1}}
+	if len(aliases) > 0 && !(p.count(n.At) && p.insert(n.At, len(y.Value))) {
+		n.Bad = true
 		return n
 	}
 	switch y.Kind {
 	case yaml.AliasNode:
 		if y.Alias == nil || slices.Contains(aliases, y.Alias) || len(aliases) > maxDepth {
-			p.in.fail(n.at, "", "alias *%s contains itself", y.Value)
-			n.bad = true
+			p.in.Fail(n.At, "", "alias *%s contains itself", y.Value)
+			n.Bad = true
 			return n
 		}
 		m := *p.yamlNode(src, y.Alias, append(slices.Clip(aliases), y.Alias))
 		return &m
 	case yaml.MappingNode:
-		n.kind = isMap
-		n.keys = make([]entry, 0, len(y.Content)/2)
-		var merged []entry
+		n.Kind = Map
+		n.Entries = make([]Entry, 0, len(y.Content)/2)
+		var merged []Entry
 		for i := 0; i+1 < len(y.Content); i += 2 {
 			k, v := y.Content[i], y.Content[i+1]
-			at := place{src, k.Line, k.Column, 1}
+			at := Place{src, k.Line, k.Column, 1}
 			if k.Kind == yaml.AliasNode && k.Alias != nil {
 				k = k.Alias
 			}
 			if k.Kind != yaml.ScalarNode {
 				p.keyIsNoWord(at, k)
-				n.bad = true
+				n.Bad = true
 				continue
 			}
 			if (len(aliases) > 0 || k != y.Content[i]) && !p.insert(at, len(k.Value)) {
-				n.bad = true
+				n.Bad = true
 				return n
 			}
-			at.width = scalarWidth(k)
+			at.Width = scalarWidth(k)
 			value := p.yamlNode(src, v, aliases)
 			if k.Tag == "!!merge" || k.Value == "<<" && k.Style == 0 {
 				merged = append(merged, p.mergeKey(at, value)...)
 				continue
 			}
-			p.in.warnOfLookalikes(at, k.Value, k.Style != 0)
-			n.keys = append(n.keys, entry{k.Value, at, value})
+			p.in.WarnOfLookalikes(at, k.Value, k.Style != 0)
+			n.Entries = append(n.Entries, Entry{k.Value, at, value})
 		}
 		p.unique(n)
-		n.addMissing(merged)
+		n.AddMissing(merged)
 	case yaml.SequenceNode:
-		n.kind = isList
-		n.items = make([]*node, 0, len(y.Content))
+		n.Kind = List
+		n.Items = make([]*Node, 0, len(y.Content))
 		for _, c := range y.Content {
-			n.items = append(n.items, p.yamlNode(src, c, aliases))
+			n.Items = append(n.Items, p.yamlNode(src, c, aliases))
 		}
 	case yaml.ScalarNode:
-		n.at.width = scalarWidth(y)
-		n.quoted = y.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0
-		n.block = y.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0
-		if y.Style&yaml.TaggedStyle != 0 && !p.o.lenient {
-			p.in.fail(n.at, "", "tag %s is not used here", y.Tag)
-			n.bad = true
+		n.At.Width = scalarWidth(y)
+		n.Quoted = y.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0
+		n.Block = y.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0
+		if y.Style&yaml.TaggedStyle != 0 && !p.o.Lenient {
+			p.in.Fail(n.At, "", "tag %s is not used here", y.Tag)
+			n.Bad = true
 		}
-		if y.Tag == "!!null" && !n.quoted {
+		if y.Tag == "!!null" && !n.Quoted {
 			return n
 		}
-		n.kind, n.text = isScalar, y.Value
-		p.in.warnOfLookalikes(n.at, n.text, n.quoted)
+		n.Kind, n.Text = Scalar, y.Value
+		p.in.WarnOfLookalikes(n.At, n.Text, n.Quoted)
 		p.substitute(n)
 	}
 	return n
 }
 
 // mergeKey returns the entries that << brings.
-func (p *parser) mergeKey(at place, v *node) []entry {
+func (p *Parser) mergeKey(at Place, v *Node) []Entry {
 	switch {
-	case v.kind == isMap:
-		return v.keys
-	case v.kind == isList && !slices.ContainsFunc(v.items, func(n *node) bool { return n.kind != isMap }):
-		var all []entry
-		for _, m := range v.items {
-			all = append(all, m.keys...)
+	case v.Kind == Map:
+		return v.Entries
+	case v.Kind == List && !slices.ContainsFunc(v.Items, func(n *Node) bool { return n.Kind != Map }):
+		var all []Entry
+		for _, m := range v.Items {
+			all = append(all, m.Entries...)
 		}
 		return all
 	}
-	p.in.fail(at, "", "<< merges a map or a list of maps")
+	p.in.Fail(at, "", "<< merges a map or a list of maps")
 	return nil
 }
 

@@ -1,4 +1,4 @@
-package config
+package source
 
 import (
 	"errors"
@@ -12,42 +12,47 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// maxConfig limits the bytes of one file, and of all files of a configuration together.
-const maxConfig = 16 << 20
+// MaxSize limits the bytes of one file, and of all files of a configuration together.
+const MaxSize = 16 << 20
 
-// filesystem is where files are read. read refuses what is not a regular file and more than limit bytes, and never blocks on
-// a pipe; others is what others than those whom a secret is meant for may do with the file (files.ExcessPermissions). glob returns the files that a pattern of include names, and an error when it could not see
-// all of them.
-//
-// version tells a file from another one in its place, and before from after most changes: none is seen that leaves size and time as they were.
-type filesystem interface {
-	read(path string, limit int) (text string, others fs.FileMode, err error)
-	version(path string) (version, error)
-	glob(pattern string) ([]string, error)
+// FS is where files are read.
+type FS interface {
+	// Read refuses what is not a regular file, and more than limit bytes. It never blocks on a pipe. others is what users
+	// for whom a secret is not meant may do with the file (files.ExcessPermissions).
+	Read(path string, limit int) (text string, others fs.FileMode, err error)
+	// Version tells a file from another one in its place, and changes with most edits. An edit that leaves size and time
+	// as they were is not seen.
+	Version(path string) (Version, error)
+	// Glob returns the files that a pattern of include names, and an error when it could not see all of them.
+	Glob(pattern string) ([]string, error)
 }
 
-// version is what the file system says of a file without reading it.
-type version struct {
+// Version is what the file system says of a file without reading it.
+type Version struct {
+	Size int64
+
 	device, inode uint64
-	size, time    int64
+	time          int64
 }
 
-// machine is the filesystem of the machine.
-type machine struct{}
+// Disk is the filesystem of the machine.
+type Disk struct{}
 
-func (machine) version(path string) (version, error) {
+// Version implements FS.
+func (Disk) Version(path string) (Version, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return version{}, err
+		return Version{}, err
 	}
-	v := version{size: info.Size(), time: info.ModTime().UnixNano()}
+	v := Version{Size: info.Size(), time: info.ModTime().UnixNano()}
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		v.device, v.inode = uint64(s.Dev), s.Ino
 	}
 	return v, nil
 }
 
-func (machine) read(path string, limit int) (string, fs.FileMode, error) {
+// Read implements FS.
+func (Disk) Read(path string, limit int) (string, fs.FileMode, error) {
 	// Without O_NONBLOCK, opening a named pipe waits for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -64,7 +69,7 @@ func (machine) read(path string, limit int) (string, fs.FileMode, error) {
 	case !info.Mode().IsRegular():
 		return "", 0, fmt.Errorf("is no regular file (%s)", info.Mode().Type())
 	case info.Size() > int64(limit):
-		return "", 0, tooLarge(limit)
+		return "", 0, TooLarge(limit)
 	}
 	var all strings.Builder // not a buffer, whose text would be copied
 	all.Grow(int(info.Size()))
@@ -72,12 +77,13 @@ func (machine) read(path string, limit int) (string, fs.FileMode, error) {
 		return "", 0, plainPathError(err)
 	}
 	if all.Len() > limit {
-		return "", 0, tooLarge(limit)
+		return "", 0, TooLarge(limit)
 	}
 	return all.String(), files.ExcessPermissions(info), nil
 }
 
-func tooLarge(limit int) error {
+// TooLarge returns the error for a file of more than limit bytes. Its text follows the name of the file.
+func TooLarge(limit int) error {
 	if limit < 1<<20 {
 		return fmt.Errorf("is larger than %d KiB, the limit", limit>>10)
 	}

@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 
 // Limits of what is parsed. "Limits" in docs/reference/config.md lists them.
 const (
-	maxInclude  = 1000     // files
+	MaxIncluded = 1000     // files
 	maxDepth    = 100      // levels of nesting
 	maxVariable = 64 << 10 // bytes of one variable
 
@@ -18,33 +18,33 @@ const (
 )
 
 // fits takes the entries of a file from those that may still be parsed, and reports an error if there are too many.
-func (p *parser) fits(src *source) bool {
-	if p.entries += rota.CountEntries(src.text); p.entries <= rota.MaxEntries {
+func (p *Parser) fits(src *File) bool {
+	if p.entries += rota.CountEntries(src.Text); p.entries <= rota.MaxEntries {
 		return true
 	}
-	p.in.problem(Problem{File: src.name, Message: fmt.Sprintf("more than %d entries in lists and maps are not read", rota.MaxEntries), Hint: "is this the right file?"})
+	p.in.Add(Problem{File: src.Name, Message: fmt.Sprintf("more than %d entries in lists and maps are not read", rota.MaxEntries), Hint: "is this the right file?"})
 	return false
 }
 
 // count takes one value from what aliases may bring.
-func (p *parser) count(at place) bool {
+func (p *Parser) count(at Place) bool {
 	p.aliased--
 	if p.aliased == -1 {
-		p.in.fail(at, "", "aliases bring more than %d values", maxAliased)
+		p.in.Fail(at, "", "aliases bring more than %d values", maxAliased)
 	}
 	return p.aliased >= 0
 }
 
 // insert counts bytes that an alias or a variable brings, and reports whether they are within the limit.
-func (p *parser) insert(at place, size int) bool {
+func (p *Parser) insert(at Place, size int) bool {
 	if p.inserted > maxInserted {
 		return false
 	}
 	if p.inserted += size; p.inserted > maxInserted {
-		p.in.fail(at, "use long values less often", "aliases and variables bring more than %d MiB of text", maxInserted>>20)
+		p.in.Fail(at, "use long values less often", "aliases and variables bring more than %d MiB of text", maxInserted>>20)
 	}
 	return p.inserted <= maxInserted
 }
 
-// expansion returns what aliases and variables have added so far: their bytes, and one for each value.
-func (p *parser) expansion() int { return p.inserted + maxAliased - p.aliased }
+// Expansion returns what aliases and variables have added so far: their bytes, and one for each value.
+func (p *Parser) Expansion() int { return p.inserted + maxAliased - p.aliased }

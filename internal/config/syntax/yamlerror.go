@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 )
 
 // yamlError notes what the parser found.
-func (p *parser) yamlError(src *source, err error) {
+func (p *Parser) yamlError(src *File, err error) {
 	var all *yaml.LoadErrors
 	if errors.As(err, &all) && len(all.Errors) > 0 {
 		for _, e := range all.Errors {
@@ -25,65 +25,65 @@ func (p *parser) yamlError(src *source, err error) {
 		p.yamlProblem(src, one)
 		return
 	}
-	p.in.problem(Problem{File: src.name, Message: err.Error()})
+	p.in.Add(Problem{File: src.Name, Message: err.Error()})
 }
 
-func (p *parser) yamlProblem(src *source, e *yaml.LoadError) {
-	at := place{src, e.Mark.Line, max(e.Mark.Column, 1), 1}
+func (p *Parser) yamlProblem(src *File, e *yaml.LoadError) {
+	at := Place{src, e.Mark.Line, max(e.Mark.Column, 1), 1}
 	message := e.Message
 	if message == "" {
 		message = e.Error()
 	}
 	message = strings.TrimPrefix(message, "yaml: ")
 	hint := ""
-	line := src.line(at.line)
+	line := src.Line(at.Line)
 	indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
 	value, unquoted, quoteHint := needsQuotes(at)
 	switch {
-	case at.line == 0:
-		at.src = nil
+	case at.Line == 0:
+		at.File = nil
 		if strings.Contains(message, "found multiple") {
 			message, hint = "holds several documents, and a configuration is one", "remove the line --- between them"
 		}
 	case strings.Contains(indent, "\t"):
 		message, hint = "a tab indents this line", "YAML needs spaces"
-		at.column, at.width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
-	case bareURL(line, at.column):
-		message, hint, at.width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
-	case p.urlWithoutScheme(line, at.column) != "":
-		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", p.urlWithoutScheme(line, at.column))
-		at.column, at.width = at.column-2, 2
-	case strings.HasSuffix(message, "did not find expected key") && strings.HasSuffix(e.ContextMsg, "block mapping") && at.column == utf8.RuneCountInString(indent)+1:
+		at.Column, at.Width = utf8.RuneCountInString(indent[:strings.IndexByte(indent, '\t')])+1, 1
+	case bareURL(line, at.Column):
+		message, hint, at.Width = "{} is taken for a map", `within braces or brackets a URL with {} stands in quotes: "https://{}/health"`, 2
+	case p.urlWithoutScheme(line, at.Column) != "":
+		message, hint = "{} is taken for a map", fmt.Sprintf("write %q", p.urlWithoutScheme(line, at.Column))
+		at.Column, at.Width = at.Column-2, 2
+	case strings.HasSuffix(message, "did not find expected key") && strings.HasSuffix(e.ContextMsg, "block mapping") && at.Column == utf8.RuneCountInString(indent)+1:
 		message, hint = "this line is not indented like the lines above it", "all keys of one map begin in the same column"
-	case strings.HasSuffix(message, "could not find expected ':'") && joinedKey(src.line(e.ContextMark.Line)) != "":
-		at.line = e.ContextMark.Line
-		key := joinedKey(src.line(at.line))
-		at.column, at.width = strings.Index(src.line(at.line), key)+1, len(key)
+	case strings.HasSuffix(message, "could not find expected ':'") && joinedKey(src.Line(e.ContextMark.Line)) != "":
+		at.Line = e.ContextMark.Line
+		key := joinedKey(src.Line(at.Line))
+		at.Column, at.Width = strings.Index(src.Line(at.Line), key)+1, len(key)
 		message = "a space is missing after " + key // without the value, which may be a secret
 	case strings.HasSuffix(message, "could not find expected ':'") && e.ContextMark.Line > 0:
-		at.line, at.column = e.ContextMark.Line, max(e.ContextMark.Column, 1)
-		message, hint = "this line has no key", cmp.Or(src.falseBlank(at.line, at.line), "write KEY: VALUE; a comment begins with #")
+		at.Line, at.Column = e.ContextMark.Line, max(e.ContextMark.Column, 1)
+		message, hint = "this line has no key", cmp.Or(src.falseBlank(at.Line, at.Line), "write KEY: VALUE; a comment begins with #")
 	case unquoted != "":
 		at, message, hint = value, unquoted, quoteHint
 	case strings.HasPrefix(message, "mapping values are not allowed") && strings.Count(line, ": ") > 1:
 		hint = "a colon and a space end a key: remove the space as in site:ams, use quotes, or begin a new line"
 	case strings.HasSuffix(e.ContextMsg, "scanning an alias"):
 		message, hint = "this value needs quotes, because * has a meaning in YAML", `write it like "*"`
-	case e.ContextMark.Line > 0 && e.ContextMark.Line != at.line:
+	case e.ContextMark.Line > 0 && e.ContextMark.Line != at.Line:
 		message += fmt.Sprintf(", %s that starts at line %d", strings.TrimPrefix(e.ContextMsg, "while "), e.ContextMark.Line)
 	case e.ContextMsg != "":
 		message += ", " + e.ContextMsg
 	}
-	if hint == "" && at.line > 0 {
-		begin := max(1, at.line-1) // a text without quotes may have begun above
+	if hint == "" && at.Line > 0 {
+		begin := max(1, at.Line-1) // a text without quotes may have begun above
 		if c := e.ContextMark.Line; c > 0 && c < begin {
 			begin = max(c, begin-10)
 		}
-		hint = src.falseBlank(begin, at.line)
+		hint = src.falseBlank(begin, at.Line)
 	}
-	problem := at.problem(message, hint)
-	problem.File = src.name
-	p.in.problem(problem)
+	problem := at.Problem(message, hint)
+	problem.File = src.Name
+	p.in.Add(problem)
 }
 
 // joinedKey returns the key, with its colon, of a line such as publish:bind, which YAML takes for one word. It is empty for other lines.
@@ -103,24 +103,24 @@ func bareURL(line string, column int) bool {
 
 // urlWithoutScheme returns the URL that is probably meant when a text such as {}:443 or {}/health, whose {} ends before a column, stands for a check. It is
 // empty when there is none.
-func (p *parser) urlWithoutScheme(line string, column int) string {
+func (p *Parser) urlWithoutScheme(line string, column int) string {
 	r := []rune(line)
-	if p.o.checkURL == nil || column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
+	if p.o.CheckURL == nil || column > len(r) || !strings.HasSuffix(string(r[:column-1]), ": {}") {
 		return ""
 	}
 	rest, _, _ := strings.Cut(string(r[column-1:]), " ")
-	return p.o.checkURL("{}" + rest)
+	return p.o.CheckURL("{}" + rest)
 }
 
 // keyIsNoWord notes a list or map that YAML has taken for a key.
-func (p *parser) keyIsNoWord(at place, key *yaml.Node) {
+func (p *Parser) keyIsNoWord(at Place, key *yaml.Node) {
 	switch value, message, hint := needsQuotes(at); {
 	case key.Kind == yaml.MappingNode:
-		p.in.fail(at, "if this is a template, fill it in first", "a key is a word, not a map")
+		p.in.Fail(at, "if this is a template, fill it in first", "a key is a word, not a map")
 	case message != "":
-		p.in.fail(value, hint, "%s", message)
+		p.in.Fail(value, hint, "%s", message)
 	default:
-		p.in.fail(at, "", "a key is a word, not a list")
+		p.in.Fail(at, "", "a key is a word, not a list")
 	}
 }
 
@@ -141,16 +141,16 @@ var unquotable = []struct {
 
 // needsQuotes explains a syntax error inside a value that lacks quotes, and returns the place of the value. The message is empty for other errors. It does not
 // repeat the value, which may be a secret.
-func needsQuotes(at place) (value place, message, hint string) {
-	line := at.src.line(at.line)
+func needsQuotes(at Place) (value Place, message, hint string) {
+	line := at.File.Line(at.Line)
 	if len(line) > maxLine {
 		return at, "", ""
 	}
 	for _, span := range bareValue.FindAllStringIndex(line, -1) {
 		before, text := line[:span[0]], strings.TrimSuffix(line[span[0]:span[1]], ":")
-		value = place{at.src, at.line, utf8.RuneCountInString(before) + 1, utf8.RuneCountInString(text)}
+		value = Place{at.File, at.Line, utf8.RuneCountInString(before) + 1, utf8.RuneCountInString(text)}
 		quoted := strings.Count(before, `"`)%2 == 1 || strings.Count(before, "'")%2 == 1
-		if quoted || at.column < value.column || at.column >= value.column+value.width {
+		if quoted || at.Column < value.Column || at.Column >= value.Column+value.Width {
 			continue
 		}
 		for _, u := range unquotable {

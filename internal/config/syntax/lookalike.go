@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"fmt"
@@ -11,11 +11,11 @@ import (
 
 // Word processors and web pages put characters in the place of blanks, hyphens and quotes that look the same and mean something else.
 
-// isDash reports whether a character is a dash or minus sign, and no hyphen.
-func isDash(r rune) bool { return r != '-' && unicode.Is(unicode.Pd, r) || r == 0x2212 }
+// IsDash reports whether a character is a dash or minus sign, and no hyphen.
+func IsDash(r rune) bool { return r != '-' && unicode.Is(unicode.Pd, r) || r == 0x2212 }
 
-// isTypographic reports whether a character is a quote or apostrophe as word processors make them of ' and ".
-func isTypographic(r rune) bool {
+// IsTypographic reports whether a character is a quote or apostrophe as word processors make them of ' and ".
+func IsTypographic(r rune) bool {
 	return r >= 0x80 && unicode.In(r, unicode.Pi, unicode.Pf) || r == 0x201a || r == 0x201e
 }
 
@@ -23,30 +23,30 @@ func isTypographic(r rune) bool {
 func inQuotes(s string) bool {
 	first, _ := utf8.DecodeRuneInString(s)
 	last, n := utf8.DecodeLastRuneInString(s)
-	return isTypographic(first) && isTypographic(last) && len(s) > n
+	return IsTypographic(first) && IsTypographic(last) && len(s) > n
 }
 
-// plain returns a character as it was before a word processor changed it; -1: nothing was there.
-func plain(r rune) rune {
+// PlainRune returns a character as it was before a word processor changed it; -1: nothing was there.
+func PlainRune(r rune) rune {
 	switch {
-	case isDash(r):
+	case IsDash(r):
 		return '-'
-	case isTypographic(r), rota.FalseBlank(r) != "":
+	case IsTypographic(r), rota.FalseBlank(r) != "":
 		return -1
 	}
 	return r
 }
 
-// lookalike names the first character of a text that a word processor or web page put there, with what is wrong with it. It is empty when there is none.
-func lookalike(s string) string {
+// Lookalike names the first character of a text that a word processor or web page put there, with what is wrong with it. It is empty when there is none.
+func Lookalike(s string) string {
 	for _, r := range s {
 		switch {
 		case r < 0x80:
 		case rota.FalseBlank(r) != "":
 			return fmt.Sprintf("a %s, U+%04X", rota.FalseBlank(r), r)
-		case isDash(r):
+		case IsDash(r):
 			return fmt.Sprintf("a dash, U+%04X, where only a hyphen can stand", r)
-		case isTypographic(r):
+		case IsTypographic(r):
 			return fmt.Sprintf("a typographic quote, U+%04X", r)
 		}
 	}
@@ -54,10 +54,10 @@ func lookalike(s string) string {
 }
 
 // falseBlank names the first false blank on some lines, comments aside, and what to do. It is empty when there is none.
-func (s *source) falseBlank(from, to int) string {
+func (f *File) falseBlank(from, to int) string {
 	for n := from; n <= to; n++ {
 		column := 0
-		line, _, _ := strings.Cut(s.line(n), " #")
+		line, _, _ := strings.Cut(f.Line(n), " #")
 		for _, r := range line {
 			column++
 			if name := rota.FalseBlank(r); name != "" {
@@ -68,14 +68,14 @@ func (s *source) falseBlank(from, to int) string {
 	return ""
 }
 
-// warnOfLookalikes warns of a key or value that has a character of which nobody sees that it is part of it.
-func (r *report) warnOfLookalikes(at place, text string, quoted bool) {
+// WarnOfLookalikes warns of a key or value that has a character of which nobody sees that it is part of it.
+func (r *Report) WarnOfLookalikes(at Place, text string, quoted bool) {
 	switch i := strings.IndexFunc(text, func(c rune) bool { return rota.FalseBlank(c) != "" }); {
 	case i >= 0:
 		c, _ := utf8.DecodeRuneInString(text[i:])
-		r.warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(c), c)
+		r.Warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(c), c)
 	case !quoted && inQuotes(text):
 		c, _ := utf8.DecodeRuneInString(text)
-		r.warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", c)
+		r.Warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", c)
 	}
 }

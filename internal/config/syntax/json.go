@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"encoding/json"
@@ -11,25 +11,25 @@ import (
 )
 
 // json parses JSON with comments. Unless loud, a text that is none is no problem.
-func (p *parser) json(src *source, loud bool) *node {
-	if at := tooDeep(src.text); at >= 0 {
+func (p *Parser) json(src *File, loud bool) *Node {
+	if at := tooDeep(src.Text); at >= 0 {
 		if loud {
 			line, column := src.position(at)
-			p.in.fail(place{src, line, column, 1}, "", "more than %d levels of nesting", maxDepth)
+			p.in.Fail(Place{src, line, column, 1}, "", "more than %d levels of nesting", maxDepth)
 		}
 		return nil
 	}
-	v, err := hujson.Parse([]byte(src.text))
+	v, err := hujson.Parse([]byte(src.Text))
 	if err != nil {
 		if loud {
-			problem := Problem{File: src.name, Message: strings.TrimPrefix(err.Error(), "hujson: ")}
+			problem := Problem{File: src.Name, Message: strings.TrimPrefix(err.Error(), "hujson: ")}
 			if m := hujsonLine.FindStringSubmatch(problem.Message); m != nil {
 				var line, column int
 				_, _ = fmt.Sscan(m[1], &line)
 				_, _ = fmt.Sscan(m[2], &column)
-				problem = place{src, line, utf8.RuneCountInString(bytePrefix(src.line(line), column-1)) + 1, 1}.problem(m[3], "")
+				problem = Place{src, line, utf8.RuneCountInString(bytePrefix(src.Line(line), column-1)) + 1, 1}.Problem(m[3], "")
 			}
-			p.in.problem(problem)
+			p.in.Add(problem)
 		}
 		return nil
 	}
@@ -77,74 +77,74 @@ func tooDeep(s string) int {
 	return -1
 }
 
-func (p *parser) jsonNode(src *source, v hujson.Value) *node {
+func (p *Parser) jsonNode(src *File, v hujson.Value) *Node {
 	line, column := src.position(v.StartOffset)
-	n := &node{at: place{src, line, column, 1}}
+	n := &Node{At: Place{src, line, column, 1}}
 	switch x := v.Value.(type) {
 	case *hujson.Object:
-		n.kind = isMap
+		n.Kind = Map
 		for _, m := range x.Members {
 			key := p.jsonNode(src, m.Name)
-			n.keys = append(n.keys, entry{key.text, key.at, p.jsonNode(src, m.Value)})
+			n.Entries = append(n.Entries, Entry{key.Text, key.At, p.jsonNode(src, m.Value)})
 		}
-		if !p.o.lenient {
+		if !p.o.Lenient {
 			p.unique(n)
 		}
 	case *hujson.Array:
-		n.kind = isList
+		n.Kind = List
 		for _, e := range x.Elements {
-			n.items = append(n.items, p.jsonNode(src, e))
+			n.Items = append(n.Items, p.jsonNode(src, e))
 		}
 	case hujson.Literal:
-		n.at.width = utf8.RuneCount(x)
+		n.At.Width = utf8.RuneCount(x)
 		switch x.Kind() {
 		case 'n':
-			n.kind = isNull
+			n.Kind = Null
 		case '"':
-			n.kind, n.text, n.quoted = isScalar, x.String(), true
+			n.Kind, n.Text, n.Quoted = Scalar, x.String(), true
 			p.substitute(n)
 		default:
-			n.kind, n.text = isScalar, string(x)
+			n.Kind, n.Text = Scalar, string(x)
 		}
 	}
 	return n
 }
 
-// json writes a tree as JSON with sorted keys, so that the layout of its text does not count.
-func (n *node) json() string {
+// JSON writes a tree as JSON with sorted keys, so that the layout of its text does not count.
+func (n *Node) JSON() string {
 	text, _ := json.Marshal(n.plain()) // it has only texts and valid literals
 	return string(text)
 }
 
-func (n *node) plain() any {
+func (n *Node) plain() any {
 	switch {
-	case n.kind == isNull:
+	case n.Kind == Null:
 		return nil
-	case n.kind == isMap:
+	case n.Kind == Map:
 		out := map[string]any{}
-		for _, e := range n.keys {
-			out[e.key] = e.value.plain()
+		for _, e := range n.Entries {
+			out[e.Key] = e.Value.plain()
 		}
 		return out
-	case n.kind == isList:
+	case n.Kind == List:
 		out := []any{}
-		for _, item := range n.items {
+		for _, item := range n.Items {
 			out = append(out, item.plain())
 		}
 		return out
-	case !n.quoted && json.Valid([]byte(n.text)):
-		return json.RawMessage(n.text)
+	case !n.Quoted && json.Valid([]byte(n.Text)):
+		return json.RawMessage(n.Text)
 	}
-	return n.text
+	return n.Text
 }
 
-// storedTree reads what the method json wrote. Its nodes have no place, since nobody sees that text. Another text gives an empty map.
-func storedTree(text string) *node {
-	p := &parser{in: &fileInput{report: &report{said: map[Problem]bool{}}}}
-	n := p.json(newSource("", text), false)
+// FromJSON reads what Node.JSON wrote. Its nodes have no place, since nobody sees that text. Another text gives an empty map.
+func FromJSON(text string) *Node {
+	p := &Parser{in: &Input{Report: &Report{said: map[Problem]bool{}}}}
+	n := p.json(NewFile("", text), false)
 	if n == nil {
-		return &node{kind: isMap}
+		return &Node{Kind: Map}
 	}
-	n.walk(func(n *node) { n.at = place{} })
+	n.Walk(func(n *Node) { n.At = Place{} })
 	return n
 }

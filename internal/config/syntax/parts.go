@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"crypto/sha256"
@@ -7,45 +7,47 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
-// textPart is some services that stand one after the other in a file. Each part is parsed and built alone, so that the tree of a large file is never in memory
+// Part is some services that stand one after the other in a file. Each part is parsed and built alone, so that the tree of a large file is never in memory
 // as a whole, and so that a reload can use again what was made of a part.
-type textPart struct {
-	src    *source
+type Part struct {
+	File   *File
 	lines  lineRange
 	indent int    // of the names of services
-	text   string // empty: see entries
+	Text   string // empty: see Entries
 
-	entries []entry // instead of text, if the services were parsed with the rest of their file
+	Entries []Entry // instead of Text, if the services were parsed with the rest of their file
 }
 
-// firstLine returns the number of the line at which text begins.
-func (p *textPart) firstLine() int { return p.lines.first }
+// FirstLine returns the number of the line at which Text begins.
+func (p *Part) FirstLine() int { return p.lines.first }
 
 // lineRange is the lines of a file from first to last. The zero value is none.
 type lineRange struct{ first, last int }
 
 func (r lineRange) has(line int) bool { return line >= r.first && line <= r.last }
 
-// allParts returns the services of all files that were parsed, in their order.
-func (p *parser) allParts() []textPart { return p.parts }
+// Parts returns the services of all files that were parsed, in their order.
+func (p *Parser) Parts() []Part { return p.parts }
 
-// digestAroundParts returns a digest of all files that were read, without their parts. A file that has nothing but
+// DigestAroundParts returns a digest of all files that were read, without their parts. A file that has nothing but
 // services does not count.
-func (p *parser) digestAroundParts() digest {
+func (p *Parser) DigestAroundParts() source.Digest {
 	h := sha256.New()
-	for _, path := range p.in.paths() {
+	for _, path := range p.in.Paths() {
 		sum, split := p.around[path]
 		if !split {
-			whole := p.in.digest(path)
+			whole := p.in.Digest(path)
 			sum = whole[:]
 		}
 		if sum != nil {
 			fmt.Fprintf(h, "%q %x\n", path, sum)
 		}
 	}
-	return digest(h.Sum(nil))
+	return source.Digest(h.Sum(nil))
 }
 
 // split parses a YAML file without what stands below its line "services:", and notes that as parts. It returns nil if the file has no such line, or if other
@@ -54,15 +56,15 @@ func (p *parser) digestAroundParts() digest {
 // A part begins only where a line is indented like the first service and begins with a letter, a digit or an underscore. There YAML ends whatever began
 // above, unless it is a quoted text or brackets. With these open, the text before such a line cannot be parsed alone. Anchors and merge keys are the only
 // other way in which services depend on the lines around them, and parse refuses them.
-func (p *parser) split(src *source) *node {
+func (p *Parser) split(src *File) *Node {
 	key := 1
-	for key <= len(src.lines) && !isServicesKey(src.line(key)) {
+	for key <= len(src.lines) && !isServicesKey(src.Line(key)) {
 		key++
 	}
-	var parts []textPart
+	var parts []Part
 	first, end := 0, key+1 // lines: of the first service, and behind the last one
 	for ; end <= len(src.lines); end++ {
-		line := src.line(end)
+		line := src.Line(end)
 		text := strings.TrimLeft(line, " ")
 		if text == "" || text[0] == '#' {
 			continue
@@ -76,10 +78,10 @@ func (p *parser) split(src *source) *node {
 		}
 		if len(parts) == 0 {
 			first = end
-			parts = append(parts, textPart{src: src, lines: lineRange{first: key + 1}, indent: indent})
+			parts = append(parts, Part{File: src, lines: lineRange{first: key + 1}, indent: indent})
 		} else if indent == parts[0].indent && isWordByte(text[0]) {
-			if crc32.ChecksumIEEE([]byte(text))%p.o.perPart == 0 {
-				parts = append(parts, textPart{src: src, lines: lineRange{first: end}, indent: indent})
+			if crc32.ChecksumIEEE([]byte(text))%p.o.PerPart == 0 {
+				parts = append(parts, Part{File: src, lines: lineRange{first: end}, indent: indent})
 			}
 		}
 	}
@@ -88,9 +90,9 @@ func (p *parser) split(src *source) *node {
 	}
 	begin, rest := src.lines[key], ""
 	if end <= len(src.lines) {
-		rest = src.text[src.lines[end-1]:]
+		rest = src.Text[src.lines[end-1]:]
 	}
-	root := parseMap(src.text[:begin] + rest)
+	root := parseMap(src.Text[:begin] + rest)
 	if root == nil {
 		return nil
 	}
@@ -107,19 +109,19 @@ func (p *parser) split(src *source) *node {
 	}
 	src.services = lineRange{key + 1, end - 1}
 	for i := range parts {
-		part, to := &parts[i], len(src.text)-len(rest)
+		part, to := &parts[i], len(src.Text)-len(rest)
 		if part.lines.last = end - 1; i+1 < len(parts) {
 			part.lines.last = parts[i+1].lines.first - 1
 			to = int(src.lines[part.lines.last])
 		}
-		part.text = src.text[src.lines[part.lines.first-1]:to]
+		part.Text = src.Text[src.lines[part.lines.first-1]:to]
 	}
 	p.parts = append(p.parts, parts...)
-	if onlyComments(src.text[:src.lines[key-1]]) && onlyComments(rest) {
-		p.around[src.name] = nil
+	if onlyComments(src.Text[:src.lines[key-1]]) && onlyComments(rest) {
+		p.around[src.Name] = nil
 	} else {
-		sum := digestOf(src.text[:begin] + "\x00" + rest)
-		p.around[src.name] = sum[:]
+		sum := source.DigestOf(src.Text[:begin] + "\x00" + rest)
+		p.around[src.Name] = sum[:]
 	}
 	return p.yamlNode(src, root, nil)
 }
@@ -158,10 +160,10 @@ func moveLines(y *yaml.Node, first, n int) {
 	}
 }
 
-// parse returns the services of a part, or nil if they cannot be parsed without the rest of the file. It needs only the
+// Parse returns the services of a part, or nil if they cannot be parsed without the rest of the file. It needs only the
 // text, so it may run in another goroutine than the parser.
-func (p *textPart) parse() *yaml.Node {
-	root := parseMap("services:\n" + p.text)
+func (p *Part) Parse() *yaml.Node {
+	root := parseMap("services:\n" + p.Text)
 	if root == nil || len(root.Content) != 2 {
 		return nil
 	}
@@ -191,9 +193,9 @@ func hasAnchor(y *yaml.Node) bool {
 }
 
 // takeServices moves the services of a file that was parsed as a whole into a part.
-func (p *parser) takeServices(root *node) {
-	if s := root.child("services"); s != nil && len(s.keys) > 0 {
-		p.parts = append(p.parts, textPart{src: s.at.src, entries: s.keys})
-		s.keys = nil
+func (p *Parser) takeServices(root *Node) {
+	if s := root.Child("services"); s != nil && len(s.Entries) > 0 {
+		p.parts = append(p.parts, Part{File: s.At.File, Entries: s.Entries})
+		s.Entries = nil
 	}
 }

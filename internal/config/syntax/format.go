@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"bytes"
@@ -8,18 +8,18 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// format returns text in the one layout: line feeds, no byte order mark, no blanks at line ends, two spaces a level, one blank line
+// Format returns text in the one layout: line feeds, no byte order mark, no blanks at line ends, two spaces a level, one blank line
 // at most between others; one blank after a key's colon and after a comma of a list or map in brackets, none inside the brackets.
 // Comments, quotes, flow and block style, and the order of keys stay. It refuses what cannot be parsed, with errors that call the
 // text by name, and a second run changes nothing. JSON is laid out as hujson does.
-func (p *parser) format(name string, text []byte) ([]byte, error) {
-	src, ok := p.in.clean(name, string(text), p.budget)
+func (p *Parser) Format(name string, text []byte) ([]byte, error) {
+	src, ok := p.in.Decode(name, string(text), p.budget)
 	if !ok || !p.fits(src) {
-		return nil, p.in.err()
+		return nil, p.in.Err()
 	}
-	if s := strings.TrimSpace(src.text); strings.HasPrefix(s, "{") || strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {
-		if tooDeep(src.text) < 0 {
-			if out, err := hujson.Format([]byte(src.text)); err == nil {
+	if s := strings.TrimSpace(src.Text); strings.HasPrefix(s, "{") || strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {
+		if tooDeep(src.Text) < 0 {
+			if out, err := hujson.Format([]byte(src.Text)); err == nil {
 				// A second pass settles what the first moved.
 				return hujson.Format(out)
 			}
@@ -27,12 +27,12 @@ func (p *parser) format(name string, text []byte) ([]byte, error) {
 	}
 	before := p.parsed(src)
 	if before == nil {
-		return nil, p.in.err()
+		return nil, p.in.Err()
 	}
-	out := src.text
+	out := src.Text
 	for range 4 {
 		if next := spaced(out); next != out {
-			if after := p.parsed(newSource(src.name, next)); after != nil && sameTree(before, after) {
+			if after := p.parsed(NewFile(src.Name, next)); after != nil && sameTree(before, after) {
 				out = next
 			}
 		}
@@ -41,7 +41,7 @@ func (p *parser) format(name string, text []byte) ([]byte, error) {
 			return []byte(out), nil
 		}
 		// A layout that would change what the text says is not used: then only the ends of lines are set right.
-		if after := p.parsed(newSource(src.name, next)); after == nil || !sameTree(before, after) {
+		if after := p.parsed(NewFile(src.Name, next)); after == nil || !sameTree(before, after) {
 			break
 		}
 		out = next
@@ -49,17 +49,17 @@ func (p *parser) format(name string, text []byte) ([]byte, error) {
 	if layout(out) == out {
 		return []byte(out), nil
 	}
-	plain := strings.ReplaceAll(src.text, "\r\n", "\n")
-	if after := p.parsed(newSource(src.name, plain)); after == nil || !sameTree(before, after) {
-		return []byte(src.text), nil
+	plain := strings.ReplaceAll(src.Text, "\r\n", "\n")
+	if after := p.parsed(NewFile(src.Name, plain)); after == nil || !sameTree(before, after) {
+		return []byte(src.Text), nil
 	}
 	return []byte(plain), nil
 }
 
 // parsed returns the document of a text, or nil after a problem.
-func (p *parser) parsed(src *source) *yaml.Node {
+func (p *Parser) parsed(src *File) *yaml.Node {
 	var doc yaml.Node
-	if err := yaml.Load([]byte(src.text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
+	if err := yaml.Load([]byte(src.Text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
 		p.yamlError(src, err)
 		return nil
 	}

@@ -1,0 +1,92 @@
+package syntax
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/config/source"
+)
+
+// Options say what a parser accepts.
+type Options struct {
+	// Env returns the value of ${NAME}. If it is nil, there are no variables.
+	Env func(name string) (string, bool)
+	// Lenient accepts what Prometheus does: YAML may have tags and further documents, and of equal keys in JSON the last
+	// counts.
+	Lenient bool
+	// PerPart has the services left out of the tree, and kept as parts of about so many. 0: they stay in the tree.
+	PerPart uint32
+
+	// For messages.
+	MainKey  string                   // what an empty file lacks
+	CheckURL func(text string) string // returns the URL that a text such as {}:443 probably stands for, or ""
+}
+
+// Parser turns the texts of files into trees of nodes. Its limits are for all files together.
+type Parser struct {
+	in *Input
+	o  Options
+
+	budget   int // bytes of configuration left
+	aliased  int // values that aliases may still bring
+	entries  int // of the files that were parsed
+	inserted int // bytes that aliases and variables have brought
+	included int
+	stack    []string // files being read, for loops
+
+	parts  []Part
+	around map[string][]byte // by name of a file that was split: digest of what is not in parts; nil: that is nothing
+}
+
+// NewParser returns a parser that reads included files by in, and notes its problems there.
+func NewParser(in *Input, o Options) *Parser {
+	return &Parser{in: in, o: o, budget: source.MaxSize, aliased: maxAliased, around: map[string][]byte{}}
+}
+
+// Parse parses one file, as JSON or YAML. It returns nil after a problem that leaves nothing to look at.
+func (p *Parser) Parse(src *File) *Node {
+	if !p.fits(src) {
+		return nil
+	}
+	switch strings.ToLower(filepath.Ext(src.Name)) {
+	case ".json", ".jsonc", ".hujson":
+		return p.json(src, true)
+	}
+	// What begins like JSON may be YAML in flow style, too.
+	s := strings.TrimSpace(src.Text)
+	commented := strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*")
+	if commented || strings.HasPrefix(s, "{") {
+		if n := p.json(src, commented); n != nil || commented {
+			return n
+		}
+	}
+	return p.yaml(src)
+}
+
+// unique notes keys that stand twice in one map and drops the later ones.
+func (p *Parser) unique(n *Node) {
+	if len(n.Entries) <= 16 && !hasTwice(n.Entries) { // most maps are small, and a map of places takes longer
+		return
+	}
+	first := make(map[string]Place, len(n.Entries))
+	n.Entries = slices.DeleteFunc(n.Entries, func(e Entry) bool {
+		if at, twice := first[e.Key]; twice {
+			p.in.Fail(e.At, "", "key %q appears twice in one map: first at %s", e.Key, at.SeenFrom(e.At))
+			return true
+		}
+		first[e.Key] = e.At
+		return false
+	})
+}
+
+func hasTwice(keys []Entry) bool {
+	for i := range keys {
+		for j := range i {
+			if keys[i].Key == keys[j].Key {
+				return true
+			}
+		}
+	}
+	return false
+}
