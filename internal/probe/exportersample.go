@@ -3,6 +3,7 @@ package probe
 import (
 	"fmt"
 	"hash/maphash"
+	"io"
 	"math"
 	"slices"
 	"time"
@@ -10,12 +11,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// A rate needs two samples. They are at least minSampleGap apart, because counters of processor time have steps of 10
-// ms. Without an earlier sample a second one is taken after firstSampleGap, or sooner if the timeout is short.
+// Limits of what is read from a page.
 const (
-	minSampleGap   = 200 * time.Millisecond
-	firstSampleGap = time.Second
+	maxCores  = 8192
+	maxSeries = 1024 // that match one rule
 )
+
+// minSampleGap is the least time between the two samples of a rate: counters of processor time have steps of 10 ms.
+const minSampleGap = 200 * time.Millisecond
 
 // Indexes into the singles of a rule.
 const (
@@ -67,7 +70,6 @@ type scrapedPage struct {
 	memory        [memoryMetricCount]singleMetric
 	singleMetrics []singleMetric  // by rule
 	matched       []matchedSeries // by rule
-	took          time.Duration
 }
 
 // matchedSeries are the series that match a rule about a metric.
@@ -114,8 +116,20 @@ func (r *scrapedPage) keepCounters(e *exporter) {
 	}
 }
 
-func (e *exporter) newPage() *scrapedPage {
-	return &scrapedPage{singleMetrics: make([]singleMetric, metricsPerRule*len(e.rules)), matched: make([]matchedSeries, len(e.rules))}
+// readPage reads at most limit bytes of a page that was requested at a time, and also returns how many there were. An
+// error is errMetricsText or comes from in.
+func (e *exporter) readPage(in io.Reader, limit int, at time.Time) (*scrapedPage, int, error) {
+	page := &scrapedPage{
+		sample:        sample{at: at},
+		singleMetrics: make([]singleMetric, metricsPerRule*len(e.rules)),
+		matched:       make([]matchedSeries, len(e.rules)),
+	}
+	size, err := e.selector.read(in, limit, page)
+	if err != nil {
+		return nil, size, err
+	}
+	page.keepCounters(e)
+	return page, size, nil
 }
 
 // sampleGap is the difference between two samples.

@@ -79,7 +79,7 @@ func TestExporterSystems(t *testing.T) {
 			if c.second == "" {
 				c.second = c.first
 			}
-			e := prepared(t, exporterCheck(defaults))
+			e := compiled(t, defaults)
 			first := e.at(t, 0, "node_time_seconds 1000\n"+c.first)
 			j := e.applyRules(&first.sample, e.at(t, 10*time.Second, "node_time_seconds 1010\n"+c.second))
 			if got := j.all + j.unusable + j.incomplete; !strings.HasPrefix(got, c.want) {

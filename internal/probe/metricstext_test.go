@@ -187,18 +187,22 @@ func FuzzMetricsText(f *testing.F) {
 
 func BenchmarkMetricsText(b *testing.B) {
 	page := realPage(b)
-	e := prepared(b, exporterCheck(rules("cpu", "< 90%", "mem_free", "> 5%", "load1", "<= cores")))
+	e := compiled(b, rules("cpu", "< 90%", "mem_free", "> 5%", "load1", "<= cores"))
 	b.SetBytes(int64(len(page)))
 	b.ReportAllocs()
 	in := bytes.NewReader(nil)
 	for b.Loop() {
 		in.Reset(page)
-		if _, err := e.selector.read(in, 1<<20, e.newPage()); err != nil {
+		if _, _, err := e.readPage(in, 1<<20, epoch); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkProbeExporter(b *testing.B) {
-	oneByOne(b, serve(b, answers(okHead+string(realPage(b)))), exporterCheck(rules("mem_free", "> 0%", "load1", "< 1000")))
+	page, err := os.ReadFile("testdata/node_exporter.txt")
+	if err != nil {
+		b.Fatal(err)
+	}
+	oneByOne(b, serve(b, answers(okHead+string(page))), exporterCheck(rules("mem_free", "> 0%", "load1", "< 1000")))
 }

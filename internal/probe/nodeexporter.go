@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"mime"
 	"net/http"
@@ -14,24 +13,11 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Limits of what is read from a page.
-const (
-	maxCores  = 8192
-	maxSeries = 1024 // that match one rule
-)
-
 // pings is how many echo requests are sent before a machine counts as down. One reply is enough.
 const pings = 3
 
-// exporter is a compiled node_exporter check.
-type exporter struct {
-	rules          []rota.ParsedRule
-	names          []string // by rule
-	interfaceIndex []int    // by rule: index into sample.bytes
-	selector       *metricSelector
-	needsRates     bool          // a rule needs two samples
-	maxAge         time.Duration // of the earlier sample: a mean over a longer time says little about the present
-}
+// firstSampleGap is the time until a second sample is taken if there is no earlier one. A short timeout makes it less.
+const firstSampleGap = time.Second
 
 var exporterKind = kind{
 	CheckKind: rota.CheckKind{Kind: rota.KindNodeExporter, Port: 9100, TLS: rota.MaybeTLS, Path: rota.RequestPath},
@@ -39,65 +25,13 @@ var exporterKind = kind{
 }
 
 func prepareExporter(plan *compiledCheck) error {
-	if len(plan.check.Rules) == 0 || len(plan.check.Rules) > rota.MaxRules {
-		return fmt.Errorf("%d rules; want 1 to %d", len(plan.check.Rules), rota.MaxRules)
+	e, err := compileRules(&plan.check)
+	if err != nil {
+		return err
 	}
 	if err := validateAuth(&plan.check); err != nil {
 		return err
 	}
-	e := &exporter{maxAge: 2*plan.check.SlowInterval + plan.check.Timeout}
-	var wanted []wantedMetric
-	single := func(name, device string, i, which int) {
-		wanted = append(wanted, wantedMetric{name: name, handle: func(r *scrapedPage, labels []label, v float64) {
-			if device == "" || labelValue(labels, "device") == device {
-				s := &r.singleMetrics[i*metricsPerRule+which]
-				s.value = v
-				s.count++
-			}
-		}})
-	}
-	cpu, memory, nets := false, false, 0
-	for i, rule := range plan.check.Rules {
-		p, err := rota.ParseRule(rule)
-		if err != nil {
-			return err
-		}
-		e.rules, e.names, e.interfaceIndex = append(e.rules, p), append(e.names, p.Rule().Name), append(e.interfaceIndex, nets)
-		cpu = cpu || p.Measure == rota.MeasureCPU || p.NeedsCores()
-		e.needsRates = e.needsRates || p.Measure == rota.MeasureCPU || p.Measure == rota.MeasureNet
-		switch p.Measure {
-		case rota.MeasureCPU:
-		case rota.MeasureMemory:
-			memory = true
-		case rota.MeasureLoad:
-			single("node_load1", "", i, indexLoad)
-		case rota.MeasureNet:
-			nets++
-			single("node_network_receive_bytes_total", p.Of, i, indexReceived)
-			single("node_network_transmit_bytes_total", p.Of, i, indexSent)
-			single("node_network_speed_bytes", p.Of, i, indexSpeed)
-		case rota.MeasureMetric:
-			wanted = append(wanted, wantedMetric{name: p.Of, handle: func(r *scrapedPage, labels []label, v float64) {
-				if p.Fits(func(name string) string { return labelValue(labels, name) }) {
-					r.matched[i].add(labels, v)
-				}
-			}})
-		}
-	}
-	if cpu {
-		wanted = append(wanted, wantedMetric{name: "node_cpu_seconds_total", handle: (*scrapedPage).addCore})
-	}
-	if memory {
-		wanted = append(wanted, memorySeries()...)
-	}
-	wanted = append(wanted, wantedMetric{name: "node_time_seconds", handle: func(r *scrapedPage, _ []label, v float64) {
-		r.clock.value = v
-		r.clock.count++
-	}})
-	wanted = append(wanted, wantedMetric{name: "node_scrape_collector_duration_seconds", handleLine: func(r *scrapedPage, line []byte) {
-		r.collectorHash += maphash.Bytes(hashSeed, line)
-	}})
-	e.selector = newMetricSelector(wanted)
 	if plan.check.MaxBody <= 0 {
 		plan.maxBody = rota.LimitMaxBody // the page is not kept in memory
 	}
@@ -121,19 +55,21 @@ func probeExporter(ctx context.Context, r *run) finding {
 	if r.state != nil {
 		last, _ = r.state.sample.(*sample)
 	}
-	if last != nil && e.needsRates {
+	if last != nil && e.hasRates() {
 		if age := time.Since(last.at); age < minSampleGap {
 			r.waitForSample(ctx, minSampleGap-age)
 		}
 	}
+	begun := time.Now()
 	now, bad := r.scrape(ctx, e, auth)
 	if bad != nil {
 		return r.plan.exporterFailure(*bad)
 	}
+	took := time.Since(begun)
 	j := e.applyRules(last, now)
 	if j.incomplete != "" && j.stale == "" && (j.violated == "" || r.state == nil) { // Prober.Once shows the values of all rules
 		deadline, _ := ctx.Deadline()
-		if pause := min(firstSampleGap, time.Until(deadline)-2*now.took); pause >= minSampleGap {
+		if pause := min(firstSampleGap, time.Until(deadline)-2*took); pause >= minSampleGap {
 			r.waitForSample(ctx, pause)
 			last = &now.sample
 			if now, bad = r.scrape(ctx, e, auth); bad != nil {
@@ -150,7 +86,7 @@ func probeExporter(ctx context.Context, r *run) finding {
 		r.state.sample = &s
 	}
 	r.begin("rules")(j.all)
-	for i := range e.rules {
+	for i := range r.plan.check.Rules {
 		if j.measured.Has(i) {
 			r.measure(i, j.loads[i])
 		}
@@ -164,10 +100,10 @@ func probeExporter(ctx context.Context, r *run) finding {
 		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.unusable))
 	case j.incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.incomplete)
-	case len(e.rules) == 1:
+	case len(r.plan.check.Rules) == 1:
 		return up("the rule holds")
 	}
-	return up("all %d rules hold", len(e.rules))
+	return up("all %d rules hold", len(r.plan.check.Rules))
 }
 
 // pingFirst checks with one echo reply whether the machine is there.
@@ -194,7 +130,6 @@ func (r *run) waitForSample(ctx context.Context, d time.Duration) {
 // scrape requests the page and parses it. auth is the value of Authorization.
 func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPage, *finding) {
 	fail := func(f finding) (*scrapedPage, *finding) { return nil, &f }
-	begun := time.Now()
 	c, tcp, release, bad := r.openConn(ctx, r.plan.check.TLS)
 	if bad != nil {
 		return nil, bad
@@ -209,8 +144,7 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 	}
 	request := r.encodeRequest(ask)
 	r.trace.Sent = shownHead(r.secrets.redact(request))
-	now := e.newPage()
-	now.at = time.Now()
+	asked := time.Now()
 	done := r.begin("request")
 	_, err := c.Write(request)
 	done(r.secrets.requestLine(ask))
@@ -238,7 +172,7 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 		return fail(r.secrets.withoutSecrets(down(rota.ClassProtocol, "%v", err), a))
 	}
 	done = r.begin("body")
-	size, err := e.selector.read(body, r.plan.maxBody, now)
+	now, size, err := e.readPage(body, r.plan.maxBody, asked)
 	done(fmt.Sprintf("%d bytes", size))
 	r.trace.ReceivedSize += size
 	var wrong errMetricsText
@@ -250,8 +184,6 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 		a.err = err
 		return fail(r.secrets.withoutSecrets(r.classifyResponse(ctx, a), a))
 	}
-	now.keepCounters(e)
-	now.took = time.Since(begun)
 	return now, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -14,6 +15,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
@@ -44,7 +48,7 @@ func ownIdle(t *testing.T) []float64 {
 	return idle
 }
 
-// The values of a real node_exporter are those of this machine. Then it is stopped, killed and started again.
+// A real node_exporter is asked. Then it is stopped, killed and started again.
 func TestNodeExporter(t *testing.T) { bothWays(t, testNodeExporter) }
 
 func testNodeExporter(t *testing.T) {
@@ -67,34 +71,6 @@ func testNodeExporter(t *testing.T) {
 	index.Path = "/"
 	expect(t, o, at, index, "unknown exporter: exporter: page is of type text/html; charset=utf-8, want text/plain")
 
-	// Compared with the kernel's counters. They are not read at the same moment, so there are several tries.
-	e, best := prepared(t, exporterCheck(rules("cpu", "< 90%"))), math.Inf(1)
-	for range 10 {
-		before := ownIdle(t)
-		a := scrapeOnce(t, at, e)
-		time.Sleep(time.Second) // real counters change with real time
-		after := ownIdle(t)
-		b := scrapeOnce(t, at, e)
-		got, err := b.cpuPercent(&a.sample, b.gapSince(&a.sample))
-		if err != nil {
-			t.Logf("once more: %v", err)
-			continue
-		}
-		want, elapsed := 0.0, b.at.Sub(a.at).Seconds()
-		for i := range before {
-			want += max(0, 100-100*(after[i]-before[i])/elapsed) / float64(len(before))
-		}
-		if n := b.activeCores(&a.sample); n != len(before) {
-			t.Fatalf("%d cores, the kernel has %d", n, len(before))
-		}
-		if best = min(best, math.Abs(got-want)); best < 5 {
-			break
-		}
-	}
-	if best >= 5 {
-		t.Errorf("busy is %.1f points off what the kernel says", best)
-	}
-
 	// Pages without node_time_seconds must not be taken for old ones.
 	some := exporterCheck(rules("load1", "< 10000"))
 	some.Path, some.Port, some.Timeout = "/metrics?collect[]=loadavg&collect[]=meminfo&collect[]=stat", at.Port(), patient
@@ -103,9 +79,6 @@ func testNodeExporter(t *testing.T) {
 		if tr := p.observe(t.Context(), "", at.Addr(), plan, state, nil); tr.Observation.Status != rota.Up {
 			t.Fatal(verdict(*tr))
 		}
-	}
-	if s := state.sample.(*sample); s.collectorHash == 0 || s.clock.count != 0 {
-		t.Errorf("%+v", s)
 	}
 
 	hung := exporterCheck(rules("load1", "< 10000"))
@@ -137,29 +110,77 @@ func expectedShow(t *testing.T, n *peers.NodeExporter, name, want string) string
 	if err != nil {
 		t.Fatal(err)
 	}
-	values, err := oracle([]byte(page), p.Of)
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	families, err := parser.TextToMetricFamilies(strings.NewReader(page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for series, v := range values {
-		if strings.Contains(series, `mountpoint="/"`) {
-			return p.Show(v[0], 0)
+	for _, m := range families[p.Of].GetMetric() {
+		for _, l := range m.GetLabel() {
+			if l.GetName() == "mountpoint" && l.GetValue() == "/" {
+				return p.Show(m.GetGauge().GetValue(), 0)
+			}
 		}
 	}
 	t.Fatalf("no %s on the page", name)
 	return ""
 }
 
-func scrapeOnce(t *testing.T, at netip.AddrPort, e *exporter) *scrapedPage {
-	t.Helper()
-	c := exporterCheck(rules("cpu", "< 90%"))
-	c.Port, c.Timeout = at.Port(), patient
-	r := &run{p: New(Options{}), plan: newCheckPlan(c), addr: at.Addr(), parent: t.Context(), trace: &Trace{Started: time.Now()}}
-	got, bad := r.scrape(t.Context(), e, "")
-	if bad != nil {
-		t.Fatal(bad.reason)
+// The processor time on the pages of a real node_exporter is that of the kernel. They are not read at the same moment,
+// so there are several tries.
+func TestCPUOfRealExporter(t *testing.T) {
+	n := peers.StartNodeExporter(t, "127.0.0.1", peers.FreePort(t))
+	e, best := compiled(t, rules("cpu", "< 90%")), math.Inf(1)
+	for range 10 {
+		before := ownIdle(t)
+		a := scrape(t, e, n, "/metrics")
+		time.Sleep(time.Second) // real counters change with real time
+		after := ownIdle(t)
+		b := scrape(t, e, n, "/metrics")
+		got, err := b.cpuPercent(&a.sample, b.gapSince(&a.sample))
+		if err != nil {
+			t.Logf("once more: %v", err)
+			continue
+		}
+		want, elapsed := 0.0, b.at.Sub(a.at).Seconds()
+		for i := range before {
+			want += max(0, 100-100*(after[i]-before[i])/elapsed) / float64(len(before))
+		}
+		if n := b.activeCores(&a.sample); n != len(before) {
+			t.Fatalf("%d cores, the kernel has %d", n, len(before))
+		}
+		if best = min(best, math.Abs(got-want)); best < 5 {
+			break
+		}
 	}
-	return got
+	if best >= 5 {
+		t.Errorf("busy is %.1f points off what the kernel says", best)
+	}
+}
+
+// Without node_time_seconds, the durations of the collectors tell a new page from an old one.
+func TestRealPageWithoutClock(t *testing.T) {
+	n := peers.StartNodeExporter(t, "127.0.0.1", peers.FreePort(t))
+	page := scrape(t, compiled(t, rules("load1", "< 10000")), n, "/metrics?collect[]=loadavg&collect[]=meminfo&collect[]=stat")
+	if page.collectorHash == 0 || page.clock.count != 0 {
+		t.Errorf("%+v", page.sample)
+	}
+}
+
+func scrape(t *testing.T, e *exporter, n *peers.NodeExporter, path string) *scrapedPage {
+	t.Helper()
+	asked := time.Now()
+	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := c.Get("http://" + n.Addr() + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	page, _, err := e.readPage(resp.Body, rota.LimitMaxBody, asked)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return page
 }
 
 // Over IPv6, also with a link-local address and its zone.

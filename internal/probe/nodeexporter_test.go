@@ -33,15 +33,14 @@ func exporterCheck(rs []rota.Rule) rota.Check {
 	return rota.Check{Kind: rota.KindNodeExporter, Rules: rs, NoPing: true}
 }
 
-// prepared returns the compiled exporter of a check.
-func prepared(t testing.TB, c rota.Check) *exporter {
+// compiled returns the compiled rules of a check with a usual interval.
+func compiled(t testing.TB, rs []rota.Rule) *exporter {
 	t.Helper()
-	c.Port = 9100
-	plan := newCheckPlan(c)
-	if plan.invalid != nil {
-		t.Fatal(plan.invalid)
+	e, err := compileRules(&rota.Check{Rules: rs, Timing: rota.Timing{SlowInterval: 10 * time.Second}})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return plan.prepared.(*exporter)
+	return e
 }
 
 var epoch = time.Now()
@@ -49,12 +48,10 @@ var epoch = time.Now()
 // at parses a page as if it was requested at this time.
 func (e *exporter) at(t testing.TB, after time.Duration, page string) *scrapedPage {
 	t.Helper()
-	r := e.newPage()
-	if _, err := e.selector.read(strings.NewReader(page), 1<<20, r); err != nil {
+	r, _, err := e.readPage(strings.NewReader(page), 1<<20, epoch.Add(after))
+	if err != nil {
 		t.Fatalf("page %q: %v", page, err)
 	}
-	r.at = epoch.Add(after)
-	r.keepCounters(e)
 	return r
 }
 
@@ -204,7 +201,7 @@ func TestExporterBoundaries(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := quietMachine()
 			c.set(&m)
-			e := prepared(t, exporterCheck(c.rules))
+			e := compiled(t, c.rules)
 			first := e.at(t, 0, m.page(0))
 			j := e.applyRules(&first.sample, e.at(t, 10*time.Second, m.page(1)))
 			got := ""
@@ -247,7 +244,7 @@ func testExporterHostile(t *testing.T) {
 	}
 	head := func(fields string) string { return "HTTP/1.1 200 OK\r\n" + fields + "\r\n" }
 	var self *authority
-	tlsOnly := tlsServer(&tls.Config{Certificates: []tls.Certificate{self.issue(t, epoch.Add(-time.Hour), epoch.Add(time.Hour))}}, silent)
+	tlsOnly := tlsServer(&tls.Config{Certificates: []tls.Certificate{self.issue(t, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))}}, silent)
 	for _, c := range []struct {
 		name    string
 		serve   func(net.Conn)
