@@ -22,5 +22,5 @@
 //   - Connections: dial.go, source*.go, quickack.go, keepalive.go, tcpclose.go, tls*.go, starttls.go, certcache.go
 //   - Secrets: secrets.go, redact.go
 //   - Kinds of checks: tcp.go, udp.go, http*.go, grpc.go, icmp*.go, dns.go, exec.go, agentcheck.go
-//   - The kind node_exporter: nodeexporter.go, exporter*.go, metricstext.go
+//   - The kind node_exporter: nodeexporter.go; the package exporter reads its pages and applies its rules
 package probe

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/probe/exporter"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -25,7 +26,7 @@ var exporterKind = kind{
 }
 
 func prepareExporter(plan *compiledCheck) error {
-	e, err := compileRules(&plan.check)
+	e, err := exporter.Compile(&plan.check)
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func prepareExporter(plan *compiledCheck) error {
 
 // probeExporter first pings the machine, then reads one page and applies all rules to it.
 func probeExporter(ctx context.Context, r *run) finding {
-	e := r.plan.prepared.(*exporter)
+	e := r.plan.prepared.(*exporter.Rules)
 	auth, bad := r.authorization()
 	if bad != nil {
 		return *bad
@@ -51,13 +52,13 @@ func probeExporter(ctx context.Context, r *run) finding {
 			return f
 		}
 	}
-	var last *sample
+	var last *exporter.Sample
 	if r.state != nil {
-		last, _ = r.state.sample.(*sample)
+		last, _ = r.state.sample.(*exporter.Sample)
 	}
-	if last != nil && e.hasRates() {
-		if age := time.Since(last.at); age < minSampleGap {
-			r.waitForSample(ctx, minSampleGap-age)
+	if last != nil && e.NeedsRates() {
+		if age := time.Since(last.At); age < exporter.MinSampleGap {
+			r.waitForSample(ctx, exporter.MinSampleGap-age)
 		}
 	}
 	begun := time.Now()
@@ -66,40 +67,40 @@ func probeExporter(ctx context.Context, r *run) finding {
 		return r.plan.exporterFailure(*bad)
 	}
 	took := time.Since(begun)
-	j := e.applyRules(last, now)
-	if j.incomplete != "" && j.stale == "" && (j.violated == "" || r.state == nil) { // Prober.Once shows the values of all rules
+	j := e.Apply(last, now)
+	if j.Incomplete != "" && j.Stale == "" && (j.Violated == "" || r.state == nil) { // Prober.Once shows the values of all rules
 		deadline, _ := ctx.Deadline()
-		if pause := min(firstSampleGap, time.Until(deadline)-2*took); pause >= minSampleGap {
+		if pause := min(firstSampleGap, time.Until(deadline)-2*took); pause >= exporter.MinSampleGap {
 			r.waitForSample(ctx, pause)
-			last = &now.sample
+			last = &now.Sample
 			if now, bad = r.scrape(ctx, e, auth); bad != nil {
 				return r.plan.exporterFailure(*bad)
 			}
-			j = e.applyRules(last, now)
+			j = e.Apply(last, now)
 		}
 	}
 	if r.state != nil {
-		if j.stale == "" { // else the page is as old as the last sample
-			last = &now.sample
+		if j.Stale == "" { // else the page is as old as the last sample
+			last = &now.Sample
 		}
 		s := *last
 		r.state.sample = &s
 	}
-	r.begin("rules")(j.all)
+	r.begin("rules")(j.All)
 	for i := range r.plan.check.Rules {
-		if j.measured.Has(i) {
-			r.measure(i, j.loads[i])
+		if j.Measured.Has(i) {
+			r.measure(i, j.Loads[i])
 		}
 	}
 	switch {
-	case j.stale != "":
-		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.stale))
-	case j.violated != "":
-		return down(rota.ClassThreshold, "%s", j.violated)
-	case j.unusable != "":
-		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.unusable))
-	case j.incomplete != "":
-		return unknown(rota.ClassExporter, "%s", j.incomplete)
+	case j.Stale != "":
+		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
+	case j.Violated != "":
+		return down(rota.ClassThreshold, "%s", j.Violated)
+	case j.Unusable != "":
+		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
+	case j.Incomplete != "":
+		return unknown(rota.ClassExporter, "%s", j.Incomplete)
 	case len(r.plan.check.Rules) == 1:
 		return up("the rule holds")
 	}
@@ -128,8 +129,8 @@ func (r *run) waitForSample(ctx context.Context, d time.Duration) {
 }
 
 // scrape requests the page and parses it. auth is the value of Authorization.
-func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPage, *finding) {
-	fail := func(f finding) (*scrapedPage, *finding) { return nil, &f }
+func (r *run) scrape(ctx context.Context, e *exporter.Rules, auth string) (*exporter.Page, *finding) {
+	fail := func(f finding) (*exporter.Page, *finding) { return nil, &f }
 	c, tcp, release, bad := r.openConn(ctx, r.plan.check.TLS)
 	if bad != nil {
 		return nil, bad
@@ -172,13 +173,13 @@ func (r *run) scrape(ctx context.Context, e *exporter, auth string) (*scrapedPag
 		return fail(r.secrets.withoutSecrets(down(rota.ClassProtocol, "%v", err), a))
 	}
 	done = r.begin("body")
-	now, size, err := e.readPage(body, r.plan.maxBody, asked)
+	now, size, err := e.Read(body, r.plan.maxBody, asked)
 	done(fmt.Sprintf("%d bytes", size))
 	r.trace.ReceivedSize += size
-	var wrong errMetricsText
+	var wrong exporter.TextError
 	switch {
 	case errors.As(err, &wrong):
-		a.body = wrong.line
+		a.body = wrong.Line
 		return fail(r.secrets.withoutSecrets(down(rota.ClassBody, "page: %v", wrong), a))
 	case err != nil:
 		a.err = err

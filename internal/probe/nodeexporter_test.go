@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/probe/exporter"
+	"github.com/rota-dns/rota/internal/probe/exporter/exportertest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -33,195 +35,6 @@ func exporterCheck(rs []rota.Rule) rota.Check {
 	return rota.Check{Kind: rota.KindNodeExporter, Rules: rs, NoPing: true}
 }
 
-// compiled returns the compiled rules of a check with a usual interval.
-func compiled(t testing.TB, rs []rota.Rule) *exporter {
-	t.Helper()
-	e, err := compileRules(&rota.Check{Rules: rs, Timing: rota.Timing{SlowInterval: 10 * time.Second}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return e
-}
-
-var epoch = time.Now()
-
-// at parses a page as if it was requested at this time.
-func (e *exporter) at(t testing.TB, after time.Duration, page string) *scrapedPage {
-	t.Helper()
-	r, _, err := e.readPage(strings.NewReader(page), 1<<20, epoch.Add(after))
-	if err != nil {
-		t.Fatalf("page %q: %v", page, err)
-	}
-	return r
-}
-
-// machine writes a page of a machine; two pages are ten seconds apart.
-type machine struct {
-	idle           [2][]float64 // by core
-	total, free    string
-	load           string
-	received, sent [2]string // of eth0
-	speed          string
-	clock          [2]string
-	user           [2]float64 // seconds of each core
-	took           [2]string  // by collectors
-	more           string
-}
-
-func quietMachine() machine {
-	return machine{
-		idle:  [2][]float64{{1000, 2000, 3000, 4000}, {1009, 2009, 3009, 4009}},
-		total: "8e+09", free: "4e+09", load: "0.5",
-		received: [2]string{"1e+09", "1.01e+09"}, sent: [2]string{"2e+09", "2.01e+09"}, speed: "1.25e+08",
-		clock: [2]string{"1.7e+09", "1.70000001e+09"}, user: [2]float64{50, 51},
-	}
-}
-
-func (m machine) page(k int) string {
-	var b strings.Builder
-	b.WriteString("# HELP node_cpu_seconds_total Seconds the CPUs spent in each mode.\n# TYPE node_cpu_seconds_total counter\n")
-	for n, idle := range m.idle[k] {
-		fmt.Fprintf(&b, "node_cpu_seconds_total{cpu=\"%d\",mode=\"idle\"} %g\nnode_cpu_seconds_total{cpu=\"%d\",mode=\"user\"} %g\n", n, idle, n, m.user[k])
-	}
-	line := func(series, value string) {
-		if value != "" {
-			fmt.Fprintf(&b, "%s %s\n", series, value)
-		}
-	}
-	line("node_memory_MemTotal_bytes", m.total)
-	line("node_memory_MemAvailable_bytes", m.free)
-	line("node_memory_MemFree_bytes", "1e+06")
-	line("node_load1", m.load)
-	line("node_load15", "99")
-	line(`node_network_receive_bytes_total{device="eth0"}`, m.received[k])
-	line(`node_network_receive_bytes_total{device="eth00"}`, "7")
-	line(`node_network_transmit_bytes_total{device="eth0"}`, m.sent[k])
-	line(`node_network_speed_bytes{device="eth0"}`, m.speed)
-	line("node_time_seconds", m.clock[k])
-	b.WriteString(m.took[k] + m.more)
-	return b.String()
-}
-
-// collectors returns how long each collector took, in microseconds.
-func collectors(took ...int) string {
-	var b strings.Builder
-	for i, us := range took {
-		fmt.Fprintf(&b, "node_scrape_collector_duration_seconds{collector=\"c%d\"} %de-06\n", i, us)
-	}
-	return b.String()
-}
-
-// A value that equals the limit of a rule.
-func TestExporterBoundaries(t *testing.T) {
-	all, err := rota.DefaultRules("all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		name  string
-		rules []rota.Rule
-		set   func(*machine)
-		want  string // of judgement; "" means that the rule holds
-	}{
-		{"quietMachine", append(all, rules("net(eth0)", "< 80%", "mem_free(MemFree)", "> 1kB")...), func(*machine) {}, ""},
-		{"cpu 90", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{100}, {101}} }, ""},
-		{"cpu 91", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{100}, {100.9}} }, "violated: cpu 91 %, want < 90 %"},
-		{"cpu 90 of cores 100 and 80", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{100, 100}, {100, 102}} }, ""},
-		{"cpu 91 of cores 100 and 82", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{100, 100}, {100, 101.8}} }, "violated: cpu 91 %, want < 90 %"},
-		{"cpu 100, all cores", rules("cpu", "< 90%"), func(m *machine) { m.idle[1] = m.idle[0] }, "violated: cpu 100 %, want < 90 %"},
-		{"mem 5.0", rules("mem_free", "> 5%"), func(m *machine) { m.free = "4e+08" }, ""},
-		{"mem 4.9", rules("mem_free", "> 5%"), func(m *machine) { m.free = "3.92e+08" }, "violated: mem_free 4.9 %, want > 5 %"},
-		{"MemFree for parity", rules("mem_free(MemFree)", "> 5%"), func(*machine) {}, "violated: mem_free(MemFree) 0.0 %, want > 5 %"},
-		{"load equals cores", rules("load1", "<= cores"), func(m *machine) { m.load = "4" }, ""},
-		{"load above cores", rules("load1", "<= cores"), func(m *machine) { m.load = "4.01" }, "violated: load1 4.01, want <= cores (4)"},
-		{"load 2, which looks like an integer", rules("load1", "< 1.5"), func(m *machine) { m.load = "2" }, "violated: load1 2, want < 1.5"},
-		{"load 12, which looks like an integer", rules("load1", "<= cores"), func(m *machine) { m.load = "12" }, "violated: load1 12, want <= cores (4)"},
-		{"receives 80", rules("net(eth0)", "< 80%"), func(m *machine) { m.received = [2]string{"0", "1e+09"} }, ""},
-		{"receives 81", rules("net(eth0)", "< 80%"), func(m *machine) { m.received = [2]string{"0", "1.0125e+09"} }, "violated: net(eth0) 81 %, want < 80 % (receiving)"},
-		{"sends 80", rules("net(eth0)", "< 80%"), func(m *machine) { m.sent = [2]string{"5", "1.000000005e+09"} }, ""},
-		{"sends 81", rules("net(eth0)", "< 80%"), func(m *machine) { m.sent = [2]string{"5", "1.012500005e+09"} }, "violated: net(eth0) 81 %, want < 80 % (sending)"},
-		{
-			"the second of several interfaces", rules("net(eth0)", "< 80%", "net(eth1)", "< 10%"), func(m *machine) {
-				m.more = "node_network_receive_bytes_total{device=\"eth1\"} 1\nnode_network_transmit_bytes_total{device=\"eth1\"} 1\nnode_network_speed_bytes{device=\"eth1\"} 1\n"
-			}, "",
-		},
-		{"speed -125000", rules("net(eth0)", "< 80%"), func(m *machine) { m.speed = "-125000" }, "cannot: net(eth0): the speed of the link is unknown (-125000), as for virtual interfaces; remove the rule"},
-		{"speed 0", rules("net(eth0)", "< 80%"), func(m *machine) { m.speed = "0" }, "cannot: net(eth0): the speed of the link is unknown (0), as for virtual interfaces; remove the rule"},
-		{"speed absent", rules("net(eth0)", "< 80%"), func(m *machine) { m.speed = "" }, "cannot: net(eth0): node_network_speed_bytes is missing"},
-		{"speed NaN", rules("net(eth0)", "< 80%"), func(m *machine) { m.speed = "NaN" }, "cannot: net(eth0): node_network_speed_bytes is NaN"},
-		{"speed too low for what passes", rules("net(eth0)", "< 80%"), func(m *machine) { m.speed = "1000" }, "cannot: net(eth0): 100000 % of the link's speed; the speed is wrong"},
-		{"no such interface", rules("net(eth9)", "< 80%"), func(*machine) {}, "cannot: net(eth9): node_network_receive_bytes_total is missing"},
-		{"a violated rule wins over one that cannot be judged", rules("net(eth9)", "< 80%", "load1", "< 0"), func(*machine) {}, "violated: load1 0.5, want < 0"},
-		{"all that are violated are named", rules("load1", "< 0", "mem_free", "> 60%"), func(*machine) {}, "violated: load1 0.5, want < 0; mem_free 50.0 %, want > 60 %"},
-		{"load alone counts cores", rules("load1", "<= cores"), func(m *machine) { m.idle = [2][]float64{{}, {}} }, "cannot: load1: the page has no cores (node_cpu_seconds_total)"},
-		{"cpu without cores", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{}, {}} }, "cannot: cpu: the page has no cores (node_cpu_seconds_total)"},
-		{"a core's counter goes back", rules("cpu", "< 90%"), func(m *machine) { m.idle[1][2] = 5 }, "later: cpu: a counter of core 2 went back: the machine was restarted, or another one answers"},
-		{"the time at work goes back", rules("cpu", "< 90%"), func(m *machine) { m.user[1] = 5 }, "later: cpu: a counter of core 0 went back: the machine was restarted, or another one answers"},
-		{"an interface's counter goes back", rules("net(eth0)", "< 80%", "load1", "<= cores"), func(m *machine) { m.sent[1] = "5" }, "later: net(eth0): a counter went back: the machine or the interface was restarted"},
-		{"idle for longer than time passed", rules("cpu", "< 90%"), func(m *machine) { m.idle[1][0] = 1012 }, "later: cpu: core 0 was idle for 12 s in 10s"},
-		{"a core came", rules("cpu", "< 90%"), func(m *machine) { m.idle = [2][]float64{{100}, {100.5, 100}} }, "violated: cpu 95 %, want < 90 %"},
-		{"cores in the second sample only", rules("cpu", "< 90%"), func(m *machine) { m.idle[0] = nil }, "later: cpu: no core is in both samples"},
-		{"a core's value is NaN", rules("cpu", "< 90%"), func(m *machine) { m.more = "node_cpu_seconds_total{mode=\"idle\",cpu=\"7\"} NaN\n" }, "cannot: cpu: core 7 has NaN seconds of a mode"},
-		{"a core is negative", rules("cpu", "< 90%"), func(m *machine) { m.more = "node_cpu_seconds_total{mode=\"idle\",cpu=\"7\"} -1\n" }, "cannot: cpu: core 7 has -1 seconds of a mode"},
-		{"a core twice", rules("load1", "<= cores"), func(m *machine) { m.more = "node_cpu_seconds_total{mode=\"idle\",cpu=\"0\"} 1\n" }, "cannot: load1: core 0 is on the page twice"},
-		{"a core with a silly number", rules("cpu", "< 90%"), func(m *machine) { m.more = "node_cpu_seconds_total{mode=\"idle\",cpu=\"4000000000\"} 1\n" }, "cannot: cpu: a core has no number below 8192"},
-		{"clock stands still", rules("cpu", "< 90%"), func(m *machine) { m.clock[1] = m.clock[0] }, "stale"},
-		{"clock stands still, one sample would do", rules("load1", "< 0"), func(m *machine) { m.clock[1] = m.clock[0] }, "stale"},
-		{"clock steps", rules("cpu", "< 90%"), func(m *machine) { m.clock[1] = "1.7000036e+09" }, "later: cpu: the page's clock moved by 1h0m0s in 10s: the clock was set, or a proxy returns old pages"},
-		{"clock goes back", rules("cpu", "< 90%", "load1", "< 0"), func(m *machine) { m.clock[1] = "1.6e+09" }, "violated: load1 0.5, want < 0"},
-		{"no clock, counters move", rules("cpu", "< 90%"), func(m *machine) { m.clock = [2]string{} }, ""},
-		{"no clock, all busy", rules("cpu", "< 90%"), func(m *machine) { m.clock, m.idle[1] = [2]string{}, m.idle[0] }, "violated: cpu 100 %, want < 90 %"},
-		{"no clock, collectors took as long as before", rules("load1", "< 5"), func(m *machine) {
-			m.clock, m.took = [2]string{}, [2]string{collectors(72, 13, 12), collectors(72, 13, 12)}
-		}, "stale"},
-		{"no clock, collectors took as long as others before", rules("load1", "< 5"), func(m *machine) {
-			m.clock, m.took = [2]string{}, [2]string{collectors(72, 13, 12), collectors(72, 12, 13)}
-		}, ""},
-		{"no clock, collectors came", rules("load1", "< 5"), func(m *machine) { m.clock, m.took[1] = [2]string{}, collectors(72, 13, 12) }, ""},
-		{"a clock that goes tells more than they do", rules("load1", "< 5"), func(m *machine) { m.took = [2]string{collectors(72, 13, 12), collectors(72, 13, 12)} }, ""},
-		{"no clock, no collectors, no counters", rules("load1", "< 5"), func(m *machine) { m.clock = [2]string{} }, ""},
-		{"no clock, an interface stands still", rules("net(eth0)", "< 80%"), func(m *machine) { m.clock, m.received[1], m.sent[1] = [2]string{}, m.received[0], m.sent[0] }, "stale"},
-		{"no clock, an interface stands still, collectors do not", rules("net(eth0)", "< 80%"), func(m *machine) {
-			m.clock, m.received[1], m.sent[1] = [2]string{}, m.received[0], m.sent[0]
-			m.took = [2]string{collectors(72, 13, 12), collectors(72, 12, 14)}
-		}, ""},
-		{"no clock, cores stand still", rules("cpu", "< 90%"), func(m *machine) {
-			m.clock, m.idle[1], m.user[1] = [2]string{}, m.idle[0], m.user[0]
-			m.took = [2]string{collectors(72, 13, 12), collectors(72, 12, 14)}
-		}, "stale"},
-		{"a metric as written", rules("node_load15", "< 99"), func(*machine) {}, "violated: node_load15 99, want < 99"},
-		{"a metric at its limit", rules("node_load15", "<= 99"), func(*machine) {}, ""},
-		{"a metric against cores", rules("node_load15", "<= 24 cores"), func(*machine) {}, "violated: node_load15 99, want <= 24 cores (4)"},
-		{"the worst of several series", rules("fs_avail", "> 10"), func(m *machine) { m.more = "fs_avail{m=\"a\"} 20\nfs_avail{m=\"b\"} 5\nfs_avail{m=\"c\"} 30\n" }, "violated: fs_avail 5, want > 10"},
-		{"series by labels", rules(`fs_avail{m!="b"}`, "> 10"), func(m *machine) { m.more = "fs_avail{m=\"a\"} 20\nfs_avail{m=\"b\"} 5\n" }, ""},
-		{"one series is NaN", rules("fs_avail", "> 10"), func(m *machine) { m.more = "fs_avail{m=\"a\"} 20\nfs_avail{m=\"b\"} NaN\n" }, "cannot: fs_avail: it is NaN"},
-		{"one series twice", rules("fs_avail", "> 10"), func(m *machine) { m.more = "fs_avail{m=\"a\",n=\"b\"} 20\nfs_avail{n=\"b\",m=\"a\"} 30\n" }, "cannot: fs_avail: a series is on the page twice"},
-		{"no such series", rules(`fs_avail{m="x"}`, "> 10"), func(m *machine) { m.more = "fs_avail{m=\"a\"} 20\n" }, "cannot: fs_avail{m=\"x\"}: the page has no such series"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			m := quietMachine()
-			c.set(&m)
-			e := compiled(t, c.rules)
-			first := e.at(t, 0, m.page(0))
-			j := e.applyRules(&first.sample, e.at(t, 10*time.Second, m.page(1)))
-			got := ""
-			switch {
-			case j.stale != "":
-				got = "stale"
-			case j.violated != "":
-				got = "violated: " + j.violated
-			case j.unusable != "":
-				got = "cannot: " + j.unusable
-			case j.incomplete != "":
-				got = "later: " + j.incomplete
-			}
-			if got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
-			}
-		})
-	}
-}
-
 // Wrong pages of an exporter are no evidence against the machine, unless on_error of the check is down.
 func TestExporterHostile(t *testing.T) {
 	testhelp.Long(t)
@@ -229,7 +42,7 @@ func TestExporterHostile(t *testing.T) {
 }
 
 func testExporterHostile(t *testing.T) {
-	page := quietMachine().page(0)
+	page := exportertest.QuietMachine().Page(0)
 	packed := func(text string) string {
 		var b bytes.Buffer
 		w := gzip.NewWriter(&b)
@@ -237,10 +50,10 @@ func testExporterHostile(t *testing.T) {
 		_ = w.Close()
 		return b.String()
 	}
-	plain := func(change func(m *machine)) func(net.Conn) {
-		m := quietMachine()
+	plain := func(change func(m *exportertest.Machine)) func(net.Conn) {
+		m := exportertest.QuietMachine()
 		change(&m)
-		return answers(okHead + m.page(0))
+		return answers(okHead + m.Page(0))
 	}
 	head := func(fields string) string { return "HTTP/1.1 200 OK\r\n" + fields + "\r\n" }
 	var self *authority
@@ -251,29 +64,29 @@ func testExporterHostile(t *testing.T) {
 		timeout time.Duration
 		want    string
 	}{
-		{"NaN", plain(func(m *machine) { m.load = "NaN" }), 0, "load1: node_load1 is NaN"},
-		{"Inf", plain(func(m *machine) { m.load = "+Inf" }), 0, "load1: node_load1 is +Inf"},
-		{"minus Inf", plain(func(m *machine) { m.load = "-Inf" }), 0, "load1: node_load1 is -Inf"},
-		{"larger than any number", plain(func(m *machine) { m.load = "1e999" }), 0, "load1: node_load1 is +Inf"},
-		{"negative", plain(func(m *machine) { m.load = "-0.5" }), 0, "load1: node_load1 is -0.5"},
-		{"missing", plain(func(m *machine) { m.load = "" }), 0, "load1: node_load1 is missing"},
-		{"twice", plain(func(m *machine) { m.more = "node_load1 0.5\n" }), 0, "load1: node_load1 is on the page 2 times"},
-		{"no memory at all", plain(func(m *machine) { m.total, m.free = "0", "0" }), 0, "mem_free: 0 bytes of 0 are free"},
-		{"more free than there is", plain(func(m *machine) { m.free = "9e+09" }), 0, "mem_free: 9e+09 bytes of 8e+09 are free"},
-		{"no cores", plain(func(m *machine) { m.idle[0] = nil }), 0, "load1: the page has no cores (node_cpu_seconds_total)"},
-		{"value in words", plain(func(m *machine) { m.load = "low" }), 0, `page: line 14: node_load1: value "low" is no number`},
-		{"value with a comma", plain(func(m *machine) { m.load = "0,5" }), 0, `page: line 14: node_load1: value "0,5" is no number`},
-		{"value in hexadecimal", plain(func(m *machine) { m.load = "0x1p-2" }), 0, `page: line 14: node_load1: value "0x1p-2" is no number`},
-		{"no value", plain(func(m *machine) { m.more = "node_load1\nnode_load1 \n" }), 0, `page: line 22: node_load1: value "" is no number`},
-		{"bad timestamp", plain(func(m *machine) { m.load = "0.5 yesterday" }), 0, `page: line 14: node_load1: timestamp "yesterday" is no number of milliseconds`},
-		{"labels without end", plain(func(m *machine) { m.more = "node_load1{a=\"b\n" }), 0, "page: line 21: node_load1: malformed labels"},
-		{"labels twice", plain(func(m *machine) { m.more = "node_load1{a=\"b\",a=\"c\"} 1\n" }), 0, "page: line 21: node_load1: malformed labels"},
-		{"too many labels", plain(func(m *machine) {
-			m.more = "node_load1{"
+		{"NaN", plain(func(m *exportertest.Machine) { m.Load = "NaN" }), 0, "load1: node_load1 is NaN"},
+		{"Inf", plain(func(m *exportertest.Machine) { m.Load = "+Inf" }), 0, "load1: node_load1 is +Inf"},
+		{"minus Inf", plain(func(m *exportertest.Machine) { m.Load = "-Inf" }), 0, "load1: node_load1 is -Inf"},
+		{"larger than any number", plain(func(m *exportertest.Machine) { m.Load = "1e999" }), 0, "load1: node_load1 is +Inf"},
+		{"negative", plain(func(m *exportertest.Machine) { m.Load = "-0.5" }), 0, "load1: node_load1 is -0.5"},
+		{"missing", plain(func(m *exportertest.Machine) { m.Load = "" }), 0, "load1: node_load1 is missing"},
+		{"twice", plain(func(m *exportertest.Machine) { m.More = "node_load1 0.5\n" }), 0, "load1: node_load1 is on the page 2 times"},
+		{"no memory at all", plain(func(m *exportertest.Machine) { m.Total, m.Free = "0", "0" }), 0, "mem_free: 0 bytes of 0 are free"},
+		{"more free than there is", plain(func(m *exportertest.Machine) { m.Free = "9e+09" }), 0, "mem_free: 9e+09 bytes of 8e+09 are free"},
+		{"no cores", plain(func(m *exportertest.Machine) { m.Idle[0] = nil }), 0, "load1: the page has no cores (node_cpu_seconds_total)"},
+		{"value in words", plain(func(m *exportertest.Machine) { m.Load = "low" }), 0, `page: line 14: node_load1: value "low" is no number`},
+		{"value with a comma", plain(func(m *exportertest.Machine) { m.Load = "0,5" }), 0, `page: line 14: node_load1: value "0,5" is no number`},
+		{"value in hexadecimal", plain(func(m *exportertest.Machine) { m.Load = "0x1p-2" }), 0, `page: line 14: node_load1: value "0x1p-2" is no number`},
+		{"no value", plain(func(m *exportertest.Machine) { m.More = "node_load1\nnode_load1 \n" }), 0, `page: line 22: node_load1: value "" is no number`},
+		{"bad timestamp", plain(func(m *exportertest.Machine) { m.Load = "0.5 yesterday" }), 0, `page: line 14: node_load1: timestamp "yesterday" is no number of milliseconds`},
+		{"labels without end", plain(func(m *exportertest.Machine) { m.More = "node_load1{a=\"b\n" }), 0, "page: line 21: node_load1: malformed labels"},
+		{"labels twice", plain(func(m *exportertest.Machine) { m.More = "node_load1{a=\"b\",a=\"c\"} 1\n" }), 0, "page: line 21: node_load1: malformed labels"},
+		{"too many labels", plain(func(m *exportertest.Machine) {
+			m.More = "node_load1{"
 			for i := range 65 {
-				m.more += fmt.Sprintf("l%d=\"\",", i)
+				m.More += fmt.Sprintf("l%d=\"\",", i)
 			}
-			m.more += "} 1\n"
+			m.More += "} 1\n"
 		}), 0, "page: line 21: node_load1: more than 64 labels"},
 		{"a line without end", flood(okHead, "x"), 0, "page: line 1 is longer than 16384 bytes"},
 		{"HTML", answers(head("Content-Type: text/html\r\n") + "<html><body>It works!</body></html>\n"), 0, "page is of type text/html, want text/plain"},
@@ -369,13 +182,13 @@ func movingPage(busy float64) func() string {
 	begun := time.Now()
 	return func() string {
 		d := time.Since(begun).Seconds()
-		m := quietMachine()
-		m.clock[0] = ""
-		m.user[0] += d * busy
-		for n := range m.idle[0] {
-			m.idle[0][n] += d * (1 - busy)
+		m := exportertest.QuietMachine()
+		m.Clock[0] = ""
+		m.User[0] += d * busy
+		for n := range m.Idle[0] {
+			m.Idle[0][n] += d * (1 - busy)
 		}
-		return m.page(0)
+		return m.Page(0)
 	}
 }
 
@@ -437,7 +250,8 @@ func testExporterPingsFirst(t *testing.T) {
 type losing struct{ net.PacketConn }
 
 func (losing) WriteTo(b []byte, _ net.Addr) (int, error) { return len(b), nil }
-func (losing) Close() error                              { return nil }
+
+func (losing) Close() error { return nil }
 
 // Once and the first probe take two samples. Later probes use the sample of the one before.
 func TestExporterSamples(t *testing.T) {
@@ -478,10 +292,10 @@ func testExporterSamples(t *testing.T) {
 	stopped := func() string { return still }
 	f.page.Store(&stopped)
 	p.observe(t.Context(), "", f.at.Addr(), plan, state, nil) // changed a little since the last probe
-	kept := state.sample.(*sample).at
+	kept := state.sample.(*exporter.Sample).At
 	observe("unknown exporter", 1)
 	observe("unknown exporter", 1)
-	if state.sample.(*sample).at != kept {
+	if state.sample.(*exporter.Sample).At != kept {
 		t.Error("an old page took the place of the sample that it is: its numbers would seem to be younger")
 	}
 	f.page.Store(&page)
@@ -491,7 +305,7 @@ func testExporterSamples(t *testing.T) {
 	f.page.Store(&stopped)
 	observe("unknown exporter", 2) // older than the last one, so the first look shows nothing
 	observe("unknown exporter", 1)
-	state.sample.(*sample).at = time.Now().Add(-time.Hour)
+	state.sample.(*exporter.Sample).At = time.Now().Add(-time.Hour)
 	observe("unknown exporter", 1)
 	f.page.Store(&page)
 
@@ -508,11 +322,11 @@ func testExporterSamples(t *testing.T) {
 		t.Errorf("%s, last step %v, want all numbers", verdict(tr), last)
 	}
 
-	state.sample.(*sample).at = time.Now().Add(-time.Hour)
+	state.sample.(*exporter.Sample).At = time.Now().Add(-time.Hour)
 	observe("down threshold", 2) // too old
 
 	short := check
-	short.Timeout = minSampleGap // no time for a second sample; on a busy machine perhaps not for the first
+	short.Timeout = exporter.MinSampleGap // no time for a second sample; on a busy machine perhaps not for the first
 	for begun := time.Now(); ; {
 		plan, state = newCheckPlan(short), &probeState{}
 		tr := p.observe(t.Context(), "", f.at.Addr(), plan, state, nil)
@@ -532,9 +346,9 @@ func testExporterSamples(t *testing.T) {
 func TestExporterCachedPage(t *testing.T) {
 	page := func(n int) func() string {
 		return func() string {
-			m := quietMachine()
-			m.clock, m.took[0] = [2]string{}, collectors(72+n, 13, 12)
-			return m.page(0)
+			m := exportertest.QuietMachine()
+			m.Clock, m.Took[0] = [2]string{}, exportertest.Collectors(72+n, 13, 12)
+			return m.Page(0)
 		}
 	}
 	f := newFake(t, page(0))
@@ -571,4 +385,12 @@ func TestExporterRefusesChecks(t *testing.T) {
 			t.Errorf("%v: %v, want %q", rs, plan.invalid, want)
 		}
 	}
+}
+
+func BenchmarkProbeExporter(b *testing.B) {
+	page, err := os.ReadFile("exporter/testdata/node_exporter.txt")
+	if err != nil {
+		b.Fatal(err)
+	}
+	oneByOne(b, serve(b, answers(okHead+string(page))), exporterCheck(rules("mem_free", "> 0%", "load1", "< 1000")))
 }

@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"errors"
@@ -10,16 +10,16 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// ruleResults are the results of the rules, as texts for people. Each text is empty if it applies to no rule.
-type ruleResults struct {
-	stale      string // the page has not changed
-	violated   string // rules that are violated
-	unusable   string // rules that cannot be judged, because of the exporter
-	incomplete string // rules that need another sample
-	all        string // the values of all rules
+// Results are the results of the rules, as texts for people. Each text is empty if it applies to no rule.
+type Results struct {
+	Stale      string // the page has not changed
+	Violated   string // rules that are violated
+	Unusable   string // rules that cannot be judged, because of the exporter
+	Incomplete string // rules that need another sample
+	All        string // the values of all rules
 
-	loads    [rota.MaxRules]float64 // by rule; of several series, the highest
-	measured rota.RuleSet           // the rules that have one
+	Loads    [rota.MaxRules]float64 // by rule; of several series, the highest
+	Measured rota.RuleSet           // the rules that have one
 }
 
 func appendText(to *string, format string, args ...any) {
@@ -29,14 +29,14 @@ func appendText(to *string, format string, args ...any) {
 	*to += fmt.Sprintf(format, args...)
 }
 
-// applyRules applies the rules to a page and the sample before it, which may be nil.
-func (e *exporter) applyRules(last *sample, now *scrapedPage) ruleResults {
-	var j ruleResults
+// Apply applies the rules to a page and the sample before it, which may be nil.
+func (e *Rules) Apply(last *Sample, now *Page) Results {
+	var j Results
 	gap := sampleGap{err: needsSample("one sample is not enough")}
 	if last != nil {
 		switch gap = now.gapSince(last); {
 		case gap.stale:
-			j.stale = fmt.Sprintf("the page has not changed in %v: the exporter or a proxy returns old values", gap.length.Round(time.Millisecond))
+			j.Stale = fmt.Sprintf("the page has not changed in %v: the exporter or a proxy returns old values", gap.length.Round(time.Millisecond))
 			return j
 		case gap.length > e.maxAge:
 			gap.err = needsSample("the sample before is %v old", gap.length.Round(time.Second))
@@ -49,19 +49,19 @@ func (e *exporter) applyRules(last *sample, now *scrapedPage) ruleResults {
 		var wait errNeedsSample
 		switch {
 		case errors.As(err, &wait):
-			appendText(&j.incomplete, "%s: %v", name, err)
+			appendText(&j.Incomplete, "%s: %v", name, err)
 		case err != nil:
-			appendText(&j.unusable, "%s: %v", name, err)
+			appendText(&j.Unusable, "%s: %v", name, err)
 		default:
-			j.loads[i], j.measured = p.Load(slices.Max(values), cores), j.measured|1<<i
+			j.Loads[i], j.Measured = p.Load(slices.Max(values), cores), j.Measured|1<<i
 			k := max(0, slices.IndexFunc(values, func(v float64) bool { return !p.Holds(v, cores) }))
 			text := p.Show(values[k], cores)
 			if p.Measure == rota.MeasureNet {
 				text += [...]string{" (receiving)", " (sending)"}[k]
 			}
-			appendText(&j.all, "%s", text)
+			appendText(&j.All, "%s", text)
 			if !p.Holds(values[k], cores) {
-				appendText(&j.violated, "%s", text)
+				appendText(&j.Violated, "%s", text)
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (e *exporter) applyRules(last *sample, now *scrapedPage) ruleResults {
 }
 
 // ruleValues returns the values that rule i applies to, at least one. The error says why there are none.
-func (e *exporter) ruleValues(i int, last *sample, now *scrapedPage, gap sampleGap) ([]float64, error) {
+func (e *Rules) ruleValues(i int, last *Sample, now *Page, gap sampleGap) ([]float64, error) {
 	p, own := e.rules[i], now.singleMetrics[i*metricsPerRule:(i+1)*metricsPerRule]
 	if p.NeedsCores() || p.Measure == rota.MeasureCPU {
 		switch {
@@ -108,7 +108,7 @@ func (e *exporter) ruleValues(i int, last *sample, now *scrapedPage, gap sampleG
 const maxPlausiblePercent = 200
 
 // traffic returns how much of an interface's speed it receives and sends, in percent.
-func (s *sample) traffic(i int, last *sample, gap sampleGap, own []singleMetric) ([]float64, error) {
+func (s *Sample) traffic(i int, last *Sample, gap sampleGap, own []singleMetric) ([]float64, error) {
 	for which, name := range [...]string{indexReceived: "node_network_receive_bytes_total", indexSent: "node_network_transmit_bytes_total"} {
 		if _, err := own[which].number(name); err != nil {
 			return nil, err

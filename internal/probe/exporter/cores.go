@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ var noCore = core{idle: math.NaN(), busy: math.NaN()}
 func (c core) exists() bool { return !math.IsNaN(c.idle) }
 
 // addCore adds one series of node_cpu_seconds_total.
-func (r *scrapedPage) addCore(labels []label, v float64) {
+func (r *Page) addCore(labels []label, v float64) {
 	var cpu, mode []byte
 	for _, l := range labels {
 		switch string(l.name) {
@@ -59,7 +59,7 @@ func (r *scrapedPage) addCore(labels []label, v float64) {
 	}
 }
 
-func (s *sample) hasCores() bool {
+func (s *Sample) hasCores() bool {
 	for _, c := range s.cores {
 		if c.exists() {
 			return true
@@ -71,7 +71,7 @@ func (s *sample) hasCores() bool {
 // activeCores counts the cores in use. Cores that are offline, or that lxcfs hides from a container, stay on the page,
 // but their counters do not change. Without an earlier sample, a core whose counters are all 0 is not in use. If no
 // core is in use, all are counted.
-func (s *sample) activeCores(last *sample) int {
+func (s *Sample) activeCores(last *Sample) int {
 	all, run := 0, 0
 	for n, c := range s.cores {
 		if !c.exists() {
@@ -79,7 +79,7 @@ func (s *sample) activeCores(last *sample) int {
 		}
 		all++
 		was := core{}
-		if last != nil && s.at.Sub(last.at) >= minSampleGap && n < len(last.cores) {
+		if last != nil && s.At.Sub(last.At) >= MinSampleGap && n < len(last.cores) {
 			was = last.cores[n]
 		}
 		if c != was { // always true if the page has only idle times: worked is NaN then
@@ -94,7 +94,7 @@ func (s *sample) activeCores(last *sample) int {
 
 // cpuPercent returns how busy the active cores were between two samples, in percent. As in node_exporter's own rules
 // (instance:node_cpu_utilisation), iowait and steal are not busy.
-func (s *sample) cpuPercent(last *sample, gap sampleGap) (float64, error) {
+func (s *Sample) cpuPercent(last *Sample, gap sampleGap) (float64, error) {
 	const restarted = "went back: the machine was restarted, or another one answers"
 	if gap.err != nil {
 		return 0, gap.err

@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"fmt"
@@ -17,8 +17,8 @@ const (
 	maxSeries = 1024 // that match one rule
 )
 
-// minSampleGap is the least time between the two samples of a rate: counters of processor time have steps of 10 ms.
-const minSampleGap = 200 * time.Millisecond
+// MinSampleGap is the least time between the two samples of a rate: counters of processor time have steps of 10 ms.
+const MinSampleGap = 200 * time.Millisecond
 
 // Indexes into the singles of a rule.
 const (
@@ -54,18 +54,18 @@ func (s singleMetric) counter() float64 {
 	return math.NaN()
 }
 
-// sample is the part of a page that the next probe needs to compute rates: the counters and the time of the request.
-type sample struct {
-	at            time.Time
+// Sample is the part of a page that the next probe needs to compute rates: the counters and the time of the request.
+type Sample struct {
+	At            time.Time
 	clock         singleMetric // node_time_seconds
 	collectorHash uint64       // changes with each new page: hash of node_scrape_collector_duration_seconds; 0: not on the page
 	cores         []core       // by number of the core
 	bytes         [][2]float64 // received and sent, one for each rule about an interface; NaN: not on the page
 }
 
-// scrapedPage has the values of one request.
-type scrapedPage struct {
-	sample
+// Page has the values of one request.
+type Page struct {
+	Sample
 	cpuProblem    string // why the counters of cores cannot be used
 	memory        [memoryMetricCount]singleMetric
 	singleMetrics []singleMetric  // by rule
@@ -107,7 +107,7 @@ func (s *matchedSeries) add(labels []label, v float64) {
 }
 
 // keepCounters copies the counters of interfaces into the sample.
-func (r *scrapedPage) keepCounters(e *exporter) {
+func (r *Page) keepCounters(e *Rules) {
 	for i, p := range e.rules {
 		if p.Measure == rota.MeasureNet {
 			s := r.singleMetrics[i*metricsPerRule:]
@@ -116,11 +116,11 @@ func (r *scrapedPage) keepCounters(e *exporter) {
 	}
 }
 
-// readPage reads at most limit bytes of a page that was requested at a time, and also returns how many there were. An
-// error is errMetricsText or comes from in.
-func (e *exporter) readPage(in io.Reader, limit int, at time.Time) (*scrapedPage, int, error) {
-	page := &scrapedPage{
-		sample:        sample{at: at},
+// Read reads at most limit bytes of a page that was requested at a time, and also returns how many there were. An
+// error is a TextError or comes from in.
+func (e *Rules) Read(in io.Reader, limit int, at time.Time) (*Page, int, error) {
+	page := &Page{
+		Sample:        Sample{At: at},
 		singleMetrics: make([]singleMetric, metricsPerRule*len(e.rules)),
 		matched:       make([]matchedSeries, len(e.rules)),
 	}
@@ -154,8 +154,8 @@ func clockTolerance(d time.Duration) time.Duration { return d/10 + 250*time.Mill
 // A proxy may return an old page. The page is old if node_time_seconds has not changed. A page without that metric is
 // old if the durations of the collectors have not changed, which differ in every new page. A page without these as well
 // is old if no counter has changed.
-func (s *sample) gapSince(last *sample) sampleGap {
-	d := s.at.Sub(last.at)
+func (s *Sample) gapSince(last *Sample) sampleGap {
+	d := s.At.Sub(last.At)
 	was, err := last.clock.number("")
 	is, err2 := s.clock.number("")
 	if err != nil || err2 != nil {
@@ -174,12 +174,12 @@ func (s *sample) gapSince(last *sample) sampleGap {
 	return sampleGap{length: d}
 }
 
-func (s *sample) hasCounters() bool {
+func (s *Sample) hasCounters() bool {
 	return s.hasCores() || slices.ContainsFunc(s.bytes, func(b [2]float64) bool { return !math.IsNaN(b[0]) || !math.IsNaN(b[1]) })
 }
 
 // sameCounters reports whether all counters are equal to those of another sample.
-func (s *sample) sameCounters(last *sample) bool {
+func (s *Sample) sameCounters(last *Sample) bool {
 	equal := func(a, b float64) bool { return a == b || math.IsNaN(a) && math.IsNaN(b) }
 	sameCore := func(a, b core) bool {
 		return equal(a.idle, b.idle) && a.waiting == b.waiting && equal(a.busy, b.busy)

@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 )
 
 // Each system has other names for its memory metrics. These are the ones of node_exporter's collectors, as indexes into
-// scrapedPage.memory.
+// Page.memory.
 const (
 	memTotal = iota // Linux
 	memAvailable
@@ -42,7 +42,7 @@ var memoryMetrics = [memoryMetricCount]string{
 func memorySeries() []wantedMetric {
 	var all []wantedMetric
 	for i, name := range memoryMetrics {
-		all = append(all, wantedMetric{name: name, handle: func(r *scrapedPage, _ []label, v float64) {
+		all = append(all, wantedMetric{name: name, handle: func(r *Page, _ []label, v float64) {
 			r.memory[i].value = v
 			r.memory[i].count++
 		}})
@@ -51,7 +51,7 @@ func memorySeries() []wantedMetric {
 }
 
 // memorySum adds up metrics. The error is about the first that is missing or invalid.
-func (r *scrapedPage) memorySum(which ...int) (sum float64, err error) {
+func (r *Page) memorySum(which ...int) (sum float64, err error) {
 	for _, i := range which {
 		v, err := r.memory[i].number(memoryMetrics[i])
 		if err != nil {
@@ -62,10 +62,10 @@ func (r *scrapedPage) memorySum(which ...int) (sum float64, err error) {
 	return sum, nil
 }
 
-func (r *scrapedPage) hasMemory(i int) bool { return r.memory[i].count > 0 }
+func (r *Page) hasMemory(i int) bool { return r.memory[i].count > 0 }
 
 // memoryIfThere returns a metric, or 0 if the page does not have it. Some versions of a system lack it.
-func (r *scrapedPage) memoryIfThere(i int) (float64, error) {
+func (r *Page) memoryIfThere(i int) (float64, error) {
 	if !r.hasMemory(i) {
 		return 0, nil
 	}
@@ -74,7 +74,7 @@ func (r *scrapedPage) memoryIfThere(i int) (float64, error) {
 
 // freeMemory returns the bytes that processes can still get. With unused it returns only the bytes that are not used at
 // all, not even as a cache.
-func (r *scrapedPage) freeMemory(unused bool) (float64, error) {
+func (r *Page) freeMemory(unused bool) (float64, error) {
 	linux := !r.hasMemory(bsdSize) && !r.hasMemory(macTotal)
 	switch {
 	case linux && unused:
@@ -98,7 +98,7 @@ func (r *scrapedPage) freeMemory(unused bool) (float64, error) {
 }
 
 // freePercent returns freeMemory in percent of all memory.
-func (r *scrapedPage) freePercent(unused bool) (float64, error) {
+func (r *Page) freePercent(unused bool) (float64, error) {
 	is, err := r.freeMemory(unused)
 	if err != nil {
 		return 0, err

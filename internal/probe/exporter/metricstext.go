@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"bytes"
@@ -23,8 +23,8 @@ type label struct{ name, value []byte }
 // wantedMetric is a metric to look for. handle is called for each of its series.
 type wantedMetric struct {
 	name       string
-	handle     func(r *scrapedPage, labels []label, value float64)
-	handleLine func(r *scrapedPage, line []byte) // instead of handle: gets the line unparsed
+	handle     func(r *Page, labels []label, value float64)
+	handleLine func(r *Page, line []byte) // instead of handle: gets the line unparsed
 }
 
 // metricSelector finds the wanted metrics on a page.
@@ -63,19 +63,19 @@ func (s *metricSelector) skips(line []byte) bool {
 
 var lineBuffers = sync.Pool{New: func() any { return new([maxLine]byte) }}
 
-// errMetricsText is an error in the text of a page.
-type errMetricsText struct {
+// TextError is an error in the text of a page.
+type TextError struct {
 	error
-	line []byte // the line that the error quotes, if it does
+	Line []byte // the line that the error quotes, if it does
 }
 
 func metricsTextError(format string, args ...any) error {
-	return errMetricsText{error: fmt.Errorf(format, args...)}
+	return TextError{error: fmt.Errorf(format, args...)}
 }
 
 // read parses metrics in Prometheus' text format (version 0.0.4) line by line, and gives the wanted ones to r. It reads
-// at most limit bytes and returns how many there were. An error is errMetricsText or comes from in.
-func (s *metricSelector) read(in io.Reader, limit int, r *scrapedPage) (int, error) {
+// at most limit bytes and returns how many there were. An error is a TextError or comes from in.
+func (s *metricSelector) read(in io.Reader, limit int, r *Page) (int, error) {
 	buf := lineBuffers.Get().(*[maxLine]byte)
 	defer lineBuffers.Put(buf)
 	var labels []label
@@ -100,7 +100,7 @@ func (s *metricSelector) read(in io.Reader, limit int, r *scrapedPage) (int, err
 			}
 			var bad error
 			if labels, bad = s.parseLine(line, labels, r); bad != nil {
-				return size, errMetricsText{fmt.Errorf("line %d: %w", number, bad), bytes.Clone(line)}
+				return size, TextError{fmt.Errorf("line %d: %w", number, bad), bytes.Clone(line)}
 			}
 		}
 		have = copy(buf[:], rest)
@@ -118,7 +118,7 @@ func (s *metricSelector) read(in io.Reader, limit int, r *scrapedPage) (int, err
 }
 
 // parseLine parses one line. labels is memory for its labels.
-func (s *metricSelector) parseLine(b []byte, labels []label, r *scrapedPage) ([]label, error) {
+func (s *metricSelector) parseLine(b []byte, labels []label, r *Page) ([]label, error) {
 	b = trimBlanks(b)
 	switch {
 	case len(b) == 0 || b[0] == '#':

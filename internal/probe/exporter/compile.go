@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"fmt"
@@ -8,25 +8,25 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// exporter are the compiled rules of a check. They do not change, so all its targets share them.
-type exporter struct {
+// Rules are the compiled rules of a check. They do not change, so all its targets share them.
+type Rules struct {
 	rules          []rota.ParsedRule
 	names          []string // by rule
-	interfaceIndex []int    // by rule: index into sample.bytes
+	interfaceIndex []int    // by rule: index into Sample.bytes
 	selector       *metricSelector
 	needsRates     bool          // a rule needs two samples
 	maxAge         time.Duration // of the earlier sample: a mean over a longer time says little about the present
 }
 
-// compileRules compiles the rules of a node_exporter check.
-func compileRules(c *rota.Check) (*exporter, error) {
+// Compile compiles the rules of a node_exporter check.
+func Compile(c *rota.Check) (*Rules, error) {
 	if len(c.Rules) == 0 || len(c.Rules) > rota.MaxRules {
 		return nil, fmt.Errorf("%d rules; want 1 to %d", len(c.Rules), rota.MaxRules)
 	}
-	e := &exporter{maxAge: 2*c.SlowInterval + c.Timeout}
+	e := &Rules{maxAge: 2*c.SlowInterval + c.Timeout}
 	var wanted []wantedMetric
 	single := func(name, device string, i, which int) {
-		wanted = append(wanted, wantedMetric{name: name, handle: func(r *scrapedPage, labels []label, v float64) {
+		wanted = append(wanted, wantedMetric{name: name, handle: func(r *Page, labels []label, v float64) {
 			if device == "" || labelValue(labels, "device") == device {
 				s := &r.singleMetrics[i*metricsPerRule+which]
 				s.value = v
@@ -55,7 +55,7 @@ func compileRules(c *rota.Check) (*exporter, error) {
 			single("node_network_transmit_bytes_total", p.Of, i, indexSent)
 			single("node_network_speed_bytes", p.Of, i, indexSpeed)
 		case rota.MeasureMetric:
-			wanted = append(wanted, wantedMetric{name: p.Of, handle: func(r *scrapedPage, labels []label, v float64) {
+			wanted = append(wanted, wantedMetric{name: p.Of, handle: func(r *Page, labels []label, v float64) {
 				if p.Fits(func(name string) string { return labelValue(labels, name) }) {
 					r.matched[i].add(labels, v)
 				}
@@ -63,21 +63,21 @@ func compileRules(c *rota.Check) (*exporter, error) {
 		}
 	}
 	if cpu {
-		wanted = append(wanted, wantedMetric{name: "node_cpu_seconds_total", handle: (*scrapedPage).addCore})
+		wanted = append(wanted, wantedMetric{name: "node_cpu_seconds_total", handle: (*Page).addCore})
 	}
 	if memory {
 		wanted = append(wanted, memorySeries()...)
 	}
-	wanted = append(wanted, wantedMetric{name: "node_time_seconds", handle: func(r *scrapedPage, _ []label, v float64) {
+	wanted = append(wanted, wantedMetric{name: "node_time_seconds", handle: func(r *Page, _ []label, v float64) {
 		r.clock.value = v
 		r.clock.count++
 	}})
-	wanted = append(wanted, wantedMetric{name: "node_scrape_collector_duration_seconds", handleLine: func(r *scrapedPage, line []byte) {
+	wanted = append(wanted, wantedMetric{name: "node_scrape_collector_duration_seconds", handleLine: func(r *Page, line []byte) {
 		r.collectorHash += maphash.Bytes(hashSeed, line)
 	}})
 	e.selector = newMetricSelector(wanted)
 	return e, nil
 }
 
-// hasRates reports whether a rule is about a rate, and so needs two samples.
-func (e *exporter) hasRates() bool { return e.needsRates }
+// NeedsRates reports whether a rule is about a rate, and so needs two samples.
+func (e *Rules) NeedsRates() bool { return e.needsRates }

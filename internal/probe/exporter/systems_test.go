@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"fmt"
@@ -81,8 +81,8 @@ func TestExporterSystems(t *testing.T) {
 			}
 			e := compiled(t, defaults)
 			first := e.at(t, 0, "node_time_seconds 1000\n"+c.first)
-			j := e.applyRules(&first.sample, e.at(t, 10*time.Second, "node_time_seconds 1010\n"+c.second))
-			if got := j.all + j.unusable + j.incomplete; !strings.HasPrefix(got, c.want) {
+			j := e.Apply(&first.Sample, e.at(t, 10*time.Second, "node_time_seconds 1010\n"+c.second))
+			if got := j.All + j.Unusable + j.Incomplete; !strings.HasPrefix(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})

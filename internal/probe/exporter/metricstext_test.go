@@ -1,4 +1,4 @@
-package probe
+package exporter
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ func picks(page []byte, wanted ...string) (map[string][]float64, error) {
 	got := map[string][]float64{}
 	var ss []wantedMetric
 	for _, name := range wanted {
-		ss = append(ss, wantedMetric{name: name, handle: func(_ *scrapedPage, labels []label, v float64) {
+		ss = append(ss, wantedMetric{name: name, handle: func(_ *Page, labels []label, v float64) {
 			var words []string
 			for _, l := range labels {
 				words = append(words, fmt.Sprintf("%s=%q", l.name, l.value))
@@ -193,16 +193,8 @@ func BenchmarkMetricsText(b *testing.B) {
 	in := bytes.NewReader(nil)
 	for b.Loop() {
 		in.Reset(page)
-		if _, _, err := e.readPage(in, 1<<20, epoch); err != nil {
+		if _, _, err := e.Read(in, 1<<20, epoch); err != nil {
 			b.Fatal(err)
 		}
 	}
-}
-
-func BenchmarkProbeExporter(b *testing.B) {
-	page, err := os.ReadFile("testdata/node_exporter.txt")
-	if err != nil {
-		b.Fatal(err)
-	}
-	oneByOne(b, serve(b, answers(okHead+string(page))), exporterCheck(rules("mem_free", "> 0%", "load1", "< 1000")))
 }
