@@ -69,7 +69,7 @@ var forbidden = map[string]struct {
 	"plugin":                                {"one static binary", nil},
 	"os/exec":                               {"internal/util/process starts processes, with limits; only peers and tests start their own", []string{"internal/util/process", "internal/testutil/peers"}},
 	"github.com/stretchr/testify":           {"standard testing and go-cmp", nil},
-	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/testutil/peers", "internal/testutil/sim", "internal/node", "internal/demo", "cmd/rota"}},
+	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/testutil/peers", "internal/testutil/sim", "internal/node", "internal/demo", "internal/util/dnsclient", "cmd/rota"}},
 	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster", "internal/testutil/sim"}},
 	"github.com/spf13/cobra":                {"only cmd/rota has a command line", []string{"cmd/rota"}},
 	"go.yaml.in/yaml/v4":                    {"internal/config reads YAML, cmd/rota prints it, internal/migrate reads that of other programs, and a mock publisher has its zones in a YAML file", []string{"internal/config", "internal/migrate", "internal/publish", "cmd/rota"}},
@@ -97,6 +97,7 @@ var forbidden = map[string]struct {
 // shared packages may be imported by all others except internal/rota. They import nothing of this module.
 var shared = map[string]string{
 	module + "/internal/util/clientlimit": "limits for clients are the same for all listeners",
+	module + "/internal/util/dnsclient":   "all queries are repeated and checked alike",
 	module + "/internal/util/exitcode":    "the code that fails knows the exit code",
 	module + "/internal/util/humanize":    "numbers, times and lists for people",
 	module + "/internal/util/files":       "permissions of secrets and faults of disks are the same for all",

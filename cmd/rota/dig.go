@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
@@ -130,25 +130,23 @@ func dig(ctx context.Context, ui *console, q *dns.Msg, server string, tcp bool) 
 		return fmt.Errorf("%s: %s", server, humanize.NetworkError(err))
 	}
 	at := net.JoinHostPort(addrs[0].String(), port)
-	c := &dns.Client{Timeout: 5 * time.Second, UDPSize: 1232}
+	network := "udp"
 	if tcp {
-		c.Net = "tcp"
+		network = "tcp"
 	}
-	r, took, err := c.ExchangeContext(ctx, q, at)
-	if err == nil && r.Truncated && !tcp {
-		c.Net = "tcp"
-		r, took, err = c.ExchangeContext(ctx, q, at)
-	}
-	if err != nil {
-		return fmt.Errorf("%s does not answer: %s", server, humanize.NetworkError(err))
-	}
-	if len(r.Question) != 1 || !strings.EqualFold(r.Question[0].Name, q.Question[0].Name) || r.Question[0].Qtype != q.Question[0].Qtype {
+	begun := time.Now()
+	r, network, err := dnsclient.Client{Timeout: 5 * time.Second}.Query(ctx, network, at, q)
+	took := time.Since(begun)
+	switch {
+	case errors.Is(err, dnsclient.ErrMismatch):
 		return fmt.Errorf("the answer of %s is for another question", server)
+	case err != nil:
+		return fmt.Errorf("%s does not answer: %s", server, humanize.NetworkError(err))
 	}
 	if err := ui.println(strings.ReplaceAll(r.String(), "\t", " ")); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(ui.out, "%s;; from %s in %dms over %s\n", scopeLine(q, r), server, took.Milliseconds(), cmp.Or(c.Net, "udp")); err != nil {
+	if _, err := fmt.Fprintf(ui.out, "%s;; from %s in %dms over %s\n", scopeLine(q, r), server, took.Milliseconds(), network); err != nil {
 		return err
 	}
 	return exitIf(r.Rcode != dns.RcodeSuccess, exitcode.Failed)

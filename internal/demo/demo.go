@@ -31,6 +31,7 @@ import (
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -342,7 +343,7 @@ func (d *session) ask(ctx context.Context, c client) (string, error) {
 			&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: uint8(c.subnet.Bits()), Address: c.subnet.Addr().AsSlice()},
 		}
 	}
-	in, _, err := (&dns.Client{Timeout: time.Second}).ExchangeContext(ctx, q, d.server)
+	in, err := dnsclient.Client{Timeout: time.Second}.Exchange(ctx, "udp", d.server, q)
 	if err != nil {
 		return "", err
 	}

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
-	"time"
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 	hosts "github.com/rota-dns/rota/internal/util/resolve"
 )
 
@@ -70,14 +71,16 @@ type question struct {
 
 // exchange returns a complete reply whose answer has a record of the type asked for, or a *net.DNSError.
 func (r *Resolver) exchange(ctx context.Context, transport string, q question) (*dns.Msg, error) {
-	reply, err := r.roundTrip(ctx, transport, q)
+	msg := new(dns.Msg).SetQuestion(q.name, q.kind).SetEdns0(1232, false)
+	reply, _, err := dnsclient.Client{Timeout: queryTimeout, Dial: r.dial}.Query(ctx, transport, q.server, msg)
 	failure := &net.DNSError{Name: q.name, Server: q.server}
 	switch {
-	case reply != nil && reply.Truncated && transport == "udp":
-		return r.exchange(ctx, "tcp", q)
 	case err != nil:
 		if op, ok := errors.AsType[*net.OpError](err); ok {
 			err = op.Err // without the local port, which would make each message a new one
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = os.ErrDeadlineExceeded // "i/o timeout", as the package net says it
 		}
 		failure.Err, failure.Server = "no answer from "+q.server+": "+err.Error(), ""
 	case reply.Truncated:
@@ -93,27 +96,6 @@ func (r *Resolver) exchange(ctx context.Context, transport string, q question) (
 		failure.Err, failure.IsNotFound = "no "+dns.TypeToString[q.kind]+" record", true
 	}
 	return nil, failure
-}
-
-func (r *Resolver) roundTrip(ctx context.Context, transport string, q question) (*dns.Msg, error) {
-	limited, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	c, err := r.dial(limited, transport, q.server)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	defer context.AfterFunc(limited, func() { _ = c.SetDeadline(time.Now()) })() // it only fails if c is closed
-	conn := dns.Conn{Conn: c, UDPSize: dns.DefaultMsgSize}
-	msg := new(dns.Msg).SetQuestion(q.name, q.kind).SetEdns0(1232, false)
-	if err := conn.WriteMsg(msg); err != nil {
-		return nil, err
-	}
-	for {
-		if reply, err := conn.ReadMsg(); err != nil || reply.Response && reply.Id == msg.Id {
-			return reply, err
-		}
-	}
 }
 
 // answerOf reads a reply. additional may have the addresses of the targets of SRV records.

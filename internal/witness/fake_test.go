@@ -105,7 +105,8 @@ func (w *fakeNetwork) exchange(ctx context.Context, network string, at netip.Add
 		w.t.Errorf("the fake's answer: %v", err)
 		return nil, err
 	}
-	return parseAnswer(m, wire)
+	received := new(dns.Msg)
+	return received, received.Unpack(wire)
 }
 
 func (f *fakeServer) answer(t Transport, m *dns.Msg) *dns.Msg {

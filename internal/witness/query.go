@@ -2,7 +2,6 @@ package witness
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 )
 
 // Exchange sends a query to a server over "udp" or "tcp" and returns the answer that matches. It must return when ctx
@@ -32,12 +32,9 @@ const (
 )
 
 const (
-	askTimeout  = 3 * time.Second        // for one query in all
-	resend      = 700 * time.Millisecond // time until a datagram is sent again, doubled each time
-	udpSize     = 1232                   // offered size of answers (DNS flag day 2020)
-	smallSize   = 512                    // offered after a larger answer was perhaps lost
-	tcpAfter    = time.Second            // then TCP is tried as well
-	maxDatagram = 4096                   // size of the buffer for reading
+	askTimeout = 3 * time.Second // for one query in all
+	udpSize    = 1232            // offered size of answers (DNS flag day 2020)
+	tcpAfter   = time.Second     // then TCP is tried as well
 )
 
 // question returns a query without recursion, with a random id.
@@ -49,79 +46,9 @@ func question(name rota.Name, t uint16) *dns.Msg {
 	return m
 }
 
-// overNetwork is the default Exchange. Each query has its own socket, and so its own port.
+// overNetwork is the default Exchange.
 func overNetwork(ctx context.Context, network string, server netip.AddrPort, m *dns.Msg) (*dns.Msg, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, server.String())
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	c := &dns.Conn{Conn: conn, UDPSize: maxDatagram}
-	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
-	pause := resend
-	for {
-		if err := c.WriteMsg(m); err != nil {
-			return nil, err
-		}
-		if network == string(UDP) {
-			conn.SetReadDeadline(time.Now().Add(pause))
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			pause *= 2
-		}
-		answer, err := readAnswer(c, network, m)
-		if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() && network == string(UDP) && ctx.Err() == nil {
-			if m.IsEdns0() != nil {
-				m = m.Copy() // a firewall may drop large answers; with a small size the server truncates them
-				m.IsEdns0().SetUDPSize(smallSize)
-			}
-			continue
-		}
-		if err != nil && ctx.Err() != nil {
-			err = ctx.Err()
-		}
-		return answer, err
-	}
-}
-
-// readAnswer reads until an answer to m comes. Other datagrams are ignored, since they may be forged.
-func readAnswer(c *dns.Conn, network string, m *dns.Msg) (*dns.Msg, error) {
-	for {
-		packet, err := c.ReadMsgHeader(nil)
-		if err != nil && !errors.Is(err, dns.ErrShortRead) {
-			return nil, err
-		}
-		answer, err := parseAnswer(m, packet)
-		if err == nil {
-			return answer, nil
-		}
-		if network == string(TCP) {
-			return nil, err
-		}
-	}
-}
-
-// errNoAnswer means that a message does not answer the query.
-var errNoAnswer = errors.New("the message received does not answer the query")
-
-// parseAnswer parses a packet. Its id and question must be those of m.
-func parseAnswer(m *dns.Msg, packet []byte) (*dns.Msg, error) {
-	if len(packet) < 12 || binary.BigEndian.Uint16(packet) != m.Id || packet[2]&0x80 == 0 || int(packet[2]>>3&0xf) != m.Opcode {
-		return nil, errNoAnswer
-	}
-	answer := new(dns.Msg)
-	if err := answer.Unpack(packet); err != nil {
-		return nil, fmt.Errorf("the answer cannot be read: %w", err)
-	}
-	if len(answer.Question) == 0 && answer.Rcode != dns.RcodeSuccess {
-		return answer, nil // errors may come without the question
-	}
-	if len(answer.Question) != 1 || answer.Question[0].Qtype != m.Question[0].Qtype || answer.Question[0].Qclass != m.Question[0].Qclass ||
-		!strings.EqualFold(answer.Question[0].Name, m.Question[0].Name) {
-		return nil, errNoAnswer
-	}
-	return answer, nil
+	return dnsclient.Client{}.Exchange(ctx, network, server.String(), m)
 }
 
 // errNotAsked means that a query was not sent because too many others came before it.
@@ -193,7 +120,7 @@ func troubleOf(err error) Trouble {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), network && ne.Timeout(), errors.Is(err, syscall.EHOSTUNREACH):
 		return Silent
-	case errors.Is(err, errNoAnswer), !network && !errors.Is(err, net.ErrClosed) && isUnpack(err):
+	case errors.Is(err, dnsclient.ErrMismatch), !network && !errors.Is(err, net.ErrClosed) && isUnpack(err):
 		return Malformed
 	}
 	return Closed

@@ -102,59 +102,19 @@ func TestDeadResolver(t *testing.T) {
 	})
 }
 
-// A message counts as the answer only if id and question match.
-func TestParseAnswer(t *testing.T) {
-	m := question("www.example.test.", dns.TypeA)
-	for _, c := range []struct {
-		name   string
-		change func(a *dns.Msg)
-		ok     bool
-	}{
-		{"the answer", func(*dns.Msg) {}, true},
-		{"the name in another case", func(a *dns.Msg) { a.Question[0].Name = "WWW.example.TEST." }, true},
-		{"an error without the question", func(a *dns.Msg) { a.Question, a.Rcode = nil, dns.RcodeServerFailure }, true},
-		{"no question", func(a *dns.Msg) { a.Question = nil }, false},
-		{"another id", func(a *dns.Msg) { a.Id++ }, false},
-		{"a question", func(a *dns.Msg) { a.Response = false }, false},
-		{"another opcode", func(a *dns.Msg) { a.Opcode = dns.OpcodeNotify }, false},
-		{"another name", func(a *dns.Msg) { a.Question[0].Name = "w.example.test." }, false},
-		{"another type", func(a *dns.Msg) { a.Question[0].Qtype = dns.TypeAAAA }, false},
-		{"another class", func(a *dns.Msg) { a.Question[0].Qclass = dns.ClassCHAOS }, false},
-	} {
-		a := new(dns.Msg)
-		a.SetReply(m)
-		a.Question = slices.Clone(m.Question)
-		c.change(a)
-		wire, err := a.Pack()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := parseAnswer(m, wire); (err == nil) != c.ok {
-			t.Errorf("%s: %v", c.name, err)
-		}
-	}
-}
-
-// FuzzParseAnswer: any input is an answer to the question or an error, and reading it is limited.
-func FuzzParseAnswer(f *testing.F) {
-	m := question("www.example.test.", dns.TypeA)
-	m.Id = 7
-	a := new(dns.Msg)
-	a.SetReply(m)
+// FuzzReadRRset: reading any answer is limited.
+func FuzzReadRRset(f *testing.F) {
+	a := new(dns.Msg).SetReply(question("www.example.test.", dns.TypeA))
 	a.Answer = rrs(before())
 	wire, err := a.Pack()
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(wire)
-	f.Add([]byte{0, 7, 0x80, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0xc0, 12, 0, 1, 0, 1})
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		answer, err := parseAnswer(m, packet)
-		if err != nil {
+		answer := new(dns.Msg)
+		if answer.Unpack(packet) != nil {
 			return
-		}
-		if answer.Id != 7 || !answer.Response {
-			t.Fatalf("took %v", answer)
 		}
 		if got := readRRset(answer, rota.Key{Name: "www.example.test.", Type: rota.TypeA}); len(got.Data) > maxData {
 			t.Fatalf("%d records", len(got.Data))

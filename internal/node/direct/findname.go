@@ -22,10 +22,13 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
+
+var dnsClient = dnsclient.Client{Timeout: 3 * time.Second}
 
 // ResolverClient asks resolvers, one after another until one answers. It ignores /etc/hosts, because clients do not see it.
 type ResolverClient struct{ servers []string }
@@ -60,20 +63,14 @@ func (r *ResolverClient) ask(ctx context.Context, name rota.Name, t uint16) (*dn
 	q.SetEdns0(1232, false)
 	var last error
 	for _, s := range r.servers {
-		for _, network := range []string{"udp", "tcp"} {
-			c := &dns.Client{Net: network, Timeout: 3 * time.Second, UDPSize: 1232}
-			answer, _, err := c.ExchangeContext(ctx, q, s)
-			switch {
-			case err != nil:
-				last = fmt.Errorf("the resolver %s does not answer: %s", s, humanize.NetworkError(err))
-			case answer.Truncated && network == "udp":
-				continue
-			case answer.Rcode != dns.RcodeSuccess && answer.Rcode != dns.RcodeNameError:
-				last = fmt.Errorf("the resolver %s answers %s for %s", s, cmp.Or(dns.RcodeToString[answer.Rcode], fmt.Sprint(answer.Rcode)), name.Short())
-			default:
-				return answer, nil
-			}
-			break
+		answer, _, err := dnsClient.Query(ctx, "udp", s, q)
+		switch {
+		case err != nil:
+			last = fmt.Errorf("the resolver %s does not answer: %s", s, humanize.NetworkError(err))
+		case answer.Rcode != dns.RcodeSuccess && answer.Rcode != dns.RcodeNameError:
+			last = fmt.Errorf("the resolver %s answers %s for %s", s, cmp.Or(dns.RcodeToString[answer.Rcode], fmt.Sprint(answer.Rcode)), name.Short())
+		default:
+			return answer, nil
 		}
 	}
 	return nil, last
@@ -281,7 +278,7 @@ func serverVersion(ctx context.Context, server string) string {
 	}
 	q := new(dns.Msg).SetQuestion("version.bind.", dns.TypeTXT)
 	q.Question[0].Qclass = dns.ClassCHAOS
-	answer, _, err := (&dns.Client{Net: "tcp"}).ExchangeContext(ctx, q, r.servers[0]) // over UDP, BIND limits the rate of these answers
+	answer, err := dnsClient.Exchange(ctx, "tcp", r.servers[0], q) // over UDP, BIND limits the rate of these answers
 	if err != nil {
 		return ""
 	}
