@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // L15: the last node continues alone with all its events.
@@ -88,7 +89,7 @@ func TestBackup(t *testing.T) {
 		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventFreeze, Actor: "me", Reason: "why not"})
 		st := m.settle()
 		path := filepath.Join(m.dirs["a"], "backup")
-		if err := replaceFile(path, m.follower().WriteBackup); err != nil {
+		if err := files.WriteFunc(path, 0o600, m.follower().WriteBackup); err != nil {
 			t.Fatal(err)
 		}
 		b, err := InspectBackup(path)
@@ -120,7 +121,7 @@ func TestBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		waitForLeader(t, other)
-		if err := replaceFile(path, other.WriteBackup); err != nil {
+		if err := files.WriteFunc(path, 0o600, other.WriteBackup); err != nil {
 			t.Fatal(err)
 		}
 		mustClose(t, other)

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -140,10 +138,7 @@ func TestCaughtUpIsStored(t *testing.T) {
 				mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
 				n := m.start("spare")
 				dir := m.dirs["spare"]
-				block := filepath.Join(dir, file+".tmp")
-				if err := os.Mkdir(block, 0o700); err != nil {
-					t.Fatal(err)
-				}
+				unblock := blockFiles(t, dir, file, previousFile) // or the state file would be renamed to that
 				if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
 					t.Fatal(err)
 				}
@@ -155,11 +150,9 @@ func TestCaughtUpIsStored(t *testing.T) {
 				if err := n.Close(); err == nil {
 					t.Error("it closes as if all were on disk")
 				}
+				unblock()
 				if id, err := readIdentity(dir); err != nil || !id.Joining {
 					t.Errorf("identity %+v, %v", id, err)
-				}
-				if err := os.Remove(block); err != nil {
-					t.Fatal(err)
 				}
 				n = m.start("spare")
 				<-n.CaughtUp()

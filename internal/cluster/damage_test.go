@@ -440,10 +440,7 @@ func TestStateFileCannotBeWritten(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		block := filepath.Join(dir, stateFile+".tmp")
-		if err := os.Mkdir(block, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		unblock := blockFiles(t, dir, previousFile) // a part of each write of the state file
 		mustAppend(t, n, drainEvent(1, n.State()))
 		time.Sleep(time.Minute)
 		if s := n.Status(); s.Healthy || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "state file") {
@@ -452,9 +449,7 @@ func TestStateFileCannotBeWritten(t *testing.T) {
 		if now, _ := os.ReadFile(filepath.Join(dir, stateFile)); !bytes.Equal(good, now) {
 			t.Error("the good file was touched")
 		}
-		if err := os.RemoveAll(block); err != nil {
-			t.Fatal(err)
-		}
+		unblock()
 		time.Sleep(time.Minute)
 		if s := n.Status(); !s.Healthy {
 			t.Errorf("status %+v", s)
@@ -574,11 +569,17 @@ func TestSnapshots(t *testing.T) {
 		if err := os.Mkdir(cut, 0o700); err != nil {
 			t.Fatal(err)
 		}
+		cutState := filepath.Join(dir, "."+stateFile+".123")
+		if err := os.WriteFile(cutState, []byte("{"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 		n = mustOpen(t, dir)
 		wantReopened(t, want, n)
 		mustClose(t, n)
-		if _, err := os.Stat(cut); err == nil {
-			t.Error("a snapshot that was cut short is still there")
+		for _, path := range []string{cut, cutState} {
+			if _, err := os.Stat(path); err == nil {
+				t.Errorf("%s was cut short, and is still there", path)
+			}
 		}
 		if err := os.Remove(filepath.Join(dir, stateFile)); err != nil {
 			t.Fatal(err)
@@ -706,4 +707,32 @@ func FuzzReadSaved(f *testing.F) {
 			_ = s.write(io.Discard)
 		}
 	})
+}
+
+// blockFiles makes it impossible to replace or remove files, even for root, by directories in their place. unblock puts
+// the files back.
+func blockFiles(t *testing.T, dir string, names ...string) (unblock func()) {
+	t.Helper()
+	aside := t.TempDir()
+	move := func(name, from, to string) {
+		t.Helper()
+		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range names {
+		move(name, dir, aside)
+		if err := os.MkdirAll(filepath.Join(dir, name, "not empty"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return func() {
+		t.Helper()
+		for _, name := range names {
+			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+				t.Fatal(err)
+			}
+			move(name, aside, dir)
+		}
+	}
 }

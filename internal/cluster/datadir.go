@@ -122,30 +122,6 @@ func Join(dir string, id Identity) error {
 
 func damagedError(path string, err error) error { return fmt.Errorf("%s is damaged: %w", path, err) }
 
-// replaceFile replaces a file completely or not at all, also when the machine stops meanwhile.
-func replaceFile(path string, write func(io.Writer) error) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	err = write(f)
-	if err == nil {
-		err = f.Sync()
-	}
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp)
-		return err
-	}
-	return files.SyncDir(filepath.Dir(path))
-}
-
 func exists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {

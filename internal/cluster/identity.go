@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // readIdentity reads the identity of a data directory. If its file is missing or damaged, the identity is read from the
@@ -191,7 +192,7 @@ func readIdentityFile(dir string) (id identity, err error) {
 }
 
 func writeIdentity(dir string, id identity) error {
-	return replaceFile(filepath.Join(dir, identityFile), func(w io.Writer) error {
+	return files.WriteFunc(filepath.Join(dir, identityFile), 0o600, func(w io.Writer) error {
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")
 		return e.Encode(id)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // Detail says how much of a state is written for a node that continues from it.
@@ -83,7 +84,7 @@ func Inherit(dir string, state io.Reader) error {
 	defer unlock()
 	// Whatever the time at which the process ends, the directory has one of both states or none.
 	next := filepath.Join(dir, stateFile+".inherited")
-	if err := replaceFile(next, func(w io.Writer) error { _, err := io.Copy(w, state); return err }); err != nil {
+	if _, err := files.Write(next, state); err != nil {
 		return err
 	}
 	if _, err := loadState(next, rota.ServiceList{}); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 func TestChangesOfMembers(t *testing.T) {
@@ -224,7 +225,7 @@ func TestBootstrap(t *testing.T) {
 		stray := f.fsm.storedState(view{f.State(), 1})
 		stray.header.Cluster = "stray"
 		path := filepath.Join(m.dirs["spare"], "stray")
-		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), replaceFile(path, stray.write)); err != nil {
+		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), files.WriteFunc(path, 0o600, stray.write)); err != nil {
 			t.Fatal(err)
 		}
 		r, err := os.Open(path)

@@ -34,11 +34,8 @@ func (d *dataDir) load(through func(store) store) (raft.SnapshotStore, error) {
 	if d.fsm.appliedFile, err = d.openAppliedFile(); err != nil {
 		return nil, err
 	}
-	cut, _ := filepath.Glob(filepath.Join(d.path, snapshotsDir, "*.tmp")) // incomplete snapshots of a killed process; raft does not remove them
-	for _, dir := range cut {
-		if err := os.RemoveAll(dir); err != nil && d.readOnly == nil {
-			return nil, fmt.Errorf("snapshots: %w", err)
-		}
+	if err := d.removeIncomplete(); err != nil && d.readOnly == nil {
+		return nil, err
 	}
 	snaps, err := d.openSnapshots()
 	if err != nil {
@@ -298,4 +295,19 @@ func (d *dataDir) raftConfig() *raft.Config {
 	c.NoLegacyTelemetry = true
 	c.Logger = newRaftLogger(d.log)
 	return c
+}
+
+// removeIncomplete removes what a process was writing when it was killed. It may be large.
+func (d *dataDir) removeIncomplete() (err error) {
+	for _, pattern := range []string{
+		filepath.Join(snapshotsDir, "*.tmp"), // raft does not remove them
+		files.TemporaryPattern(stateFile),
+		files.TemporaryPattern(identityFile),
+	} {
+		left, _ := filepath.Glob(filepath.Join(d.path, pattern))
+		for _, path := range left {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+	}
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The state file and raft snapshots have the same format, four lines of JSON: the header, the rota.Snapshot, the notes
@@ -177,7 +178,7 @@ func checkSum(f io.ReaderAt, size int64) error {
 // replace a good one.
 func saveState(dir string, s *storedState, keep bool) error {
 	path, prev := filepath.Join(dir, stateFile), filepath.Join(dir, previousFile)
-	return replaceFile(path, func(w io.Writer) error {
+	return files.WriteFunc(path, 0o600, func(w io.Writer) error {
 		if err := s.write(w); err != nil {
 			return err
 		}

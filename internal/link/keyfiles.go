@@ -2,11 +2,9 @@ package link
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -68,29 +66,10 @@ func readInfo(path string) ([]byte, os.FileInfo, error) {
 	return b, info, err
 }
 
-// writeFile replaces a file completely or not at all. It has the right mode from the beginning.
+// writeFile replaces a file, unless it already has this content.
 func writeFile(path string, b []byte, mode os.FileMode) error {
 	if old, err := readFile(path); err == nil && bytes.Equal(old, b) && os.Chmod(path, mode) == nil {
 		return nil // otherwise the file belongs to another user and is replaced
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // creates the file with mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Chmod(mode)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
-	return files.SyncDir(filepath.Dir(path))
+	return files.WriteBytes(path, mode, b)
 }

@@ -98,11 +98,11 @@ func (f *localFile) write() (err error) {
 	case reflect.DeepEqual(d, f.stored):
 		return nil
 	case len(d.Verdicts)+len(d.Orders) == 0:
-		err = os.RemoveAll(f.path)
+		err = cmp.Or(os.RemoveAll(f.path), files.SyncDir(filepath.Dir(f.path)))
 	default:
 		err = lifecycle.WriteJSON(f.path, storedDecisions{f.decider.raft.Cluster(), d})
 	}
-	if err = cmp.Or(err, files.SyncDir(filepath.Dir(f.path))); err == nil {
+	if err == nil {
 		f.stored = d
 	}
 	return err

@@ -193,9 +193,13 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 
 // removeTemporaryFiles removes files of a restore, a freeze or a history that was interrupted. They may be large.
 func removeTemporaryFiles(dir string) error {
+	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
+	for _, name := range []string{historyFile, toldFile, localFileName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
+		patterns = append(patterns, files.TemporaryPattern(name))
+	}
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
-		for _, pattern := range []string{restoreFiles, FreezeFile + "-*.tmp", "." + historyFile + ".*", "." + toldFile + ".*", "." + localFileName + ".*", "." + answersFile + ".*", "." + locationsFile + ".*", "." + zonekeys.KeysFile + ".*", "." + zonekeys.RetiredFile + ".*", "." + probe.SeenFile + "*"} {
+		for _, pattern := range patterns {
 			if left, _ := filepath.Match(pattern, f.Name()); !left {
 				continue
 			}

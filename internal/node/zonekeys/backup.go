@@ -1,7 +1,6 @@
 package zonekeys
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -78,7 +77,7 @@ func Restore(dir string, backup []byte) ([]rota.Name, error) {
 	if err := lifecycle.WriteJSON(path, waiting.withOlder(keys)); err != nil {
 		return nil, err
 	}
-	return slices.Sorted(maps.Keys(keys)), cmp.Or(files.GiveToOwnerOfDir(path), files.SyncDir(dir))
+	return slices.Sorted(maps.Keys(keys)), files.GiveToOwnerOfDir(path)
 }
 
 // IsBackup reports whether a text is from Backup.

@@ -20,7 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // KeysFile in the data directory has the private keys of all zones.
@@ -238,7 +237,7 @@ func (s *Store) write(keys, retired keysByZone) error {
 			return err
 		}
 	}
-	return cmp.Or(lifecycle.WriteJSON(s.path, keys), files.SyncDir(dir))
+	return lifecycle.WriteJSON(s.path, keys)
 }
 
 func (k key) equal(o key) bool { return k.public == o.public }

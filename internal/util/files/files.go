@@ -61,9 +61,13 @@ func ExcessPermissions(info fs.FileInfo) fs.FileMode {
 }
 
 // SyncDir writes the entries of a directory to disk, so that new, renamed and removed files survive a power failure.
-// Some file systems cannot do that (SMB, 9p, some with FUSE); this is not an error.
+// That is impossible on some file systems (SMB, 9p, some with FUSE), and in a directory that may be written but not
+// read. Neither is an error.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
+	if errors.Is(err, syscall.EACCES) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

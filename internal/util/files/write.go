@@ -1,8 +1,7 @@
 package files
 
 import (
-	"bytes"
-	"errors"
+	"cmp"
 	"io"
 	"io/fs"
 	"os"
@@ -10,12 +9,20 @@ import (
 	"syscall"
 )
 
-// Write writes everything from a reader to a file that only its owner may read. After an error the old file is
-// unchanged.
-func Write(path string, from io.Reader) (n int64, err error) { return write(path, from, 0o600) }
+// Write is [WriteFunc] with everything from a reader, for a file that only its owner may read.
+func Write(path string, from io.Reader) (n int64, err error) {
+	err = WriteFunc(path, 0o600, func(w io.Writer) (err error) {
+		n, err = io.Copy(w, from)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
 
-// Replace changes the content of an existing file and keeps its permissions. If path is a symbolic link, its target is
-// changed. After an error the old file is unchanged.
+// Replace is [WriteFunc] for an existing file, which keeps its permissions. If path is a symbolic link, its target is
+// changed.
 func Replace(path string, text []byte) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -25,30 +32,69 @@ func Replace(path string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = write(path, bytes.NewReader(text), info.Mode().Perm())
+	return WriteBytes(path, info.Mode().Perm(), text)
+}
+
+// WriteBytes is [WriteFunc] with this content.
+func WriteBytes(path string, mode fs.FileMode, content []byte) error {
+	return WriteFunc(path, mode, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+// WriteFunc creates or replaces a file completely or not at all, also if the machine stops meanwhile. Without an error
+// the file and its directory entry are on disk. If only the sync of the directory fails, the file is the new one; after
+// any other error it is the old one.
+func WriteFunc(path string, mode fs.FileMode, write func(io.Writer) error) error {
+	dir := filepath.Dir(path)
+	f, err := os.CreateTemp(dir, TemporaryPattern(filepath.Base(path))) // mode 0600
+	if err != nil {
+		return withPath(err, path)
+	}
+	err = write(temporaryWriter{f, path})
+	if err == nil && mode != 0o600 {
+		err = withPath(f.Chmod(mode), path)
+	}
+	if err == nil {
+		err = withPath(f.Sync(), path)
+	}
+	if err = cmp.Or(err, withPath(f.Close(), path)); err == nil {
+		err = withPath(os.Rename(f.Name(), path), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // err says what is wrong with the disk
+		return err
+	}
+	return SyncDir(dir)
+}
+
+// temporaryWriter writes to the file that will replace the one at path.
+type temporaryWriter struct {
+	file *os.File
+	path string
+}
+
+func (w temporaryWriter) Write(b []byte) (int, error) {
+	n, err := w.file.Write(b)
+	return n, withPath(err, w.path)
+}
+
+// withPath puts path into an error of the package os. With the random name of a temporary file, each attempt on a full
+// disk would look like a new problem in the log and in notifications.
+func withPath(err error, path string) error {
+	switch e := err.(type) {
+	case *fs.PathError:
+		return &fs.PathError{Op: e.Op, Path: path, Err: e.Err}
+	case *os.LinkError:
+		return &fs.PathError{Op: e.Op, Path: path, Err: e.Err}
+	}
 	return err
 }
 
-func write(path string, from io.Reader, mode fs.FileMode) (n int64, err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return 0, err
-	}
-	n, err = io.Copy(f, from)
-	if err == nil && mode != 0o600 {
-		err = f.Chmod(mode)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return 0, errors.Join(err, os.Remove(f.Name()))
-	}
-	return n, nil
-}
+// TemporaryPattern returns a pattern for filepath.Match. It matches what [WriteFunc] leaves beside the file with this
+// name if the process is killed.
+func TemporaryPattern(name string) string { return "." + name + ".*" }
 
 // GiveToOwnerOfDir lets a service read a private file that root has written into its directory.
 func GiveToOwnerOfDir(path string) error {
