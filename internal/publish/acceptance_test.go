@@ -22,9 +22,9 @@ type acceptanceCase struct {
 	run  func(*acceptance)
 }
 
-// acceptanceCases are what every backend has to do. They look at the zone after each single request.
+// acceptanceCases are what every backend has to do.
 //
-// Cases 5 and 9 apply only to external-dns' protocol, and have their own tests below. 5: no other API leaves it to
+// Cases 5 and 9 apply only to external-dns' protocol, and are in the package externaldns. 5: no other API leaves it to
 // the provider how an RRset is listed and deleted. 9: every other one lists a single zone (TestRequests).
 var acceptanceCases = []acceptanceCase{
 	{"1 one of three is removed", acceptRemoval},
@@ -40,68 +40,19 @@ var acceptanceCases = []acceptanceCase{
 	{"8 a large zone", acceptLargeZone},
 }
 
-func TestAcceptance(t *testing.T) {
+// accept has the tests that every backend has to pass. They look at the zone after each single request.
+func accept(t *testing.T, target acceptanceTarget) {
 	t.Parallel()
-	for _, target := range acceptanceTargets {
-		t.Run(strings.TrimSpace(target.kind+" "+target.name), func(t *testing.T) {
-			t.Parallel()
-			target.accept(t)
-		})
+	for name, why := range target.without {
+		if why == "" || !slices.ContainsFunc(acceptanceCases, func(c acceptanceCase) bool { return c.name == name }) {
+			t.Errorf("the target leaves out %q, which is no case, or does not say why", name)
+		}
 	}
-}
-
-// Case 5: providers of external-dns that list an endpoint for each record pass all cases, however they delete.
-func TestAcceptanceOfEachRecord(t *testing.T) {
-	t.Parallel()
-	for _, deletes := range []webhookDeletion{byNameAndType, byValueAfterUpdates, byValueOfUpdateOld} {
-		t.Run(string(deletes), func(t *testing.T) {
-			acceptanceTarget{start: onAPI(func(t testing.TB) fakeAPI {
-				f := newFakeWebhook(t, apiForeign...)
-				f.eachRecord = deletes
-				return f
-			})}.accept(t)
-		})
-	}
-}
-
-// Case 9: ten zones behind one provider of external-dns need one list in read_every, and each still notices a change
-// by somebody else in this time.
-func TestAcceptanceOfTenZones(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeWebhook(t)
-		w := newTestState(t, zoned(addr1, addr2)...).up(addr1, addr2)
-		p := run(t, defaultOptions(w, f.backend(t)), 1)
-		for i, v := range w.spec.Services {
-			time.Sleep(7 * time.Second) // so that the zones were last read at different times
-			w.changeSpec(func(s *rota.Spec) { s.Services[i].TTL = v.TTL + 1 })
-		}
-		time.Sleep(5 * time.Minute)
-		synctest.Wait() // a list is due at both ends of the hour, and only one of them belongs to it
-		before := f.requests()
-		time.Sleep(time.Hour)
-		synctest.Wait()
-		if n := f.requests() - before; n > 60 {
-			t.Errorf("%d requests in an hour, want at most 60", n)
-		}
-		for i, v := range w.spec.Services {
-			time.Sleep(13 * time.Second)
-			record := fmt.Sprintf("%s 31 IN A %s", v.Name, addr1)
-			f.edit("", nil, []string{record})
-			time.Sleep(time.Minute + time.Second)
-			if !slices.Contains(f.records(""), record) {
-				t.Errorf("%s is not repaired within read_every: %+v", v.Name, p.Status().Zones[i])
-			}
-		}
-	})
-}
-
-func (target acceptanceTarget) accept(t *testing.T) {
-	for _, c := range acceptanceCases {
-		t.Run(c.name, func(t *testing.T) {
-			if why, ok := target.without[c.name]; ok {
+	runCase := func(name string, test func(*testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			if why, ok := target.without[name]; ok {
 				t.Skip(why)
 			}
-			test := func(t *testing.T) { c.run(newAcceptance(t, target)) }
 			if !target.real {
 				synctest.Test(t, test)
 				return
@@ -110,6 +61,10 @@ func (target acceptanceTarget) accept(t *testing.T) {
 			test(t)
 		})
 	}
+	for _, c := range acceptanceCases {
+		runCase(c.name, func(t *testing.T) { c.run(newAcceptance(t, target)) })
+	}
+	runCase("SRV and HTTPS", target.writeSRVAndHTTPS)
 }
 
 const addr1, addr2, addr3, addr4 = "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"
@@ -228,7 +183,7 @@ func (x *acceptance) look() {
 		x.t.Error("a request has left the zone without a fence")
 	}
 	x.fenced = fenced
-	if has := addressesIn(name); x.stay != nil && (len(has) == 0 || len(without(x.stay, has)) > 0) {
+	if has := addressesIn(name); x.stay != nil && (len(has) == 0 || len(except(x.stay, has)) > 0) {
 		x.t.Errorf("a request has left the name with %q; %q had to stay", has, x.stay)
 	}
 	if x.fault != nil {
@@ -259,7 +214,7 @@ func (x *acceptance) breakDNS(fault func(now []string)) {
 
 // replace changes the records now into want.
 func (x *acceptance) replace(now, want []string) {
-	if add, remove := without(want, now), without(now, want); len(add)+len(remove) > 0 {
+	if add, remove := except(want, now), except(now, want); len(add)+len(remove) > 0 {
 		x.edit(add, remove)
 	}
 }
@@ -297,7 +252,7 @@ func acceptRemoval(x *acceptance) {
 	all := []string{addr1, addr2, addr3}
 	x.start(x.ttl, all...)
 	for _, a := range all {
-		rest := without(all, []string{a})
+		rest := except(all, []string{a})
 		x.keep(rest...)
 		x.w.down(a)
 		x.becomes(rest...)
@@ -348,7 +303,7 @@ func acceptTTL(x *acceptance, raises bool) {
 		ttl *= 2
 		x.fault = func(now []string) {
 			name, _, _ := x.split(now)
-			if short := without(name, without(name, x.lines(x.ttl, all...))); len(short) > 0 {
+			if short := except(name, except(name, x.lines(x.ttl, all...))); len(short) > 0 {
 				x.edit(x.lines(ttl, addressesIn(short)...), short)
 			}
 		}
@@ -393,7 +348,7 @@ func acceptRepair(x *acceptance, left ...string) {
 		x.t.Error("the log has no error")
 	}
 	if x.virtual {
-		if time.Sleep(damageShownFor + time.Second); x.status().Damage != nil {
+		if time.Sleep(10*time.Minute + time.Second); x.status().Damage != nil {
 			x.t.Error("the damage is shown for ever")
 		}
 	}
@@ -437,7 +392,7 @@ func acceptOneAddress(x *acceptance) {
 	last := addr1
 	x.breakDNS(func(now []string) {
 		if name, _, _ := x.split(now); len(name) > 1 {
-			last = without(addressesIn(name), []string{last})[0]
+			last = except(addressesIn(name), []string{last})[0]
 			x.edit(nil, slices.DeleteFunc(name, func(line string) bool { return strings.HasSuffix(line, " "+last) }))
 		}
 	})
@@ -507,4 +462,87 @@ func acceptLargeZone(x *acceptance) {
 	x.keep(addr1, addr3)
 	x.w.down(addr2)
 	x.becomes(addr1, addr3)
+}
+
+// except returns the texts of a that are not in b.
+func except(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
+}
+
+// writeSRVAndHTTPS takes over SRV and HTTPS records that a person has written, and changes and removes them. The backend
+// has to read exactly what it has written.
+func (target acceptanceTarget) writeSRVAndHTTPS(t *testing.T) {
+	const zone, name, srvName = "example.test.", "app.example.test.", "_sip._tcp.app.example.test."
+	const one, two = "0 1 5060 192-0-2-9." + name, "2 300 5060 2001-db8--1." + name
+	d := target.start(t)
+	b := d.backend()
+	kind := target.kind
+	for typ, byHand := range map[rota.Type]string{
+		rota.TypeSRV:   srvName + " 3600 IN SRV 5 5 5060 Old.example.net.",
+		rota.TypeHTTPS: name + " 3600 IN HTTPS 1 . alpn=h2 ipv4hint=192.0.2.2,192.0.2.1",
+	} {
+		switch takes := b.Capabilities().Takes(typ); {
+		case takes == slices.Contains(kind.Lacks, typ):
+			t.Fatalf("the backend takes %v, but its kind lacks %v", b.Capabilities().Types, kind.Lacks)
+		case takes:
+			d.edit([]string{byHand}, nil)
+		}
+	}
+	if !b.Capabilities().Takes(rota.TypeSRV) {
+		return
+	}
+	read := func(sets []rota.RRset) []rota.RRset {
+		keys := []rota.Key{FenceKey(zone)}
+		for _, s := range sets {
+			keys = append(keys, s.Key())
+		}
+		have, err := b.Read(t.Context(), zone, keys)
+		if err != nil || len(have.Blocked) > 0 {
+			t.Fatalf("read: %v, blocked: %v", err, have.Blocked)
+		}
+		return have.Sets
+	}
+	fence := Fence{Owner: "test", Epoch: 1, By: "00"}
+	all := []string{"1 . alpn=h3,http/1.1 port=8443 ipv4hint=192.0.2.9,192.0.2.10 ipv6hint=2001:db8::1"}
+	for _, step := range []struct {
+		what                 string
+		ttl                  uint32
+		a, cname, https, srv []string
+	}{
+		{what: "take over", ttl: 3600, a: []string{addr1}, https: all, srv: []string{one, two}},
+		{what: "another TTL and one target less", ttl: 7200, a: []string{addr1}, https: all, srv: []string{one}},
+		{what: "a CNAME", ttl: 7200, cname: []string{"sorry.example.net."}},
+		{what: "no parameters and no target", ttl: 7200, a: []string{addr1}, https: []string{"1 ."}, srv: []string{"0 0 5060 ."}},
+		{what: "other parameters and another TTL", ttl: 3600, a: []string{addr1}, https: []string{"1 . alpn=h2"}, srv: []string{"0 0 5060 ."}},
+	} {
+		want := slices.DeleteFunc([]rota.RRset{
+			{Name: name, Type: rota.TypeA, TTL: step.ttl, Data: step.a},
+			{Name: name, Type: rota.TypeCNAME, TTL: step.ttl, Data: step.cname},
+			{Name: name, Type: rota.TypeHTTPS, TTL: step.ttl, Data: step.https},
+			{Name: srvName, Type: rota.TypeSRV, TTL: step.ttl, Data: step.srv},
+		}, func(s rota.RRset) bool { return slices.Contains(kind.Lacks, s.Type) })
+		have := read(want)
+		fence = fence.Next()
+		batch := Batch{Zone: zone, Fence: rota.Diff(have, []rota.RRset{fence.RRset(zone)})[0], Changes: rota.Diff(have, want)}
+		if n, err := b.Write(t.Context(), batch); err != nil || n != len(batch.Changes) {
+			t.Fatalf("%s: wrote %d of %v: %v", step.what, n, batch.Changes, err)
+		}
+		if left := rota.Diff(read(want), want); len(left) > 0 {
+			t.Fatalf("%s: rota would write again: %v", step.what, left)
+		}
+		var stored, lines []string
+		for _, line := range d.records() {
+			if strings.HasSuffix(strings.Fields(line)[0], name) {
+				stored = append(stored, flat(t, line))
+			}
+		}
+		for _, s := range want {
+			for _, data := range s.Data {
+				lines = append(lines, fmt.Sprintf("%s %d IN %s %s", s.Name, s.TTL, s.Type, data))
+			}
+		}
+		if len(except(stored, lines))+len(except(lines, stored)) > 0 {
+			t.Fatalf("%s: the zone has %q, want %q", step.what, stored, lines)
+		}
+	}
 }

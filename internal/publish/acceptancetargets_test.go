@@ -11,43 +11,10 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-// acceptanceTargets are the backends that TestAcceptance runs. A new provider adds one line, with the fake of its API.
-var acceptanceTargets = []acceptanceTarget{
-	{kind: "rfc2136", name: "to BIND", real: true, start: onServer(peers.BIND, "")},
-	{kind: "rfc2136", name: "to Knot", real: true, start: onServer(peers.Knot, "")},
-	{kind: "rfc2136", name: "to PowerDNS", real: true, start: onServer(peers.PowerDNS, "")},
-	{kind: "nsupdate", real: true, start: onServer(peers.BIND, "nsupdate")},
-	{kind: "knsupdate", real: true, start: onServer(peers.Knot, "knsupdate")},
-	{kind: "powerdns", name: "server", real: true, start: onAPI(newRealPowerDNS)},
-	{kind: "powerdns", start: onAPI(newFakePowerDNS)},
-	{kind: "route53", start: onAPI(newFakeRoute53)},
-	{kind: "google", start: onAPI(withForeign(newFakeGoogle))},
-	{kind: "azure", start: onAPI(withForeign(newFakeAzure))},
-	{kind: "cloudflare", start: onAPI(newFakeCloudflare)},
-	{kind: "desec", start: onAPI(newUnpacedDeSEC)},
-	{kind: "autodns", start: onAPI(withForeign(newFakeAutoDNS))},
-	{kind: "dynu", start: onAPI(withForeign(newFakeDynu))},
-	{kind: "hetzner", start: onAPI(withForeign(newFakeHetzner))},
-	{kind: "ovh", start: onAPI(withForeign(newFakeOVH))},
-	{kind: "digitalocean", start: onAPI(withForeign(newFakeDigitalOcean))},
-	{kind: "external-dns-webhook", start: onAPI(withForeign(newFakeWebhook))},
-	{kind: "libdns", start: onAPI(withForeign(newMemDNS))},
-	{kind: "webhook", start: onStore(webhookStoreInProcess)},
-	{kind: "exec", real: true, start: onStore(execStore)},
-	{kind: "exec", name: "simple", real: true, start: onStore(simpleStore)},
-	{kind: "zonefile", start: onStore(writesInOneStep(zoneFileStore))},
-	{kind: "mock", start: onStore(writesInOneStep(mockStoreWithoutState))},
-	{kind: "mockjson", start: onStore(writesInOneStep(mockStore))},
-	{kind: "kubernetes-service", start: onAPI(func(testing.TB) fakeAPI { return newFakeCluster() }), without: map[string]string{
-		"4 a lower TTL": "a status has no TTL", "4 a raised TTL": "a status has no TTL",
-		"7 the zone stays as it is": "the fence is no record, and the API server answers a write with the stored object",
-	}},
-}
-
+// acceptanceTarget is a backend under test with its DNS.
 type acceptanceTarget struct {
-	kind    string // the type of publishers
-	name    string // tells several of one kind apart
-	real    bool   // it has a real server or program, so it uses real time
+	kind    settings.PublisherKind
+	real    bool // it has a real server or program, so it uses real time
 	start   func(*testing.T) *watchedDNS
 	without map[string]string // cases that cannot apply, and why
 }
@@ -82,16 +49,9 @@ func onAPI(start func(testing.TB) fakeAPI) func(*testing.T) *watchedDNS {
 			edit:    func(add, remove []string) { f.edit("example.test.", add, remove) },
 			watch:   f.watch,
 		}
-		switch f := f.(type) {
-		case *fakeCluster:
-		case *realPowerDNS:
-			f.timeout = time.Minute
-			d.addUnknown = func() { d.edit([]string{rareRecord}, nil) }
-		default:
-			d.addUnknown = func() {
-				if !f.fail(apiAlien, -1) {
-					t.Fatalf("the fake cannot play %q", apiAlien)
-				}
+		d.addUnknown = func() {
+			if !f.fail(apiAlien, -1) {
+				t.Fatalf("the fake cannot play %q", apiAlien)
 			}
 		}
 		return d
@@ -171,22 +131,4 @@ type afterWrite struct {
 func (a afterWrite) Write(ctx context.Context, b Batch) (int, error) {
 	defer a.do()
 	return a.Backend.Write(ctx, b)
-}
-
-func TestEveryKindIsAccepted(t *testing.T) {
-	for _, k := range Kinds() {
-		if !slices.ContainsFunc(acceptanceTargets, func(x acceptanceTarget) bool { return x.kind == k.Type }) {
-			t.Errorf("%s is not in acceptanceTargets", k.Type)
-		}
-	}
-	for _, x := range acceptanceTargets {
-		if !slices.ContainsFunc(Kinds(), func(k settings.PublisherKind) bool { return k.Type == x.kind }) {
-			t.Errorf("%s is no type of publishers", x.kind)
-		}
-		for name, why := range x.without {
-			if why == "" || !slices.ContainsFunc(acceptanceCases, func(c acceptanceCase) bool { return c.name == name }) {
-				t.Errorf("%s leaves out %q, which is no case, or does not say why", x.kind, name)
-			}
-		}
-	}
 }

@@ -3,10 +3,8 @@ package publish
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,10 +30,11 @@ func TestAccessTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked, issuer, api int
 		r, err := newOAuthREST(restOptions{
-			base: "https://api.test", secrets: []string{"hush-password"}, explain: explainAzure,
+			base: "https://api.test", secrets: []string{"hush-password"},
+			explain: func(a *restAnswer) *Reason { return &Reason{Text: string(a.body)} },
 			client: roundTrip(func(r *http.Request) (*http.Response, error) {
 				if r.URL.Host == "api.test" {
-					return answer(r, api, "application/json", fmt.Sprintf(`{"message": %q}`, r.Header.Get("Authorization"))), nil
+					return answer(r, api, "text/plain", "it was sent "+r.Header.Get("Authorization")), nil
 				}
 				asked++
 				return answer(r, issuer, "application/json", `{"access_token": "hush-token", "expires_in": 3600, "error_description": "hush-password or hush-jwt is old. Trace ID: 1"}`), nil
@@ -60,9 +59,9 @@ func TestAccessTokens(t *testing.T) {
 			{what: "the issuer fails while the token is valid", ctx: routine, issuer: 503, asked: 1},
 			{what: "a routine read renews", after: 5 * time.Minute, ctx: routine, asked: 1},
 			{what: "the renewed token", after: 50 * time.Minute, ctx: change},
-			{what: "a missing right", ctx: change, api: 403, fails: "Azure says: Bearer ***"},
-			{what: "the token has ended early", ctx: change, api: 401, fails: "Azure says: Bearer ***", transient: true},
-			{what: "a new one is refused, too", ctx: change, api: 401, asked: 1, fails: "Azure says: Bearer ***"},
+			{what: "a missing right", ctx: change, api: 403, fails: "it was sent Bearer ***"},
+			{what: "the token has ended early", ctx: change, api: 401, fails: "it was sent Bearer ***", transient: true},
+			{what: "a new one is refused, too", ctx: change, api: 401, asked: 1, fails: "it was sent Bearer ***"},
 			{what: "accepted again", ctx: change, asked: 1},
 			{what: "the password has expired", after: time.Hour, ctx: change, issuer: 400, asked: 1, fails: "no access token: *** or *** is old."},
 		} {
@@ -86,19 +85,4 @@ func TestAccessTokens(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestUnusableCredentials(t *testing.T) {
-	key := func(text string) Settings { return &GoogleOptions{URL: "https://api.test", Credentials: hide(text)} }
-	for want, s := range map[string]Settings{
-		"no JSON key":             key("hush"),
-		"no RSA key":              key(`{"type": "service_account", "private_key": "hush"}`),
-		`"external_account", but`: key(`{"type": "external_account"}`),
-		"set project":             key(`{"type": "authorized_user"}`),
-		"without encryption":      &AzureOptions{URL: "https://api.test", ClientSecret: hide("hush"), TokenURL: "http://issuer.test"},
-	} {
-		if _, err := Open(s, Common{}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
-			t.Errorf("%v, want %s", err, want)
-		}
-	}
 }

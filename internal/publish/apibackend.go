@@ -43,26 +43,24 @@ type apiBackend struct {
 	emptyLists map[rota.Name]emptyLists
 }
 
-// Times for lists and writes.
+// Times for lists.
 const (
 	zonesAge     = 10 * time.Minute // how long a list of zones is used
 	zonesRetry   = 30 * time.Second // the same for a name without a zone
 	zonesRefused = 5 * time.Second  // how long a refused list is not requested again
 	settleFor    = 25 * time.Second // default of apiBackend.settle; it ends before a Read does
 	zonesWithin  = time.Minute      // time limit of a list of all zones
-	writeWithin  = time.Minute      // time limit of a Write
-	readWithin   = 30 * time.Second // time limit of a Read with all its requests
 )
 
 func newAPIBackend(d driver, settle time.Duration) *apiBackend {
 	return &apiBackend{driver: d, settle: settle, written: map[rota.Name]map[rota.Key]written{}, emptyLists: map[rota.Name]emptyLists{}}
 }
 
-func (l *apiBackend) Capabilities() Capabilities { return l.capabilities() }
+func (l *apiBackend) Capabilities() Capabilities { return l.driver.capabilities() }
 
 // Notes are the driver's, if it has any.
 func (l *apiBackend) Notes(zone rota.Name) []string {
-	if d, ok := l.driver.(interface{ notes(rota.Name) []string }); ok {
+	if d, ok := l.driver.(notingDriver); ok {
 		return d.notes(zone)
 	}
 	return nil
@@ -76,13 +74,11 @@ func NotesOf(b any, zone rota.Name) []string {
 	return nil
 }
 
-func (d dryRun) Notes(zone rota.Name) []string { return NotesOf(d.zoneReader, zone) }
-
 // Zones asks the provider for all zones of the account.
 func (l *apiBackend) Zones(ctx context.Context) ([]rota.Name, error) {
 	ctx, cancel := context.WithTimeout(ctx, zonesWithin)
 	defer cancel()
-	return l.zones(ctx)
+	return l.driver.zones(ctx)
 }
 
 // Zone returns the longest zone of the account that has the name.
@@ -153,12 +149,10 @@ func (l *apiBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) 
 		return Reading{}, err
 	}
 	have := reading(zone, keys, entries)
-	if d, ok := l.driver.(interface {
-		addVariants([]rota.RRset, []providerRecord)
-	}); ok {
+	if d, ok := l.driver.(routingDriver); ok {
 		d.addVariants(have.Sets, entries)
 	}
-	if d, ok := l.driver.(interface{ listedAt(rota.Name) time.Time }); ok {
+	if d, ok := l.driver.(sharedListDriver); ok {
 		have.Listed = d.listedAt(zone)
 	}
 	if d, ok := l.driver.(asyncDriver); ok {
@@ -300,6 +294,24 @@ func (l *apiBackend) Write(ctx context.Context, b Batch) (int, error) {
 	}
 	l.remember(b)
 	return n, nil
+}
+
+// notingDriver is a driver that has notes about a zone for the operator.
+type notingDriver interface {
+	// notes sends no request.
+	notes(zone rota.Name) []string
+}
+
+// routingDriver is a driver for a DNS that can answer by area and by weight.
+type routingDriver interface {
+	// addVariants gives the RRsets of a Read the variants that the listed records have.
+	addVariants(sets []rota.RRset, listed []providerRecord)
+}
+
+// sharedListDriver is a driver whose zones share their lists.
+type sharedListDriver interface {
+	// listedAt returns Reading.Listed.
+	listedAt(zone rota.Name) time.Time
 }
 
 // asyncDriver is a driver for an API whose writes can fail after it has accepted and listed them.

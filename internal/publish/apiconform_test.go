@@ -46,7 +46,7 @@ type fakeAPI interface {
 	requests() int
 	// watch has a function called after each request that may have changed records, before its answer.
 	watch(func())
-	// secret is what must never be shown. A fake may also have front() *apiFront, which has each request looked at, and atApex() int,
+	// secret is what must never be shown. A fake may also have front() *apiFront, which has each request looked at, and AtApex() int,
 	// how many addresses of a family the apex can have.
 	secret() string
 }
@@ -466,8 +466,8 @@ func apiLifecycle(t *testing.T, x *apiTarget) {
 			slices.Contains(x.ours(), "www.example.test. 7200 IN AAAA 2001:db8::1")
 	})
 	apexes := []string{"192.0.2.1", "192.0.2.2"}
-	if f, ok := x.fakeAPI.(interface{ atApex() int }); ok {
-		apexes = apexes[:f.atApex()]
+	if f, ok := x.fakeAPI.(interface{ AtApex() int }); ok {
+		apexes = apexes[:f.AtApex()]
 	}
 	apex := apiService("example.test", apexes...)
 	app := apiService("app.example.test", "192.0.2.1", "2001:db8::1")

@@ -76,14 +76,13 @@ func NewAutoDNS(o AutoDNSOptions) (Backend, error) {
 			req.Header.Set("X-Domainrobot-Context", strconv.Itoa(o.Context))
 		},
 		secrets: []string{password, base64.StdEncoding.EncodeToString([]byte(user + ":" + password))},
-		account: fmt.Sprintf("%s %d", user, o.Context),
-		limits:  limitedTo(perSecond(cmp.Or(o.Rate, 3))),
 		explain: explainAutoDNS,
 		client:  o.Client,
 	})
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(fmt.Sprintf("%s %d", user, o.Context), limitedTo(perSecond(cmp.Or(o.Rate, 3))))
 	return newAPIBackend(&autoDNS{rest: r, vns: map[rota.Name]string{}}, settleFor), nil
 }
 

@@ -468,29 +468,6 @@ func TestWaitingIsNotTimeout(t *testing.T) {
 	})
 }
 
-func TestSecretsOfAPIsAreHidden(t *testing.T) {
-	for _, o := range []any{
-		AutoDNSOptions{URL: autoDNSURL, User: hide("u"), Password: hide("s3cret")},
-		DynuOptions{URL: dynuURL, Token: hide("s3cret")},
-		DigitalOceanOptions{URL: digitalOceanURL, Token: hide("s3cret")},
-		CloudflareOptions{URL: cloudflareURL, Token: hide("s3cret")},
-		PowerDNSOptions{URL: "https://127.0.0.1", Key: hide("s3cret")},
-		DeSECOptions{URL: deSECURL, Token: hide("s3cret")},
-		Route53Options{AccessKey: hide("s3cret"), SecretKey: hide("s3cret")},
-		WebhookOptions{Name: "x", Secret: hide("s3cret")},
-		&WebhookOptions{Name: "x", Secret: hide("s3cret")},
-		RFC2136Options{Key: &Key{Name: "k", Secret: "s3cret"}, OldKey: &Key{Name: "k", Secret: "s3cret"}},
-		NSUpdateOptions{Servers: RFC2136Options{Key: &Key{Name: "k", Secret: "s3cret"}}},
-		LibDNSOptions{Name: "x", Provider: struct{ Token string }{"s3cret"}, Secrets: []string{"s3cret"}},
-	} {
-		for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
-			if got := fmt.Sprintf(verb, o); strings.Contains(got, "s3cret") {
-				t.Errorf("%T as %s: %s", o, verb, got)
-			}
-		}
-	}
-}
-
 func TestAutoDNSConformance(t *testing.T) {
 	apiConformance(t, true, func(t testing.TB) fakeAPI { return newFakeAutoDNS(t, apiForeign...) })
 }
@@ -501,4 +478,21 @@ func TestAutoDNSPages(t *testing.T) {
 	if _, err := f.backend(t).Zone(t.Context(), "www.example.test."); err == nil || ReasonOf(err).Code != CodeMalformed {
 		t.Errorf("a list of zones without end: %v", err)
 	}
+}
+
+func TestAutoDNSRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: autoDNSKind, PerChange: 4,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeAutoDNS(t, apiForeign...)
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewAutoDNS(AutoDNSOptions{URL: autoDNSURL, User: hide(t.Name()), Password: hide(f.secret()), Client: c})
+			}
+		},
+		Limits: perAccount(apiLimit{3, time.Second}),
+	})
+}
+
+func TestAutoDNSAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: autoDNSKind, start: onAPI(withForeign(newFakeAutoDNS))})
 }

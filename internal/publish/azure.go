@@ -77,12 +77,13 @@ func (o *AzureOptions) backend(Common) (Backend, error) { return NewAzure(*o) }
 func NewAzure(o AzureOptions) (Backend, error) {
 	group := "/subscriptions/" + url.PathEscape(o.Subscription) + "/resourceGroups/" + url.PathEscape(o.ResourceGroup)
 	r, err := newOAuthREST(restOptions{
-		base: strings.TrimSuffix(o.URL, "/") + group + "/providers/Microsoft.Network/dnsZones", account: group, limits: azureLimits,
+		base:    strings.TrimSuffix(o.URL, "/") + group + "/providers/Microsoft.Network/dnsZones",
 		secrets: []string{o.ClientSecret.Reveal()}, timeout: o.Timeout, client: o.client, proxy: o.Proxy, explain: explainAzure,
 	}, o.tokenRequest())
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(group, azureLimits)
 	return newAPIBackend(&azure{r}, settleFor), nil
 }
 
@@ -364,7 +365,8 @@ func (w azureWrite) name(ctx context.Context, changes []rota.Change) error {
 	write := func(ctx context.Context, first, then []rota.Change) error {
 		return doEach(slices.Concat(first, then), func(c rota.Change) error { return w.change(ctx, c, w.listed(c.Key())) })
 	}
-	stay, leave := partition(changes, func(c rota.Change) bool { return len(c.New.Data) == 0 })
+	stay := slices.DeleteFunc(slices.Clone(changes), func(c rota.Change) bool { return len(c.New.Data) == 0 })
+	leave := slices.DeleteFunc(slices.Clone(changes), func(c rota.Change) bool { return len(c.New.Data) > 0 })
 	if len(stay) == 0 || !slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }) {
 		return write(ctx, stay, leave)
 	}

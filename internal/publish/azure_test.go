@@ -39,7 +39,7 @@ func (f *fakeAzure) options(c http.RoundTripper) AzureOptions {
 	}
 }
 
-func (f *fakeAzure) backend(t testing.TB) Backend { return openUnlimited(t, new(f.options(f))) }
+func (f *fakeAzure) backend(t testing.TB) Backend { return unlimitedAzure(t, f.options(f)) }
 
 var fakeAzureFields = map[string]string{"A": "ipv4Address", "AAAA": "ipv6Address", "CNAME": "cname", "NS": "nsdname", "PTR": "ptrdname", "MX": "exchange"}
 
@@ -254,8 +254,62 @@ func TestAzureCredentials(t *testing.T) {
 			r.ParseForm()
 			got = fmt.Sprintf("%s %s %v %s", r.Method, r.URL.Path, r.Form, r.Header.Get("Metadata"))
 		})
-		if _, err := openUnlimited(t, &o).Zone(t.Context(), "example.test."); err != nil || got != want {
+		if _, err := unlimitedAzure(t, o).Zone(t.Context(), "example.test."); err != nil || got != want {
 			t.Errorf("%v\n got %s\nwant %s", err, got, want)
 		}
 	}
+}
+
+// unlimitedAzure returns a backend without limits of requests: the tests make more changes in a minute than users in a year.
+func unlimitedAzure(t testing.TB, o AzureOptions) Backend {
+	t.Helper()
+	b, err := NewAzure(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.(*apiBackend).driver.(*azure).rest.setLimits("", nil)
+	return b
+}
+
+// If another writer takes the fence between list and write, the publisher has to learn that it must read again.
+func TestAzureLosesTheFence(t *testing.T) {
+	const zone = "example.test."
+	d := newFakeAzure(t).backend(t).(*apiBackend).driver
+	held, err := d.list(t.Context(), zone, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{nil, ErrChanged} {
+		fence := rota.Diff(nil, []rota.RRset{Fence{}.take("test", 1).RRset(zone)})[0]
+		if err := d.commit(t.Context(), Batch{Zone: zone, Fence: fence}, held); !errors.Is(err, want) {
+			t.Errorf("%v, want %v", err, want)
+		}
+	}
+}
+
+func TestAzureSecretNeedsEncryption(t *testing.T) {
+	_, err := NewAzure(AzureOptions{URL: "https://api.test", ClientSecret: hide("hush"), TokenURL: "http://issuer.test"})
+	if err == nil || !strings.Contains(err.Error(), "without encryption") || strings.Contains(err.Error(), "hush") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestAzureRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: azureKind, PerChange: 5,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeAzure(t, apiForeign...)
+			return f, func(c http.RoundTripper) (Backend, error) { return NewAzure(f.options(c)) }
+		},
+		Limits: func(r *http.Request) map[string][]apiLimit {
+			if r.Method == http.MethodGet {
+				return map[string][]apiLimit{r.URL.Path: {{60, time.Minute}}}
+			}
+			return map[string][]apiLimit{r.Method: {{200, time.Minute}}}
+		},
+	})
+}
+
+func TestAzureAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: azureKind, start: onAPI(withForeign(newFakeAzure))})
 }

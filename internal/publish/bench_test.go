@@ -78,11 +78,27 @@ func resident() uint64 {
 
 func BenchmarkChange1000Memory(b *testing.B) { benchmarkChange(b, 1000, newFake(b)) }
 
+// startServer starts a name server with the zone example.test, and returns its address.
+func startServer(b *testing.B, kind peers.Kind) string {
+	return peers.Start(b, kind, peers.Config{Zones: []peers.Zone{{Name: "example.test."}}}).Addr()
+}
+
+// updating returns a backend that sends dynamic updates to a server.
+func updating(b *testing.B, server string) Backend {
+	k := peers.DefaultKey()
+	backend, err := NewRFC2136(RFC2136Options{
+		Servers: []string{server}, Key: &Key{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: 10 * time.Second,
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	return backend
+}
+
 func benchmarkServers(b *testing.B, n int) {
 	for _, kind := range peers.Kinds() {
 		b.Run(string(kind), func(b *testing.B) {
-			x := newTestServer(b, kind)
-			benchmarkChange(b, n, x.backend(func(o *RFC2136Options) { o.Servers = []string{x.server.Addr()}; o.Timeout = 10 * time.Second }))
+			benchmarkChange(b, n, updating(b, startServer(b, kind)))
 		})
 	}
 }
@@ -91,11 +107,11 @@ func benchmarkServers(b *testing.B, n int) {
 func BenchmarkOnWire(b *testing.B) {
 	for _, kind := range peers.Kinds() {
 		b.Run(string(kind), func(b *testing.B) {
-			x := newTestServer(b, kind)
+			proxy := peers.NewProxy(b, startServer(b, kind))
 			w := newTestState(b, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
-			p := run(b, fastOptions(w, x.backend()), 1)
+			p := run(b, fastOptions(w, updating(b, proxy.Addr())), 1)
 			arrived := make(chan time.Time, 1)
-			x.proxy.Set(func(p peers.Packet) [][]byte {
+			proxy.Set(func(p peers.Packet) [][]byte {
 				if p.Query && p.Update() {
 					select {
 					case arrived <- time.Now():

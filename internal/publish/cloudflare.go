@@ -83,12 +83,13 @@ func NewCloudflare(o CloudflareOptions) (Backend, error) {
 	}
 	r, err := newREST(restOptions{
 		base: o.URL, secrets: []string{token}, timeout: o.Timeout, client: o.client, proxy: o.Proxy,
-		account: token, limits: limitedTo(requestLimit{1200, 5 * time.Minute}), explain: explainCloudflare,
-		auth: func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) },
+		explain: explainCloudflare,
+		auth:    func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) },
 	})
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(token, limitedTo(requestLimit{1200, 5 * time.Minute}))
 	d := &cloudflare{
 		rest: r, proxied: o.Proxied, batch: cmp.Or(o.Batch, 200), minTTL: cmp.Or(o.MinTTL, cloudflareMinTTL), ids: map[rota.Name][]string{},
 		removed: map[removedRecord]cloudflareExtras{},
@@ -356,7 +357,7 @@ func (d *cloudflare) commit(ctx context.Context, b Batch, held []providerRecord)
 		like := cloudflareExtrasLike(k, names[k.Name])
 		for _, data := range c.Added() {
 			extras := d.extrasOf(k, data, like, names[k.Name])
-			extras.Direct = isDerived(c)
+			extras.Direct = c.DerivedFrom != ""
 			batch.Posts = append(batch.Posts, d.record(k, c.New.TTL, data, extras))
 		}
 	}

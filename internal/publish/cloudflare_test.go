@@ -71,7 +71,8 @@ func (f *fakeCloudflare) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unlimited(b)
+	b.(*apiBackend).driver.(*cloudflare).rest.setLimits("", nil) // the tests make more changes in a minute than users in a year
+	return b
 }
 
 func (f *fakeCloudflare) secret() string { return "hush-this-is-the-cf-token" }
@@ -511,4 +512,22 @@ func TestCloudflareDoesNotProxySRVTargets(t *testing.T) {
 			t.Errorf("proxied: %v", proxied)
 		}
 	})
+}
+
+func TestCloudflareRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: cloudflareKind, PerChange: 4,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeCloudflare(t).(*fakeCloudflare)
+			f.whole = true
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewCloudflare(CloudflareOptions{URL: cloudflareURL, Token: hide(f.secret()), client: c})
+			}
+		},
+		Limits: perAccount(apiLimit{1200, 5 * time.Minute}),
+	})
+}
+
+func TestCloudflareAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: cloudflareKind, start: onAPI(newFakeCloudflare)})
 }

@@ -9,37 +9,19 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/process"
 )
-
-// Command is a program to run without a shell.
-type Command struct {
-	Argv    []string // absolute path of the program, and its arguments; never a secret
-	Env     []string // NAME=value; the rest of the environment is empty
-	Stdin   []byte   // its standard input
-	Keep    int      // maximum of stdout in bytes; 0: 64 KiB
-	Timeout time.Duration
-}
-
-// Output is the result of a command.
-type Output struct {
-	Started bool   // false: it was not started
-	Code    int    // exit code; -1: it was killed
-	Stdout  []byte // bounded
-	Stderr  []byte // bounded
-	Cut     bool   // stdout or stderr was longer
-	Took    time.Duration
-}
 
 // Run runs a command until it ends or its time limit is over. It returns an error if the command was not started or
 // was killed, but not for exit codes.
-type Run func(context.Context, Command) (Output, error)
+type Run func(context.Context, process.Command) (process.Output, error)
 
 // commandTimeout is the default time limit.
 const commandTimeout = 10 * time.Second
 
 // failedCommand returns the reason for a command that failed. It is in doubt if the command was started and should
 // change something.
-func failedCommand(c Command, out Output, err error, changes bool) *Reason {
+func failedCommand(c process.Command, out process.Output, err error, changes bool) *Reason {
 	r := &Reason{Code: CodeScript, Transient: true, InDoubt: changes && out.Started}
 	switch {
 	case err != nil && errors.Is(err, context.DeadlineExceeded):

@@ -774,3 +774,16 @@ func manyMessages(t *testing.T, x *testServer) {
 		t.Errorf("the fence takes %d bytes", len(w))
 	}
 }
+
+func TestRFC2136Acceptance(t *testing.T) {
+	t.Parallel()
+	for name, target := range map[string]acceptanceTarget{
+		"to BIND":     {kind: rfc2136Kind, real: true, start: onServer(peers.BIND, "")},
+		"to Knot":     {kind: rfc2136Kind, real: true, start: onServer(peers.Knot, "")},
+		"to PowerDNS": {kind: rfc2136Kind, real: true, start: onServer(peers.PowerDNS, "")},
+		"nsupdate":    {kind: nsupdateKind, real: true, start: onServer(peers.BIND, "nsupdate")},
+		"knsupdate":   {kind: knsupdateKind, real: true, start: onServer(peers.Knot, "knsupdate")},
+	} {
+		t.Run(name, func(t *testing.T) { accept(t, target) })
+	}
+}

@@ -57,25 +57,26 @@ func NewDeSEC(o DeSECOptions) (Backend, error) {
 	}
 	r, err := newREST(restOptions{
 		base: o.URL, secrets: []string{token}, timeout: o.Timeout, client: o.client, proxy: o.Proxy,
-		account: token, limits: deSECLimits, explain: explainDeSEC,
-		auth: func(r *http.Request) { r.Header.Set("Authorization", "Token "+token) },
+		explain: explainDeSEC,
+		auth:    func(r *http.Request) { r.Header.Set("Authorization", "Token "+token) },
 	})
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(token, deSECLimits)
 	return newAPIBackend(&deSEC{rest: r, minTTL: cmp.Or(o.MinTTL, deSECMinTTL)}, 0), nil
 }
 
 // deSECLimits returns the documented limits: for all requests of an account, for its reads, and for its writes to
 // each domain.
 func deSECLimits(r *http.Request) []requestKind {
-	all := requestKind{"requests", []requestLimit{{2000, day}}}
+	all := requestKind{"requests", []requestLimit{{2000, 24 * time.Hour}}}
 	if r.Method == http.MethodGet {
 		return []requestKind{all, {"reads", []requestLimit{{10, time.Second}, {50, time.Minute}}}}
 	}
 	_, domain, _ := strings.Cut(r.URL.Path, "/domains/")
 	domain, _, _ = strings.Cut(domain, "/")
-	return []requestKind{all, {"writes to " + domain, []requestLimit{{2, time.Second}, {15, time.Minute}, {100, time.Hour}, {300, day}}}}
+	return []requestKind{all, {"writes to " + domain, []requestLimit{{2, time.Second}, {15, time.Minute}, {100, time.Hour}, {300, 24 * time.Hour}}}}
 }
 
 // deSEC is a driver. It keeps nothing.

@@ -56,10 +56,11 @@ func (f *fakeDeSEC) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlimited(b)
+	var limits requestKinds
 	if !f.unpaced {
-		b.(*apiBackend).driver.(*deSEC).rest.o.limits = limitedTo(requestLimit{5, time.Second}) // its lists have many pages here
+		limits = limitedTo(requestLimit{5, time.Second}) // its lists have many pages here
 	}
+	b.(*apiBackend).driver.(*deSEC).rest.setLimits("", limits)
 	return b
 }
 
@@ -248,3 +249,30 @@ func (f *fakeDeSEC) patch(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestDeSEC(t *testing.T) { apiConformance(t, true, newFakeDeSEC) }
+
+func TestDeSECRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: deSECKind, Idle: 24 * time.Hour, PerChange: 4,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeDeSEC(t).(*fakeDeSEC)
+			f.whole = true
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewDeSEC(DeSECOptions{URL: deSECURL, Token: hide(f.secret()), client: c})
+			}
+		},
+		Limits: func(r *http.Request) map[string][]apiLimit {
+			// https://desec.readthedocs.io/en/latest/rate-limits.html
+			out := map[string][]apiLimit{"user": {{2000, 24 * time.Hour}}}
+			if r.Method == http.MethodGet {
+				out["dns_api_cheap"] = []apiLimit{{10, time.Second}, {50, time.Minute}}
+			} else {
+				out[r.URL.Path] = []apiLimit{{2, time.Second}, {15, time.Minute}, {100, time.Hour}, {300, 24 * time.Hour}}
+			}
+			return out
+		},
+	})
+}
+
+func TestDeSECAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: deSECKind, start: onAPI(newUnpacedDeSEC)})
+}

@@ -58,14 +58,13 @@ func NewDigitalOcean(o DigitalOceanOptions) (Backend, error) {
 		base:    o.URL,
 		auth:    func(req *http.Request) { req.Header.Set("Authorization", "Bearer "+token) },
 		secrets: []string{token},
-		account: token,
-		limits:  limitedTo(requestLimit{250, time.Minute}, requestLimit{5000, time.Hour}),
 		explain: explainDigitalOcean,
 		client:  o.Client,
 	})
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(token, limitedTo(requestLimit{250, time.Minute}, requestLimit{5000, time.Hour}))
 	return newAPIBackend(&digitalOcean{rest: r}, settleFor), nil
 }
 

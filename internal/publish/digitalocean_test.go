@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -36,7 +37,8 @@ func (f *fakeDigitalOcean) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unlimited(b)
+	b.(*apiBackend).driver.(*digitalOcean).rest.setLimits("", nil) // the tests make more changes in a minute than users in a year
+	return b
 }
 
 func (f *fakeDigitalOcean) records(string) []string             { return f.fakeZone.records() }
@@ -258,4 +260,21 @@ func TestDigitalOceanPages(t *testing.T) {
 
 func TestDigitalOceanConformance(t *testing.T) {
 	apiConformance(t, true, func(t testing.TB) fakeAPI { return newFakeDigitalOcean(t, apiForeign...) })
+}
+
+func TestDigitalOceanRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: digitalOceanKind, PerChange: 7,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeDigitalOcean(t, apiForeign...)
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewDigitalOcean(DigitalOceanOptions{URL: digitalOceanURL, Token: hide(f.token), Client: c})
+			}
+		},
+		Limits: perAccount(apiLimit{250, time.Minute}, apiLimit{5000, time.Hour}),
+	})
+}
+
+func TestDigitalOceanAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: digitalOceanKind, start: onAPI(withForeign(newFakeDigitalOcean))})
 }

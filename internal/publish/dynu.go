@@ -63,14 +63,13 @@ func NewDynu(o DynuOptions) (Backend, error) {
 		base:    o.URL,
 		auth:    func(req *http.Request) { req.Header.Set("API-Key", token) },
 		secrets: []string{token},
-		account: token,
-		limits:  limitedTo(requestLimit{5, time.Second}), // Dynu documents none
 		explain: explainDynu,
 		client:  o.Client,
 	})
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(token, limitedTo(requestLimit{5, time.Second})) // Dynu documents none
 	return newAPIBackend(&dynu{rest: r, ids: map[rota.Name]int64{}}, settleFor), nil
 }
 

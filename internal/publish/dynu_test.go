@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -36,12 +37,13 @@ func (f *fakeDynu) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unlimited(b)
+	b.(*apiBackend).driver.(*dynu).rest.setLimits("", nil) // the tests make more changes in a minute than users in a year
+	return b
 }
 
 func (f *fakeDynu) records(string) []string             { return f.fakeZone.records() }
 func (f *fakeDynu) edit(_ string, add, remove []string) { f.fakeZone.edit(add, remove) }
-func (f *fakeDynu) atApex() int                         { return 1 }
+func (f *fakeDynu) AtApex() int                         { return 1 }
 func (f *fakeDynu) secret() string                      { return f.token }
 func (f *fakeDynu) fail(fault apiFault, n int) bool {
 	if fault == apiLoop {
@@ -380,4 +382,21 @@ func TestDynuKeepsGroups(t *testing.T) {
 
 func TestDynuConformance(t *testing.T) {
 	apiConformance(t, true, func(t testing.TB) fakeAPI { return newFakeDynu(t, apiForeign...) })
+}
+
+func TestDynuRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: dynuKind, PerChange: 7,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeDynu(t, apiForeign...)
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewDynu(DynuOptions{URL: dynuURL, Token: hide(f.token), Client: c})
+			}
+		},
+		Limits: perAccount(apiLimit{5, time.Second}),
+	})
+}
+
+func TestDynuAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: dynuKind, start: onAPI(withForeign(newFakeDynu))})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 var execKind = settings.PublisherKind{
@@ -94,7 +95,7 @@ func (o ExecOptions) environment(action string, zone rota.Name) []string {
 
 // ask runs the script for one request.
 func (o ExecOptions) ask(ctx context.Context, q scriptRequest, body []byte) (scriptReply, error) {
-	c := Command{Argv: o.Command, Env: o.environment(q.Action, q.Zone), Stdin: body, Keep: execKeep, Timeout: o.Timeout}
+	c := process.Command{Argv: o.Command, Env: o.environment(q.Action, q.Zone), Stdin: body, Keep: execKeep, Timeout: o.Timeout}
 	changes := q.Action == scriptWrite
 	out, err := o.Run(ctx, c)
 	if err != nil {
@@ -109,7 +110,7 @@ func (o ExecOptions) ask(ctx context.Context, q scriptRequest, body []byte) (scr
 		return reply, nil
 	case out.Code != 0:
 		return scriptReply{}, failedCommand(c, out, nil, changes)
-	case err == nil && out.Cut:
+	case err == nil && out.Truncated:
 		err = errors.New("it is longer than 16 MiB, or something that the script left behind keeps its output open")
 	}
 	if err != nil {
@@ -206,7 +207,7 @@ func (e simpleExecEditor) remove(ctx context.Context, zone rota.Name, r provider
 
 // call runs the script for one record.
 func (b *simpleExec) call(ctx context.Context, action string, zone rota.Name, r providerRecord) error {
-	c := Command{Argv: b.o.Command, Timeout: b.o.Timeout, Env: append(b.o.environment(action, zone),
+	c := process.Command{Argv: b.o.Command, Timeout: b.o.Timeout, Env: append(b.o.environment(action, zone),
 		"ROTA_NAME="+r.Key.Name.String(), "ROTA_TYPE="+dns.Type(r.Key.Type).String(), "ROTA_TTL="+strconv.FormatUint(uint64(r.TTL), 10), "ROTA_DATA="+r.Data)}
 	out, err := b.o.Run(ctx, c)
 	if err != nil || out.Code != 0 {

@@ -345,3 +345,52 @@ func externalDNSFence(t *testing.T) {
 func TestExternalDNSConformance(t *testing.T) {
 	apiConformance(t, true, func(t testing.TB) fakeAPI { return newFakeWebhook(t, apiForeign...) })
 }
+
+// Case 5: providers of external-dns that list an endpoint for each record pass all cases, however they delete.
+func TestAcceptanceOfEachRecord(t *testing.T) {
+	t.Parallel()
+	for _, deletes := range []webhookDeletion{byNameAndType, byValueAfterUpdates, byValueOfUpdateOld} {
+		t.Run(string(deletes), func(t *testing.T) {
+			accept(t, acceptanceTarget{kind: externalDNSKind, start: onAPI(func(t testing.TB) fakeAPI {
+				f := newFakeWebhook(t, apiForeign...)
+				f.eachRecord = deletes
+				return f
+			})})
+		})
+	}
+}
+
+// Case 9: ten zones behind one provider of external-dns need one list in read_every, and each still notices a change
+// by somebody else in this time.
+func TestAcceptanceOfTenZones(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeWebhook(t)
+		w := newTestState(t, zoned(addr1, addr2)...).up(addr1, addr2)
+		p := run(t, defaultOptions(w, f.backend(t)), 1)
+		for i, v := range w.spec.Services {
+			time.Sleep(7 * time.Second) // so that the zones were last read at different times
+			w.changeSpec(func(s *rota.Spec) { s.Services[i].TTL = v.TTL + 1 })
+		}
+		time.Sleep(5 * time.Minute)
+		synctest.Wait() // a list is due at both ends of the hour, and only one of them belongs to it
+		before := f.requests()
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if n := f.requests() - before; n > 60 {
+			t.Errorf("%d requests in an hour, want at most 60", n)
+		}
+		for i, v := range w.spec.Services {
+			time.Sleep(13 * time.Second)
+			record := fmt.Sprintf("%s 31 IN A %s", v.Name, addr1)
+			f.edit("", nil, []string{record})
+			time.Sleep(time.Minute + time.Second)
+			if !slices.Contains(f.records(""), record) {
+				t.Errorf("%s is not repaired within read_every: %+v", v.Name, p.Status().Zones[i])
+			}
+		}
+	})
+}
+
+func TestExternalDNSAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: externalDNSKind, start: onAPI(withForeign(newFakeWebhook))})
+}

@@ -1,8 +1,8 @@
 package publish
 
 import (
-	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -67,7 +67,13 @@ func (f *fakeCloud) page(mark string, encode func([]fakeRecord) any) (out []any,
 
 // takeSet removes an RRset and returns it. Call it in fakeZone.change.
 func (f *fakeCloud) takeSet(name, typ string) (set []fakeRecord) {
-	f.zone.rows, set = partition(f.zone.rows, func(r fakeRecord) bool { return r.name == name && r.typ == typ })
+	inSet := func(r fakeRecord) bool { return r.name == name && r.typ == typ }
+	for _, r := range f.zone.rows {
+		if inSet(r) {
+			set = append(set, r)
+		}
+	}
+	f.zone.rows = slices.DeleteFunc(f.zone.rows, inSet)
 	return set
 }
 
@@ -77,23 +83,5 @@ func wantBlocked(t *testing.T, b Backend) {
 	k := rota.Key{Name: "app.example.test.", Type: rota.TypeA}
 	if have, err := b.Read(t.Context(), "example.test.", []rota.Key{k}); err != nil || have.Blocked[k.Name] == nil {
 		t.Errorf("the name is not blocked: %+v, %v", have, err)
-	}
-}
-
-// If another writer takes the fence between list and write, the publisher has to learn that it must read again.
-func TestGoogleAndAzureLoseTheFence(t *testing.T) {
-	const zone = "example.test."
-	for _, f := range []fakeAPI{newFakeGoogle(t), newFakeAzure(t)} {
-		d := f.backend(t).(*apiBackend).driver
-		held, err := d.list(t.Context(), zone, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range []error{nil, ErrChanged} {
-			fence := rota.Diff(nil, []rota.RRset{Fence{}.take("test", 1).RRset(zone)})[0]
-			if err := d.commit(t.Context(), Batch{Zone: zone, Fence: fence}, held); !errors.Is(err, want) {
-				t.Errorf("%T: %v, want %v", f, err, want)
-			}
-		}
 	}
 }

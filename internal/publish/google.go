@@ -95,7 +95,7 @@ func NewGoogle(o GoogleOptions) (Backend, error) {
 	}
 	r, err := newOAuthREST(restOptions{
 		base: o.URL, secrets: []string{c.ClientSecret, c.RefreshToken}, timeout: o.Timeout, client: o.client, proxy: o.Proxy,
-		account: project, explain: explainGoogle,
+		explain: explainGoogle,
 		auth: func(r *http.Request) {
 			if c.QuotaProject != "" {
 				r.Header.Set("X-Goog-User-Project", c.QuotaProject)
@@ -105,6 +105,7 @@ func NewGoogle(o GoogleOptions) (Backend, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(project, nil)
 	return newAPIBackend(&google{rest: r, path: "/projects/" + url.PathEscape(project) + "/managedZones", only: o.Zone, private: o.Private}, settleFor), nil
 }
 

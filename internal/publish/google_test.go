@@ -38,16 +38,7 @@ func (f *fakeGoogle) options(c http.RoundTripper) GoogleOptions {
 	}
 }
 
-func (f *fakeGoogle) backend(t testing.TB) Backend { return openUnlimited(t, new(f.options(f))) }
-
-func openUnlimited(t testing.TB, s Settings) Backend {
-	t.Helper()
-	b, err := Open(s, Common{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return unlimited(b)
-}
+func (f *fakeGoogle) backend(t testing.TB) Backend { return unlimitedGoogle(t, f.options(f)) }
 
 func (f *fakeGoogle) encode(set []fakeRecord) any {
 	var data []any
@@ -134,7 +125,7 @@ func TestGoogleZones(t *testing.T) {
 	} {
 		o := f.options(f)
 		o.Private, o.Zone = c.private, c.id
-		if got := fmt.Sprint(openUnlimited(t, &o).(*apiBackend).driver.(*google).zonePath(t.Context(), c.zone)); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(unlimitedGoogle(t, o).(*apiBackend).driver.(*google).zonePath(t.Context(), c.zone)); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}
@@ -175,7 +166,7 @@ func TestGoogleCredentials(t *testing.T) {
 					t.Errorf("%.30s: the request is %+v", file, r)
 				}
 			})
-			if _, err := openUnlimited(t, &o).Zone(t.Context(), "example.test."); err != nil {
+			if _, err := unlimitedGoogle(t, o).Zone(t.Context(), "example.test."); err != nil {
 				t.Error(err)
 			}
 		})
@@ -203,4 +194,60 @@ func TestGoogleZoneCreatedAgain(t *testing.T) {
 			t.Errorf("list %d: %v", i, err)
 		}
 	}
+}
+
+// unlimitedGoogle returns a backend without limits of requests: the tests make more changes in a minute than users in a year.
+func unlimitedGoogle(t testing.TB, o GoogleOptions) Backend {
+	t.Helper()
+	b, err := NewGoogle(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.(*apiBackend).driver.(*google).rest.setLimits("", nil)
+	return b
+}
+
+// If another writer takes the fence between list and write, the publisher has to learn that it must read again.
+func TestGoogleLosesTheFence(t *testing.T) {
+	const zone = "example.test."
+	d := newFakeGoogle(t).backend(t).(*apiBackend).driver
+	held, err := d.list(t.Context(), zone, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{nil, ErrChanged} {
+		fence := rota.Diff(nil, []rota.RRset{Fence{}.take("test", 1).RRset(zone)})[0]
+		if err := d.commit(t.Context(), Batch{Zone: zone, Fence: fence}, held); !errors.Is(err, want) {
+			t.Errorf("%v, want %v", err, want)
+		}
+	}
+}
+
+func TestGoogleUnusableCredentials(t *testing.T) {
+	for want, key := range map[string]string{
+		"no JSON key":             "hush",
+		"no RSA key":              `{"type": "service_account", "private_key": "hush"}`,
+		`"external_account", but`: `{"type": "external_account"}`,
+		"set project":             `{"type": "authorized_user"}`,
+	} {
+		_, err := NewGoogle(GoogleOptions{URL: "https://api.test", Credentials: hide(key)})
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
+
+func TestGoogleRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: googleKind, PerChange: 4,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeGoogle(t, apiForeign...)
+			return f, func(c http.RoundTripper) (Backend, error) { return NewGoogle(f.options(c)) }
+		},
+		Limits: perAccount(), // each project has its own quota
+	})
+}
+
+func TestGoogleAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: googleKind, start: onAPI(withForeign(newFakeGoogle))})
 }

@@ -66,8 +66,6 @@ func NewHetzner(o HetznerOptions) (Backend, error) {
 		base:    o.URL,
 		auth:    func(req *http.Request) { req.Header.Set("Authorization", "Bearer "+token) },
 		secrets: []string{token},
-		account: token,
-		limits:  limitedTo(requestLimit{3600, time.Hour}),
 		explain: explainHetzner,
 		believe: func(_ *http.Request, a *restAnswer) *Reason {
 			// Hetzner names the time when all requests are available again, up to an hour ahead. But one more is available each second.
@@ -79,6 +77,7 @@ func NewHetzner(o HetznerOptions) (Backend, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.setLimits(token, limitedTo(requestLimit{3600, time.Hour}))
 	return newAPIBackend(&hetzner{rest: r, running: map[rota.Name][]string{}}, settleFor), nil
 }
 

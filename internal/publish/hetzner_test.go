@@ -41,7 +41,8 @@ func (f *fakeHetzner) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unlimited(b)
+	b.(*apiBackend).driver.(*hetzner).rest.setLimits("", nil) // the tests make more changes in a minute than users in a year
+	return b
 }
 
 func (f *fakeHetzner) records(string) []string             { return f.fakeZone.records() }
@@ -228,4 +229,37 @@ func TestHetznerActionFailsLater(t *testing.T) {
 			t.Errorf("the name has %q, and the status %v", got, told)
 		}
 	})
+}
+
+func TestHetznerRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: hetznerKind, PerChange: 7,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeHetzner(t, apiForeign...)
+			return f, f.connect
+		},
+		Limits: perAccount(apiLimit{3600, time.Hour}),
+	})
+}
+
+func TestHetznerAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: hetznerKind, start: onAPI(withForeign(newFakeHetzner))})
+}
+
+// If a record is removed between two pages, another one moves to the page that was read, and would seem to be missing.
+func TestHetznerRemovalBetweenPages(t *testing.T) {
+	var lines []string
+	for i := range 450 {
+		lines = append(lines, fmt.Sprintf("h%d.example.test. 60 IN A 192.0.2.1", i))
+	}
+	f := newFakeHetzner(t, lines...)
+	f.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if f.requests() == 2 {
+			f.edit("", nil, lines[:1])
+		}
+		f.ServeHTTP(w, r)
+	})
+	if _, err := f.backend(t).Read(t.Context(), "example.test.", []rota.Key{{Name: "h1.example.test.", Type: rota.TypeA}}); ReasonOf(err).Code != CodeMoving {
+		t.Errorf("the error is %v", err)
+	}
 }

@@ -397,10 +397,10 @@ func TestKubernetesServiceStoppedLeader(t *testing.T) {
 }
 
 func TestKubernetesServiceZone(t *testing.T) {
-	if _, err := Open(&KubernetesServiceOptions{}, Common{}); err == nil || !strings.Contains(err.Error(), "type: kubernetes") {
+	if _, err := new(KubernetesServiceOptions).backend(Common{}); err == nil || !strings.Contains(err.Error(), "type: kubernetes") {
 		t.Errorf("without a source: %v", err)
 	}
-	b, err := Open(&KubernetesServiceOptions{}, Common{Kubernetes: newFakeCluster().client(t)})
+	b, err := new(KubernetesServiceOptions).backend(Common{Kubernetes: newFakeCluster().client(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,4 +422,16 @@ func FuzzServiceFence(f *testing.F) {
 			t.Errorf("%q becomes %+v and then %+v", text, got, again)
 		}
 	})
+}
+
+func TestKubernetesAcceptance(t *testing.T) {
+	start := func(t *testing.T) *watchedDNS {
+		d := onAPI(func(testing.TB) fakeAPI { return newFakeCluster() })(t)
+		d.addUnknown = nil // a status has only addresses
+		return d
+	}
+	accept(t, acceptanceTarget{kind: kubernetesServiceKind, start: start, without: map[string]string{
+		"4 a lower TTL": "a status has no TTL", "4 a raised TTL": "a status has no TTL",
+		"7 the zone stays as it is": "the fence is no record, and the API server answers a write with the stored object",
+	}})
 }

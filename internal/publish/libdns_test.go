@@ -395,3 +395,7 @@ func TestLibDNSRecords(t *testing.T) {
 func TestLibDNSConformance(t *testing.T) {
 	apiConformance(t, true, func(t testing.TB) fakeAPI { return newMemDNS(t, apiForeign...) })
 }
+
+func TestLibDNSAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: libDNSKind, start: onAPI(withForeign(newMemDNS))})
+}

@@ -179,7 +179,7 @@ func TestLimit(t *testing.T) {
 func TestLimitOfDeletedServices(t *testing.T) {
 	w := newTestState(t)
 	order := func(a rota.Added) {
-		w.apply(rota.Event{Kind: rota.EventService, Added: []rota.AddedChange{w.state.Revision().ChangeTo(&a)}})
+		w.apply(rota.Event{Kind: rota.EventService, Added: []rota.AddedChange{w.State().Revision().ChangeTo(&a)}})
 	}
 	services := fleet(20, func(s *rota.Safety) { s.MaxChange.Share = 0.1 }, "192.0.2.1")
 	for _, v := range services {

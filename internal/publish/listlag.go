@@ -15,6 +15,9 @@ type written struct {
 	at time.Time
 }
 
+// maxEmptyLists is how many lists in a row may be empty before rota accepts that a zone was emptied.
+const maxEmptyLists = 3
+
 // emptyLists counts how often in a row the list of a zone was empty.
 type emptyLists struct {
 	had   bool // the zone had records before
@@ -30,7 +33,7 @@ func (l *apiBackend) checkNotEmptied(zone rota.Name, entries []providerRecord) e
 		l.emptyLists[zone] = emptyLists{had: true}
 		return nil
 	}
-	if !b.had || b.times >= maxStaleReads {
+	if !b.had || b.times >= maxEmptyLists {
 		return nil
 	}
 	b.times++

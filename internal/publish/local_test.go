@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // store has the records of a backend under test, so that tests can read and change them directly.
@@ -43,7 +44,7 @@ func (s *store) changed() {
 }
 
 // run runs the script of a store.
-func (s *store) run(ctx context.Context, c Command) (Output, error) {
+func (s *store) run(ctx context.Context, c process.Command) (process.Output, error) {
 	if !slices.Contains(c.Env, "ROTA_ACTION=read") && !slices.Contains(c.Env, "ROTA_ACTION=zones") {
 		defer s.changed()
 	}
@@ -97,41 +98,33 @@ func (s *store) fence(t testing.TB) Fence {
 	return f
 }
 
-// TestLocalConformance has the tests for backends that write to files or run scripts.
-func TestLocalConformance(t *testing.T) {
+// localConformance has the tests for backends that write to files or run scripts.
+func localConformance(t *testing.T, open func(*testing.T) *store) {
 	t.Parallel()
-	stores := map[string]func(*testing.T) *store{
-		"exec": execStore, "exec simple": simpleStore, "webhook": webhookStore, "zonefile": zoneFileStore, "mock": mockStore,
-	}
 	scenarios := map[string]func(*testing.T, *store){
 		"removal, return, TTL, AAAA, fallback": localLife, "moved": localMoved, "hand edit": localEdit, "stale writer": localStale,
 		"lost answer": localLost, "other owner": localOther, "late message": localLate,
 	}
-	for name, open := range stores {
-		t.Run(name, func(t *testing.T) {
+	for what, scenario := range scenarios {
+		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			for what, scenario := range scenarios {
-				t.Run(what, func(t *testing.T) {
-					t.Parallel()
-					s := open(t)
-					s.before = s.records()
-					t.Cleanup(func() {
-						if t.Failed() {
-							t.Logf("the store holds %q", s.records())
-						}
-					})
-					for _, r := range foreignRecords {
-						if !slices.Contains(s.before, r) {
-							t.Fatalf("the store does not begin with %q: %q", r, s.before)
-						}
-					}
-					scenario(t, s)
-					for _, r := range s.before {
-						if !slices.Contains(s.records(), r) {
-							t.Errorf("lost %q", r)
-						}
-					}
-				})
+			s := open(t)
+			s.before = s.records()
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("the store holds %q", s.records())
+				}
+			})
+			for _, r := range foreignRecords {
+				if !slices.Contains(s.before, r) {
+					t.Fatalf("the store does not begin with %q: %q", r, s.before)
+				}
+			}
+			scenario(t, s)
+			for _, r := range s.before {
+				if !slices.Contains(s.records(), r) {
+					t.Errorf("lost %q", r)
+				}
 			}
 		})
 	}
@@ -492,13 +485,13 @@ func TestSimpleScriptWithLateServer(t *testing.T) {
 	b := s.backend().(*simpleExec)
 	var late sync.WaitGroup
 	t.Cleanup(late.Wait)
-	b.o.Run = func(ctx context.Context, c Command) (Output, error) {
+	b.o.Run = func(ctx context.Context, c process.Command) (process.Output, error) {
 		late.Wait()
 		late.Go(func() {
 			time.Sleep(100 * time.Millisecond)
 			commands(context.WithoutCancel(ctx), c)
 		})
-		return Output{}, nil
+		return process.Output{}, nil
 	}
 	run(t, fastOptions(newTestState(t, service("late.example.test", addr1)).up(addr1), b), 1)
 	testhelp.Until(t, "the name has its address", func() bool { return slices.Contains(s.records(), "late.example.test. 30 IN A "+addr1) })
@@ -767,7 +760,7 @@ func storeOfMock(t *testing.T, m *Mock) *store {
 			})
 			for _, text := range add {
 				rr, _ := dns.NewRR(text)
-				k, _ := keyOf(rr)
+				k := rota.Key{Name: rota.MustParseName(rr.Header().Name), Type: rota.Type(rr.Header().Rrtype)}
 				data, _ := rdata(rr)
 				r, err := mockRecordOf("example.test.", k, rr.Header().Ttl, data)
 				if err != nil {

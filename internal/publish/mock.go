@@ -2,23 +2,21 @@ package publish
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/miekg/dns"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 var (
@@ -94,12 +92,12 @@ type mockRecord struct {
 	Preference uint16 // of an MX record
 }
 
-// maxZoneFile bounds files of zones, in bytes.
-const maxZoneFile = 64 << 20
+// maxMockFile limits the files of a Mock, in bytes.
+const maxMockFile = 64 << 20
 
 // NewMock reads the zones and writes the state file.
 func NewMock(o MockOptions) (*Mock, error) {
-	text, err := readBounded(o.Zones)
+	text, err := files.ReadRegular(o.Zones, maxMockFile)
 	if err != nil {
 		return nil, fmt.Errorf("mock: zones: %w", err)
 	}
@@ -110,24 +108,6 @@ func NewMock(o MockOptions) (*Mock, error) {
 	m := &Mock{state: o.State, held: zones}
 	m.apiBackend = newAPIBackend((*mockDriver)(m), 0)
 	return m, m.save()
-}
-
-// readBounded reads a file of at most maxZoneFile bytes. It returns an error for anything but a regular file, such as
-// a pipe.
-func readBounded(path string) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return nil, cmp.Or(err, fmt.Errorf("%s is no regular file", path))
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxZoneFile+1))
-	if err == nil && len(b) > maxZoneFile {
-		err = fmt.Errorf("%s is larger than %d MiB", path, maxZoneFile>>20)
-	}
-	return b, err
 }
 
 // parseMockZones reads the list of zones. Keys may be written in any case; unknown ones are errors.

@@ -155,3 +155,15 @@ func TestMockZones(t *testing.T) {
 		t.Errorf("a zone that is not there is %v", err)
 	}
 }
+
+func TestMockAcceptance(t *testing.T) {
+	t.Parallel()
+	for name, target := range map[string]acceptanceTarget{
+		"mock":     {kind: mockKind, start: onStore(writesInOneStep(mockStoreWithoutState))},
+		"mockjson": {kind: mockJSONKind, start: onStore(writesInOneStep(mockStore))},
+	} {
+		t.Run(name, func(t *testing.T) { accept(t, target) })
+	}
+}
+
+func TestMockConformance(t *testing.T) { localConformance(t, mockStore) }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 var (
@@ -108,7 +109,7 @@ func (b *NSUpdate) Write(ctx context.Context, batch Batch) (int, error) {
 	}
 	// Options of both programs: TCP, no retries, and a time limit below ours.
 	limit := strconv.Itoa(max(1, int(b.o.Timeout/time.Second)-1))
-	c := Command{
+	c := process.Command{
 		Argv: append(b.o.Command[:len(b.o.Command):len(b.o.Command)], "-v", "-r", "0", "-t", limit), Stdin: script, Timeout: b.o.Timeout,
 	}
 	out, err := b.o.Run(ctx, c)
@@ -175,7 +176,7 @@ var (
 )
 
 // outcome finds the result of an update in the exit code and the output.
-func (b *NSUpdate) outcome(m *dns.Msg, r *serverConn, c Command, out Output, err error) error {
+func (b *NSUpdate) outcome(m *dns.Msg, r *serverConn, c process.Command, out process.Output, err error) error {
 	failed := updateFailed.FindSubmatch(out.Stderr)
 	unverified := updateUnverified.Match(out.Stderr)
 	if err == nil && out.Code == 0 && failed == nil && !unverified {

@@ -1,15 +1,12 @@
 package publish
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,29 +14,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
-// commands runs commands like a node, but without its limits.
-func commands(ctx context.Context, c Command) (Output, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append([]string{"PATH=/usr/bin:/bin"}, c.Env...), bytes.NewReader(c.Stdin), &stdout, &stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second
-	err := cmd.Run()
-	out := Output{Started: cmd.Process != nil, Code: -1, Stdout: stdout.Bytes(), Stderr: stderr.Bytes()}
-	if cmd.ProcessState != nil {
-		out.Code = cmd.ProcessState.ExitCode()
-	}
-	if _, ok := errors.AsType[*exec.ExitError](err); ok && ctx.Err() == nil {
-		err = nil
-	} else if ctx.Err() != nil {
-		err = fmt.Errorf("%s was ended: %w", c.Argv[0], ctx.Err())
-	}
-	return out, err
+// commands runs a command as a node does.
+func commands(ctx context.Context, c process.Command) (process.Output, error) {
+	return process.New(1, 0).Run(ctx, c)
 }
 
 // TestNSUpdate has the tests for nsupdate and knsupdate with real servers.
@@ -140,13 +120,13 @@ func programWords(t *testing.T, x *testServer) {
 
 // The script has the complete UPDATE, and the key is nowhere else.
 func TestUpdateScript(t *testing.T) {
-	var seen Command
+	var seen process.Command
 	key := &Key{Name: "k.example", Secret: "c2VjcmV0"}
 	b, err := NewNSUpdate(NSUpdateOptions{
 		Command: []string{"/usr/bin/nsupdate", "-4"}, Servers: RFC2136Options{Servers: []string{"[2001:db8::53]:5353"}, Key: key},
-		Run: func(_ context.Context, c Command) (Output, error) {
+		Run: func(_ context.Context, c process.Command) (process.Output, error) {
 			seen = c
-			return Output{Started: true}, nil
+			return process.Output{Started: true}, nil
 		},
 	})
 	if err != nil {
@@ -255,23 +235,23 @@ func TestNSUpdateFails(t *testing.T) {
 	var calls atomic.Int32
 	for _, c := range []struct {
 		name  string
-		out   Output
+		out   process.Output
 		err   error
 		code  Code
 		doubt bool
 	}{
-		{"not started", Output{Code: -1}, errors.New("cannot start /x: permission denied"), CodeScript, false},
-		{"hangs", Output{Started: true, Code: -1}, context.DeadlineExceeded, CodeUnreachable, true},
-		{"exits 1", Output{Started: true, Code: 1, Stderr: []byte("first\ninvalid record\n")}, nil, CodeScript, true},
-		{"shows its script", Output{Started: true, Code: 1, Stderr: []byte("syntax error: key k c2VjcmV0\n")}, nil, CodeScript, true},
-		{"exits 0 and says that it failed", Output{Started: true, Stderr: []byte("update failed: REFUSED\n")}, nil, CodeRefused, false},
-		{"unknown rcode", Output{Started: true, Code: 2, Stderr: []byte("update failed: NONSENSE\n")}, nil, CodeScript, true},
-		{"unsigned answer", Output{Started: true, Code: 1, Stdout: []byte("status: NOERROR;"), Stderr: []byte(";; ERROR: reply verification (x)\n")}, nil, CodeForged, true},
-		{"unsigned refusal", Output{Started: true, Code: 1, Stdout: []byte("status: NXRRSET;"), Stderr: []byte(";; ERROR: reply verification (x)\n")}, nil, CodeRcode, true},
+		{"not started", process.Output{Code: -1}, errors.New("cannot start /x: permission denied"), CodeScript, false},
+		{"hangs", process.Output{Started: true, Code: -1}, context.DeadlineExceeded, CodeUnreachable, true},
+		{"exits 1", process.Output{Started: true, Code: 1, Stderr: []byte("first\ninvalid record\n")}, nil, CodeScript, true},
+		{"shows its script", process.Output{Started: true, Code: 1, Stderr: []byte("syntax error: key k c2VjcmV0\n")}, nil, CodeScript, true},
+		{"exits 0 and says that it failed", process.Output{Started: true, Stderr: []byte("update failed: REFUSED\n")}, nil, CodeRefused, false},
+		{"unknown rcode", process.Output{Started: true, Code: 2, Stderr: []byte("update failed: NONSENSE\n")}, nil, CodeScript, true},
+		{"unsigned answer", process.Output{Started: true, Code: 1, Stdout: []byte("status: NOERROR;"), Stderr: []byte(";; ERROR: reply verification (x)\n")}, nil, CodeForged, true},
+		{"unsigned refusal", process.Output{Started: true, Code: 1, Stdout: []byte("status: NXRRSET;"), Stderr: []byte(";; ERROR: reply verification (x)\n")}, nil, CodeRcode, true},
 	} {
 		b, err := NewNSUpdate(NSUpdateOptions{
 			Command: []string{"/x"}, Servers: RFC2136Options{Servers: []string{"192.0.2.1"}, Key: &Key{Name: "k", Secret: "c2VjcmV0"}},
-			Run: func(context.Context, Command) (Output, error) {
+			Run: func(context.Context, process.Command) (process.Output, error) {
 				calls.Add(1)
 				return c.out, c.err
 			},

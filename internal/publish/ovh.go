@@ -70,8 +70,6 @@ func NewOVH(o OVHOptions) (Backend, error) {
 		base:    o.URL,
 		auth:    func(req *http.Request) { o.sign(req, time.Now().Unix()+d.ahead.Load()) },
 		secrets: []string{o.ApplicationSecret.Reveal(), o.ConsumerKey.Reveal()},
-		account: o.ConsumerKey.Reveal(),
-		limits:  limitedTo(perSecond(20)), // OVH's specification names no limit
 		explain: explainOVH,
 		believe: func(_ *http.Request, a *restAnswer) *Reason {
 			if at, err := http.ParseTime(a.header.Get("Date")); err == nil { // a signature must have the time of the API
@@ -84,6 +82,7 @@ func NewOVH(o OVHOptions) (Backend, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.rest.setLimits(o.ConsumerKey.Reveal(), limitedTo(perSecond(20))) // OVH's specification names no limit
 	return newAPIBackend(d, settleFor), nil
 }
 

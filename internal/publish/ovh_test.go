@@ -45,7 +45,8 @@ func (f *fakeOVH) backend(t testing.TB) Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return unlimited(b)
+	b.(*apiBackend).driver.(*ovh).rest.setLimits("", nil) // the tests make more changes in a minute than users in a year
+	return b
 }
 
 func (f *fakeOVH) records(string) []string             { return f.fakeZone.records() }
@@ -166,25 +167,35 @@ func TestOVHRefresh(t *testing.T) {
 	})
 }
 
+func TestOVHRequests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: ovhKind, PerChange: 8,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeOVH(t, apiForeign...)
+			return f, f.connect
+		},
+		Limits: perAccount(apiLimit{20, time.Second}),
+	})
+}
+
+func TestOVHAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: ovhKind, start: onAPI(withForeign(newFakeOVH))})
+}
+
 // If a record is removed between two pages, another one moves to the page that was read, and would seem to be missing.
-func TestRemovalBetweenPages(t *testing.T) {
+func TestOVHRemovalBetweenPages(t *testing.T) {
 	var lines []string
 	for i := range 450 {
 		lines = append(lines, fmt.Sprintf("h%d.example.test. 60 IN A 192.0.2.1", i))
 	}
-	for _, f := range []interface {
-		fakeAPI
-		http.Handler
-		front() *apiFront
-	}{newFakeHetzner(t, lines...), newFakeOVH(t, lines...)} {
-		f.front().handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if f.requests() == 2 {
-				f.edit("", nil, lines[:1])
-			}
-			f.ServeHTTP(w, r)
-		})
-		if _, err := f.backend(t).Read(t.Context(), "example.test.", []rota.Key{{Name: "h1.example.test.", Type: rota.TypeA}}); ReasonOf(err).Code != CodeMoving {
-			t.Errorf("%T: %v", f, err)
+	f := newFakeOVH(t, lines...)
+	f.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if f.requests() == 2 {
+			f.edit("", nil, lines[:1])
 		}
+		f.ServeHTTP(w, r)
+	})
+	if _, err := f.backend(t).Read(t.Context(), "example.test.", []rota.Key{{Name: "h1.example.test.", Type: rota.TypeA}}); ReasonOf(err).Code != CodeMoving {
+		t.Errorf("the error is %v", err)
 	}
 }

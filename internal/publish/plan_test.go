@@ -1,8 +1,10 @@
 package publish
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,7 +99,9 @@ func TestFamilyThatWasNeverUpKeepsItsRecords(t *testing.T) {
 func TestPlansOfRandomStates(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { checkRandomPlans(t, randomstate.Walk, Capabilities{}) })
 	t.Run("steered", func(t *testing.T) { checkRandomPlans(t, randomstate.WalkSteered, Capabilities{}) })
-	t.Run("routed", func(t *testing.T) { checkRandomPlans(t, randomstate.WalkSteered, Capabilities{Routes: true}) })
+	t.Run("routed", func(t *testing.T) {
+		checkRandomPlans(t, randomstate.WalkSteered, Capabilities{Routes: true, RouteLimits: routeLimits})
+	})
 }
 
 func checkRandomPlans(t *testing.T, walk func(*rapid.T, func(*rota.State)), caps Capabilities) {
@@ -172,11 +176,66 @@ func checkHasRecords(t *rapid.T, zone index, records rota.Records, policy rota.P
 	}
 }
 
-// checkVariants checks that Route 53 would take an RRset, and that all clients get records.
+// routeLimits are those of a DNS whose only regions are in the US.
+var routeLimits = &RouteLimits{
+	HasArea: func(a rota.Area) bool {
+		return a.ContinentCode() != "" || !strings.Contains(string(a), "-") || strings.HasPrefix(string(a), "US-")
+	},
+	Variants: 100, Records: 200, SRVRecords: func(int) int { return 200 },
+}
+
+// checkVariants checks that all clients get records, and none gets several CNAMEs.
 func checkVariants(t *rapid.T, s rota.RRset) {
-	wrong := func(x route53RecordSet) bool { return len(x.Data) == 0 || len(x.Data) > 1 && s.Type == rota.TypeCNAME }
-	if slices.ContainsFunc(route53Wanted(s), wrong) || s.Variants != nil && !s.Equal(s.WithVariants(s.Variants)) ||
+	severalCNAMEs := func(data []string) bool { return len(data) > 1 && s.Type == rota.TypeCNAME }
+	wrong := func(v rota.Variant) bool { return len(v.Data) == 0 || severalCNAMEs(v.Data) }
+	if slices.ContainsFunc(s.Variants, wrong) || s.Variants == nil && severalCNAMEs(s.Data) || s.Variants != nil && !s.Equal(s.WithVariants(s.Variants)) ||
 		hasAreas(s) && !slices.ContainsFunc(s.Variants, func(v rota.Variant) bool { return v.Area == rota.AreaDefault }) {
 		t.Fatalf("%v has the variants %v", s, s.Variants)
+	}
+}
+
+// What hosts claim may be written, and nothing else at their names.
+func TestGuardClaims(t *testing.T) {
+	w := newTestState(t)
+	w.changeSpec(func(s *rota.Spec) {
+		s.Registers = []rota.RegisterTemplate{{
+			Name: "vm", HostName: "{id}-{service}", ServiceName: "{service}.example.test", HostRecord: "{host}.example.test", HostZone: "example.test.",
+			HostPublish: []string{testPublisher}, Reverse: []rota.Reverse{{Zone: "2.0.192.in-addr.arpa.", Publish: []string{testPublisher}}},
+			Service: rota.Service{TTL: 60, Zone: "example.test.", Publish: []string{testPublisher}, Safety: rota.DefaultSafety()},
+		}}
+	})
+	w.apply(rota.Event{Kind: rota.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "a-web", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}}})
+	d := desire{state: w.State()}
+	for x := range d.state.Wants(testPublisher) {
+		if x.Zone == "example.test." {
+			d.wants = append(d.wants, x)
+		}
+	}
+	plan := d.plan("example.test.", Reading{})
+	if got := fmt.Sprint(plan.Changes); got != "[a-web.example.test A +192.0.2.7 web.example.test A +192.0.2.7]" || len(plan.Reasons) > 0 || plan.Changes[0].Why == "" {
+		t.Errorf("%s %v, because of %q", got, plan.Reasons, plan.Changes[0].Why)
+	}
+	// Pointers: that of a dead host is replaced, and so is one that was wanted before; one that somebody else made stays.
+	key := rota.Key{Name: "7.2.0.192.in-addr.arpa.", Type: rota.TypePTR}
+	reverse := desire{state: w.State(), wants: slices.DeleteFunc(slices.Collect(w.State().Wants(testPublisher)), func(x rota.Want) bool { return x.Set.Key() != key })}
+	for _, c := range []struct{ have, said, changes, note string }{
+		{"", "", "[7.2.0.192.in-addr.arpa PTR +a-web.example.test.]", ""},
+		{"dead-web.example.test.", "", "[7.2.0.192.in-addr.arpa PTR -dead-web.example.test. +a-web.example.test.]", ""},
+		{"mail.example.test.", "", "[]", "7.2.0.192.in-addr.arpa points to mail.example.test."},
+		{"mail.example.test.", "a-web.example.test.", "[]", "7.2.0.192.in-addr.arpa points to mail.example.test."},
+		{"a.old.test.", "a.old.test.", "[7.2.0.192.in-addr.arpa PTR -a.old.test. +a-web.example.test.]", ""},
+	} {
+		pointer := func(to string) rota.RRset {
+			return rota.RRset{Name: key.Name, Type: key.Type, TTL: 60, Data: strings.Fields(to)}
+		}
+		reverse.lastDone = []rota.Want{{Service: key.Name, Set: pointer(c.said)}}
+		plan := reverse.plan("2.0.192.in-addr.arpa.", Reading{Sets: []rota.RRset{pointer(c.have)}})
+		if got, notes := fmt.Sprint(plan.Changes), strings.Join(notesOn(plan.strangers), ""); got != c.changes || !strings.HasPrefix(notes, c.note) || (notes == "") != (c.note == "") || len(plan.Reasons) > 0 {
+			t.Errorf("over %q: %s, %q, %v", c.have, got, notes, plan.Reasons)
+		}
+	}
+	d.wants[0].Set.Data = []string{"192.0.2.66"}
+	if plan := d.plan("example.test.", Reading{}); len(plan.Reasons) != 1 || plan.Reasons[0].Code != CodeGuard {
+		t.Errorf("an address that nobody claims: %v %v", plan.Changes, plan.Reasons)
 	}
 }

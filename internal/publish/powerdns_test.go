@@ -389,3 +389,23 @@ func TestPowerDNSID(t *testing.T) {
 		}
 	}
 }
+
+func TestPowerDNSAcceptance(t *testing.T) {
+	t.Parallel()
+	for name, target := range map[string]acceptanceTarget{
+		"fake":   {kind: powerDNSKind, start: onAPI(newFakePowerDNS)},
+		"server": {kind: powerDNSKind, real: true, start: onRealPowerDNS},
+	} {
+		t.Run(name, func(t *testing.T) { accept(t, target) })
+	}
+}
+
+func onRealPowerDNS(t *testing.T) *watchedDNS {
+	d := onAPI(func(t testing.TB) fakeAPI {
+		f := newRealPowerDNS(t).(*realPowerDNS)
+		f.timeout = time.Minute
+		return f
+	})(t)
+	d.addUnknown = func() { d.edit([]string{rareRecord}, nil) }
+	return d
+}

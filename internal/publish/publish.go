@@ -36,6 +36,12 @@ type Backend interface {
 	Capabilities() Capabilities
 }
 
+// The usual time limits of a Backend.
+const (
+	writeWithin = time.Minute      // of a Write
+	readWithin  = 30 * time.Second // of a Read with all its requests
+)
+
 // Capabilities describe what one kind of DNS can do. The API shows them.
 type Capabilities struct {
 	Fence  FenceKind   `json:"fence"`             // who refuses a writer that is no longer the leader
@@ -49,6 +55,16 @@ type Capabilities struct {
 
 	// Routes means that the DNS is to answer by area and by weight: its RRsets may have rota.RRset.Variants.
 	Routes bool `json:"routes,omitempty"`
+	// RouteLimits is needed with Routes.
+	RouteLimits *RouteLimits `json:"-"`
+}
+
+// RouteLimits says which variants of one RRset a DNS can have, and can change in one Write.
+type RouteLimits struct {
+	HasArea    func(rota.Area) bool  // whether the DNS can tell the clients of an area from others
+	Variants   int                   // most areas or weights
+	Records    int                   // most records in all areas together
+	SRVRecords func(longest int) int // the same for SRV records whose longest data has so many characters
 }
 
 // FenceKind says who refuses a writer that is no longer the leader.

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -12,40 +13,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
-
-// unlimited removes the request limits of a provider, because these tests make more changes in a minute than others
-// in a year. The tests in this file cover the limits.
-func unlimited(b Backend) Backend {
-	var r *restClient
-	switch d := b.(*apiBackend).driver.(type) {
-	case *google:
-		r = d.rest
-	case *azure:
-		r = d.rest
-	case *dynu:
-		r = d.rest
-	case *hetzner:
-		r = d.rest
-	case *ovh:
-		r = d.rest
-	case *digitalOcean:
-		r = d.rest
-	case *cloudflare:
-		r = d.rest
-	case *deSEC:
-		r = d.rest
-	default:
-		return b
-	}
-	r.o.limits, r.account = nil, &account{}
-	return b
-}
 
 // strictAPI counts the requests to fake providers as documented, and refuses those over the limit.
 type strictAPI struct {
-	counted func(*http.Request) map[string][]requestLimit // the limits that a request falls under
-	refuse  func(http.Header, time.Duration)              // tells for how long
+	counted func(*http.Request) map[string][]apiLimit // the limits that a request falls under
 
 	mu      sync.Mutex // guards what follows
 	taken   map[string][]time.Time
@@ -65,8 +38,8 @@ func (s *strictAPI) transport(client int, next http.RoundTripper) http.RoundTrip
 		limits := s.counted(r)
 		for key, all := range limits {
 			for _, l := range all {
-				if past := s.taken[key]; len(past) >= l.most {
-					wait = max(wait, past[len(past)-l.most].Add(l.per).Sub(now))
+				if past := s.taken[key]; len(past) >= l.Most {
+					wait = max(wait, past[len(past)-l.Most].Add(l.Per).Sub(now))
 				}
 			}
 		}
@@ -74,7 +47,7 @@ func (s *strictAPI) transport(client int, next http.RoundTripper) http.RoundTrip
 			s.refused++
 			s.mu.Unlock()
 			a := answer(r, http.StatusTooManyRequests, "application/json", `{"detail": "Request was throttled."}`)
-			s.refuse(a.Header, wait)
+			a.Header.Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 			return a, nil
 		}
 		for key := range limits {
@@ -91,150 +64,11 @@ func (s *strictAPI) seen(client int) (total, mine, refused int) {
 	return s.total, s.by[client], s.refused
 }
 
-func retryAfterSeconds(h http.Header, wait time.Duration) {
-	h.Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
-}
-
-// Ten publishers write ten zones of one account for longer than its limits last. Then an endpoint fails. The provider
-// never refuses a request, and the change is written at once.
-func TestRequestsOfAnAccount(t *testing.T) {
-	account := func(limits ...requestLimit) func(*http.Request) map[string][]requestLimit {
-		return func(*http.Request) map[string][]requestLimit { return map[string][]requestLimit{"requests": limits} }
-	}
-	for _, c := range []struct {
-		name      string
-		readEvery time.Duration // the default of the type
-		rest      time.Duration
-		start     func(testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error))
-		counted   func(*http.Request) map[string][]requestLimit
-		change    int // requests at most
-	}{
-		{"deSEC", 15 * time.Minute, day, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeDeSEC(t).(*fakeDeSEC)
-			f.whole = true
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewDeSEC(DeSECOptions{URL: deSECURL, Token: hide(f.secret()), client: c})
-			}
-		}, func(r *http.Request) map[string][]requestLimit {
-			// https://desec.readthedocs.io/en/latest/rate-limits.html
-			out := map[string][]requestLimit{"user": {{2000, day}}}
-			if r.Method == http.MethodGet {
-				out["dns_api_cheap"] = []requestLimit{{10, time.Second}, {50, time.Minute}}
-			} else {
-				out[r.URL.Path] = []requestLimit{{2, time.Second}, {15, time.Minute}, {100, time.Hour}, {300, day}}
-			}
-			return out
-		}, 4},
-		{"DigitalOcean", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeDigitalOcean(t, apiForeign...)
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewDigitalOcean(DigitalOceanOptions{URL: digitalOceanURL, Token: hide(f.token), Client: c})
-			}
-		}, account(requestLimit{250, time.Minute}, requestLimit{5000, time.Hour}), 7},
-		{"Cloudflare", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeCloudflare(t).(*fakeCloudflare)
-			f.whole = true
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewCloudflare(CloudflareOptions{URL: cloudflareURL, Token: hide(f.secret()), client: c})
-			}
-		}, account(requestLimit{1200, 5 * time.Minute}), 4},
-		{"Google", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeGoogle(t, apiForeign...)
-			return f, func(c http.RoundTripper) (Backend, error) { return NewGoogle(f.options(c)) }
-		}, account(), 4}, // each project has its own quota
-		{"Azure", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeAzure(t, apiForeign...)
-			return f, func(c http.RoundTripper) (Backend, error) { return NewAzure(f.options(c)) }
-		}, func(r *http.Request) map[string][]requestLimit {
-			if r.Method == http.MethodGet {
-				return map[string][]requestLimit{r.URL.Path: {{60, time.Minute}}}
-			}
-			return map[string][]requestLimit{r.Method: {{200, time.Minute}}}
-		}, 5},
-		{"Route 53", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeRoute53(t).(*fakeRoute53)
-			f.key, f.whole = "AKIATEN", true
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewRoute53(Route53Options{AccessKey: hide(f.key), SecretKey: hide(f.secret()), Watch: true, client: c})
-			}
-		}, account(requestLimit{5, time.Second}), 5},
-		{"Hetzner", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeHetzner(t, apiForeign...)
-			return f, f.connect
-		}, account(requestLimit{3600, time.Hour}), 7},
-		{"OVH", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeOVH(t, apiForeign...)
-			return f, f.connect
-		}, account(requestLimit{20, time.Second}), 8},
-		{"Dynu", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeDynu(t, apiForeign...)
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewDynu(DynuOptions{URL: dynuURL, Token: hide(f.token), Client: c})
-			}
-		}, account(requestLimit{5, time.Second}), 7},
-		{"AutoDNS", 5 * time.Minute, time.Hour, func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
-			f := newFakeAutoDNS(t, apiForeign...)
-			return f, func(c http.RoundTripper) (Backend, error) {
-				return NewAutoDNS(AutoDNSOptions{URL: autoDNSURL, User: hide(t.Name()), Password: hide(f.secret()), Client: c})
-			}
-		}, account(requestLimit{3, time.Second}), 4},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				api := &strictAPI{counted: c.counted, refuse: retryAfterSeconds, taken: map[string][]time.Time{}, by: map[int]int{}}
-				var worlds []*testState
-				var stored []fakeAPI
-				_, connect := c.start(t)
-				for i := range 10 {
-					f, _ := c.start(t)
-					b, err := connect(api.transport(i, f.(interface{ front() *apiFront }).front()))
-					if err != nil {
-						t.Fatal(err)
-					}
-					w := newTestState(t, apiService("app.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
-					o := fastOptions(w, b)
-					o.ReadEvery, o.MinGap, o.MinBackoff, o.MaxBackoff = c.readEvery, 0, 0, 0
-					run(t, o, 1)
-					worlds, stored = append(worlds, w), append(stored, f)
-				}
-				holds := func(i int, n int) bool {
-					found := 0
-					for _, line := range stored[i].records("example.test.") {
-						if strings.HasPrefix(line, "app.example.test.") {
-							found++
-						}
-					}
-					return found == n
-				}
-				time.Sleep(time.Hour)
-				for i := range stored {
-					if !holds(i, 2) {
-						t.Fatalf("zone %d is not published after an hour", i)
-					}
-				}
-				before, _, _ := api.seen(3)
-				time.Sleep(c.rest)
-				rest, mine, _ := api.seen(3)
-				worlds[3].down("192.0.2.2")
-				time.Sleep(5 * time.Second)
-				_, change, refused := api.seen(3)
-				if !holds(3, 1) {
-					t.Error("the endpoint that died is still published after 5 s")
-				}
-				t.Logf("%d requests in %v at rest, %d for a change", rest-before, c.rest, change-mine)
-				looks := 10 * int(c.rest/c.readEvery)
-				if refused > 0 || rest-before > looks*11/10+1 || change-mine > c.change {
-					t.Errorf("%d requests at rest, want about %d; %d for a change, want at most %d; %d refused", rest-before, looks, change-mine, c.change, refused)
-				}
-			})
-		})
-	}
-}
-
 // Routine requests leave a part of each limit, and too many writes to one domain do not stop the others.
 func TestRequestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, f := restTo(t, func(http.ResponseWriter, *http.Request) {}, func(o *restOptions) { o.limits = deSECLimits })
+		r, f := restTo(t, func(http.ResponseWriter, *http.Request) {})
+		r.setLimits("", deSECLimits)
 		send := func(ctx context.Context, method, domain string) *Reason {
 			if err := r.do(ctx, method, "/domains/"+domain+"/rrsets/", nil, nil); err != nil {
 				return ReasonOf(err)
@@ -268,7 +102,7 @@ func TestRequestLimits(t *testing.T) {
 		check("looks", n, 1500-before, why, "most of 2000 requests a day are used, and the others are reserved for changes; the next check is at 2000-01-02 00:00:01 UTC", MaxAfter)
 		n, why = many(t.Context(), http.MethodGet, "a.test", 10*time.Second)
 		check("reads for changes", n, 500, why, "the limit of 2000 requests a day is reached until 2000-01-02 00:00:01 UTC", MaxAfter)
-		time.Sleep(day)
+		time.Sleep(24 * time.Hour)
 		if why := send(withRoutine(t.Context()), http.MethodGet, "a.test"); why != nil {
 			t.Errorf("the next day: %v", why)
 		}
@@ -294,7 +128,8 @@ func TestRequestLimitsSaid(t *testing.T) {
 				w.Header()[k] = v
 			}
 			w.WriteHeader(status)
-		}, func(o *restOptions) { o.limits = limitedTo(requestLimit{5000, time.Hour}) })
+		})
+		r.setLimits("", limitedTo(requestLimit{5000, time.Hour}))
 		get := func(ctx context.Context) *Reason {
 			if err := r.get(ctx, "/x", nil, nil); err != nil {
 				return ReasonOf(err)
@@ -362,7 +197,7 @@ func TestRequestsForACNAME(t *testing.T) {
 		f := newFakeDigitalOcean(t, "app.example.test. 60 IN A 192.0.2.1")
 		b := f.backend(t)
 		d := b.(*apiBackend).driver.(*digitalOcean)
-		d.rest.o.limits = limitedTo(requestLimit{12, time.Hour})
+		d.rest.setLimits("", limitedTo(requestLimit{12, time.Hour}))
 		for range 8 { // three more are for the fence, and one would take the address away
 			if _, err := d.zones(t.Context()); err != nil {
 				t.Fatal(err)
@@ -376,6 +211,81 @@ func TestRequestsForACNAME(t *testing.T) {
 		})
 		if why := ReasonOf(err); why.Code != CodeRateLimited || !slices.Contains(f.records(""), "app.example.test. 60 IN A 192.0.2.1") {
 			t.Errorf("%v; the zone holds %q", err, f.records(""))
+		}
+	})
+}
+
+// accountTarget is a provider that limits the requests of an account.
+type accountTarget struct {
+	Kind settings.PublisherKind
+	// Start returns a fake that has a Front, and a function that makes a backend for the account of that fake.
+	Start func(testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error))
+	// Limits returns the documented limits that apply to a request, by what the provider counts together.
+	Limits    func(*http.Request) map[string][]apiLimit
+	Idle      time.Duration // how long nothing changes: the period of the longest limit; 0: an hour
+	PerChange int           // most requests for one change
+}
+
+// apiLimit allows at most this number of requests in each period of this length.
+type apiLimit struct {
+	Most int
+	Per  time.Duration
+}
+
+// perAccount returns the limits of a provider that counts all requests of an account together.
+func perAccount(limits ...apiLimit) func(*http.Request) map[string][]apiLimit {
+	return func(*http.Request) map[string][]apiLimit { return map[string][]apiLimit{"requests": limits} }
+}
+
+// requestsOfAnAccount lets ten publishers write ten zones of one account for longer than its limits last. Then an
+// endpoint fails. The provider never refuses a request, and the change is written at once.
+func requestsOfAnAccount(t *testing.T, x accountTarget) {
+	synctest.Test(t, func(t *testing.T) {
+		idle := cmp.Or(x.Idle, time.Hour)
+		api := &strictAPI{counted: x.Limits, taken: map[string][]time.Time{}, by: map[int]int{}}
+		var worlds []*testState
+		var stored []fakeAPI
+		_, connect := x.Start(t)
+		for i := range 10 {
+			f, _ := x.Start(t)
+			b, err := connect(api.transport(i, f.(interface{ front() *apiFront }).front()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			w := newTestState(t, apiService("app.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+			o := fastOptions(w, b)
+			o.ReadEvery, o.MinGap, o.MinBackoff, o.MaxBackoff = x.Kind.ReadEvery, 0, 0, 0
+			run(t, o, 1)
+			worlds, stored = append(worlds, w), append(stored, f)
+		}
+		holds := func(i int, n int) bool {
+			found := 0
+			for _, line := range stored[i].records("example.test.") {
+				if strings.HasPrefix(line, "app.example.test.") {
+					found++
+				}
+			}
+			return found == n
+		}
+		time.Sleep(time.Hour)
+		for i := range stored {
+			if !holds(i, 2) {
+				t.Fatalf("zone %d is not published after an hour", i)
+			}
+		}
+		before, _, _ := api.seen(3)
+		time.Sleep(idle)
+		after, mine, _ := api.seen(3)
+		worlds[3].down("192.0.2.2")
+		time.Sleep(5 * time.Second)
+		_, change, refused := api.seen(3)
+		if !holds(3, 1) {
+			t.Error("the endpoint that died is still published after 5 s")
+		}
+		t.Logf("%d requests in %v at rest, %d for a change", after-before, idle, change-mine)
+		looks := 10 * int(idle/x.Kind.ReadEvery)
+		if refused > 0 || after-before > looks*11/10+1 || change-mine > x.PerChange {
+			t.Errorf("%d requests at rest, want about %d; %d for a change, want at most %d; %d refused", after-before, looks, change-mine, x.PerChange, refused)
 		}
 	})
 }

@@ -28,8 +28,6 @@ type restOptions struct {
 	auth    func(*http.Request) // adds credentials
 	tokens  *accessTokens       // set by newOAuthREST; nil: the API needs none
 	secrets []string            // removed from all texts, because an API may repeat them
-	account string              // credentials; requests to the same server with the same ones are counted together; empty: counted alone
-	limits  requestKinds        // limits of the API; nil: unknown
 	media   string              // media type of requests and answers; empty: JSON, and the type of answers is not checked
 	timeout time.Duration       // of one request; 0: 15 seconds
 	explain func(*restAnswer) *Reason
@@ -60,6 +58,7 @@ type restClient struct {
 	http    *http.Client
 	server  string // host of base, for reasons
 	account *account
+	limits  requestKinds // nil: unknown
 }
 
 // maxAnswer limits an answer, in bytes. A zone of 100,000 records fits.
@@ -83,17 +82,23 @@ func newREST(o restOptions) (*restClient, error) {
 		t.MaxResponseHeaderBytes = 64 << 10
 		o.client = t
 	}
-	return &restClient{o: o, server: u.Host, account: accountOf(u.Host, o.account), http: &http.Client{
+	return &restClient{o: o, server: u.Host, account: &account{}, http: &http.Client{
 		Transport:     o.client,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
 
+// setLimits sets the limits of the API, before the first request; nil: they are unknown. The requests of all clients
+// with the same server and credentials are counted together. With empty credentials this client is counted alone.
+func (r *restClient) setLimits(credentials string, limits requestKinds) {
+	r.account, r.limits = accountOf(r.server, credentials), limits
+}
+
 func (r *restClient) kinds(req *http.Request) []requestKind {
-	if r.o.limits == nil {
+	if r.limits == nil {
 		return []requestKind{{name: "requests"}}
 	}
-	return r.o.limits(req)
+	return r.limits(req)
 }
 
 // checkLimit returns an error if n such requests cannot be sent now.
@@ -261,7 +266,7 @@ func (r *restClient) unreachable(err error, doubt bool) *Reason {
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		text = u.Err.Error() // without the URL
 	}
-	if errors.Is(err, context.DeadlineExceeded) || timeout(err) {
+	if ne, ok := errors.AsType[net.Error](err); errors.Is(err, context.DeadlineExceeded) || ok && ne.Timeout() {
 		text = fmt.Sprintf("no complete answer within %v", r.o.timeout)
 	}
 	out := &Reason{

@@ -209,7 +209,8 @@ func TestRESTPauseStays(t *testing.T) {
 
 func TestRESTPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, f := restTo(t, func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{}`)) }, func(o *restOptions) { o.limits = limitedTo(requestLimit{2, time.Second}) })
+		r, f := restTo(t, func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{}`)) })
+		r.setLimits("", limitedTo(requestLimit{2, time.Second}))
 		start := time.Now()
 		for range 8 {
 			if err := r.get(t.Context(), "/x", nil, nil); err != nil {
@@ -250,19 +251,4 @@ func TestRESTOptions(t *testing.T) {
 	if err := r.get(t.Context(), "/x", url.Values{"a": {"b c"}}, nil); err != nil {
 		t.Error(err)
 	}
-}
-
-// The text of an error of an API can be anything.
-func FuzzExplain(f *testing.F) {
-	f.Add(422, []byte(`{"error": "RRset a. IN CNAME: Conflicts with pre-existing RRset"}`))
-	f.Add(400, []byte(`[{}, {"non_field_errors": ["RRset with conflicting type present: database (TXT)."]}]`))
-	f.Add(404, []byte(`{"success": false, "errors": [{"code": 81044, "message": "Record does not exist."}]}`))
-	f.Fuzz(func(t *testing.T, status int, body []byte) {
-		a := &restAnswer{status: status, body: body}
-		for _, explain := range []func(*restAnswer) *Reason{explainPowerDNS, explainDeSEC, explainCloudflare} {
-			if r := explain(a); r != nil && r.Text == "" {
-				t.Errorf("%q is explained by nothing", body)
-			}
-		}
-	})
 }

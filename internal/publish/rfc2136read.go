@@ -69,6 +69,9 @@ func (b *RFC2136) readAll(ctx context.Context, zone rota.Name, keys []rota.Key) 
 	return out, err
 }
 
+// maxFailedNames is how many names of one Read may fail before the whole zone counts as failing.
+const maxFailedNames = 40
+
 // readEach sends one query for each key.
 func (b *RFC2136) readEach(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
 	whole := ctx
@@ -96,7 +99,7 @@ func (b *RFC2136) readEach(ctx context.Context, zone rota.Name, keys []rota.Key)
 				answer, conn, err := b.ask(ctx, servers, query(keys[i].Name, keys[i].Type))
 				if err == nil {
 					found[i].sets, found[i].blocked, err = conn.read(answer, zone, keys[i])
-					if err != nil && ReasonOf(err).single() && keys[i] != FenceKey(zone) && failed.Add(1) <= searchLimit {
+					if err != nil && ReasonOf(err).single() && keys[i] != FenceKey(zone) && failed.Add(1) <= maxFailedNames {
 						alone := *ReasonOf(err) // perhaps only this name fails; checked below
 						alone.Zone, alone.Name = "", keys[i].Name
 						found[i].blocked, err = &alone, nil
@@ -320,7 +323,7 @@ func (b *RFC2136) removeWildcardAnswers(ctx context.Context, zone rota.Name, hav
 func (b *RFC2136) exists(ctx context.Context, zone rota.Name, k rota.Key) (bool, error) {
 	m := new(dns.Msg)
 	m.SetUpdate(zone.String())
-	m.RRsetUsed([]dns.RR{&dns.ANY{Hdr: header(k, 0)}})
+	m.RRsetUsed([]dns.RR{&dns.ANY{Hdr: classHeader(k, dns.ClassINET)}})
 	answer, conn, err := b.ask(ctx, b.writes, m)
 	if err != nil {
 		return false, err

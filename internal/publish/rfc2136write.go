@@ -11,14 +11,10 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-func header(k rota.Key, ttl uint32) dns.RR_Header {
-	return dns.RR_Header{Name: k.Name.String(), Rrtype: uint16(k.Type), Class: dns.ClassINET, Ttl: ttl}
-}
-
 // records converts an RRset into records of the DNS library.
 func records(s rota.RRset) ([]dns.RR, error) {
 	out := make([]dns.RR, 0, len(s.Data))
-	h := header(s.Key(), s.TTL)
+	h := dns.RR_Header{Name: s.Name.String(), Rrtype: uint16(s.Type), Class: dns.ClassINET, Ttl: s.TTL}
 	for _, d := range s.Data {
 		switch s.Type {
 		case rota.TypeA, rota.TypeAAAA:

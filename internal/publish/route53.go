@@ -196,7 +196,7 @@ type hostedZone struct {
 
 // capabilities list the types that Route 53 has; there are more limits than one on a transaction, see pack.
 func (d *route53Driver) capabilities() Capabilities {
-	return Capabilities{Fence: FenceServer, Atomic: true, Routes: d.o.Routing, Types: []rota.Type{
+	return Capabilities{Fence: FenceServer, Atomic: true, Routes: d.o.Routing, RouteLimits: &route53RouteLimits, Types: []rota.Type{
 		rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypePTR, rota.TypeMX, rota.TypeSRV, rota.TypeNS, typeCAA, typeHTTPS, typeSVCB,
 	}}
 }

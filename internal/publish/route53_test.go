@@ -583,3 +583,21 @@ func FuzzOctets(f *testing.F) {
 		}
 	})
 }
+
+func TestRoute53Requests(t *testing.T) {
+	requestsOfAnAccount(t, accountTarget{
+		Kind: route53Kind, PerChange: 5,
+		Start: func(t testing.TB) (fakeAPI, func(http.RoundTripper) (Backend, error)) {
+			f := newFakeRoute53(t).(*fakeRoute53)
+			f.key, f.whole = "AKIATEN", true
+			return f, func(c http.RoundTripper) (Backend, error) {
+				return NewRoute53(Route53Options{AccessKey: hide(f.key), SecretKey: hide(f.secret()), Watch: true, client: c})
+			}
+		},
+		Limits: perAccount(apiLimit{5, time.Second}),
+	})
+}
+
+func TestRoute53Acceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: route53Kind, start: onAPI(newFakeRoute53)})
+}

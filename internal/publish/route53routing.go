@@ -16,15 +16,17 @@ import (
 )
 
 const (
-	route53Variants = 100     // geolocation or weighted sets of one name and type
 	route53IDLength = 128     // of a set identifier
 	route53IDPrefix = "rota:" // of the set identifiers of rota; other sets with a routing policy lock their name
-
-	// route53RoutedRecords limits the addresses in all areas of an RRset, so that one batch can delete and create those of both families.
-	route53RoutedRecords = 200
-	// route53RoutedSRVChars does so for SRV records. A batch has the old ones, the new ones and those that wait.
-	route53RoutedSRVChars = route53Chars / 3
 )
+
+var route53RouteLimits = RouteLimits{
+	HasArea:  func(a rota.Area) bool { return route53Location(a) != nil },
+	Variants: 100, // geolocation or weighted sets of one name and type
+	Records:  200, // so that one batch can delete and create the addresses of both families
+	// A batch has the old SRV records, the new ones and those that wait.
+	SRVRecords: func(longest int) int { return route53Chars / 3 / max(longest, route53Chars/route53Sets) },
+}
 
 // Routes reports whether rota writes geolocation and weighted records.
 func (o *Route53Options) Routes() bool { return o.Routing }
@@ -180,7 +182,7 @@ func route53Changes(action types.ChangeAction, k rota.Key, sets, others []route5
 
 // addVariants gives the RRsets of a Read their variants. It does so without Routing, too, so that they become plain again.
 func (d *route53Driver) addVariants(sets []rota.RRset, listed []providerRecord) {
-	_, tagged := partition(listed, func(e providerRecord) bool { return e.Tag != "" })
+	tagged := slices.DeleteFunc(slices.Clone(listed), func(e providerRecord) bool { return e.Tag == "" })
 	records := route53ByKey(tagged)
 	for i, set := range sets {
 		if records[set.Key()] == nil {

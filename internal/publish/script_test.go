@@ -17,12 +17,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // answers is a script with a fixed reply for each action.
-func answers(t testing.TB, say func(q scriptRequest) (Output, error)) Backend {
+func answers(t testing.TB, say func(q scriptRequest) (process.Output, error)) Backend {
 	t.Helper()
-	b, err := NewExec(ExecOptions{Name: "p", Command: []string{"/bin/script", "arg"}, Run: func(_ context.Context, c Command) (Output, error) {
+	b, err := NewExec(ExecOptions{Name: "p", Command: []string{"/bin/script", "arg"}, Run: func(_ context.Context, c process.Command) (process.Output, error) {
 		var q scriptRequest
 		if err := json.Unmarshal(c.Stdin, &q); err != nil {
 			t.Errorf("request %s: %v", c.Stdin, err)
@@ -35,8 +36,8 @@ func answers(t testing.TB, say func(q scriptRequest) (Output, error)) Backend {
 	return b
 }
 
-func says(stdout string, code int) (Output, error) {
-	return Output{Started: true, Code: code, Stdout: []byte(stdout), Stderr: []byte("first line\nlast line\n")}, nil
+func says(stdout string, code int) (process.Output, error) {
+	return process.Output{Started: true, Code: code, Stdout: []byte(stdout), Stderr: []byte("first line\nlast line\n")}, nil
 }
 
 // documented returns the JSON of docs/reference/protocols.md that has a field.
@@ -64,8 +65,8 @@ func documented(t *testing.T, field string) (out []map[string]any) {
 
 // The exact requests to a script. docs/reference/protocols.md has the same ones.
 func TestExecProtocol(t *testing.T) {
-	var seen []Command
-	b, err := NewExec(ExecOptions{Name: "script", Command: []string{"/bin/script", "arg"}, Timeout: 5 * time.Second, Run: func(_ context.Context, c Command) (Output, error) {
+	var seen []process.Command
+	b, err := NewExec(ExecOptions{Name: "script", Command: []string{"/bin/script", "arg"}, Timeout: 5 * time.Second, Run: func(_ context.Context, c process.Command) (process.Output, error) {
 		seen = append(seen, c)
 		for _, e := range c.Env {
 			switch e {
@@ -182,17 +183,17 @@ func TestExecFails(t *testing.T) {
 		if strings.HasPrefix(c.name, "write") {
 			about = scriptWrite
 		}
-		b := answers(t, func(q scriptRequest) (Output, error) {
+		b := answers(t, func(q scriptRequest) (process.Output, error) {
 			switch {
 			case q.Action != about && q.Action == scriptRead:
 				return says(nothing, 0)
 			case q.Action != about:
 				t.Errorf("%s: a %s follows", c.name, q.Action)
 			case c.err != nil:
-				return Output{Started: errors.Is(c.err, context.DeadlineExceeded), Code: -1}, c.err
+				return process.Output{Started: errors.Is(c.err, context.DeadlineExceeded), Code: -1}, c.err
 			}
 			out, err := says(c.read+c.write, c.code)
-			out.Cut = c.cut
+			out.Truncated = c.cut
 			return out, err
 		})
 		_, err := b.Write(t.Context(), firstBatch(www))
@@ -210,7 +211,7 @@ func TestExecFails(t *testing.T) {
 		}
 	}
 	for _, zones := range []string{"{}", `{"zones": ["a..b"]}`} {
-		b := answers(t, func(scriptRequest) (Output, error) { return says(zones, 0) })
+		b := answers(t, func(scriptRequest) (process.Output, error) { return says(zones, 0) })
 		if _, err := b.Zone(t.Context(), "www.example.test."); ReasonOf(err).Code != CodeMalformed {
 			t.Errorf("zones %s: %v", zones, err)
 		}
@@ -237,7 +238,7 @@ func FuzzScriptReply(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		b := answers(t, func(scriptRequest) (Output, error) { return says(text, 0) })
+		b := answers(t, func(scriptRequest) (process.Output, error) { return says(text, 0) })
 		b.Zone(t.Context(), "www.example.test.")
 		have, err := b.Read(t.Context(), "example.test.", []rota.Key{{Name: "www.example.test.", Type: rota.TypeTXT}})
 		for _, s := range have.Sets {
@@ -379,5 +380,23 @@ func TestWebhookDoubt(t *testing.T) {
 	defer mu.Unlock()
 	if len(ids) != 2 || ids[0] != ids[1] || ids[0] == "" {
 		t.Errorf("ids %q", ids)
+	}
+}
+
+func TestScriptAcceptance(t *testing.T) {
+	t.Parallel()
+	for name, target := range map[string]acceptanceTarget{
+		"webhook":     {kind: webhookKind, start: onStore(webhookStoreInProcess)},
+		"exec":        {kind: execKind, real: true, start: onStore(execStore)},
+		"exec simple": {kind: execKind, real: true, start: onStore(simpleStore)},
+	} {
+		t.Run(name, func(t *testing.T) { accept(t, target) })
+	}
+}
+
+func TestScriptConformance(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(*testing.T) *store{"exec": execStore, "exec simple": simpleStore, "webhook": webhookStore} {
+		t.Run(name, func(t *testing.T) { localConformance(t, open) })
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // CheckZoneFile returns an error if rota can never write to a zone file, for example because it is signed. It returns
@@ -13,7 +14,7 @@ func CheckZoneFile(path string) error {
 	if r := checkFileName(path); r != nil {
 		return r
 	}
-	if text, err := readBounded(path); err == nil {
+	if text, err := files.ReadRegular(path, maxZoneFile); err == nil {
 		if r := checkZoneEntries(splitZone(string(text))); r != nil {
 			return r
 		}

@@ -52,7 +52,7 @@ func TestUnconfirmed(t *testing.T) {
 				v.Safety.OnAllDown = rota.OnAllDownKeep
 			}
 			w := newTestState(t, v).up(addresses("1 2 3 9")...).down(addresses(c.down)...)
-			d := desire{state: w.state, wants: slices.Collect(w.state.Wants(testPublisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
+			d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
 			for _, a := range addresses(c.unconfirmed) {
 				d.unconfirmed[name] = append(d.unconfirmed[name], netip.MustParseAddr(a))
 			}

@@ -14,12 +14,12 @@ import (
 // no area has it any more. route then makes the variants fit what they have allowed.
 
 // withVariants returns the wants of one service with a variant for each area, or else for each weight. wants are those of the default place.
-func withVariants(st *rota.State, wants []rota.Want) []rota.Want {
+func withVariants(st *rota.State, wants []rota.Want, limits *RouteLimits) []rota.Want {
 	v := st.Service(wants[0].Service)
 	if v == nil {
 		return wants
 	}
-	places := wantsByArea(st, v)
+	places := wantsByArea(st, v, limits)
 	var out []rota.Want
 	sets := index{}
 	for _, w := range wants {
@@ -27,9 +27,9 @@ func withVariants(st *rota.State, wants []rota.Want) []rota.Want {
 		switch {
 		case len(w.Set.Data) == 0 || sameForAll || st.Hosts().Claim(w.Set.Key()) != nil:
 		case len(places) > 1:
-			w = withAreas(w, places)
+			w = withAreas(w, places, limits)
 		case !w.Derived && !w.Unproven:
-			w.Set = withWeights(w.Set, v.Policy, st.RecordsFor(v.Name, rota.DefaultPlace).Of(w.Set.Type).RRs)
+			w.Set = withWeights(w.Set, v.Policy, st.RecordsFor(v.Name, rota.DefaultPlace).Of(w.Set.Type).RRs, limits)
 		}
 		if w.Set.Type == rota.TypeHTTPS && len(w.Set.Data) > 0 {
 			w.Set = httpsFor(v, w.Set, out, sets)
@@ -46,7 +46,7 @@ func withVariants(st *rota.State, wants []rota.Want) []rota.Want {
 
 // wantsByArea returns what the clients of each area get, with AreaDefault; nil for a service without place. A name has CNAMEs or addresses for all
 // areas, so those that would get the other kind get the default answer.
-func wantsByArea(st *rota.State, v *rota.Service) map[rota.Area][]rota.Want {
+func wantsByArea(st *rota.State, v *rota.Service, limits *RouteLimits) map[rota.Area][]rota.Want {
 	if v.Policy.Place == "" {
 		return nil
 	}
@@ -61,7 +61,7 @@ func wantsByArea(st *rota.State, v *rota.Service) map[rota.Area][]rota.Want {
 	out := map[rota.Area][]rota.Want{rota.AreaDefault: standard}
 	for _, site := range sites.Sites() {
 		for _, a := range site.Areas {
-			if p, _ := sites.OfArea(a); route53Location(a) != nil && len(out) < route53Variants {
+			if p, _ := sites.OfArea(a); limits.HasArea(a) && len(out) < limits.Variants {
 				out[a] = places[p]
 			}
 		}
@@ -95,7 +95,7 @@ func unprovenSets(st *rota.State, n rota.Name, p rota.Place) []rota.RRset {
 }
 
 // withAreas gives a want a variant for each area.
-func withAreas(w rota.Want, areas map[rota.Area][]rota.Want) rota.Want {
+func withAreas(w rota.Want, areas map[rota.Area][]rota.Want, limits *RouteLimits) rota.Want {
 	var variants []rota.Variant
 	records := 0
 	for a, wants := range areas {
@@ -106,10 +106,10 @@ func withAreas(w rota.Want, areas map[rota.Area][]rota.Want) rota.Want {
 		variants, records = append(variants, rota.Variant{Area: a, Data: data}), records+len(data)
 	}
 	w.Set = w.Set.WithVariants(variants)
-	limit := route53RoutedRecords
+	limit := limits.Records
 	if w.Set.Type == rota.TypeSRV {
 		longest := slices.MaxFunc(w.Set.Data, func(a, b string) int { return len(a) - len(b) })
-		limit = route53RoutedSRVChars / max(len(longest), route53Chars/route53Sets)
+		limit = limits.SRVRecords(len(longest))
 	}
 	if records <= limit {
 		return w
@@ -138,8 +138,8 @@ func srvRank(data string) int {
 }
 
 // withWeights gives an RRset a variant for each record, if a client is to get one of them by weight.
-func withWeights(set rota.RRset, policy rota.Policy, rrs []rota.RR) rota.RRset {
-	if len(rrs) > route53Variants {
+func withWeights(set rota.RRset, policy rota.Policy, rrs []rota.RR, limits *RouteLimits) rota.RRset {
+	if len(rrs) > limits.Variants {
 		_, rrs = partition(rrs, func(rr rota.RR) bool { return slices.Contains(set.Data, rr.String()) })
 	}
 	unit, most := uint64(100), uint64(0) // weights count in hundredths
@@ -207,10 +207,11 @@ func (d desire) fitAreas(c rota.Change, wanted []string) rota.RRset {
 		data, old := allowed(data), allowed(dataFor(c.Old, a))
 		return firstWithData(exceptWaiting(data, old, func(x string) bool { return held(x) || unconfirmed[x] }), old, data, c.New.Data)
 	})
+	limits := d.caps.RouteLimits
 	for _, v := range c.Old.Variants { // an edit has removed the area together with its addresses
 		v.Data, v.TTL = allowed(v.Data), 0
 		gone := v.Area != "" && !slices.ContainsFunc(next.Variants, func(o rota.Variant) bool { return o.Area == v.Area })
-		if gone && slices.ContainsFunc(v.Data, held) && route53Location(v.Area) != nil && len(next.Variants) < route53Variants {
+		if gone && slices.ContainsFunc(v.Data, held) && limits.HasArea(v.Area) && len(next.Variants) < limits.Variants {
 			next.Variants = append(next.Variants, v)
 		}
 	}

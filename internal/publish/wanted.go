@@ -76,7 +76,7 @@ func (c Capabilities) adapt(st *rota.State, wants []rota.Want) []rota.Want {
 	if c.Routes && st.Format() >= 7 { // older nodes cannot read events with variants
 		var routed []rota.Want
 		for some := range byService(wants) {
-			routed = append(routed, withVariants(st, some)...)
+			routed = append(routed, withVariants(st, some, c.RouteLimits)...)
 		}
 		wants = routed
 	}

@@ -82,7 +82,7 @@ func NewWebhook(o WebhookOptions) (Backend, error) {
 	if len(secret) < minWebhookSecret {
 		return nil, fmt.Errorf("webhook: the secret is shorter than %d bytes; make one with openssl rand -hex 32", minWebhookSecret)
 	}
-	h := &webhook{secret: []byte(secret), signed: o.Signed}
+	h := &webhook{url: strings.TrimSuffix(o.URL, "/"), secret: []byte(secret), signed: o.Signed}
 	h.rest, err = newREST(restOptions{
 		base: o.URL, secrets: []string{secret}, timeout: o.Timeout, client: o.Client, proxy: o.Proxy, believe: h.believe, explain: h.explain,
 	})
@@ -94,6 +94,7 @@ func NewWebhook(o WebhookOptions) (Backend, error) {
 
 type webhook struct {
 	rest   *restClient
+	url    string
 	secret []byte
 	signed bool
 }
@@ -101,7 +102,7 @@ type webhook struct {
 // ask sends one request.
 func (h *webhook) ask(ctx context.Context, q scriptRequest, body []byte) (scriptReply, error) {
 	changes := q.Action == scriptWrite
-	req, err := http.NewRequest(http.MethodPost, h.rest.o.base, bytes.NewReader(body))
+	req, err := http.NewRequest(http.MethodPost, h.url, bytes.NewReader(body))
 	if err != nil {
 		return scriptReply{}, &Reason{Code: CodeInternal, Server: h.rest.server, Text: h.rest.clean(err.Error())}
 	}

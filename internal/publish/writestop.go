@@ -78,3 +78,5 @@ func (r *Reason) would(changes []rota.Change) *Reason {
 	out.Text += ": would write " + strings.Join(parts, ", ")
 	return &out
 }
+
+func (d dryRun) Notes(zone rota.Name) []string { return NotesOf(d.zoneReader, zone) }

@@ -18,12 +18,16 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 var zoneFileKind = settings.PublisherKind{
 	Type: "zonefile",
 	New:  func() settings.Publisher { return &ZoneFileOptions{Timeout: commandTimeout} },
 }
+
+// maxZoneFile limits a zone file, in bytes.
+const maxZoneFile = 64 << 20
 
 // ZoneFileOptions configure a ZoneFile.
 type ZoneFileOptions struct {
@@ -96,7 +100,7 @@ func (z *ZoneFile) load() (text []byte, parsed zoneText, err error) {
 	if r := checkFileName(z.o.Path); r != nil {
 		return nil, parsed, r
 	}
-	text, err = readBounded(z.o.Path)
+	text, err = files.ReadRegular(z.o.Path, maxZoneFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, parsed, z.missing()
@@ -184,7 +188,7 @@ func (z *ZoneFile) reload(ctx context.Context) error {
 		return nil
 	}
 	z.reloadFailed.Store(true)
-	c := Command{Argv: z.o.Reload, Timeout: z.o.Timeout}
+	c := process.Command{Argv: z.o.Reload, Timeout: z.o.Timeout}
 	out, err := z.o.Run(ctx, c)
 	if err != nil || out.Code != 0 {
 		r := failedCommand(c, out, err, true)
@@ -218,7 +222,7 @@ func (z *ZoneFile) replace(old []byte, text string) error {
 			Advice: "rota writes it when nobody else does; replace zone files in one step (mv)",
 		}
 	}
-	if now, err := readBounded(path); err != nil || !bytes.Equal(now, old) {
+	if now, err := files.ReadRegular(path, maxZoneFile); err != nil || !bytes.Equal(now, old) {
 		return ErrChanged
 	}
 	left, err := os.Stat(next)

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // firstBatch takes the zone example.test and makes the changes.
@@ -149,7 +150,7 @@ var signedZones = []struct {
 // A write would make a signed zone invalid. So nothing is written, and the reason says which file to configure.
 func TestSignedZoneFile(t *testing.T) {
 	for _, c := range signedZones {
-		z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+		z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 		old := time.Now().Add(-time.Hour)
 		if err := errors.Join(os.WriteFile(path, []byte(c.text), 0o640), os.Chtimes(path, old, old)); err != nil {
 			t.Fatal(err)
@@ -237,8 +238,7 @@ func FuzzZoneFile(f *testing.F) {
 		if err != nil {
 			return
 		}
-		r := reading("example.test.", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}, FenceKey("example.test.")}, held)
-		old := find(r.Sets, rota.Key{Name: "www.example.test.", Type: rota.TypeA})
+		old := rrsetOf(held, rota.Key{Name: "www.example.test.", Type: rota.TypeA})
 		b := firstBatch(rota.Change{Old: old, New: rota.RRset{Name: old.Name, Type: old.Type, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.9"}}})
 		next, err := z.edit(b, time.Unix(1795000000, 0))
 		if err != nil {
@@ -252,22 +252,21 @@ func FuzzZoneFile(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := reading("example.test.", []rota.Key{old.Key()}, now)
-		if s := find(got.Sets, old.Key()); !slices.Equal(s.Data, b.Changes[0].New.Data) || s.TTL != 30 {
+		if s := rrsetOf(now, old.Key()); !slices.Equal(s.Data, b.Changes[0].New.Data) || s.TTL != 30 {
 			t.Fatalf("the zone holds %v after\n%s", s, next)
 		}
 	})
 }
 
 // zoneFileAt writes a zone and returns it with a backend whose reloads are answered by reload.
-func zoneFileAt(t testing.TB, reload func() (Output, error)) (*ZoneFile, string) {
+func zoneFileAt(t testing.TB, reload func() (process.Output, error)) (*ZoneFile, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "zone")
 	old := time.Now().Add(-time.Hour)
 	if err := errors.Join(os.WriteFile(path, []byte(zoneHead), 0o640), os.Chtimes(path, old, old)); err != nil {
 		t.Fatal(err)
 	}
-	z, err := NewZoneFile(ZoneFileOptions{Path: path, Reload: []string{"/bin/reload", "zone"}, Run: func(_ context.Context, c Command) (Output, error) {
+	z, err := NewZoneFile(ZoneFileOptions{Path: path, Reload: []string{"/bin/reload", "zone"}, Run: func(_ context.Context, c process.Command) (process.Output, error) {
 		if fmt.Sprint(c.Argv) != "[/bin/reload zone]" || c.Timeout != commandTimeout {
 			t.Errorf("runs %+v", c)
 		}
@@ -284,12 +283,12 @@ func zoneFileAt(t testing.TB, reload func() (Output, error)) (*ZoneFile, string)
 func TestZoneFileReload(t *testing.T) {
 	var fails atomic.Bool
 	var calls atomic.Int32
-	reload := func() (Output, error) {
+	reload := func() (process.Output, error) {
 		calls.Add(1)
 		if fails.Load() {
-			return Output{Started: true, Code: 1, Stderr: []byte("error: could not reach the server\n")}, nil
+			return process.Output{Started: true, Code: 1, Stderr: []byte("error: could not reach the server\n")}, nil
 		}
-		return Output{Started: true}, nil
+		return process.Output{Started: true}, nil
 	}
 	z, path := zoneFileAt(t, reload)
 	w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
@@ -309,7 +308,7 @@ func TestZoneFileReload(t *testing.T) {
 	}
 	p.stop()
 	told := calls.Load()
-	again, err := NewZoneFile(ZoneFileOptions{Path: path, Reload: []string{"/bin/reload"}, Run: func(context.Context, Command) (Output, error) { return reload() }})
+	again, err := NewZoneFile(ZoneFileOptions{Path: path, Reload: []string{"/bin/reload"}, Run: func(context.Context, process.Command) (process.Output, error) { return reload() }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +323,7 @@ func TestZoneFileReload(t *testing.T) {
 
 // The file keeps its path, mode and owner. If a step fails, there is a reason, and the file stays as it was.
 func TestZoneFileOnDisk(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	real := filepath.Join(t.TempDir(), "real")
 	if err := errors.Join(os.Rename(path, real), os.Symlink(real, path)); err != nil {
 		t.Fatal(err)
@@ -393,7 +392,7 @@ func TestZoneFileOnDisk(t *testing.T) {
 // The records are compared again with the lock, and just before the file is replaced. If somebody has changed the
 // file, nothing is written.
 func TestZoneFileCompares(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	b := firstBatch(address("www.example.test.", 30, nil, []string{"192.0.2.1"}))
 	held, err := (*zoneFileDriver)(z).list(t.Context(), b.Zone, nil)
 	if err != nil || checkUnchanged(b, held) != nil {
@@ -437,7 +436,7 @@ last.example.test. IN A 192.0.2.9 ; whose TTL is that of the record before
 
 // Only the names that $GENERATE makes are not written.
 func TestZoneFileGenerated(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	if err := os.WriteFile(path, []byte(zoneHead+"$GENERATE 1-3 g$ 30 A 192.0.2.$\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -449,7 +448,7 @@ func TestZoneFileGenerated(t *testing.T) {
 
 // A file that has just changed may be incomplete: an editor would continue to write into the replaced file.
 func TestZoneFileStill(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	b := firstBatch(address("www.example.test.", 30, nil, []string{"192.0.2.1"}))
 	if err := os.Chtimes(path, time.Time{}, time.Now()); err != nil {
 		t.Fatal(err)
@@ -476,7 +475,7 @@ func TestZoneFileStill(t *testing.T) {
 
 // A user who may write to the directory of the zone file cannot block rota, or make it write to another file.
 func TestZoneFileTraps(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	elsewhere := filepath.Join(t.TempDir(), "elsewhere")
 	lock := filepath.Join(filepath.Dir(path), ".zone.rota-lock")
 	if err := os.Symlink(elsewhere, lock); err != nil {
@@ -533,7 +532,7 @@ func TestZoneFileLineEnds(t *testing.T) {
 
 // A zone of 100,000 lines is written while a writer may wait.
 func TestZoneFileLarge(t *testing.T) {
-	z, path := zoneFileAt(t, func() (Output, error) { return Output{Started: true}, nil })
+	z, path := zoneFileAt(t, func() (process.Output, error) { return process.Output{Started: true}, nil })
 	var b strings.Builder
 	b.WriteString(zoneHead)
 	for i := range 100_000 {
@@ -644,4 +643,22 @@ zone:
 	if r := reasonCode(p.Publisher); r != "" {
 		t.Errorf("a reason: %s", r)
 	}
+}
+
+func TestZoneFileAcceptance(t *testing.T) {
+	accept(t, acceptanceTarget{kind: zoneFileKind, start: onStore(writesInOneStep(zoneFileStore))})
+}
+
+func TestZoneFileConformance(t *testing.T) { localConformance(t, zoneFileStore) }
+
+// rrsetOf returns the records of a key, with their lowest TTL.
+func rrsetOf(records []providerRecord, k rota.Key) rota.RRset {
+	records = slices.DeleteFunc(slices.Clone(records), func(r providerRecord) bool { return r.Key != k })
+	s := rota.RRset{Name: k.Name, Type: k.Type, Data: sortedData(records)}
+	for i, r := range records {
+		if i == 0 || r.TTL < s.TTL {
+			s.TTL = r.TTL
+		}
+	}
+	return s
 }

@@ -57,9 +57,9 @@ const (
 // commandRunner runs the commands of one publisher as a user. Each publisher has its own limits, so that hanging commands do not delay those of others.
 func commandRunner(user string) publish.Run {
 	r := process.New(commandsAtOnce, commandGrace)
-	return func(ctx context.Context, c publish.Command) (publish.Output, error) {
-		out, err := r.Run(ctx, process.Command{Argv: c.Argv, Env: c.Env, User: user, Stdin: c.Stdin, Keep: c.Keep, Timeout: c.Timeout})
-		return publish.Output{Started: out.Started, Code: out.Code, Stdout: out.Stdout, Stderr: out.Stderr, Cut: out.Truncated, Took: out.Took}, err
+	return func(ctx context.Context, c process.Command) (process.Output, error) {
+		c.User = user
+		return r.Run(ctx, c)
 	}
 }
 
