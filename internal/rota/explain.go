@@ -248,11 +248,7 @@ func (v *Service) endpoint(a netip.Addr) *Endpoint {
 
 func (v *explainedService) explainSteps(p *FamilyPick, in []Candidate) []StepExplanation {
 	var out []StepExplanation
-	for i, row := range steps {
-		step := Step(i)
-		if step == StepKept {
-			continue
-		}
+	for step := range Steps() {
 		x := StepExplanation{Step: step, Kept: []netip.Addr{}}
 		rest := in[:0:0]
 		for _, m := range in {
@@ -264,8 +260,8 @@ func (v *explainedService) explainSteps(p *FamilyPick, in []Candidate) []StepExp
 			x.Kept = append(x.Kept, m.Address)
 		}
 		in = rest
-		if row.note != nil {
-			x.Note = row.note(v, p)
+		if note := stepNotes[step]; note != nil {
+			x.Note = note(v, p)
 		}
 		out = append(out, x)
 	}
@@ -379,7 +375,7 @@ func floor(s Safety) string {
 
 // describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
 func (v *explainedService) describeCandidate(m Candidate) string {
-	text := causes[m.Cause].sentence(v, m)
+	text := sentences[m.Cause](v, m)
 	if !m.Until.IsZero() {
 		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", while clients have it in their caches"
 	}

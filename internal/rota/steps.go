@@ -2,6 +2,7 @@ package rota
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 )
@@ -24,13 +25,12 @@ const (
 // steps defines the steps. A new step needs a constant above, a row here and its function.
 var steps = [numSteps]struct {
 	name string
-	drop func(*family)                               // sets step and cause of the candidates that it drops; nil: drops none
-	note func(*explainedService, *FamilyPick) string // what Explain says about the step; nil: nothing
+	drop func(*family) // sets step and cause of the candidates that it drops; nil: drops none
 }{
 	StepKept:     {name: "kept"},
 	StepEligible: {name: "eligible", drop: (*family).dropIneligible},
-	StepPanic:    {name: "panic", drop: (*family).dropInPanic, note: (*explainedService).panicNote},
-	StepPlace:    {name: "place", drop: (*family).dropFailedSites, note: (*explainedService).placeNote}, // see also markOtherSites
+	StepPanic:    {name: "panic", drop: (*family).dropInPanic},
+	StepPlace:    {name: "place", drop: (*family).dropFailedSites}, // see also markOtherSites
 	StepPriority: {name: "priority", drop: (*family).dropOtherPriorities},
 	StepWeight:   {name: "weight", drop: (*family).dropWeightless},
 	StepLimit:    {name: "limit", drop: (*family).dropOverLimit},
@@ -42,6 +42,14 @@ var stepNames = func() (names [numSteps]string) {
 	}
 	return names
 }()
+
+// Steps yields the steps that can drop an endpoint, in their order.
+func Steps() iter.Seq[Step] {
+	return func(yield func(Step) bool) {
+		for s := StepKept + 1; s < numSteps && yield(s); s++ {
+		}
+	}
+}
 
 func (s Step) String() string { return enumName(stepNames[:], int(s)) }
 
