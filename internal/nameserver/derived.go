@@ -25,7 +25,7 @@ func (d *derivedName) rtype() uint16 {
 
 // derive replaces the derived names of the service n, which is s or nil. It returns the names whose answers may have changed.
 func (c *zoneIndex) derive(st *rota.State, n rota.Name, s *rota.Service) (changed []rota.Name) {
-	before, next := c.derivedBy.Get(n), []rota.Name(nil)
+	before, next := c.derivedBy.Value(n), []rota.Name(nil)
 	if serves(s) && s.Records != nil && len(s.Records.SRV) > 0 {
 		n = copied(n)
 		for _, set := range s.Derived(st.RecordsFor(n, rota.DefaultPlace), st.SelectionFor(n, rota.DefaultPlace)) {
@@ -53,7 +53,7 @@ func (c *zoneIndex) derive(st *rota.State, n rota.Name, s *rota.Service) (change
 
 // putDerived adds or replaces the name of one RRset. It returns the same as derive.
 func (c *zoneIndex) putDerived(service rota.Name, set rota.RRset) (changed []rota.Name) {
-	was, d := c.derived.Get(set.Name), &derivedName{service: service}
+	was, d := c.derived.Value(set.Name), &derivedName{service: service}
 	if set.Type != rota.TypeSRV {
 		if was != nil && was.address.rrs[0].Header().Ttl == set.TTL { // a target has its address in its name
 			return nil

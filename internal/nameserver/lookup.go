@@ -58,7 +58,7 @@ func lookup(c *zoneIndex, st *rota.State, q question, rnd draw) answer {
 	if !l.enters(v) {
 		return answer{zone: v, rcode: dns.RcodeServerFailure}
 	}
-	if q.qtype == dns.TypeNXNAME && c.signed.Get(v.name) != nil {
+	if q.qtype == dns.TypeNXNAME && c.signed.Value(v.name) != nil {
 		return answer{zone: v, rcode: dns.RcodeFormatError} // RFC 9824 §3.5
 	}
 	var visited []rota.Name
@@ -110,7 +110,7 @@ func exactMatch(v *view, n rota.Name) match { return match{v, n, n, n.String()} 
 
 // enters is asked before an answer gets records of a zone. It reports whether it may: a signed zone is never answered without its keys.
 func (l *search) enters(v *view) bool {
-	z := l.signed.Get(v.name)
+	z := l.signed.Value(v.name)
 	l.out.varies = l.out.varies || z != nil && v != l.out.zone
 	return z == nil || !z.keyless
 }
@@ -120,7 +120,7 @@ func (l *search) signer(v *view) *signedZone {
 	if !l.asked.do {
 		return nil
 	}
-	z := l.signed.Get(v.name)
+	z := l.signed.Value(v.name)
 	l.out.co = l.out.co || l.asked.co && z != nil && z.compact
 	return z
 }
@@ -351,8 +351,8 @@ func (l *search) rrset(v *view, n rota.Name, t uint16, owner string) *rrset {
 	if t == dns.TypeDS && v.delegation(n) == n {
 		return l.delegationSigners(v, n)
 	}
-	if n == v.name && slices.Contains(keyTypes, t) && l.signed.Get(n) != nil {
-		return l.keySet(v, l.signed.Get(n), t)
+	if n == v.name && slices.Contains(keyTypes, t) && l.signed.Value(n) != nil {
+		return l.keySet(v, l.signed.Value(n), t)
 	}
 	if s := l.service(n); s != nil && replacedByService(s, t) {
 		set := l.serviceRecords(v, s, t, owner)

@@ -44,8 +44,8 @@ func (l liveNames) SpillFor(n rota.Name, p rota.Place) (int, rota.Records) {
 	return l.state.SpillFor(n, p)
 }
 
-func (l liveNames) claimsAt(n rota.Name) *node         { return l.claims.Get(n) }
-func (l liveNames) derivedAt(n rota.Name) *derivedName { return l.derived.Get(n) }
+func (l liveNames) claimsAt(n rota.Name) *node         { return l.claims.Value(n) }
+func (l liveNames) derivedAt(n rota.Name) *derivedName { return l.derived.Value(n) }
 func (l liveNames) serialOf(v *view) uint32            { return serial(v.minSerial, l.state.ZoneSerial(v.name)) }
 
 func (l liveNames) srvData(s *rota.Service, n rota.Name, p rota.Place) []string {

@@ -161,13 +161,13 @@ func (c *zoneIndex) followNames(before *zoneIndex, st *rota.State, changed []rot
 	}
 	l, byZone := c.reader(c.names(st)), map[*view][]rota.Name{}
 	for _, n := range changed {
-		if v := c.view(n); v != nil && c.signed.Get(v.name) != nil {
+		if v := c.view(n); v != nil && c.signed.Value(v.name) != nil {
 			byZone[v] = append(byZone[v], n)
 		}
 	}
 	var affected []rota.Name
 	for v, names := range byZone {
-		z := *c.signed.Get(v.name)
+		z := *c.signed.Value(v.name)
 		if !z.compact {
 			z.chain = z.chain.changed(names, func(n rota.Name) bool { return l.isOwner(v, n) && !v.occludes(n) })
 			c.signed = c.signed.With(v.name, &z)
@@ -188,7 +188,7 @@ func (c *zoneIndex) nsecAffected(before *zoneIndex, changed []rota.Name) (affect
 		if v == nil {
 			continue
 		}
-		was, is := before.signed.Get(v.name), c.signed.Get(v.name)
+		was, is := before.signed.Value(v.name), c.signed.Value(v.name)
 		if was == nil || is == nil || was.compact || is.compact {
 			continue
 		}

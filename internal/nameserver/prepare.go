@@ -80,7 +80,7 @@ func (s *source) prepareName(v *view, n rota.Name, service *rota.Service) {
 	if v.prepared == nil {
 		return
 	}
-	switch z := s.index.signed.Get(v.name); {
+	switch z := s.index.signed.Value(v.name); {
 	case z == nil:
 		s.put(s.prepare(v, n, service, nil))
 	case z.keyless:
@@ -107,7 +107,7 @@ func (s *source) prepareSerial(v *view) {
 	}
 	now := serial(v.minSerial, s.state.ZoneSerial(v.name))
 	s.prepared.serials.set(int(v.prepared.index), now)
-	if z := s.index.signed.Get(v.name); z != nil {
+	if z := s.index.signed.Value(v.name); z != nil {
 		s.prepareSigner(v, z, now)
 	}
 }
@@ -186,14 +186,14 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service, g *signing
 		p.below = belowNothing
 	}
 	types := map[uint16]bool{}
-	for _, d := range []*node{d, s.index.claims.Get(n)} {
+	for _, d := range []*node{d, s.index.claims.Value(n)} {
 		if d != nil {
 			for i := range d.sets {
 				types[d.sets[i].rrs[0].Header().Rrtype] = true
 			}
 		}
 	}
-	if d := s.index.derived.Get(n); d != nil {
+	if d := s.index.derived.Value(n); d != nil {
 		types[d.rtype()] = true
 	}
 	if len(types) > maxFixed {

@@ -287,7 +287,7 @@ func TestOldSignaturesGo(t *testing.T) {
 			askSecure(t, s, n, dns.TypeA)
 		}
 	}
-	kept := s.source.Load().index.signed.Get("example.org.").kept
+	kept := s.source.Load().index.signed.Value("example.org.").kept
 	if n := len(slices.Concat(slices.Collect(maps.Values(kept.byName))...)); n > 20 {
 		t.Errorf("%d signatures are kept", n)
 	}

@@ -135,7 +135,7 @@ func checkSignatures(c *zoneIndex, m *dns.Msg) error {
 				v = c.viewFor(n, dns.TypeDS)
 			}
 			var keys []rota.PublicKey
-			if z := c.signed.Get(v.name); z != nil && v.moved(n) == "" && (v.delegation(n) == "" || t == dns.TypeDS || t == dns.TypeNSEC) && (section != 1 || t != dns.TypeNS) {
+			if z := c.signed.Value(v.name); z != nil && v.moved(n) == "" && (v.delegation(n) == "" || t == dns.TypeDS || t == dns.TypeNSEC) && (section != 1 || t != dns.TypeNS) {
 				keys = z.of.Signing()
 			}
 			var set []dns.RR
@@ -232,7 +232,7 @@ func checkProofs(c *zoneIndex, m *dns.Msg) error {
 		}
 	}
 	v := c.viewFor(n, t)
-	if v == nil || c.signed.Get(v.name) == nil {
+	if v == nil || c.signed.Value(v.name) == nil {
 		return nil
 	}
 	has := func(t uint16) bool {

@@ -84,14 +84,14 @@ func (s *Server) signZones(c *zoneIndex, data nameData, all rota.SignedZones) {
 	var chained []*view
 	for i, z := range all {
 		if v := c.views[z.Name]; v != nil && z.Signing() != nil {
-			c.signed.Put(z.Name, &signedZone{zoneSigner: s.signerOf(&all[i], before.Get(z.Name))})
+			c.signed.Put(z.Name, &signedZone{zoneSigner: s.signerOf(&all[i], before.Value(z.Name))})
 			if !z.Policy.Compact {
 				chained = append(chained, v)
 			}
 		}
 	}
 	for v, names := range c.sortedOwners(data, chained) {
-		c.signed.Get(v.name).chain = newChain(slices.DeleteFunc(names, func(n sortedName) bool { return v.occludes(n.name) }))
+		c.signed.Value(v.name).chain = newChain(slices.DeleteFunc(names, func(n sortedName) bool { return v.occludes(n.name) }))
 	}
 }
 
@@ -104,7 +104,7 @@ func (s *Server) renewSigners(c *zoneIndex, all rota.SignedZones) (signed rota.M
 			continue
 		}
 		count++
-		was := c.signed.Get(of.Name)
+		was := c.signed.Value(of.Name)
 		switch z := s.signerOf(&all[i], was); {
 		case was == nil, z.keyless != was.keyless, z.compact != was.compact:
 			return signed, nil, false

@@ -299,7 +299,7 @@ func TestWithheldZones(t *testing.T) {
 		"zone of the file": func(p *primary) { p.st.Store(new(rota.State)) },
 		"unresolved apex":  func(p *primary) { p.configure(byHostName(primaryZone)) },
 		"own clock": func(p *primary) { // from the last moment at which a copy expires before its signatures
-			time.Sleep(time.Until(p.source.Load().index.signed.Get(primaryZone).days.Expires().Add(-7 * 24 * time.Hour)))
+			time.Sleep(time.Until(p.source.Load().index.signed.Value(primaryZone).days.Expires().Add(-7 * 24 * time.Hour)))
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -38,7 +38,7 @@ func (s *source) committed() *source {
 
 // version returns a zone of a source, or why it must not be transferred.
 func (s *source) version(zone rota.Name) (zoneVersion, *refusal) {
-	v, signed := s.index.views[zone], s.index.signed.Get(zone)
+	v, signed := s.index.views[zone], s.index.signed.Value(zone)
 	inState, _ := s.state.Revision().Zones().Zone(zone)
 	var why string
 	switch apex := s.state.Service(zone); {

@@ -100,13 +100,13 @@ func (c *zoneIndex) changeName(n rota.Name, by int) []rota.Name {
 		return nil
 	}
 	affected := []rota.Name{n}
-	differs := v.nodes[n] == nil && c.above.Get(n) == 0
+	differs := v.nodes[n] == nil && c.above.Value(n) == 0
 	for n != v.name {
 		n = n.Parent()
 		if differs {
 			affected = append(affected, n)
 		}
-		before := c.above.Get(n)
+		before := c.above.Value(n)
 		if before+by == 0 {
 			c.above = c.above.Without(n)
 		} else {
@@ -196,7 +196,7 @@ func claimed(s rota.RRset) rrset {
 
 // StaticPointerStays reports whether a static PTR record is used instead of the one of a registered host.
 func (s *Server) StaticPointerStays(pointer rota.Name) bool {
-	return s.source.Load().index.hidden.Get(pointer) != nil
+	return s.source.Load().index.hidden.Value(pointer) != nil
 }
 
 // followServicesAndHosts changes a copy of an index without updates. Its results are those of update.
@@ -204,7 +204,7 @@ func (c *zoneIndex) followServicesAndHosts(prev, next *rota.State) (changed, sel
 	c.clients = c.clients.withSitesOf(next)
 	defined := prev.Catalog() != next.Catalog()
 	for n := range rota.ChangedServices(prev, next) {
-		if defined || c.derivedBy.Get(n) != nil {
+		if defined || c.derivedBy.Value(n) != nil {
 			changed = append(changed, c.derive(next, n, next.Service(n))...)
 		}
 		switch was, is := prev.Catalog().Publishes(n, rota.Embedded), next.Catalog().Publishes(n, rota.Embedded); {
@@ -227,7 +227,7 @@ func (c *zoneIndex) followServicesAndHosts(prev, next *rota.State) (changed, sel
 		}
 	}
 	for n := range claims {
-		was := c.claims.Get(n) != nil
+		was := c.claims.Value(n) != nil
 		c.claims, c.hidden = c.claims.Without(n), c.hidden.Without(n)
 		is := false
 		if of := claimsOf(next.Hosts().Claims(), n); len(of) > 0 {
@@ -304,7 +304,7 @@ func (c *zoneIndex) view(n rota.Name) *view {
 func (c *zoneIndex) warn(log *slog.Logger, st *rota.State, before *source, names []rota.Name) {
 	c.updated.warn(log, before)
 	for _, n := range names {
-		if x := c.hidden.Get(n); x != nil && (before == nil || before.index.hidden.Get(n) == nil) {
+		if x := c.hidden.Value(n); x != nil && (before == nil || before.index.hidden.Value(n) == nil) {
 			log.Warn("a static PTR record is used instead of the one of a registered host, because it does not point to a host; remove it from the records of the zone if the host should have it", "pointer", n.Short(), "host", strings.Join(x.Hosts, " "))
 		}
 		v := c.view(n)
@@ -336,7 +336,7 @@ func (c *zoneIndex) warn(log *slog.Logger, st *rota.State, before *source, names
 
 // replacesStatic reports whether a service answers instead of static records with this name and type.
 func (c *zoneIndex) replacesStatic(st *rota.State, n rota.Name, t uint16) bool {
-	s, d := st.Service(n), c.derived.Get(n)
+	s, d := st.Service(n), c.derived.Value(n)
 	return serves(s) && replacedByService(s, t) || d != nil && (t == d.rtype() || t == dns.TypeCNAME)
 }
 
@@ -347,7 +347,7 @@ func replacedByService(s *rota.Service, t uint16) bool {
 
 // exists reports whether the zone has the name or a name below it. service is the one with this name, or nil.
 func (c *zoneIndex) exists(v *view, n rota.Name, service *rota.Service) bool {
-	return serves(service) || v.nodes[n] != nil || c.above.Get(n) > 0 || c.claims.Get(n) != nil || c.derived.Get(n) != nil
+	return serves(service) || v.nodes[n] != nil || c.above.Value(n) > 0 || c.claims.Value(n) != nil || c.derived.Value(n) != nil
 }
 
 // moved returns the highest name above n that has a DNAME record, or no name. The root's does not count: its target is below the root, so it would never end.

@@ -108,7 +108,7 @@ func serviceTypes(v *view, s *rota.Service, answers []rota.Records) (types []uin
 
 // delegationSigners returns the DS records of a delegation, or nil. If this server signs both zones, they follow the keys of the child.
 func (c *zoneIndex) delegationSigners(v *view, cut rota.Name) *rrset {
-	if child := c.signed.Get(cut); child != nil && c.signed.Get(v.name) != nil {
+	if child := c.signed.Value(cut); child != nil && c.signed.Value(v.name) != nil {
 		return c.keySet(v, child, dns.TypeDS)
 	}
 	return v.nodes[cut].set(dns.TypeDS)
@@ -141,7 +141,7 @@ type zoneSet struct {
 
 // zoneSets is rrsets before signing.
 func (s *source) zoneSets(v *view, n rota.Name) (sets []zoneSet) {
-	l, z := s.index.reader(fixedNames{liveNames{s.index, s.state}}), s.index.signed.Get(v.name)
+	l, z := s.index.reader(fixedNames{liveNames{s.index, s.state}}), s.index.signed.Value(v.name)
 	cut := v.delegation(n)
 	add := func(set *rrset, authoritative bool) {
 		if set == nil {

@@ -169,7 +169,7 @@ type AddedList struct {
 func (c *Catalog) Added() AddedList { return c.added }
 
 // Len returns how many names there are.
-func (l AddedList) Len() int { return l.list.n }
+func (l AddedList) Len() int { return l.list.Len() }
 
 // Named returns what was added to a name, or nil.
 func (l AddedList) Named(n Name) *Added {

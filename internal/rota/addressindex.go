@@ -17,8 +17,14 @@ type addressIndex[T any] struct {
 // searchesWithoutMap is also more than most services have endpoints.
 const searchesWithoutMap = 32
 
-func indexCandidates(p *FamilyPick) addressIndex[Candidate] {
-	return addressIndex[Candidate]{list: p.Candidates, address: func(m *Candidate) netip.Addr { return m.Address }}
+// NewIndex returns an index of a list. address returns that of an element.
+func NewIndex[T any](list []T, address func(*T) netip.Addr) addressIndex[T] {
+	return addressIndex[T]{list: list, address: address}
+}
+
+// index returns an index of the candidates by address.
+func (p *FamilyPick) index() addressIndex[Candidate] {
+	return NewIndex(p.Candidates, func(m *Candidate) netip.Addr { return m.Address })
 }
 
 // position returns where the element with an address is, or -1.
@@ -66,5 +72,5 @@ type indexedService struct {
 }
 
 func (v *Service) indexed() *indexedService {
-	return &indexedService{v, addressIndex[Endpoint]{list: v.Endpoints, address: func(e *Endpoint) netip.Addr { return e.Address }}}
+	return &indexedService{v, NewIndex(v.Endpoints, func(e *Endpoint) netip.Addr { return e.Address })}
 }

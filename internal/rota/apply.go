@@ -29,7 +29,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	next.members.dropExpired(t.now)
 	next.publishing.dropExpired(t.now)
 	next.overrides.forgetEnded(t.before.spec.Maintenance, t.now)
-	for id := range next.overrides.weaker.all() { // when the strictest has expired, the next one counts at once, not only after the next tick
+	for id := range next.overrides.weaker.All() { // when the strictest has expired, the next one counts at once, not only after the next tick
 		if !next.overridesLast() && next.overrides.expire(id, t.now) {
 			t.mustDecide(id.Service)
 		}
@@ -46,10 +46,10 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	next.load.follow(t.before, next.Catalog(), t.respecified)
 	if t.now.Before(s.at) {
 		// The clock went back: whatever waits for a time that is now far away is decided again, and so are overrides.
-		for n := range next.waiting.all() {
+		for n := range next.waiting.All() {
 			t.mustDecide(n)
 		}
-		for id := range next.overrides.strictest.all() {
+		for id := range next.overrides.strictest.All() {
 			t.mustDecide(id.Service)
 		}
 	}
@@ -58,7 +58,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	}
 	if next.spec != s.spec || next.overrides.strictest != s.overrides.strictest || next.health.freeze != s.health.freeze {
 		changedKeys(s.overrides.strictest, next.overrides.strictest, func(id EndpointID) { t.respecify(id.Service) })
-		for id := range next.overrides.strictest.all() { // some may have expired
+		for id := range next.overrides.strictest.All() { // some may have expired
 			t.respecify(id.Service)
 		}
 		t.updateLazyTargets(t.respecified)
@@ -233,7 +233,7 @@ func (t *transaction) useConfiguration(s configuration) error {
 		return nil
 	}
 	t.state.specIndex = t.state.index
-	if before.selections.len() == 0 && s.added.Len() > 0 { // the state was stored without answers
+	if before.selections.Len() == 0 && s.added.Len() > 0 { // the state was stored without answers
 		t.decideAll()
 	}
 	for n := range t.respecified {
@@ -252,12 +252,12 @@ func (t *transaction) useConfiguration(s configuration) error {
 
 // decideDue decides the services again whose answer may depend on the time.
 func (t *transaction) decideDue() {
-	for n, at := range t.state.waiting.all() {
+	for n, at := range t.state.waiting.All() {
 		if !at.After(t.now) {
 			t.mustDecide(n)
 		}
 	}
-	for id := range t.state.overrides.strictest.all() {
+	for id := range t.state.overrides.strictest.All() {
 		t.mustDecide(id.Service)
 	}
 }
@@ -295,15 +295,15 @@ func (t *transaction) useSpec(e *edit) {
 	}
 	t.setHosts(c.hosts)
 	for _, id := range e.gone {
-		health.verdicts, health.frozenVerdicts, t.state.lazy = health.verdicts.without(id), health.frozenVerdicts.without(id), t.state.lazy.without(id)
+		health.verdicts, health.frozenVerdicts, t.state.lazy = health.verdicts.Without(id), health.frozenVerdicts.Without(id), t.state.lazy.Without(id)
 	}
 	for _, n := range e.changed {
-		if _, decided := t.state.selections.get(n); !decided || serviceNamed(c.services, n) != nil {
+		if _, decided := t.state.selections.Get(n); !decided || serviceNamed(c.services, n) != nil {
 			continue
 		}
-		t.state.selections = t.state.selections.without(n)
-		t.state.waiting = t.state.waiting.without(n)
-		health.trials = health.trials.without(n)
+		t.state.selections = t.state.selections.Without(n)
+		t.state.waiting = t.state.waiting.Without(n)
+		health.trials = health.trials.Without(n)
 		t.advanceOf(t.before.service(n))
 	}
 }
@@ -312,11 +312,11 @@ func (t *transaction) applyVerdicts(verdicts []Verdict) {
 	var decided []pentry[TargetID, *Verdict]
 	for i := range verdicts {
 		if i > 0 && verdicts[i].Target <= verdicts[i-1].Target { // one may depend on an earlier one
-			t.state.health.verdicts, decided = t.state.health.verdicts.withAll(decided), nil
+			t.state.health.verdicts, decided = t.state.health.verdicts.WithAll(decided), nil
 		}
 		decided = t.applyVerdict(verdicts[i], decided)
 	}
-	t.state.health.verdicts = t.state.health.verdicts.withAll(decided)
+	t.state.health.verdicts = t.state.health.verdicts.WithAll(decided)
 }
 
 // applyVerdict adds a verdict to those that the event has decided.
@@ -326,13 +326,13 @@ func (t *transaction) applyVerdict(v Verdict, decided []pentry[TargetID, *Verdic
 	if target == nil {
 		return decided // its service was removed from the configuration
 	}
-	last, ok := health.verdicts.get(v.Target)
+	last, ok := health.verdicts.Get(v.Target)
 	v.Awaited = ok && v.Status != Up && (last.Awaited || v.Status == Unknown && (last.Status == Down || last.Status == Draining))
 	if ok && v.Status == Unknown {
 		v.Weight = last.Weight
 	}
 	decided = append(decided, pentry[TargetID, *Verdict]{target.id, t.verdictPacker.pack(&v)}) // the id shares the memory of the target's
-	if v.Status == Up && health.trials.len() > 0 && health.freeze == nil {                     // trials do not end during a freeze
+	if v.Status == Up && health.trials.Len() > 0 && health.freeze == nil {                     // trials do not end during a freeze
 		health.endTrials(target)
 	}
 	for _, n := range target.services() {
@@ -346,7 +346,7 @@ func (t *transaction) applyTick() {
 		return
 	}
 	if !t.state.IsLocal() {
-		for id := range t.state.overrides.strictest.all() {
+		for id := range t.state.overrides.strictest.All() {
 			if t.state.overrides.expire(id, t.now) {
 				t.mustDecide(id.Service)
 			}
@@ -354,7 +354,7 @@ func (t *transaction) applyTick() {
 		t.expireLeases()
 		t.state.updates.expire(t)
 	}
-	for n, at := range t.state.waiting.all() {
+	for n, at := range t.state.waiting.All() {
 		if !at.After(t.now) {
 			t.mustDecide(n)
 		}

@@ -110,7 +110,7 @@ func observe(s, present *State) error {
 	if err := t.useServices(config, found, present.Catalog().discoveredNames()); err != nil {
 		return err
 	}
-	for n, keys := range saved.health.trials.all() {
+	for n, keys := range saved.health.trials.All() {
 		if !t.respecified[n] { // useServices also ends trials that a freeze has kept
 			s.health.setTrials(n, keys)
 		}
@@ -118,9 +118,9 @@ func observe(s, present *State) error {
 	if h := &s.health; present.health.freeze != nil { // only `rota thaw` ends it
 		h.frozenVerdicts = h.verdictsInForce()
 		h.freeze = present.health.freeze
-		for id, v := range present.health.frozenVerdicts.all() {
+		for id, v := range present.health.frozenVerdicts.All() {
 			if s.Catalog().usedTarget(id) != nil {
-				h.frozenVerdicts = h.frozenVerdicts.with(id, v)
+				h.frozenVerdicts = h.frozenVerdicts.With(id, v)
 			}
 		}
 	}
@@ -155,7 +155,7 @@ func joinSelections(s, present *State, saved []Selection) {
 	edited := new(*s) // as if the restore were an edit, so that both selections of a service have the same endpoints and places
 	edited.selections = present.selections
 	t := &transaction{state: edited, before: present.Catalog(), now: s.at, byPerson: true}
-	for n := range present.selections.all() {
+	for n := range present.selections.All() {
 		t.mustDecide(n)
 	}
 	t.decideServices()
@@ -167,36 +167,13 @@ func joinSelections(s, present *State, saved []Selection) {
 		if other != nil && (!wasSaved || present.Selection(p.name).FailedOverTo() != 0) { // only `rota failback` lets clients return
 			from = other
 		}
-		sel := *from.toStore().fromStored()
-		sel.At, sel.Index, sel.byAddress = s.at, s.index, nil
-		if other != nil {
-			if sel.keepWithdrawn(other); sel.sameAnswer(other) {
-				sel.At, sel.Index = other.At, other.Index
-			}
+		sel := from.Restored(s.at, s.index, other)
+		if s.waiting = s.waiting.Without(p.name); !sel.Next.IsZero() {
+			s.waiting = s.waiting.With(p.name, sel.Next)
 		}
-		if s.waiting = s.waiting.without(p.name); !sel.Next.IsZero() {
-			s.waiting = s.waiting.with(p.name, sel.Next)
-		}
-		joined = append(joined, pentry[Name, packedSelection]{p.name, t.selectionPacker.pack(&sel, p.addresses)})
+		joined = append(joined, pentry[Name, packedSelection]{p.name, t.selectionPacker.pack(sel, p.addresses)})
 	}
 	s.selections = pmapOf(joined)
-}
-
-// keepWithdrawn takes over what publishers have to remove: the addresses of a family without endpoints, and the last CNAME.
-func (s *Selection) keepWithdrawn(other *Selection) {
-	for _, t := range addressTypes {
-		if p := s.Family(t); p.hasNoAnswerYet() && other.Family(t).Mode == ModeWithdrawn {
-			*p = *other.Family(t)
-		}
-	}
-	if !s.Fallback() && len(s.servingAliases()) == 0 {
-		s.LastFallback = cmp.Or(other.LastFallback, s.LastFallback)
-	}
-	for i := range s.Places {
-		place := s.Places[i].selection()
-		place.keepWithdrawn(other.ofPlace(Place(i)))
-		s.Places[i] = place.asPlace()
-	}
 }
 
 // joinRecordsLeft lets a restored state remember all records that are left in other DNS: by the backup, by the state of t, and by their difference.

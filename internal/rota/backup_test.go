@@ -200,14 +200,14 @@ func TestAnswersAfterARestore(t *testing.T) {
 		since           int // format
 		want            string
 	}{
-		"a drain":                 {events{drain}, nil, 7, "[192.0.2.2] absent"},
-		"an expired drain":        {events{drain}, events{{Kind: rota.EventTick, At: now.Add(time.Hour)}}, 7, "[192.0.2.1] absent"},
-		"a drained host has left": {events{source(main, standby), file(nil), drain}, events{source(standby), file(nil)}, 7, "[192.0.2.2] absent"},
-		"a host has left":         {events{source(main, standby), file(nil)}, events{source(standby), file(nil)}, 7, "[192.0.2.2] absent"},
-		"a saved failover":        {failover, nil, 8, "[192.0.2.2] absent"},
-		"a later failover":        {nil, failover, 7, "[192.0.2.2] absent"},
-		"a later family":          {nil, events{file(services(main, standby, v6)), is(v6, rota.Up)}, 7, "[192.0.2.1] withdrawn"},
-		"a later service":         {events{file(nil)}, nil, 7, "1 left"},
+		"a drain":                 {backup: events{drain}, present: nil, since: 7, want: "[192.0.2.2] absent"},
+		"an expired drain":        {backup: events{drain}, present: events{{Kind: rota.EventTick, At: now.Add(time.Hour)}}, since: 7, want: "[192.0.2.1] absent"},
+		"a drained host has left": {backup: events{source(main, standby), file(nil), drain}, present: events{source(standby), file(nil)}, since: 7, want: "[192.0.2.2] absent"},
+		"a host has left":         {backup: events{source(main, standby), file(nil)}, present: events{source(standby), file(nil)}, since: 7, want: "[192.0.2.2] absent"},
+		"a saved failover":        {backup: failover, present: nil, since: 8, want: "[192.0.2.2] absent"},
+		"a later failover":        {backup: nil, present: failover, since: 7, want: "[192.0.2.2] absent"},
+		"a later family":          {backup: nil, present: events{file(services(main, standby, v6)), is(v6, rota.Up)}, since: 7, want: "[192.0.2.1] withdrawn"},
+		"a later service":         {backup: events{file(nil)}, present: nil, since: 7, want: "1 left"},
 	} {
 		for format := x.since; format <= rota.NewestFormat; format++ {
 			s := withEvents(t, emptyMachine(t, now, format), file(services(main, standby)), is(main, rota.Up), is(standby, rota.Up))

@@ -45,7 +45,7 @@ func (t *transaction) restoreParts(e Event) error {
 	}
 	t.restoreZones(e.SharedZones)
 	t.state.lacksMarks = e.LacksMarks && t.state.Revision().KnowsMarks()
-	overrides.strictest, overrides.weaker = pmap[EndpointID, *Override]{}, pmap[EndpointID, []*Override]{}
+	overrides.strictest, overrides.weaker = Map[EndpointID, *Override]{}, Map[EndpointID, []*Override]{}
 	if err := t.restoreHosts(e.Registrations); err != nil {
 		return err
 	}

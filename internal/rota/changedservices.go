@@ -19,6 +19,20 @@ func ChangedServices(prev, next *State) iter.Seq[Name] {
 	return slices.Values(slices.Compact(changed))
 }
 
+// ChangedSelections returns the services whose selection differs between two states, sorted.
+func ChangedSelections(prev, next *State) (changed []Name) {
+	changedKeys(prev.selections, next.selections, func(n Name) { changed = append(changed, n) })
+	slices.Sort(changed)
+	return changed
+}
+
+// ChangedVerdicts returns the targets whose verdict may differ between two states, sorted.
+func ChangedVerdicts(prev, next *State) (changed []TargetID) {
+	changedKeys(prev.health.verdicts, next.health.verdicts, func(id TargetID) { changed = append(changed, id) })
+	slices.Sort(changed)
+	return changed
+}
+
 // eachDifferent calls visit for the services that only one of two configurations has, or that they define otherwise.
 func (c *Catalog) eachDifferent(o *Catalog, visit func(Name)) {
 	eachDifference(c.services, o.services, func(a, b *packedService) {
@@ -39,7 +53,7 @@ func AffectedServices(prev, next *State) []Name {
 	changedKeys(prev.selections, next.selections, add)
 	if prev.health.trials != next.health.trials {
 		for _, x := range [][2]*State{{prev, next}, {next, prev}} {
-			for n, keys := range x[0].health.trials.all() {
+			for n, keys := range x[0].health.trials.All() {
 				if !slices.Equal(keys, x[1].health.Trials(n)) {
 					add(n)
 				}

@@ -6,54 +6,6 @@ import (
 	"time"
 )
 
-// endpointState is what is known of an endpoint when the selection begins.
-type endpointState struct {
-	endpoint     *Endpoint // without its address
-	address      netip.Addr
-	family       Type
-	priority     uint16 // for a place, its rank
-	order        int    // for a place, as in SiteMap.Order
-	health       Status
-	since        time.Time // of the verdict that decides the health
-	unreachable  bool      // as in Verdict
-	recovered    bool      // a check is up, and the health is unknown only because other checks have no result
-	weight       uint8     // percent that the endpoint asks for; 0: all
-	loadShare    uint8     // percent that its load leaves it; 0: all
-	trial        bool      // a check on trial is down, which does not count
-	override     *Override // nil if there is none now
-	servesAsLast bool      // a person drains it, but if it is up and no other endpoint is, it serves
-
-	unreachableFrom []string // as in Verdict, of all required checks
-}
-
-// setLost makes the endpoint down and unreachable from now on.
-func (s *endpointState) setLost() { s.health, s.unreachable, s.since = Down, true, time.Time{} }
-
-// fillHealth sets the health of m from its checks, and if they have no result, from old, its last known state.
-func (s *endpointState) fillHealth(m, old *Candidate) {
-	m.Health = s.health
-	switch {
-	case old == nil:
-	case m.Health != Unknown:
-	case !s.recovered:
-		m.Health = old.Health
-	case old.Health != Unknown && !old.New: // an endpoint that was never up stays new
-		m.Health = Up
-	}
-	m.New = (m.Health == Down || m.Health == Draining) && (old == nil || old.Health == Unknown || old.New)
-}
-
-// decision is when and under which rules a service is decided.
-type decision struct {
-	now      time.Time // during a freeze, its beginning
-	index    uint64
-	format   int  // of the events, because all nodes must choose the same
-	frozen   bool // health does not change
-	local    bool // as in State.IsLocal
-	released bool // a person lets publishers write what they hold back
-	failback bool // a person lets the service return to its best priority
-}
-
 // choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses.
 func choose(v *Service, endpoints []endpointState, prev *Selection, d decision) *Selection {
 	next := &Selection{Service: v.Name, At: d.now, Index: d.index}
@@ -186,7 +138,7 @@ type family struct {
 // newFamily returns a family of a service, without endpoints yet.
 func newFamily(v *Service, prev *FamilyPick, d decision) *family {
 	f := &family{
-		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: indexCandidates(prev),
+		decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: prev.index(),
 		candidates: make([]Candidate, 0, len(prev.Candidates)), endpoints: make([]*endpointState, 0, len(prev.Candidates)),
 		shared: v.Shared, removalDelay: v.RemovalDelay,
 	}

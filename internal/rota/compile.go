@@ -56,6 +56,28 @@ func (c *Catalog) Publishes(n Name, publisher string) bool {
 	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
 }
 
+// RequiredOfEndpoint returns the targets of the required checks of one endpoint, which has this position and address
+// in its service.
+func (c *Catalog) RequiredOfEndpoint(n Name, position int, a netip.Addr) []TargetID {
+	return serviceNamed(c.services, n).askedOf(position, a)
+}
+
+// InternName returns the catalog's own copy of the name of a service, so that equal names share their memory.
+func (c *Catalog) InternName(n Name) Name {
+	if p := serviceNamed(c.services, n); p != nil {
+		return p.name
+	}
+	return n
+}
+
+// InternTarget is InternName for the id of a target.
+func (c *Catalog) InternTarget(id TargetID) TargetID {
+	if t := c.usedTarget(id); t != nil {
+		return t.id
+	}
+	return id
+}
+
 // asked returns for each endpoint of a service the targets of its required checks.
 func (c *Catalog) asked(n Name) [][]TargetID { return serviceNamed(c.services, n).asked() }
 
@@ -104,7 +126,7 @@ func (c *Catalog) pack(s Spec, known ServiceList) (configuration, error) {
 	}
 	out, b := configuration{spec: s, added: c.added}, servicePacker{}
 	packed := make([]replacement[packedService], len(services))
-	before := listCursor[packedService]{blocks: c.configured.blocks}
+	before := c.configured.Cursor()
 	for i := range services {
 		v := &services[i]
 		was := before.item()
@@ -403,7 +425,7 @@ func (b *compiler) index() *edit {
 	}
 	if len(c.found)+c.added.Len() == 0 && !slices.ContainsFunc(c.hosts, func(h *registered) bool { return h.service != "" }) {
 		c.services = c.configured // these are the same
-	} else if before.services.n == 0 { // most are configured ones, whose memory can be shared
+	} else if before.services.Len() == 0 { // most are configured ones, whose memory can be shared
 		c.services = c.configured.with(slices.DeleteFunc(services, func(r replacement[packedService]) bool {
 			p := serviceNamed(c.configured, r.item.name)
 			return p != nil && *p == r.item

@@ -16,7 +16,7 @@ func (b *Ballot) Confirmed() func(TargetID) bool {
 		if err != nil || c.CountVotes(c.Votes, Up)+c.Agreeing(c.Votes, Down) < need {
 			return false
 		}
-		_, behind := c.decide(verdictOn(b.verdicts, id), c.Votes, c.Voices, b.format, b.now)
+		_, behind := c.decide(b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
 		return !behind
 	}
 }

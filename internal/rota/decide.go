@@ -25,16 +25,10 @@ func (t *transaction) decideServices() {
 		}
 		endpoints, decides := t.endpointsToDecide(v, service, prev)
 		if !decides {
-			t.state.waiting = t.state.waiting.without(n)
+			t.state.waiting = t.state.waiting.Without(n)
 			continue
 		}
-		var next *Selection
-		if d := t.decision(n); needsPlaces(v, prev) {
-			before := t.before.sitesOf(&cmp.Or(was, service).kind.like)
-			next = unite(v, endpoints, prev, d, newPlaceChooser(t.state, v, endpoints, d).chooseAll(prev, before))
-		} else {
-			next = choose(v, endpoints, prev, d)
-		}
+		next := t.input(v, endpoints).Select(prev, t.before.sitesOf(&cmp.Or(was, service).kind.like))
 		next.At = t.now
 		lasts := was != nil && t.keepsRecords(&was.kind.like, v)
 		// Shares move all day, and would hide when and why the addresses last changed.
@@ -48,13 +42,13 @@ func (t *transaction) decideServices() {
 			t.advanceOf(v)
 		}
 		if next.Next.IsZero() {
-			t.state.waiting = t.state.waiting.without(n)
+			t.state.waiting = t.state.waiting.Without(n)
 		} else {
 			waiting = append(waiting, pentry[Name, time.Time]{service.name, next.Next})
 		}
 		selected = append(selected, pentry[Name, packedSelection]{service.name, t.selectionPacker.pack(next, service.addresses)})
 	}
-	t.state.selections, t.state.waiting = t.state.selections.withAll(selected), t.state.waiting.withAll(waiting)
+	t.state.selections, t.state.waiting = t.state.selections.WithAll(selected), t.state.waiting.WithAll(waiting)
 }
 
 // keepsRecords reports whether clients get the same records from the same selection as before the event.
@@ -63,12 +57,17 @@ func (t *transaction) keepsRecords(was, v *Service) bool {
 	return was.TTL == v.TTL && !derived && t.before.sitesOf(was) == t.state.Catalog().sitesOf(v)
 }
 
-func (t *transaction) decision(n Name) decision {
-	d := decision{now: t.now, index: t.state.index, format: t.state.Format(), local: t.state.IsLocal(), failback: t.failingBack[n], released: t.releasing[n]}
-	if t.state.health.freeze != nil {
-		d.now, d.frozen = t.state.health.freeze.At, true
+// input returns what the answer of a service is selected from now.
+func (t *transaction) input(v *Service, endpoints []endpointState) Input {
+	s := t.state
+	d := decision{
+		now: t.now, index: s.index, format: s.Format(), local: s.IsLocal(),
+		failback: t.failingBack[v.Name], released: t.releasing[v.Name],
 	}
-	return d
+	if s.health.freeze != nil {
+		d.now, d.frozen = s.health.freeze.At, true
+	}
+	return Input{decision: d, Service: v, Endpoints: endpoints, Sites: s.Catalog().sitesOf(v), Resolved: s.resolved}
 }
 
 // endpointsToDecide returns the endpoints to choose from, and false if the service keeps its selection.
@@ -83,13 +82,13 @@ func (t *transaction) endpointsToDecide(v *Service, p *packedService, prev *Sele
 func (t *transaction) endpointStates(p *packedService, health *Health) []endpointState {
 	v := &p.kind.like
 	out := make([]endpointState, len(v.Endpoints))
-	balance := t.state.load.balances.value(p.name)
+	balance := t.state.load.balances.Value(p.name)
 	for i, a := range p.endpoints() {
 		out[i] = endpointState{endpoint: &v.Endpoints[i], address: a, family: addressType(a), priority: v.Endpoints[i].Priority}
 		if x, _ := balance.share(a); x.percent() < 100 {
 			out[i].loadShare = x.percent()
 		}
-		if t.state.overrides.strictest.len() == 0 {
+		if t.state.overrides.strictest.Len() == 0 {
 			continue
 		}
 		if o := t.state.Override(EndpointID{p.name, a}); t.state.IsActive(o, t.state.at) {
@@ -100,7 +99,7 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []endpoin
 	if v.Disabled { // the last known health stays
 		return out
 	}
-	trial, _ := health.trials.get(p.name)
+	trial, _ := health.trials.Get(p.name)
 	var asked []askedTarget
 	for i := range out {
 		asked = asked[:0]

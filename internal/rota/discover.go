@@ -129,7 +129,7 @@ func (c *Catalog) forAllNames(overrides []Override) []Override {
 
 // share gives a new name of a service the overrides of the service.
 func (s *overrideSet) share(v *Service) {
-	if v.SameAs == "" || s.strictest.len() == 0 {
+	if v.SameAs == "" || s.strictest.Len() == 0 {
 		return
 	}
 	for i := range v.Endpoints {

@@ -38,7 +38,8 @@ func UnknownDelegation(why string) []ZoneServer {
 	return []ZoneServer{{Name: "the delegated servers", Silent: why}}
 }
 
-func (p ParentView) asked() bool    { return p.Complete || p.Unknown != "" }
+func (p ParentView) asked() bool { return p.Complete || p.Unknown != "" }
+
 func (p ParentView) noParent() bool { return p.Complete && len(p.Servers) == 0 }
 
 // sawAll reports whether there is a parent, and all its servers have answered.

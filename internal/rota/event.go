@@ -1,8 +1,6 @@
 package rota
 
-import (
-	"time"
-)
+import "time"
 
 // EventKind is the type of an event.
 type EventKind string

@@ -75,13 +75,8 @@ type Dropped struct {
 type explainedService struct {
 	*indexedService
 	selection *Selection
-	catalog   *Catalog
-	health    *Health
-	overrides *overrideSet
-	resolved  ResolvedNames
-	format    int
+	state     *State
 	place     *Place // of selection; nil: it is for all clients
-	load      explainedLoad
 }
 
 // explained returns a service for explanations, or nil if there is none.
@@ -90,37 +85,37 @@ func (s *State) explained(n Name) *explainedService {
 	if v == nil {
 		return nil
 	}
-	return &explainedService{v.indexed(), s.Selection(n), s.Catalog(), &s.health, &s.overrides, s.resolved, s.Format(), nil, explainLoad(s, n)}
+	return &explainedService{indexedService: v.indexed(), selection: s.Selection(n), state: s}
 }
 
 // Explain explains the answer for type A or AAAA of a service, or of a name of registered hosts. It returns false if there is neither.
 func (s *State) Explain(n Name, t Type) (Explanation, bool) {
 	v := s.explained(n)
 	if v == nil || v.selection == nil || t != TypeA && t != TypeAAAA {
-		c := s.hosts.Claim(Key{n, t})
+		c := s.Hosts().Claim(Key{n, t})
 		if c == nil {
 			return Explanation{}, false
 		}
 		return Explanation{
-			Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: ModeNormal, Changed: c.At, Index: s.index, Epoch: s.lead.Term, Summary: c.why(),
+			Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: ModeNormal, Changed: c.At, Index: s.Index(), Epoch: s.Lead().Term, Summary: c.why(),
 		}, true
 	}
 	var unpublishable []Candidate
 	if t == TypeAAAA { // only IPv6 addresses have zone ids
 		unpublishable = v.selection.Unpublishable
 	}
-	return v.explain(t, unpublishable, s.lead.Term), true
+	return v.explain(t, unpublishable), true
 }
 
 // explain explains one family. others are endpoints that its selection does not have.
-func (v *explainedService) explain(t Type, others []Candidate, epoch uint64) Explanation {
+func (v *explainedService) explain(t Type, others []Candidate) Explanation {
 	n, p := v.Name, v.selection.answered(t)
 	if v.publishesElsewhere() {
 		p = limitedPick(n, p)
 	}
 	x := Explanation{
-		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: v.selection.At, Index: v.selection.Index, Epoch: epoch,
-		Answer: p.servingTexts(), Summary: v.fullSummary(p), Frozen: v.health.freeze, Disabled: v.selection.DisabledSince,
+		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: v.selection.At, Index: v.selection.Index, Epoch: v.state.Lead().Term,
+		Answer: p.servingTexts(), Summary: v.fullSummary(p), Frozen: v.state.Frozen(), Disabled: v.selection.DisabledSince,
 	}
 	members := slices.Concat(p.Candidates, others)
 	for _, m := range members {
@@ -134,7 +129,7 @@ func (v *explainedService) explain(t Type, others []Candidate, epoch uint64) Exp
 func (s *State) Summary(n Name, t Type) (string, bool) {
 	v := s.explained(n)
 	if v == nil || v.selection == nil || t != TypeA && t != TypeAAAA {
-		c := s.hosts.Claim(Key{n, t})
+		c := s.Hosts().Claim(Key{n, t})
 		if c == nil {
 			return "", false
 		}
@@ -162,7 +157,7 @@ func (s *State) Why(e EndpointID) string {
 func (v *explainedService) explainCandidate(m Candidate) EndpointExplanation {
 	x := EndpointExplanation{
 		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: v.fullReason(m), Weight: m.Weight, Share: m.Share,
-		Override: v.overrides.strictest.value(EndpointID{v.Name, m.Address}),
+		Override: v.state.Override(EndpointID{v.Name, m.Address}),
 	}
 	x.Brief = v.briefReason(m, x.Why)
 	if e := v.endpoints.find(m.Address); e != nil {
@@ -170,7 +165,7 @@ func (v *explainedService) explainCandidate(m Candidate) EndpointExplanation {
 		for _, u := range e.Checks {
 			t := e.Target(u)
 			x.Checks = append(x.Checks, CheckExplanation{
-				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: verdictOn(v.health.verdicts, t.ID), Trial: !u.Observe && v.health.OnTrial(v.Name, u.Check),
+				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
 			})
 		}
 	}
@@ -184,8 +179,8 @@ func (v *explainedService) fullSummary(p *FamilyPick) string {
 	if sel := v.selection; sel != nil && !sel.DisabledSince.IsZero() {
 		text = fmt.Sprintf("disabled since %s: neither verdicts nor time change the answer; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
 	}
-	if v.health.freeze != nil {
-		return v.health.freeze.String() + "; " + text
+	if v.state.Frozen() != nil {
+		return v.state.Frozen().String() + "; " + text
 	}
 	return text
 }
@@ -195,11 +190,11 @@ func (v *explainedService) describeTrials() string {
 	var names []string
 	for _, e := range v.Endpoints {
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(names, u.Check.Name) && v.health.OnTrial(v.Name, u.Check) {
+			if !u.Observe && !slices.Contains(names, u.Check.Name) && v.state.Health().OnTrial(v.Name, u.Check) {
 				names = append(names, u.Check.Name)
 			}
 		}
-		if len(v.health.Trials(v.Name)) == len(names) {
+		if len(v.state.Health().Trials(v.Name)) == len(names) {
 			break
 		}
 	}
@@ -213,7 +208,7 @@ func (v *explainedService) describeTrials() string {
 func (v *explainedService) fullReason(m Candidate) string {
 	switch e := v.endpoints.find(m.Address); {
 	case e == nil:
-	case v.health.freeze != nil:
+	case v.state.Frozen() != nil:
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count during the freeze")
 	case v.Disabled:
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count while the service is disabled")
@@ -223,12 +218,11 @@ func (v *explainedService) fullReason(m Candidate) string {
 
 // ignoredHealth describes the health of an endpoint now, if it differs from the one that counts.
 func (v *explainedService) ignoredHealth(e *Endpoint, m Candidate, format string) string {
-	worst := v.health.worstOf(v.catalog, v.Name, e)
-	status, reason := e.Conditions.overrule(worst.status)
-	if reason == "" && (worst.target == "" || worst.trial) || status == Unknown || status == m.Health {
+	now, onTrial, ok := v.state.DecidingVerdict(v.Name, e)
+	if !ok || onTrial || now.Status == Unknown || now.Status == m.Health {
 		return ""
 	}
-	return fmt.Sprintf(format, status)
+	return fmt.Sprintf(format, now.Status)
 }
 
 // asks says what is asked of which address, for people.
@@ -294,7 +288,7 @@ func (v *explainedService) summary(p *FamilyPick) string {
 	if p.ServesReplaced() {
 		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up, or `rota force up` says so"
 	}
-	if up+down > 0 && v.selection.basis(v.Service, p, v.format) == BasisNeverUp {
+	if up+down > 0 && v.selection.basis(v.Service, p, v.state.Format()) == BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
 	}
 	if lost := v.lostFamily(p); lost != "" && p.Mode == ModeFallback {
@@ -304,7 +298,7 @@ func (v *explainedService) summary(p *FamilyPick) string {
 	}
 	switch p.Mode {
 	case ModeAbsent:
-		if names := v.resolved.Unresolved(v.Service); len(names) > 0 {
+		if names := v.state.Resolved().Unresolved(v.Service); len(names) > 0 {
 			return "no endpoint of this family can be published; no address is known yet of " + shortNames(names)
 		}
 		return "no endpoint of this family can be published"
@@ -322,7 +316,7 @@ func (v *explainedService) summary(p *FamilyPick) string {
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
 			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
 		}
-		if up == 0 && v.format >= 7 {
+		if up == 0 && v.state.Format() >= 7 {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}
 		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + v.panicAdvice(p)
@@ -389,7 +383,7 @@ func (v *explainedService) describeCandidate(m Candidate) string {
 	if !m.Back.IsZero() {
 		whys = append(whys, fmt.Sprintf("slow start until %s", m.Back.Add(v.Policy.SlowStart/10*9).UTC().Format(time.TimeOnly+"Z")))
 	}
-	if x, _ := v.load.share(m.Address); x.percent() < 100 {
+	if x, _ := v.state.Balance(v.Name).share(m.Address); x.percent() < 100 {
 		whys = append(whys, "set at a load of "+v.gauge().show(x.Load))
 	}
 	return fmt.Sprintf("%s; %d %% of its weight counts (%s)", text, m.Share, strings.Join(whys, ", "))
@@ -411,7 +405,7 @@ func (v *explainedService) describeVotes(m Candidate) (full, brief string) {
 		if verdict.Status != m.Health || m.Health == Unknown {
 			continue
 		}
-		c := v.catalog.Count(verdict.Target, verdict.Votes)
+		c := v.state.Catalog().Count(verdict.Target, verdict.Votes)
 		agree, all := c.Agreeing(c.Votes, verdict.Status), c.Voices
 		if reasons := agreeing(verdict); reasons != "" {
 			brief = ": " + reasons
@@ -455,15 +449,12 @@ func (v *explainedService) requiredVerdicts(a netip.Addr) iter.Seq2[*Check, Verd
 		if i < 0 {
 			return
 		}
-		var ids []TargetID
-		if p := serviceNamed(v.catalog.services, v.Name); p != nil {
-			ids = p.askedOf(i, a)
-		}
+		ids := v.state.Catalog().RequiredOfEndpoint(v.Name, i, a)
 		for _, u := range v.Endpoints[i].Checks {
 			if u.Observe {
 				continue
 			}
-			if !yield(u.Check, v.health.verdictInForce(ids[0])) {
+			if !yield(u.Check, v.state.Health().verdictInForce(ids[0])) {
 				return
 			}
 			ids = ids[1:]
@@ -496,7 +487,7 @@ func agreeing(v Verdict) string {
 // describeTrial names the check that says down and is on trial.
 func (v *explainedService) describeTrial(m Candidate) string {
 	for check, verdict := range v.requiredVerdicts(m.Address) {
-		if verdict.Status == Down && v.health.OnTrial(v.Name, check) {
+		if verdict.Status == Down && v.state.Health().OnTrial(v.Name, check) {
 			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", check.Name)
 		}
 	}
@@ -525,7 +516,7 @@ func (v *explainedService) describeChanges(p, q *FamilyPick) []string {
 	fell := func(old, m *Candidate) bool { // it failed and stays because of a panic
 		return q.Mode.Panic() && !p.Mode.Panic() && m.effectiveHealth() == Down && old.effectiveHealth() != Down
 	}
-	before, after := indexCandidates(p), indexCandidates(q)
+	before, after := p.index(), q.index()
 	for _, m := range q.Candidates {
 		old := before.find(m.Address)
 		if old == nil {
@@ -545,7 +536,7 @@ func (v *explainedService) describeChanges(p, q *FamilyPick) []string {
 
 // whyAbsent says why an address is no endpoint of a service any more.
 func (v *explainedService) whyAbsent() string {
-	if source := v.catalog.SourceOf(v.Name); source != "" {
+	if source := v.state.Catalog().SourceOf(v.Name); source != "" {
 		return "no longer named by " + source
 	}
 	if len(v.ByName) > 0 {

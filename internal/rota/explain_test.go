@@ -70,7 +70,7 @@ func TestSteps(t *testing.T) {
 }
 
 func explainedAlone(v *Service) *explainedService {
-	return &explainedService{indexedService: v.indexed(), catalog: noSpec, health: &Health{}, overrides: &overrideSet{}, format: 1}
+	return &explainedService{indexedService: v.indexed(), state: &State{}}
 }
 
 // Every cause and every mode has a sentence.

@@ -17,7 +17,7 @@ func followFailovers(t *transaction) {
 		return
 	}
 	drains := map[Name][]*Override{}
-	for id := range t.state.overrides.strictest.all() {
+	for id := range t.state.overrides.strictest.All() {
 		if !t.respecified[id.Service] {
 			continue
 		}

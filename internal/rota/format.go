@@ -142,7 +142,7 @@ func (t *transaction) applyLead(next *Lead) error {
 	}
 	switch {
 	case was < 7 && s.Format() >= 7: // no service is decided again, so an upgrade changes no answer
-		s.lacksMarks = s.Catalog().configured.n+len(s.Catalog().spec.Registers) > 0
+		s.lacksMarks = s.Catalog().configured.Len()+len(s.Catalog().spec.Registers) > 0
 	case was >= 7 && s.Format() < 7:
 		if err := t.forgetFormat7(); err != nil {
 			return err
@@ -150,7 +150,7 @@ func (t *transaction) applyLead(next *Lead) error {
 	}
 	advanceUnreplicated(t)
 	if s.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
-		s.overrides.weaker = pmap[EndpointID, []*Override]{}
+		s.overrides.weaker = Map[EndpointID, []*Override]{}
 		s.members.forgetFormat2()
 	}
 	if s.Format() < 3 && len(s.Catalog().found) > 0 { // older nodes know no sources

@@ -1,11 +1,9 @@
 package rota
 
 import (
-	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
-	"time"
 )
 
 // needsFormat7 reports whether a service has settings that nodes before format 7 do not know.
@@ -68,22 +66,19 @@ func (x *SpecEdit) needsFormat7() bool {
 // forgetFormat7 removes from the state what older nodes do not know, and decides the services again by their rules.
 func (t *transaction) forgetFormat7() error {
 	t.state.lacksMarks, t.state.updates = false, Updates{}
-	for _, verdicts := range []*pmap[TargetID, *Verdict]{&t.state.health.verdicts, &t.state.health.frozenVerdicts} {
-		for id, v := range verdicts.all() {
+	for _, verdicts := range []*Map[TargetID, *Verdict]{&t.state.health.verdicts, &t.state.health.frozenVerdicts} {
+		for id, v := range verdicts.All() {
 			if v.needsFormat7() {
 				plain := *v
 				plain.Unreachable, plain.UnreachableFrom = false, nil
-				*verdicts = verdicts.with(id, &plain)
+				*verdicts = verdicts.With(id, &plain)
 			}
 		}
 	}
-	for n, packed := range t.state.selections.all() {
-		sel := packed.unpack(n)
-		sel.V4.forgetFormat7()
-		sel.V6.forgetFormat7()
-		t.state.selections = t.state.selections.with(n, t.selectionPacker.pack(sel, packed.addresses))
+	for n, packed := range t.state.selections.All() {
+		t.state.selections = t.state.selections.With(n, t.selectionPacker.WithoutFormat7(n, packed))
 	}
-	for id := range t.state.overrides.strictest.all() {
+	for id := range t.state.overrides.strictest.All() {
 		var plain []*Override
 		for _, o := range t.state.OverridesOf(id) {
 			o.Match = ""
@@ -141,59 +136,6 @@ func (v *Service) forgetFormat7() {
 func (v *Service) dropKubernetesRules() {
 	v.Namespace, v.Shared, v.RemovalDelay = "", false, 0
 	v.Endpoints, v.ByName = withoutConditions(v.Endpoints), withoutConditions(v.ByName)
-}
-
-// forgetFormat7 keeps the answer, which a freeze may need for longer.
-func (p *FamilyPick) forgetFormat7() {
-	p.FailedOverTo = 0
-	for i := range p.Candidates {
-		m := &p.Candidates[i]
-		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
-		m.Cause, m.Until, m.Alias = m.Cause.beforeFormat7(), time.Time{}, ""
-	}
-}
-
-// toStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node
-// that is downgraded.
-func (s *Selection) toStore() *Selection {
-	if s.places != nil {
-		stored := *s
-		for p := range s.countPlaces() {
-			stored.Places = append(stored.Places, s.ofPlace(p).asPlace())
-		}
-		s, stored.places = &stored, nil
-	}
-	return s.withCandidates(func(m Candidate) Candidate {
-		if older := m.Cause.beforeFormat7(); older != m.Cause {
-			m.Cause, m.StoredCause = older, m.Cause
-		}
-		return m
-	})
-}
-
-// fromStored undoes toStore.
-func (s *Selection) fromStored() *Selection {
-	return s.withCandidates(func(m Candidate) Candidate {
-		m.Cause, m.StoredCause = cmp.Or(m.StoredCause, m.Cause), CauseNone
-		return m
-	})
-}
-
-// withCandidates returns the selection with changed candidates. It is a copy only if one has changed.
-func (s *Selection) withCandidates(change func(Candidate) Candidate) *Selection {
-	changes := func(m Candidate) bool { return change(m).Cause != m.Cause }
-	if !slices.ContainsFunc(s.V4.Candidates, changes) && !slices.ContainsFunc(s.V6.Candidates, changes) {
-		return s
-	}
-	out := *s
-	out.byAddress = nil
-	for _, p := range []*FamilyPick{&out.V4, &out.V6} {
-		p.Candidates = slices.Clone(p.Candidates)
-		for i, m := range p.Candidates {
-			p.Candidates[i] = change(m)
-		}
-	}
-	return &out
 }
 
 // MarshalJSON writes types as older versions read them.

@@ -22,7 +22,7 @@ func (f Freeze) String() string {
 func (s *State) Frozen() *Freeze { return s.health.freeze }
 
 // verdictsInForce returns the verdicts that decisions use: during a freeze those of its beginning.
-func (h *Health) verdictsInForce() pmap[TargetID, *Verdict] {
+func (h *Health) verdictsInForce() Map[TargetID, *Verdict] {
 	if h.freeze != nil {
 		return h.frozenVerdicts
 	}
@@ -46,7 +46,7 @@ func (t *transaction) applyFreeze(actor, reason string) {
 	if health.freeze != nil {
 		return
 	}
-	for id, o := range t.state.overrides.strictest.all() {
+	for id, o := range t.state.overrides.strictest.All() {
 		if !t.state.OverrideRules().decidesAnswer(o) {
 			t.state.overrides.expire(id, t.now)
 		}
@@ -57,15 +57,11 @@ func (t *transaction) applyFreeze(actor, reason string) {
 // decidesAnswer reports whether an override is the reason for the place of its endpoint in the selection. Only such overrides stay after they
 // expire during a freeze.
 func (r OverrideRules) decidesAnswer(o *Override) bool {
-	sel := r.selections.value(o.Endpoint.Service).read(o.Endpoint.Service)
+	sel := r.selections.Value(o.Endpoint.Service).read(o.Endpoint.Service)
 	if sel == nil {
 		return false
 	}
-	p := &sel.V6
-	if o.Endpoint.Address.Is4() {
-		p = &sel.V4
-	}
-	m := p.candidate(o.Endpoint.Address)
+	m := sel.Family(addressType(o.Endpoint.Address)).candidate(o.Endpoint.Address)
 	return m != nil && m.Cause == o.cause()
 }
 
@@ -75,10 +71,10 @@ func (t *transaction) applyThaw() {
 	if health.freeze == nil {
 		return
 	}
-	health.freeze, health.frozenVerdicts, t.state.hosts.leasesSince = nil, pmap[TargetID, *Verdict]{}, t.now
+	health.freeze, health.frozenVerdicts, t.state.hosts.leasesSince = nil, Map[TargetID, *Verdict]{}, t.now
 	t.applyTick()
 	t.decideAll()
-	for n := range health.trials.all() {
+	for n := range health.trials.All() {
 		v := t.state.Service(n)
 		if keys := health.Trials(n); len(keys) > 0 { // some endpoint may have passed the check during the freeze
 			health.setTrials(n, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return health.proven(v, key) }))

@@ -7,10 +7,10 @@ import (
 
 // Health has the verdicts, and what keeps them from counting: trials and a freeze.
 type Health struct {
-	verdicts       pmap[TargetID, *Verdict] // without Target, because many share one
-	trials         pmap[Name, []string]     // keys of checks that no endpoint of the service has passed yet, sorted; no empty slices
-	freeze         *Freeze                  // nil: none
-	frozenVerdicts pmap[TargetID, *Verdict] // the verdicts at the beginning of the freeze
+	verdicts       Map[TargetID, *Verdict] // without Target, because many share one
+	trials         Map[Name, []string]     // keys of checks that no endpoint of the service has passed yet, sorted; no empty slices
+	freeze         *Freeze                 // nil: none
+	frozenVerdicts Map[TargetID, *Verdict] // the verdicts at the beginning of the freeze
 }
 
 // Health returns the verdicts and trials.
@@ -21,9 +21,9 @@ func (h *Health) verdictInForce(t TargetID) Verdict {
 	return verdictOn(h.verdictsInForce(), t)
 }
 
-func verdictOn(verdicts pmap[TargetID, *Verdict], t TargetID) Verdict {
+func verdictOn(verdicts Map[TargetID, *Verdict], t TargetID) Verdict {
 	var out Verdict
-	if v, ok := verdicts.get(t); ok {
+	if v, ok := verdicts.Get(t); ok {
 		out = *v
 	}
 	out.Target = t
@@ -68,7 +68,7 @@ type askedTarget struct {
 }
 
 // askedIn returns a target with its verdict among these.
-func askedIn(verdicts pmap[TargetID, *Verdict], id TargetID) askedTarget {
+func askedIn(verdicts Map[TargetID, *Verdict], id TargetID) askedTarget {
 	v := verdictOn(verdicts, id)
 	return askedTarget{id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited, unreachable: v.Unreachable, since: v.Since, unreachableFrom: v.UnreachableFrom}
 }

@@ -40,14 +40,14 @@ func TestWorstDecides(t *testing.T) {
 		var trial []string
 		for i, status := range []Status{c.a, c.b, Down} {
 			if status != Unknown {
-				s.health.verdicts.put(id(i), &Verdict{Target: id(i), Status: status})
+				s.health.verdicts.Put(id(i), &Verdict{Target: id(i), Status: status})
 			}
 			if c.onTrial&(i+1) != 0 && i < 2 {
 				trial = append(trial, e.Checks[i].Check.Key())
 			}
 		}
 		if len(trial) > 0 {
-			s.health.trials.put(n, trial)
+			s.health.trials.Put(n, trial)
 		}
 		v, onTrial, ok := s.DecidingVerdict(n, e)
 		if wantTrial := c.onTrial != 0 && c.health == Unknown; !ok || v.Target != id(c.want) || onTrial != wantTrial {

@@ -98,6 +98,21 @@ func isUUID(s string) bool {
 // HidePath returns the path and query of a URL with its secrets hidden: parameters with the name of a secret, and what looks like a token.
 func HidePath(path string) string { return eachPiece(path, hidePiece) }
 
+// SecretsInPath returns the values that HidePath hides, unescaped.
+func SecretsInPath(path string) (out []string) {
+	eachPiece(path, func(piece string) string {
+		if hidePiece(piece) != piece {
+			_, value, named := strings.Cut(piece, "=")
+			if !named {
+				value = piece
+			}
+			out = append(out, unescaped(value))
+		}
+		return piece
+	})
+	return out
+}
+
 // eachPiece replaces each part of a path and its query, between the separators.
 func eachPiece(path string, by func(string) string) string {
 	const ends = "/?&;#"
@@ -306,16 +321,7 @@ func (c *Check) Secrets() []string {
 			out = append(out, sent)
 		}
 	}
-	eachPiece(c.Path, func(piece string) string {
-		if hidePiece(piece) != piece {
-			_, value, named := strings.Cut(piece, "=")
-			if !named {
-				value = piece
-			}
-			out = append(out, unescaped(value))
-		}
-		return piece
-	})
+	out = append(out, SecretsInPath(c.Path)...)
 	for _, h := range c.Header {
 		if HideHeader(h.Name, h.Value) != h.Value {
 			out = append(out, h.Value)

@@ -10,7 +10,7 @@ import (
 func (t *transaction) updateLazyTargets(services map[Name]bool) {
 	c, rules, lazy, visited := t.state.Catalog(), t.state.OverrideRules(), t.state.lazy, map[TargetID]bool{}
 	visit := func(p *packedService, exists bool) {
-		if p == nil || exists && lazy.len() == 0 && !p.kind.like.Disabled && t.state.overrides.strictest.len() == 0 {
+		if p == nil || exists && lazy.Len() == 0 && !p.kind.like.Disabled && t.state.overrides.strictest.Len() == 0 {
 			return
 		}
 		resting := make([]bool, len(p.kind.like.Endpoints))
@@ -19,16 +19,16 @@ func (t *transaction) updateLazyTargets(services map[Name]bool) {
 		}
 		p.targets(func(i int, id TargetID, _ *keyedCheck) {
 			decides := exists && !resting[i]
-			if decides && lazy.len() == 0 || visited[id] {
+			if decides && lazy.Len() == 0 || visited[id] {
 				return
 			}
 			visited[id] = true
-			switch _, was := lazy.get(id); {
+			switch _, was := lazy.Get(id); {
 			case was == (!decides && rules.isLazy(id)):
 			case was:
-				lazy = lazy.without(id)
+				lazy = lazy.Without(id)
 			default:
-				lazy = lazy.with(id, struct{}{})
+				lazy = lazy.With(id, struct{}{})
 			}
 		})
 	}
@@ -58,6 +58,6 @@ func (r OverrideRules) isLazy(id TargetID) bool {
 
 // isResting reports whether a person has taken an endpoint out, so that its health does not matter.
 func (r OverrideRules) isResting(n Name, a netip.Addr) bool {
-	o := r.overrides.strictest.value(EndpointID{n, a})
+	o := r.overrides.strictest.Value(EndpointID{n, a})
 	return o.counts(r.lasting, r.at) && (o.Action == ActionMaintenance || o.Action == ActionForceDown)
 }

@@ -75,15 +75,15 @@ func (b *Balance) validate() error {
 
 // loadState is the part of the state for services with Policy.Balance.
 type loadState struct {
-	balances pmap[Name, *Balance]
-	measured pmap[TargetID, RuleSet] // for Target.Measures; it follows from the catalog
+	balances Map[Name, *Balance]
+	measured Map[TargetID, RuleSet] // for Target.Measures; it follows from the catalog
 }
 
 // set stores as much of a balance as fits the service as it is now.
 func (l *loadState) set(c *Catalog, b Balance) {
 	v := c.service(b.Service)
 	if v == nil || !isBalanced(v) || v.Policy.Balance != b.By {
-		l.balances = l.balances.without(b.Service)
+		l.balances = l.balances.Without(b.Service)
 		return
 	}
 	indexed := v.indexed()
@@ -91,14 +91,14 @@ func (l *loadState) set(c *Catalog, b Balance) {
 	if !spills(v) {
 		b.Spills = nil
 	}
-	l.balances = l.balances.with(b.Service, &b)
+	l.balances = l.balances.With(b.Service, &b)
 }
 
 // follow updates the state after some services have changed.
 func (l *loadState) follow(before, c *Catalog, changed map[Name]bool) {
 	concerned := false
 	for n := range changed {
-		if b := l.balances.value(n); b != nil {
+		if b := l.balances.Value(n); b != nil {
 			l.set(c, *b)
 		}
 		for _, p := range []*packedService{serviceNamed(before.services, n), serviceNamed(c.services, n)} {
@@ -114,20 +114,20 @@ func (l *loadState) follow(before, c *Catalog, changed map[Name]bool) {
 func (l *loadState) findMeasured(c *Catalog) {
 	wanted := map[TargetID]RuleSet{}
 	for p := range servicesLike(c.services, isBalanced) {
-		for _, g := range p.gauges() {
+		for _, g := range c.Gauges(p.name) {
 			if g.target != "" {
 				wanted[g.target] |= 1 << g.rule
 			}
 		}
 	}
-	for id := range l.measured.all() {
+	for id := range l.measured.All() {
 		if wanted[id] == 0 {
-			l.measured = l.measured.without(id)
+			l.measured = l.measured.Without(id)
 		}
 	}
 	for id, rules := range wanted {
-		if l.measured.value(id) != rules {
-			l.measured = l.measured.with(id, rules)
+		if l.measured.Value(id) != rules {
+			l.measured = l.measured.With(id, rules)
 		}
 	}
 }

@@ -342,10 +342,13 @@ func TestSharesWithinASite(t *testing.T) {
 }
 
 func TestLoadIsTheMedianOfVotes(t *testing.T) {
-	c, now := &Catalog{}, time.Unix(1e9, 0)
-	c.spec.Vantages = named("a", "b", "c", "old", "abstains", "without")
+	now := time.Unix(1e9, 0)
+	s, err := new(State).Apply(Event{Index: 1, At: now, Kind: EventSpec, Spec: &Spec{Vantages: named("a", "b", "c", "old", "abstains", "without")}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	of := func(load float32) []Measurement { return []Measurement{{"t", 0, load}} }
-	reports := newLoadReports(c, []*Report{
+	reports := newLoadReports(s, []*Report{
 		{Vantage: "a", At: now, Loads: of(1e9)},
 		{Vantage: "b", At: now, Loads: of(40)},
 		{Vantage: "c", At: now, Loads: of(42)},

@@ -38,20 +38,6 @@ func sitesText(sites []string) string {
 	return strings.Join(out, " and ")
 }
 
-// explainedLoad is the balance of a service, for explanations.
-type explainedLoad struct {
-	*Balance
-	inForce func(Place) (Spill, *Selection)
-}
-
-func explainLoad(s *State, n Name) explainedLoad {
-	b := s.load.balances.value(n)
-	if b == nil {
-		return explainedLoad{}
-	}
-	return explainedLoad{b, func(p Place) (Spill, *Selection) { return spillInForce(s, n, p) }}
-}
-
 // gauge returns how the loads of the service are shown.
 func (v *explainedService) gauge() Gauge {
 	for i := range v.Endpoints {
@@ -68,11 +54,11 @@ func (v *explainedService) describeBalance() string {
 		return ""
 	}
 	text := "; weights follow the load (" + v.Policy.Balance + ")"
-	for p := range v.catalog.SiteMap().Places() {
-		if v.load.Balance == nil || v.place != nil && *v.place != p {
+	for p := range v.state.Catalog().SiteMap().Places() {
+		if v.place != nil && *v.place != p {
 			continue
 		}
-		if x, to := v.load.inForce(p); to != nil {
+		if x, to := v.state.SpillInForce(v.Name, p); to != nil {
 			g := v.gauge()
 			text += fmt.Sprintf("; %s (set at a load of %s in %s; spill_above is %s)", x.describe(), g.show(x.Load), sitesText(x.From), g.show(v.Policy.SpillAbove))
 		}
@@ -82,11 +68,11 @@ func (v *explainedService) describeBalance() string {
 
 // AddLoads says of each endpoint which load is measured now. The state has only the loads at which shares moved. Its arguments are as for State.Ballot.
 func (x *Explanation) AddLoads(s *State, reports []*Report, now time.Time) {
-	gauges := serviceNamed(s.Catalog().services, x.Service).gauges()
+	gauges := s.Catalog().Gauges(x.Service)
 	if gauges == nil {
 		return
 	}
-	v, measured := s.Service(x.Service).indexed(), newLoadReports(s.Catalog(), reports, now)
+	v, measured := s.Service(x.Service).indexed(), newLoadReports(s, reports, now)
 	for i := range x.Endpoints {
 		e := &x.Endpoints[i]
 		at := v.endpoints.position(e.Address)

@@ -28,7 +28,7 @@ type balancer struct {
 
 // serviceLoad has the smoothed loads of a service.
 type serviceLoad struct {
-	service packedService
+	service BalancedService
 	gauges  []endpointGauge
 	loads   map[TargetID]measuredLoad // without those that have no measurement now
 	stepped time.Time                 // at first, when the leader found the service: the one before may just have moved its shares
@@ -39,7 +39,7 @@ type measuredLoad struct{ load, latest float64 }
 
 // next returns the events for shares that have moved, and when to call it again; zero: when the state changes.
 func (b *balancer) next(s *State, reports []*Report, now time.Time) (events []Event, wake time.Time) {
-	if s.load.measured.len() == 0 || s.Format() < 7 {
+	if !s.MeasuresLoad() || s.Format() < 7 {
 		*b = balancer{}
 		return nil, time.Time{}
 	}
@@ -47,7 +47,7 @@ func (b *balancer) next(s *State, reports []*Report, now time.Time) (events []Ev
 		*b = balancer{}
 	}
 	if now.Sub(b.sampled) >= loadSampleInterval {
-		b.sample(s.Catalog(), newLoadReports(s.Catalog(), reports, now), now)
+		b.sample(s.Catalog(), newLoadReports(s, reports, now), now)
 		if now.Sub(b.stepped) >= loadStepInterval && s.Frozen() == nil {
 			events = b.step(s, now)
 		}
@@ -59,13 +59,13 @@ func (b *balancer) next(s *State, reports []*Report, now time.Time) (events []Ev
 func (b *balancer) sample(c *Catalog, reports loadReports, now time.Time) {
 	kept := math.Exp(-now.Sub(b.sampled).Seconds() / loadSmoothing.Seconds())
 	services := make(map[Name]*serviceLoad, len(b.services))
-	for p := range servicesLike(c.services, isBalanced) {
-		v := b.services[p.name]
-		if v == nil || v.service.kind.like.Policy.Balance != p.kind.like.Policy.Balance {
+	for p := range c.Balanced() {
+		v := b.services[p.Name()]
+		if v == nil || v.service.Settings().Policy.Balance != p.Settings().Policy.Balance {
 			v = &serviceLoad{stepped: now}
 		}
-		if v.service != *p {
-			v.service, v.gauges = *p, p.gauges()
+		if v.service != p {
+			v.service, v.gauges = p, c.Gauges(p.Name())
 		}
 		loads := make(map[TargetID]measuredLoad, len(v.loads))
 		for _, g := range v.gauges {
@@ -77,7 +77,7 @@ func (b *balancer) sample(c *Catalog, reports loadReports, now time.Time) {
 				loads[g.target] = x
 			}
 		}
-		v.loads, services[p.name] = loads, v
+		v.loads, services[p.Name()] = loads, v
 	}
 	b.services, b.sampled = services, now
 }
@@ -86,8 +86,8 @@ func (b *balancer) sample(c *Catalog, reports loadReports, now time.Time) {
 func (b *balancer) step(s *State, now time.Time) (events []Event) {
 	b.stepped = now
 	room := 0
-	for p := range servicesLike(s.Catalog().services, isBalanced) {
-		v := b.services[p.name]
+	for p := range s.Catalog().Balanced() {
+		v := b.services[p.Name()]
 		if now.Sub(v.stepped) < v.period() {
 			continue
 		}
@@ -107,7 +107,7 @@ func (b *balancer) step(s *State, now time.Time) (events []Event) {
 
 // period returns how long it takes until the effect of a step can be measured.
 func (v *serviceLoad) period() time.Duration {
-	longest := time.Duration(v.service.kind.like.TTL) * time.Second
+	longest := time.Duration(v.service.Settings().TTL) * time.Second
 	for _, g := range v.gauges {
 		switch {
 		case g.check == nil:
@@ -140,15 +140,15 @@ func (e *loadedEndpoint) follows() bool {
 
 // balance returns the next balance of the service, and whether anything has moved.
 func (v *serviceLoad) balance(s *State) (next Balance, moved bool) {
-	n, like := v.service.name, &v.service.kind.like
-	sel, last := s.Selection(n), s.load.balances.value(n)
+	n, like := v.service.Name(), v.service.Settings()
+	sel, last := s.Selection(n), s.Balance(n)
 	if sel == nil || like.Disabled || like.HasAliases() || sel.HasPanicMode() || sel.WarmingUp() {
 		return next, false
 	}
 	next = Balance{Service: n, By: like.Policy.Balance}
 	endpoints := v.endpoints(sel, last)
 	if spills(like) {
-		next.Spills, moved = nextSpills(currentChooser(s, n), sel, last, endpoints)
+		next.Spills, moved = nextSpills(s.Routing(n), s.Catalog().SiteMap(), like.Policy.SpillAbove, last, endpoints)
 	}
 	type tier struct {
 		site     string
@@ -173,8 +173,8 @@ func (v *serviceLoad) balance(s *State) (next Balance, moved bool) {
 }
 
 func (v *serviceLoad) endpoints(sel *Selection, last *Balance) (out []*loadedEndpoint) {
-	like := &v.service.kind.like
-	for i, a := range v.service.endpoints() {
+	like := v.service.Settings()
+	for i, a := range v.service.Addresses() {
 		m := sel.Candidate(a)
 		if m == nil {
 			continue

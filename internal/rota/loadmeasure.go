@@ -102,41 +102,14 @@ func roundLoad(x float64) float64 {
 	return x
 }
 
-// endpointGauge says where the load of an endpoint is in reports. The zero value is for one that nothing measures.
-type endpointGauge struct {
-	Gauge
-	target TargetID
-	check  *Check
-}
-
-// gauges returns the gauge of each endpoint, or nil if there is no service with Policy.Balance.
-func (p *packedService) gauges() []endpointGauge {
-	if p == nil || !isBalanced(&p.kind.like) {
-		return nil
-	}
-	v := &p.kind.like
-	out := make([]endpointGauge, len(v.Endpoints))
-	g, check := Gauge{}, -1
-	for i, a := range p.endpoints() {
-		if i == 0 || !slices.Equal(v.Endpoints[i].Checks, v.Endpoints[i-1].Checks) {
-			g, check = v.Endpoints[i].Gauge(v.Policy.Balance)
-		}
-		if check >= 0 {
-			c := p.kind.checks[i][check]
-			out[i] = endpointGauge{g, p.kind.target(i, a, c), c.Check}
-		}
-	}
-	return out
-}
-
 func isBalanced(v *Service) bool { return v.Policy.Balance != "" }
 
 // loadReports are the reports whose measurements count: those that would have a vote.
 type loadReports struct{ vantages, agent []*Report }
 
-func newLoadReports(c *Catalog, reports []*Report, now time.Time) (out loadReports) {
+func newLoadReports(s *State, reports []*Report, now time.Time) (out loadReports) {
 	votes := map[string]bool{}
-	for _, v := range c.spec.withReports(reports, now, false) {
+	for _, v := range s.SpecWithoutServices().withReports(reports, now, false) {
 		votes[v.Name] = v.why == ""
 	}
 	for _, r := range reports {

@@ -15,24 +15,6 @@ const (
 
 func spills(v *Service) bool { return isPlaced(v) && v.Policy.SpillAbove > 0 }
 
-// SpillFor returns how many percent of the client networks of a place get other records than those of RecordsFor, and these. They have the same types.
-func (s *State) SpillFor(n Name, p Place) (percent int, to Records) {
-	x, sel := spillInForce(s, n, p)
-	if sel == nil {
-		return 0, nil
-	}
-	return x.Percent, sel.records(s.Service(n), s.Format(), false)
-}
-
-// spillInForce returns the spill of a place and what its clients get, or nil.
-func spillInForce(s *State, n Name, p Place) (Spill, *Selection) {
-	b, sites := s.load.balances.value(n), s.Catalog().SiteMap()
-	if b == nil || p >= sites.Places() || b.spill(sites.Name(p)).Percent == 0 || s.Selection(n) == nil {
-		return Spill{}, nil
-	}
-	return newSpillingPlace(currentChooser(s, n), s.Selection(n), p).inForce(b)
-}
-
 // spillingPlace finds other sites for the clients of a place.
 type spillingPlace struct {
 	*placeChooser
@@ -42,8 +24,10 @@ type spillingPlace struct {
 	order int      // of these
 }
 
-func newSpillingPlace(c *placeChooser, all *Selection, p Place) spillingPlace {
-	x := spillingPlace{placeChooser: c, place: p, own: all.ofPlace(p), order: math.MaxInt}
+// Spilling returns where the clients of a place could go.
+func (r *Routing) Spilling(p Place) spillingPlace {
+	c := r.chooser
+	x := spillingPlace{placeChooser: c, place: p, own: r.current.ofPlace(p), order: math.MaxInt}
 	for _, site := range c.servingSites(x.own) {
 		switch order, _ := c.sites.Order(p, site, c.service.Policy.Stay); {
 		case order < x.order:
@@ -76,7 +60,8 @@ func (x spillingPlace) among(such func(site string) bool) (to []string, sel *Sel
 	return to, sel
 }
 
-// inForce is spillInForce. Health counts at once: a spill ends with the failure of its sites, without the leader's next step.
+// inForce returns the spill of the place and what its clients get, or nil. Health counts at once: a spill ends with the
+// failure of its sites, without the leader's next step.
 func (x spillingPlace) inForce(b *Balance) (spill Spill, sel *Selection) {
 	if stored := b.spill(x.sites.Name(x.place)); stored.Percent > 0 && slices.Equal(stored.From, x.from) {
 		spill = stored
@@ -88,29 +73,29 @@ func (x spillingPlace) inForce(b *Balance) (spill Spill, sel *Selection) {
 }
 
 // nextSpills returns the spills after one step, and whether they have moved. It marks the endpoints that serve spilled clients.
-func nextSpills(c *placeChooser, all *Selection, last *Balance, endpoints []*loadedEndpoint) (next []Spill, moved bool) {
-	places, current, spilling := make([]spillingPlace, c.sites.Places()), make([]Spill, c.sites.Places()), map[string]bool{}
-	for p := range c.sites.Places() {
+func nextSpills(r *Routing, sites *SiteMap, limit float64, last *Balance, endpoints []*loadedEndpoint) (next []Spill, moved bool) {
+	places, current, spilling := make([]spillingPlace, sites.Places()), make([]Spill, sites.Places()), map[string]bool{}
+	for p := range sites.Places() {
 		var sel *Selection
-		places[p] = newSpillingPlace(c, all, p)
+		places[p] = r.Spilling(p)
 		if current[p], sel = places[p].inForce(last); sel == nil {
 			continue
 		}
 		for _, site := range current[p].From {
 			spilling[site] = true
 		}
-		index := indexCandidates(&FamilyPick{Candidates: slices.Concat(sel.V4.Candidates, sel.V6.Candidates)})
+		index := (&FamilyPick{Candidates: slices.Concat(sel.V4.Candidates, sel.V6.Candidates)}).index()
 		for _, e := range endpoints {
 			m := index.find(e.Address)
 			e.serves = e.serves || m != nil && m.Serves()
 		}
 	}
-	loads, limit := loadsOfSites(endpoints), c.service.Policy.SpillAbove
+	loads := loadsOfSites(endpoints)
 	for p, place := range places {
 		x := current[p]
 		own := loads.highest(place.from).load
 		if x.Percent == 0 && own > limit { // the sites stay the same until all clients are back, or they would all move at once
-			x = Spill{Place: c.sites.Name(place.place), From: place.from}
+			x = Spill{Place: sites.Name(Place(p)), From: place.from}
 			x.To, _ = place.among(func(site string) bool { return loads.highest([]string{site}).hasRoom(limit) && !spilling[site] })
 		}
 		if percent := nextSpill(x.Percent, own, loads.highest(x.To), limit); percent != x.Percent {

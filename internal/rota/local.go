@@ -73,12 +73,11 @@ func (l *Local) Disputed() (out []TargetID) {
 		return nil
 	}
 	s, committed := l.state, l.state.Committed()
-	changedKeys(committed.health.verdicts, s.health.verdicts, func(id TargetID) {
+	for _, id := range ChangedVerdicts(committed, s) {
 		if s.Verdict(id).Status != committed.Verdict(id).Status && slices.ContainsFunc(s.Catalog().ServicesWith(id), s.DecidedLocally) {
 			out = append(out, id)
 		}
-	})
-	slices.Sort(out)
+	}
 	return out
 }
 
@@ -113,53 +112,15 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	return time.Time{}
 }
 
-// awaitsRecovery reports whether the leader keeps dead addresses of a locally decided service for a moment longer: see
-// family.awaitRecovery. It does so if it found nothing up while it was cut off.
-func (s *State) awaitsRecovery() bool {
-	for n := range s.Committed().waiting.all() {
-		if !s.DecidedLocally(n) {
-			continue
-		}
-		for _, t := range addressTypes {
-			if s.Committed().Selection(n).Family(t).Mode == ModeKeep && s.Selection(n).Family(t).Mode == ModeNormal {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// awaitsThaw reports whether the end of the copy would change an answer during a freeze.
-func (s *State) awaitsThaw() bool {
-	return s.Frozen() != nil && slices.ContainsFunc(s.LocalServices(), func(n Name) bool {
-		return !slices.Equal(s.Records(n).Addresses(), s.Committed().Records(n).Addresses())
-	})
-}
-
-// timeToProbeAgain returns how long a vantage may need to notice a change in the services that this node has failed over.
-func (s *State) timeToProbeAgain() (longest time.Duration) {
-	for n := range s.local.services.all() {
-		v := s.Service(n)
-		if !v.Policy.FailsOverLocally() {
-			continue
-		}
-		for _, e := range v.Endpoints {
-			for _, u := range e.Checks {
-				if t := u.Check.Timing; !u.Observe {
-					longest = max(longest, max(t.Interval, t.SlowInterval)+time.Duration(max(t.Fall, t.Rise))*(t.FastInterval+t.Timeout))
-				}
-			}
-		}
-	}
-	return longest
-}
-
 // follow makes a new copy if the committed state has changed, with the decisions of the old copy.
 func (l *Local) follow(in LocalInput) {
 	if l.input = in; l.state != nil && l.state.Committed() == in.Committed && !l.outdated {
 		return
 	}
-	l.state = newLocalCopy(in, l.Decisions().Verdicts, l.state)
+	judge := func(s *State) []Verdict {
+		return s.Ballot([]*Report{in.Report}, in.Now).Judge(ChangedOpinions(nil, in.Report))
+	}
+	l.state = in.Committed.LocalCopy(in.EventTime, l.Decisions().Verdicts, judge, l.state)
 	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)

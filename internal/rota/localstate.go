@@ -1,6 +1,9 @@
 package rota
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // WithoutLeader says what a node that cannot commit does with a service. Empty: WithoutLeaderKeep with FailbackManual, because
 // such a service must not run at two sites; otherwise WithoutLeaderFailover.
@@ -20,7 +23,7 @@ func (p Policy) FailsOverLocally() bool {
 // localCopy marks a state as the private copy of one node: see Local. It is zero in a committed state.
 type localCopy struct {
 	committed *State
-	services  pmap[Name, struct{}] // whose selection is not the committed one
+	services  Map[Name, struct{}] // whose selection is not the committed one
 }
 
 // IsLocal reports whether the state is the private copy of a node that decides alone. It has the index and the serials of
@@ -37,27 +40,27 @@ func (s *State) Committed() *State {
 
 // DecidedLocally reports whether this node alone has chosen the answer of a service.
 func (s *State) DecidedLocally(n Name) bool {
-	_, ok := s.local.services.get(n)
+	_, ok := s.local.services.Get(n)
 	return ok
 }
 
 // LocalServices returns the services that are DecidedLocally, sorted.
 func (s *State) LocalServices() (out []Name) {
-	for n := range s.local.services.all() {
+	for n := range s.local.services.All() {
 		out = append(out, n)
 	}
 	slices.Sort(out)
 	return out
 }
 
-// newLocalCopy copies the committed state. The node's report counts first, then its earlier verdicts, then the committed ones.
-// old is the copy that it replaces, or nil.
-func newLocalCopy(in LocalInput, earlier []Verdict, old *State) *State {
-	s := new(*in.Committed)
-	s.local.committed, s.at = in.Committed, in.EventTime.Round(0).UTC()
-	t := &transaction{state: s, before: s.Catalog(), now: s.at}
+// LocalCopy copies a committed state. The verdicts that judge finds for the copy count first, then the node's earlier
+// ones, then the committed ones. old is the copy that it replaces, or nil.
+func (s *State) LocalCopy(at time.Time, earlier []Verdict, judge func(*State) []Verdict, old *State) *State {
+	local := new(*s)
+	local.local.committed, local.at = s, at.Round(0).UTC()
+	t := &transaction{state: local, before: s.Catalog(), now: local.at}
 	t.applyVerdicts(earlier)
-	t.applyVerdicts(s.Ballot([]*Report{in.Report}, in.Now).Judge(ChangedOpinions(nil, in.Report)))
+	t.applyVerdicts(judge(local))
 	if s.health.freeze != nil {
 		clear(t.undecided)
 	}
@@ -65,28 +68,28 @@ func newLocalCopy(in LocalInput, earlier []Verdict, old *State) *State {
 		t.continueSelections(old)
 	}
 	t.decideServices()
-	s.serials = in.Committed.serials
-	return s
+	local.serials = s.serials
+	return local
 }
 
 // continueSelections takes over the local selections of an older copy: they have the holds, and the last good answer for a
 // panic. Where the node has found nothing up, the committed selection is the better one.
 func (t *transaction) continueSelections(old *State) {
 	s, isUp := t.state, func(m Candidate) bool { return m.Health == Up }
-	for n := range old.local.services.all() {
+	for n := range old.local.services.All() {
 		v, was := s.Service(n), old.Selection(n)
 		if v == nil || s.Catalog().sitesOf(v) != old.Catalog().sitesOf(old.Service(n)) ||
 			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
 			continue
 		}
-		s.selections, s.local.services = s.selections.with(n, old.selections.value(n)), s.local.services.with(n, struct{}{})
-		if s.waiting = s.waiting.without(n); !was.Next.IsZero() {
-			s.waiting = s.waiting.with(n, was.Next)
+		s.selections, s.local.services = s.selections.With(n, old.selections.Value(n)), s.local.services.With(n, struct{}{})
+		if s.waiting = s.waiting.Without(n); !was.Next.IsZero() {
+			s.waiting = s.waiting.With(n, was.Next)
 		}
 		if s.health.freeze != nil { // it keeps what this node answered
 			for _, id := range slices.Concat(s.Catalog().asked(n)...) {
-				if verdict, ok := old.health.verdictsInForce().get(id); ok {
-					s.health.frozenVerdicts = s.health.frozenVerdicts.with(id, verdict)
+				if verdict, ok := old.health.verdictsInForce().Get(id); ok {
+					s.health.frozenVerdicts = s.health.frozenVerdicts.With(id, verdict)
 				}
 			}
 		}
@@ -116,7 +119,7 @@ func (t *transaction) decidesLocally(v *Service, p *packedService, prev *Selecti
 	if !t.byPerson && !s.DecidedLocally(v.Name) && !(automatic && prev.canFailOver(endpoints)) {
 		return nil, false
 	}
-	s.local.services = s.local.services.with(v.Name, struct{}{})
+	s.local.services = s.local.services.With(v.Name, struct{}{})
 	return endpoints, true
 }
 
@@ -151,4 +154,45 @@ func (s *Selection) canFailOver(endpoints []endpointState) bool {
 		}
 	}
 	return false
+}
+
+// awaitsRecovery reports whether the leader keeps dead addresses of a locally decided service for a moment longer: see
+// family.awaitRecovery. It does so if it found nothing up while it was cut off.
+func (s *State) awaitsRecovery() bool {
+	for n := range s.Committed().waiting.All() {
+		if !s.DecidedLocally(n) {
+			continue
+		}
+		for _, t := range addressTypes {
+			if s.Committed().Selection(n).Family(t).Mode == ModeKeep && s.Selection(n).Family(t).Mode == ModeNormal {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// awaitsThaw reports whether the end of the copy would change an answer during a freeze.
+func (s *State) awaitsThaw() bool {
+	return s.Frozen() != nil && slices.ContainsFunc(s.LocalServices(), func(n Name) bool {
+		return !slices.Equal(s.Records(n).Addresses(), s.Committed().Records(n).Addresses())
+	})
+}
+
+// timeToProbeAgain returns how long a vantage may need to notice a change in the services that this node has failed over.
+func (s *State) timeToProbeAgain() (longest time.Duration) {
+	for n := range s.local.services.All() {
+		v := s.Service(n)
+		if !v.Policy.FailsOverLocally() {
+			continue
+		}
+		for _, e := range v.Endpoints {
+			for _, u := range e.Checks {
+				if t := u.Check.Timing; !u.Observe {
+					longest = max(longest, max(t.Interval, t.SlowInterval)+time.Duration(max(t.Fall, t.Rise))*(t.FastInterval+t.Timeout))
+				}
+			}
+		}
+	}
+	return longest
 }

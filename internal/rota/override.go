@@ -73,15 +73,15 @@ func (o *Override) out() bool { return o != nil && o.Action != ActionForceUp }
 
 // overrideSet has the overrides of all endpoints.
 type overrideSet struct {
-	strictest pmap[EndpointID, *Override]   // of each endpoint; it is the one that counts
-	weaker    pmap[EndpointID, []*Override] // the others of each endpoint, the strictest first; no empty slices
-	ended     []EndedByPerson               // in windows that run, oldest first
+	strictest Map[EndpointID, *Override]   // of each endpoint; it is the one that counts
+	weaker    Map[EndpointID, []*Override] // the others of each endpoint, the strictest first; no empty slices
+	ended     []EndedByPerson              // in windows that run, oldest first
 }
 
 // Override returns the strictest override of an endpoint, which is the one that counts, or nil. It may have expired since the last event; see
 // State.IsActive.
 func (s *State) Override(e EndpointID) *Override {
-	return s.overrides.strictest.value(e)
+	return s.overrides.strictest.Value(e)
 }
 
 // OverridesOf returns all overrides of an endpoint, the strictest first.
@@ -94,11 +94,11 @@ func (s *State) OverridesOf(e EndpointID) []Override {
 }
 
 func (s *overrideSet) of(e EndpointID) []*Override {
-	o, ok := s.strictest.get(e)
+	o, ok := s.strictest.Get(e)
 	if !ok {
 		return nil
 	}
-	weaker, _ := s.weaker.get(e)
+	weaker, _ := s.weaker.Get(e)
 	return append([]*Override{o}, weaker...)
 }
 
@@ -112,10 +112,10 @@ func (s *State) Overrides() []Override {
 
 // split returns the overrides that count and the weaker ones, both sorted by endpoint.
 func (s *overrideSet) split() (strictest, weaker []Override) {
-	for _, o := range s.strictest.all() {
+	for _, o := range s.strictest.All() {
 		strictest = append(strictest, *o)
 	}
-	for _, os := range s.weaker.all() {
+	for _, os := range s.weaker.All() {
 		for _, o := range os {
 			weaker = append(weaker, *o)
 		}
@@ -155,7 +155,7 @@ func (t *transaction) override(e Event) error {
 type OverrideRules struct {
 	overrides  *overrideSet
 	catalog    *Catalog
-	selections pmap[Name, packedSelection]
+	selections Map[Name, packedSelection]
 	lasting    bool // see State.overridesLast
 	format     int
 	at         time.Time // of the state
@@ -245,14 +245,14 @@ func (s *overrideSet) set(id EndpointID, all []*Override) {
 		return cmp.Or(cmp.Compare(b.Action.strictness(), a.Action.strictness()), b.Expires.Compare(a.Expires), cmp.Compare(a.Author, b.Author))
 	})
 	if len(all) == 0 {
-		s.strictest = s.strictest.without(id)
+		s.strictest = s.strictest.Without(id)
 	} else {
-		s.strictest = s.strictest.with(id, all[0])
+		s.strictest = s.strictest.With(id, all[0])
 	}
 	if len(all) > 1 {
-		s.weaker = s.weaker.with(id, all[1:])
-	} else if s.weaker.len() > 0 {
-		s.weaker = s.weaker.without(id)
+		s.weaker = s.weaker.With(id, all[1:])
+	} else if s.weaker.Len() > 0 {
+		s.weaker = s.weaker.Without(id)
 	}
 }
 
@@ -289,13 +289,13 @@ func (r OverrideRules) AllTakenOut(overrides []Override, author string, now time
 // set at now instead of those of author (as in Event.Author).
 func (r OverrideRules) OnlyDownLeft(overrides []Override, author string, now time.Time) []Name {
 	return r.servicesLosing(overrides, author, now, func(n Name, group []netip.Addr, in func(netip.Addr) bool) bool {
-		sel := r.selections.value(n).read(n)
+		sel := r.selections.Value(n).read(n)
 		if sel == nil {
 			return false
 		}
 		lost, dead := false, false
 		for _, a := range group {
-			m, o := sel.Candidate(a), r.overrides.strictest.value(EndpointID{n, a})
+			m, o := sel.Candidate(a), r.overrides.strictest.Value(EndpointID{n, a})
 			switch {
 			case m == nil:
 			case !in(m.Address):
@@ -331,7 +331,7 @@ func (r OverrideRules) servicesLosing(overrides []Override, author string, now t
 			if n, ok := set[id]; ok {
 				return !slices.ContainsFunc(r.overridesWith(n, author), (*Override).out)
 			}
-			o := r.overrides.strictest.value(id)
+			o := r.overrides.strictest.Value(id)
 			return !o.counts(r.lasting, now) || !o.out()
 		}
 		if slices.ContainsFunc(r.catalog.substitutes(v), func(group []netip.Addr) bool { return slices.ContainsFunc(group, concerned) && lost(v.Name, group, in) }) {

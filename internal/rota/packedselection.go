@@ -68,6 +68,19 @@ func (p packedSelection) unpack(of Name) *Selection {
 	return s
 }
 
+// Next returns Selection.Next.
+func (p packedSelection) Next() time.Time { return p.like.next }
+
+// Sharing returns the same selection. It uses the memory of these addresses if its own are equal.
+func (p packedSelection) Sharing(known packedAddresses) packedSelection {
+	if p.addresses == known {
+		p.addresses = known
+	}
+	return p
+}
+
+var kindSeed = maphash.MakeSeed()
+
 // selectionPacker packs selections. Those that differ only in services and addresses share memory.
 type selectionPacker struct {
 	kinds                 alike[uint64, selectionKind] // by their hashes
@@ -94,7 +107,7 @@ func (b *selectionPacker) pack(s *Selection, known packedAddresses) packedSelect
 	if string(addresses) != string(known) {
 		out.addresses = packedAddresses(addresses)
 	}
-	hash := func() uint64 { return maphash.Comparable(pseed, k) }
+	hash := func() uint64 { return maphash.Comparable(kindSeed, k) }
 	if out.like = b.kinds.find(hash, func(o *selectionKind) bool { return *o == k }); out.like == nil {
 		out.like = new(k)
 		b.kinds.add(hash(), out.like)

@@ -13,8 +13,8 @@ import (
 
 // sameSelection reports whether two states have the same selection of a service, because it was not decided anew in between.
 func sameSelection(a, b *State, n Name) bool {
-	x, _ := a.selections.get(n)
-	y, _ := b.selections.get(n)
+	x, _ := a.selections.Get(n)
+	y, _ := b.selections.Get(n)
 	return x == y
 }
 
@@ -105,16 +105,16 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 // Selections that one event decides alike share memory, and so do verdicts.
 func TestAlikeShareMemory(t *testing.T) {
 	s, ids := grownState(t, 100)
-	a, _ := s.selections.get("s000000.example.org.")
-	b, _ := s.selections.get("s000001.example.org.")
+	a, _ := s.selections.Get("s000000.example.org.")
+	b, _ := s.selections.Get("s000001.example.org.")
 	if a.like == nil || a.like != b.like {
 		t.Error("two selections do not share memory")
 	}
 	if a.addresses == b.addresses {
 		t.Error("two services have the same addresses")
 	}
-	x, _ := s.health.verdicts.get(ids[0])
-	y, _ := s.health.verdicts.get(ids[99])
+	x, _ := s.health.verdicts.Get(ids[0])
+	y, _ := s.health.verdicts.Get(ids[99])
 	if x == nil || x != y {
 		t.Error("two verdicts do not share memory")
 	}
@@ -122,7 +122,7 @@ func TestAlikeShareMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, _ := again.selections.get("s000000.example.org."); c.like == nil || c.like.index != a.like.index || c.addresses != a.addresses {
+	if c, _ := again.selections.Get("s000000.example.org."); c.like == nil || c.like.index != a.like.index || c.addresses != a.addresses {
 		t.Errorf("after a restart: %+v", c)
 	}
 }

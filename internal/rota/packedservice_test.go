@@ -103,7 +103,7 @@ func TestServicesLike(t *testing.T) {
 	if name, ok := s.Undecided(); ok {
 		t.Errorf("%s is undecided", name)
 	}
-	s.selections = s.selections.without("s07.example.org.")
+	s.selections = s.selections.Without("s07.example.org.")
 	if name, ok := s.Undecided(); !ok || name != "s07.example.org." {
 		t.Errorf("undecided: %q", name)
 	}

@@ -21,8 +21,8 @@ type placeChooser struct {
 	awaitFailback map[netip.Addr]bool // see findAwaitingFailback
 }
 
-func newPlaceChooser(s *State, v *Service, endpoints []endpointState, d decision) *placeChooser {
-	return &placeChooser{d, v, s.Catalog().sitesOf(v), withAliasesJoined(v, endpoints, s.resolved), nil}
+func (in Input) placeChooser() *placeChooser {
+	return &placeChooser{in.decision, in.Service, in.Sites, withAliasesJoined(in.Service, in.Endpoints, in.Resolved), nil}
 }
 
 // sitesOf returns the sites that count for a service.
@@ -82,7 +82,7 @@ func (c *placeChooser) findAwaitingFailback(selectionOf func(Place) *Selection) 
 	for p := range c.sites.Places() {
 		for _, t := range addressTypes {
 			pick := selectionOf(p).Family(t)
-			index := indexCandidates(pick)
+			index := pick.index()
 			for _, s := range c.endpoints {
 				if m := index.find(s.address); m != nil && m.Priority < pick.FailedOverTo && slices.Contains(c.sites.SitesOf(p), s.endpoint.Site) {
 					c.awaitFailback[s.address] = true
@@ -165,7 +165,7 @@ func (c *placeChooser) usable(p Place) []endpointState {
 func (c *placeChooser) ranked(p Place, prev *Selection) []endpointState {
 	out := c.usable(p)
 	if len(c.awaitFailback) > 0 && prev != nil {
-		served := indexCandidates(&FamilyPick{Candidates: slices.DeleteFunc(prev.Candidates(), func(m Candidate) bool { return !m.Serves() })})
+		served := (&FamilyPick{Candidates: slices.DeleteFunc(prev.Candidates(), func(m Candidate) bool { return !m.Serves() })}).index()
 		for i := range out {
 			if s := &out[i]; s.order > 0 && c.awaitFailback[s.address] && served.find(s.address) == nil {
 				s.order = lastOrder

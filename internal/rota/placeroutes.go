@@ -17,36 +17,40 @@ type Route struct {
 	Panic       bool
 }
 
-// Routes returns a route for each place, or nil if the service has no PlaceNearest.
-func (s *State) Routes(n Name) []Route {
-	v, all := s.Service(n), s.Selection(n)
-	if v == nil || !isPlaced(v) || all.countPlaces() == 0 {
-		return nil
-	}
-	c := currentChooser(s, n)
-	var out []Route
-	for p := range c.sites.Places() {
-		sel := all.ofPlace(p)
-		r := Route{Place: p, Name: c.sites.Name(p), Own: c.sites.SitesOf(p), Serving: c.servingSites(sel), Panic: sel.withAliasAddresses(all).Panic() != nil}
-		r.Standby = c.sitesWith(c.without(p, sel, r.Serving), func(m *Candidate) bool { return m.Serves() && m.effectiveHealth() == Up })
-		for i := range c.endpoints {
-			if e := &c.endpoints[i]; e.isUnreachableFrom(r.Own) {
-				r.Unreachable = append(r.Unreachable, e.endpoint.Site)
-			}
-		}
-		slices.Sort(r.Unreachable)
-		r.Unreachable = slices.Compact(r.Unreachable)
-		out = append(out, r)
-	}
-	return out
+// Routing says where the clients of each place go, and where they would go if sites failed or were full.
+type Routing struct {
+	chooser *placeChooser
+	current *Selection
 }
 
-// currentChooser returns a chooser with the health of now, for a service that has a selection.
-func currentChooser(s *State, n Name) *placeChooser {
-	t := &transaction{state: s, now: s.at}
-	c := newPlaceChooser(s, s.Service(n), t.endpointStates(serviceNamed(s.Catalog().services, n), &s.health), t.decision(n))
-	c.findAwaitingFailback(s.Selection(n).ofPlace)
-	return c
+// Routing returns the routing for the current selection of the service.
+func (in Input) Routing(current *Selection) *Routing {
+	c := in.placeChooser()
+	c.findAwaitingFailback(current.ofPlace)
+	return &Routing{c, current}
+}
+
+// Routes returns a route for each place.
+func (r *Routing) Routes() []Route {
+	c := r.chooser
+	var out []Route
+	for p := range c.sites.Places() {
+		sel := r.current.ofPlace(p)
+		route := Route{
+			Place: p, Name: c.sites.Name(p), Own: c.sites.SitesOf(p), Serving: c.servingSites(sel),
+			Panic: sel.withAliasAddresses(r.current).Panic() != nil,
+		}
+		route.Standby = c.sitesWith(c.without(p, sel, route.Serving), func(m *Candidate) bool { return m.Serves() && m.effectiveHealth() == Up })
+		for i := range c.endpoints {
+			if e := &c.endpoints[i]; e.isUnreachableFrom(route.Own) {
+				route.Unreachable = append(route.Unreachable, e.endpoint.Site)
+			}
+		}
+		slices.Sort(route.Unreachable)
+		route.Unreachable = slices.Compact(route.Unreachable)
+		out = append(out, route)
+	}
+	return out
 }
 
 // without returns what a place would get, after its selection now, if all endpoints of some sites failed.
@@ -68,7 +72,7 @@ func (c *placeChooser) servingSites(place *Selection) []string {
 
 func (c *placeChooser) sitesWith(place *Selection, such func(*Candidate) bool) []string {
 	addresses, aliases := place.splitAliases()
-	index := indexCandidates(&FamilyPick{Candidates: slices.Concat(addresses.answered(TypeA).Candidates, addresses.answered(TypeAAAA).Candidates, aliases.Candidates)})
+	index := (&FamilyPick{Candidates: slices.Concat(addresses.answered(TypeA).Candidates, addresses.answered(TypeAAAA).Candidates, aliases.Candidates)}).index()
 	var out []string
 	for i := range c.endpoints {
 		if m := index.find(c.endpoints[i].address); m != nil && such(m) {
@@ -88,14 +92,14 @@ func (s *State) ExplainFor(n Name, t Type, p Place) (Explanation, bool) {
 	all, own := v.selection, s.SelectionFor(n, p)
 	v.selection, v.place = own, &p
 	var others []Candidate
-	usable := indexCandidates(own.Family(t))
+	usable := own.Family(t).index()
 	for _, m := range all.Family(t).Candidates {
 		if usable.find(m.Address) == nil {
 			m.Step, m.Cause = StepPlace, CauseNoClients
 			others = append(others, m)
 		}
 	}
-	return v.explain(t, others, s.lead.Term), true
+	return v.explain(t, others), true
 }
 
 // placeNote says in which order the clients use sites.
@@ -109,7 +113,7 @@ func (v *explainedService) placeNote(*FamilyPick) string {
 	var orders [][]string
 	for i := range v.Endpoints {
 		site := v.Endpoints[i].Site
-		if order, allowed := v.catalog.SiteMap().Order(*v.place, site, v.Policy.Stay); allowed {
+		if order, allowed := v.state.Catalog().SiteMap().Order(*v.place, site, v.Policy.Stay); allowed {
 			orders = append(orders, make([][]string, max(0, order+1-len(orders)))...)
 			orders[order] = append(orders[order], siteText(site))
 		}
@@ -161,7 +165,7 @@ func (v *explainedService) whyNoClients(m Candidate) string {
 	if v.place == nil || e == nil {
 		return v.evidence(m, m.Health.String()) + "; no clients are sent to " + v.groupOf(m)
 	}
-	if site := v.catalog.SiteMap().Site(e.Site); site != nil && site.Private() {
+	if site := v.state.Catalog().SiteMap().Site(e.Site); site != nil && site.Private() {
 		return v.groupOf(m) + " serves only its own networks, and the sites that have it in next"
 	}
 	return "with stay, these clients do not use " + v.groupOf(m)

@@ -18,16 +18,6 @@ func (p PlaceSelection) selection() *Selection {
 	return &Selection{V4: p.V4, V6: p.V6, LastFallback: p.LastFallback}
 }
 
-// SelectionFor returns the answer of a service for the clients of one place, or nil if there is no such service. With PlaceNearest or aliases it has only
-// the endpoints that they may use, and Candidate.Priority is a rank from 1.
-func (s *State) SelectionFor(n Name, p Place) *Selection {
-	all := s.Selection(n)
-	if all == nil || all.places == nil {
-		return all
-	}
-	return all.ofPlace(p).withAliasAddresses(all)
-}
-
 // countPlaces returns for how many places the service has selections; 0 if it needs none.
 func (s *Selection) countPlaces() Place {
 	if s == nil || s.places == nil {
@@ -94,7 +84,7 @@ func unite(v *Service, endpoints []endpointState, prev *Selection, d decision, p
 
 // unite gives each candidate the step and the cause that it has in a place where it serves, or else where its rank is best.
 func (p *FamilyPick) unite(t Type, places []*Selection) {
-	best, index := make([]*Candidate, len(p.Candidates)), indexCandidates(p)
+	best, index := make([]*Candidate, len(p.Candidates)), p.index()
 	var replaced FamilyPick
 	p.Mode = ModeNormal
 	for _, place := range places {

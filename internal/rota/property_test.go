@@ -75,8 +75,8 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 		return
 	}
 	ended := map[Name]bool{} // services in which the strictest of several overrides has expired, so the next one counts
-	for id := range s.overrides.weaker.all() {
-		strictest, _ := s.overrides.strictest.get(id)
+	for id := range s.overrides.weaker.All() {
+		strictest, _ := s.overrides.strictest.Get(id)
 		ended[id.Service] = ended[id.Service] || s.Frozen() == nil && !strictest.ActiveAt(next.At())
 	}
 	for _, n := range names(s, next) {

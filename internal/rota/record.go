@@ -35,14 +35,10 @@ func (r *Record) Compact(s *State) {
 		return
 	}
 	for i := range r.Event.Verdicts {
-		if t := s.Catalog().usedTarget(r.Event.Verdicts[i].Target); t != nil {
-			r.Event.Verdicts[i].Target = t.id
-		}
+		r.Event.Verdicts[i].Target = s.Catalog().InternTarget(r.Event.Verdicts[i].Target)
 	}
 	for i := range r.Transitions {
-		if p := serviceNamed(s.Catalog().services, r.Transitions[i].Service); p != nil {
-			r.Transitions[i].Service = p.name
-		}
+		r.Transitions[i].Service = s.Catalog().InternName(r.Transitions[i].Service)
 	}
 }
 

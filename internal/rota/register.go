@@ -166,6 +166,8 @@ func (r Registration) sorted() Registration {
 	return r
 }
 
+const maxTemplateName = 128 // bytes
+
 // registers returns the errors in the templates.
 func (s Spec) registers() []error {
 	var errs []error
@@ -175,8 +177,8 @@ func (s Spec) registers() []error {
 		bad := func(format string, args ...any) {
 			errs = append(errs, fmt.Errorf("register %q: "+format, append([]any{t.Name}, args...)...))
 		}
-		if t.Name == "" || len(t.Name) > maxParty || seen[t.Name] {
-			bad("want a unique name of 1 to %d bytes", maxParty)
+		if t.Name == "" || len(t.Name) > maxTemplateName || seen[t.Name] {
+			bad("want a unique name of 1 to %d bytes", maxTemplateName)
 		}
 		seen[t.Name] = true
 		p, err := ParseHostPattern(t.HostName)

@@ -20,7 +20,7 @@ func (f *family) replacedEndpoints() []Candidate {
 		return nil
 	}
 	var out []Candidate
-	configured := indexCandidates(&FamilyPick{Candidates: f.candidates})
+	configured := (&FamilyPick{Candidates: f.candidates}).index()
 	for _, m := range f.prev.Candidates {
 		if m.Serves() && m.Health == Up && (!f.frozen || m.Cause == CauseReplaced) && configured.find(m.Address) == nil {
 			out = append(out, Candidate{Address: m.Address, Health: Up, Cause: CauseReplaced, Weight: m.Weight, Priority: m.Priority, Alias: m.Alias})

@@ -189,7 +189,7 @@ type reasonText struct {
 
 // cleaned returns the texts as a receiver accepts them.
 func (w reasonText) cleaned() reasonText {
-	return reasonText{knownClass(string(w.class)), clean(w.reason, "", MaxReason, replace)}
+	return reasonText{knownClass(string(w.class)), CleanReason("%s", w.reason)}
 }
 
 // hasDetails reports whether a packed report has more to say than the status and the weight.

@@ -13,7 +13,7 @@ import (
 type Table struct {
 	ids   []TargetID
 	mark  Fingerprint
-	of    *version  // of the ids of a TargetSet; nil: it is not made from one
+	of    IDVersion // of the ids of a TargetSet; zero: it is not made from one
 	plain []Opinion // for each target the opinion "up" without details; all unpacked reports share them
 }
 
@@ -78,14 +78,10 @@ func (t *Table) Targets() []TargetID { return t.ids }
 // Table returns the table of the targets. A new one needs a hash of all of them, so the caller keeps the result and passes it as last next time: it is
 // returned again if no target was added or removed since. last may be nil.
 func (t TargetSet) Table(last *Table) *Table {
-	if last != nil && last.of == t.ids && len(last.ids) == t.list.n {
+	if last != nil && last.of == t.IDVersion() && len(last.ids) == t.Len() {
 		return last
 	}
-	ids := make([]TargetID, 0, t.list.n)
-	for x := range t.list.all() {
-		ids = append(ids, x.id)
-	}
-	out := sortedTable(ids)
-	out.of = t.ids
+	out := sortedTable(t.SortedIDs())
+	out.of = t.IDVersion()
 	return out
 }

@@ -88,15 +88,15 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 		publishing: Publishing{instructed: snap.Instructed, leftovers: snap.Leftovers, unmanaged: snap.Unmanaged},
 	}
 	for _, z := range snap.Zones {
-		s.serials.zones.put(z.Zone, z.Serial)
+		s.serials.zones.Put(z.Zone, z.Serial)
 	}
 	for i := range snap.Overrides {
-		s.overrides.strictest.put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
+		s.overrides.strictest.Put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
 	}
 	for i := range snap.Weaker {
 		o := &snap.Weaker[i]
-		weaker, _ := s.overrides.weaker.get(o.Endpoint)
-		s.overrides.weaker.put(o.Endpoint, append(weaker, o))
+		weaker, _ := s.overrides.weaker.Get(o.Endpoint)
+		s.overrides.weaker.Put(o.Endpoint, append(weaker, o))
 	}
 	if err := r.restoreSelections(s); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	}
 	for _, x := range snap.Trials {
 		if serviceNamed(c.services, x.Service) != nil && len(x.Keys) > 0 {
-			s.health.trials.put(x.Service, x.Keys)
+			s.health.trials.Put(x.Service, x.Keys)
 		}
 	}
 	t := &transaction{state: s, before: noSpec}
@@ -114,7 +114,7 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	for p := range servicesLike(c.services, func(v *Service) bool { return v.Disabled }) {
 		rest[p.name] = true
 	}
-	for id := range s.overrides.strictest.all() {
+	for id := range s.overrides.strictest.All() {
 		rest[id.Service] = true
 	}
 	t.updateLazyTargets(rest)
@@ -137,7 +137,7 @@ func (r *Restorer) configuration(spec Spec) configuration {
 	return out
 }
 
-func (c *Catalog) restoreVerdicts(all []pentry[TargetID, *Verdict]) pmap[TargetID, *Verdict] {
+func (c *Catalog) restoreVerdicts(all []pentry[TargetID, *Verdict]) Map[TargetID, *Verdict] {
 	for i := range all {
 		if t := c.usedTarget(all[i].key); t != nil {
 			all[i].key = t.id // shares the memory
@@ -153,11 +153,9 @@ func (r *Restorer) restoreSelections(s *State) error {
 		if v == nil {
 			return fmt.Errorf("answer of %s, which is not configured", x.key.Short())
 		}
-		if x.key = v.name; x.val.addresses == v.addresses {
-			x.val.addresses = v.addresses // shares the memory
-		}
-		if next := x.val.like.next; !next.IsZero() {
-			s.waiting.put(v.name, next)
+		x.key, x.val = v.name, x.val.Sharing(v.addresses)
+		if next := x.val.Next(); !next.IsZero() {
+			s.waiting.Put(v.name, next)
 		}
 	}
 	s.selections = pmapOf(r.selections)
@@ -165,8 +163,8 @@ func (r *Restorer) restoreSelections(s *State) error {
 }
 
 // pmapOf returns a map of entries. Of several with one key, the last one counts.
-func pmapOf[K cmp.Ordered, V any](all []pentry[K, V]) pmap[K, V] {
+func pmapOf[K cmp.Ordered, V any](all []pentry[K, V]) Map[K, V] {
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b pentry[K, V]) int { return cmp.Compare(b.key, a.key) }) // those of a snapshot are sorted already
-	return pmap[K, V]{}.withAll(slices.CompactFunc(all, func(a, b pentry[K, V]) bool { return a.key == b.key }))
+	return Map[K, V]{}.WithAll(slices.CompactFunc(all, func(a, b pentry[K, V]) bool { return a.key == b.key }))
 }

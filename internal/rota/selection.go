@@ -130,7 +130,7 @@ func (p *FamilyPick) addresses(want func(Candidate) bool) []netip.Addr {
 }
 
 func (p *FamilyPick) candidate(a netip.Addr) *Candidate {
-	x := indexCandidates(p)
+	x := p.index()
 	return x.find(a)
 }
 
@@ -197,7 +197,7 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 		return x.Serves() == y.Serves() && (x.Step == StepKept) == (y.Step == StepKept) && (!counts || !x.Serves() || x.Counts() == y.Counts())
 	}
 	nobody := &Candidate{Step: StepEligible}
-	mine, others := indexCandidates(p), indexCandidates(o)
+	mine, others := p.index(), o.index()
 	for i := range p.Candidates {
 		x, y := &p.Candidates[i], nobody
 		if m := others.findAt(i, x.Address); m != nil {

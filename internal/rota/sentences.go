@@ -119,7 +119,7 @@ func says(text string) sentence {
 
 func describeOverride(action string) sentence {
 	return func(v *explainedService, m Candidate) string {
-		o := v.overrides.strictest.value(EndpointID{v.Name, m.Address})
+		o := v.state.Override(EndpointID{v.Name, m.Address})
 		if o == nil {
 			return action
 		}

@@ -16,8 +16,8 @@ type ZoneSerial struct {
 // serials are those of the zones of rota's own name server.
 type serials struct {
 	latest uint32
-	zones  pmap[Name, uint32] // of zones whose records changed since all had the same serial
-	others uint32             // of all other zones
+	zones  Map[Name, uint32] // of zones whose records changed since all had the same serial
+	others uint32            // of all other zones
 }
 
 // Serial returns the latest serial of any zone.
@@ -26,7 +26,7 @@ func (s *State) Serial() uint32 { return s.serials.latest }
 // ZoneSerial returns the serial of a zone of rota's own name server (RFC 1982). It grows when records of the zone change, and follows the clock. Weights are not in a
 // zone, so a new weight changes the serial only if a record is added or removed.
 func (s *State) ZoneSerial(zone Name) uint32 {
-	if own, ok := s.serials.zones.get(zone); ok {
+	if own, ok := s.serials.zones.Get(zone); ok {
 		return own
 	}
 	return s.serials.others
@@ -70,7 +70,7 @@ func (t *transaction) advanceSerial(zone Name) {
 	case zone == "", t.state.Format() < 4: // older nodes have one serial for all, and all nodes must have the same state
 		serials.unify()
 	case serials.others != serials.latest: // otherwise the event has changed all, and the order in which it changes them must not matter
-		serials.zones = serials.zones.with(zone, serials.latest)
+		serials.zones = serials.zones.With(zone, serials.latest)
 	}
 }
 
@@ -83,7 +83,7 @@ func (t *transaction) advanceOf(v *Service) {
 
 // unify gives all zones the latest serial.
 func (s *serials) unify() {
-	s.zones, s.others = pmap[Name, uint32]{}, s.latest
+	s.zones, s.others = Map[Name, uint32]{}, s.latest
 }
 
 // advanceClaimed gives new serials to the zones in which the records of registered hosts differ.

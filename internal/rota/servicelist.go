@@ -27,7 +27,7 @@ func ListOf(services []Service) (ServiceList, error) {
 func twiceError(n Name) error { return fmt.Errorf("service %s is configured twice", n.Short()) }
 
 // Len returns how many services there are.
-func (l ServiceList) Len() int { return l.list.n }
+func (l ServiceList) Len() int { return l.list.Len() }
 
 // Same reports whether two lists are the same memory. Lists with equal services may be different ones.
 func (l ServiceList) Same(o ServiceList) bool { return sameList(l.list, o.list) }

@@ -1,8 +1,6 @@
 package rota
 
-import (
-	"time"
-)
+import "time"
 
 // StatusCounts says how many endpoints, or targets, have each status.
 type StatusCounts struct {
@@ -50,7 +48,7 @@ func (s *State) CountEndpoints(v *Service, now time.Time) (health StatusCounts, 
 			}
 			health.Add(m.Health)
 			health.ExpectedDown += oneIf(expected.Down(&m))
-			if s.overrides.strictest.len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
+			if s.overrides.strictest.Len() > 0 && s.Override(EndpointID{v.Name, all[i].Address}).ActiveAt(now) {
 				overridden++
 			}
 		}

@@ -86,7 +86,7 @@ type LongLists struct {
 // SnapshotInParts returns a Snapshot without its long lists, and these.
 func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out := Snapshot{Index: s.index, At: s.at, Lead: s.lead, Serial: s.serials.latest, Spec: s.SpecWithoutServices(), SpecIndex: s.specIndex}
-	for zone, serial := range s.serials.zones.all() {
+	for zone, serial := range s.serials.zones.All() {
 		out.Zones = append(out.Zones, ZoneSerial{zone, serial})
 	}
 	slices.SortFunc(out.Zones, func(a, b ZoneSerial) int { return cmp.Compare(a.Zone, b.Zone) })
@@ -102,12 +102,12 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out.Unmanaged, out.Signed = s.publishing.unmanaged, s.signed
 	out.Inputs, out.SharedZones = s.inputs, s.zones
 	for _, n := range sortedKeys(s.load.balances) {
-		out.Balances = append(out.Balances, *s.load.balances.value(n))
+		out.Balances = append(out.Balances, *s.load.balances.Value(n))
 	}
 	for _, h := range s.hosts.all {
 		out.Registrations = append(out.Registrations, h.Registration)
 	}
-	for n, keys := range s.health.trials.all() {
+	for n, keys := range s.health.trials.All() {
 		out.Trials = append(out.Trials, Trial{n, keys})
 	}
 	slices.SortFunc(out.Trials, func(a, b Trial) int { return cmp.Compare(a.Service, b.Service) })
@@ -115,7 +115,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	if configured := s.Catalog().ConfiguredServices(); configured.Len() > 0 {
 		lists.Services = configured.All()
 	}
-	if s.selections.len() > 0 {
+	if s.selections.Len() > 0 {
 		lists.Selections = func(yield func(*Selection) bool) {
 			for _, n := range sortedKeys(s.selections) {
 				if !yield(s.Selection(n).toStore()) {
@@ -127,8 +127,8 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	return out, lists
 }
 
-func sortedVerdicts(of pmap[TargetID, *Verdict]) iter.Seq[*Verdict] {
-	if of.len() == 0 {
+func sortedVerdicts(of Map[TargetID, *Verdict]) iter.Seq[*Verdict] {
+	if of.Len() == 0 {
 		return nil
 	}
 	return func(yield func(*Verdict) bool) {
@@ -140,9 +140,9 @@ func sortedVerdicts(of pmap[TargetID, *Verdict]) iter.Seq[*Verdict] {
 	}
 }
 
-func sortedKeys[K cmp.Ordered, V any](m pmap[K, V]) []K {
-	out := make([]K, 0, m.len())
-	for k := range m.all() {
+func sortedKeys[K cmp.Ordered, V any](m Map[K, V]) []K {
+	out := make([]K, 0, m.Len())
+	for k := range m.All() {
 		out = append(out, k)
 	}
 	slices.Sort(out)

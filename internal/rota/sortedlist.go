@@ -48,6 +48,9 @@ type replacement[T sortable] struct {
 	removed bool
 }
 
+// Len returns the number of items.
+func (l sortedList[T]) Len() int { return l.n }
+
 // sameList reports whether two lists are the same memory, or both empty.
 func sameList[T sortable](a, b sortedList[T]) bool {
 	return a.n == b.n && sameOrNone(a.blocks, b.blocks)
@@ -173,7 +176,7 @@ func (b *listBuilder[T]) close() {
 // eachDifference calls visit for the items that are only in one of two lists, then with nil for the other, and for those that are in both but not in the
 // same block. It skips blocks that both have.
 func eachDifference[T sortable](a, b sortedList[T], visit func(x, y *T)) {
-	x, y := listCursor[T]{blocks: a.blocks}, listCursor[T]{blocks: b.blocks}
+	x, y := a.Cursor(), b.Cursor()
 	for len(x.blocks) > 0 || len(y.blocks) > 0 {
 		if x.at == 0 && y.at == 0 && len(x.blocks) > 0 && len(y.blocks) > 0 && sameSlice(x.blocks[0].items, y.blocks[0].items) {
 			x.blocks, y.blocks = x.blocks[1:], y.blocks[1:]
@@ -200,6 +203,9 @@ type listCursor[T sortable] struct {
 	blocks []listBlock[T] // from the present one
 	at     int            // in the present block
 }
+
+// Cursor returns the place of the first item.
+func (l sortedList[T]) Cursor() listCursor[T] { return listCursor[T]{blocks: l.blocks} }
 
 // item returns the item at this place, or nil at the end.
 func (c *listCursor[T]) item() *T {

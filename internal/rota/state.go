@@ -26,9 +26,9 @@ type State struct {
 
 	health     Health
 	overrides  overrideSet
-	selections pmap[Name, packedSelection]
-	waiting    pmap[Name, time.Time] // services to decide again, and when
-	lazy       pmap[TargetID, struct{}]
+	selections Map[Name, packedSelection]
+	waiting    Map[Name, time.Time] // services to decide again, and when
+	lazy       Map[TargetID, struct{}]
 	load       loadState
 
 	members    Members
@@ -59,7 +59,7 @@ func (s *State) Lead() Lead { return s.lead }
 // Spec returns the current configuration, without registered hosts. Its slices must not be changed. Each call makes the services anew.
 func (s *State) Spec() Spec {
 	spec := s.Catalog().spec
-	if l := s.Catalog().configured; l.n > 0 {
+	if l := s.Catalog().configured; l.Len() > 0 {
 		spec.Services = ServiceList{l}.Services()
 	}
 	return spec
@@ -109,8 +109,8 @@ func (s *State) Target(id TargetID) (Target, bool) {
 		return Target{}, false
 	}
 	out := t.target()
-	_, out.Lazy = s.lazy.get(id)
-	out.Measures = s.load.measured.value(id)
+	_, out.Lazy = s.lazy.Get(id)
+	out.Measures = s.load.measured.Value(id)
 	return out, true
 }
 
@@ -121,16 +121,16 @@ func (s *State) Verdict(t TargetID) Verdict {
 
 // Selection returns the answer of a service and how it was chosen, or nil if there is no such service.
 func (s *State) Selection(n Name) *Selection {
-	return s.selections.value(n).read(n)
+	return s.selections.Value(n).read(n)
 }
 
 // Undecided returns a service without a selection, and false if all have one.
 func (s *State) Undecided() (Name, bool) {
-	if s.selections.len() == s.Catalog().services.n { // only services have selections
+	if s.selections.Len() == s.Catalog().services.Len() { // only services have selections
 		return "", false
 	}
 	for p := range s.Catalog().services.all() {
-		if _, ok := s.selections.get(p.name); !ok {
+		if _, ok := s.selections.Get(p.name); !ok {
 			return p.name, true
 		}
 	}
@@ -157,13 +157,13 @@ func (s *State) Deadline() time.Time {
 	if s.health.freeze != nil {
 		return next
 	}
-	for _, t := range s.waiting.all() {
+	for _, t := range s.waiting.All() {
 		sooner(t)
 	}
 	if s.IsLocal() { // what could be renewed does not expire
 		return next
 	}
-	for _, o := range s.overrides.strictest.all() {
+	for _, o := range s.overrides.strictest.All() {
 		sooner(o.Expires)
 	}
 	for i := range s.updates.Records {
@@ -182,11 +182,8 @@ func (s *State) Deadline() time.Time {
 // Transitions lists the differences between the answers of two states, sorted by service and type: other serving addresses, other published
 // addresses, or another mode. The cost depends on the number of changes.
 func Transitions(prev, next *State) []Transition {
-	var changed []Name
-	changedKeys(prev.selections, next.selections, func(n Name) { changed = append(changed, n) })
-	slices.Sort(changed)
 	var out []Transition
-	for _, n := range changed {
+	for _, n := range ChangedSelections(prev, next) {
 		a, b := prev.Selection(n), next.Selection(n)
 		if a == nil {
 			a = &Selection{}

@@ -2,6 +2,7 @@ package rota
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 )
 
@@ -10,9 +11,9 @@ type TargetSet struct {
 	known bool // there is a configuration
 	list  sortedList[usedTarget]
 	ids   *version
-	lazy  pmap[TargetID, struct{}]
+	lazy  Map[TargetID, struct{}]
 
-	measured pmap[TargetID, RuleSet]
+	measured Map[TargetID, RuleSet]
 }
 
 // TargetSet returns the set of all targets.
@@ -33,22 +34,42 @@ func (t TargetSet) Targets() []Target {
 	if !t.known {
 		return nil
 	}
-	out := make([]Target, 0, t.list.n)
+	out := make([]Target, 0, t.list.Len())
 	for x := range t.list.all() {
 		out = append(out, x.target())
 	}
-	if t.measured.len() > 0 {
+	if t.measured.Len() > 0 {
 		for i := range out {
-			out[i].Measures = t.measured.value(out[i].ID)
+			out[i].Measures = t.measured.Value(out[i].ID)
 		}
 	}
-	for id := range t.lazy.all() {
+	for id := range t.lazy.All() {
 		if i, ok := slices.BinarySearchFunc(out, id, func(t Target, id TargetID) int { return cmp.Compare(t.ID, id) }); ok {
 			out[i].Lazy = true
 		}
 	}
 	return out
 }
+
+// Len returns the number of targets.
+func (t TargetSet) Len() int { return t.list.Len() }
+
+// IDs yields the ids of the targets, sorted.
+func (t TargetSet) IDs() iter.Seq[TargetID] {
+	return func(yield func(TargetID) bool) {
+		for x := range t.list.all() {
+			if !yield(x.id) {
+				return
+			}
+		}
+	}
+}
+
+// IDVersion identifies the ids of a set: it stays the same until a target is added or removed.
+type IDVersion struct{ ids *version }
+
+// IDVersion returns the version of the ids. Keeping it does not keep the targets in memory.
+func (t TargetSet) IDVersion() IDVersion { return IDVersion{t.ids} }
 
 // Has reports whether the set has a target.
 func (t TargetSet) Has(id TargetID) bool { return targetWith(t.list, id) != nil }
@@ -72,14 +93,14 @@ type TargetEdit struct {
 
 // Since returns the difference to an earlier set. The cost depends on the number of changes between them.
 func (t TargetSet) Since(before TargetSet) TargetEdit {
-	if before.list.n == 0 {
+	if before.list.Len() == 0 {
 		return TargetEdit{Set: t.Targets()}
 	}
 	var out TargetEdit
 	set := func(x *usedTarget) {
 		target := x.target()
-		_, target.Lazy = t.lazy.get(x.id)
-		target.Measures = t.measured.value(x.id)
+		_, target.Lazy = t.lazy.Get(x.id)
+		target.Measures = t.measured.Value(x.id)
 		out.Set = append(out.Set, target)
 	}
 	eachDifference(before.list, t.list, func(was, is *usedTarget) {
@@ -101,3 +122,11 @@ func (t TargetSet) Since(before TargetSet) TargetEdit {
 	out.Set = slices.CompactFunc(out.Set, func(a, b Target) bool { return a.ID == b.ID })
 	return out
 }
+
+// SortedIDs returns the ids of the targets in a new slice.
+func (t TargetSet) SortedIDs() []TargetID {
+	return slices.AppendSeq(make([]TargetID, 0, t.Len()), t.IDs())
+}
+
+// TargetIDs returns the ids of all targets, sorted.
+func TargetIDs(s *State) []TargetID { return s.TargetSet().SortedIDs() }

@@ -12,7 +12,7 @@ import (
 
 // Trials returns the keys (Check.Key) of the checks on trial of a service, sorted. The slice must not be changed.
 func (h *Health) Trials(n Name) []string {
-	return h.trials.value(n)
+	return h.trials.Value(n)
 }
 
 // OnTrial reports whether a check of a service is on trial.
@@ -32,7 +32,7 @@ func (t *transaction) startTrials(next *Catalog) {
 	health := &t.state.health
 	visit := map[Name]bool{} // in the others, no check is new and none on trial
 	maps.Copy(visit, t.respecified)
-	for n := range health.trials.all() {
+	for n := range health.trials.All() {
 		visit[n] = true
 	}
 	for n := range visit {
@@ -130,11 +130,11 @@ type replacedChecks struct {
 }
 
 // carryOver copies Awaited and Weight from the verdicts on old targets of an endpoint (was) to the new targets (asked) that replace them.
-func (h *replacedChecks) carryOver(verdicts pmap[TargetID, *Verdict], e EndpointID, was, asked []TargetID) pmap[TargetID, *Verdict] {
+func (h *replacedChecks) carryOver(verdicts Map[TargetID, *Verdict], e EndpointID, was, asked []TargetID) Map[TargetID, *Verdict] {
 	trial := h.t.state.health.Trials(e.Service)
 	left := map[TargetID]Verdict{}
 	for _, id := range was {
-		if v, ok := verdicts.get(id); ok && !slices.Contains(asked, id) {
+		if v, ok := verdicts.Get(id); ok && !slices.Contains(asked, id) {
 			out := v.Awaited || v.Status == Draining || v.Status == Down && !h.t.state.Catalog().isAmong(id, trial)
 			if out = out && h.t.state.Selection(e.Service).out(e.Address); out || v.Weight != 0 {
 				left[id] = Verdict{Awaited: out, Weight: v.Weight}
@@ -159,7 +159,7 @@ func (h *replacedChecks) carryOver(verdicts pmap[TargetID, *Verdict], e Endpoint
 			}
 		}
 		if heir.Awaited || heir.Weight != 0 {
-			verdicts = verdicts.with(id, &heir)
+			verdicts = verdicts.With(id, &heir)
 		}
 	}
 	return verdicts
@@ -191,9 +191,9 @@ func (s *Selection) out(a netip.Addr) bool {
 func (h *Health) setTrials(n Name, keys []string) {
 	switch {
 	case len(keys) > 0 && !slices.Equal(keys, h.Trials(n)):
-		h.trials = h.trials.with(n, keys)
+		h.trials = h.trials.With(n, keys)
 	case len(keys) == 0:
-		h.trials = h.trials.without(n)
+		h.trials = h.trials.Without(n)
 	}
 }
 

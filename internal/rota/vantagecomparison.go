@@ -70,11 +70,11 @@ func (b *Ballot) CompareVantages() VantageComparison {
 		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.why}
 	}
 	split := map[Name]int{}
-	for t := range b.catalog.targets.all() {
+	for id := range b.state.TargetSet().IDs() {
 		up, down := 0, 0
 		for i := range voters {
 			held[i] = Unknown
-			if o := voters[i].opinion(t.id); o != nil {
+			if o := voters[i].opinion(id); o != nil {
 				if held[i] = o.Status; held[i] == Draining {
 					held[i] = Down
 				}
@@ -87,7 +87,7 @@ func (b *Ballot) CompareVantages() VantageComparison {
 			}
 		}
 		if up > 0 && down > 0 {
-			for _, n := range t.services() {
+			for _, n := range b.state.Catalog().ServicesWith(id) {
 				split[n]++
 			}
 		}

@@ -209,10 +209,8 @@ func (s Spec) withReports(reports []*Report, now time.Time, local bool) []voter 
 
 // Ballot counts votes: those of the vantages, and for reported targets that of OwnAgent. It is for one goroutine.
 type Ballot struct {
-	catalog  *Catalog
-	verdicts pmap[TargetID, *Verdict]
-	format   int
-	now      time.Time
+	state *State
+	now   time.Time
 
 	quorum   Quorum
 	voices   int
@@ -224,9 +222,9 @@ type Ballot struct {
 // Ballot returns a counter for the votes in these reports, at most one of each vantage. Those of vantages that are not configured are ignored. now is
 // the time by the receiver's clock.
 func (s *State) Ballot(reports []*Report, now time.Time) *Ballot {
-	c := s.Catalog()
-	b := &Ballot{catalog: c, verdicts: s.health.verdicts, format: s.Format(), now: now, vantages: c.spec.withReports(reports, now, s.IsLocal())}
-	b.quorum, b.voices = c.spec.Quorum, c.spec.Quorum.VotesOf(c.spec.Vantages)
+	spec := s.SpecWithoutServices()
+	b := &Ballot{state: s, now: now, vantages: spec.withReports(reports, now, s.IsLocal())}
+	b.quorum, b.voices = spec.Quorum, spec.Quorum.VotesOf(spec.Vantages)
 	agent := voter{Vantage: Vantage{Name: OwnAgent}, why: "nothing was said"}
 	for _, r := range reports {
 		if r != nil && r.Vantage == OwnAgent {
@@ -391,19 +389,20 @@ func (b *Ballot) votesOn(id TargetID, buffer []Vote) ([]Vote, Count) {
 	if len(votes) > 1 {
 		b.discountLoneVote(votes)
 	}
-	return votes, b.catalog.count(Count{b.quorum, votes, b.voices})
+	return votes, Count{b.quorum, votes, b.voices}.counted(b.state.Catalog().SiteMap())
 }
 
 // Judge returns the verdicts on these targets that change. It is fastest for sorted targets.
 func (b *Ballot) Judge(targets []TargetID) []Verdict {
 	buffer := make([]Vote, len(b.vantages))
+	known := b.state.TargetSet()
 	var changed []Verdict
 	for _, id := range targets {
-		if b.catalog.usedTarget(id) == nil {
+		if !known.Has(id) {
 			continue
 		}
 		votes, c := b.votesOn(id, buffer)
-		v, differs := c.decide(verdictOn(b.verdicts, id), c.Votes, c.Voices, b.format, b.now)
+		v, differs := c.decide(b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
 		if from := b.unreachableFrom(&v, votes); differs || !slices.Equal(from, v.UnreachableFrom) {
 			v.Votes, v.UnreachableFrom = votesToStore(votes), from
 			changed = append(changed, v)

@@ -53,21 +53,21 @@ func (b *Ballot) CountVantages() Count {
 			votes[i].Status = Up
 		}
 	}
-	return b.catalog.count(Count{b.quorum, votes, b.voices})
+	return Count{b.quorum, votes, b.voices}.counted(b.state.Catalog().SiteMap())
 }
 
 // Count is Ballot.Count for the given votes of all vantages, such as those of a verdict.
 func (c *Catalog) Count(id TargetID, votes []Vote) Count {
 	q, _ := c.QuorumFor(id)
-	return c.count(Count{q, votes, q.VotesOf(voters(votes))})
+	return Count{q, votes, q.VotesOf(voters(votes))}.counted(c.SiteMap())
 }
 
-// count leaves out the votes that do not count with Quorum.Dynamic. If nobody can vote, all stay, so that a quorum is missing.
-func (c *Catalog) count(all Count) Count {
+// counted leaves out the votes that do not count with Quorum.Dynamic. If nobody can vote, all stay, so that a quorum is missing.
+func (all Count) counted(sites *SiteMap) Count {
 	if !all.Dynamic {
 		return all
 	}
-	counted := c.withoutRegionalFailure(withoutFunc(all.Votes, Vote.cannotVote))
+	counted := withoutRegionalFailure(withoutFunc(all.Votes, Vote.cannotVote), all.Quorum, sites)
 	if len(counted) == len(all.Votes) || len(counted) == 0 {
 		return all
 	}
@@ -76,17 +76,17 @@ func (c *Catalog) count(all Count) Count {
 
 // withoutRegionalFailure leaves out the votes for down if all come from the vantages of one region, and most others find the
 // target up. Then they decide only for the clients of that region: see Verdict.UnreachableFrom.
-func (c *Catalog) withoutRegionalFailure(votes []Vote) []Vote {
+func withoutRegionalFailure(votes []Vote, q Quorum, sites *SiteMap) []Vote {
 	isDown := func(v Vote) bool { return v.Status == Down }
 	if !slices.ContainsFunc(votes, isDown) {
 		return votes
 	}
-	for _, site := range c.SiteMap().Sites() {
+	for _, site := range sites.Sites() {
 		if slices.ContainsFunc(votes, func(v Vote) bool { return isDown(v) && !slices.Contains(site.Vantages, v.Vantage) }) {
 			continue
 		}
 		others := slices.DeleteFunc(slices.Clone(votes), func(v Vote) bool { return slices.Contains(site.Vantages, v.Vantage) })
-		if q := c.spec.Quorum; 2*q.CountVotes(others, Up) > q.VotesOf(voters(others)) {
+		if 2*q.CountVotes(others, Up) > q.VotesOf(voters(others)) {
 			return others
 		}
 	}

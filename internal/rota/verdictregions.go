@@ -13,7 +13,7 @@ func (b *Ballot) unreachableFrom(next *Verdict, votes []Vote) (sites []string) {
 	if next.Status != Up || len(next.UnreachableFrom) == 0 && !slices.ContainsFunc(votes, func(v Vote) bool { return v.Status == Down }) {
 		return nil
 	}
-	for _, site := range b.catalog.SiteMap().Sites() {
+	for _, site := range b.state.Catalog().SiteMap().Sites() {
 		var c StatusCounts
 		for _, v := range votes {
 			if slices.Contains(site.Vantages, v.Vantage) {
@@ -25,8 +25,8 @@ func (b *Ballot) unreachableFrom(next *Verdict, votes []Vote) (sites []string) {
 			sites = append(sites, site.Name)
 		}
 	}
-	placed := func(n Name) bool { return isPlaced(&serviceNamed(b.catalog.services, n).kind.like) }
-	if len(sites) == 0 || !slices.ContainsFunc(b.catalog.ServicesWith(next.Target), placed) {
+	placed := func(n Name) bool { return isPlaced(b.state.Service(n)) }
+	if len(sites) == 0 || !slices.ContainsFunc(b.state.Catalog().ServicesWith(next.Target), placed) {
 		return nil
 	}
 	return sites
@@ -56,7 +56,7 @@ func (v *explainedService) describeRegion(m Candidate) string {
 	if v.place == nil {
 		return ""
 	}
-	sites := v.catalog.SiteMap()
+	sites := v.state.Catalog().SiteMap()
 	for _, verdict := range v.requiredVerdicts(m.Address) {
 		for _, name := range sites.SitesOf(*v.place) {
 			if !slices.Contains(verdict.UnreachableFrom, name) {

@@ -14,13 +14,13 @@ func checkPmap(t *testing.T) {
 	const keys = 3 * pfull // so that nodes are split
 	rapid.Check(t, func(t *rapid.T) {
 		type version struct {
-			m    pmap[int, int]
+			m    Map[int, int]
 			want map[int]int
 		}
 		filled := version{want: map[int]int{}}
 		for range rapid.IntRange(0, keys).Draw(t, "filled with") {
 			k, v := rapid.IntRange(0, keys-1).Draw(t, "key"), rapid.IntRange(0, 3).Draw(t, "value")
-			filled.m.put(k, v)
+			filled.m.Put(k, v)
 			filled.want[k] = v
 		}
 		versions := []version{filled}
@@ -30,11 +30,11 @@ func checkPmap(t *testing.T) {
 			k := rapid.IntRange(0, keys-1).Draw(t, "key")
 			switch rapid.IntRange(0, 5).Draw(t, "change") {
 			case 0:
-				m = m.without(k)
+				m = m.Without(k)
 				delete(want, k)
 			case 1:
 				for i := range rapid.SampledFrom([]int{5, keys / 2, keys}).Draw(t, "removed") {
-					m = m.without((k + i) % keys)
+					m = m.Without((k + i) % keys)
 					delete(want, (k+i)%keys)
 				}
 			case 2:
@@ -43,19 +43,19 @@ func checkPmap(t *testing.T) {
 					entries = append(entries, pentry[int, int]{(k + i) % keys, i % 3})
 					want[(k+i)%keys] = i % 3
 				}
-				m = m.withAll(entries)
+				m = m.WithAll(entries)
 			default:
 				v := rapid.IntRange(0, 3).Draw(t, "value")
-				m, want[k] = m.with(k, v), v
+				m, want[k] = m.With(k, v), v
 			}
 			versions = append(versions, version{m, want})
 		}
 		for _, v := range versions {
-			if got := maps.Collect(v.m.all()); !maps.Equal(got, v.want) || v.m.len() != len(v.want) {
+			if got := maps.Collect(v.m.All()); !maps.Equal(got, v.want) || v.m.Len() != len(v.want) {
 				t.Fatalf("got %v, want %v", got, v.want)
 			}
 			for k := range keys {
-				got, ok := v.m.get(k)
+				got, ok := v.m.Get(k)
 				if want, had := v.want[k]; got != want || ok != had {
 					t.Fatalf("key %d: get has %d %v, want %d %v", k, got, ok, want, had)
 				}
