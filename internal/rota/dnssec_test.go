@@ -27,23 +27,23 @@ func newKeyedZone(t *testing.T, p *DNSSECPolicy) *keyedZone {
 	return k
 }
 
-func (k *keyedZone) zone() *SignedZone { return k.signed.Zone(keyedName) }
+func (k *keyedZone) zone() *SignedZone { return k.Revision().Signed().Zone(keyedName) }
 
 // apply also checks that other records get another serial, and that a snapshot has all of the zone.
 func (k *keyedZone) apply(e Event) {
 	k.t.Helper()
-	e.Index = k.index + 1
+	e.Index = k.Index() + 1
 	next, err := k.Apply(e)
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	if !k.zone().SignsLike(next.signed.Zone(keyedName)) && next.ZoneSerial(keyedName) == k.ZoneSerial(keyedName) {
+	if !k.zone().SignsLike(next.Revision().Signed().Zone(keyedName)) && next.ZoneSerial(keyedName) == k.ZoneSerial(keyedName) {
 		k.t.Fatalf("the serial stays after %+v", e)
 	}
 	var stored Snapshot
 	text, _ := json.Marshal(next.Snapshot())
-	if err := json.Unmarshal(text, &stored); err != nil || !slices.EqualFunc(stored.Signed, next.signed, func(a, b SignedZone) bool { return reflect.DeepEqual(a, b) }) {
-		k.t.Fatalf("a snapshot has %#v for %#v: %v", stored.Signed, next.signed, err)
+	if err := json.Unmarshal(text, &stored); err != nil || !slices.EqualFunc(stored.Signed, next.Revision().Signed(), func(a, b SignedZone) bool { return reflect.DeepEqual(a, b) }) {
+		k.t.Fatalf("a snapshot has %#v for %#v: %v", stored.Signed, next.Revision().Signed(), err)
 	}
 	k.State = next
 }
@@ -280,7 +280,7 @@ func TestDSWaitsForFormerServers(t *testing.T) {
 func TestKeysOutlastEditsAndRestores(t *testing.T) {
 	policy := &DNSSECPolicy{Algorithm: 13, PublicKey: "AAAA"}
 	served := newKeyedZone(t, nil)
-	unsigned := served.zones
+	unsigned := served.Revision().Zones()
 	if served.configure(policy); served.zone().Signing() != nil {
 		t.Error("a zone that is served already uses a key before every node has it")
 	}
@@ -296,7 +296,7 @@ func TestKeysOutlastEditsAndRestores(t *testing.T) {
 	if _, err := k.Apply(Event{Index: 99, Kind: EventDNSSEC, Signed: SignedZones{first}}); !errors.Is(err, ErrKeysChanged) {
 		t.Errorf("a step that was decided before the restore: %v", err)
 	}
-	if again, err := Restore(k.Snapshot()); err != nil || !k.zone().SignsLike(again.signed.Zone(keyedName)) {
+	if again, err := Restore(k.Snapshot()); err != nil || !k.zone().SignsLike(again.Revision().Signed().Zone(keyedName)) {
 		t.Errorf("a snapshot loses the keys: %v", err)
 	}
 }
@@ -314,7 +314,7 @@ func TestKeysOutlastOlderNode(t *testing.T) {
 			{Kind: EventLead, Lead: &Lead{Node: "b", Term: 2, Format: 6}}, {Kind: EventLead, Lead: &Lead{Node: "a", Term: 3, Format: 7}}, {Kind: EventSpec, Zones: &file},
 		} {
 			k.apply(e)
-			if z := SignedByFile(k.State, file, time.Time{}).signed.Zone(keyedName); !slices.Equal(z.Signing(), keys) {
+			if z := SignedByFile(k.State, file, time.Time{}).Revision().Signed().Zone(keyedName); !slices.Equal(z.Signing(), keys) {
 				t.Errorf("%v, after event %d: %v", policy, i, z)
 			}
 		}

@@ -115,18 +115,18 @@ func (l *pastCheck) update(before *State) {
 		}
 		for _, e := range v.Endpoints {
 			id := EndpointID{v.Name, e.Address}
-			up := !slices.ContainsFunc(deciding(&e), func(x TargetID) bool { return l.s.health.verdictInForce(x).Status != Up })
+			up := !slices.ContainsFunc(deciding(&e), func(x TargetID) bool { return l.s.Health().verdictInForce(x).Status != Up })
 			proven[id] = l.proven[id] || up && !v.Disabled
 			old := before.Service(v.Name)
 			if old == nil || old.endpoint(e.Address) == nil {
 				continue
 			}
-			if health := before.Selection(v.Name).member(e.Address).Health; health != Down && health != Draining {
+			if health := candidateIn(before.Selection(v.Name), e.Address).Health; health != Down && health != Draining {
 				continue
 			}
-			was, asked := before.questions(old.endpoint(e.Address)), l.s.questions(&e)
+			was, asked := questions(before, old.endpoint(e.Address)), questions(l.s, &e)
 			for x, then := range was {
-				if _, still := asked[x]; still || !l.replacements[x] && !before.failing(v.Name, x) {
+				if _, still := asked[x]; still || !l.replacements[x] && !failing(before, v.Name, x) {
 					continue
 				}
 				again := slices.Contains(slices.Collect(maps.Values(asked)), then)
@@ -142,12 +142,12 @@ func (l *pastCheck) update(before *State) {
 }
 
 // member returns an endpoint of a selection, or nil.
-func (s *Selection) member(a netip.Addr) *Candidate {
+func candidateIn(s *Selection, a netip.Addr) *Candidate {
 	return cmp.Or(s.V4.candidate(a), s.V6.candidate(a))
 }
 
 // questions returns the questions of an endpoint's required checks, without their timing.
-func (s *State) questions(e *Endpoint) map[TargetID]string {
+func questions(s *State, e *Endpoint) map[TargetID]string {
 	out := map[TargetID]string{}
 	for _, id := range deciding(e) {
 		x, _ := s.Target(id)
@@ -168,7 +168,7 @@ func deciding(e *Endpoint) []TargetID {
 }
 
 // failing reports whether a target is down or draining, by a check that counts.
-func (s *State) failing(n Name, id TargetID) bool {
+func failing(s *State, n Name, id TargetID) bool {
 	target, _ := s.Target(id)
 	status := s.Verdict(id).Status
 	return status == Draining || status == Down && !s.Health().OnTrial(n, target.Check)
@@ -299,7 +299,7 @@ func (l *pastCheck) check(v *Service) {
 		e := &plain.Endpoints[i]
 		health := l.health(v, e)
 		e.Checks = []Use{{Check: &one}}
-		verdicts = append(verdicts, Verdict{Target: e.Target(e.Checks[0]).ID, Status: health, Weight: l.s.Selection(v.Name).member(e.Address).Asks})
+		verdicts = append(verdicts, Verdict{Target: e.Target(e.Checks[0]).ID, Status: health, Weight: candidateIn(l.s.Selection(v.Name), e.Address).Asks})
 	}
 	fresh.apply(Event{Kind: EventSpec, Spec: &Spec{Services: []Service{plain}}})
 	fresh.apply(Event{Kind: EventVerdicts, Verdicts: verdicts})
@@ -330,7 +330,7 @@ func (l *pastCheck) check(v *Service) {
 // health checks that the health of an endpoint follows from its checks, and returns it.
 func (l *pastCheck) health(v *Service, e *Endpoint) Status {
 	id := EndpointID{v.Name, e.Address}
-	got, want := l.s.Selection(v.Name).member(e.Address).Health, Up
+	got, want := candidateIn(l.s.Selection(v.Name), e.Address).Health, Up
 	up, silent, waits := 0, 0, false
 	least, old := uint8(100), false // the weight, and whether it is from a replaced check
 	for _, x := range deciding(e) {
@@ -345,7 +345,7 @@ func (l *pastCheck) health(v *Service, e *Endpoint) Status {
 			if l.s.Health().OnTrial(v.Name, target.Check) {
 				l.t.Fatalf("%s is up and on trial", x)
 			}
-		case l.s.failing(v.Name, x):
+		case failing(l.s, v.Name, x):
 			if want != Down {
 				want = status
 			}
@@ -365,7 +365,7 @@ func (l *pastCheck) health(v *Service, e *Endpoint) Status {
 	if got != want {
 		l.t.Fatalf("%v is held %v, want %v", id, got, want)
 	}
-	if asks := l.s.Selection(v.Name).member(e.Address).Asks; got == Up && !old && uint64(least) != percent(asks) {
+	if asks := candidateIn(l.s.Selection(v.Name), e.Address).Asks; got == Up && !old && uint64(least) != percent(asks) {
 		l.t.Fatalf("%v has %d %% of its weight, want %d %%", id, asks, least)
 	}
 	return got

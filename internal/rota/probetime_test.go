@@ -49,7 +49,7 @@ func timedReport(rng *rand.Rand, table *Table) *Report {
 }
 
 // probeTime returns how long probes of a target take.
-func (r *Report) probeTime(t TargetID) ProbeTime {
+func probeTimeIn(r *Report, t TargetID) ProbeTime {
 	_, took := r.Find(t)
 	return took
 }
@@ -66,10 +66,10 @@ func TestProbeTimesArriveWhole(t *testing.T) {
 			same(t, table, r, got)
 			var changed []TargetID
 			for _, id := range table.Targets() {
-				if got.probeTime(id) != r.probeTime(id) {
-					t.Fatalf("%s takes %v, sent was %v", id, got.probeTime(id).Duration(), r.probeTime(id).Duration())
+				if probeTimeIn(got, id) != probeTimeIn(r, id) {
+					t.Fatalf("%s takes %v, sent was %v", id, probeTimeIn(got, id).Duration(), probeTimeIn(r, id).Duration())
 				}
-				if before == nil && r.probeTime(id) != 0 || before != nil && before.probeTime(id) != r.probeTime(id) {
+				if before == nil && probeTimeIn(r, id) != 0 || before != nil && probeTimeIn(before, id) != probeTimeIn(r, id) {
 					changed = append(changed, id)
 				}
 			}

@@ -75,9 +75,9 @@ func checkFreeze(t *rapid.T, s, next *State, k EventKind) {
 		return
 	}
 	ended := map[Name]bool{} // services in which the strictest of several overrides has expired, so the next one counts
-	for id := range s.overrides.weaker.All() {
-		strictest, _ := s.overrides.strictest.Get(id)
-		ended[id.Service] = ended[id.Service] || s.Frozen() == nil && !strictest.ActiveAt(next.At())
+	for _, weaker := range s.Snapshot().Weaker {
+		id := weaker.Endpoint
+		ended[id.Service] = ended[id.Service] || s.Frozen() == nil && !s.Override(id).ActiveAt(next.At())
 	}
 	for _, n := range names(s, next) {
 		sel := s.Selection(n)
@@ -224,7 +224,7 @@ func checkSerial(t *rapid.T, s, next *State) {
 		changed = changed || recorded(s, n) != recorded(next, n)
 	}
 	changed = changed || fmt.Sprint(s.Hosts().Claims()) != fmt.Sprint(next.Hosts().Claims())
-	changed = changed || slices.CompareFunc(s.updates.Records, next.updates.Records, compareUpdated) != 0
+	changed = changed || slices.CompareFunc(UpdatesOf(s).Records, UpdatesOf(next).Records, compareUpdated) != 0
 	if grown := int32(next.Serial()-s.Serial()) > 0; s.Serial() != 0 && grown != changed || s.Serial() != next.Serial() && !changed {
 		t.Fatalf("serial %d → %d while records changed: %v", s.Serial(), next.Serial(), changed)
 	}
