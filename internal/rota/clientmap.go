@@ -39,7 +39,7 @@ func NewClientMap(sites *SiteMap, locations *Locations) *ClientMap {
 		blocks.set(block.Addr(), true)
 		blocks.set(addressAfter(block), false)
 	}
-	places := overlay(&locations.ranges, &networks, func(location uint16, n *placedNetwork) Place {
+	places := overlay(&locations.ranges, &networks, func(location uint16, n *siteNetwork) Place {
 		if n != nil {
 			return n.place
 		}
@@ -82,18 +82,24 @@ func (m *SiteMap) OfClientIn(a Area) Place {
 	return p
 }
 
+// siteNetwork is a network of a site, with the place of its clients.
+type siteNetwork struct {
+	network netip.Prefix
+	place   Place
+}
+
 // networkRanges gives each address the longest network of a site that contains it, or nil.
-func (m *SiteMap) networkRanges() addressRanges[*placedNetwork] {
-	out := newAddressRanges[*placedNetwork]()
-	open := []*placedNetwork{nil} // each contains the next
+func (m *SiteMap) networkRanges() addressRanges[*siteNetwork] {
+	out := newAddressRanges[*siteNetwork]()
+	open := []*siteNetwork{nil} // each contains the next
 	closeBefore := func(a netip.Addr) {
 		for last := len(open) - 1; last > 0 && !open[last].network.Contains(a); last-- {
 			out.set(addressAfter(open[last].network), open[last-1])
 			open = open[:last]
 		}
 	}
-	for i := range m.networks {
-		n := &m.networks[i]
+	for network, place := range m.Networks() {
+		n := &siteNetwork{network, place}
 		closeBefore(n.network.Addr())
 		out.set(n.network.Addr(), n)
 		open = append(open, n)

@@ -103,8 +103,8 @@ func (c *placeChooser) previous(p Place, prev *Selection, before *SiteMap) *Sele
 	case before.Places() == 1:
 		return prev.ofPlace(DefaultPlace)
 	}
-	if i := slices.Index(before.names, c.sites.Name(p)); i >= 0 {
-		return prev.ofPlace(Place(i))
+	if old, ok := before.Named(c.sites.Name(p)); ok {
+		return prev.ofPlace(old)
 	}
 	serves := func(site string) bool { return slices.Contains(c.sites.SitesOf(p), site) }
 	for old := range before.Places() {

@@ -39,11 +39,11 @@ func (w *scenario) resolve(args []string) error {
 
 // expectOfPlace checks what the clients of a place get from the first service.
 func (w *scenario) expectOfPlace(args []string, line string) error {
-	i := slices.Index(w.state.Catalog().SiteMap().names, args[0])
-	if i < 0 {
+	i, ok := w.state.Catalog().SiteMap().Named(args[0])
+	if !ok {
 		return fmt.Errorf("there is no place %s", args[0])
 	}
-	n, p := w.service(""), Place(i)
+	n, p := w.service(""), i
 	var got []string
 	switch records := w.state.RecordsFor(n, p); args[1] {
 	case "get":

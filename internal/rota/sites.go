@@ -149,6 +149,12 @@ func (m *SiteMap) SitesOf(p Place) []string { return m.places[p] }
 // Name names a place by its sites, as in "fra" or "ams+fra"; without any it is "default".
 func (m *SiteMap) Name(p Place) string { return m.names[p] }
 
+// Named returns the place with a name, and false if there is none.
+func (m *SiteMap) Named(name string) (Place, bool) {
+	i := slices.Index(m.names, name)
+	return Place(max(i, 0)), i >= 0
+}
+
 // OfArea returns the place of an area, and false if no site names it.
 func (m *SiteMap) OfArea(a Area) (Place, bool) {
 	p, ok := m.areas[a]
