@@ -303,7 +303,9 @@ func (p pipes) Accept() (net.Conn, error) {
 	}
 	return c, nil
 }
+
 func (p pipes) Close() error { return nil }
+
 func (p pipes) Addr() net.Addr {
 	return &net.TCPAddr{}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// leader is a fake leader.
-type leader struct {
+// fakeLeader is a fake leader.
+type fakeLeader struct {
 	mu      sync.Mutex
 	fail    error
 	hang    bool
@@ -25,7 +25,7 @@ type leader struct {
 	most    int // reports of one vantage at the same time
 }
 
-func (l *leader) send(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
+func (l *fakeLeader) send(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ages, l.seqs = append(l.ages, age), append(l.seqs, r.Seq)
@@ -41,14 +41,14 @@ func (l *leader) send(ctx context.Context, vantage string, age time.Duration, r 
 	return l.fail
 }
 
-func (l *leader) set(f func()) {
+func (l *fakeLeader) set(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f()
 }
 
 // sent returns the ages and numbers of the reports since the last call.
-func (l *leader) sent() ([]time.Duration, []uint64) {
+func (l *fakeLeader) sent() ([]time.Duration, []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a, s := l.ages, l.seqs
@@ -56,16 +56,16 @@ func (l *leader) sent() ([]time.Duration, []uint64) {
 	return a, s
 }
 
-func (l *leader) next() {
+func (l *fakeLeader) next() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-func withRelay(t *testing.T, f func(r *Relay, l *leader)) {
+func withRelay(t *testing.T, f func(r *Relay, l *fakeLeader)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &leader{changed: make(chan struct{}), busy: map[string]int{}}
+		l := &fakeLeader{changed: make(chan struct{}), busy: map[string]int{}}
 		r, err := NewRelay(RelayOptions{
 			Accept:        func() []string { return []string{"foo", "bar"} },
 			LeaderChanged: func() <-chan struct{} { l.mu.Lock(); defer l.mu.Unlock(); return l.changed },
@@ -96,39 +96,39 @@ func TestRelay(t *testing.T) {
 	s := time.Second
 	for _, c := range []struct {
 		what string
-		do   func(r *Relay, l *leader)
+		do   func(r *Relay, l *fakeLeader)
 		ages []time.Duration
 		seqs []uint64
 	}{
-		{"each once", func(r *Relay, _ *leader) { offer(r, "foo", 1); wait(time.Minute); offer(r, "foo", 2) }, []time.Duration{0, 0}, []uint64{1, 2}},
-		{"not of strangers", func(r *Relay, _ *leader) { offer(r, "baz", 1) }, nil, nil},
-		{"again until it is taken", func(r *Relay, l *leader) {
+		{"each once", func(r *Relay, _ *fakeLeader) { offer(r, "foo", 1); wait(time.Minute); offer(r, "foo", 2) }, []time.Duration{0, 0}, []uint64{1, 2}},
+		{"not of strangers", func(r *Relay, _ *fakeLeader) { offer(r, "baz", 1) }, nil, nil},
+		{"again until it is taken", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.fail = errors.New("no leader") })
 			offer(r, "foo", 1)
 			wait(2500 * time.Millisecond)
 			l.set(func() { l.fail = nil })
 			wait(time.Minute)
 		}, []time.Duration{0, s, 2 * s, 3 * s}, []uint64{1, 1, 1, 1}},
-		{"not for ever", func(r *Relay, l *leader) {
+		{"not for ever", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.fail = errors.New("no leader") })
 			offer(r, "foo", 1)
 			wait(12500 * time.Millisecond)
 			l.sent()
 			wait(time.Minute)
 		}, []time.Duration{13 * s, 14 * s}, []uint64{1, 1}},
-		{"the newest alone", func(r *Relay, l *leader) {
+		{"the newest alone", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.fail = errors.New("no leader") })
 			offer(r, "foo", 1)
 			offer(r, "foo", 2)
 			offer(r, "foo", 3)
 			wait(s)
 		}, []time.Duration{0, s}, []uint64{1, 3}},
-		{"overtaken is taken", func(r *Relay, l *leader) {
+		{"overtaken is taken", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.fail = &Refusal{Status: http.StatusConflict, Code: RefusedOldReport} })
 			offer(r, "foo", 1)
 			wait(time.Minute)
 		}, []time.Duration{0}, []uint64{1}},
-		{"a new leader hears it too, while it is young", func(r *Relay, l *leader) {
+		{"a new leader hears it too, while it is young", func(r *Relay, l *fakeLeader) {
 			offer(r, "foo", 1)
 			wait(10 * s)
 			offer(r, "bar", 2)
@@ -139,7 +139,7 @@ func TestRelay(t *testing.T) {
 			l.next()
 			wait(time.Minute)
 		}, []time.Duration{4 * s, 5 * s, 14 * s}, []uint64{1, 2, 2}},
-		{"a hanging leader does not hold up the next", func(r *Relay, l *leader) {
+		{"a hanging leader does not hold up the next", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.hang = true })
 			offer(r, "foo", 1)
 			offer(r, "foo", 2)
@@ -148,7 +148,7 @@ func TestRelay(t *testing.T) {
 			l.next()
 			wait(time.Minute)
 		}, []time.Duration{0, s}, []uint64{1, 2}},
-		{"a hanging send ends in time", func(r *Relay, l *leader) {
+		{"a hanging send ends in time", func(r *Relay, l *fakeLeader) {
 			l.set(func() { l.hang = true })
 			offer(r, "foo", 1)
 			offer(r, "bar", 2)
@@ -156,7 +156,7 @@ func TestRelay(t *testing.T) {
 		}, []time.Duration{0, 0, 6 * s, 6 * s}, []uint64{1, 1, 2, 2}},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			withRelay(t, func(r *Relay, l *leader) {
+			withRelay(t, func(r *Relay, l *fakeLeader) {
 				c.do(r, l)
 				synctest.Wait()
 				ages, seqs := l.sent()

@@ -90,13 +90,13 @@ func optional(s scalar) scalar {
 }
 
 var (
-	text     = scalar{want: "a text", json: "string", parse: lines(4096)}
-	long     = scalar{want: "a text", json: "string"}
-	required = scalar{want: "a text", json: "string", parse: filledLine}
-	pathname = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded}
-	boolean  = scalar{want: "true or false", json: "boolean", words: []string{"true", "false"}}
-	percent  = scalar{want: "a percentage such as 50%", json: "string", pattern: percentForm.String(), parse: parsed(parsePercent)}
-	ttl      = scalar{
+	plainText = scalar{want: "a text", json: "string", parse: lines(4096)}
+	long      = scalar{want: "a text", json: "string"}
+	required  = scalar{want: "a text", json: "string", parse: filledLine}
+	pathname  = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded}
+	boolean   = scalar{want: "true or false", json: "boolean", words: []string{"true", "false"}}
+	percent   = scalar{want: "a percentage such as 50%", json: "string", pattern: percentForm.String(), parse: parsed(parsePercent)}
+	ttl       = scalar{
 		want: "seconds, or a duration such as 30s", json: "string", pattern: durationForm + "|^[0-9]+$", parse: parsed(parseTTL),
 	}
 	interval = duration(50*time.Millisecond, 7*day)
@@ -254,7 +254,7 @@ var ownershipKeys = []field{
 // grammar is the format with these checks and types of publishers and receivers.
 func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers []settings.ReceiverKind) object {
 	return object{fields: []field{
-		{key: "$schema", doc: "For editors.", shape: text},
+		{key: "$schema", doc: "For editors.", shape: plainText},
 		{key: "version", doc: "Of the format: 1.", shape: integer(1, 1), bind: byHand(func(*Config) any { return 1 })},
 		{
 			key: "include", doc: "Patterns of files to merge in, relative to this file: maps merge, lists append, a scalar set twice is an error.",

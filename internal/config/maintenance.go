@@ -57,7 +57,7 @@ var maintenanceKeys = []field{
 		bind: to(func(w *rota.Window) any { return &w.Action }),
 	},
 	{
-		key: "reason", doc: "Why, for people.", shape: text,
+		key: "reason", doc: "Why, for people.", shape: plainText,
 		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Reason = rota.CleanReason("%s", n.Text) }, func(w *rota.Window) any { return w.Reason }),
 	},
 }

@@ -175,7 +175,7 @@ func (w *schemaWriter) scalar(s scalar) *jsonschema.Schema {
 		}
 		out := &jsonschema.Schema{Type: "string", Pattern: s.pattern}
 		// A bare number is a text to the reader of a text; a TTL in seconds is one.
-		if slices.Contains([]string{ttl.want, text.want, namespace.want, "a word"}, s.want) {
+		if slices.Contains([]string{ttl.want, plainText.want, namespace.want, "a word"}, s.want) {
 			out.Type, out.Types = "", []string{"string", "integer", "number"}
 		}
 		if s.pattern != "" {

@@ -12,15 +12,15 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// clients are those of an area or of a network.
-type clients struct {
+// siteClients are those of an area or of a network.
+type siteClients struct {
 	area    rota.Area
 	network netip.Prefix
 }
 
-var allClients = clients{area: rota.AreaDefault}
+var allClients = siteClients{area: rota.AreaDefault}
 
-func (c clients) String() string {
+func (c siteClients) String() string {
 	if c.area != "" {
 		return string(c.area)
 	}
@@ -28,19 +28,19 @@ func (c clients) String() string {
 }
 
 // wider returns the next larger area or network, and at last allClients.
-func (c clients) wider() clients {
+func (c siteClients) wider() siteClients {
 	if c.network.Bits() > 0 {
-		return clients{network: netip.PrefixFrom(c.network.Addr(), c.network.Bits()-1).Masked()}
+		return siteClients{network: netip.PrefixFrom(c.network.Addr(), c.network.Bits()-1).Masked()}
 	}
 	continent := c.area.Continent()
 	if continent != "" && len(c.area) > 2 {
-		return clients{area: c.area[:2]}
+		return siteClients{area: c.area[:2]}
 	}
-	return clients{area: cmp.Or(continent, rota.AreaDefault)}
+	return siteClients{area: cmp.Or(continent, rota.AreaDefault)}
 }
 
 // longestMatch returns the key that is nearest to c and includes it.
-func longestMatch(entries map[clients]int, c clients) clients {
+func longestMatch(entries map[siteClients]int, c siteClients) siteClients {
 	for ; c != allClients; c = c.wider() {
 		if _, ok := entries[c]; ok {
 			break
@@ -53,8 +53,8 @@ func longestMatch(entries map[clients]int, c clients) clients {
 type geoMap struct {
 	name        string
 	datacenters []string
-	lists       [][]string      // each once; the first is that of allClients
-	entries     map[clients]int // positions in lists
+	lists       [][]string          // each once; the first is that of allClients
+	entries     map[siteClients]int // positions in lists
 	database    string
 	byArea      bool // it has entries that need the database
 	auto        bool // it has auto_dc_coords
@@ -62,9 +62,9 @@ type geoMap struct {
 }
 
 // find returns the position of the list for some clients.
-func (m *geoMap) find(c clients) int { return m.entries[longestMatch(m.entries, c)] }
+func (m *geoMap) find(c siteClients) int { return m.entries[longestMatch(m.entries, c)] }
 
-func (m *geoMap) set(c clients, order []string) {
+func (m *geoMap) set(c siteClients, order []string) {
 	i := slices.IndexFunc(m.lists, func(l []string) bool { return slices.Equal(l, order) })
 	if i < 0 {
 		i, m.lists = len(m.lists), append(m.lists, order)
@@ -102,7 +102,7 @@ func (g *gdnsdFile) mapOf(r metaResource) (*geoMap, error) {
 }
 
 func (g *gdnsdFile) readMap(name string, t *tree) (m *geoMap, err error) {
-	m = &geoMap{name: name, entries: map[clients]int{}, database: t.str("geoip2_db"), auto: t.get("auto_dc_coords") != nil}
+	m = &geoMap{name: name, entries: map[siteClients]int{}, database: t.str("geoip2_db"), auto: t.get("auto_dc_coords") != nil}
 	for _, item := range cmp.Or(t.get("datacenters"), &tree{}).list() {
 		m.datacenters = append(m.datacenters, item.text)
 	}
@@ -154,7 +154,7 @@ func (g *gdnsdFile) readArea(m *geoMap, t *tree, keys, above []string) (err erro
 		}
 	}
 	area, continent := areaAt(keys)
-	c, label := clients{area: area}, strings.Join(keys, "/")
+	c, label := siteClients{area: area}, strings.Join(keys, "/")
 	_, named := m.entries[c]
 	switch {
 	case area == "" && len(keys) == 1:
@@ -189,7 +189,7 @@ func (g *gdnsdFile) readArea(m *geoMap, t *tree, keys, above []string) (err erro
 }
 
 // mayBeSubregion reports whether c is a region that may lie inside another, which only the database knows. The countries here have one level.
-func (c clients) mayBeSubregion() bool {
+func (c siteClients) mayBeSubregion() bool {
 	return len(c.area) > 2 && c.area.Continent() != "" && !slices.Contains([]rota.Area{"AU", "BR", "CA", "CN", "DE", "IN", "RU", "US"}, c.area[:2])
 }
 
@@ -247,9 +247,9 @@ func (g *gdnsdFile) readNets(m *geoMap, t *tree) error {
 			covering = 96
 		} else if network.Overlaps(v4Compatible) && network.Bits() >= covering {
 			covering = network.Bits()
-			m.set(clients{network: allIPv4}, order)
+			m.set(siteClients{network: allIPv4}, order)
 		}
-		m.set(clients{network: network}, order)
+		m.set(siteClients{network: network}, order)
 	}
 	return nil
 }

@@ -68,11 +68,11 @@ func (g *gdnsdFile) meta(r metaResource, only string) (*gdnsdAnswer, error) {
 		}
 		return a, nil
 	}
-	sitesOf := map[string]func(clients) []string{}
+	sitesOf := map[string]func(siteClients) []string{}
 	for i, name := range names {
 		sitesOf[name] = g.addSites(a, parts[i], name)
 	}
-	a.order = func(c clients) (sites []string) {
+	a.order = func(c siteClients) (sites []string) {
 		for _, name := range orders[m.find(c)] {
 			sites = append(sites, sitesOf[name](c)...)
 		}
@@ -165,7 +165,7 @@ func (g *gdnsdFile) addPriorities(a, part *gdnsdAnswer) {
 }
 
 // addSites adds a datacenter as one site, or with the sites that it has. The result gives their order for some clients.
-func (g *gdnsdFile) addSites(a, part *gdnsdAnswer, name string) func(clients) []string {
+func (g *gdnsdFile) addSites(a, part *gdnsdAnswer, name string) func(siteClients) []string {
 	renamed := map[string]string{}
 	for _, old := range part.sites() {
 		hosts, sites := part.hostsAt(old), a.sites()
@@ -181,7 +181,7 @@ func (g *gdnsdFile) addSites(a, part *gdnsdAnswer, name string) func(clients) []
 			}
 		}
 	}
-	return func(c clients) (sites []string) {
+	return func(c siteClients) (sites []string) {
 		if part.order == nil {
 			return []string{renamed[""]}
 		}

@@ -21,9 +21,9 @@ type gdnsdAnswer struct {
 	static   bool   // its only host needs no service
 
 	// Only if the answer depends on the client. Then each host has a site.
-	order func(clients) []string // of the sites; never empty
-	maps  []*geoMap              // that order uses
-	stay  bool                   // an order lacks a site
+	order func(siteClients) []string // of the sites; never empty
+	maps  []*geoMap                  // that order uses
+	stay  bool                       // an order lacks a site
 }
 
 type gdnsdHost struct {

@@ -17,7 +17,7 @@ import (
 
 // clientGroup has the clients with the same list in every map.
 type clientGroup struct {
-	members []clients
+	members []siteClients
 	order   []string // of sites
 }
 
@@ -48,7 +48,7 @@ func (g *gdnsdFile) sites(answers map[string]*gdnsdAnswer) (sites, dns object) {
 
 // divide returns the groups of the clients that the maps name. The first has allClients.
 func (g *gdnsdFile) divide(used []*geoMap) (groups []*clientGroup) {
-	var named []clients
+	var named []siteClients
 	for _, m := range used {
 		named = slices.AppendSeq(named, maps.Keys(m.entries))
 	}
@@ -73,7 +73,7 @@ func (g *gdnsdFile) divide(used []*geoMap) (groups []*clientGroup) {
 }
 
 // isPublicNetwork reports whether c is a network for which a database may have a country.
-func (c clients) isPublicNetwork() bool {
+func (c siteClients) isPublicNetwork() bool {
 	if c.area != "" {
 		return false
 	}
@@ -82,8 +82,8 @@ func (c clients) isPublicNetwork() bool {
 }
 
 // compareClients sorts allClients first, then continents, other areas and networks.
-func compareClients(a, b clients) int {
-	rank := func(c clients) int {
+func compareClients(a, b siteClients) int {
+	rank := func(c siteClients) int {
 		return slices.Index([]bool{c == allClients, c.area.ContinentCode() != "", c.area != "", true}, true)
 	}
 	return cmp.Or(rank(a)-rank(b), cmp.Compare(a.area, b.area), a.network.Compare(b.network))
@@ -163,14 +163,14 @@ func (g *gdnsdFile) limitGroups(groups []*clientGroup) []*clientGroup {
 
 // dropRepeats removes the members that are in the same group as the area or network around them.
 func dropRepeats(groups []*clientGroup) {
-	groupOf := map[clients]int{}
+	groupOf := map[siteClients]int{}
 	for i, group := range groups {
 		for _, c := range group.members {
 			groupOf[c] = i
 		}
 	}
 	for i, group := range groups {
-		group.members = slices.DeleteFunc(group.members, func(c clients) bool {
+		group.members = slices.DeleteFunc(group.members, func(c siteClients) bool {
 			around := longestMatch(groupOf, c.wider())
 			hidesAreas := c.area == "" && around == allClients || c.mayBeSubregion()
 			return c != allClients && !hidesAreas && groupOf[around] == i
