@@ -12,10 +12,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/node/agent"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newAgentCommand(ui *console, g *globals) *cobra.Command {
@@ -121,7 +121,7 @@ func checkAgentFlags(o agent.Options) error {
 		return exitcode.Usagef("--register cannot be used with --healthd, which accepts no registrations")
 	case o.Cluster != "" && !external:
 		return exitcode.Usagef("--cluster can only be used with --cert: a join token contains the id of its cluster")
-	case len(o.Site) > 64 || rota.CleanReason("%s", o.Site) != o.Site:
+	case len(o.Site) > 64 || text.CleanReason("%s", o.Site) != o.Site:
 		return exitcode.Usagef("--site: want at most 64 printable characters")
 	}
 	if err := process.CheckUser(o.ExecUser); err != nil {

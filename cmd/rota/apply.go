@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -108,7 +108,7 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 			fallthrough
 		case !force:
 			asks = []api.InstructionRequest{{
-				Verb: string(rota.VerbApply), Publisher: where.Get("publisher"), Zone: where.Get("zone"), Reason: cmp.Or(q.reason, "look now"),
+				Verb: string(state.VerbApply), Publisher: where.Get("publisher"), Zone: where.Get("zone"), Reason: cmp.Or(q.reason, "look now"),
 			}}
 		case !q.yes && !q.dryRun:
 			if err := ui.confirm(fmt.Sprintf("For %s rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
@@ -174,7 +174,7 @@ func newRefreshCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		in := api.InstructionRequest{
-			Verb: string(rota.VerbRefresh), Publisher: q.publisher, Names: []string{d.Service.Service}, Reason: cmp.Or(q.reason, "refresh"),
+			Verb: string(state.VerbRefresh), Publisher: q.publisher, Names: []string{d.Service.Service}, Reason: cmp.Or(q.reason, "refresh"),
 		}
 		if q.dryRun {
 			return q.showDryRun([]api.InstructionRequest{in})

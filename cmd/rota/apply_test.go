@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -32,10 +33,10 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 	a := func(n rota.Name, data ...string) rota.RRset {
 		return rota.RRset{Name: n, Type: rota.TypeA, TTL: 30, Data: data}
 	}
-	verbs := func(publisher string, zone rota.Name) map[rota.Verb]rota.Instructed {
-		out := map[rota.Verb]rota.Instructed{}
+	verbs := func(publisher string, zone rota.Name) map[state.Verb]state.Instructed {
+		out := map[state.Verb]state.Instructed{}
 		for _, x := range f.State().Publishing().Instructions(publisher, zone) {
-			if x.Verb == rota.VerbApply && len(x.Names) > 0 {
+			if x.Verb == state.VerbApply && len(x.Names) > 0 {
 				out["force"] = x
 				continue
 			}
@@ -47,7 +48,7 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 		bind := api.Plan{Publisher: "bind", Zone: "example.org.", Owner: "us"}
 		told := verbs("bind", "example.org.")
 		gone := a(www, "192.0.2.10", "192.0.2.12")
-		if _, ok := told[rota.VerbApply]; ok {
+		if _, ok := told[state.VerbApply]; ok {
 			bind.Unchanged = append(bind.Unchanged, gone)
 		} else {
 			bind.Changes = append(bind.Changes, rota.Change{Old: a(www, "192.0.2.10", "192.0.2.11", "192.0.2.12"), New: gone, Why: "down by 2 of 3"})
@@ -60,14 +61,14 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 				Change: rota.Change{Old: a(one, "198.51.100.1", "198.51.100.2"), New: a(one, "198.51.100.1")}, Why: "3 of 12 records already left in the last 10m",
 			})
 		}
-		if x, ok := told[rota.VerbRelease]; ok {
+		if x, ok := told[state.VerbRelease]; ok {
 			bind.Reasons = append(bind.Reasons, api.PlanReason{Code: "released", Text: "released by " + x.Actor})
 			if bind.Offer = x.To; x.To == "" {
 				bind.Owner = ""
 			}
 		}
 		r53 := api.Plan{Publisher: "r53", Zone: "example.net.", Owner: "them", Changes: []rota.Change{{New: a("www.example.net.", "192.0.2.10")}}}
-		if x, ok := verbs("r53", "example.net.")[rota.VerbImport]; ok && x.From == "them" {
+		if x, ok := verbs("r53", "example.net.")[state.VerbImport]; ok && x.From == "them" {
 			r53.Owner, r53.Changes, r53.Unchanged = "us", nil, []rota.RRset{a("www.example.net.", "192.0.2.10")}
 		} else {
 			r53.Error = `the zone is written by rota "them"`
@@ -75,7 +76,7 @@ func withPublishers(o *api.Options, f *fold, dir string) {
 		}
 		if publisher == "cf" { // offered, after somebody had asked for it
 			cf := api.Plan{Publisher: "cf", Zone: "example.edu.", Owner: "them", Offer: "us", Changes: []rota.Change{{New: a("www.example.edu.", "192.0.2.10")}}}
-			if _, ok := verbs("cf", "example.edu.")[rota.VerbImport]; ok {
+			if _, ok := verbs("cf", "example.edu.")[state.VerbImport]; ok {
 				cf.Owner, cf.Offer, cf.Changes = "us", "", nil
 			}
 			return []api.Plan{cf}, nil

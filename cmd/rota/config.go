@@ -16,10 +16,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newConfigCommand(ui *console, g *globals) *cobra.Command {
@@ -58,9 +58,9 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if bytes.Contains(out, []byte(rota.Hidden)) {
+		if bytes.Contains(out, []byte(text.Hidden)) {
 			if _, err := fmt.Fprintf(ui.err, "warning: %s stands for a secret that the configuration has in itself: before you use this output as a configuration, "+
-				"write {file: PATH}, {env: NAME} or {credential: NAME} there\n", rota.Hidden); err != nil {
+				"write {file: PATH}, {env: NAME} or {credential: NAME} there\n", text.Hidden); err != nil {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/dnsclient"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -170,7 +170,7 @@ func scopeLine(q, r *dns.Msg) string {
 	}
 	text := fmt.Sprintf(";; scope /%d: resolvers may give this answer to all clients in %s\n", got.SourceScope, shared)
 	// Behind NAT the address that the server sees is not known here. But an ignored subnet always has the scope of its block.
-	if block, private := rota.PrivateBlock(address); private && block.Bits() == shared.Bits() {
+	if block, private := clients.PrivateBlock(address); private && block.Bits() == shared.Bits() {
 		text += ";; the subnet is private: if the query came from a public address, rota ignored the subnet and answered for that address\n"
 	}
 	return text

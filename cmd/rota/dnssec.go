@@ -17,8 +17,10 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const (
@@ -58,7 +60,7 @@ func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return exitIf(slices.ContainsFunc(zones.Items, func(z api.SignedZoneView) bool { return z.Trust == rota.TrustWrongDS }), exitcode.Found)
+		return exitIf(slices.ContainsFunc(zones.Items, func(z api.SignedZoneView) bool { return z.Trust == dnssec.TrustWrongDS }), exitcode.Found)
 	})
 	return c
 }
@@ -111,7 +113,7 @@ func newRollCommand(ui *console, g *globals) *cobra.Command {
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/roll", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
 				return err
 			}
-			return ui.printf("%s gets a new key. `rota dnssec status %s` says when to replace the DS record at the parent.\n", z.Zone, rota.ShellWord(z.Zone))
+			return ui.printf("%s gets a new key. `rota dnssec status %s` says when to replace the DS record at the parent.\n", z.Zone, text.ShellWord(z.Zone))
 		},
 	}
 }
@@ -126,7 +128,7 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
 				return err
 			}
-			return ui.printf("%s goes on with the keys that the nodes have, or a new one. `rota dnssec status %s` says what to do next.\n", z.Zone, rota.ShellWord(z.Zone))
+			return ui.printf("%s goes on with the keys that the nodes have, or a new one. `rota dnssec status %s` says what to do next.\n", z.Zone, text.ShellWord(z.Zone))
 		},
 	}
 }

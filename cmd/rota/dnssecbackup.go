@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -42,7 +43,7 @@ func newSaveKeysCommand(ui *console, g *globals) *cobra.Command {
 					return err
 				}
 				for _, k := range z.Keys {
-					if k.Step != rota.KeyNew {
+					if k.Step != dnssec.KeyNew {
 						signing[zone] = append(signing[zone], k.Tag)
 					}
 				}

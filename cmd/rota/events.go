@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -65,7 +65,7 @@ func writeEvent(w io.Writer, b []byte, f format) error {
 		_, err := fmt.Fprintf(w, "%s\n", b)
 		return err
 	}
-	var r rota.Record
+	var r explain.Record
 	if err := json.Unmarshal(b, &r); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -96,13 +98,13 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 			if err := cl.Get(cmd.Context(), "/api/v1/explain", q, &x); err != nil {
 				return duringOutage(err)
 			}
-			again := last != nil && last.Service == x.Service && last.Type == x.Type     // a PTR name gives the same explanation for A and AAAA
-			again = again || shown && x.Mode == rota.ModeAbsent && len(x.Endpoints) == 0 // it has at most the same CNAME
+			again := last != nil && last.Service == x.Service && last.Type == x.Type          // a PTR name gives the same explanation for A and AAAA
+			again = again || shown && x.Mode == selection.ModeAbsent && len(x.Endpoints) == 0 // it has at most the same CNAME
 			if typ == "" && (again || len(x.Endpoints)+len(x.Answer) == 0 && (shown || t == "A" && len(types) > 1)) {
 				continue
 			}
 			last = &x
-			if only.IsValid() && !slices.ContainsFunc(x.Endpoints, func(e rota.EndpointExplanation) bool { return e.Address == only }) {
+			if only.IsValid() && !slices.ContainsFunc(x.Endpoints, func(e explain.EndpointExplanation) bool { return e.Address == only }) {
 				return fmt.Errorf("%s has no endpoint %s; `rota get endpoints %s` lists them", args[0], only, args[0])
 			}
 			if shown {
@@ -198,13 +200,13 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 			}
 			line("  verdict   %s%s%s, %d of %d needed to change it%s", humanize.Emphasized(k.Verdict.Status.String()), since(k.Verdict.Since, now), asks, need, voices, trial)
 		}
-		if len(e.Checks) == 0 && e.Cause != rota.CauseReplaced && e.Cause != rota.CauseRemoved {
+		if len(e.Checks) == 0 && e.Cause != selection.CauseReplaced && e.Cause != selection.CauseRemoved {
 			line("  verdict   up: it has no check")
 		}
 		if o := e.Override; o != nil {
 			line("  override  %s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, view.ExpiryText(*o), o.Reason)
 		}
-		if e.Step == rota.StepKept {
+		if e.Step == selection.StepKept {
 			line("  selected  kept to the end")
 		} else {
 			line("  selected  dropped at %s", strings.TrimSpace(fmt.Sprintf("%s (%s)", e.Step, e.Cause)))
@@ -242,7 +244,7 @@ func writeAdded(b *strings.Builder, x *status.Explained, only netip.Addr, now ti
 		line("the service", a.LastChange)
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.Endpoints)) {
-		isHost := func(e rota.EndpointExplanation) bool { return e.Address == only && e.Name.Short() == key }
+		isHost := func(e explain.EndpointExplanation) bool { return e.Address == only && e.Name.Short() == key }
 		if !only.IsValid() || key == only.String() || slices.ContainsFunc(x.Endpoints, isHost) {
 			line(key, a.Endpoints[key])
 		}
@@ -379,8 +381,8 @@ func briefExplanationText(x status.Explained, only netip.Addr, now time.Time) st
 }
 
 // briefEndpoints returns a table of endpoints. It has a setting only if the endpoints differ in it: otherwise the setting explains nothing.
-func briefEndpoints(all []rota.EndpointExplanation, only netip.Addr) *view.Table {
-	type endpoint = rota.EndpointExplanation
+func briefEndpoints(all []explain.EndpointExplanation, only netip.Addr) *view.Table {
+	type endpoint = explain.EndpointExplanation
 	type column struct {
 		head string
 		cell func(endpoint) string

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newFailoverCommand(ui *console, g *globals) *cobra.Command {
@@ -59,7 +59,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 			}
 			for _, s := range reply.Answers {
 				if *back && s.FailedOverTo != 0 {
-					fmt.Fprintf(b, "%s had also failed over by itself, and waits for `rota failback %s`\n", s.Service, rota.ShellWord(s.Service))
+					fmt.Fprintf(b, "%s had also failed over by itself, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service))
 				}
 			}
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newFreezeCommand(ui *console, g *globals) *cobra.Command {
@@ -45,7 +46,7 @@ func newFreezeCommand(ui *console, g *globals) *cobra.Command {
 		before := ferr == nil && node.ReadFreeze(dir) != nil
 		if ferr == nil {
 			ferr = node.WriteFreeze(dir, node.NodeFreeze{Freeze: rota.Freeze{
-				At: ui.now().UTC().Round(0), Actor: cmp.Or(client.Author(), "somebody"), Reason: rota.CleanReason("%s", strings.TrimSpace(reason)),
+				At: ui.now().UTC().Round(0), Actor: cmp.Or(client.Author(), "somebody"), Reason: text.CleanReason("%s", strings.TrimSpace(reason)),
 			}, Here: here})
 		}
 		if ferr == nil {

@@ -16,9 +16,12 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // resource is a kind of object that `rota get` lists.
@@ -96,11 +99,11 @@ func resources() []resource {
 			}, func(z status.ZoneView) string { return z.Zone }),
 		listOf("events", "/api/v1/events", 5,
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
-			func(r rota.Record, now time.Time) []string {
+			func(r explain.Record, now time.Time) []string {
 				return []string{
 					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, status.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
 				}
-			}, func(r rota.Record) string { return fmt.Sprint(r.Event.Index) }).limited(),
+			}, func(r explain.Record) string { return fmt.Sprint(r.Event.Index) }).limited(),
 		listOf("changes", "/api/v1/changes", 7,
 			[]string{"EVENT", "AGE", "WHAT", "NAME", "TYPE", "CHANGE", "WHY", "PUBLISHER", "ZONE", "MODE"},
 			func(c status.ChangeView, now time.Time) []string {
@@ -111,13 +114,13 @@ func resources() []resource {
 			}, func(c status.ChangeView) string { return fmt.Sprint(c.Event) }).limited(),
 		listOf("instructions", "/api/v1/instructions", 6,
 			[]string{"EVENT", "AGE", "WHAT", "ACTOR", "UNTIL", "REASON"},
-			func(x rota.Instructed, now time.Time) []string {
+			func(x state.Instructed, now time.Time) []string {
 				until := "until import"
 				if !x.Until.IsZero() {
 					until = "in " + humanize.Span(x.Until.Sub(now))
 				}
 				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), status.InstructionText(x.Instruction), x.Actor, until, x.Reason}
-			}, func(x rota.Instructed) string { return fmt.Sprint(x.Index) }),
+			}, func(x state.Instructed) string { return fmt.Sprint(x.Index) }),
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
 			func(o rota.Override, now time.Time) []string {
@@ -133,7 +136,7 @@ func resources() []resource {
 			}, func(m status.MaintenanceView) string { return m.Match }),
 		listOf("registrations", "/api/v1/registrations", 6,
 			[]string{"HOST", "ADDRESSES", "SERVICE", "SINCE", "RENEWED", "EXPIRES", "RECORD", "BLOCK", "ACTOR", "PROBLEM"},
-			func(r rota.Registered, now time.Time) []string {
+			func(r state.Registered, now time.Time) []string {
 				expires := "never"
 				if !r.Expires.IsZero() {
 					expires = "in " + humanize.Span(r.Expires.Sub(now))
@@ -141,7 +144,7 @@ func resources() []resource {
 				return []string{
 					r.Host, strings.Join(humanize.Addresses(r.Addresses), " "), r.Service.Short(), view.Age(r.At, now), view.Age(r.Renewed, now), expires, r.Record.Short(), r.Template, r.Actor, r.Problem,
 				}
-			}, func(r rota.Registered) string { return r.Host }),
+			}, func(r state.Registered) string { return r.Host }),
 		listOf("removed-services", "/api/v1/removed-services", 3,
 			[]string{"SERVICE", "SINCE", "RECORDS"},
 			func(r status.RemovedService, now time.Time) []string {
@@ -448,7 +451,7 @@ func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
 	show := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 && !slices.Equal(args, []string{"list"}) {
-			return exitcode.Usagef("maintenance only shows what is planned; `rota maint %s --reason repair` takes endpoints out at once", rota.ShellWord(args[0]))
+			return exitcode.Usagef("maintenance only shows what is planned; `rota maint %s --reason repair` takes endpoints out at once", text.ShellWord(args[0]))
 		}
 		return show(cmd, nil)
 	}

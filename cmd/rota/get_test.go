@@ -7,26 +7,28 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 // Every kind of event has a text.
 func TestEventText(t *testing.T) {
 	for _, c := range []struct {
-		event rota.Event
+		event state.Event
 		want  string
 	}{
-		{rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: make([]rota.Service, 2)}}, "configuration of 2 services"},
-		{rota.Event{Kind: rota.EventSpec, Edit: &rota.SpecEdit{
+		{state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: make([]rota.Service, 2)}}, "configuration of 2 services"},
+		{state.Event{Kind: state.EventSpec, Edit: &state.SpecEdit{
 			Services: []rota.Service{{Name: "a.example.org."}}, Gone: []rota.Name{"b.example.org."}, Rest: &rota.Spec{},
 		}}, "edited a.example.org, b.example.org (removed), settings for all services"},
-		{rota.Event{Kind: rota.EventVantages, Vantages: make([]rota.Vantage, 3), Reason: "who votes: a, b, c"}, "3 vantages (who votes: a, b, c)"},
-		{rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "a", Site: "ams"}, {ID: "2", Name: "b", Site: "b"}}}, "node a in ams; node b"},
-		{rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Gone: true}}}, "node 1 removed"},
-		{rota.Event{Kind: rota.EventRestore, Spec: &rota.Spec{Services: make([]rota.Service, 1)}}, "restored the configuration of 1 service and 0 overrides"},
-		{rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 7}}, "a leads, term 7"},
+		{state.Event{Kind: state.EventVantages, Vantages: make([]rota.Vantage, 3), Reason: "who votes: a, b, c"}, "3 vantages (who votes: a, b, c)"},
+		{state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "a", Site: "ams"}, {ID: "2", Name: "b", Site: "b"}}}, "node a in ams; node b"},
+		{state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Gone: true}}}, "node 1 removed"},
+		{state.Event{Kind: state.EventRestore, Spec: &rota.Spec{Services: make([]rota.Service, 1)}}, "restored the configuration of 1 service and 0 overrides"},
+		{state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 7}}, "a leads, term 7"},
 	} {
-		if got := status.EventText(rota.Record{Event: c.event}); got != c.want {
+		if got := status.EventText(explain.Record{Event: c.event}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.event.Kind, got, c.want)
 		}
 	}

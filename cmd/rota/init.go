@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const initOutput = "rota.yaml"
@@ -62,7 +63,7 @@ func (o *initOptions) commandLine() string {
 		}
 	}
 	for i, w := range words {
-		words[i] = rota.ShellWord(w)
+		words[i] = text.ShellWord(w)
 	}
 	return strings.Join(words, " ")
 }
@@ -181,17 +182,17 @@ func (o *initOptions) chooseCheck(ctx context.Context, s firststeps.Service) (st
 
 // writeFirstConfig checks and writes the configuration, and says what to do next.
 func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
-	text := firststeps.Configuration(services)
-	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(text), build.WithKinds(config.Options{NoSecrets: true})); err != nil {
-		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, text)
+	str := firststeps.Configuration(services)
+	if _, err := config.Parse(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), []byte(str), build.WithKinds(config.Options{NoSecrets: true})); err != nil {
+		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, str)
 	}
 	switch _, err := os.Stat(o.output); {
 	case o.output == "-":
-		if _, err := io.WriteString(o.ui.out, text); err != nil {
+		if _, err := io.WriteString(o.ui.out, str); err != nil {
 			return err
 		}
 	case err == nil && o.force:
-		if err := files.Replace(o.output, []byte(text)); err != nil {
+		if err := files.Replace(o.output, []byte(str)); err != nil {
 			return err
 		}
 	default:
@@ -199,7 +200,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 		if err != nil {
 			return err
 		}
-		_, err = f.WriteString(text)
+		_, err = f.WriteString(str)
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
@@ -215,7 +216,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 				return err
 			}
 		}
-		o.ui.say("%s is written. Nothing was changed in the DNS.", rota.ShellWord(o.output))
+		o.ui.say("%s is written. Nothing was changed in the DNS.", text.ShellWord(o.output))
 	}
 	return o.ui.note("\n" + o.nextSteps(services))
 }
@@ -224,7 +225,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 func (o *initOptions) nextSteps(services []firststeps.Service) string {
 	path, whole := "FILE", "FILE"
 	if o.output != "-" {
-		path, whole = rota.ShellWord(o.output), absolutePath(o.output)
+		path, whole = text.ShellWord(o.output), absolutePath(o.output)
 	}
 	switch {
 	case o.proposeUnit:

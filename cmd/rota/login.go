@@ -8,8 +8,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newLoginCommand(ui *console, g *globals) *cobra.Command {
@@ -25,7 +25,7 @@ func newLoginCommand(ui *console, g *globals) *cobra.Command {
 				return err
 			}
 			// printable would hide the code.
-			if _, err := fmt.Fprintln(ui.out, rota.ReplaceUnsafe(string(r.URL), "")); err != nil {
+			if _, err := fmt.Fprintln(ui.out, text.ReplaceUnsafe(string(r.URL), "")); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(ui.err, "Open this address within %s. It works once.\n", humanize.Span(r.Expires.Sub(ui.now())))

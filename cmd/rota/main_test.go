@@ -18,6 +18,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -27,12 +29,12 @@ var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 // fold is a node without raft that keeps its state in memory.
 type fold struct {
 	mu      sync.Mutex
-	state   *rota.State
+	state   *state.State
 	changed chan struct{}
-	records []rota.Record
+	records []explain.Record
 }
 
-func (f *fold) State() *rota.State {
+func (f *fold) State() *state.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state
@@ -44,22 +46,22 @@ func (f *fold) Changed() <-chan struct{} {
 	return f.changed
 }
 
-func (f *fold) Append(_ context.Context, e rota.Event) (rota.Event, error) {
+func (f *fold) Append(_ context.Context, e state.Event) (state.Event, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e.Index = f.state.Index() + 1
 	next, err := f.state.Apply(e)
-	f.records = append(f.records, rota.Record{Event: e, Transitions: rota.Transitions(f.state, next)})
+	f.records = append(f.records, explain.Record{Event: e, Transitions: explain.Transitions(f.state, next)})
 	f.state = next
 	close(f.changed)
 	f.changed = make(chan struct{})
 	return e, err
 }
 
-func (f *fold) Records(after uint64, limit int) []rota.Record {
+func (f *fold) Records(after uint64, limit int) []explain.Record {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := slices.DeleteFunc(slices.Clone(f.records), func(r rota.Record) bool { return r.Event.Index <= after })
+	out := slices.DeleteFunc(slices.Clone(f.records), func(r explain.Record) bool { return r.Event.Index <= after })
 	if limit > 0 {
 		out = out[max(0, len(out)-limit):]
 	}
@@ -81,8 +83,8 @@ func night() (*fold, []*rota.Report) {
 		}
 		return v
 	}
-	f := &fold{state: &rota.State{}, changed: make(chan struct{})}
-	must := func(e rota.Event) {
+	f := &fold{state: &state.State{}, changed: make(chan struct{})}
+	must := func(e state.Event) {
 		if _, err := f.Append(context.Background(), e); err != nil {
 			panic(err)
 		}
@@ -94,7 +96,7 @@ func night() (*fold, []*rota.Report) {
 		Service:     rota.Service{TTL: 7200, Safety: rota.DefaultSafety(), Publish: []string{"cf"}, Zone: "sky.example.org."},
 		HostPublish: []string{"cf"}, Reverse: []rota.Reverse{{Publish: []string{"cf"}}}, Endpoint: rota.Endpoint{Weight: 1},
 	}}}
-	must(rota.Event{At: t0, Kind: rota.EventSpec, Actor: "ams1", Spec: &spec})
+	must(state.Event{At: t0, Kind: state.EventSpec, Actor: "ams1", Spec: &spec})
 	var up []rota.Verdict
 	reports := make([]*rota.Report, len(vantages))
 	for i, v := range vantages {
@@ -121,8 +123,8 @@ func night() (*fold, []*rota.Report) {
 			}
 		}
 	}
-	must(rota.Event{At: t0.Add(time.Second), Kind: rota.EventVerdicts, Actor: "ams1", Verdicts: up})
-	must(rota.Event{At: t0.Add(19 * time.Second), Kind: rota.EventVerdicts, Actor: "ams1", Verdicts: []rota.Verdict{down}})
+	must(state.Event{At: t0.Add(time.Second), Kind: state.EventVerdicts, Actor: "ams1", Verdicts: up})
+	must(state.Event{At: t0.Add(19 * time.Second), Kind: state.EventVerdicts, Actor: "ams1", Verdicts: []rota.Verdict{down}})
 	return f, reports
 }
 

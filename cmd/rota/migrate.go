@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/migrate"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -112,7 +112,7 @@ func validateMigrated(text []byte) error {
 	if err != nil {
 		return err
 	}
-	return new(rota.State).Catalog().Validate(cfg.Spec, cfg.Services)
+	return new(state.State).Catalog().Validate(cfg.Spec, cfg.Services)
 }
 
 // migrateFlags removes rota's own flags from the arguments. Those of all commands have no use here.

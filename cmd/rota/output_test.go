@@ -22,6 +22,9 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -72,7 +75,7 @@ func TestAsked(t *testing.T) {
 
 // With an address, `rota explain` shows only that endpoint. Long lists are shortened.
 func TestExplanationIsShort(t *testing.T) {
-	x := status.Explained{Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &status.ChangeView{Event: 7}}
+	x := status.Explained{Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &status.ChangeView{Event: 7}}
 	for i := range 100 {
 		a := netip.AddrFrom4([4]byte{127, 0, 1, byte(i + 1)})
 		x.Answer = append(x.Answer, a.String())
@@ -90,8 +93,8 @@ func TestExplanationIsShort(t *testing.T) {
 // A panic that did not change the answer is shown with its own event, not as the reason of the last change.
 func TestExplanationOfPanic(t *testing.T) {
 	x := status.Explained{
-		Explanation: rota.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7, Changed: t0.Add(-time.Hour)},
-		Transition:  &status.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: rota.ModeKeep, Was: rota.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
+		Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7, Changed: t0.Add(-time.Hour)},
+		Transition:  &status.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: selection.ModeKeep, Was: selection.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
 	}
 	want := "  changed 1h ago, event 7\n  mode panic-keep for 8s, event 9: PANIC: 0 of 2 up\n"
 	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, want) {
@@ -186,9 +189,9 @@ func TestNoCommandWritesNull(t *testing.T) {
 	walk(a.root(a.parts()))
 
 	night, _ := nightOptions()
-	quiet := &fold{state: &rota.State{}, changed: make(chan struct{})}
+	quiet := &fold{state: &state.State{}, changed: make(chan struct{})}
 	spec := rota.Spec{Services: []rota.Service{{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety()}}}
-	if _, err := quiet.Append(t.Context(), rota.Event{At: t0, Kind: rota.EventSpec, Spec: &spec}); err != nil {
+	if _, err := quiet.Append(t.Context(), state.Event{At: t0, Kind: state.EventSpec, Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
 	none := api.Options{Source: quiet, Append: quiet.Append, Records: quiet.Records, Operator: new(crew), Now: night.Now, Plan: func(context.Context, string) ([]api.Plan, error) {

@@ -13,9 +13,11 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // matchHelp is the last paragraph in the help of commands that take MATCH.
@@ -34,7 +36,7 @@ const authorHelp = "whose override, such as deploy (default: the current user)"
 const hereHelp = "if there is no leader: change the answers of this node now, and tell the next leader"
 
 // cleanReason returns a reason in the form in which rota stores it.
-func cleanReason(reason string) string { return rota.CleanReason("%s", reason) }
+func cleanReason(reason string) string { return text.CleanReason("%s", reason) }
 
 // newOverrideCommand returns a command that sets overrides.
 func newOverrideCommand(ui *console, g *globals, verb, short string, action rota.Action) *cobra.Command {
@@ -113,7 +115,7 @@ func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T
 
 // drainingText continues a sentence about an endpoint without overrides, if something drains it that `rota ready` cannot end.
 func drainingText(e status.EndpointView) string {
-	if e.Cause != rota.CauseAnnounced {
+	if e.Cause != selection.CauseAnnounced {
 		return ""
 	}
 	return ", but is still " + e.Why

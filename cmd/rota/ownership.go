@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -42,7 +42,7 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 		if client.HasReason(p, "conflict") && from == "" && p.Offer == "" {
 			return exitcode.With(exitcode.Held, errors.New("another installation owns the zone: to take it over, name this owner with --from"))
 		}
-		in := api.InstructionRequest{Verb: string(rota.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Reason: q.reason}
+		in := api.InstructionRequest{Verb: string(state.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Reason: q.reason}
 		question := fmt.Sprintf("rota takes over %s %s and writes the changes above.", p.Publisher, p.Zone.Short())
 		done, err := q.confirmAndInstruct(cmd.Context(), cl, in, question)
 		if done == nil || err != nil {
@@ -126,7 +126,7 @@ func newReleaseCommand(ui *console, g *globals) *cobra.Command {
 		if to != "" && p.Owner == "" {
 			return fmt.Errorf("%s has no owner, so --to cannot reserve it for the next one. Take it back first with `rota import`", p.Zone.Short())
 		}
-		in := api.InstructionRequest{Verb: string(rota.VerbRelease), Publisher: p.Publisher, Zone: p.Zone.Short(), To: to, Reason: q.reason}
+		in := api.InstructionRequest{Verb: string(state.VerbRelease), Publisher: p.Publisher, Zone: p.Zone.Short(), To: to, Reason: q.reason}
 		question := fmt.Sprintf("rota stops writing to %s %s: the records stay as they are, even if endpoints fail.", p.Publisher, p.Zone.Short())
 		done, err := q.confirmAndInstruct(cmd.Context(), cl, in, question)
 		if done == nil || err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -84,7 +85,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: tried}
 
 func TestReadyOfNodeThatKubernetesDrains(t *testing.T) {
 	var b strings.Builder
-	writeNothingToEnd(&b, "worker1", []status.EndpointView{{Cause: rota.CauseAnnounced, Why: "draining: its node is drained by an annotation"}})
+	writeNothingToEnd(&b, "worker1", []status.EndpointView{{Cause: selection.CauseAnnounced, Why: "draining: its node is drained by an annotation"}})
 	if text := b.String(); !strings.Contains(text, "but is still draining: its node") || strings.Contains(text, "checks decide") {
 		t.Error(text)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -52,7 +52,7 @@ func newRemoveCommand(ui *console, g *globals) *cobra.Command {
 			if q.dryRun {
 				return nil
 			}
-			in := api.InstructionRequest{Verb: string(rota.VerbKeep), Names: args, Reason: cmp.Or(strings.TrimSpace(q.reason), "the records stay")}
+			in := api.InstructionRequest{Verb: string(state.VerbKeep), Names: args, Reason: cmp.Or(strings.TrimSpace(q.reason), "the records stay")}
 			if _, err := cl.Instruct(cmd.Context(), in); err != nil {
 				return err
 			}

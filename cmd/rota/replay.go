@@ -16,9 +16,9 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario/replay"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newReplayCommand(ui *console, g *globals) *cobra.Command {
@@ -72,6 +72,6 @@ func saveReplay(ctx context.Context, ui *console, dir string, f replay.Files) er
 	if failed != nil {
 		return errors.Join(ui.write(b.String()), fmt.Errorf("the test does not pass as it is written: %w", failed))
 	}
-	fmt.Fprintf(&b, "The test passes. To try another configuration: rota test --config FILE %s\n", rota.ShellWord(test))
+	fmt.Fprintf(&b, "The test passes. To try another configuration: rota test --config FILE %s\n", text.ShellWord(test))
 	return ui.write(b.String())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const reportLong = `Report the status of an endpoint whose service has a check of type agent.
@@ -101,8 +102,8 @@ func (o *reportOptions) request(args []string) (api.SayRequest, error) {
 		return req, exitcode.Usagef("--weight can only be used with up")
 	case o.every < 0 || o.every > 0 && o.every < time.Second:
 		return req, exitcode.Usagef("--every %v: want at least 1s", o.every)
-	case len(o.reason) > rota.MaxReason:
-		return req, exitcode.Usagef("--reason has %d bytes: want at most %d", len(o.reason), rota.MaxReason)
+	case len(o.reason) > text.MaxReason:
+		return req, exitcode.Usagef("--reason has %d bytes: want at most %d", len(o.reason), text.MaxReason)
 	}
 	return req, nil
 }

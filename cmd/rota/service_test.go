@@ -13,8 +13,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const deployToken = "deploy-0123456789abcdef"
@@ -55,10 +56,10 @@ func TestServiceRequests(t *testing.T) {
 		{"GET", service, "", "", 200, `{"endpoints":["127.0.0.2"],"ttl":9}`},
 		{"PUT", service, "", "", 422, "empty"},
 		{"PUT", service, "", "null\n", 422, "empty"},
-		{"PUT", service, "", strings.Repeat(" ", rota.MaxAddedText+1), 413, "256 KiB"},
+		{"PUT", service, "", strings.Repeat(" ", state.MaxAddedText+1), 413, "256 KiB"},
 		{"PUT", service, "Content-Type: text/plain", "ttl: 9", 415, "application/yaml"},
 		{"PUT", service, "", "tll: 9", 422, "ttl"},
-		{"PUT", service, "", "check: http://{}:1/?token=" + rota.Hidden, 422, "hidden"},
+		{"PUT", service, "", "check: http://{}:1/?token=" + text.Hidden, 422, "hidden"},
 		{"PUT", service + "/endpoints/192.0.2.1", "", "", 403, "no offered network"},
 		{"PUT", "new.other.test", "", "ttl: 9", 403, "limited"},
 		{"PUT", endpoint, "", "", 201, "created"},

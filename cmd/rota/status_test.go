@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -42,7 +43,7 @@ func TestFirstTwoLines(t *testing.T) {
 	}
 	// verdicts sets the verdict on all endpoints of www.example.org.
 	verdicts := func(f *fold, status rota.Status) {
-		e := rota.Event{At: t0.Add(50 * time.Second), Kind: rota.EventVerdicts, Actor: "ams1"}
+		e := state.Event{At: t0.Add(50 * time.Second), Kind: state.EventVerdicts, Actor: "ams1"}
 		for _, x := range f.State().Targets() {
 			if strings.HasPrefix(x.Address.String(), "192.0.2.") {
 				v := f.State().Verdict(x.ID)
@@ -71,7 +72,7 @@ func TestFirstTwoLines(t *testing.T) {
 		return func(o *api.Options, f *fold) {
 			healthy(o, f)
 			www := rota.EndpointID{Service: "www.example.org.", Address: f.State().Service("www.example.org.").Endpoints[1].Address}
-			if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(55 * time.Second), Kind: rota.EventOverride, Overrides: []rota.Override{{
+			if _, err := f.Append(t.Context(), state.Event{At: t0.Add(55 * time.Second), Kind: state.EventOverride, Overrides: []rota.Override{{
 				Endpoint: www, Action: action, Author: "tom", Reason: "new kernel", Set: t0.Add(55 * time.Second), Expires: t0.AddDate(0, 1, 0),
 			}}}); err != nil {
 				t.Fatal(err)
@@ -115,7 +116,7 @@ func TestFirstTwoLines(t *testing.T) {
 		"a freeze keeps an endpoint that has failed": {
 			func(o *api.Options, f *fold) {
 				verdicts(f, rota.Up)
-				if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(50 * time.Second), Kind: rota.EventFreeze, Actor: "tom"}); err != nil {
+				if _, err := f.Append(t.Context(), state.Event{At: t0.Add(50 * time.Second), Kind: state.EventFreeze, Actor: "tom"}); err != nil {
 					t.Fatal(err)
 				}
 				verdicts(f, rota.Down)
@@ -224,9 +225,9 @@ type startingSource struct {
 	callsLeft *atomic.Int64
 }
 
-func (s startingSource) State() *rota.State {
+func (s startingSource) State() *state.State {
 	if s.callsLeft.Add(-1) >= 0 {
-		return &rota.State{}
+		return &state.State{}
 	}
 	return s.Source.State()
 }
@@ -280,19 +281,19 @@ func TestStatusWithoutState(t *testing.T) {
 
 // The status from a brief list is the same as that of an older node, which sends all services. JSON always has all.
 func TestStatusOfManyServices(t *testing.T) {
-	for _, state := range []string{"in-step", "pending", "failing"} {
+	for _, st := range []string{"in-step", "pending", "failing"} {
 		o, f := nightOptions()
 		spec := rota.Spec{Vantages: vantages}
-		zone := status.PublishedZone{Zone: "example.org.", State: state, Read: t0}
+		zone := status.PublishedZone{Zone: "example.org.", State: st, Read: t0}
 		for i := range 100 {
 			s := *f.State().Service("one.example.org.")
 			s.Name = rota.Name(fmt.Sprintf("s%02d.example.org.", i))
 			spec.Services = append(spec.Services, s)
-			if state == "in-step" || i < 50 {
+			if st == "in-step" || i < 50 {
 				zone.Records = append(zone.Records, rota.RRset{Name: s.Name, Type: rota.TypeA, TTL: 30, Data: []string{"198.51.100.1"}})
 			}
 		}
-		if _, err := f.Append(t.Context(), rota.Event{At: t0.Add(20 * time.Second), Kind: rota.EventSpec, Spec: &spec}); err != nil {
+		if _, err := f.Append(t.Context(), state.Event{At: t0.Add(20 * time.Second), Kind: state.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
 		o.Publishers = func() []status.PublisherStatus {
@@ -317,11 +318,11 @@ func TestStatusOfManyServices(t *testing.T) {
 				a.out, a.err = &out[i], &out[i]
 				code := a.main(t.Context(), append(strings.Fields(command), "--addr", web.URL))
 				if all := askedForAll.Swap(false); code != 0 || all != (old || needsAll) {
-					t.Errorf("%s, %s, older node: %v: exit code %d, asked for all services: %v", state, command, old, code, all)
+					t.Errorf("%s, %s, older node: %v: exit code %d, asked for all services: %v", st, command, old, code, all)
 				}
 			}
 			if out[0].String() != out[1].String() {
-				t.Errorf("%s, %s:\n%s\nwant\n%s", state, command, &out[0], &out[1])
+				t.Errorf("%s, %s:\n%s\nwant\n%s", st, command, &out[0], &out[1])
 			}
 		}
 	}

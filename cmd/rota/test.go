@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newTestCommand(ui *console, g *globals) *cobra.Command {
@@ -35,7 +35,7 @@ func newTestCommand(ui *console, g *globals) *cobra.Command {
 
 // envWithoutSecrets is os.LookupEnv with a placeholder for each secret that is not set. A simulation sends nothing, so any value will do.
 func envWithoutSecrets(name string) (string, bool) {
-	if value, ok := os.LookupEnv(name); ok || !rota.SecretName(name) {
+	if value, ok := os.LookupEnv(name); ok || !text.SecretName(name) {
 		return value, ok
 	}
 	return name + "-is-not-set", true

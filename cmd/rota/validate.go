@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -131,7 +132,7 @@ func servicesOfFiles(ctx context.Context, ui *console, cfg *config.Config, stric
 	}
 	spec := cfg.Spec
 	spec.Services = cfg.Services.Services()
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &spec})
+	st, err := new(state.State).Apply(state.Event{Index: 1, At: time.Now(), Kind: state.EventSpec, Spec: &spec})
 	if err != nil {
 		return nil, err
 	}

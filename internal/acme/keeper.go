@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Files in Options.Dir.
@@ -170,7 +171,7 @@ func (k *Keeper) attempt(ctx context.Context, r Request) error {
 	case ctx.Err() != nil:
 		return k.explain(a)
 	}
-	a.Error = rota.CleanText(err.Error())
+	a.Error = text.Clean(err.Error())
 	if asked := time.Now().Add(min(retryAfter(err), longestAsked)); asked.After(a.Next) {
 		a.Next = asked
 	}

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Times of an agent.
@@ -33,11 +35,11 @@ const (
 
 // TargetList is the answer of an upstream: the targets to probe, and who leads.
 type TargetList struct {
-	Fingerprint     string        // of the targets; empty: unknown
-	LazyFingerprint string        // of rota.Target.Lazy and Measures; empty: no target has either
-	Leader          string        // an id that is different for each leader; empty: no leader is known
-	Targets         []rota.Target // without those that this version cannot probe; nil if both fingerprints have not changed
-	ReportTable     *rota.Table   // all targets, to pack a report; nil if Targets is nil, or if the upstream gets no packed reports
+	Fingerprint     string            // of the targets; empty: unknown
+	LazyFingerprint string            // of rota.Target.Lazy and Measures; empty: no target has either
+	Leader          string            // an id that is different for each leader; empty: no leader is known
+	Targets         []rota.Target     // without those that this version cannot probe; nil if both fingerprints have not changed
+	ReportTable     *reportwire.Table // all targets, to pack a report; nil if Targets is nil, or if the upstream gets no packed reports
 }
 
 // Upstream is a node, or a healthd, from which an agent gets targets and to which it reports.
@@ -45,11 +47,11 @@ type TargetList struct {
 // Targets returns the targets. If known has a fingerprint and a leader, it may wait up to MaxWait for a change. Else it
 // answers at once.
 //
-// Report sends a report about the targets in t. It returns rota.ErrTable if the upstream refuses the report because it
+// Report sends a report about the targets in t. It returns reportwire.ErrTable if the upstream refuses the report because it
 // has other targets now. Each method is called by one goroutine and must return when its context ends.
 type Upstream interface {
 	Targets(ctx context.Context, known TargetList) (TargetList, error)
-	Report(ctx context.Context, t *rota.Table, r *rota.Report) error
+	Report(ctx context.Context, t *reportwire.Table, r *rota.Report) error
 	String() string // for logs, and to compare upstreams
 }
 
@@ -92,10 +94,10 @@ func (a Agent) Run(ctx context.Context) error {
 // runner is the state of a running agent.
 type runner struct {
 	Agent
-	table     atomic.Pointer[rota.Table] // needed to pack reports
-	reportNow chan struct{}              // has room for one
-	refetch   chan Upstream              // has room for one: upstream to ask for the targets at once
-	accepted  atomic.Pointer[Upstream]   // the upstream that accepted the last report; nil: followTargets has read it already
+	table     atomic.Pointer[reportwire.Table] // needed to pack reports
+	reportNow chan struct{}                    // has room for one
+	refetch   chan Upstream                    // has room for one: upstream to ask for the targets at once
+	accepted  atomic.Pointer[Upstream]         // the upstream that accepted the last report; nil: followTargets has read it already
 }
 
 // followTargets gives the prober the upstream's targets. It triggers a report if the targets or the leader have
@@ -120,7 +122,7 @@ func (w *runner) followTargets(ctx context.Context) {
 		upstreams.succeeded()
 		changed := t.Fingerprint != known.Fingerprint
 		if changed || t.LazyFingerprint != known.LazyFingerprint {
-			w.Log.Info("targets", "upstream", upstreams.current, "targets", len(t.Targets), "fingerprint", rota.CleanReason("%.16s", t.Fingerprint))
+			w.Log.Info("targets", "upstream", upstreams.current, "targets", len(t.Targets), "fingerprint", text.CleanReason("%.16s", t.Fingerprint))
 			w.table.Store(t.ReportTable)
 			w.Prober.Set(t.Targets)
 		}
@@ -196,7 +198,7 @@ func (w *runner) sendReports(ctx context.Context) {
 			w.accepted.Store(&u)
 			w.waitForNext(ctx, began, changed)
 		case errors.Is(err, errNewerReport):
-		case errors.Is(err, rota.ErrTable) && stale < maxStale:
+		case errors.Is(err, reportwire.ErrTable) && stale < maxStale:
 			stale++
 			select {
 			case w.refetch <- upstreams.current:

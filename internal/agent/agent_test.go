@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 )
 
 // node is a fake upstream.
@@ -41,7 +42,7 @@ func newNode(name string, ts ...rota.Target) *node {
 }
 
 func tableOf(lead string, ts ...rota.Target) TargetList {
-	t := rota.TableOf(ts)
+	t := reportwire.TableOf(ts)
 	return TargetList{Fingerprint: t.Fingerprint().String(), Leader: lead, Targets: ts, ReportTable: t}
 }
 
@@ -81,12 +82,12 @@ func (n *node) Targets(ctx context.Context, known TargetList) (TargetList, error
 	}
 }
 
-func (n *node) Report(ctx context.Context, t *rota.Table, r *rota.Report) error {
+func (n *node) Report(ctx context.Context, t *reportwire.Table, r *rota.Report) error {
 	n.mu.Lock()
 	n.posted++
 	fail, hang := cmp.Or(n.fail, n.reportError), n.hang || n.stuck
 	if fail == nil && n.strict && t.Fingerprint().String() != n.table.Fingerprint {
-		fail = fmt.Errorf("the leader says: %w", rota.ErrTable)
+		fail = fmt.Errorf("the leader says: %w", reportwire.ErrTable)
 	}
 	if fail == nil && !hang {
 		n.reports = append(n.reports, *r)
@@ -327,7 +328,7 @@ func TestAgentStaleTargets(t *testing.T) {
 		// If targets and reports of one node never match, the next one is used, with few requests.
 		a.change(func(n *node) { n.reportError = nil })
 		b.mu.Lock()
-		b.reportError = fmt.Errorf("forwarded: %w", rota.ErrTable)
+		b.reportError = fmt.Errorf("forwarded: %w", reportwire.ErrTable)
 		posted, had := b.posted, len(a.reports)
 		b.mu.Unlock()
 		wait(2 * ReportInterval)

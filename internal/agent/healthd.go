@@ -26,6 +26,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // agentHeader has the name of a healthagent in every request.
@@ -310,7 +311,7 @@ func (h *Healthd) identify(r *http.Request) (string, *Refusal) {
 		return "", refuse(http.StatusBadRequest, "want one header %s", agentHeader)
 	}
 	name := names[0]
-	clean := rota.CleanReason("%s", name)
+	clean := text.CleanReason("%s", name)
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return clean, refuse(http.StatusForbidden, "no verified client certificate")
 	}
@@ -419,7 +420,7 @@ func (h *Healthd) post(w http.ResponseWriter, r *http.Request, name string) *Ref
 	}
 	statuses, unknownPorts, err := readStatuses(body.Bytes(), a.monitors.ports)
 	if err != nil {
-		return refuse(http.StatusBadRequest, "the body is not an array of statuses: %s", rota.CleanReason("%v", err))
+		return refuse(http.StatusBadRequest, "the body is not an array of statuses: %s", text.CleanReason("%v", err))
 	}
 	h.count(func(s *HealthdStats) { s.Reports++; s.UnknownPorts += uint64(unknownPorts) })
 	if unknownPorts > 0 != a.warned {
@@ -469,7 +470,7 @@ func readStatuses(body []byte, ports map[netip.AddrPort]portChecks) (statuses ma
 			unknownPorts++
 			continue
 		}
-		s.Message = strings.ToValidUTF8(s.Message[:min(len(s.Message), 4*rota.MaxReason)], "?")
+		s.Message = strings.ToValidUTF8(s.Message[:min(len(s.Message), 4*text.MaxReason)], "?")
 		if statuses[at] == nil {
 			statuses[at] = &portStatuses{}
 		}

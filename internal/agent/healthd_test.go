@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // healthdTest is a Healthd with everything that it needs.
@@ -420,7 +422,7 @@ func TestThreeHealthagents(t *testing.T) {
 		},
 		Vantages: []rota.Vantage{{Name: "foo"}, {Name: "bar"}, {Name: "baz"}},
 	}
-	state, err := new(rota.State).Apply(rota.Event{Index: 1, Kind: rota.EventSpec, At: time.Now(), Spec: &spec})
+	state, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventSpec, At: time.Now(), Spec: &spec})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -461,7 +463,7 @@ func TestThreeHealthagents(t *testing.T) {
 	judge := func(reports []*rota.Report, want string) {
 		t.Helper()
 		got := []string{"unknown", "unknown", "unknown"}
-		for _, v := range state.Ballot(reports, time.Now()).Judge(ids) {
+		for _, v := range leader.NewBallot(state, reports, time.Now()).Judge(ids) {
 			got[slices.Index(ids, v.Target)] = v.Status.String()
 		}
 		if g := strings.Join(got, " "); g != want {

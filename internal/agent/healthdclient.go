@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits and times of HealthdClient; the times are those of a healthagent.
@@ -81,7 +83,7 @@ func (c *HealthdClient) Targets(ctx context.Context, known TargetList) (TargetLi
 	for i, w := range monitors {
 		target, l, err := c.parse(w)
 		if err != nil {
-			unsupported = append(unsupported, rota.CleanReason("%s: %v", w, err))
+			unsupported = append(unsupported, text.CleanReason("%s: %v", w, err))
 		}
 		list[i] = l
 		if l.target != "" && !targets[l.target] {
@@ -131,7 +133,7 @@ func (c *HealthdClient) parse(monitor string) (rota.Target, listedMonitor, error
 }
 
 // Report posts the statuses. If they would be too large for healthd, it leaves out their messages.
-func (c *HealthdClient) Report(ctx context.Context, _ *rota.Table, r *rota.Report) error {
+func (c *HealthdClient) Report(ctx context.Context, _ *reportwire.Table, r *rota.Report) error {
 	c.mu.Lock()
 	list, lastHealthy, fingerprint := c.listed, c.healthy, c.fingerprint
 	c.mu.Unlock()

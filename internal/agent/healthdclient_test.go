@@ -19,6 +19,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func (h *healthd) serve(t *testing.T, ca *authority) string {
@@ -239,11 +240,11 @@ func check(t *testing.T, r *rota.Report, targets int) {
 	if err := r.Validate(); err != nil {
 		t.Error(err)
 	}
-	if len(r.Opinions) > targets || rota.CleanReason("%s", r.Abstain) != r.Abstain {
+	if len(r.Opinions) > targets || text.CleanReason("%s", r.Abstain) != r.Abstain {
 		t.Errorf("%+v", r)
 	}
 	for _, o := range r.Opinions {
-		if rota.CleanReason("%s", o.Reason) != o.Reason || rota.CleanReason("%s", string(o.Class)) != string(o.Class) || o.Since.After(time.Now().Add(time.Second)) {
+		if text.CleanReason("%s", o.Reason) != o.Reason || text.CleanReason("%s", string(o.Class)) != string(o.Class) || o.Since.After(time.Now().Add(time.Second)) {
 			t.Errorf("%+v", o)
 		}
 	}

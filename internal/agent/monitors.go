@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // MaxMonitors limits the list for healthagents. An agent posts all statuses in one body of at most a million bytes, and
@@ -122,7 +123,7 @@ func newMonitors(ts []rota.Target) *monitors {
 		}
 		reason := "not reported by this agent yet"
 		if err != nil {
-			reason = rota.CleanReason("%v", err)
+			reason = text.CleanReason("%v", err)
 			m.leftOut = append(m.leftOut, LeftOut{t.ID, reason})
 		} else {
 			e.at = netip.AddrPortFrom(t.Address, t.Check.Port)
@@ -194,13 +195,13 @@ func (h portStatuses) statusFor(p portChecks, k rota.Kind) (rota.Status, rota.Cl
 		return rota.Unknown, rota.ClassNone, "the agent has reported only one of the two checks (http and tcp) at this port"
 	}
 	if st == rota.Up {
-		return rota.Up, rota.ClassOK, rota.CleanReason("%s", h.upMessage)
+		return rota.Up, rota.ClassOK, text.CleanReason("%s", h.upMessage)
 	}
 	class, agentFailed := classify(h.downMessage)
 	if agentFailed {
 		st = rota.Unknown
 	}
-	return st, class, rota.CleanReason("%s", h.downMessage)
+	return st, class, text.CleanReason("%s", h.downMessage)
 }
 
 // errorTexts are parts of Go's network errors. Healthagents report failures only by such a message. If the agent itself

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 func target(kind rota.Kind, at string, change ...func(*rota.Check)) rota.Target {
@@ -46,7 +47,7 @@ func TestMonitor(t *testing.T) {
 		{with(func(c *rota.Check) { c.Header = []rota.Header{{Name: "a"}} }), "no headers"},
 		{with(func(c *rota.Check) { c.Body = "ok" }), "status only"},
 		{with(func(c *rota.Check) { c.ExpectHeader = []rota.Header{{Name: "a"}} }), "status only"},
-		{with(func(c *rota.Check) { c.JSON = []rota.JSONRule{{Want: "1"}} }), "status only"},
+		{with(func(c *rota.Check) { c.JSON = []rule.JSONRule{{Want: "1"}} }), "status only"},
 		{with(func(c *rota.Check) { c.Auth.Secret = "env:A" }), "no headers"},
 		{with(func(c *rota.Check) { c.HTTP2 = true }), "HTTP/1.1"},
 		{with(func(c *rota.Check) { c.AcceptRefused = true }), "accept_refused"},

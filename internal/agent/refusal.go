@@ -11,7 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Values of Refusal.Code, with status 409. They tell the sender what to do.
@@ -23,7 +24,7 @@ const (
 
 // Refusal is the error of a refused request. Between processes of rota it is sent as an HTTP response: programs read
 // the status and the code, people read the text. With the code RefusedOtherTargets, errors.Is reports that it is
-// rota.ErrTable.
+// reportwire.ErrTable.
 type Refusal struct {
 	Status int    // HTTP status
 	Code   string // RefusedOtherTargets, RefusedOldReport, RefusedDuplicateName or empty
@@ -39,7 +40,7 @@ func (r *Refusal) Error() string {
 }
 
 func (r *Refusal) Is(target error) bool {
-	return target == rota.ErrTable && r.Code == RefusedOtherTargets
+	return target == reportwire.ErrTable && r.Code == RefusedOtherTargets
 }
 
 // RefusalOf returns the Refusal in an error. Other errors become one with status 503, after which the sender tries
@@ -48,7 +49,7 @@ func RefusalOf(err error) *Refusal {
 	if r, ok := errors.AsType[*Refusal](err); ok {
 		return r
 	}
-	return refuse(http.StatusServiceUnavailable, "%s", rota.CleanReason("%v", err))
+	return refuse(http.StatusServiceUnavailable, "%s", text.CleanReason("%v", err))
 }
 
 // Answer sends the refusal. It closes the connection, since the rest of the request is not read.
@@ -62,10 +63,10 @@ func (r *Refusal) Answer(w http.ResponseWriter) {
 
 // ReadRefusal converts an HTTP answer. It reads at most 4 KiB of the body and does not close it.
 func ReadRefusal(resp *http.Response) *Refusal {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal))
+	s, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal))
 	return &Refusal{
-		Status: resp.StatusCode, Code: rota.CleanReason("%.16s", resp.Header.Get(RefusedHeader)),
-		Text: rota.CleanReason("%s", cmp.Or(strings.TrimSpace(string(text)), "no reason given")),
+		Status: resp.StatusCode, Code: text.CleanReason("%.16s", resp.Header.Get(RefusedHeader)),
+		Text: text.CleanReason("%s", cmp.Or(strings.TrimSpace(string(s)), "no reason given")),
 	}
 }
 
@@ -111,7 +112,7 @@ func (s *refusalLog) add(what, agent, from string, bad *Refusal) {
 	more := a.suppressed
 	*a = loggedAgent{at: now}
 	s.mu.Unlock()
-	args := []any{"agent", rota.CleanReason("%s", agent), "from", from, "status", bad.Status, "why", bad.Text}
+	args := []any{"agent", text.CleanReason("%s", agent), "from", from, "status", bad.Status, "why", bad.Text}
 	if more > 0 {
 		args = append(args, "more_like_it", more)
 	}

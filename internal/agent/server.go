@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ServerOptions configure a Server. All fields are required except Nodes, ReportFormat, TrustVersion, OnTrustVersion and Log.
@@ -26,7 +28,7 @@ type ServerOptions struct {
 	// Report handles an agent's packed report, or returns why not; see RefusalOf. site comes from the agent and may be
 	// empty; from is its address. Report may keep body.
 	Report         func(ctx context.Context, name, site, from string, body []byte) error
-	ReportFormat   func() rota.ReportFormat   // returns the newest format that Report reads; nil: the first one
+	ReportFormat   func() reportwire.Format   // returns the newest format that Report reads; nil: the first one
 	TrustVersion   func() string              // returns an id of the trusted certificates; empty: they were never changed; may be nil
 	OnTrustVersion func(name, version string) // called at each request with the TrustVersion of the agent; empty for old agents; may be nil
 	Log            *slog.Logger               // nil: nothing is logged
@@ -65,7 +67,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 		o.Nodes = func() []string { return nil }
 	}
 	if o.ReportFormat == nil {
-		o.ReportFormat = func() rota.ReportFormat { return rota.ReportPlain }
+		o.ReportFormat = func() reportwire.Format { return reportwire.Plain }
 	}
 	if o.TrustVersion == nil {
 		o.TrustVersion = func() string { return "" }
@@ -101,7 +103,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (name string, bad
 		err = errors.New("no name")
 	}
 	if err != nil {
-		return name, refuse(http.StatusForbidden, "%s", rota.CleanReason("%v", err))
+		return name, refuse(http.StatusForbidden, "%s", text.CleanReason("%v", err))
 	}
 	method, do := "", (func(http.ResponseWriter, *http.Request, string) *Refusal)(nil)
 	switch r.URL.Path {
@@ -134,7 +136,7 @@ func (s *Server) currentTargets() *encodedTargets {
 		s.log.Error("targets cannot be written", "err", err)
 		return nil
 	}
-	t := &encodedTargets{targets: ts, fingerprint: rota.TableOf(ts).Fingerprint().String(), lazyFingerprint: lazyFingerprint(ts), json: whole}
+	t := &encodedTargets{targets: ts, fingerprint: reportwire.TableOf(ts).Fingerprint().String(), lazyFingerprint: lazyFingerprint(ts), json: whole}
 	s.table.Store(t)
 	return t
 }
@@ -153,7 +155,7 @@ func lazyFingerprint(ts []rota.Target) string {
 	if lazy == nil {
 		return ""
 	}
-	return rota.NewTable(lazy).Fingerprint().String()
+	return reportwire.NewTable(lazy).Fingerprint().String()
 }
 
 // targets sends the targets. If the agent has the same ones already, targets first waits for a change, at most as long
@@ -231,12 +233,12 @@ func (s *Server) report(w http.ResponseWriter, r *http.Request, name string) *Re
 		return refuse(http.StatusForbidden, "only nodes report for others")
 	}
 	site := r.Header.Get(SiteHeader)
-	if len(site) > maxSite || rota.CleanReason("%s", site) != site {
+	if len(site) > maxSite || text.CleanReason("%s", site) != site {
 		return refuse(http.StatusBadRequest, "%s: want at most %d printable characters", SiteHeader, maxSite)
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, rota.MaxPacked))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, reportwire.MaxPacked))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return refuse(http.StatusRequestEntityTooLarge, "a report has at most %d bytes", rota.MaxPacked)
+		return refuse(http.StatusRequestEntityTooLarge, "a report has at most %d bytes", reportwire.MaxPacked)
 	}
 	if err != nil {
 		return refuse(http.StatusBadRequest, "the report is incomplete")

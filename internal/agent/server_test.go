@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -34,10 +35,10 @@ type serverTest struct {
 	targets  []rota.Target
 	lead     string
 	nodes    []string
-	format   rota.ReportFormat
+	format   reportwire.Format
 	changed  chan struct{}
 	fail     error
-	unpacker rota.Unpacker
+	unpacker reportwire.Unpacker
 	reports  []*rota.Report
 	lastSize int      // of a report, in bytes
 	said     []string // name and site of each report
@@ -57,7 +58,7 @@ func newServerTest(t *testing.T, targets []rota.Target) *serverTest {
 		Targets:      func() []rota.Target { h.mu.Lock(); defer h.mu.Unlock(); return h.targets },
 		Leader:       func() string { h.mu.Lock(); defer h.mu.Unlock(); return h.lead },
 		Nodes:        func() []string { h.mu.Lock(); defer h.mu.Unlock(); return h.nodes },
-		ReportFormat: func() rota.ReportFormat { h.mu.Lock(); defer h.mu.Unlock(); return h.format },
+		ReportFormat: func() reportwire.Format { h.mu.Lock(); defer h.mu.Unlock(); return h.format },
 		Changed:      func() <-chan struct{} { h.mu.Lock(); defer h.mu.Unlock(); return h.changed },
 		Report: func(_ context.Context, name, site, from string, body []byte) error {
 			h.mu.Lock()
@@ -65,7 +66,7 @@ func newServerTest(t *testing.T, targets []rota.Target) *serverTest {
 			if h.fail != nil {
 				return h.fail
 			}
-			r, err := h.unpacker.Unpack(rota.TableOf(h.targets), body, time.Now())
+			r, err := h.unpacker.Unpack(reportwire.TableOf(h.targets), body, time.Now())
 			if err != nil {
 				return &Refusal{Status: http.StatusConflict, Code: RefusedOtherTargets, Text: err.Error()}
 			}
@@ -127,8 +128,8 @@ func TestAgentUsesReportFormatOfNode(t *testing.T) {
 	h := newServerTest(t, sorted(targets...))
 	h.run(t)
 	up := &HTTPUpstream{Client: client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge")), Base: h.url}
-	table, allDown := rota.TableOf(h.targets), reportOf("edge", 1, strings.Repeat("-", len(targets)), targets...)
-	for _, format := range []rota.ReportFormat{0, rota.ReportCompact, rota.ReportPlain} {
+	table, allDown := reportwire.TableOf(h.targets), reportOf("edge", 1, strings.Repeat("-", len(targets)), targets...)
+	for _, format := range []reportwire.Format{0, reportwire.Compact, reportwire.Plain} {
 		h.change(func() { h.format = format })
 		if _, err := up.Targets(t.Context(), TargetList{Fingerprint: table.Fingerprint().String()}); err != nil {
 			t.Fatal(err)
@@ -137,13 +138,13 @@ func TestAgentUsesReportFormatOfNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.change(func() {
-			if compact := h.lastSize <= 64<<10; compact != (format == rota.ReportCompact) {
+			if compact := h.lastSize <= 64<<10; compact != (format == reportwire.Compact) {
 				t.Errorf("%d bytes for a node that reads format %d", h.lastSize, format)
 			}
 		})
 	}
 	// An older node leads, and the agent has not asked for the targets since then.
-	up.reportFormat.Store(int64(rota.ReportCompact))
+	up.reportFormat.Store(int64(reportwire.Compact))
 	h.change(func() { h.fail = &Refusal{Status: http.StatusBadRequest, Text: "invalid report"} })
 	if err := up.Report(t.Context(), table, allDown); err == nil {
 		t.Fatal("the report was accepted")
@@ -184,7 +185,7 @@ func TestServerAndUpstream(t *testing.T) {
 	if err != nil || len(known.Targets) != 3 || known.Leader != "n1/1" {
 		t.Fatalf("%+v, %v", known, err)
 	}
-	if mark := rota.TableOf(h.targets).Fingerprint(); known.ReportTable.Fingerprint() != mark || known.Fingerprint != mark.String() {
+	if mark := reportwire.TableOf(h.targets).Fingerprint(); known.ReportTable.Fingerprint() != mark || known.Fingerprint != mark.String() {
 		t.Errorf("the fingerprint is %s, want %s", known.Fingerprint, mark)
 	}
 	if len(heard) != 1 || len(heard[0]) != maxNodes {
@@ -251,7 +252,7 @@ func TestServerAndUpstream(t *testing.T) {
 		h.change(func() { h.fail = c.fail })
 		err := up.Report(ctx, known.ReportTable, reportOf("edge", 3, "++", one, two))
 		got, ok := errors.AsType[*Refusal](err)
-		if !ok || *got != c.want || errors.Is(err, rota.ErrTable) != c.table {
+		if !ok || *got != c.want || errors.Is(err, reportwire.ErrTable) != c.table {
 			t.Errorf("%v came back as %+v, %v", c.fail, got, err)
 		}
 	}
@@ -263,7 +264,7 @@ func TestServerAndUpstream(t *testing.T) {
 // If the targets do not match their fingerprint, the answer is an error: reports would be about other targets.
 func TestUpstreamWithWrongFingerprint(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = json.NewEncoder(w).Encode(targetsResponse{Fingerprint: rota.TableOf(sorted(one, two)).Fingerprint().String(), Targets: sorted(one)})
+		_ = json.NewEncoder(w).Encode(targetsResponse{Fingerprint: reportwire.TableOf(sorted(one, two)).Fingerprint().String(), Targets: sorted(one)})
 	}))
 	defer srv.Close()
 	if _, err := (&HTTPUpstream{Client: srv.Client(), Base: srv.URL}).Targets(t.Context(), TargetList{}); err == nil || !strings.Contains(err.Error(), "fingerprint") {
@@ -276,7 +277,7 @@ func TestServerRefuses(t *testing.T) {
 	h.run(t)
 	edge := client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge"))
 	other := newAuthority(t, "other")
-	good := string(rota.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two), rota.ReportCompact))
+	good := string(reportwire.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two), reportwire.Compact))
 	for _, c := range []struct {
 		what         string
 		client       *http.Client
@@ -292,7 +293,7 @@ func TestServerRefuses(t *testing.T) {
 		{"a GET of reports", edge, "GET", ReportPath, "", 405},
 		{"a wait that is none", edge, "GET", TargetsPath + "?wait=x", "", 400},
 		{"a wait below nothing", edge, "GET", TargetsPath + "?wait=-1", "", 400},
-		{"too large", edge, "POST", ReportPath, strings.Repeat("x", rota.MaxPacked+1), 413},
+		{"too large", edge, "POST", ReportPath, strings.Repeat("x", reportwire.MaxPacked+1), 413},
 		{"garbage, which is Report's to refuse", edge, "POST", ReportPath, "x", 409},
 	} {
 		req, err := http.NewRequest(c.method, h.url+c.path, strings.NewReader(c.body))

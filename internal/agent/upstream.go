@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits between agents and nodes.
@@ -29,7 +31,7 @@ type targetsResponse struct {
 	LazyFingerprint string            `json:"pace,omitempty"` // of the lazy targets
 	Leader          string            `json:"lead"`
 	TrustVersion    string            `json:"trust,omitempty"`         // an id of the certificates that the node trusts
-	ReportFormat    rota.ReportFormat `json:"report_format,omitempty"` // the newest that all nodes read; older nodes do not say it
+	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // the newest that all nodes read; older nodes do not say it
 	Nodes           []string          `json:"nodes,omitempty"`
 	Targets         []rota.Target     `json:"targets,omitempty"`
 }
@@ -99,9 +101,9 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	if b.Fingerprint == known.Fingerprint && b.Targets == nil {
 		return t, nil
 	}
-	t.ReportTable = rota.TableOf(b.Targets) // includes the unsupported targets, since a packed report has an entry for each target
+	t.ReportTable = reportwire.TableOf(b.Targets) // includes the unsupported targets, since a packed report has an entry for each target
 	if got := t.ReportTable.Fingerprint().String(); got != b.Fingerprint {
-		return TargetList{}, fmt.Errorf("targets of %s: their fingerprint is %s, but the answer says %s", u.Base, got, rota.CleanReason("%.64s", b.Fingerprint))
+		return TargetList{}, fmt.Errorf("targets of %s: their fingerprint is %s, but the answer says %s", u.Base, got, text.CleanReason("%.64s", b.Fingerprint))
 	}
 	var shared rota.CheckSet
 	t.Targets = slices.DeleteFunc(b.Targets, func(t rota.Target) bool { return !u.supports(t) })
@@ -118,14 +120,14 @@ func (u *HTTPUpstream) supports(t rota.Target) bool {
 }
 
 // Report packs a report and sends it.
-func (u *HTTPUpstream) Report(ctx context.Context, t *rota.Table, r *rota.Report) error {
+func (u *HTTPUpstream) Report(ctx context.Context, t *reportwire.Table, r *rota.Report) error {
 	h := http.Header{}
 	if u.Site != "" {
 		h.Set(SiteHeader, u.Site)
 	}
-	err := PostReport(ctx, u.Client, u.Base, h, t.Pack(r, rota.ReportFormat(u.reportFormat.Load())))
+	err := PostReport(ctx, u.Client, u.Base, h, t.Pack(r, reportwire.Format(u.reportFormat.Load())))
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusBadRequest {
-		u.reportFormat.Store(int64(rota.ReportPlain)) // an older node may lead now, and the agent may get its targets from another node
+		u.reportFormat.Store(int64(reportwire.Plain)) // an older node may lead now, and the agent may get its targets from another node
 	}
 	return err
 }

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -137,7 +137,7 @@ func TestLostTokenIsOut(t *testing.T) {
 			if !ended(kept) {
 				t.Error("a connection that it used is kept")
 			}
-			f.Must(t, rota.Event{At: statustest.Start.Add(time.Hour), Kind: rota.EventTick})
+			f.Must(t, state.Event{At: statustest.Start.Add(time.Hour), Kind: state.EventTick})
 			for who, in := range map[string]*bufio.Reader{"another token": other, "nobody": nobody} {
 				for text := ""; text != fmt.Sprintf("id: %d\n", f.State().Index()); {
 					var err error

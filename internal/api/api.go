@@ -17,15 +17,20 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Source returns the newest state. Its methods never block and are safe for concurrent use. Changed returns a channel
 // that is closed when there is a newer state than the one that State returned after the call: take the channel first,
 // then the state.
 type Source interface {
-	State() *rota.State
+	State() *state.State
 	Changed() <-chan struct{}
 }
 
@@ -36,18 +41,18 @@ type Options struct {
 
 	// Append appends an event to the log and returns it with its index after it is applied. It wraps ErrNoLeader when
 	// there is no leader.
-	Append func(ctx context.Context, e rota.Event) (rota.Event, error)
+	Append func(ctx context.Context, e state.Event) (state.Event, error)
 
 	// AppendHere is Append while events are committed. Otherwise it applies the event to LocalState, and returns a LocalOrder. nil: the node never decides alone.
-	AppendHere func(ctx context.Context, e rota.Event) (rota.Event, *LocalOrder, error)
+	AppendHere func(ctx context.Context, e state.Event) (state.Event, *LocalOrder, error)
 	// LocalState returns the copy of a node that decides alone, or else the state of Source.
-	LocalState func() *rota.State
+	LocalState func() *state.State
 	// LocalRecords returns the last changes of answers that the node has made alone, oldest first. Each has the index of the event before it.
-	LocalRecords func() []rota.Record
+	LocalRecords func() []explain.Record
 
 	// Records returns the events after an index, oldest first; with a limit above 0, only that many of the newest.
 	// Indexes have gaps. An event is returned here before Source reports the change of state.
-	Records func(after uint64, limit int) []rota.Record
+	Records func(after uint64, limit int) []explain.Record
 
 	Reports      func() []*rota.Report                                 // on the leader, the newest report of each vantage; else only this node's own
 	VantageStats func() []rota.VantageStats                            // counters of the vantages that reported to this node
@@ -65,13 +70,13 @@ type Options struct {
 	Reload       func(ctx context.Context) error                       // reads the configuration again; the error is shown to users
 	Ready        func() error                                          // nil: ready; else what is missing, shown to users
 
-	// ChangeService creates, replaces or deletes a service or an endpoint. It wraps ErrBusy, ErrConflict, and the errors of Append and of rota.ServiceRequest.
-	ChangeService func(context.Context, rota.ServiceRequest) (rota.ServiceResult, error)
+	// ChangeService creates, replaces or deletes a service or an endpoint. It wraps ErrBusy, ErrConflict, and the errors of Append and of state.ServiceRequest.
+	ChangeService func(context.Context, state.ServiceRequest) (state.ServiceResult, error)
 	// Definition returns an endpoint, or with "" the service, as requests have written it, without secrets.
-	Definition func(a *rota.Added, endpoint string) json.RawMessage
+	Definition func(a *state.Added, endpoint string) json.RawMessage
 
 	// Locations returns the GeoIP database of this node; nil, or a nil result: it has none.
-	Locations func() *rota.Locations
+	Locations func() *clients.Locations
 
 	// Proof returns what this node sees when it queries the DNS servers; nil: it does not watch them.
 	Proof func() status.Proof
@@ -81,16 +86,16 @@ type Options struct {
 	// answered. It wraps ErrUnseen.
 	Propagation func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
 	// ParentDS asks the servers of a zone's parent for its DS records.
-	ParentDS func(context.Context, rota.Name) rota.ParentView
+	ParentDS func(context.Context, rota.Name) dnssec.ParentView
 
 	// Say sends the reported health of an endpoint to the leader; nil: not supported. It wraps ErrNoLeader,
-	// ErrSaidBefore, ErrSaidOften, or the error of rota.Catalog.ReportedTarget.
-	Say func(ctx context.Context, x rota.EndpointReport) error
+	// ErrSaidBefore, ErrSaidOften, or the error of state.Catalog.ReportedTarget.
+	Say func(ctx context.Context, x state.EndpointReport) error
 
 	Frozen func() *rota.Freeze // the freeze of this node alone; nil: it is not frozen
 
 	// Answered returns the state from which the name server of this node answers while Frozen returns a freeze.
-	Answered func() *rota.State
+	Answered func() *state.State
 
 	Freeze func(f rota.Freeze, here bool) error // freezes this node, without the cluster; here: the cluster is not to be frozen
 	Thaw   func(actor string) error             // ends that; no error if it was not frozen
@@ -168,19 +173,19 @@ func newServer(o Options) (*Server, error) {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	if o.Say == nil {
-		o.Say = func(context.Context, rota.EndpointReport) error { return ErrNoLeader }
+		o.Say = func(context.Context, state.EndpointReport) error { return ErrNoLeader }
 	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	if o.Records == nil {
-		o.Records = func(uint64, int) []rota.Record { return nil }
+		o.Records = func(uint64, int) []explain.Record { return nil }
 	}
 	if o.LocalState == nil {
-		o.LocalState = func() *rota.State { return o.Source.State() }
+		o.LocalState = func() *state.State { return o.Source.State() }
 	}
 	if o.LocalRecords == nil {
-		o.LocalRecords = func() []rota.Record { return nil }
+		o.LocalRecords = func() []explain.Record { return nil }
 	}
 	if o.VantageStats == nil {
 		o.VantageStats = func() []rota.VantageStats { return nil }
@@ -230,5 +235,5 @@ func (s *Server) Panics() uint64 { return s.panics.Load() }
 var maxStreams = clientlimit.Limits{All: 256, PerClient: 64}
 
 func problem(status int, format string, args ...any) error {
-	return huma.NewError(status, rota.CleanReason(format, args...))
+	return huma.NewError(status, text.CleanReason(format, args...))
 }

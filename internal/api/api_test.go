@@ -34,6 +34,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -267,10 +270,10 @@ func TestOverride(t *testing.T) {
 // one.
 func TestOverrideOfTheLastThatIsUp(t *testing.T) {
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{
 		Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("two.example.org", "198.51.100.1", "198.51.100.2")},
 	}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		statustest.Verdict("198.51.100.1", rota.Up, ""), statustest.Verdict("198.51.100.2", rota.Down, "x"),
 	}})
 	s := server(t, options(t, f))
@@ -289,10 +292,10 @@ func TestOverrideOfTheLast(t *testing.T) {
 	f := statustest.NewLog()
 	none := statustest.Service("none.example.org", "198.51.100.2")
 	none.Safety.OnAllDown = rota.OnAllDownNone
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{
 		Vantages: statustest.Vantages, Services: []rota.Service{none, statustest.Service("one.example.org", "198.51.100.1", "2001:db8::1")},
 	}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		statustest.Verdict("198.51.100.1", rota.Up, ""), statustest.Verdict("198.51.100.2", rota.Up, ""), statustest.Verdict("2001:db8::1", rota.Up, ""),
 	}})
 	s := server(t, options(t, f))
@@ -315,7 +318,7 @@ func TestOverrideOfTheLast(t *testing.T) {
 // All views of an endpoint show that a vantage cannot probe it.
 func TestOwnFailureIsShown(t *testing.T) {
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{
 		Vantages: statustest.Vantages[:1], Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11")},
 	}})
 	o := options(t, f)
@@ -363,8 +366,8 @@ func TestFailingIsShown(t *testing.T) {
 	f := statustest.NewLog()
 	v := statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12", "192.0.2.13", "192.0.2.14")
 	v.Endpoints[2].Monitor = netip.MustParseAddr("192.0.2.112")
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		statustest.Verdict("192.0.2.10", rota.Down, "connect: refused"), statustest.Verdict("192.0.2.11", rota.Down, "connect: refused"),
 		statustest.Verdict("192.0.2.112", rota.Down, "status 500"), statustest.Verdict("192.0.2.13", rota.Up, ""), statustest.Verdict("192.0.2.14", rota.Down, "connect: refused"),
 	}})
@@ -384,8 +387,8 @@ func TestFailingIsShown(t *testing.T) {
 // a vantage that was outvoted.
 func TestUndecidedIsShown(t *testing.T) {
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
 	for _, c := range []struct {
 		others rota.Status
 		want   []string
@@ -415,10 +418,10 @@ func TestUndecidedIsShown(t *testing.T) {
 // undecided.
 func TestUndecidedIsNotRemembered(t *testing.T) {
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
 	back := statustest.Verdict("192.0.2.10", rota.Up, "")
 	back.Votes = []rota.Vote{{Vantage: "ams", Status: rota.Up}, {Vantage: "fra", Status: rota.Up}, {Vantage: "nyc", Status: rota.Down, Reason: "connect: refused"}}
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{back}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{back}})
 	o := options(t, f)
 	o.Node, o.Cluster = "ams", func() status.ClusterStatus {
 		return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra"}}
@@ -442,10 +445,10 @@ func TestObservedIsShown(t *testing.T) {
 	for i := range v.Endpoints {
 		v.Endpoints[i].Checks = append(v.Endpoints[i].Checks, rota.Use{Check: &cert, Observe: true})
 	}
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
 	ends := statustest.Verdict("192.0.2.11", rota.Down, "certificate expires 2026-12-21")
 	ends.Target = v.Endpoints[1].Target(v.Endpoints[1].Checks[1]).ID
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		statustest.Verdict("192.0.2.10", rota.Up, ""), statustest.Verdict("192.0.2.11", rota.Up, ""), ends,
 	}})
 	o := options(t, f)
@@ -466,11 +469,11 @@ func TestObservedIsShown(t *testing.T) {
 // A service whose endpoints are all up shows why one is not in the answer yet.
 func TestHeldIsShown(t *testing.T) {
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{
 		Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11")},
 	}})
 	for i, s := range []rota.Status{rota.Up, rota.Down, rota.Up} {
-		f.Must(t, rota.Event{At: statustest.Start.Add(time.Duration(i+1) * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+		f.Must(t, state.Event{At: statustest.Start.Add(time.Duration(i+1) * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 			statustest.Verdict("192.0.2.10", s, ""), statustest.Verdict("192.0.2.11", rota.Up, ""),
 		}})
 	}
@@ -485,14 +488,14 @@ func TestExplainFallback(t *testing.T) {
 	f := statustest.NewLog()
 	v := statustest.Service("www.example.org", "192.0.2.10")
 	v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.net."
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Down, "x")}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{v}}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Up, "")}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.10", rota.Down, "x")}})
 	x := decode[status.Explained](t, get(server(t, options(t, f)), "/api/v1/explain?name=www.example.org"))
-	if x.Mode != rota.ModeFallback || !slices.Equal(x.Answer, []string{"CNAME sorry.example.net"}) {
+	if x.Mode != selection.ModeFallback || !slices.Equal(x.Answer, []string{"CNAME sorry.example.net"}) {
 		t.Errorf("mode %v answers %q", x.Mode, x.Answer)
 	}
-	if c := x.Transition; c == nil || c.Was != rota.ModeNormal || c.Mode != rota.ModeFallback {
+	if c := x.Transition; c == nil || c.Was != selection.ModeNormal || c.Mode != selection.ModeFallback {
 		t.Errorf("last change %+v", c)
 	}
 }
@@ -791,10 +794,10 @@ func TestEventStreamResumes(t *testing.T) {
 	}
 	ids, stop := open("", "?limit=2")
 	want(ids, "2", "3")
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventTick})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventTick})
 	want(ids, "4")
 	stop()
-	f.Must(t, rota.Event{At: statustest.Start.Add(4 * time.Second), Kind: rota.EventTick})
+	f.Must(t, state.Event{At: statustest.Start.Add(4 * time.Second), Kind: state.EventTick})
 	ids, stop = open("3", "?limit=1")
 	want(ids, "4", "5")
 	stop()
@@ -811,7 +814,7 @@ func TestEventStreamResumes(t *testing.T) {
 	// This stream must end when the server stops. Otherwise Cleanup hangs.
 	_, stop = open("5", "")
 	t.Cleanup(stop)
-	if l := decode[List[rota.Record]](t, get(s, "/api/v1/events?after=3")); len(l.Items) != 2 || l.Items[1].Event.Index != 5 {
+	if l := decode[List[explain.Record]](t, get(s, "/api/v1/events?after=3")); len(l.Items) != 2 || l.Items[1].Event.Index != 5 {
 		t.Errorf("got %+v", l)
 	}
 }
@@ -905,15 +908,15 @@ func TestListenWaitsForItsAddress(t *testing.T) {
 func TestMissingEndpoints(t *testing.T) {
 	addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4", "192.0.2.5", "192.0.2.6", "192.0.2.7"}
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", addrs...)}}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", addrs...)}}})
 	status := []rota.Status{rota.Up, rota.Down, rota.Draining, rota.Up, rota.Down, rota.Down, rota.Down}
 	var verdicts []rota.Verdict
 	for i, a := range addrs {
 		verdicts = append(verdicts, statustest.Verdict(a, status[i], "x"))
 	}
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: verdicts})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: verdicts})
 	for i, action := range []rota.Action{rota.ActionDrain, rota.ActionMaintenance, rota.ActionForceDown, rota.ActionForceUp} {
-		f.Must(t, rota.Event{At: statustest.Start.Add(2 * time.Second), Kind: rota.EventOverride, Overrides: []rota.Override{{
+		f.Must(t, state.Event{At: statustest.Start.Add(2 * time.Second), Kind: state.EventOverride, Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr(addrs[3+i])}, Action: action,
 			Author: "a", Reason: "r", Set: statustest.Start, Expires: statustest.Start.Add(time.Hour),
 		}}})
@@ -945,7 +948,7 @@ func TestMetrics(t *testing.T) {
 	c := NewCollector(CollectorOptions{
 		Source: f, Records: f.Records, Reports: func() []*rota.Report { return statustest.Reports(now)[:2] }, Version: "v1", Now: func() time.Time { return now },
 	})
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.12", rota.Down, "x")}})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.12", rota.Down, "x")}})
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(c)
 	o := options(t, f)
@@ -977,7 +980,7 @@ func TestMetricsOfWhatIsWorkedOn(t *testing.T) {
 	f := statustest.Night(t)
 	at := statustest.Start.Add(time.Minute)
 	for author, action := range map[string]rota.Action{"a": rota.ActionMaintenance, "b": rota.ActionDrain} {
-		f.Must(t, rota.Event{At: at, Kind: rota.EventOverride, Author: author, Overrides: []rota.Override{{
+		f.Must(t, state.Event{At: at, Kind: state.EventOverride, Author: author, Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr("192.0.2.11")}, Action: action,
 			Author: author, Reason: "r", Set: at, Expires: at.Add(time.Hour),
 		}}})
@@ -1016,8 +1019,8 @@ func TestTransitionsFollowAnswers(t *testing.T) {
 	for i := range 3 {
 		at := statustest.Start.Add(time.Duration(i+1) * time.Hour)
 		o := rota.Override{Endpoint: id, Action: rota.ActionDrain, Author: "a", Reason: "r", Set: at, Expires: at.Add(time.Minute)}
-		f.Must(t, rota.Event{At: at, Kind: rota.EventOverride, Overrides: []rota.Override{o}})
-		f.Must(t, rota.Event{At: at.Add(time.Second), Kind: rota.EventLift, Lift: []rota.EndpointID{id}})
+		f.Must(t, state.Event{At: at, Kind: state.EventOverride, Overrides: []rota.Override{o}})
+		f.Must(t, state.Event{At: at.Add(time.Second), Kind: state.EventLift, Lift: []rota.EndpointID{id}})
 	}
 	if got := c.count(f.State())[id]; got != 6 {
 		t.Errorf("counted %d, want 6", got)
@@ -1028,7 +1031,7 @@ func TestTransitionsFollowAnswers(t *testing.T) {
 	if got := c.orderedTransitions(id); got != 6 {
 		t.Errorf("%d of 6 were a person's word", got)
 	}
-	f.Must(t, rota.Event{At: statustest.Start.Add(9 * time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("one.example.org", "198.51.100.1")}}})
+	f.Must(t, state.Event{At: statustest.Start.Add(9 * time.Hour), Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("one.example.org", "198.51.100.1")}}})
 	if got := c.count(f.State()); len(got) != 0 {
 		t.Errorf("counts of endpoints that left stay: %v", got)
 	}
@@ -1170,7 +1173,7 @@ func TestTracesOfChecks(t *testing.T) {
 	for i := range maxTraced + 1 {
 		many = append(many, fmt.Sprintf("192.0.2.%d", i))
 	}
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("many.example.org", many...)}}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("many.example.org", many...)}}})
 	o.Source, o.Append, o.Records = f, f.Append, f.Records
 	s = server(t, o)
 	if w := get(s, "/api/v1/traces"); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "match at most 100") {

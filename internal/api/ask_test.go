@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -52,16 +53,16 @@ func TestInstruct(t *testing.T) {
 	}
 	r := decode[InstructionReply](t, post(s, "/api/v1/instructions",
 		`{"verb": "apply", "publisher": "cf", "zone": "Example.org", "names": ["b.example.org", "a.example.org."], "for": "30m", "reason": "ams\u001b is moved", "author": "alice"}`))
-	want := rota.Instructed{
-		Instruction: rota.Instruction{
-			Verb: rota.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"a.example.org.", "b.example.org."}, Until: statustest.Start.Add(31 * time.Minute),
+	want := state.Instructed{
+		Instruction: state.Instruction{
+			Verb: state.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"a.example.org.", "b.example.org."}, Until: statustest.Start.Add(31 * time.Minute),
 		},
 		Index: before + 1, At: statustest.Start.Add(time.Minute), Actor: "alice", Reason: "ams? is moved",
 	}
 	if diff := cmp.Diff(InstructionReply{Event: before + 1, Instruction: want}, r); diff != "" {
 		t.Error(diff)
 	}
-	if l := decode[List[rota.Instructed]](t, get(s, "/api/v1/instructions")); len(l.Items) != 1 || l.Items[0].Actor != "alice" {
+	if l := decode[List[state.Instructed]](t, get(s, "/api/v1/instructions")); len(l.Items) != 1 || l.Items[0].Actor != "alice" {
 		t.Errorf("%+v", l)
 	}
 	f.Err = ErrNoLeader
@@ -169,7 +170,7 @@ func TestRecords(t *testing.T) {
 		return rota.RRset{Name: name, Type: rota.TypeA, TTL: 30, Data: data}
 	}
 	wrote := func(publisher string, s rota.RRset) {
-		f.Must(t, rota.Event{At: statustest.Start.Add(10 * time.Second), Kind: rota.EventPublished, Published: &rota.Published{
+		f.Must(t, state.Event{At: statustest.Start.Add(10 * time.Second), Kind: state.EventPublished, Published: &state.Published{
 			Publisher: publisher, Zone: "example.org.", Changes: []rota.Change{{New: s}},
 		}})
 	}
@@ -177,8 +178,8 @@ func TestRecords(t *testing.T) {
 	wrote("cf", set("b.example.org.", "192.0.2.1"))
 	wrote("cf", set("c.example.org.", "192.0.2.9"))
 	wrote("other", set("c.example.org.", "192.0.2.1"))
-	f.Must(t, rota.Event{At: statustest.Start.Add(20 * time.Second), Kind: rota.EventInstruct, Actor: "alice", Reason: "moved", Instruction: &rota.Instruction{
-		Verb: rota.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"d.example.org."},
+	f.Must(t, state.Event{At: statustest.Start.Add(20 * time.Second), Kind: state.EventInstruct, Actor: "alice", Reason: "moved", Instruction: &state.Instruction{
+		Verb: state.VerbApply, Publisher: "cf", Zone: "example.org.", Names: []rota.Name{"d.example.org."},
 	}})
 	o := options(t, f)
 	asked := ""

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // AuthorityStep is the current step of a change of the cluster's certificate authority.
@@ -62,7 +62,7 @@ func authorityView(v AuthorityView, err error) (*AuthorityView, error) {
 		return nil, operatorProblem(err)
 	}
 	for i := range v.Waits {
-		v.Waits[i].Why = rota.CleanReason("%s", v.Waits[i].Why)
+		v.Waits[i].Why = text.CleanReason("%s", v.Waits[i].Why)
 	}
 	return &v, nil
 }

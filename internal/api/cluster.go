@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Operator administers the cluster. Any node accepts requests and forwards them to the node that must act. Errors that
@@ -339,7 +340,7 @@ func (s *clusterAdmin) listTokens(ctx context.Context, _ *noInput) (*List[TokenV
 	}
 	for i := range out {
 		t := &out[i]
-		t.Note = rota.CleanReason("%s", t.Note)
+		t.Note = text.CleanReason("%s", t.Note)
 		switch {
 		case t.Revoked:
 			t.State = "revoked"
@@ -390,10 +391,10 @@ func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerifica
 		return nil, operatorProblem(err)
 	}
 	for i := range out.Problems {
-		out.Problems[i] = rota.ReplaceUnsafe(out.Problems[i], "\n")
+		out.Problems[i] = text.ReplaceUnsafe(out.Problems[i], "\n")
 	}
 	for i := range out.Members {
-		out.Members[i].Error = rota.CleanReason("%s", out.Members[i].Error)
+		out.Members[i].Error = text.CleanReason("%s", out.Members[i].Error)
 	}
 	return &out, nil
 }
@@ -526,7 +527,7 @@ const maxDetail = 2000
 
 // operatorProblem returns the API's error for an error of an Operator.
 func operatorProblem(err error) error {
-	text := rota.ReplaceUnsafe(err.Error(), "\n")
+	text := text.ReplaceUnsafe(err.Error(), "\n")
 	if len(text) > maxDetail {
 		text = strings.ToValidUTF8(text[:maxDetail], "") + "…"
 	}

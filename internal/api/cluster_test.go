@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -334,7 +335,7 @@ func TestFollowerKnowsWhatItDoesNotHear(t *testing.T) {
 	}
 	// Without a leader there is no node to ask, and without a verdict there are no votes.
 	f := statustest.NewLog()
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{statustest.Service("www.example.org", "192.0.2.10")}}})
 	o.Source, o.Append = f, f.Append
 	s = server(t, follower(o, ""))
 	c := decode[List[status.CheckView]](t, get(s, "/api/v1/checks"))
@@ -371,8 +372,8 @@ func TestVantageDetails(t *testing.T) {
 	o.VantageStats = func() []rota.VantageStats { return stats }
 	voters := slices.Clone(statustest.Vantages)
 	voters[1].Agent = true
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventVantages, Vantages: voters})
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "ams"}, {ID: "2", Name: "nyc"}}})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventVantages, Vantages: voters})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "ams"}, {ID: "2", Name: "nyc"}}})
 	rs := statustest.Reports(o.Now())
 	rs[2].Abstain = "cut off"
 	o.Reports = func() []*rota.Report { return rs }
@@ -428,7 +429,7 @@ func BenchmarkDissent(b *testing.B) {
 		}
 		spec.Services = append(spec.Services, svc)
 	}
-	if _, err := f.Append(b.Context(), rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: spec}); err != nil {
+	if _, err := f.Append(b.Context(), state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec}); err != nil {
 		b.Fatal(err)
 	}
 	for _, t := range f.State().Targets() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -57,12 +58,12 @@ func TestDeadAnswers(t *testing.T) {
 			x.FailAll(time.Minute, "192.0.2.20")
 		}, "bind waits: these are the last records", "rota plan", false},
 		"a freeze": {func(x *statustest.Cluster) {
-			x.Must(x.T, rota.Event{At: statustest.Start, Kind: rota.EventFreeze, Actor: "tom"})
+			x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventFreeze, Actor: "tom"})
 			x.FailAll(time.Minute, "192.0.2.20")
 		}, "tom froze all answers", drain, true},
 		"a freeze of this node": {func(x *statustest.Cluster) {
 			before := x.State()
-			x.Sources.Frozen, x.Sources.Answered = func() *rota.Freeze { return &rota.Freeze{Actor: "tom"} }, func() *rota.State { return before }
+			x.Sources.Frozen, x.Sources.Answered = func() *rota.Freeze { return &rota.Freeze{Actor: "tom"} }, func() *state.State { return before }
 			x.FailAll(time.Minute, "192.0.2.20")
 		}, "tom froze this node", "rota thaw", true},
 		"disabled": {func(x *statustest.Cluster) {
@@ -79,7 +80,7 @@ func TestDeadAnswers(t *testing.T) {
 			x.Edit(time.Minute, func(api *rota.Service, _ *rota.Spec) { api.Endpoints[0].Checks = []rota.Use{{Check: &c}} })
 			v := statustest.Verdict("192.0.2.20", rota.Down, statustest.Refused)
 			v.Target = rota.NewTarget(netip.MustParseAddr("192.0.2.20"), c).ID
-			x.Must(x.T, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
+			x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}})
 		}, "the check new is on trial", drain, true},
 		"no quorum": {func(x *statustest.Cluster) {
 			x.Silence(time.Minute, "fra", "nyc")

@@ -15,7 +15,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // DefinitionsPath is where requests define services. Their state has another path, because it changes without a new ETag.
@@ -30,8 +32,8 @@ var definitionTypes = []string{"application/json", "application/yaml"}
 type definitions struct {
 	source      Source
 	takesOrders func() error
-	apply       func(context.Context, rota.ServiceRequest) (rota.ServiceResult, error)
-	text        func(a *rota.Added, endpoint string) json.RawMessage
+	apply       func(context.Context, state.ServiceRequest) (state.ServiceResult, error)
+	text        func(a *state.Added, endpoint string) json.RawMessage
 }
 
 // DefinitionReply says what a request has done to a service or an endpoint.
@@ -42,12 +44,12 @@ type DefinitionReply struct {
 }
 
 // addedView returns nil if nothing was added to the name.
-func addedView(st *rota.State, n rota.Name) *status.AddedView {
+func addedView(st *state.State, n rota.Name) *status.AddedView {
 	a := st.Catalog().Added().Named(n)
 	if a == nil {
 		return nil
 	}
-	last := func(s rota.Stamp) status.LastChange {
+	last := func(s state.Stamp) status.LastChange {
 		return status.LastChange{Author: s.Author, At: s.At, ETag: etag(s.Version)}
 	}
 	out := &status.AddedView{Service: n.Short(), OnlyEndpoints: a.OnlyEndpoints(), Unused: st.Catalog().WhyUnused(a), LastChange: last(a.Stamp), Endpoints: map[string]status.LastChange{}}
@@ -129,11 +131,11 @@ func (s *Server) definitionRoutes(a huma.API) {
 }
 
 // parse returns what a request is about, if its caller may use that name.
-func (in *DefinitionInput) parse(c auth.Caller) (q rota.ServiceRequest, when conditions, err error) {
+func (in *DefinitionInput) parse(c auth.Caller) (q state.ServiceRequest, when conditions, err error) {
 	if q.Service, err = rota.ParseName(in.Name); err != nil {
 		return q, when, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
-	q.Endpoint = rota.EndpointKey(in.request.PathValue("endpoint"))
+	q.Endpoint = state.EndpointKey(in.request.PathValue("endpoint"))
 	if q.Endpoint == "" && in.request.PathValue("endpoint") != "" { // it would mean the whole service
 		return q, when, problem(http.StatusUnprocessableEntity, "want an address or a host name after endpoints/")
 	}
@@ -144,7 +146,7 @@ func (in *DefinitionInput) parse(c auth.Caller) (q rota.ServiceRequest, when con
 }
 
 // matchOf returns SERVICE or SERVICE/ENDPOINT.
-func matchOf(q rota.ServiceRequest) string {
+func matchOf(q state.ServiceRequest) string {
 	return strings.TrimSuffix(q.Service.Short()+"/"+q.Endpoint, "/")
 }
 
@@ -168,9 +170,9 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 	version := a.VersionOf(q.Endpoint)
 	switch {
 	case version == 0 || d.text == nil:
-		return nil, problem(http.StatusNotFound, "%s: %v", matchOf(q), rota.ErrNotAdded)
+		return nil, problem(http.StatusNotFound, "%s: %v", matchOf(q), state.ErrNotAdded)
 	case !when.matches(version):
-		return nil, problem(http.StatusPreconditionFailed, "%s: %v", matchOf(q), rota.ErrPrecondition)
+		return nil, problem(http.StatusPreconditionFailed, "%s: %v", matchOf(q), state.ErrPrecondition)
 	case when.excludes(version):
 		return &definitionOutput{http.StatusNotModified, etag(version), nil}, nil
 	}
@@ -187,7 +189,7 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 	if d.apply == nil {
 		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
 	}
-	q.If, q.DryRun, q.Author, q.Reason = when.hold, in.DryRun, c.Author(in.Author), rota.CleanReason("%s", strings.TrimSpace(in.Reason))
+	q.If, q.DryRun, q.Author, q.Reason = when.hold, in.DryRun, c.Author(in.Author), text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if q.Delete = in.request.Method == http.MethodDelete; !q.Delete {
 		if q.Body, err = readDefinition(in.request.Body); err != nil {
 			return nil, err
@@ -213,23 +215,23 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 }
 
 func readDefinition(r io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(r, rota.MaxAddedText+1))
+	text, err := io.ReadAll(io.LimitReader(r, state.MaxAddedText+1))
 	switch {
 	case err != nil:
 		return nil, problem(http.StatusBadRequest, "the body cannot be read: %v", err)
-	case len(text) > rota.MaxAddedText:
-		return nil, problem(http.StatusRequestEntityTooLarge, "a definition may have at most %d KiB", rota.MaxAddedText>>10)
+	case len(text) > state.MaxAddedText:
+		return nil, problem(http.StatusRequestEntityTooLarge, "a definition may have at most %d KiB", state.MaxAddedText>>10)
 	}
 	return text, nil
 }
 
 // definitionProblem returns the API's error for that of Options.ChangeService, or nil if the request has what it wants.
-func definitionProblem(st *rota.State, q rota.ServiceRequest, err error) error {
+func definitionProblem(st *state.State, q state.ServiceRequest, err error) error {
 	status := http.StatusConflict
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, rota.ErrNotAdded):
+	case errors.Is(err, state.ErrNotAdded):
 		svc := st.Service(q.Service)
 		has := func(e rota.Endpoint) bool { return e.Key() == q.Endpoint || e.Address.String() == q.Endpoint }
 		switch {
@@ -238,15 +240,15 @@ func definitionProblem(st *rota.State, q rota.ServiceRequest, err error) error {
 		case q.Delete && (svc == nil || q.Endpoint != "" && !slices.ContainsFunc(svc.Endpoints, has)):
 			return nil
 		}
-	case errors.Is(err, rota.ErrNameTaken), errors.Is(err, rota.ErrAddedLimit), errors.Is(err, rota.ErrFrozen):
-	case errors.Is(err, rota.ErrNotOffered):
+	case errors.Is(err, state.ErrNameTaken), errors.Is(err, state.ErrAddedLimit), errors.Is(err, state.ErrFrozen):
+	case errors.Is(err, state.ErrNotOffered):
 		status = http.StatusForbidden
-	case errors.Is(err, rota.ErrPrecondition):
+	case errors.Is(err, state.ErrPrecondition):
 		status = http.StatusPreconditionFailed
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, ErrNoLeader), errors.Is(err, ErrNotStored):
 		return retryLater(problem(http.StatusServiceUnavailable, "no leader has confirmed this, so send it again: %v", err))
 	default:
 		return operatorProblem(err)
 	}
-	return huma.NewError(status, rota.CleanText(err.Error()))
+	return huma.NewError(status, text.Clean(err.Error()))
 }

@@ -9,16 +9,18 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 // Diagnostics answers requests that make work for other machines, and limits how many run at once. A function is nil if Options lacks it.
 type Diagnostics struct {
 	view          func() *status.View
-	history       func(after uint64, limit int) []rota.Record
+	history       func(after uint64, limit int) []explain.Record
 	makePlans     PlanFunc
 	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
-	askParent     func(context.Context, rota.Name) rota.ParentView
+	askParent     func(context.Context, rota.Name) dnssec.ParentView
 	writeReplay   func(ReplayQuery) (Replay, error)
 	probeOnce     func(context.Context, rota.Target) status.Probe
 	testReceivers func(ctx context.Context, name, by string) []ReceiverTest

@@ -12,12 +12,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // SignedZoneView has the public keys of a zone, and what its parent says.
 type SignedZoneView struct {
 	Zone     string             `json:"zone"`
-	Trust    rota.Trust         `json:"trust" enum:"secure,no-ds,wrong-ds,no-parent,unknown" doc:"The worst among the parent's servers that answered. no-ds: resolvers ignore the signatures; wrong-ds: they refuse the answers; no-parent: the zone is not delegated."`
+	Trust    dnssec.Trust       `json:"trust" enum:"secure,no-ds,wrong-ds,no-parent,unknown" doc:"The worst among the parent's servers that answered. no-ds: resolvers ignore the signatures; wrong-ds: they refuse the answers; no-parent: the zone is not delegated."`
 	Keys     []ZoneKeyView      `json:"keys" nullable:"false" doc:"The newest last."`
 	Keep     []string           `json:"keep,omitempty" doc:"Data of the DS records of other providers, which the parent needs beside the wanted one; only with ask_parent."`
 	KeepKeys []string           `json:"keep_keys,omitempty" doc:"Data of their DNSKEY records."`
@@ -31,11 +33,11 @@ type SignedZoneView struct {
 
 // ZoneKeyView is the public part of a key.
 type ZoneKeyView struct {
-	Tag    uint16       `json:"tag"`
-	Step   rota.KeyStep `json:"step" enum:"new,published,active,retiring" doc:"From published on, it signs."`
-	Wanted bool         `json:"wanted" doc:"The parent should have its DS record now. With ask_parent it is false while a delegated server answers without the key."`
-	DS     string       `json:"ds" doc:"Data of the record, as in a zone file."`
-	DNSKEY string       `json:"dnskey" doc:"Data of the record, as in a zone file."`
+	Tag    uint16         `json:"tag"`
+	Step   dnssec.KeyStep `json:"step" enum:"new,published,active,retiring" doc:"From published on, it signs."`
+	Wanted bool           `json:"wanted" doc:"The parent should have its DS record now. With ask_parent it is false while a delegated server answers without the key."`
+	DS     string         `json:"ds" doc:"Data of the record, as in a zone file."`
+	DNSKEY string         `json:"dnskey" doc:"Data of the record, as in a zone file."`
 }
 
 // ZoneServerView is the answer of one address in the delegation.
@@ -47,20 +49,20 @@ type ZoneServerView struct {
 
 // ParentServerView is the answer of one address of the parent's servers.
 type ParentServerView struct {
-	Server string     `json:"server"`
-	Trust  rota.Trust `json:"trust" enum:"secure,no-ds,wrong-ds,unknown"`
-	DS     []string   `json:"ds" nullable:"false"`
-	TTL    uint32     `json:"ttl,omitempty"`
-	Error  string     `json:"error,omitempty"`
+	Server string       `json:"server"`
+	Trust  dnssec.Trust `json:"trust" enum:"secure,no-ds,wrong-ds,unknown"`
+	DS     []string     `json:"ds" nullable:"false"`
+	TTL    uint32       `json:"ttl,omitempty"`
+	Error  string       `json:"error,omitempty"`
 }
 
-func signedZoneView(st *rota.State, z *rota.SignedZone, p rota.ParentView) SignedZoneView {
+func signedZoneView(st *state.State, z *dnssec.SignedZone, p dnssec.ParentView) SignedZoneView {
 	out := SignedZoneView{Zone: z.Name.Short(), Trust: z.Trust(p), Unknown: p.Unknown, WaitsFor: z.WaitsFor(p, st.Frozen() != nil)}
 	if len(z.Signing()) > 0 {
 		out.Expires = z.Expires()
 	}
 	offer := z.Offer(p)
-	dnskey := func(k rota.PublicKey) string { return fmt.Sprintf("%d 3 %d %s", rota.KeyFlags, k.Algorithm, k.Key) }
+	dnskey := func(k dnssec.PublicKey) string { return fmt.Sprintf("%d 3 %d %s", dnssec.KeyFlags, k.Algorithm, k.Key) }
 	for _, k := range offer[min(1, len(offer)):] {
 		out.Keep, out.KeepKeys = append(out.Keep, k.DS(z.Name).String()), append(out.KeepKeys, dnskey(k))
 	}
@@ -87,7 +89,7 @@ func signedZoneView(st *rota.State, z *rota.SignedZone, p rota.ParentView) Signe
 	return out
 }
 
-func signedZoneNamed(st *rota.State, text string) (*rota.SignedZone, error) {
+func signedZoneNamed(st *state.State, text string) (*dnssec.SignedZone, error) {
 	name, err := rota.ParseName(text)
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
@@ -123,12 +125,12 @@ func (s *Diagnostics) signedZones(ctx context.Context, in *signedZonesInput) (*L
 		if err != nil {
 			return nil, err
 		}
-		zones = rota.SignedZones{*z}
+		zones = dnssec.SignedZones{*z}
 	}
 	out := make([]SignedZoneView, len(zones))
 	if !in.AskParent || s.askParent == nil {
 		for i := range zones {
-			out[i] = signedZoneView(st, &zones[i], rota.ParentView{})
+			out[i] = signedZoneView(st, &zones[i], dnssec.ParentView{})
 		}
 		return list(st, out), nil
 	}
@@ -167,14 +169,14 @@ type ConfirmRequest struct {
 }
 
 func (s *Writer) rollKey(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {
-	return s.changeKeys(ctx, in, "rollover ordered", func(z rota.SignedZone) (rota.SignedZone, error) {
+	return s.changeKeys(ctx, in, "rollover ordered", func(z dnssec.SignedZone) (dnssec.SignedZone, error) {
 		z, err := z.Rolled()
 		return z.InFormat(s.source.State().Format()), err
 	})
 }
 
 func (s *Writer) startSigning(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {
-	return s.changeKeys(ctx, in, "missing keys given up", func(z rota.SignedZone) (rota.SignedZone, error) { return z.Started(), nil })
+	return s.changeKeys(ctx, in, "missing keys given up", func(z dnssec.SignedZone) (dnssec.SignedZone, error) { return z.Started(), nil })
 }
 
 func (s *Writer) confirmParent(ctx context.Context, in ConfirmRequest) (*SignedZoneView, error) {
@@ -182,11 +184,11 @@ func (s *Writer) confirmParent(ctx context.Context, in ConfirmRequest) (*SignedZ
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "ttl %q: want a duration such as 3600s, 1h or 2d, at most 366d", in.TTL)
 	}
-	return s.changeKeys(ctx, in.KeysRequest, "DS records confirmed", func(z rota.SignedZone) (rota.SignedZone, error) { return z.Confirmed(ttl) })
+	return s.changeKeys(ctx, in.KeysRequest, "DS records confirmed", func(z dnssec.SignedZone) (dnssec.SignedZone, error) { return z.Confirmed(ttl) })
 }
 
 // changeKeys appends the next version of a signed zone. It tries again if the leader has changed the zone meanwhile.
-func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, change func(rota.SignedZone) (rota.SignedZone, error)) (*SignedZoneView, error) {
+func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, change func(dnssec.SignedZone) (dnssec.SignedZone, error)) (*SignedZoneView, error) {
 	if err := s.takesOrders(); err != nil {
 		return nil, err
 	}
@@ -201,11 +203,11 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 			return nil, problem(http.StatusUnprocessableEntity, "zone %s: %v", z.Name.Short(), err)
 		}
 		next.At = s.now().UTC().Round(0)
-		_, err = s.append(ctx, rota.Event{At: next.At, Kind: rota.EventDNSSEC, Actor: c.Actor, Reason: what + " by " + c.Author(in.Author), Signed: rota.SignedZones{next}})
+		_, err = s.append(ctx, state.Event{At: next.At, Kind: state.EventDNSSEC, Actor: c.Actor, Reason: what + " by " + c.Author(in.Author), Signed: dnssec.SignedZones{next}})
 		if err == nil {
-			return new(signedZoneView(st, &next, rota.ParentView{})), nil
+			return new(signedZoneView(st, &next, dnssec.ParentView{})), nil
 		}
-		if !errors.Is(err, rota.ErrKeysChanged) || s.source.State() == st {
+		if !errors.Is(err, dnssec.ErrKeysChanged) || s.source.State() == st {
 			return nil, appendProblem(err)
 		}
 	}

@@ -8,15 +8,16 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // DowngradeRequest prepares the state for an older version.
 type DowngradeRequest struct {
-	Format int               `json:"format,omitempty" doc:"The newest format that the older version knows."`
-	DryRun bool              `json:"dry_run,omitempty" doc:"Only list the losses."`
-	Accept []rota.FormatLoss `json:"accept,omitempty" doc:"The losses of a dry run. If there are others, nothing is changed. Save a snapshot first."`
-	Cancel bool              `json:"cancel,omitempty" doc:"Let the format rise again."`
-	Author string            `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
+	Format int                `json:"format,omitempty" doc:"The newest format that the older version knows."`
+	DryRun bool               `json:"dry_run,omitempty" doc:"Only list the losses."`
+	Accept []state.FormatLoss `json:"accept,omitempty" doc:"The losses of a dry run. If there are others, nothing is changed. Save a snapshot first."`
+	Cancel bool               `json:"cancel,omitempty" doc:"Let the format rise again."`
+	Author string             `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 }
 
 // Check returns an error if the fields do not fit together.
@@ -32,8 +33,8 @@ func (r DowngradeRequest) Check() error {
 
 // DowngradeReply is the result of a DowngradeRequest.
 type DowngradeReply struct {
-	Format int               `json:"format" doc:"In force after the request."`
-	Losses []rota.FormatLoss `json:"losses,omitempty"`
+	Format int                `json:"format" doc:"In force after the request."`
+	Losses []state.FormatLoss `json:"losses,omitempty"`
 }
 
 // Downgrader runs a DowngradeRequest, also on a single node. Its errors are like those of an Operator.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // eventFilter selects events. The zero value selects all.
@@ -38,7 +40,7 @@ func parsePast(parameter, text string, now time.Time) (time.Time, error) {
 }
 
 // newEventFilter returns the filter of a request. It calls history only if match names no current service or endpoint.
-func newEventFilter(st *rota.State, now time.Time, since, match string, history func() []rota.Record) (*eventFilter, error) {
+func newEventFilter(st *state.State, now time.Time, since, match string, history func() []explain.Record) (*eventFilter, error) {
 	f := &eventFilter{}
 	if since != "" {
 		var err error
@@ -100,13 +102,13 @@ func (f *eventFilter) onlyService(n rota.Name) *eventFilter {
 }
 
 // selectsAny reports whether a record of any age is about what the filter selects.
-func (f *eventFilter) selectsAny(records []rota.Record) bool {
-	return slices.ContainsFunc(records, func(r rota.Record) bool { return concerns(new(f.part(r))) })
+func (f *eventFilter) selectsAny(records []explain.Record) bool {
+	return slices.ContainsFunc(records, func(r explain.Record) bool { return concerns(new(f.part(r))) })
 }
 
 // pick returns the newest records that the filter selects, at most limit; 0: all.
-func (f *eventFilter) pick(records []rota.Record, limit int) []rota.Record {
-	out := make([]rota.Record, 0, len(records))
+func (f *eventFilter) pick(records []explain.Record, limit int) []explain.Record {
+	out := make([]explain.Record, 0, len(records))
 	for _, r := range records {
 		if !f.since.IsZero() && r.Event.At.Before(f.since) {
 			continue
@@ -125,23 +127,23 @@ func (f *eventFilter) pick(records []rota.Record, limit int) []rota.Record {
 }
 
 // concerns reports whether something is left of a record.
-func concerns(r *rota.Record) bool {
+func concerns(r *explain.Record) bool {
 	e := &r.Event
 	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(e.Added)+len(e.Balances)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
 		e.Edit != nil && len(e.Edit.Services)+len(e.Edit.Gone) > 0
 }
 
 // part returns the part of a record that is about the selected endpoints.
-func (f *eventFilter) part(r rota.Record) rota.Record {
+func (f *eventFilter) part(r explain.Record) explain.Record {
 	e := &r.Event
 	e.Verdicts = keep(e.Verdicts, func(v rota.Verdict) bool { return f.targets[v.Target] })
 	e.Overrides = keep(e.Overrides, func(o rota.Override) bool { return f.selects(o.Endpoint) })
 	e.Lift = keep(e.Lift, f.selects)
 	selected := func(n rota.Name) bool { _, has := f.services[n]; return has }
 	e.Failback = keep(e.Failback, selected)
-	e.Added = keep(e.Added, func(x rota.AddedChange) bool { return selected(x.Service.Name) })
+	e.Added = keep(e.Added, func(x state.AddedChange) bool { return selected(x.Service.Name) })
 	e.Balances = keep(e.Balances, func(b rota.Balance) bool { return selected(b.Service) })
-	r.Transitions = keep(r.Transitions, func(t rota.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
+	r.Transitions = keep(r.Transitions, func(t explain.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
 	if e.Edit != nil {
 		x := *e.Edit
 		x.Services = keep(x.Services, func(v rota.Service) bool { return selected(v.Name) })

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -31,7 +33,7 @@ func TestEventFilter(t *testing.T) {
 		"match=www.example.org&since=1m":   "",
 	} {
 		var got []string
-		for _, r := range decode[List[rota.Record]](t, get(s, "/api/v1/events?"+query)).Items {
+		for _, r := range decode[List[explain.Record]](t, get(s, "/api/v1/events?"+query)).Items {
 			text := string(r.Event.Kind)
 			if n := len(r.Event.Verdicts) + len(r.Event.Overrides); n > 0 && n < 10 {
 				text += fmt.Sprintf("/%d", n)
@@ -56,7 +58,7 @@ func TestEventsOfRemovedService(t *testing.T) {
 	x.Fail(5*time.Minute, "192.0.2.20", "connect: refused", "ams", "fra", "nyc") // of another service
 	x.RemoveServices("www.example.org")
 	var got []string
-	for _, r := range decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match=www.example.org")).Items {
+	for _, r := range decode[List[explain.Record]](t, get(serverOf(x), "/api/v1/events?match=www.example.org")).Items {
 		got = append(got, fmt.Sprintf("%s/%d", r.Event.Kind, len(r.Event.Overrides)))
 	}
 	if text := strings.Join(got, " "); text != "spec/0 verdicts/0 override/1 spec/0" {
@@ -74,10 +76,10 @@ func TestEventsOfRemovedEndpoint(t *testing.T) {
 			v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), func(e rota.Endpoint) bool { return e.Address.String() != "198.51.100.11" })
 		}
 	}
-	x.Must(t, rota.Event{At: statustest.Start.Add(2 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+	x.Must(t, state.Event{At: statustest.Start.Add(2 * time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
 	for match, want := range map[string]bool{"www.example.org": true, "198.51.100.11": false} {
-		records := decode[List[rota.Record]](t, get(serverOf(x), "/api/v1/events?match="+match)).Items
-		if got := slices.ContainsFunc(records, func(r rota.Record) bool { return len(r.Event.Overrides) > 0 }); got != want {
+		records := decode[List[explain.Record]](t, get(serverOf(x), "/api/v1/events?match="+match)).Items
+		if got := slices.ContainsFunc(records, func(r explain.Record) bool { return len(r.Event.Overrides) > 0 }); got != want {
 			t.Errorf("%s: the override is listed: %v", match, got)
 		}
 	}
@@ -85,14 +87,14 @@ func TestEventsOfRemovedEndpoint(t *testing.T) {
 
 // An edit of the configuration is shown with the selected services only.
 func TestFilterEdit(t *testing.T) {
-	edit := func(changed, gone string) rota.Record {
-		return rota.Record{Event: rota.Event{Kind: rota.EventSpec, Edit: &rota.SpecEdit{
+	edit := func(changed, gone string) explain.Record {
+		return explain.Record{Event: state.Event{Kind: state.EventSpec, Edit: &state.SpecEdit{
 			Services: []rota.Service{statustest.Service(changed, "192.0.2.1"), statustest.Service("cdn.example.net", "192.0.2.2")}, Gone: []rota.Name{rota.MustParseName(gone)},
 		}}}
 	}
 	f := &eventFilter{endpoints: map[rota.EndpointID]bool{}, services: map[rota.Name]bool{"www.example.org.": false}} // false: some of its endpoints
 	var got []string
-	for _, r := range f.pick([]rota.Record{edit("www.example.org", "old.example.org"), edit("api.example.org", "old.example.org"), edit("api.example.org", "www.example.org")}, 0) {
+	for _, r := range f.pick([]explain.Record{edit("www.example.org", "old.example.org"), edit("api.example.org", "old.example.org"), edit("api.example.org", "www.example.org")}, 0) {
 		got = append(got, status.EventText(r))
 	}
 	if text := strings.Join(got, "; "); text != "edited www.example.org; edited www.example.org (removed)" {

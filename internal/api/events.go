@@ -16,14 +16,14 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
 // Streams sends events to clients that stay connected.
 type Streams struct {
 	source  Source
-	records func(after uint64, limit int) []rota.Record
+	records func(after uint64, limit int) []explain.Record
 	now     func() time.Time
 	log     *slog.Logger
 	auth    *auth.Gate
@@ -59,8 +59,8 @@ func (s *Server) registerEvents(a huma.API) {
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "OK",
 		Content: map[string]*huma.MediaType{
-			"application/json":  {Schema: schemas.Schema(reflect.TypeFor[List[rota.Record]](), true, "")},
-			"text/event-stream": {Schema: schemas.Schema(reflect.TypeFor[rota.Record](), true, "")},
+			"application/json":  {Schema: schemas.Schema(reflect.TypeFor[List[explain.Record]](), true, "")},
+			"text/event-stream": {Schema: schemas.Schema(reflect.TypeFor[explain.Record](), true, "")},
 		},
 	}}
 	huma.Register(a, op, s.Streams.events)
@@ -68,7 +68,7 @@ func (s *Server) registerEvents(a huma.API) {
 
 func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
 	st := s.source.State()
-	filter, err := newEventFilter(st, s.now(), in.Since, in.Match, func() []rota.Record { return s.records(0, 0) })
+	filter, err := newEventFilter(st, s.now(), in.Since, in.Match, func() []explain.Record { return s.records(0, 0) })
 	if err != nil {
 		return nil, err
 	}

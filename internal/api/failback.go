@@ -9,7 +9,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // FailbackRequest lets services with manual failback return to their best priority.
@@ -47,8 +49,8 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
 	if manual := keep(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback == rota.FailbackManual }); len(manual) > 0 {
 		names = manual
-		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.Author(in.Author))
-		e := rota.Event{At: v.Now.UTC().Round(0), Kind: rota.EventFailback, Actor: c.Actor, Reason: reason, Failback: names}
+		reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.Author(in.Author))
+		e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventFailback, Actor: c.Actor, Reason: reason, Failback: names}
 		if after, err = viewAfter(v, e); err == nil && !in.DryRun {
 			e, out.Local, err = s.order(ctx, e, in.Here)
 			out.Event = e.Index
@@ -64,7 +66,7 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 }
 
 // servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.
-func servicesMatching(st *rota.State, patterns []string) ([]rota.Name, error) {
+func servicesMatching(st *state.State, patterns []string) ([]rota.Name, error) {
 	var out []rota.Name
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
 		names := st.Matcher().MatchServices(p)

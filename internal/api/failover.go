@@ -12,8 +12,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // FailoverRequest moves clients to the standby.
@@ -36,7 +39,7 @@ type endFailoverInput struct {
 }
 
 // failoverMatch returns the endpoints that a failover or its end names, if the caller can order that here. They are sorted, and include more.
-func (s *Writer) failoverMatch(c auth.Caller, st *rota.State, match string, more ...rota.EndpointID) ([]rota.EndpointID, error) {
+func (s *Writer) failoverMatch(c auth.Caller, st *state.State, match string, more ...rota.EndpointID) ([]rota.EndpointID, error) {
 	if err := cmp.Or(c.CheckMatch(st, match), s.takesOrders()); err != nil {
 		return nil, err
 	}
@@ -66,7 +69,7 @@ func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideRep
 	if err != nil {
 		return nil, err
 	}
-	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, rota.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
+	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
 	e := overrideEvent(v.State, c, o, ids)
 	after, err := viewAfter(v, e)
 	if err != nil {
@@ -97,11 +100,11 @@ func noStandby(lacking []rota.Name, others bool) error {
 	}
 	return huma.NewError(http.StatusConflict, fmt.Sprintf("held: no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints, and %s",
-		humanize.Names(status.ShortNames(lacking), 3), rota.ShellWord(lacking[0].Short()), advice))
+		humanize.Names(status.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()), advice))
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.
-func bestPriority(st *rota.State, ids []rota.EndpointID) (out []rota.EndpointID, err error) {
+func bestPriority(st *state.State, ids []rota.EndpointID) (out []rota.EndpointID, err error) {
 	for len(ids) > 0 { // sorted by service
 		svc := st.Service(ids[0].Service)
 		n := len(svc.Endpoints)
@@ -119,17 +122,17 @@ func bestPriority(st *rota.State, ids []rota.EndpointID) (out []rota.EndpointID,
 
 // withoutStandby returns the services of drained endpoints in which some clients get no other one that is up. The guard of a drain asks less: it accepts
 // an endpoint without a verdict, and a panic.
-func withoutStandby(st *rota.State, ids []rota.EndpointID) (out []rota.Name) {
+func withoutStandby(st *state.State, ids []rota.EndpointID) (out []rota.Name) {
 	drained, services := map[rota.EndpointID]bool{}, map[rota.Name]bool{}
 	for _, id := range ids {
 		drained[id], services[id.Service] = true, true
 	}
 	for n := range services {
-		works := func(m rota.Candidate) bool {
-			return m.Serves() && (m.Health == rota.Up || m.Cause == rota.CauseForcedUp) && !drained[rota.EndpointID{Service: n, Address: m.Address}]
+		works := func(m selection.Candidate) bool {
+			return m.Serves() && (m.Health == rota.Up || m.Cause == selection.CauseForcedUp) && !drained[rota.EndpointID{Service: n, Address: m.Address}]
 		}
-		fails := func(f rota.FamilyPick) bool {
-			return slices.ContainsFunc(f.Candidates, rota.Candidate.Serves) && (f.Mode.Panic() || !slices.ContainsFunc(f.Candidates, works))
+		fails := func(f selection.FamilyPick) bool {
+			return slices.ContainsFunc(f.Candidates, selection.Candidate.Serves) && (f.Mode.Panic() || !slices.ContainsFunc(f.Candidates, works))
 		}
 		for p := range st.Catalog().SiteMap().Places() {
 			if sel := st.SelectionFor(n, p); sel == nil || !slices.ContainsFunc(sel.Candidates(), works) || fails(sel.V4) || fails(sel.V6) {
@@ -155,8 +158,8 @@ func (s *Writer) endFailover(ctx context.Context, in *endFailoverInput) (*Overri
 	if err != nil {
 		return nil, err
 	}
-	reason := rota.CleanReason("%s: %s", c.Author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
-	out, err := s.lift(ctx, v, rota.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
+	reason := text.CleanReason("%s: %s", c.Author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
+	out, err := s.lift(ctx, v, state.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
 	if err == nil {
 		out.Lifted = overriddenBy(v.State, ids, rota.FailoverAuthor)
 	}

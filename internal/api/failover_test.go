@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -37,7 +38,7 @@ func TestFailover(t *testing.T) {
 				svc.Endpoints[i].Priority = uint16(min(1+i, 2))
 			}
 			svc.Endpoints[0].Site = "main"
-			x.Must(t, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{svc}}})
+			x.Must(t, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{svc}}})
 			x.FailAll(2*time.Minute, strings.Fields(c.down)...)
 			s := serverOf(x)
 			answer := func() string { return strings.Join(x.Sources.View().Service(x.State().Service(svc.Name)).Answer, " ") }
@@ -76,9 +77,9 @@ func TestFailoverLasts(t *testing.T) {
 	} {
 		x, at := statustest.NewCluster(t), statustest.Start.Add(statustest.ProblemsAt)
 		x.Remembers()
-		apply := func(e rota.Event) { e.At = at; x.Must(t, e) }
+		apply := func(e state.Event) { e.At = at; x.Must(t, e) }
 		health := func(a string, s rota.Status) {
-			apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict(a, s, "")}})
+			apply(state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict(a, s, "")}})
 		}
 		deploy := func(main ...string) {
 			svc, other := statustest.Service(name, main...), statustest.Service(name, standby).Endpoints[0]
@@ -92,8 +93,8 @@ func TestFailoverLasts(t *testing.T) {
 				svc.Endpoints = append(svc.Endpoints, other)
 			}
 			sites := []rota.Site{{Name: "ams", Areas: []rota.Area{"NL"}}, {Name: "main", Areas: []rota.Area{rota.AreaDefault}}}
-			apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Sites: sites, Services: []rota.Service{svc}}})
-			apply(rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{Name: cdn, Addresses: []netip.Addr{netip.MustParseAddr(standby)}}}})
+			apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Sites: sites, Services: []rota.Service{svc}}})
+			apply(state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{{Name: cdn, Addresses: []netip.Addr{netip.MustParseAddr(standby)}}}})
 			for _, a := range append(main, standby) {
 				health(a, rota.Up)
 			}

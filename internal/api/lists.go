@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -21,7 +22,7 @@ type PageInput struct {
 func (in *PageInput) full(n int) bool { return in.Limit > 0 && n >= in.Limit }
 
 // page returns a part of a list. next names its last item, and is empty if no more follow.
-func page[T any](st *rota.State, items []T, next string) *List[T] {
+func page[T any](st *state.State, items []T, next string) *List[T] {
 	return &List[T]{Index: st.Index(), At: st.At(), Items: items, Next: next}
 }
 
@@ -89,4 +90,4 @@ func (s *Reader) listChecks(_ context.Context, in *PageInput) (*List[status.Chec
 	return s.checks(in, false)
 }
 
-func list[T any](st *rota.State, items []T) *List[T] { return page(st, items, "") }
+func list[T any](st *state.State, items []T) *List[T] { return page(st, items, "") }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -23,7 +24,7 @@ func TestListsComePageByPage(t *testing.T) {
 	for i := range 7 {
 		services = append(services, statustest.Service(fmt.Sprintf("s%d.example.org", i), fmt.Sprintf("192.0.2.%d", 10+i), fmt.Sprintf("192.0.2.%d", 20+i)))
 	}
-	f.Must(t, rota.Event{At: statustest.Start.Add(time.Hour), Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
+	f.Must(t, state.Event{At: statustest.Start.Add(time.Hour), Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
 	s := server(t, options(t, f))
 	read := func(path string) (items []string, next string) {
 		t.Helper()
@@ -79,7 +80,7 @@ func TestMetricsOfManyEndpoints(t *testing.T) {
 	}
 	at := statustest.Start.Add(time.Hour)
 	c := NewCollector(CollectorOptions{Source: f, Records: f.Records, Now: func() time.Time { return at }})
-	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
+	f.Must(t, state.Event{At: at, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(c)
 	o := options(t, f)
@@ -98,8 +99,8 @@ func TestMetricsOfManyEndpoints(t *testing.T) {
 	if n := len(c.count(f.State())); n > 0 {
 		t.Errorf("%d endpoints are counted that have no series", n)
 	}
-	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:3]}})
-	f.Must(t, rota.Event{At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:4]}})
+	f.Must(t, state.Event{At: at, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:3]}})
+	f.Must(t, state.Event{At: at, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services[1:4]}})
 	if n := len(c.count(f.State())); n != 2 {
 		t.Errorf("after an edit that left few services, the answers of %d new endpoints are counted, want 2", n)
 	}

@@ -9,7 +9,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // LocalOrder says that an order could not be committed, and counts only for the name server of one node.
@@ -20,7 +21,7 @@ type LocalOrder struct {
 }
 
 // order appends an override, a lift or a failback. Its errors are for appendProblem.
-func (s *Writer) order(ctx context.Context, e rota.Event, here bool) (rota.Event, *LocalOrder, error) {
+func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Event, *LocalOrder, error) {
 	if here && s.appendHere != nil {
 		return s.appendHere(ctx, e)
 	}
@@ -48,11 +49,11 @@ func (e advisedError) problem() error {
 }
 
 // withLocalRecords adds the changes that this node has made alone to the records after an index.
-func (s *Reader) withLocalRecords(after uint64) []rota.Record {
+func (s *Reader) withLocalRecords(after uint64) []explain.Record {
 	all := s.o.Records(after, 0)
-	if own := keep(s.o.LocalRecords(), func(r rota.Record) bool { return r.Event.Index > after }); len(own) > 0 {
+	if own := keep(s.o.LocalRecords(), func(r explain.Record) bool { return r.Event.Index > after }); len(own) > 0 {
 		all = slices.Concat(all, own)
-		slices.SortStableFunc(all, func(a, b rota.Record) int { return cmp.Compare(a.Event.Index, b.Event.Index) })
+		slices.SortStableFunc(all, func(a, b explain.Record) int { return cmp.Compare(a.Event.Index, b.Event.Index) })
 	}
 	return all
 }

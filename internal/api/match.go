@@ -8,13 +8,15 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 func (in *FilterInput) all() bool { return in.Match == "" && len(in.Label) == 0 }
 
 // filterServices returns the services that a request may mean, sorted, and whether one of their endpoints matches it.
-func filterServices(st *rota.State, in *FilterInput) (iter.Seq[*rota.Service], func(*rota.Service, *rota.Endpoint) bool, error) {
+func filterServices(st *state.State, in *FilterInput) (iter.Seq[*rota.Service], func(*rota.Service, *rota.Endpoint) bool, error) {
 	var wanted map[rota.EndpointID]bool
 	services := st.ServiceList().All()
 	if in.Match != "" {
@@ -57,7 +59,7 @@ func filterServices(st *rota.State, in *FilterInput) (iter.Seq[*rota.Service], f
 }
 
 // noMatch returns the error for a pattern that matches nothing.
-func noMatch(st *rota.State, pattern string, err error) error {
+func noMatch(st *state.State, pattern string, err error) error {
 	if ids, _ := st.Matcher().Match("site:" + pattern); len(ids) > 0 {
 		return problem(http.StatusNotFound, "%v (did you mean site:%s?)", err, pattern)
 	}
@@ -65,7 +67,7 @@ func noMatch(st *rota.State, pattern string, err error) error {
 }
 
 // noService returns the error for a name that no service has.
-func noService(st *rota.State, pattern string, err error) error {
+func noService(st *state.State, pattern string, err error) error {
 	name, _, _ := strings.Cut(pattern, "/")
 	for svc := range st.ServiceList().All() {
 		if full := svc.Name.Short(); strings.HasPrefix(full, name+".") { // the beginning of a name
@@ -79,7 +81,7 @@ func noService(st *rota.State, pattern string, err error) error {
 }
 
 // serviceNamed returns the service with a name.
-func serviceNamed(st *rota.State, s string) (*rota.Service, error) {
+func serviceNamed(st *state.State, s string) (*rota.Service, error) {
 	n, err := rota.ParseName(s)
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
@@ -92,9 +94,9 @@ func serviceNamed(st *rota.State, s string) (*rota.Service, error) {
 }
 
 // wantedTargets returns the targets of the endpoints that match a request, sorted.
-func wantedTargets(st *rota.State, in *FilterInput) ([]rota.TargetID, error) {
+func wantedTargets(st *state.State, in *FilterInput) ([]rota.TargetID, error) {
 	if in.all() {
-		return rota.TargetIDs(st), nil
+		return state.TargetIDs(st), nil
 	}
 	services, keep, err := filterServices(st, in)
 	if err != nil {
@@ -117,7 +119,7 @@ func wantedTargets(st *rota.State, in *FilterInput) ([]rota.TargetID, error) {
 }
 
 // nearestName returns the service with the most similar name, or "".
-func nearestName(st *rota.State, s string) string {
+func nearestName(st *state.State, s string) string {
 	best, least := "", len(s)/2+1
 	for svc := range st.ServiceList().All() {
 		if d := distance(svc.Name.Short(), s); d < least {
@@ -151,9 +153,9 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// matchToOverride is Matcher.Match for new overrides, which also knows rota.DeadPrefix.
+// matchToOverride is Matcher.Match for new overrides, which also knows selection.DeadPrefix.
 func matchToOverride(v *status.View, match string) ([]rota.EndpointID, error) {
-	pattern, onlyDead := strings.CutPrefix(match, rota.DeadPrefix)
+	pattern, onlyDead := strings.CutPrefix(match, selection.DeadPrefix)
 	ids, err := v.State.Matcher().Match(pattern)
 	if err != nil {
 		return nil, noMatch(v.State, pattern, err)
@@ -168,7 +170,7 @@ func matchToOverride(v *status.View, match string) ([]rota.EndpointID, error) {
 }
 
 // withWholeAliases leaves out the addresses of each alias of which ids has only some, because an override of these would change nothing.
-func withWholeAliases(st *rota.State, ids []rota.EndpointID) ([]rota.EndpointID, error) {
+func withWholeAliases(st *state.State, ids []rota.EndpointID) ([]rota.EndpointID, error) {
 	named, services := map[rota.EndpointID]bool{}, map[rota.Name]bool{}
 	for _, id := range ids {
 		named[id], services[id.Service] = true, true

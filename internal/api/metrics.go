@@ -12,17 +12,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 // CollectorOptions configure a Collector. Source is required.
 type CollectorOptions struct {
 	Source       Source
-	Records      func(after uint64, limit int) []rota.Record // as in Options
-	Reports      func() []*rota.Report                       // as in Options
-	Cluster      func() status.ClusterStatus                 // as in Options
-	VantageStats func() []rota.VantageStats                  // as in Options
-	Node         string                                      // this node's name
+	Records      func(after uint64, limit int) []explain.Record // as in Options
+	Reports      func() []*rota.Report                          // as in Options
+	Cluster      func() status.ClusterStatus                    // as in Options
+	VantageStats func() []rota.VantageStats                     // as in Options
+	Node         string                                         // this node's name
 	Version      string
 	NoEndpoints  bool             // no metrics with one series per endpoint; also without it above MaxEndpointMetrics
 	Now          func() time.Time // default time.Now
@@ -50,7 +53,7 @@ type Collector struct {
 // NewCollector makes a collector that counts transitions from now on.
 func NewCollector(o CollectorOptions) *Collector {
 	if o.Records == nil {
-		o.Records = func(uint64, int) []rota.Record { return nil }
+		o.Records = func(uint64, int) []explain.Record { return nil }
 	}
 	if o.VantageStats == nil {
 		o.VantageStats = func() []rota.VantageStats { return nil }
@@ -78,7 +81,7 @@ func (c *Collector) Run(ctx context.Context) error {
 }
 
 // count counts the new events and returns the transitions of each configured endpoint.
-func (c *Collector) count(s *rota.State) map[rota.EndpointID]uint64 {
+func (c *Collector) count(s *state.State) map[rota.EndpointID]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.countNew(s)
@@ -86,7 +89,7 @@ func (c *Collector) count(s *rota.State) map[rota.EndpointID]uint64 {
 }
 
 // countNew counts the new events, and forgets endpoints that are no longer configured. c.mu must be held.
-func (c *Collector) countNew(s *rota.State) {
+func (c *Collector) countNew(s *state.State) {
 	if s.Catalog().CountAllEndpoints() > MaxEndpointMetrics { // they have no series, so their counts would only need memory
 		clear(c.transitions)
 		clear(c.ordered)
@@ -96,7 +99,7 @@ func (c *Collector) countNew(s *rota.State) {
 	respecified := false
 	for _, r := range c.o.Records(c.after, 0) {
 		c.after = r.Event.Index
-		respecified = respecified || r.Event.Kind == rota.EventSpec || r.Event.Kind == rota.EventRestore
+		respecified = respecified || r.Event.Kind == state.EventSpec || r.Event.Kind == state.EventRestore
 		for _, t := range r.Transitions {
 			for _, a := range difference(slices.Sorted(slices.Values(t.Before)), slices.Sorted(slices.Values(t.After))) {
 				addr, err := netip.ParseAddr(a)
@@ -274,12 +277,12 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	name := svc.Name.Short()
 	all, healthy, draining, published, split, observed, unlearnt := 0, 0, 0, 0, 0, 0, 0
 	expected, available, missing := 0, 0, 0
-	expectation := svc.Expectation(sel)
+	expectation := selection.ExpectationOf(svc, sel)
 	for _, m := range sel.Candidates() {
-		if m.Cause == rota.CauseReplaced && m.Step == rota.StepKept {
+		if m.Cause == selection.CauseReplaced && m.Step == selection.StepKept {
 			published++
 		}
-		if m.Cause == rota.CauseRemoved || m.Cause == rota.CauseReplaced { // it is no endpoint of the service
+		if m.Cause == selection.CauseRemoved || m.Cause == selection.CauseReplaced { // it is no endpoint of the service
 			continue
 		}
 		all++
@@ -299,7 +302,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 				missing++
 			}
 		}
-		if m.Step == rota.StepKept {
+		if m.Step == selection.StepKept {
 			published++
 		}
 		if !endpoints {
@@ -359,7 +362,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
 }
 
-func configured(sel *rota.Selection, a netip.Addr) bool {
+func configured(sel *selection.Selection, a netip.Addr) bool {
 	m := sel.Candidate(a)
-	return m != nil && m.Cause != rota.CauseRemoved && m.Cause != rota.CauseReplaced
+	return m != nil && m.Cause != selection.CauseRemoved && m.Cause != selection.CauseReplaced
 }

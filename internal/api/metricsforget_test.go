@@ -4,13 +4,15 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestCountsOfDeletedEndpointsAreForgotten(t *testing.T) {
-	deleted := rota.Record{Event: rota.Event{Index: 1, Kind: rota.EventService}, Transitions: []rota.Transition{{Service: "gone.test.", Before: []string{"192.0.2.1"}}}}
+	deleted := explain.Record{Event: state.Event{Index: 1, Kind: state.EventService}, Transitions: []explain.Transition{{Service: "gone.test.", Before: []string{"192.0.2.1"}}}}
 	c := &Collector{transitions: map[rota.EndpointID]uint64{}, ordered: map[rota.EndpointID]uint64{}}
-	c.o.Records = func(uint64, int) []rota.Record { return []rota.Record{deleted} }
-	if counts := c.count(new(rota.State)); len(counts)+len(c.ordered) > 0 {
+	c.o.Records = func(uint64, int) []explain.Record { return []explain.Record{deleted} }
+	if counts := c.count(new(state.State)); len(counts)+len(c.ordered) > 0 {
 		t.Error(counts, c.ordered)
 	}
 }

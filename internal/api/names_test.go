@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -17,9 +18,9 @@ func TestTokenLimitedToNames(t *testing.T) {
 	own := *x.State().Service("api.example.org.")
 	other := own
 	other.Name = "other.example.org."
-	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{own, other}}})
-	added := &rota.Added{Service: statustest.Service("other.example.org", "192.0.2.9"), Definition: rota.Definition{Endpoints: []rota.AddedEndpoint{{Key: "192.0.2.9"}}}}
-	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventService, Added: []rota.AddedChange{x.State().Revision().ChangeTo(added)}})
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{own, other}}})
+	added := &state.Added{Service: statustest.Service("other.example.org", "192.0.2.9"), Definition: state.Definition{Endpoints: []state.AddedEndpoint{{Key: "192.0.2.9"}}}}
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventService, Added: []state.AddedChange{x.State().Revision().ChangeTo(added)}})
 	o := optionsOf(x)
 	o.Tokens[1].Names = auth.NameLimit{own.Name, "othe.example.org."}
 	o.Plan = func(context.Context, string) ([]Plan, error) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -44,7 +44,7 @@ func checkLengths(in any) error {
 }
 
 // stateAfter returns the state as it would be after an event, without appending the event.
-func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
+func stateAfter(st *state.State, e state.Event) (*state.State, error) {
 	if e.Index = st.Index() + 1; e.At.Before(st.At()) {
 		e.At = st.At()
 	}
@@ -52,7 +52,7 @@ func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
 }
 
 // viewAfter returns the view with the state as it would be after an event.
-func viewAfter(v *status.View, e rota.Event) (*status.View, error) {
+func viewAfter(v *status.View, e state.Event) (*status.View, error) {
 	state, err := stateAfter(v.State, e)
 	if err != nil {
 		return nil, err

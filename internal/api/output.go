@@ -11,9 +11,11 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// ForOutput returns v as rota writes it in JSON: without secrets (see rota.Hide), and with empty lists and maps where
+// ForOutput returns v as rota writes it in JSON: without secrets (see text.Hide), and with empty lists and maps where
 // they are nil, since encoding/json writes those as null and scripts that loop over them fail. It does not change what
 // v points to. All JSON that rota writes, in the API and on the command line, goes through it.
 func ForOutput(v any) any {
@@ -81,8 +83,8 @@ func ready(v reflect.Value) {
 }
 
 func hide(v reflect.Value) {
-	if text := v.String(); strings.Contains(text, "://") {
-		v.SetString(rota.Hide(text))
+	if s := v.String(); strings.Contains(s, "://") {
+		v.SetString(text.Hide(s))
 	}
 }
 
@@ -138,7 +140,7 @@ var (
 // writesItself reports whether a type has its own JSON form, as times and addresses have.
 func writesItself(t reflect.Type) bool {
 	switch t {
-	case reflect.TypeFor[rota.Published](), reflect.TypeFor[*rota.Published](), reflect.TypeFor[rota.Leftover](), reflect.TypeFor[*rota.Leftover]():
+	case reflect.TypeFor[state.Published](), reflect.TypeFor[*state.Published](), reflect.TypeFor[state.Leftover](), reflect.TypeFor[*state.Leftover]():
 		return false // they write their fields, only with another name for one type of records
 	}
 	p := reflect.PointerTo(t)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -106,7 +107,7 @@ func TestRoutesListNothing(t *testing.T) {
 	f := statustest.NewLog()
 	o := options(t, f)
 	o.Publishers, o.NameServer, o.Reports = nil, func() status.NameServer { return status.NameServer{} }, nil
-	f.Must(t, rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{{Name: "www.example.org.", TTL: 30}}}})
+	f.Must(t, state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{{Name: "www.example.org.", TTL: 30}}}})
 	s := server(t, o)
 	read := 0
 	for pattern := range s.access {

@@ -15,8 +15,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // day is the longest unit of a duration in a request.
@@ -49,7 +52,7 @@ func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 	if err != nil {
 		return o, err
 	}
-	if o.Reason = rota.CleanReason("%s", strings.TrimSpace(req.Reason)); o.Reason == "" && !req.DryRun {
+	if o.Reason = text.CleanReason("%s", strings.TrimSpace(req.Reason)); o.Reason == "" && !req.DryRun {
 		return o, problem(http.StatusUnprocessableEntity, "say why: an override needs a reason")
 	}
 	o.Set = now.UTC().Round(0)
@@ -68,9 +71,9 @@ func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*Overrid
 }
 
 // requestedOverride returns the event for a request, or why the request is refused.
-func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRequest) (e rota.Event, err error) {
+func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRequest) (e state.Event, err error) {
 	o, err := req.parse(v.Now)
-	if err := cmp.Or(checkLengths(req), s.takesOrders(), err, c.CheckMatch(v.State, strings.TrimPrefix(req.Match, rota.DeadPrefix))); err != nil {
+	if err := cmp.Or(checkLengths(req), s.takesOrders(), err, c.CheckMatch(v.State, strings.TrimPrefix(req.Match, selection.DeadPrefix))); err != nil {
 		return e, err
 	}
 	ids, err := matchToOverride(v, req.Match)
@@ -80,7 +83,7 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	if o.Author = c.Author(req.Author); o.Author == rota.PlannedAuthor || o.Author == rota.FailoverAuthor {
 		return e, problem(http.StatusUnprocessableEntity, "author %q: a failover or planned maintenance has this name; choose another", o.Author)
 	}
-	if len(ids) > 1 && !strings.HasPrefix(req.Match, rota.DeadPrefix) { // which would name others later
+	if len(ids) > 1 && !strings.HasPrefix(req.Match, selection.DeadPrefix) { // which would name others later
 		o.Match = req.Match
 	}
 	e = overrideEvent(v.State, c, o, ids)
@@ -94,8 +97,8 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 }
 
 // overrideEvent returns the event that gives endpoints an override.
-func overrideEvent(st *rota.State, c auth.Caller, o rota.Override, ids []rota.EndpointID) rota.Event {
-	e := rota.Event{At: o.Set, Kind: rota.EventOverride, Actor: c.Actor, Reason: o.Reason}
+func overrideEvent(st *state.State, c auth.Caller, o rota.Override, ids []rota.EndpointID) state.Event {
+	e := state.Event{At: o.Set, Kind: state.EventOverride, Actor: c.Actor, Reason: o.Reason}
 	if keepsEachAuthor(st) {
 		e.Author = o.Author
 	}
@@ -109,7 +112,7 @@ func overrideEvent(st *rota.State, c auth.Caller, o rota.Override, ids []rota.En
 }
 
 // setOverrides appends an event of overrideEvent, and says what it has done.
-func (s *Writer) setOverrides(ctx context.Context, v *status.View, e rota.Event, dryRun, here bool) (*OverrideReply, error) {
+func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event, dryRun, here bool) (*OverrideReply, error) {
 	overrides, author, action, now := e.Overrides, e.Overrides[0].Author, e.Overrides[0].Action, e.At
 	ids := make([]rota.EndpointID, len(overrides))
 	for i, o := range overrides {
@@ -131,7 +134,7 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e rota.Event,
 		return reply(after, 0), nil
 	}
 	e, local, err := s.order(ctx, e, here)
-	if errors.Is(err, rota.ErrHeld) { // another override was set at the same time
+	if errors.Is(err, state.ErrHeld) { // another override was set at the same time
 		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().State, e, now), "held: no address that serves would be left; with --force they are taken out"))
 	}
 	if err != nil {
@@ -147,10 +150,10 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e rota.Event,
 
 // keepsEachAuthor reports whether an endpoint can have an override of each author, which needs the new format on all
 // nodes.
-func keepsEachAuthor(st *rota.State) bool { return st.Format() > 1 }
+func keepsEachAuthor(st *state.State) bool { return st.Format() > 1 }
 
 // standingOverrides returns the overrides of other authors that are in effect for these endpoints.
-func standingOverrides(st *rota.State, now time.Time, ids []rota.EndpointID, author string) []rota.Override {
+func standingOverrides(st *state.State, now time.Time, ids []rota.EndpointID, author string) []rota.Override {
 	var out []rota.Override
 	for _, id := range ids {
 		for _, o := range st.OverridesOf(id) {
@@ -163,7 +166,7 @@ func standingOverrides(st *rota.State, now time.Time, ids []rota.EndpointID, aut
 }
 
 // replacedOverrides returns the overrides that an event replaces by different ones.
-func replacedOverrides(st *rota.State, now time.Time, e rota.Event) []rota.Override {
+func replacedOverrides(st *state.State, now time.Time, e state.Event) []rota.Override {
 	var out []rota.Override
 	for _, o := range e.Overrides {
 		for _, x := range st.OverridesOf(o.Endpoint) {
@@ -177,7 +180,7 @@ func replacedOverrides(st *rota.State, now time.Time, e rota.Event) []rota.Overr
 
 // refusalReason returns why overrides would be refused: a service would have no endpoint left to answer with. It
 // returns "" if they would not.
-func refusalReason(st *rota.State, e rota.Event, now time.Time) string {
+func refusalReason(st *state.State, e state.Event, now time.Time) string {
 	if text := cmp.Or(leftEmpty(st, e.Overrides, e.Author, now), leftAllDown(st, e.Overrides, e.Author, now)); text != "" {
 		return "held: " + text
 	}
@@ -186,7 +189,7 @@ func refusalReason(st *rota.State, e rota.Event, now time.Time) string {
 
 // leftEmpty returns a text about services of which an address family would have no endpoint left, and what happens if
 // the user forces it; "": there are none.
-func leftEmpty(st *rota.State, overrides []rota.Override, author string, now time.Time) string {
+func leftEmpty(st *state.State, overrides []rota.Override, author string, now time.Time) string {
 	var what []string
 	kept, none, fallback := false, false, false
 	for _, family := range []string{"IPv4", "IPv6"} {
@@ -225,7 +228,7 @@ func leftEmpty(st *rota.State, overrides []rota.Override, author string, now tim
 }
 
 // overridesOfFamily returns the overrides of one address family, and those of aliases, which serve both.
-func overridesOfFamily(st *rota.State, overrides []rota.Override, is4 bool) []rota.Override {
+func overridesOfFamily(st *state.State, overrides []rota.Override, is4 bool) []rota.Override {
 	return keep(overrides, func(o rota.Override) bool {
 		id := o.Endpoint
 		if id.Address.Is4() == is4 {
@@ -252,7 +255,7 @@ func noneLeftText(svc *rota.Service, family string) string {
 
 // leftAllDown returns a text about services of which an address family would have only endpoints left that are down;
 // "": there are none.
-func leftAllDown(st *rota.State, overrides []rota.Override, author string, now time.Time) string {
+func leftAllDown(st *state.State, overrides []rota.Override, author string, now time.Time) string {
 	var names []string
 	for _, is4 := range []bool{true, false} {
 		of := overridesOfFamily(st, overrides, is4)
@@ -275,7 +278,7 @@ func leftAllDown(st *rota.State, overrides []rota.Override, author string, now t
 }
 
 // stillServing returns those of the endpoints that stay in the answer, with or without an override.
-func stillServing(st *rota.State, ids []rota.EndpointID) []rota.EndpointID {
+func stillServing(st *state.State, ids []rota.EndpointID) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
 		sel := st.Selection(id.Service)
 		return sel == nil || !configured(sel, id.Address) || !sel.Candidate(id.Address).Serves() || !sel.Candidate(id.Address).Until.IsZero()
@@ -324,18 +327,18 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		}
 		if len(ids) == 0 && len(others) > 0 {
 			o := others[0]
-			return nil, huma.NewError(http.StatusConflict, rota.CleanText(fmt.Sprintf(
+			return nil, huma.NewError(http.StatusConflict, text.Clean(fmt.Sprintf(
 				"held: %s has no override here; %s is under %s by %s until %s: %s. `rota ready %s --everyone` also ends the overrides of others",
-				author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, rota.ShellWord(in.Match))))
+				author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, text.ShellWord(in.Match))))
 		}
 	}
-	reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
-	return s.lift(ctx, v, rota.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
+	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
+	return s.lift(ctx, v, state.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
 }
 
 // lift appends e as an EventLift, and says what it has done.
-func (s *Writer) lift(ctx context.Context, v *status.View, e rota.Event, dryRun, here bool) (_ *OverrideReply, err error) {
-	e.At, e.Kind = v.Now.UTC().Round(0), rota.EventLift
+func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, dryRun, here bool) (_ *OverrideReply, err error) {
+	e.At, e.Kind = v.Now.UTC().Round(0), state.EventLift
 	ids, whose := e.Lift, e.Author
 	var after *status.View
 	var local *LocalOrder
@@ -358,7 +361,7 @@ func (s *Writer) lift(ctx context.Context, v *status.View, e rota.Event, dryRun,
 
 // overriddenNamed returns the endpoints with an override that SERVICE or SERVICE/ADDRESS names, also those that are no longer in the configuration: their
 // overrides stay until they expire, and count again if the endpoint is added again.
-func overriddenNamed(st *rota.State, match string) []rota.EndpointID {
+func overriddenNamed(st *state.State, match string) []rota.EndpointID {
 	var ids []rota.EndpointID
 	for _, o := range st.Overrides() {
 		if match == o.Endpoint.String() || match == o.Endpoint.Service.Short() {
@@ -369,7 +372,7 @@ func overriddenNamed(st *rota.State, match string) []rota.EndpointID {
 }
 
 // overriddenBy returns the endpoints that have an override of an author.
-func overriddenBy(st *rota.State, ids []rota.EndpointID, author string) []rota.EndpointID {
+func overriddenBy(st *state.State, ids []rota.EndpointID, author string) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
 		return !slices.ContainsFunc(st.OverridesOf(id), func(o rota.Override) bool { return o.Author == author })
 	})

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -26,16 +29,16 @@ func hasImpact(x *statustest.Cluster, want status.Impact) {
 
 func TestExplainClient(t *testing.T) {
 	x := statustest.WithSites(t, nil)
-	var locations *rota.Locations
+	var locations *clients.Locations
 	o := optionsOf(x)
-	o.Locations, o.NameServer = func() *rota.Locations { return locations }, func() status.NameServer { return status.NameServer{} }
+	o.Locations, o.NameServer = func() *clients.Locations { return locations }, func() status.NameServer { return status.NameServer{} }
 	s := server(t, o)
 	steps := func(client string) []status.ClientStep {
 		return decode[status.Explained](t, get(s, "/api/v1/explain?name="+statustest.API+"&client="+client)).ForClient.Steps
 	}
 	statustest.Mentions(t, steps("81.2.69.160"), "has no GeoIP database", "fra, by the entry default", "dns.ecs is off")
-	b := rota.NewLocationsBuilder()
-	gb, _ := b.Number(rota.Location{Country: "GB", Continent: "europe"})
+	b := clients.NewLocationsBuilder()
+	gb, _ := b.Number(clients.Location{Country: "GB", Continent: "europe"})
 	b.Add(netip.MustParsePrefix("81.2.0.0/16"), gb)
 	locations = b.Locations()
 	for client, want := range map[string][]string{
@@ -52,13 +55,13 @@ func TestExplainClient(t *testing.T) {
 
 func TestExplainSpill(t *testing.T) {
 	x := statustest.WithSites(t, func(_ *rota.Spec, svc *rota.Service) { svc.Policy.Balance, svc.Policy.SpillAbove = "cpu", 80 })
-	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventLoad, Balances: []rota.Balance{{
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventLoad, Balances: []rota.Balance{{
 		Service: statustest.API + ".", By: "cpu", Spills: []rota.Spill{{Place: "nyc", From: []string{"nyc"}, To: []string{"fra", "lon"}, Percent: 50}},
 	}}})
 	s := serverOf(x)
 	for i := range byte(8) {
 		client, want := netip.AddrFrom4([4]byte{10, 0, i, 1}), "so it stays} {answer "+statustest.AtNYC
-		if rota.Spills(statustest.API+".", client, 50) {
+		if selection.Spills(statustest.API+".", client, 50) {
 			want = "so it goes to fra and lon} {answer " + statustest.AtLon
 		}
 		got := decode[status.Explained](t, get(s, fmt.Sprint("/api/v1/explain?name=", statustest.API, "&client=", client)))
@@ -91,7 +94,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 		cut := func(address string) {
 			v := statustest.Verdict(address, rota.Up, "")
 			v.UnreachableFrom, x.Down[address] = []string{"lon"}, map[string]string{"ams": "connect: timeout", "fra": "connect: timeout"}
-			x.Must(t, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
+			x.Must(t, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}})
 		}
 		cut(statustest.AtNYC) // which these clients never use
 		says(x, "up", "", map[string]float64{"rota_service_unreachable_from_region": 0})
@@ -144,7 +147,7 @@ func TestAliasesAreEndpoints(t *testing.T) {
 		svc.Policy.Place, svc.Endpoints, svc.Publish = "", nil, []string{"bind", rota.Embedded}
 	})
 	at := netip.MustParseAddr
-	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventResolve, Resolved: []rota.ResolvedName{
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventResolve, Resolved: []rota.ResolvedName{
 		{Name: "a.example.net.", Addresses: []netip.Addr{at(statustest.AtLon), at(statustest.AtFra), at("2001:db8::1")}}, {Name: "b.example.net.", Addresses: []netip.Addr{at(statustest.AtNYC)}},
 	}})
 	for _, a := range []string{statustest.AtLon, statustest.AtFra, statustest.AtNYC, "2001:db8::1"} {
@@ -198,7 +201,7 @@ func TestOtherDNSHasOneAnswer(t *testing.T) {
 		svc.Policy.Place, svc.Endpoints, svc.Publish = "", nil, []string{"bind"}
 		svc.ByName = []rota.Endpoint{{Name: "a.example.net.", Alias: true, Weight: 1}, {Name: "b.example.net.", Alias: true, Weight: 2}}
 	})
-	x.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventResolve, Resolved: []rota.ResolvedName{
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventResolve, Resolved: []rota.ResolvedName{
 		{Name: "a.example.net.", Addresses: []netip.Addr{netip.MustParseAddr(statustest.AtLon)}}, {Name: "b.example.net.", Addresses: []netip.Addr{netip.MustParseAddr(statustest.AtNYC)}},
 	}})
 	statustest.Mentions(t, decode[status.Explained](t, get(serverOf(x), "/api/v1/explain?name="+statustest.API)).Answer, "[CNAME b.example.net]")

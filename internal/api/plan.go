@@ -9,7 +9,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 type planInput struct {
@@ -65,17 +68,17 @@ func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*status.View, [
 	}
 	for i := range all {
 		p := &all[i]
-		p.Error, p.Owner, p.Offer = rota.CleanText(p.Error), rota.CleanReason("%s", p.Owner), rota.CleanReason("%s", p.Offer)
+		p.Error, p.Owner, p.Offer = text.Clean(p.Error), text.CleanReason("%s", p.Owner), text.CleanReason("%s", p.Offer)
 		p.Forced = forcedNames(v.State, v.Now, p.Publisher, p.Zone)
 	}
 	return v, all, nil
 }
 
 // forcedNames returns the names of a zone whose held changes may be written now, sorted.
-func forcedNames(st *rota.State, now time.Time, publisher string, zone rota.Name) []Forced {
+func forcedNames(st *state.State, now time.Time, publisher string, zone rota.Name) []Forced {
 	out := []Forced{}
 	for _, x := range slices.Backward(st.Publishing().Instructions(publisher, zone)) {
-		if x.Verb != rota.VerbApply && x.Verb != rota.VerbRemove || !now.Before(x.Until) {
+		if x.Verb != state.VerbApply && x.Verb != state.VerbRemove || !now.Before(x.Until) {
 			continue
 		}
 		for _, n := range x.Names {
@@ -125,7 +128,7 @@ type Unread struct {
 }
 
 // recordsOf returns the RRsets of plans.
-func recordsOf(plans []Plan, past []rota.Record) ([]RecordView, []Unread) {
+func recordsOf(plans []Plan, past []explain.Record) ([]RecordView, []Unread) {
 	type place struct {
 		publisher string
 		zone      rota.Name

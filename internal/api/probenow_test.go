@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -24,7 +25,7 @@ func TestProbeNow(t *testing.T) {
 	}
 	patient := statustest.Service("slow.example.org", "192.0.2.2")
 	patient.Endpoints[0].Checks = []rota.Use{{Check: &slow}}
-	f.Must(t, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{
+	f.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{
 		many, patient, statustest.Service("www.example.org", "192.0.2.10", "192.0.2.11"),
 	}}})
 	o := options(t, f)

@@ -9,14 +9,18 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
 type Reader struct {
 	o       Options
 	sources status.Sources
-	clients atomic.Pointer[rota.ClientMap] // the last one that explained a client
+	clients atomic.Pointer[clients.Map] // the last one that explained a client
 }
 
 func newReader(o Options) *Reader {
@@ -127,7 +131,7 @@ func (s *Reader) Publishers(_ context.Context, in *publishersInput) (*List[statu
 		out[i].Zones = slices.Clone(out[i].Zones)
 		for j := range out[i].Zones {
 			z := &out[i].Zones[j]
-			z.Error = rota.CleanText(z.Error)
+			z.Error = text.Clean(z.Error)
 			if in != nil && in.Brief {
 				z.Records = nil
 			}
@@ -169,7 +173,7 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explain
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
-	x, ok := v.State.Explain(svc.Name, t)
+	x, ok := explain.Answer(v.State, svc.Name, t)
 	if !ok {
 		return nil, problem(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
 	}
@@ -181,7 +185,7 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explain
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, "client %v", err)
 		}
-		out = v.ExplainForClient(svc, t, subnet, func() *rota.ClientMap { return s.clientMap(v.State.Catalog().SiteMap()) })
+		out = v.ExplainForClient(svc, t, subnet, func() *clients.Map { return s.clientMap(v.State.Catalog().SiteMap()) })
 	}
 	out.Client, out.Added = in.Client, addedView(v.State, svc.Name)
 	return allowedOfExplained(auth.CallerOf(ctx).Names, out), nil
@@ -200,7 +204,7 @@ func (s *Reader) getConfig(context.Context, *noInput) (*configOutput, error) {
 }
 
 // Records returns the remembered events with their effects, oldest first.
-func (s *Reader) Records() []rota.Record { return s.withLocalRecords(0) }
+func (s *Reader) Records() []explain.Record { return s.withLocalRecords(0) }
 
 // StateIndex returns the index of the last event in the state.
 func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
@@ -208,7 +212,7 @@ func (s *Reader) StateIndex() uint64 { return s.o.Source.State().Index() }
 // StateTime returns the time of the last change of the state, also of one that this node has made alone.
 func (s *Reader) StateTime() time.Time { return s.o.LocalState().At() }
 
-func (s *Reader) listInstructions(context.Context, *noInput) (*List[rota.Instructed], error) {
+func (s *Reader) listInstructions(context.Context, *noInput) (*List[state.Instructed], error) {
 	v := s.View()
 	return list(v.State, slices.Clone(v.State.Publishing().Instructed())), nil
 }
@@ -226,14 +230,14 @@ func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[rota.Override
 }
 
 // clientMap keeps the last map, because a new one reads the whole database.
-func (s *Reader) clientMap(sites *rota.SiteMap) *rota.ClientMap {
-	var locations *rota.Locations
+func (s *Reader) clientMap(sites *rota.SiteMap) *clients.Map {
+	var locations *clients.Locations
 	if s.o.Locations != nil {
 		locations = s.o.Locations()
 	}
 	m := s.clients.Load()
 	if m == nil || m.SiteMap() != sites || m.Locations() != locations {
-		m = rota.NewClientMap(sites, locations)
+		m = clients.NewMap(sites, locations)
 		s.clients.Store(m)
 	}
 	return m

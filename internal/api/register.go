@@ -17,13 +17,15 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Hosts takes what hosts say of themselves: their addresses and their health.
 type Hosts struct {
 	source  Source
-	append  func(context.Context, rota.Event) (rota.Event, error)
-	report  func(context.Context, rota.EndpointReport) error
+	append  func(context.Context, state.Event) (state.Event, error)
+	report  func(context.Context, state.EndpointReport) error
 	now     func() time.Time
 	log     *slog.Logger
 	changes auth.RateLimit[string] // of registrations, by host
@@ -40,7 +42,7 @@ type RegisterRequest struct {
 
 // RegisterReply is the result of a registration.
 type RegisterReply struct {
-	rota.Registered
+	state.Registered
 	Event uint64        `json:"event,omitempty" doc:"Index of the event; none when nothing was new, or in a dry run."`
 	Renew time.Duration `json:"renew_ns,omitempty" doc:"How soon to say so again, so that it does not end; none: never."`
 	Notes []string      `json:"notes,omitempty" doc:"Who else has one of its addresses."`
@@ -48,9 +50,9 @@ type RegisterReply struct {
 
 // DeregisterReply is the result of removing a registration.
 type DeregisterReply struct {
-	rota.Registered
-	Event     uint64          `json:"event,omitempty" doc:"Index of the event; none in a dry run."`
-	Leftovers []rota.Leftover `json:"leftovers" nullable:"false" doc:"What publishers are to take out of the DNS now."`
+	state.Registered
+	Event     uint64           `json:"event,omitempty" doc:"Index of the event; none in a dry run."`
+	Leftovers []state.Leftover `json:"leftovers" nullable:"false" doc:"What publishers are to take out of the DNS now."`
 }
 
 type deregisterInput struct {
@@ -76,7 +78,7 @@ func registrantOf(c auth.Caller) Registrant {
 	return r
 }
 
-func (s *Hosts) listRegistrations(context.Context, *noInput) (*List[rota.Registered], error) {
+func (s *Hosts) listRegistrations(context.Context, *noInput) (*List[state.Registered], error) {
 	st := s.source.State()
 	return list(st, st.Hosts().Registrations()), nil
 }
@@ -127,7 +129,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 		if out.Notes, err = s.shared(who, r, st.Taken(r, now)); err != nil {
 			return nil, err
 		}
-		e := rota.Event{At: now.UTC().Round(0), Kind: rota.EventRegister, Actor: who.Actor, Reason: "register " + r.Host, Registrations: []rota.Registration{r}}
+		e := state.Event{At: now.UTC().Round(0), Kind: state.EventRegister, Actor: who.Actor, Reason: "register " + r.Host, Registrations: []rota.Registration{r}}
 		if st, out.Event, err = s.appendOrTry(ctx, e, req.DryRun); err != nil {
 			return nil, err
 		}
@@ -144,7 +146,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 
 // shared returns notes about other hosts that have the same addresses. A host that registers itself gets an error,
 // except for the address from which it sent the request: that one is now its own.
-func (s *Hosts) shared(who Registrant, r rota.Registration, taken []rota.TakenAddress) (notes []string, err error) {
+func (s *Hosts) shared(who Registrant, r rota.Registration, taken []state.TakenAddress) (notes []string, err error) {
 	verb := func(verb, template, host string) string {
 		text := "rota " + verb + " --name " + host
 		if len(s.source.State().SpecWithoutServices().Registers) > 1 {
@@ -168,8 +170,8 @@ func (s *Hosts) shared(who Registrant, r rota.Registration, taken []rota.TakenAd
 		for _, a := range r.Addresses {
 			again += " --address " + a.String()
 		}
-		text := fmt.Sprintf("%s, and this request does not come from there: %s, an operator registers it once with `%s`", t, then, again)
-		return nil, huma.NewError(http.StatusForbidden, rota.CleanText(text))
+		str := fmt.Sprintf("%s, and this request does not come from there: %s, an operator registers it once with `%s`", t, then, again)
+		return nil, huma.NewError(http.StatusForbidden, text.Clean(str))
 	}
 	return notes, nil
 }
@@ -196,7 +198,7 @@ func (s *Hosts) limitHost(who Registrant, dry bool) error {
 
 // appendOrTry appends an event, or only applies it to a copy of the state if dry is set. It returns the state after the
 // event, and its index.
-func (s *Hosts) appendOrTry(ctx context.Context, e rota.Event, dry bool) (*rota.State, uint64, error) {
+func (s *Hosts) appendOrTry(ctx context.Context, e state.Event, dry bool) (*state.State, uint64, error) {
 	if f := s.source.State().Frozen(); f != nil {
 		return nil, 0, problem(http.StatusConflict, "held: %v; hosts come and go again when it is thawed", f)
 	}
@@ -227,23 +229,23 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	if err := s.limitHost(who, in.DryRun); err != nil {
 		return nil, err
 	}
-	st, index, err := s.appendOrTry(ctx, rota.Event{
-		At: s.now().UTC().Round(0), Kind: rota.EventDeregister, Actor: who.Actor, Reason: "deregister " + r.Host, Registrations: []rota.Registration{r},
+	st, index, err := s.appendOrTry(ctx, state.Event{
+		At: s.now().UTC().Round(0), Kind: state.EventDeregister, Actor: who.Actor, Reason: "deregister " + r.Host, Registrations: []rota.Registration{r},
 	}, in.DryRun)
 	if err != nil {
 		return nil, err
 	}
-	left := keep(st.Publishing().Leftovers(), func(l rota.Leftover) bool { return l.Host == r.Host })
+	left := keep(st.Publishing().Leftovers(), func(l state.Leftover) bool { return l.Host == r.Host })
 	return &DeregisterReply{Registered: was, Event: index, Leftovers: left}, nil
 }
 
 // claimsAt returns the claims of hosts to a name, by record type.
-func claimsAt(st *rota.State, name string) map[rota.Type]*rota.Claim {
+func claimsAt(st *state.State, name string) map[rota.Type]*state.Claim {
 	n, err := rota.ParseName(name)
 	if err != nil {
 		return nil
 	}
-	out := map[rota.Type]*rota.Claim{}
+	out := map[rota.Type]*state.Claim{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypePTR} {
 		if c := st.Hosts().Claim(rota.Key{Name: n, Type: t}); c != nil {
 			out[t] = c

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -29,7 +30,7 @@ func hosts(t *testing.T) (*statustest.Log, *Server, *time.Time, func(method, pat
 		HostPublish: []string{"cf"}, Service: rota.Service{TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{"cf"}},
 	}
 	spec.Registers = []rota.RegisterTemplate{template}
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventSpec, Spec: &spec})
 	o := options(t, f)
 	now := statustest.Start.Add(time.Minute)
 	o.Now = func() time.Time { return now }
@@ -155,7 +156,7 @@ func TestHostsThatMayRegister(t *testing.T) {
 		spec := f.State().Spec()
 		spec.Registers = slices.Clone(spec.Registers)
 		spec.Registers[0].Agents = c.agents
-		f.Must(t, rota.Event{At: f.State().At(), Kind: rota.EventSpec, Spec: &spec})
+		f.Must(t, state.Event{At: f.State().At(), Kind: state.EventSpec, Spec: &spec})
 		w := ask("POST", "/api/v1/registrations", `{"host": "web1", "addresses": ["203.0.113.1"]}`, c.token)
 		if w.Code != c.code || c.code != 200 && !strings.Contains(w.Body.String(), "web1 may not register itself") {
 			t.Errorf("%v, %.5s: %d %s, want %d", c.agents, c.token, w.Code, w.Body, c.code)

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // body is a response with only the usual headers.
@@ -209,7 +209,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	case err == nil:
 		say(w, http.StatusOK, "ok")
 	case auth.AccessRead.Allows(auth.CallerOf(r.Context()).Role):
-		say(w, http.StatusServiceUnavailable, "not ready: "+rota.CleanReason("%s", err.Error()))
+		say(w, http.StatusServiceUnavailable, "not ready: "+text.CleanReason("%s", err.Error()))
 	default:
 		say(w, http.StatusServiceUnavailable, "not ready")
 	}

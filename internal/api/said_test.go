@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -24,13 +26,13 @@ func TestSaidIsShown(t *testing.T) {
 			v.Policy.SlowStart = 10 * time.Minute
 		}
 	}
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventSpec, Spec: &spec})
 	half := statustest.Verdict("192.0.2.12", rota.Up, "")
 	half.Weight = 50
-	f.Must(t, rota.Event{At: statustest.Start.Add(4 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start.Add(4 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		statustest.Verdict("192.0.2.10", rota.Draining, "Rota-Drain: 1"), half,
 	}})
-	f.Must(t, rota.Event{At: statustest.Start.Add(40 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.11", rota.Up, "")}})
+	f.Must(t, state.Event{At: statustest.Start.Add(40 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.11", rota.Up, "")}})
 	next := f.State().Spec()
 	next.Services = slices.Clone(next.Services)
 	one := statustest.Service("one.example.org", "198.51.100.1")
@@ -39,7 +41,7 @@ func TestSaidIsShown(t *testing.T) {
 	still := statustest.Service("still.example.org", "198.51.100.1")
 	still.Disabled = true
 	next.Services = []rota.Service{next.Services[1], one, still}
-	f.Must(t, rota.Event{At: statustest.Start.Add(41 * time.Second), Kind: rota.EventSpec, Spec: &next})
+	f.Must(t, state.Event{At: statustest.Start.Add(41 * time.Second), Kind: state.EventSpec, Spec: &next})
 	o := options(t, f)
 	s := server(t, o)
 	byName := map[string]status.ServiceView{}
@@ -59,7 +61,7 @@ func TestSaidIsShown(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	es := decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints?match=www.example.org")).Items
-	if e := es[0]; e.Verdict != rota.Draining || e.InAnswer || e.Cause != rota.CauseAnnounced || !strings.Contains(e.Why, "the endpoint announced it") {
+	if e := es[0]; e.Verdict != rota.Draining || e.InAnswer || e.Cause != selection.CauseAnnounced || !strings.Contains(e.Why, "the endpoint announced it") {
 		t.Errorf("%+v", e)
 	}
 	if e := es[1]; e.Share != 10 || !strings.Contains(e.Why, "slow start until 02:23:40Z") {
@@ -72,7 +74,7 @@ func TestSaidIsShown(t *testing.T) {
 	if !x.Endpoints[0].Checks[0].Trial || !strings.Contains(x.Summary, "on trial") {
 		t.Errorf("%+v", x)
 	}
-	f.Must(t, rota.Event{At: statustest.Start.Add(42 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: statustest.Start.Add(42 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		{Target: f.State().Service("one.example.org.").Endpoints[0].Target(f.State().Service("one.example.org.").Endpoints[0].Checks[0]).ID, Status: rota.Down},
 	}})
 	for _, e := range decode[List[status.EndpointView]](t, get(s, "/api/v1/endpoints")).Items {
@@ -118,7 +120,7 @@ func TestSilenceIsShown(t *testing.T) {
 		v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)}), Weight: 1, Checks: []rota.Use{use}})
 	}
 	spec.Services = append(spec.Services, v)
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventSpec, Spec: &spec})
 	o := options(t, f)
 	report := &rota.Report{Vantage: rota.OwnAgent, Seq: 1, At: o.Now()}
 	for i, op := range []rota.Opinion{

@@ -12,9 +12,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Errors of Options.Say, besides ErrNoLeader and those of rota.Catalog.ReportedTarget.
+// Errors of Options.Say, besides ErrNoLeader and those of state.Catalog.ReportedTarget.
 var (
 	ErrSaidBefore = errors.New("said before")
 	ErrSaidOften  = errors.New("said too often")
@@ -58,8 +60,8 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 	if err != nil {
 		return nil, problem(http.StatusNotFound, "%v", err)
 	}
-	x := rota.EndpointReport{
-		Service: name, Address: req.Address, Check: req.Check, Status: sayable[req.Status], Reason: rota.CleanReason("%s", strings.TrimSpace(req.Reason)),
+	x := state.EndpointReport{
+		Service: name, Address: req.Address, Check: req.Check, Status: sayable[req.Status], Reason: text.CleanReason("%s", strings.TrimSpace(req.Reason)),
 		Weight: req.Weight, Load: req.Load, By: c.Actor, Incarnation: req.Incarnation, Seq: req.Seq,
 	}
 	if c.Role == auth.RoleAgent {
@@ -91,13 +93,13 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 }
 
 // spokenFor returns the addresses of the endpoints in a report.
-func spokenFor(st *rota.State, x rota.EndpointReport) ([]netip.Addr, error) {
+func spokenFor(st *state.State, x state.EndpointReport) ([]netip.Addr, error) {
 	if x.Address.IsValid() {
 		return []netip.Addr{x.Address}, nil
 	}
 	v := st.Service(x.Service)
 	if v == nil {
-		return nil, fmt.Errorf("%w: there is no service %s", rota.ErrNoEndpoint, x.Service.Short())
+		return nil, fmt.Errorf("%w: there is no service %s", state.ErrNoEndpoint, x.Service.Short())
 	}
 	var out []netip.Addr
 	for _, e := range v.Endpoints {
@@ -110,25 +112,25 @@ func spokenFor(st *rota.State, x rota.EndpointReport) ([]netip.Addr, error) {
 	}
 	switch {
 	case len(out) == 0 && x.Agent != "":
-		return nil, fmt.Errorf("%w: %s speaks for no endpoint of %s; the endpoints' `agent:` in the configuration says who does", rota.ErrNotAllowed, x.Agent, v.Name.Short())
+		return nil, fmt.Errorf("%w: %s speaks for no endpoint of %s; the endpoints' `agent:` in the configuration says who does", state.ErrNotAllowed, x.Agent, v.Name.Short())
 	case len(out) == 0:
-		return nil, fmt.Errorf("%w: no endpoint of %s has a check of type agent", rota.ErrNoAgentCheck, v.Name.Short())
+		return nil, fmt.Errorf("%w: no endpoint of %s has a check of type agent", state.ErrNoAgentCheck, v.Name.Short())
 	case len(out) > 1 && x.Agent == "":
-		return nil, fmt.Errorf("%w: %s has several endpoints with a check of type agent: name the address", rota.ErrNoAgentCheck, v.Name.Short())
+		return nil, fmt.Errorf("%w: %s has several endpoints with a check of type agent: name the address", state.ErrNoAgentCheck, v.Name.Short())
 	}
 	return out, nil
 }
 
 // sayProblem returns the API's error for a refused report. If the caller may not report for the endpoint, this is
 // logged.
-func (s *Hosts) sayProblem(x rota.EndpointReport, err error) error {
+func (s *Hosts) sayProblem(x state.EndpointReport, err error) error {
 	for _, k := range []struct {
 		is     error
 		status int
 	}{
-		{rota.ErrNoEndpoint, http.StatusNotFound},
-		{rota.ErrNoAgentCheck, http.StatusUnprocessableEntity},
-		{rota.ErrNotAllowed, http.StatusForbidden},
+		{state.ErrNoEndpoint, http.StatusNotFound},
+		{state.ErrNoAgentCheck, http.StatusUnprocessableEntity},
+		{state.ErrNotAllowed, http.StatusForbidden},
 		{ErrSaidBefore, http.StatusConflict},
 		{ErrSaidOften, http.StatusTooManyRequests},
 	} {

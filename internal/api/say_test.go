@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -35,7 +36,7 @@ func TestP16_Say(t *testing.T) {
 	also.Endpoints[3].Monitor, also.Endpoints[3].Address = also.Endpoints[3].Address, netip.MustParseAddr("198.51.100.9")
 	also.Endpoints = slices.Delete(also.Endpoints, 1, 2)
 	spec.Services = append(spec.Services, v, also)
-	f.Must(t, rota.Event{At: statustest.Start.Add(3 * time.Second), Kind: rota.EventSpec, Spec: &spec})
+	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventSpec, Spec: &spec})
 	o := options(t, f)
 	k, err := auth.NewToken("web1", auth.RoleAgent, agentToken)
 	if err != nil {
@@ -44,7 +45,7 @@ func TestP16_Say(t *testing.T) {
 	o.Tokens = append(o.Tokens, k)
 	var heard []string
 	answer := error(nil)
-	o.Say = func(_ context.Context, x rota.EndpointReport) error {
+	o.Say = func(_ context.Context, x state.EndpointReport) error {
 		heard = append(heard, fmt.Sprintf("%v %v %s by %s/%s %d %d.%d", x.Address, x.Status, x.Reason, x.By, x.Agent, x.Weight, x.Incarnation, x.Seq))
 		return answer
 	}
@@ -85,7 +86,7 @@ func TestP16_Say(t *testing.T) {
 		"nobody leads":               {service + `"address": "198.51.100.1", "status": "up"}`, agentToken, ErrNoLeader, 503, "[198.51.100.1 up  by token:web1/web1 0 0.0]"},
 		"what this version lacks":    {service + `"status": "up", "mood": "good"}`, agentToken, nil, 422, "[]"},
 		"a reason without an end":    {service + `"status": "up", "reason": "` + strings.Repeat("x", 201) + `"}`, agentToken, nil, 422, "[]"},
-		"the leader knows it better": {service + `"address": "198.51.100.1", "status": "up"}`, agentToken, fmt.Errorf("%w: not here", rota.ErrNotAllowed), 403, "[198.51.100.1 up  by token:web1/web1 0 0.0]"},
+		"the leader knows it better": {service + `"address": "198.51.100.1", "status": "up"}`, agentToken, fmt.Errorf("%w: not here", state.ErrNotAllowed), 403, "[198.51.100.1 up  by token:web1/web1 0 0.0]"},
 	} {
 		log.Reset()
 		answer = c.answer

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -31,7 +32,7 @@ var (
 // hosts of one site are dead. The publisher's zone has the given state; unless that is in-step, it still has the dead addresses.
 func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server {
 	f, spec, dead := statustest.NewLog(), &rota.Spec{Vantages: statustest.Vantages}, map[netip.Addr]bool{}
-	apply := func(e rota.Event) {
+	apply := func(e state.Event) {
 		e.At = statustest.Start
 		if _, err := f.Append(tb.Context(), e); err != nil {
 			tb.Fatal(err)
@@ -41,7 +42,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 		spec.Sites = append(spec.Sites, rota.Site{Name: site, Areas: []rota.Area{rota.AreaDefault, "DE", "BR", "HK", "US", "ZA", "JP"}[i : i+1]})
 	}
 	if len(spec.Sites) > 0 {
-		apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+		apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	}
 	for i := range services {
 		svc, host := statustest.Service(fmt.Sprintf("s%d.example.org", i)), i%(services/20)
@@ -58,7 +59,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 		}
 		spec.Services = append(spec.Services, svc)
 	}
-	apply(rota.Event{Kind: rota.EventSpec, Spec: spec})
+	apply(state.Event{Kind: state.EventSpec, Spec: spec})
 	now := statustest.Start.Add(time.Minute)
 	var rs []*rota.Report
 	for _, v := range statustest.Vantages {
@@ -75,9 +76,9 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 			r.Opinions = append(r.Opinions, &rota.Opinion{Target: t.ID, Status: d.Status, Since: statustest.Start})
 		}
 	}
-	apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: up})
+	apply(state.Event{Kind: state.EventVerdicts, Verdicts: up})
 	written := f.State()
-	apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: down})
+	apply(state.Event{Kind: state.EventVerdicts, Verdicts: down})
 	if zoneState == "in-step" {
 		written = f.State()
 	}

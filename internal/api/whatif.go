@@ -12,6 +12,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -32,10 +34,10 @@ const (
 
 // Question is a WhatIfRequest that its caller may ask.
 type Question struct {
-	State  *rota.State
+	State  *state.State
 	Names  []rota.Name // sorted; nil: all whose answers change or fail
 	Reload bool
-	Event  *rota.Event // that the override would order; may be nil
+	Event  *state.Event // that the override would order; may be nil
 	Steps  []string
 
 	// CheckTarget refuses a target of a step that the caller may not name.
@@ -44,13 +46,13 @@ type Question struct {
 	Limited bool
 
 	Client    netip.Addr // zero: all clients
-	ClientMap func(*rota.SiteMap) *rota.ClientMap
+	ClientMap func(*rota.SiteMap) *clients.Map
 }
 
 // Forecaster says what would happen. It has no function that changes anything.
 type Forecaster struct {
 	reader   *Reader
-	override func(auth.Caller, *status.View, OverrideRequest) (rota.Event, error)
+	override func(auth.Caller, *status.View, OverrideRequest) (state.Event, error)
 	simulate func(context.Context, Question) (*Forecast, error) // nil if Options lacks it
 	running  chan struct{}                                      // has a token during a simulation, so that they use only one processor
 }
@@ -146,7 +148,7 @@ func (s *Forecaster) question(c auth.Caller, in WhatIfRequest) (Question, error)
 }
 
 // checkTarget is checkMatch for a simulation that shows only some services. Since it changes nothing, it may also name their sites and addresses.
-func checkTarget(c auth.Caller, st *rota.State, shown []rota.Name, target string) error {
+func checkTarget(c auth.Caller, st *state.State, shown []rota.Name, target string) error {
 	named := func(e rota.Endpoint) bool { return target == "site:"+e.Site || target == e.Address.String() }
 	if c.Names == nil || slices.ContainsFunc(shown, func(n rota.Name) bool { return slices.ContainsFunc(st.Service(n).Endpoints, named) }) {
 		return nil

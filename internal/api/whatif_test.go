@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -65,9 +66,9 @@ func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
 	const drain = `{"match":"192.0.2.20","action":"drain","reason":"x","for":"1h"}`
 	x := statustest.WithPolicy(t, rota.Policy{})
 	o := optionsOf(x)
-	var asked, ordered rota.Event
+	var asked, ordered state.Event
 	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = *q.Event; return &Forecast{}, nil }
-	o.Append = func(_ context.Context, e rota.Event) (rota.Event, error) { ordered = e; return e, nil }
+	o.Append = func(_ context.Context, e state.Event) (state.Event, error) { ordered = e; return e, nil }
 	s := server(t, o)
 	decode[Forecast](t, post(s, "/api/v1/what-if", `{"override":`+drain+`}`))
 	decode[OverrideReply](t, post(s, "/api/v1/overrides", drain))

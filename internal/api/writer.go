@@ -13,14 +13,16 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Writer turns what people order into events. A function is nil if Options lacks it.
 type Writer struct {
 	source     Source
-	append     func(context.Context, rota.Event) (rota.Event, error)
-	appendHere func(context.Context, rota.Event) (rota.Event, *LocalOrder, error)
+	append     func(context.Context, state.Event) (state.Event, error)
+	appendHere func(context.Context, state.Event) (state.Event, *LocalOrder, error)
 	now        func() time.Time
 	view       func() *status.View
 	cluster    func() status.ClusterStatus
@@ -36,7 +38,7 @@ func (s *Writer) takesOrders() error {
 		return nil
 	}
 	if to := s.cluster().YieldsTo; len(to) > 0 {
-		return huma.NewError(http.StatusConflict, rota.CleanText(fmt.Sprintf("nothing was changed: the DNS belongs to another cluster with the id of this one. "+
+		return huma.NewError(http.StatusConflict, text.Clean(fmt.Sprintf("nothing was changed: the DNS belongs to another cluster with the id of this one. "+
 			"Type it there: on %s. `rota status` here says how this node joins that one", strings.Join(to, ", or on "))))
 	}
 	return nil
@@ -71,7 +73,7 @@ func (s *Writer) reload(ctx context.Context, _ *noInput) (*ReloadReply, error) {
 	}
 	if err != nil {
 		// Errors of a configuration have several lines that must stay aligned, so only control characters are replaced.
-		return nil, huma.NewError(http.StatusUnprocessableEntity, rota.ReplaceUnsafe(err.Error(), "\n"))
+		return nil, huma.NewError(http.StatusUnprocessableEntity, text.ReplaceUnsafe(err.Error(), "\n"))
 	}
 	return &ReloadReply{s.source.State().Index()}, nil
 }
@@ -91,13 +93,13 @@ type InstructionRequest struct {
 
 // InstructionReply is the instruction that was stored.
 type InstructionReply struct {
-	Event       uint64          `json:"event" doc:"Index of the event."`
-	Instruction rota.Instructed `json:"instruction"`
+	Event       uint64           `json:"event" doc:"Index of the event."`
+	Instruction state.Instructed `json:"instruction"`
 }
 
 // instruction parses a request.
-func (in InstructionRequest) instruction(now time.Time) (rota.Instruction, error) {
-	x := rota.Instruction{Verb: rota.Verb(in.Verb), Publisher: in.Publisher, From: in.From, To: in.To}
+func (in InstructionRequest) instruction(now time.Time) (state.Instruction, error) {
+	x := state.Instruction{Verb: state.Verb(in.Verb), Publisher: in.Publisher, From: in.From, To: in.To}
 	read := func(s string) (rota.Name, error) {
 		n, err := rota.ParseName(s)
 		if err != nil {
@@ -139,21 +141,21 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 	if err != nil {
 		return nil, err
 	}
-	reason := rota.CleanReason("%s", strings.TrimSpace(in.Reason))
+	reason := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: what is asked of publishers needs a reason")
 	}
 	if p := x.Publisher; p != "" && !v.Publishers.Has(p) {
 		return nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
-	e := rota.Event{At: now, Kind: rota.EventInstruct, Actor: c.Author(in.Author), Reason: reason, Instruction: &x}
+	e := state.Event{At: now, Kind: state.EventInstruct, Actor: c.Author(in.Author), Reason: reason, Instruction: &x}
 	if _, err := viewAfter(v, e); err != nil { // do not append what no node could apply
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if e, err = s.append(ctx, e); err != nil {
 		return nil, appendProblem(err)
 	}
-	out := &InstructionReply{Event: e.Index, Instruction: rota.Instructed{Instruction: x, Index: e.Index, At: e.At, Actor: e.Actor, Reason: reason}}
+	out := &InstructionReply{Event: e.Index, Instruction: state.Instructed{Instruction: x, Index: e.Index, At: e.At, Actor: e.Actor, Reason: reason}}
 	for _, y := range s.source.State().Publishing().Instructed() {
 		if y.Index == e.Index {
 			out.Instruction = y
@@ -181,7 +183,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 		return nil, err
 	}
 	who := auth.CallerOf(ctx).Author(in.Author)
-	reason := rota.CleanReason("%s", strings.TrimSpace(in.Reason))
+	reason := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: a freeze needs a reason")
 	}
@@ -192,14 +194,14 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 		}
 	}
 	var err error
-	var e rota.Event
+	var e state.Event
 	if !in.Here {
-		if e, err = s.appendWithin(ctx, rota.Event{Kind: rota.EventFreeze, Actor: who, Reason: reason}); err != nil {
+		if e, err = s.appendWithin(ctx, state.Event{Kind: state.EventFreeze, Actor: who, Reason: reason}); err != nil {
 			trouble = append(trouble, err.Error())
 		}
 	}
 	out := s.view().Freeze()
-	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
+	out.Event, out.Trouble = e.Index, text.CleanReason("%s", strings.Join(trouble, "; "))
 	switch {
 	case out.Node != nil || out.Cluster != nil:
 		return out, nil
@@ -231,27 +233,27 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 			trouble = append(trouble, "this node by itself: "+err.Error())
 		}
 	}
-	var e rota.Event
+	var e state.Event
 	if !in.Here {
 		var err error
-		reason := cmp.Or(rota.CleanReason("%s", strings.TrimSpace(in.Reason)), "thawed by "+who)
-		if e, err = s.appendWithin(ctx, rota.Event{Kind: rota.EventThaw, Actor: who, Reason: reason}); err != nil {
+		reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "thawed by "+who)
+		if e, err = s.appendWithin(ctx, state.Event{Kind: state.EventThaw, Actor: who, Reason: reason}); err != nil {
 			trouble = append(trouble, err.Error())
 		}
 	}
 	out := s.view().Freeze()
-	out.Event, out.Trouble = e.Index, rota.CleanReason("%s", strings.Join(trouble, "; "))
+	out.Event, out.Trouble = e.Index, text.CleanReason("%s", strings.Join(trouble, "; "))
 	return out, nil
 }
 
 // appendWithin appends an urgent event, and waits for at most freezeWithin.
-func (s *Writer) appendWithin(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (s *Writer) appendWithin(ctx context.Context, e state.Event) (state.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeWithin)
 	defer cancel()
 	e.At = s.now().UTC().Round(0)
 	e, err := s.append(ctx, e)
 	if err != nil {
-		return rota.Event{}, appendProblem(err)
+		return state.Event{}, appendProblem(err)
 	}
 	return e, nil
 }

@@ -25,12 +25,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Options say which rota is meant, by the flags of a command and its environment.
@@ -258,7 +258,7 @@ func (c *Client) Send(ctx context.Context, method, path string, query url.Values
 		p.Detail = c.Where + ": this port speaks TLS: use https://"
 	}
 	if bytes.HasPrefix(said, []byte("not ready")) { // /readyz answers with plain text
-		p.Detail = rota.CleanReason("%s", bytes.TrimSpace(said))
+		p.Detail = text.CleanReason("%s", bytes.TrimSpace(said))
 	}
 	p.Status, p.later = resp.StatusCode, resp.Header.Get("Retry-After") != ""
 	if p.Status == http.StatusUnauthorized {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -120,7 +121,7 @@ func ReleaseHeld(plans []api.Plan, life, reason string) (asks []api.InstructionR
 		names += len(held)
 		for part := range slices.Chunk(held, maxNames) {
 			asks = append(asks, api.InstructionRequest{
-				Verb: string(rota.VerbApply), Publisher: p.Publisher, Zone: p.Zone.Short(), Names: part, For: life, Reason: reason,
+				Verb: string(state.VerbApply), Publisher: p.Publisher, Zone: p.Zone.Short(), Names: part, For: life, Reason: reason,
 			})
 		}
 	}
@@ -188,7 +189,7 @@ func PlanRemoval(services []status.RemovedService, reason string) (out Removal) 
 	}
 	for _, p := range out.Publishers {
 		for part := range slices.Chunk(names[p], maxNames) {
-			out.Instructions = append(out.Instructions, api.InstructionRequest{Verb: string(rota.VerbRemove), Publisher: p, Names: part, Reason: reason})
+			out.Instructions = append(out.Instructions, api.InstructionRequest{Verb: string(state.VerbRemove), Publisher: p, Names: part, Reason: reason})
 		}
 	}
 	return out

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // appender gives events their time, checks that all members can read them, and brings them into the leader's log.
@@ -32,11 +32,11 @@ type appender struct {
 // ErrClosed, and errors of the leader's disk. When the leader does not answer or loses the leadership, the event is
 // sent again with the same id, which is applied only once. After ErrNoAnswer, ErrNotLeader, an error of a disk or an
 // error of ctx, the event may have been applied or not: look at the state before you try again.
-func (n *Node) Append(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (n *Node) Append(ctx context.Context, e state.Event) (state.Event, error) {
 	return n.appender.append(ctx, e)
 }
 
-func (a *appender) append(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (a *appender) append(ctx context.Context, e state.Event) (state.Event, error) {
 	if a.net.Forward == nil {
 		return a.appendLocal(ctx, e)
 	}
@@ -75,7 +75,7 @@ func (a *appender) append(ctx context.Context, e rota.Event) (rota.Event, error)
 	}
 }
 
-func (a *appender) appendOnce(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (a *appender) appendOnce(ctx context.Context, e state.Event) (state.Event, error) {
 	if a.consensus.leading() {
 		return a.appendLocal(ctx, e)
 	}
@@ -130,7 +130,7 @@ func (a *appender) now() time.Time {
 }
 
 // withDefaults sets the time and the actor of an event if they are missing. It leaves out what older nodes neither know nor need.
-func (a *appender) withDefaults(e rota.Event) rota.Event {
+func (a *appender) withDefaults(e state.Event) state.Event {
 	if e.At.IsZero() {
 		e.At = a.now()
 	}
@@ -144,11 +144,11 @@ func (a *appender) withDefaults(e rota.Event) rota.Event {
 // AppendLocal is Append without forwarding: it returns ErrNotLeader when this node does not lead. It is for events that
 // another node has forwarded, and for those that only the leader may append. An event of an unknown kind is refused. An
 // event whose id was applied before is returned with its index and without an error.
-func (n *Node) AppendLocal(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (n *Node) AppendLocal(ctx context.Context, e state.Event) (state.Event, error) {
 	return n.appender.appendLocal(ctx, e)
 }
 
-func (a *appender) appendLocal(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (a *appender) appendLocal(ctx context.Context, e state.Event) (state.Event, error) {
 	e = a.withDefaults(e)
 	if now := a.now().UTC().Round(0); e.At.After(now) {
 		e.At = now // the clock of the sender is ahead
@@ -206,7 +206,7 @@ func (a *appender) appendLocal(ctx context.Context, e rota.Event) (rota.Event, e
 		if o.err != nil {
 			return e, fmt.Errorf("append %s: %w", e.Kind, raftError(o.err))
 		}
-		if errors.Is(o.applied.err, rota.ErrDuplicate) {
+		if errors.Is(o.applied.err, state.ErrDuplicate) {
 			if at, ok := a.fsm.state().AppliedAt(e.ID); ok {
 				o.applied.event.Index = at
 			}

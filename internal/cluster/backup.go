@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Backup describes a backup file.
@@ -31,7 +31,7 @@ func (n *Node) WriteBackup(w io.Writer) error {
 
 // InspectBackup reads a whole backup or state file and describes it.
 func InspectBackup(path string) (Backup, error) {
-	s, err := loadState(path, rota.ServiceList{})
+	s, err := loadState(path, state.ServiceList{})
 	if err != nil {
 		return Backup{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -40,7 +40,7 @@ func InspectBackup(path string) (Backup, error) {
 
 // DescribeBackup is InspectBackup for the content of a file.
 func DescribeBackup(content []byte) (Backup, error) {
-	s, err := readChecked(bytes.NewReader(content), int64(len(content)), "it", rota.ServiceList{})
+	s, err := readChecked(bytes.NewReader(content), int64(len(content)), "it", state.ServiceList{})
 	if err != nil {
 		return Backup{}, err
 	}
@@ -57,8 +57,8 @@ func (s *storedState) backup() Backup {
 // RestoreBackup puts a backup in force by events, so that serials and terms go on growing. order appends one, as Append does. A backup of another
 // cluster is refused with ErrOtherCluster unless foreign is true.
 func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, actor string,
-	order func(context.Context, rota.Event) (rota.Event, error),
-) (last rota.Event, err error) {
+	order func(context.Context, state.Event) (state.Event, error),
+) (last state.Event, err error) {
 	s, err := loadState(path, n.State().Catalog().ConfiguredServices())
 	if err != nil {
 		return last, fmt.Errorf("the snapshot cannot be read: %w", err)
@@ -67,7 +67,7 @@ func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, act
 	if !own && !foreign {
 		return last, fmt.Errorf("the snapshot is %w: %s; this is %s", ErrOtherCluster, s.header.Cluster, n.id.Cluster)
 	}
-	events, err := rota.RestoreEvents(n.State(), s.state, own)
+	events, err := state.RestoreEvents(n.State(), s.state, own)
 	if err != nil {
 		return last, fmt.Errorf("the snapshot cannot be used: %w", err)
 	}

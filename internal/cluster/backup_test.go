@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestRecover(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		e := mustAppend(t, m.follower(), drainEvent(0, m.settle()))
 		m.settle()
 		f := m.follower()
@@ -80,13 +81,13 @@ func TestRecover(t *testing.T) {
 func TestBackup(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		e := drainEvent(0, m.leader().State())
 		e.At = time.Now()
 		e.Overrides[0].Set, e.Overrides[0].Expires = e.At, e.At.Add(time.Hour)
 		mustAppend(t, m.leader(), e)
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventInstruct, Instruction: &rota.Instruction{Verb: rota.VerbRelease, Publisher: "bind", Zone: "example.org."}})
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventFreeze, Actor: "me", Reason: "why not"})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbRelease, Publisher: "bind", Zone: "example.org."}})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventFreeze, Actor: "me", Reason: "why not"})
 		st := m.settle()
 		path := filepath.Join(m.dirs["a"], "backup")
 		if err := files.WriteFunc(path, 0o600, m.follower().WriteBackup); err != nil {
@@ -96,8 +97,8 @@ func TestBackup(t *testing.T) {
 		if err != nil || b.Index != st.Index() || b.Services != 3 || b.Overrides != 1 || b.Nodes != 3 || b.Serial != st.Serial() {
 			t.Errorf("%+v, %v", b, err)
 		}
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(1, 1)})
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventThaw})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(1, 1)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventThaw})
 		if _, err := m.follower().RestoreBackup(t.Context(), path, false, "me", m.follower().Append); err != nil {
 			t.Fatal(err)
 		}
@@ -136,11 +137,11 @@ func TestDigest(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l := m.leader()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(20, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(20, 2)})
 		for i := range 40 {
 			mustAppend(t, l, drainEvent(i, l.State()))
 		}
-		mustAppend(t, l, rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: l.State().Targets()[0].ID, Status: rota.Up, Since: time.Now().In(time.FixedZone("", 3600))}}})
+		mustAppend(t, l, state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: l.State().Targets()[0].ID, Status: rota.Up, Since: time.Now().In(time.FixedZone("", 3600))}}})
 		n := m.start("spare")
 		c := l.consensus.raft.Load().ReloadableConfig()
 		c.TrailingLogs = 1
@@ -185,7 +186,7 @@ func TestDigest(t *testing.T) {
 		}
 		// This node has a different state.
 		v, _ := n.fsm.view.load()
-		s, err := v.state.Apply(rota.Event{Index: v.state.Index() + 1, At: v.state.At(), Kind: rota.EventTick})
+		s, err := v.state.Apply(state.Event{Index: v.state.Index() + 1, At: v.state.At(), Kind: state.EventTick})
 		if err != nil {
 			t.Fatal(err)
 		}

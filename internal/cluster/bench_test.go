@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // BenchmarkAppend measures events a second that are stored with fsync: from one caller, and from many whose events
@@ -22,8 +25,8 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			n := mustOpen(b, b.TempDir())
 			waitForLeader(b, n)
-			mustAppend(b, n, rota.Event{Kind: rota.EventSpec, Spec: spec(100, 2)})
-			work := make(chan rota.Event)
+			mustAppend(b, n, state.Event{Kind: state.EventSpec, Spec: spec(100, 2)})
+			work := make(chan state.Event)
 			done := make(chan error, callers)
 			b.ResetTimer()
 			for range callers {
@@ -62,7 +65,7 @@ func BenchmarkLarge(b *testing.B) {
 	s := spec(100_000, 1)
 	b.Run("append-spec", func(b *testing.B) {
 		for range b.N {
-			mustAppend(b, n, rota.Event{Kind: rota.EventSpec, Spec: s})
+			mustAppend(b, n, state.Event{Kind: state.EventSpec, Spec: s})
 		}
 	})
 	var vs []rota.Verdict
@@ -73,7 +76,7 @@ func BenchmarkLarge(b *testing.B) {
 			{Vantage: "c", Site: "z", Reason: "silent"},
 		}})
 	}
-	mustAppend(b, n, rota.Event{Kind: rota.EventVerdicts, Verdicts: vs})
+	mustAppend(b, n, state.Event{Kind: state.EventVerdicts, Verdicts: vs})
 	mustClose(b, n)
 	if i, err := os.Stat(filepath.Join(dir, stateFile)); err == nil {
 		b.Logf("state file %d MiB", i.Size()>>20)
@@ -126,9 +129,9 @@ func BenchmarkReports(b *testing.B) {
 		waitForLeader(b, n)
 		s := spec(count/10, 10)
 		s.Vantages = vantages
-		mustAppend(b, n, rota.Event{Kind: rota.EventSpec, Spec: s})
+		mustAppend(b, n, state.Event{Kind: state.EventSpec, Spec: s})
 		st := n.State()
-		table := st.TargetSet().Table(nil)
+		table := reportwire.TableOfSet(st.TargetSet(), nil)
 		// round returns the opinions of a vantage for which one target in every is down; 0: none.
 		round := func(every int) []*rota.Opinion {
 			var out []*rota.Opinion
@@ -155,7 +158,7 @@ func BenchmarkReports(b *testing.B) {
 			in := NewInbox(n, nil)
 			seq := uint64(0)
 			pack := func(v string) []byte {
-				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2], Times: times}, rota.ReportCompact)
+				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2], Times: times}, reportwire.Compact)
 			}
 			packs := make([][]byte, len(vantages))
 			next := func() {
@@ -198,7 +201,7 @@ func BenchmarkReports(b *testing.B) {
 			})
 			b.Run(name+"judge", func(b *testing.B) {
 				in = NewInbox(n, nil)
-				var leader rota.Leader
+				var leader leader.Leader
 				next()
 				take()
 				leader.Next(st, n.Reports(), time.Now(), time.Now())
@@ -231,13 +234,13 @@ func BenchmarkRead(b *testing.B) {
 	}
 	n := mustOpen(b, b.TempDir())
 	waitForLeader(b, n)
-	event := rota.Event{Kind: rota.EventSpec, Spec: s}
+	event := state.Event{Kind: state.EventSpec, Spec: s}
 	mustAppend(b, n, event)
 	var verdicts []rota.Verdict
 	for _, t := range n.State().Targets() {
 		verdicts = append(verdicts, rota.Verdict{Target: t.ID, Status: rota.Up, Need: 1, Votes: []rota.Vote{{Vantage: "a", Site: "x", Status: rota.Up, Class: rota.ClassOK}}})
 	}
-	mustAppend(b, n, rota.Event{Kind: rota.EventVerdicts, Verdicts: verdicts})
+	mustAppend(b, n, state.Event{Kind: state.EventVerdicts, Verdicts: verdicts})
 	mustClose(b, n)
 	var state bytes.Buffer
 	frame, _, err := encodeEvent(event)

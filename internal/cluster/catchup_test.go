@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // L9: a node joins a cluster whose log begins after a snapshot, is not current until it has caught up, and restarts.
@@ -14,7 +14,7 @@ func TestNewNode(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l := m.leader()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(50, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(50, 2)})
 		for i := range 300 {
 			mustAppend(t, l, drainEvent(i, l.State()))
 		}
@@ -27,7 +27,7 @@ func TestNewNode(t *testing.T) {
 		if s := n.Status(); s.Healthy || s.Voters != 0 || s.Removed || s.StaleSince.IsZero() {
 			t.Errorf("a node that nobody knows says %+v", s)
 		}
-		if _, err := n.Append(t.Context(), rota.Event{Kind: rota.EventTick}); !errors.Is(err, ErrNoLeader) {
+		if _, err := n.Append(t.Context(), state.Event{Kind: state.EventTick}); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("Append there: %v", err)
 		}
 		if err := l.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
@@ -68,7 +68,7 @@ func TestCaughtUp(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l := m.leader()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(50, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(50, 2)})
 		for i := range 999 {
 			mustAppend(t, l, drainEvent(i, l.State()))
 		}
@@ -135,7 +135,7 @@ func TestCaughtUpIsStored(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
 				l := m.leader()
-				mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				n := m.start("spare")
 				dir := m.dirs["spare"]
 				unblock := blockFiles(t, dir, file, previousFile) // or the state file would be renamed to that

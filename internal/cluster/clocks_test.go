@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestMajorityClock(t *testing.T) {
@@ -212,12 +212,12 @@ func TestP21_WrongClockDoesNotLead(t *testing.T) {
 					if next.name == "a" {
 						t.Fatal("a leads")
 					}
-					mustAppend(t, next, rota.Event{Kind: rota.EventTick})
+					mustAppend(t, next, state.Event{Kind: state.EventTick})
 					restartWithClock(m, offs, l.name)
 					m.settle()
 					time.Sleep(15 * time.Second)
 				}
-				at := mustAppend(t, m.leader(), rota.Event{Kind: rota.EventTick}).At
+				at := mustAppend(t, m.leader(), state.Event{Kind: state.EventTick}).At
 				if went, passed := at.Sub(began), time.Since(begun); (went - passed).Abs() > passed/10+time.Minute {
 					t.Errorf("the time of the cluster went on by %v in %v", went, passed)
 				}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Large entries leave the log however few they are, and max_change still knows the removals before them.
@@ -21,10 +22,10 @@ func TestLogIsLimitedInBytes(t *testing.T) {
 		}
 		waitForLeader(t, n)
 		set := rota.RRset{Name: "a.test.", Type: rota.TypeA, Data: []string{"192.0.2.1"}}
-		mustAppend(t, n, rota.Event{Kind: rota.EventPublished, Published: &rota.Published{Publisher: "p", Zone: "test.", Changes: []rota.Change{{Old: set}}}})
+		mustAppend(t, n, state.Event{Kind: state.EventPublished, Published: &state.Published{Publisher: "p", Zone: "test.", Changes: []rota.Change{{Old: set}}}})
 		for range 2 * snapshotBytes / largeEntry {
 			n.fsm.bytesSinceSnapshot.Add(largeEntry)
-			mustAppend(t, n, rota.Event{Kind: rota.EventTick})
+			mustAppend(t, n, state.Event{Kind: state.EventTick})
 			time.Sleep(2 * saveInterval)
 		}
 		first, _ := n.data.disk.FirstIndex()

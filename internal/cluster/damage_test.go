@@ -23,25 +23,26 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // closedDirectory returns a data directory with some events, and its state.
-func closedDirectory(t *testing.T) (dir string, state *rota.State) {
+func closedDirectory(t *testing.T) (dir string, st *state.State) {
 	t.Helper()
 	dir = t.TempDir()
 	for life := range 2 { // twice, so that there is a previous state file
 		n := mustOpen(t, dir)
 		waitForLeader(t, n)
 		if life == 0 {
-			mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(20, 2)})
+			mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(20, 2)})
 		}
 		for i := range 30 {
 			mustAppend(t, n, drainEvent(life*30+i, n.State()))
 		}
 		mustClose(t, n)
-		state = n.State()
+		st = n.State()
 	}
-	return dir, state
+	return dir, st
 }
 
 func edit(t *testing.T, path string, f func([]byte) []byte) {
@@ -73,7 +74,7 @@ func TestDamagedStateFile(t *testing.T) {
 	for name, damage := range map[string]func([]byte) []byte{"half": truncateHalf, "empty": emptyFile, "garbage": garbage, "flip": flipBit, "forge": changeText, "no tail": truncateEnd} {
 		t.Run(name, func(t *testing.T) {
 			dir, want := closedDirectory(t)
-			prev, err := loadState(filepath.Join(dir, previousFile), rota.ServiceList{})
+			prev, err := loadState(filepath.Join(dir, previousFile), state.ServiceList{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -88,10 +89,10 @@ func TestDamagedStateFile(t *testing.T) {
 			}
 			mustClose(t, n)
 			// The damaged file has not replaced the good copy, and was written again.
-			if s, err := loadState(filepath.Join(dir, previousFile), rota.ServiceList{}); err != nil || s.header.Index < prev.header.Index {
+			if s, err := loadState(filepath.Join(dir, previousFile), state.ServiceList{}); err != nil || s.header.Index < prev.header.Index {
 				t.Fatalf("the previous file: %+v, %v", s, err)
 			}
-			if _, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{}); err != nil {
+			if _, err := loadState(filepath.Join(dir, stateFile), state.ServiceList{}); err != nil {
 				t.Fatal(err)
 			}
 			// Without the raft log, the previous state file is used.
@@ -162,7 +163,7 @@ func TestRaftMovedAside(t *testing.T) {
 
 func mustLoad(t *testing.T, dir string) *storedState {
 	t.Helper()
-	s, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{})
+	s, err := loadState(filepath.Join(dir, stateFile), state.ServiceList{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,7 +360,7 @@ func TestDiskFull(t *testing.T) {
 					t.Fatal(err)
 				}
 				waitForLeader(t, n)
-				mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				good := mustAppend(t, n, drainEvent(1, n.State()))
 				before := n.State()
 
@@ -434,7 +435,7 @@ func TestStateFileCannotBeWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := mustOpen(t, dir)
 		waitForLeader(t, n)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		time.Sleep(time.Minute)
 		good, err := os.ReadFile(filepath.Join(dir, stateFile))
 		if err != nil {
@@ -465,7 +466,7 @@ func TestStateFileIsWrittenRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := mustOpen(t, dir)
 		waitForLeader(t, n)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		time.Sleep(time.Minute)
 		path := filepath.Join(dir, stateFile)
 		inode := func() os.FileInfo {
@@ -507,7 +508,7 @@ func TestLargeStateFileIsWrittenSeldom(t *testing.T) {
 		large.Services[0].Labels = map[string]string{"note": strings.Repeat("x", largeState)}
 		n := mustOpen(t, dir)
 		waitForLeader(t, n)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: large})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: large})
 		time.Sleep(time.Minute)
 		wantEqual(t, n.State(), mustLoad(t, dir).state) // there was no large file before
 		mustClose(t, n)
@@ -522,7 +523,7 @@ func TestLargeStateFileIsWrittenSeldom(t *testing.T) {
 		}
 		time.Sleep(saveDelay)
 		wantEqual(t, n.State(), mustLoad(t, dir).state)
-		mustAppend(t, n, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "x"}, {ID: "2", Name: "y"}}})
+		mustAppend(t, n, state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "x"}, {ID: "2", Name: "y"}}})
 		time.Sleep(time.Minute)
 		wantEqual(t, n.State(), mustLoad(t, dir).state) // it has to know all nodes
 		mustAppend(t, n, drainEvent(1, n.State()))
@@ -540,7 +541,7 @@ func TestSnapshots(t *testing.T) {
 			t.Fatal(err)
 		}
 		waitForLeader(t, n)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		n.fsm.eventsSinceSnapshot.Store(snapshotEvents - 100)
 		for i := range 200 {
 			mustAppend(t, n, drainEvent(i, n.State()))
@@ -595,33 +596,33 @@ func TestSnapshots(t *testing.T) {
 
 // The streamed JSON equals that of json.Marshal, so that no new field is forgotten.
 func TestStream(t *testing.T) {
-	s, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Unix(1, 0).UTC(), Kind: rota.EventSpec, Spec: spec(3, 2)})
+	s, err := new(state.State).Apply(state.Event{Index: 1, At: time.Unix(1, 0).UTC(), Kind: state.EventSpec, Spec: spec(3, 2)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	judged := s
-	for i, e := range []rota.Event{
-		{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: s.Targets()[0].ID, Status: rota.Down}, {Target: s.Targets()[1].ID, Status: rota.Up}}},
-		{Kind: rota.EventFreeze, Actor: "<a>"},
+	for i, e := range []state.Event{
+		{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: s.Targets()[0].ID, Status: rota.Down}, {Target: s.Targets()[1].ID, Status: rota.Up}}},
+		{Kind: state.EventFreeze, Actor: "<a>"},
 	} {
 		e.Index, e.At = uint64(2+i), time.Unix(2, 0).UTC()
 		if judged, err = judged.Apply(e); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for name, state := range map[string]*rota.State{"zero": {}, "some": s, "with verdicts, frozen": judged} {
+	for name, st := range map[string]*state.State{"zero": {}, "some": s, "with verdicts, frozen": judged} {
 		var b bytes.Buffer
-		if err := (&storedState{state: state}).write(&b); err != nil {
+		if err := (&storedState{state: st}).write(&b); err != nil {
 			t.Fatal(err)
 		}
-		want, err := json.Marshal(state.Snapshot())
+		want, err := json.Marshal(st.Snapshot())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := bytes.Split(b.Bytes(), []byte("\n"))[1]; !bytes.Equal(got, want) {
 			t.Errorf("%s: streamed\n%s\nmarshalled\n%s", name, got, want)
 		}
-		read, err := readSaved(&b, rota.ServiceList{})
+		read, err := readSaved(&b, state.ServiceList{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -633,8 +634,8 @@ func TestStream(t *testing.T) {
 
 func TestCodec(t *testing.T) {
 	large := spec(3000, 2) // its JSON is never in memory at once
-	for _, e := range []rota.Event{
-		{Kind: rota.EventTick}, {Kind: rota.EventSpec, Spec: spec(100, 2)}, {Kind: rota.EventSpec, Spec: large}, {Kind: rota.EventSpec, Edit: &rota.SpecEdit{Services: large.Services}},
+	for _, e := range []state.Event{
+		{Kind: state.EventTick}, {Kind: state.EventSpec, Spec: spec(100, 2)}, {Kind: state.EventSpec, Spec: large}, {Kind: state.EventSpec, Edit: &state.SpecEdit{Services: large.Services}},
 	} {
 		frame, size, err := encodeEvent(e)
 		if err != nil {
@@ -679,31 +680,31 @@ func TestCodec(t *testing.T) {
 		reason  string
 		refused bool
 	}{{string(noise), true}, {strings.Repeat("x", len(noise)), false}} {
-		if _, _, err := encodeEventLimit(2<<20, rota.Event{Kind: rota.EventTick, Reason: c.reason}); errors.Is(err, ErrTooLarge) != c.refused {
+		if _, _, err := encodeEventLimit(2<<20, state.Event{Kind: state.EventTick, Reason: c.reason}); errors.Is(err, ErrTooLarge) != c.refused {
 			t.Errorf("3 MiB that begin with %q, where 2 MiB are allowed: %v", c.reason[:9], err)
 		}
 	}
 }
 
 func FuzzDecodeEvent(f *testing.F) {
-	for _, e := range []rota.Event{{Kind: rota.EventTick}, {Kind: rota.EventSpec, Spec: spec(20, 1)}} {
+	for _, e := range []state.Event{{Kind: state.EventTick}, {Kind: state.EventSpec, Spec: spec(20, 1)}} {
 		frame, _, _ := encodeEvent(e)
 		f.Add(frame)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, _, err := decodeEvent(b); err == nil {
-			_, _ = applyEvent(&rota.State{}, e, rota.ServiceList{})
+			_, _ = applyEvent(&state.State{}, e, state.ServiceList{})
 		}
 	})
 }
 
 func FuzzReadSaved(f *testing.F) {
-	s, _ := new(rota.State).Apply(rota.Event{Index: 1, Kind: rota.EventSpec, Spec: spec(1, 2)})
+	s, _ := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventSpec, Spec: spec(1, 2)})
 	var b bytes.Buffer
 	_ = (&storedState{state: s}).write(&b)
 	f.Add(b.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if s, err := readSaved(bytes.NewReader(b), rota.ServiceList{}); err == nil {
+		if s, err := readSaved(bytes.NewReader(b), state.ServiceList{}); err == nil {
 			_ = s.write(io.Discard)
 		}
 	})

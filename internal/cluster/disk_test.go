@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A node that is killed before it saves its state answers as before when it starts again, without other nodes. If the
@@ -33,7 +33,7 @@ func TestKilledBeforeItSaved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
-				mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				m.settle()
 				time.Sleep(2 * memberInfoInterval)
 				n := m.follower()
@@ -73,7 +73,7 @@ func TestSlowDisk(t *testing.T) { // L7
 	f := &failingStore{}
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		a := m.nodes["a"]
 		if m.leader() != a {
 			if err := m.leader().Transfer(t.Context(), a.id.Node); err != nil {
@@ -111,7 +111,7 @@ func TestFullDiskDoesNotLead(t *testing.T) {
 	f := &failingStore{}
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.stop("a")
 		m.through["a"] = func(s store) store { f.store = s; return f }
 		a := m.start("a")
@@ -123,11 +123,11 @@ func TestFullDiskDoesNotLead(t *testing.T) {
 			}
 			f.full.Store(true)
 			full := time.Now()
-			if _, err := a.AppendLocal(t.Context(), rota.Event{Kind: rota.EventTick}); err == nil {
+			if _, err := a.AppendLocal(t.Context(), state.Event{Kind: state.EventTick}); err == nil {
 				t.Error("acknowledged without a disk")
 			}
 			delete(m.nodes, "a")
-			mustAppend(t, m.leader(), rota.Event{Kind: rota.EventTick})
+			mustAppend(t, m.leader(), state.Event{Kind: state.EventTick})
 			if took := time.Since(full); took > 8*time.Second {
 				t.Errorf("nobody could decide for %v", took)
 			}
@@ -145,7 +145,7 @@ func TestFullDiskDoesNotLead(t *testing.T) {
 func TestDamagedLog(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		f := m.follower()
 		id := f.id.Node

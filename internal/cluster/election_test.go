@@ -9,14 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // L1: no acknowledged event is lost, and there is a new leader within 5 s.
 func TestLeaderDies(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		for round := range 4 {
 			l := m.leader()
 			e := mustAppend(t, l, drainEvent(round, l.State()))
@@ -42,7 +42,7 @@ func TestLeaderIsolated(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l := m.leader()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		ended := make(chan time.Time, 10)
 		go func() {
@@ -142,7 +142,7 @@ func TestReconnectedNodeIsCurrentWithin3s(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l, f := m.leader(), m.follower()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		for _, away := range []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute} {
 			var rest []string
@@ -153,7 +153,7 @@ func TestReconnectedNodeIsCurrentWithin3s(t *testing.T) {
 			}
 			m.net.Partition([]string{f.name}, rest)
 			time.Sleep(away)
-			mustAppend(t, l, rota.Event{Kind: rota.EventTick})
+			mustAppend(t, l, state.Event{Kind: state.EventTick})
 			m.net.RepairAll()
 			healed := time.Now()
 			for f.State().Index() < l.State().Index() {
@@ -179,7 +179,7 @@ func TestNodeThatOnlySendsDoesNotDisturb(t *testing.T) {
 		}
 		for range 20 {
 			time.Sleep(5 * time.Second)
-			if _, err := l.AppendLocal(t.Context(), rota.Event{Kind: rota.EventTick}); err != nil {
+			if _, err := l.AppendLocal(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
 				t.Fatalf("cannot write: %v", err)
 			}
 		}
@@ -196,7 +196,7 @@ func TestNodeThatOnlySendsDoesNotDisturb(t *testing.T) {
 func TestPartitionsUnderLoad(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(40, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(40, 2)})
 		m.settle()
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
@@ -258,7 +258,7 @@ func TestUncommittedEntriesAreNotServed(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		l := m.leader()
-		mustAppend(t, l, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, l, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		time.Sleep(2 * memberInfoInterval)
 		before := l.State()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An event in the log is one byte for the encoding, the CRC-32C of the rest in four bytes, the size of the JSON in four
@@ -40,12 +40,12 @@ var ErrTooLarge = errors.New("event is too large")
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // encodeEvent returns the event as it is stored in the log, and the size of its JSON.
-func encodeEvent(e rota.Event) (frame []byte, size int, err error) {
+func encodeEvent(e state.Event) (frame []byte, size int, err error) {
 	return encodeEventLimit(MaxEvent, e)
 }
 
 // encodeEventLimit is encodeEvent with another limit than MaxEvent.
-func encodeEventLimit(limit int, e rota.Event) (frame []byte, size int, err error) {
+func encodeEventLimit(limit int, e state.Event) (frame []byte, size int, err error) {
 	e.Index = 0
 	b := bytes.NewBuffer(make([]byte, frameHeader, 512))
 	form, size, err := writeEvent(b, &e)
@@ -64,7 +64,7 @@ func encodeEventLimit(limit int, e rota.Event) (frame []byte, size int, err erro
 }
 
 // writeEvent writes an event, and returns its encoding and the size of its JSON.
-func writeEvent(b *bytes.Buffer, e *rota.Event) (form byte, size int, err error) {
+func writeEvent(b *bytes.Buffer, e *state.Event) (form byte, size int, err error) {
 	write := func(w io.Writer) error { return newStreamEncoder(w).write(e) }
 	if !hasLongLists(e) {
 		plain, err := json.Marshal(e)
@@ -96,7 +96,7 @@ var compressors = sync.Pool{New: func() any {
 }}
 
 // hasLongLists reports whether the JSON of an event may take megabytes.
-func hasLongLists(e *rota.Event) bool {
+func hasLongLists(e *state.Event) bool {
 	const long = 1000
 	return e.Backup != nil || len(e.Verdicts) > long || e.Spec != nil && len(e.Spec.Services) > long || e.Edit != nil && len(e.Edit.Services) > long
 }
@@ -128,7 +128,7 @@ func checkFrame(frame []byte) (size int, err error) {
 	return 0, errors.New("event is above the maximum size")
 }
 
-func decodeEvent(frame []byte) (e rota.Event, size int, err error) {
+func decodeEvent(frame []byte) (e state.Event, size int, err error) {
 	if size, err = checkFrame(frame); err != nil {
 		return e, 0, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // ErrOlderNodes means that the cluster has nodes of an older version, which do not know this event.
@@ -17,9 +18,9 @@ var ErrOlderNodes = errors.New("not every node supports this yet")
 
 // nextLead returns the event with the format that the cluster should have: the newest one that all members know. A
 // member that has not announced its format yet, or is too old for the state, keeps the current one in force.
-func (a *appender) nextLead(term uint64) rota.Lead {
+func (a *appender) nextLead(term uint64) state.Lead {
 	st := a.fsm.state()
-	next := rota.Lead{Node: a.name, Term: term, Format: rota.NewestFormat, Downgrade: st.Lead().Downgrade}
+	next := state.Lead{Node: a.name, Term: term, Format: rota.NewestFormat, Downgrade: st.Lead().Downgrade}
 	for _, m := range a.consensus.members() {
 		switch f := a.announcedFormat(m.ID); {
 		case f == 0 || len(a.fsm.formatLosses(f)) > 0:
@@ -89,7 +90,7 @@ func (f *formatFall) awaitAppends(ctx context.Context, format int) error {
 }
 
 // changeFormat appends what choose returns, unless that is in force. It refuses to lose anything but what is accepted.
-func (l *leaderRole) changeFormat(ctx context.Context, author string, accepted []rota.FormatLoss, choose func(term uint64) rota.Lead) error {
+func (l *leaderRole) changeFormat(ctx context.Context, author string, accepted []state.FormatLoss, choose func(term uint64) state.Lead) error {
 	select {
 	case l.formatLock <- struct{}{}:
 		defer func() { <-l.formatLock }()
@@ -115,12 +116,12 @@ func (l *leaderRole) changeFormat(ctx context.Context, author string, accepted [
 			return err
 		}
 		for _, loss := range l.fsm.formatLosses(next.Format) {
-			if !slices.ContainsFunc(accepted, func(x rota.FormatLoss) bool { return x.String() == loss.String() }) {
+			if !slices.ContainsFunc(accepted, func(x state.FormatLoss) bool { return x.String() == loss.String() }) {
 				return fmt.Errorf("nothing was changed, because format %d would lose more than was accepted: %s", next.Format, loss)
 			}
 		}
 	}
-	_, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Actor: author, Lead: &next})
+	_, err := l.appender.appendLocal(ctx, state.Event{Kind: state.EventLead, Actor: author, Lead: &next})
 	return err
 }
 
@@ -138,9 +139,9 @@ const downgradeAdvice = "start the older version now, or run `rota cluster downg
 
 // Downgrade lowers the format, on the leader, and keeps it low until an older version runs. accepted is the result of
 // FormatLosses that a person has seen.
-func (n *Node) Downgrade(ctx context.Context, format int, accepted []rota.FormatLoss, author string) error {
-	err := n.role.changeFormat(ctx, author, accepted, func(term uint64) rota.Lead {
-		return rota.Lead{Node: n.name, Term: term, Format: min(format, n.State().Format()), Downgrade: true}
+func (n *Node) Downgrade(ctx context.Context, format int, accepted []state.FormatLoss, author string) error {
+	err := n.role.changeFormat(ctx, author, accepted, func(term uint64) state.Lead {
+		return state.Lead{Node: n.name, Term: term, Format: min(format, n.State().Format()), Downgrade: true}
 	})
 	if err != nil {
 		return err
@@ -150,8 +151,8 @@ func (n *Node) Downgrade(ctx context.Context, format int, accepted []rota.Format
 
 // CancelDowngrade lets the format rise again, on the leader.
 func (n *Node) CancelDowngrade(ctx context.Context, author string) error {
-	err := n.role.changeFormat(ctx, author, nil, func(term uint64) rota.Lead {
-		return rota.Lead{Node: n.name, Term: term, Format: n.State().Format()}
+	err := n.role.changeFormat(ctx, author, nil, func(term uint64) state.Lead {
+		return state.Lead{Node: n.name, Term: term, Format: n.State().Format()}
 	})
 	n.role.announceFormat(ctx)
 	return err

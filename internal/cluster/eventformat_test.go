@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An event that an older node does not know is refused with the name of that node, until it is upgraded.
@@ -36,7 +37,7 @@ func TestNewEventsWaitForOldNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		newer := rota.Event{Kind: rota.EventLift, Author: "ann"}
+		newer := state.Event{Kind: state.EventLift, Author: "ann"}
 		time.Sleep(15 * time.Second)
 		if _, err := m.leader().Append(t.Context(), newer); !errors.Is(err, ErrOlderNodes) || !strings.Contains(err.Error(), "upgrade c first") {
 			t.Fatalf("with an old node: %v", err)

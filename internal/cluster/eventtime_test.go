@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const year = 365 * 24 * time.Hour
@@ -30,7 +32,7 @@ func TestP21_AllDecisionsUseOneClock(t *testing.T) {
 				}
 				defer n.Close()
 				waitForLeader(t, n)
-				mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 2)})
+				mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(2, 2)})
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				go func() { _ = n.Lead(ctx, func(ctx context.Context, _ uint64) error { return n.Judge(ctx) }) }()
@@ -43,7 +45,7 @@ func TestP21_AllDecisionsUseOneClock(t *testing.T) {
 						for _, x := range n.State().Targets() {
 							r.Opinions = append(r.Opinions, &rota.Opinion{Target: x.ID, Status: status})
 						}
-						if err := in.Receive(v.Name, "", 0, n.Table().Pack(r, rota.ReportCompact)); err != nil {
+						if err := in.Receive(v.Name, "", 0, n.Table().Pack(r, reportwire.Compact)); err != nil {
 							t.Error(err)
 						}
 					}
@@ -93,7 +95,7 @@ func TestP21_ClocksOfLeadersDiffer(t *testing.T) {
 					t.Fatal(err)
 				}
 				waitForLeader(t, first)
-				mustAppend(t, first, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 2)})
+				mustAppend(t, first, state.Event{Kind: state.EventSpec, Spec: spec(2, 2)})
 				mustClose(t, first)
 				n, err := Open(Options{Dir: dir, Node: "a"})
 				if err != nil {
@@ -104,7 +106,7 @@ func TestP21_ClocksOfLeadersDiffer(t *testing.T) {
 				begin := n.Now()
 				for range 120 {
 					last := n.State().At()
-					if e := mustAppend(t, n, rota.Event{Kind: rota.EventTick}); e.At.Before(last) {
+					if e := mustAppend(t, n, state.Event{Kind: state.EventTick}); e.At.Before(last) {
 						t.Fatalf("time went back by %v", last.Sub(e.At))
 					}
 					time.Sleep(30 * time.Second)
@@ -119,7 +121,7 @@ func TestP21_ClocksOfLeadersDiffer(t *testing.T) {
 				// The clock of a follower does not decide the time of an event that it forwards.
 				now := n.Now()
 				for _, off := range []time.Duration{year, -year} {
-					if e := mustAppend(t, n, rota.Event{Kind: rota.EventTick, At: now.Add(off)}); e.At.Sub(now).Abs() > time.Hour {
+					if e := mustAppend(t, n, state.Event{Kind: state.EventTick, At: now.Add(off)}); e.At.Sub(now).Abs() > time.Hour {
 						t.Errorf("an event said to be %v away happened %v away", off, e.At.Sub(now))
 					}
 				}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestMany(t *testing.T) {
@@ -31,10 +31,10 @@ func TestMany(t *testing.T) {
 			}
 		}
 		// Append works on every node, AppendLocal only on the leader.
-		if _, err := f.AppendLocal(t.Context(), rota.Event{Kind: rota.EventTick}); !errors.Is(err, ErrNotLeader) {
+		if _, err := f.AppendLocal(t.Context(), state.Event{Kind: state.EventTick}); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("AppendLocal on a follower: %v", err)
 		}
-		e := mustAppend(t, f, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 2)})
+		e := mustAppend(t, f, state.Event{Kind: state.EventSpec, Spec: spec(2, 2)})
 		if e.Index == 0 || e.Actor != f.name {
 			t.Errorf("forwarded as %+v", e)
 		}
@@ -46,7 +46,7 @@ func TestMany(t *testing.T) {
 		if _, err := f.Append(t.Context(), bad); err == nil || errors.Is(err, ErrNoAnswer) {
 			t.Errorf("a bad event: %v", err)
 		}
-		if _, err := f.Append(t.Context(), rota.Event{Kind: "from-the-future"}); err == nil || !strings.Contains(err.Error(), "kind") {
+		if _, err := f.Append(t.Context(), state.Event{Kind: "from-the-future"}); err == nil || !strings.Contains(err.Error(), "kind") {
 			t.Errorf("an event of no known kind: %v", err)
 		}
 		if got := l.State().Index(); got != before+1 {
@@ -60,7 +60,7 @@ func TestLostAnswer(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		f := m.follower()
-		mustAppend(t, f, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 2)})
+		mustAppend(t, f, state.Event{Kind: state.EventSpec, Spec: spec(2, 2)})
 		before := m.settle().Index()
 		m.lostFor.Store(3)
 		e := mustAppend(t, f, drainEvent(0, m.leader().State()))

@@ -11,6 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // fsm is the state machine that raft calls.
@@ -24,16 +27,16 @@ type fsm struct {
 
 	// Written by raft's apply goroutine, and before raft runs by replay.
 	view                latest[view]
-	known               rota.ServiceList // Options.Services, until the state has services
-	applySteps          atomic.Uint64    // see Node.ApplySteps
-	membersIndex        atomic.Uint64    // log index of the last change of members
-	eventsSinceSnapshot atomic.Int64     // number of events since the last snapshot
-	bytesSinceSnapshot  atomic.Int64     // their size
+	known               state.ServiceList // Options.Services, until the state has services
+	applySteps          atomic.Uint64     // see Node.ApplySteps
+	membersIndex        atomic.Uint64     // log index of the last change of members
+	eventsSinceSnapshot atomic.Int64      // number of events since the last snapshot
+	bytesSinceSnapshot  atomic.Int64      // their size
 }
 
 // view is a state and the term of its last event.
 type view struct {
-	state *rota.State
+	state *state.State
 	term  uint64 // of the log entry at state.Index()
 }
 
@@ -43,7 +46,7 @@ func (n *Node) ApplySteps() uint64 { return n.fsm.applySteps.Load() }
 
 // applyResult is the response of Apply.
 type applyResult struct {
-	event rota.Event
+	event state.Event
 	err   error
 }
 
@@ -53,24 +56,24 @@ func (f *fsm) Apply(l *raft.Log) any {
 	defer f.applySteps.Add(1)
 	v, _ := f.view.load()
 	if l.Index <= v.state.Index() {
-		return applyResult{err: rota.ErrStale} // replay has applied it before raft started
+		return applyResult{err: state.ErrStale} // replay has applied it before raft started
 	}
 	e, size, err := decodeEvent(l.Data)
 	if err != nil {
 		err = fmt.Errorf("entry %d of the log: %w", l.Index, err)
 		f.log.Error("an event could not be read and was ignored", "index", l.Index, "err", err)
-		e = rota.Event{At: v.state.At(), Reason: err.Error()}
+		e = state.Event{At: v.state.At(), Reason: err.Error()}
 	}
 	e.Index = l.Index
 	next, refused := applyEvent(v.state, e, f.known)
 	if next.Catalog().ConfiguredServices().Len() > 0 {
-		f.known = rota.ServiceList{}
+		f.known = state.ServiceList{}
 	}
 	r := Record{Event: e}
 	if refused != nil {
 		r.Refused = refused.Error()
 	} else {
-		r.Transitions, r.Refused = rota.Transitions(v.state, next), rota.UpdatesOf(next).Refusal(e.Update)
+		r.Transitions, r.Refused = explain.Transitions(v.state, next), state.UpdatesOf(next).Refusal(e.Update)
 	}
 	r.Compact(next)
 	f.history.add(r, size)
@@ -90,10 +93,10 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 
 // applyEvent calls State.Apply and turns a panic into a refusal of the event, on all nodes alike. Otherwise the panic
 // would happen again at each start.
-func applyEvent(s *rota.State, e rota.Event, known rota.ServiceList) (next *rota.State, err error) {
+func applyEvent(s *state.State, e state.Event, known state.ServiceList) (next *state.State, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			next, _ = s.Apply(rota.Event{Index: e.Index, At: e.At}) // an event without a kind is refused, but its index counts
+			next, _ = s.Apply(state.Event{Index: e.Index, At: e.At}) // an event without a kind is refused, but its index counts
 			err = fmt.Errorf("event %d (%s) cannot be applied, which is a bug in rota: %v", e.Index, e.Kind, p)
 		}
 	}()
@@ -135,7 +138,7 @@ func (s *snapshot) Release() {}
 func (f *fsm) member(s raft.Server) Member {
 	m := Member{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Self: string(s.ID) == f.id.Node}
 	nodes := f.state().Members().Nodes()
-	if i, ok := slices.BinarySearchFunc(nodes, m.ID, func(x rota.Node, id string) int { return cmp.Compare(x.ID, id) }); ok {
+	if i, ok := slices.BinarySearchFunc(nodes, m.ID, func(x state.Node, id string) int { return cmp.Compare(x.ID, id) }); ok {
 		m.Name, m.Site = nodes[i].Name, nodes[i].Site
 	}
 	if m.Self {
@@ -157,9 +160,9 @@ func (f *fsm) storedState(v view) *storedState {
 }
 
 // State returns the newest state; never nil. All its events are committed.
-func (n *Node) State() *rota.State { return n.fsm.state() }
+func (n *Node) State() *state.State { return n.fsm.state() }
 
-func (f *fsm) state() *rota.State {
+func (f *fsm) state() *state.State {
 	v, _ := f.view.load()
 	return v.state
 }
@@ -179,9 +182,9 @@ func (f *fsm) changed() <-chan struct{} {
 func (n *Node) Records(after uint64, limit int) []Record { return n.fsm.history.after(after, limit) }
 
 // Table returns the table of the current targets, to which reports refer. It is calculated again only when the targets change.
-func (n *Node) Table() *rota.Table {
+func (n *Node) Table() *reportwire.Table {
 	n.tableMu.Lock()
 	defer n.tableMu.Unlock()
-	n.table = n.State().TargetSet().Table(n.table)
+	n.table = reportwire.TableOfSet(n.State().TargetSet(), n.table)
 	return n.table
 }

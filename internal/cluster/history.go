@@ -10,23 +10,25 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Record is an event and its effect.
-type Record = rota.Record
+type Record = explain.Record
 
 // note is the part of a record that is not in the log.
 type note struct {
-	Index       uint64            `json:"index"`
-	Transitions []rota.Transition `json:"transitions,omitempty"`
-	Refused     string            `json:"refused,omitempty"`
+	Index       uint64               `json:"index"`
+	Transitions []explain.Transition `json:"transitions,omitempty"`
+	Refused     string               `json:"refused,omitempty"`
 
 	// Of a large record. Reading its event from the log would take seconds.
-	Shortened *rota.Event  `json:"shortened,omitempty"`
-	Omitted   rota.Omitted `json:"omitted,omitzero"`
+	Shortened *state.Event    `json:"shortened,omitempty"`
+	Omitted   explain.Omitted `json:"omitted,omitzero"`
 
 	// Of a write that max_change may still count, if the log may not reach back to it.
-	Write *rota.Event `json:"write,omitempty"`
+	Write *state.Event `json:"write,omitempty"`
 }
 
 // Limits of the history, in bytes of JSON. Records with long lists stay whole for largeRecordTime, so that everybody can read them. Then large ones are shortened,
@@ -58,7 +60,7 @@ func (h *history) add(r Record, size int) {
 		return
 	}
 	if x := r.Event.Told; x != nil { // its memory is large, and nobody needs an old one; otherwise it would take the place of other events
-		r.Event.Told, size = &rota.Told{Receiver: x.Receiver}, len(r.Event.Reason)+256
+		r.Event.Told, size = &state.Told{Receiver: x.Receiver}, len(r.Event.Reason)+256
 	}
 	size -= r.DropStaticRecords() * 4 / 3 // JSON has them in base64
 	for _, t := range r.Transitions {
@@ -101,12 +103,12 @@ func (h *history) dropOldLoads(now time.Time) {
 	}
 }
 
-// onlyMovesShares reports whether a record is a rota.EventLoad that changed no addresses, or a write of nothing but weights.
+// onlyMovesShares reports whether a record is a state.EventLoad that changed no addresses, or a write of nothing but weights.
 func onlyMovesShares(r *Record) bool {
 	if p := r.Event.Published; p != nil {
 		return len(p.Changes) > 0 && !slices.ContainsFunc(p.Changes, func(c rota.Change) bool { return !onlyChangesWeights(c) })
 	}
-	return r.Event.Kind == rota.EventLoad && len(r.Transitions) == 0
+	return r.Event.Kind == state.EventLoad && len(r.Transitions) == 0
 }
 
 func onlyChangesWeights(c rota.Change) bool {
@@ -237,7 +239,7 @@ func (h *history) notes(upTo uint64) []note {
 			r = r.Shortened()
 		}
 		x := note{Index: r.Event.Index, Transitions: r.Transitions, Refused: r.Refused, Omitted: r.Omitted}
-		if x.Omitted != (rota.Omitted{}) {
+		if x.Omitted != (explain.Omitted{}) {
 			x.Shortened = &r.Event
 		}
 		if x.Index <= h.gap && isRecentRemoval(&r, h.records[len(h.records)-1].Event.At) {

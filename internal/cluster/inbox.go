@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Errors of Inbox.Receive, besides ErrNotLeader, rota.ErrReport and rota.ErrTable. Each tells the sender what to do.
+// Errors of Inbox.Receive, besides ErrNotLeader, reportwire.ErrReport and reportwire.ErrTable. Each tells the sender what to do.
 var (
 	ErrUnknownVantage  = errors.New("no vantage of this cluster has this name: add it, or stop reporting")
 	ErrWrongVantage    = errors.New("the report names another vantage than its sender")
@@ -33,7 +35,7 @@ const (
 // Inbox receives the reports of vantages on the leader. All methods may be called at any time from any goroutine.
 type Inbox struct {
 	node      *Node
-	table     func(vantage string) *rota.Table
+	table     func(vantage string) *reportwire.Table
 	isVantage func(name string) bool // does not need the table, which takes long to make
 
 	mu      sync.Mutex
@@ -45,7 +47,7 @@ type Inbox struct {
 // sender is the state of one vantage.
 type sender struct {
 	mu       sync.Mutex
-	unpacker rota.Unpacker
+	unpacker reportwire.Unpacker
 	last     *rota.Report
 	began    time.Time // time of the first report of this incarnation
 	former   []uint64  // former incarnations, oldest first
@@ -60,10 +62,10 @@ type VantageStats = rota.VantageStats
 
 // NewInbox returns the inbox of a node. table returns the targets of a vantage, and nil if it is not configured; a
 // report may contain no others. If table is nil, each vantage of the configuration gets all targets.
-func NewInbox(n *Node, table func(vantage string) *rota.Table) *Inbox {
+func NewInbox(n *Node, table func(vantage string) *reportwire.Table) *Inbox {
 	in := &Inbox{node: n, table: table, isVantage: func(v string) bool { return table(v) != nil }, senders: map[string]*sender{}}
 	if table == nil {
-		in.table, in.isVantage = func(string) *rota.Table { return n.Table() }, n.fsm.isVantage
+		in.table, in.isVantage = func(string) *reportwire.Table { return n.Table() }, n.fsm.isVantage
 	}
 	return in
 }
@@ -78,7 +80,7 @@ func (in *Inbox) Receive(vantage, from string, age time.Duration, b []byte) erro
 		if t == nil { // it was removed just now
 			return nil, ErrUnknownVantage
 		}
-		e, err := rota.ReadReportHeader(b)
+		e, err := reportwire.ReadHeader(b)
 		if err != nil {
 			return nil, err
 		}
@@ -88,11 +90,11 @@ func (in *Inbox) Receive(vantage, from string, age time.Duration, b []byte) erro
 
 // Take accepts a report of this node's own vantage, which has not been packed. r must not be changed afterwards.
 func (in *Inbox) Take(r *rota.Report) error {
-	e := rota.ReportHeader{Vantage: r.Vantage, Incarnation: r.Incarnation, Seq: r.Seq, Sent: r.Sent}
+	e := reportwire.Header{Vantage: r.Vantage, Incarnation: r.Incarnation, Seq: r.Seq, Sent: r.Sent}
 	return in.receive(r.Vantage, "this node", 0, func(s *sender, at time.Time) (*rota.Report, error) {
 		return s.read(e, r.Vantage, at, 0, func() (*rota.Report, error) {
 			own := *r
-			own.At, own.Abstain = at, rota.CleanReason("%s", r.Abstain)
+			own.At, own.Abstain = at, text.CleanReason("%s", r.Abstain)
 			return &own, nil
 		})
 	})
@@ -139,7 +141,7 @@ func refusalKind(err error) string {
 	for _, k := range []struct {
 		err  error
 		kind string
-	}{{ErrTooManyReports, "rate"}, {ErrWrongVantage, "name"}, {ErrReplay, "replay"}, {ErrTooOld, "aged"}, {ErrDuplicateSender, "twice"}, {rota.ErrTable, "table"}} {
+	}{{ErrTooManyReports, "rate"}, {ErrWrongVantage, "name"}, {ErrReplay, "replay"}, {ErrTooOld, "aged"}, {ErrDuplicateSender, "twice"}, {reportwire.ErrTable, "table"}} {
 		if errors.Is(err, k.err) {
 			return k.kind
 		}
@@ -183,7 +185,7 @@ func (s *sender) checkLimits(age, maxAge time.Duration, now time.Time) error {
 	s.tokens--
 	switch {
 	case age < 0:
-		return fmt.Errorf("%w: its time is %v in the future", rota.ErrReport, -age)
+		return fmt.Errorf("%w: its time is %v in the future", reportwire.ErrReport, -age)
 	case age > maxAge:
 		return fmt.Errorf("%w: %v, with a max_age of %v", ErrTooOld, age, maxAge)
 	}
@@ -192,13 +194,13 @@ func (s *sender) checkLimits(age, maxAge time.Duration, now time.Time) error {
 
 // read checks the order of a report that was made at a time, and reads it. Reports of one process are ordered by their
 // numbers, those of different processes by time. size is that of the packed report.
-func (s *sender) read(e rota.ReportHeader, vantage string, at time.Time, size int, unpack func() (*rota.Report, error)) (*rota.Report, error) {
+func (s *sender) read(e reportwire.Header, vantage string, at time.Time, size int, unpack func() (*rota.Report, error)) (*rota.Report, error) {
 	known := !s.began.IsZero()
 	switch {
 	case e.Vantage != vantage:
-		return nil, fmt.Errorf("%w: it says %q", ErrWrongVantage, rota.CleanReason("%s", e.Vantage))
+		return nil, fmt.Errorf("%w: it says %q", ErrWrongVantage, text.CleanReason("%s", e.Vantage))
 	case e.Incarnation == 0 || e.Seq == 0:
-		return nil, fmt.Errorf("%w: its number or incarnation is missing", rota.ErrReport)
+		return nil, fmt.Errorf("%w: its number or incarnation is missing", reportwire.ErrReport)
 	case known && e.Incarnation == s.stats.Incarnation:
 		if e.Seq <= s.stats.Seq {
 			return nil, fmt.Errorf("%w: number %d after %d", ErrReplay, e.Seq, s.stats.Seq)

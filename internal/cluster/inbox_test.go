@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // vantage is a vantage that sends packed reports to an inbox.
@@ -19,7 +22,7 @@ type vantage struct {
 	name        string
 	incarnation uint64
 	seq         uint64
-	table       *rota.Table
+	table       *reportwire.Table
 	held        map[rota.TargetID]*rota.Opinion
 	abstain     string
 }
@@ -61,7 +64,7 @@ func (v *vantage) pack() []byte {
 			r.Opinions = append(r.Opinions, o)
 		}
 	}
-	return v.table.Pack(r, rota.ReportCompact)
+	return v.table.Pack(r, reportwire.Compact)
 }
 
 func (v *vantage) send() error { return v.in.Receive(v.name, "192.0.2.7:1", 0, v.pack()) }
@@ -115,7 +118,7 @@ func sendRegularly(d time.Duration, vs ...*vantage) {
 
 func (b *judgeTest) votes(target int) string {
 	var out []string
-	for _, v := range b.State().Ballot(b.Reports(), time.Now()).Votes(b.State().Targets()[target].ID) {
+	for _, v := range leader.NewBallot(b.State(), b.Reports(), time.Now()).Votes(b.State().Targets()[target].ID) {
 		out = append(out, strings.Join(strings.Fields(fmt.Sprint(v.Vantage, " ", v.Status, " ", v.Reason)), " "))
 	}
 	return strings.Join(out, "; ")
@@ -132,7 +135,7 @@ func TestV1V2_PartialAndQuorum(t *testing.T) {
 		if b.State().Index() != before {
 			b.Error("one of three became an event")
 		}
-		if d := b.State().Ballot(b.Reports(), time.Now()).CompareVantages(); d.Services[0].Split != 1 || d.Vantages[2].Against != 1 {
+		if d := leader.NewBallot(b.State(), b.Reports(), time.Now()).CompareVantages(); d.Services[0].Split != 1 || d.Vantages[2].Against != 1 {
 			b.Errorf("not shown as partial: %+v", d)
 		}
 		v[0].hold(rota.Down, 0)
@@ -241,7 +244,7 @@ func TestV3V4_AddedAndRemovedVantages(t *testing.T) {
 			for _, x := range names {
 				s.Vantages = append(s.Vantages, rota.Vantage{Name: x, Site: x})
 			}
-			mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: &s})
+			mustAppend(b, b.Node, state.Event{Kind: state.EventSpec, Spec: &s})
 		}
 		v[2].hold(rota.Down, 0)
 		v[2].must()
@@ -348,7 +351,7 @@ func TestV9_CompromisedVantage(t *testing.T) {
 			b.Error("one voice decided")
 		}
 		outliers := func() (out []string) {
-			for _, x := range b.State().Ballot(b.Reports(), time.Now()).CompareVantages().Vantages {
+			for _, x := range leader.NewBallot(b.State(), b.Reports(), time.Now()).CompareVantages().Vantages {
 				if x.Outlier() {
 					out = append(out, x.Vantage)
 				}
@@ -410,7 +413,7 @@ func TestV15_SkewedVantage(t *testing.T) {
 		}
 		p = v[0].pack()
 		p[4]++
-		v[0].refused(p, rota.ErrReport)
+		v[0].refused(p, reportwire.ErrReport)
 		b.want(0, rota.Up)
 	})
 }
@@ -466,7 +469,7 @@ func TestForwardedReports(t *testing.T) {
 		if got := time.Since(at()); got != 20*time.Second {
 			b.Errorf("held as of %v ago", got)
 		}
-		take(-1, a.pack(), rota.ErrReport)
+		take(-1, a.pack(), reportwire.ErrReport)
 		take(rota.DefaultMaxAge+1, a.pack(), ErrTooOld)
 		take(rota.DefaultMaxAge, a.pack(), nil) // later by its number, though whoever passed it on held it longer
 		if got := b.votes(0); !strings.HasPrefix(got, "a up") {
@@ -539,11 +542,11 @@ func TestDuplicateVantage(t *testing.T) {
 func TestUnknownTargetsInReport(t *testing.T) {
 	runJudge(t, spec(1, 3), func(b *judgeTest) {
 		all := b.Table()
-		few := rota.NewTable(all.Targets()[:2])
-		given := map[string]*rota.Table{"a": few, "b": all, "c": all}
-		in := NewInbox(b.Node, func(v string) *rota.Table { return given[v] })
+		few := reportwire.NewTable(all.Targets()[:2])
+		given := map[string]*reportwire.Table{"a": few, "b": all, "c": all}
+		in := NewInbox(b.Node, func(v string) *reportwire.Table { return given[v] })
 		a := b.vantage(in, "a")
-		a.refused(a.pack(), rota.ErrTable)
+		a.refused(a.pack(), reportwire.ErrTable)
 		a.table = few
 		a.must()
 		if got := len(b.Reports()[0].Opinions); got != 2 {
@@ -556,11 +559,11 @@ func TestUnknownTargetsInReport(t *testing.T) {
 		if got := b.votes(2); !strings.HasPrefix(got, "a unknown not probed yet") {
 			b.Error(got)
 		}
-		mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 3)})
+		mustAppend(b, b.Node, state.Event{Kind: state.EventSpec, Spec: spec(2, 3)})
 		given["b"] = b.Table()
 		x := b.vantage(in, "b")
 		x.incarnation, x.table = 101, all
-		x.refused(x.pack(), rota.ErrTable)
+		x.refused(x.pack(), reportwire.ErrTable)
 		x.table = b.Table()
 		x.must()
 		delete(given, "a")
@@ -575,8 +578,8 @@ func TestUnknownTargetsInReport(t *testing.T) {
 func TestInboxBounds(t *testing.T) {
 	runJudge(t, spec(1, 3), func(b *judgeTest) {
 		in, v := threeVantages(b)
-		v[0].refused(make([]byte, rota.MaxPacked+1), rota.ErrReport)
-		v[0].refused(nil, rota.ErrReport)
+		v[0].refused(make([]byte, reportwire.MaxPacked+1), reportwire.ErrReport)
+		v[0].refused(nil, reportwire.ErrReport)
 		taken := 0
 		for range 1000 {
 			if err := v[1].send(); err == nil {
@@ -598,7 +601,7 @@ func TestInboxBounds(t *testing.T) {
 		if taken > 2*inboxBurst {
 			b.Errorf("%d taken", taken)
 		}
-		many := NewInbox(b.Node, func(string) *rota.Table { return b.Table() })
+		many := NewInbox(b.Node, func(string) *reportwire.Table { return b.Table() })
 		full := 0
 		for i := range maxVantages + 10 {
 			x := b.vantage(many, fmt.Sprint("x", i))
@@ -636,7 +639,7 @@ func TestUnchangedAndOffset(t *testing.T) {
 		v[0].hold(rota.Down, 0)
 		v[0].must()
 		r := &rota.Report{Vantage: "a", Incarnation: 100, Seq: 99, Sent: time.Now().Add(-time.Hour)}
-		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r, rota.ReportCompact)); err != nil {
+		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r, reportwire.Compact)); err != nil {
 			b.Fatal(err)
 		}
 		st, _ := in.Stats()

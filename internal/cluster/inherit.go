@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -37,7 +38,7 @@ func (d Detail) String() string {
 // maxInheritedRecords limits the bytes of static records. They are written again with each verdict, and the next node has them in its file.
 const maxInheritedRecords = 128 << 10
 
-func (d Detail) reduce(s *rota.Snapshot) {
+func (d Detail) reduce(s *state.Snapshot) {
 	s.SharedZones = s.SharedZones.Within(maxInheritedRecords)
 	if d >= DetailVotes {
 		s.SharedZones = s.SharedZones.Within(0)
@@ -53,7 +54,7 @@ func (d Detail) reduce(s *rota.Snapshot) {
 	if d >= DetailOrders {
 		s.Spec = rota.Spec{Registers: s.Spec.Registers, Maintenance: s.Spec.Maintenance} // people may have ended planned maintenance early
 		s.Selections, s.Trials, s.Told, s.SharedZones = nil, nil, nil, nil
-		s.Discovered = slices.DeleteFunc(slices.Clone(s.Discovered), func(x rota.DiscoveredService) bool { return x.Added == nil })
+		s.Discovered = slices.DeleteFunc(slices.Clone(s.Discovered), func(x state.DiscoveredService) bool { return x.Added == nil })
 	}
 }
 
@@ -62,12 +63,12 @@ func (n *Node) WriteState(w io.Writer, d Detail) error {
 	v, _ := n.fsm.view.load()
 	snap := v.state.Snapshot()
 	d.reduce(&snap)
-	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, rota.LongLists{}, nil)
+	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, state.LongLists{}, nil)
 }
 
 // ReadState reads what WriteState wrote.
-func ReadState(r io.Reader) (*rota.State, error) {
-	s, err := readSaved(r, rota.ServiceList{})
+func ReadState(r io.Reader) (*state.State, error) {
+	s, err := readSaved(r, state.ServiceList{})
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +77,7 @@ func ReadState(r io.Reader) (*rota.State, error) {
 
 // Inherit makes a data directory continue from a state that WriteState wrote on another node that leads no more. The directory keeps nothing of
 // its own events. The next term is above that of the state.
-func Inherit(dir string, state io.Reader) error {
+func Inherit(dir string, st io.Reader) error {
 	unlock, err := openDir(dir)
 	if err != nil {
 		return err
@@ -84,10 +85,10 @@ func Inherit(dir string, state io.Reader) error {
 	defer unlock()
 	// Whatever the time at which the process ends, the directory has one of both states or none.
 	next := filepath.Join(dir, stateFile+".inherited")
-	if _, err := files.Write(next, state); err != nil {
+	if _, err := files.Write(next, st); err != nil {
 		return err
 	}
-	if _, err := loadState(next, rota.ServiceList{}); err != nil {
+	if _, err := loadState(next, state.ServiceList{}); err != nil {
 		return errors.Join(err, os.Remove(next))
 	}
 	for _, name := range []string{stateFile, previousFile, identityFile, raftDir} {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A new data directory continues from the state of another node: with the same cluster, a higher term, and what people ordered.
@@ -18,11 +19,11 @@ func TestInherit(t *testing.T) {
 	configured := spec(3, 2)
 	address := configured.Services[1].Endpoints[0].Address.String()
 	configured.Maintenance = []rota.Window{{Match: []string{address}, From: time.Now().Add(-time.Hour), For: 24 * time.Hour, Action: rota.ActionDrain}}
-	mustAppend(t, first, rota.Event{Kind: rota.EventSpec, Spec: configured})
+	mustAppend(t, first, state.Event{Kind: state.EventSpec, Spec: configured})
 	mustAppend(t, first, drainEvent(0, first.State()))
 	planned := first.State().PlannedMaintenance(first.Now()).Set
-	mustAppend(t, first, rota.Event{Kind: rota.EventOverride, Author: rota.PlannedAuthor, Overrides: planned})
-	mustAppend(t, first, rota.Event{Kind: rota.EventLift, Author: rota.PlannedAuthor, Lift: []rota.EndpointID{planned[0].Endpoint}}) // by a person
+	mustAppend(t, first, state.Event{Kind: state.EventOverride, Author: rota.PlannedAuthor, Overrides: planned})
+	mustAppend(t, first, state.Event{Kind: state.EventLift, Author: rota.PlannedAuthor, Lift: []rota.EndpointID{planned[0].Endpoint}}) // by a person
 	was := first.State()
 	written := map[Detail][]byte{}
 	for d := DetailAll; d <= DetailOrders; d++ {
@@ -51,7 +52,7 @@ func TestInherit(t *testing.T) {
 		if d < DetailOrders && len(st.ServiceList().Services()) != 3 {
 			t.Errorf("%v: %d services", d, len(st.ServiceList().Services()))
 		}
-		mustAppend(t, next, rota.Event{Kind: rota.EventSpec, Spec: configured})
+		mustAppend(t, next, state.Event{Kind: state.EventSpec, Spec: configured})
 		if again := next.State().PlannedMaintenance(next.Now()).Set; len(again) > 0 {
 			t.Errorf("%v: planned maintenance that a person has ended begins again: %+v", d, again)
 		}

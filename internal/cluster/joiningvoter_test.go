@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A new node beside a dead voter gets no vote, so that the cluster continues if the new node fails, too. It gets one
@@ -27,7 +27,7 @@ func TestNewVoterBesideDeadVoter(t *testing.T) {
 			}
 		}
 		m.stop("spare")
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventTick})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventTick})
 		n = m.start("spare")
 		m.start("c")
 		l = m.leader()

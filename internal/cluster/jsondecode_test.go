@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // fillFields sets each field of a value to a different value; slices get two elements.
@@ -91,11 +92,11 @@ func decodeText(text []byte, pointer any) error {
 // The result equals that of encoding/json for every field.
 func TestDecodeEqualsEncodingJSON(t *testing.T) {
 	n := 0
-	var e rota.Event
+	var e state.Event
 	fillFields(reflect.ValueOf(&e).Elem(), &n)
-	var s rota.Snapshot
+	var s state.Snapshot
 	fillFields(reflect.ValueOf(&s).Elem(), &n)
-	for _, v := range []any{&e, &s, &rota.Event{}, &rota.Snapshot{}, &rota.Event{Spec: spec(3, 2)}} {
+	for _, v := range []any{&e, &s, &state.Event{}, &state.Snapshot{}, &state.Event{Spec: spec(3, 2)}} {
 		plain, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
@@ -139,7 +140,7 @@ func TestDecodeUnusualJSON(t *testing.T) {
 		`{"spec":{"services":[{"labels":{"a":"b"},"endpoints":[{"address":"fe80::1%eth0","checks":[{"check":{"kind":"tcp","interval_ns":1}},{"check":null},{}]},{"address":""},{"address":"nowhere"}]}]}}`,
 		`{"spec":{"services":[{"safety":{"fail_open_below":0.5}},{"safety":{"fail_open_below":0.5}},{"safety":null},{"safety":7}]}}`,
 	} {
-		var want, got rota.Event
+		var want, got state.Event
 		refused := json.Unmarshal([]byte(text), &want)
 		err := decodeText([]byte(text), &got)
 		if (err == nil) != (refused == nil) || refused == nil && !reflect.DeepEqual(got, want) {
@@ -150,11 +151,11 @@ func TestDecodeUnusualJSON(t *testing.T) {
 
 // Equal checks are held in memory once.
 func TestDecodedValuesAreShared(t *testing.T) {
-	text, err := json.Marshal(rota.Event{Spec: spec(2, 2)})
+	text, err := json.Marshal(state.Event{Spec: spec(2, 2)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var e rota.Event
+	var e state.Event
 	if err := decodeText(text, &e); err != nil {
 		t.Fatal(err)
 	}
@@ -180,20 +181,20 @@ func TestDecodedValuesAreShared(t *testing.T) {
 // What is decoded is valid JSON, and the output of encoding/json is decoded to the same value.
 func FuzzDecode(f *testing.F) {
 	n := 0
-	var e rota.Event
+	var e state.Event
 	fillFields(reflect.ValueOf(&e).Elem(), &n)
-	for _, e := range []rota.Event{{}, e, {Spec: spec(2, 1)}} {
+	for _, e := range []state.Event{{}, e, {Spec: spec(2, 1)}} {
 		text, _ := json.Marshal(e)
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		var got, want, again rota.Event
+		var got, want, again state.Event
 		err := decodeText(text, &got)
 		if err == nil && !json.Valid(text) {
 			t.Fatalf("read though it is not JSON: %+v", got)
 		}
 		half := len(text) / 2
-		var streamed rota.Event
+		var streamed state.Event
 		e := decode(jsontext.NewDecoder(io.MultiReader(bytes.NewReader(text[:half]), bytes.NewReader(text[half:]))), &streamed)
 		if err == nil && (e != nil || !reflect.DeepEqual(streamed, got)) {
 			t.Fatalf("read whole %+v, as a stream %+v, %v", got, streamed, e)

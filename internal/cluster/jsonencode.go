@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // streamEncoder writes the same as json.Marshal, but holds only one element of a list in memory: 100,000 services are a hundred megabytes. It handles plain structs
@@ -35,7 +36,7 @@ func (w withoutNewline) Write(b []byte) (int, error) {
 }
 
 // streamedPointers are the pointers whose structs may have long lists.
-var streamedPointers = map[reflect.Type]bool{reflect.TypeFor[*rota.Spec](): true, reflect.TypeFor[*rota.SpecEdit](): true, reflect.TypeFor[*rota.Snapshot](): true}
+var streamedPointers = map[reflect.Type]bool{reflect.TypeFor[*rota.Spec](): true, reflect.TypeFor[*state.SpecEdit](): true, reflect.TypeFor[*state.Snapshot](): true}
 
 // write writes the value that a pointer points to.
 func (s *streamEncoder) write(pointer any) error {
@@ -46,7 +47,7 @@ func (s *streamEncoder) write(pointer any) error {
 }
 
 // writeSnapshot writes a snapshot with its long lists.
-func (s *streamEncoder) writeSnapshot(snap rota.Snapshot, lists rota.LongLists) error {
+func (s *streamEncoder) writeSnapshot(snap state.Snapshot, lists state.LongLists) error {
 	replaceList(s, &snap.Spec.Services, lists.Services)
 	replaceList(s, &snap.Verdicts, lists.Verdicts)
 	replaceList(s, &snap.FrozenVerdicts, lists.FrozenVerdicts)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // childEnv contains the data directory for the child process of TestKill.
@@ -33,7 +33,7 @@ func child(dir string) {
 	ctx := context.Background()
 	err = n.Lead(ctx, func(ctx context.Context, _ uint64) error {
 		if len(n.State().ServiceList().Services()) == 0 {
-			if _, err := n.Append(ctx, rota.Event{Kind: rota.EventSpec, Spec: spec(50, 2)}); err != nil {
+			if _, err := n.Append(ctx, state.Event{Kind: state.EventSpec, Spec: spec(50, 2)}); err != nil {
 				return err
 			}
 		}
@@ -99,7 +99,7 @@ func TestKill(t *testing.T) {
 			t.Fatalf("round %d: %v", round, err)
 		}
 		got := map[uint64]string{}
-		state := &rota.State{}
+		state := &state.State{}
 		for _, r := range n.Records(0, 0) {
 			if len(r.Event.Overrides) > 0 {
 				got[r.Event.Index] = r.Event.Overrides[0].Reason

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // leadership is the time in which this node leads, in one term. Its context ends with it.
@@ -115,7 +116,7 @@ func (l *leaderRole) beginLeadership(ctx context.Context) (*leadership, context.
 	}
 	lead := l.appender.nextLead(term)
 	lead.Format = min(max(lead.Format, l.fsm.state().Format()), rota.NewestFormat) // only changeFormat lowers it safely
-	e, err := l.appender.appendLocal(ctx, rota.Event{Kind: rota.EventLead, Lead: &lead})
+	e, err := l.appender.appendLocal(ctx, state.Event{Kind: state.EventLead, Lead: &lead})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var errNotMember = errors.New("this node is not a member of the cluster")
@@ -81,12 +81,12 @@ func (m *Membership) rejoinError(removed error) error {
 }
 
 // newKeys returns the keys of members that are not in the state yet.
-func (m *Membership) newKeys(st *rota.State) (out []rota.NodeKey) {
+func (m *Membership) newKeys(st *state.State) (out []state.NodeKey) {
 	if m.net.MemberKeys == nil || st.Format() < 2 {
 		return nil
 	}
 	for _, k := range m.net.MemberKeys() {
-		if !st.Members().HasKey(k) && slices.ContainsFunc(st.Members().Nodes(), func(x rota.Node) bool { return x.ID == k.Node }) {
+		if !st.Members().HasKey(k) && slices.ContainsFunc(st.Members().Nodes(), func(x state.Node) bool { return x.ID == k.Node }) {
 			out = append(out, k)
 		}
 	}
@@ -119,24 +119,24 @@ func (m *Membership) updateMemberInfo(ctx context.Context) error {
 		}
 		return m.addressError(me)
 	}
-	if want := (rota.Node{ID: m.id.Node, Name: m.name, Site: m.net.Site}); !slices.Contains(st.Members().Nodes(), want) {
-		if _, err := m.appender.append(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{want}}); err != nil {
+	if want := (state.Node{ID: m.id.Node, Name: m.name, Site: m.net.Site}); !slices.Contains(st.Members().Nodes(), want) {
+		if _, err := m.appender.append(ctx, state.Event{Kind: state.EventNodes, Nodes: []state.Node{want}}); err != nil {
 			return err
 		}
 	}
 	if round == nil {
 		return nil
 	}
-	var gone []rota.Node
+	var gone []state.Node
 	for _, x := range st.Members().Nodes() {
 		if _, err := findServer(servers, x.ID); err != nil {
-			gone = append(gone, rota.Node{ID: x.ID, Gone: true})
+			gone = append(gone, state.Node{ID: x.ID, Gone: true})
 		}
 	}
 	keys := m.newKeys(st)
 	if len(gone) == 0 && len(keys) == 0 {
 		return nil
 	}
-	_, err = m.appender.appendLocal(ctx, rota.Event{Kind: rota.EventNodes, Nodes: gone, Keys: keys})
+	_, err = m.appender.appendLocal(ctx, state.Event{Kind: state.EventNodes, Nodes: gone, Keys: keys})
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Member is a node of the cluster.
@@ -138,7 +139,7 @@ func voters(servers []raft.Server, with, without string) (out []raft.ServerID) {
 }
 
 // AddNonvoter adds a node without a vote: it gets all events, answers queries, probes and reports. It needs an ID and an
-// Address. If the node is a member already, its address is changed. A removed node is refused with rota.ErrRemoved. All
+// Address. If the node is a member already, its address is changed. A removed node is refused with state.ErrRemoved. All
 // changes of members return ErrNotLeader on a follower.
 func (m *Membership) AddNonvoter(ctx context.Context, node Member) error {
 	if node.ID == "" || node.Address == "" {
@@ -146,7 +147,7 @@ func (m *Membership) AddNonvoter(ctx context.Context, node Member) error {
 	}
 	err := m.changeMembers(ctx, func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error) {
 		if m.fsm.state().Members().WasRemoved(node.ID) {
-			return nil, rota.ErrRemoved
+			return nil, state.ErrRemoved
 		}
 		suffrage := raft.Nonvoter
 		for _, s := range servers {
@@ -182,7 +183,7 @@ func (m *Membership) AddNonvoter(ctx context.Context, node Member) error {
 	if node.Name == "" {
 		return nil
 	}
-	_, err = m.appender.appendLocal(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: node.ID, Name: node.Name, Site: node.Site}}})
+	_, err = m.appender.appendLocal(ctx, state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: node.ID, Name: node.Name, Site: node.Site}}})
 	return err
 }
 
@@ -242,7 +243,7 @@ func (m *Membership) addVoter(ctx context.Context, node Member, may func() error
 // undoAdd removes a node that was added and never answered. The event must come first: it says that the node may be
 // added again.
 func (m *Membership) undoAdd(ctx context.Context, id string) error {
-	_, err := m.appender.appendLocal(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: id, Gone: true, Unmet: true}}})
+	_, err := m.appender.appendLocal(ctx, state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: id, Gone: true, Unmet: true}}})
 	if err != nil {
 		return err
 	}
@@ -284,7 +285,7 @@ func (m *Membership) Demote(ctx context.Context, id string) error {
 	})
 }
 
-// Remove removes a node from the cluster. The state remembers its id (rota.Members.WasRemoved): it can join again only as
+// Remove removes a node from the cluster. The state remembers its id (state.Members.WasRemoved): it can join again only as
 // a new node with an empty data directory. The error is ErrNoMajority if too few voters would be left. The caller must
 // revoke its certificate.
 func (m *Membership) Remove(ctx context.Context, id string) error {
@@ -295,7 +296,7 @@ func (m *Membership) Remove(ctx context.Context, id string) error {
 		return nil // the next leader does the rest
 	}
 	// This makes the name free at once. If this node cannot do it, the next leader does.
-	_, err := m.appender.appendLocal(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: id, Gone: true}}})
+	_, err := m.appender.appendLocal(ctx, state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: id, Gone: true}}})
 	if errors.Is(err, ErrNotLeader) {
 		err = nil
 	}

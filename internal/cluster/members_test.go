@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -75,9 +75,9 @@ func TestChangesOfMembers(t *testing.T) {
 		if said := strings.Join(l.Status().Trouble, " "); strings.Contains(said, troubleDuplicateID) {
 			t.Errorf("a removed node is still said to have a copy: %s", said)
 		}
-		is(l.Membership.AddNonvoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
-		is(l.Membership.AddVoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), rota.ErrRemoved)
-		if _, err := m.nodes[live].Append(ctx, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: f.id.Node, Name: f.name}}}); err == nil {
+		is(l.Membership.AddNonvoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), state.ErrRemoved)
+		is(l.Membership.AddVoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), state.ErrRemoved)
+		if _, err := m.nodes[live].Append(ctx, state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: f.id.Node, Name: f.name}}}); err == nil {
 			t.Error("its own word, late, brought it back")
 		}
 		is(l.Membership.Demote(ctx, id(live)), nil)
@@ -105,7 +105,7 @@ func TestChangesOfMembers(t *testing.T) {
 		if got := names(m.leader().Members()); got != live {
 			t.Errorf("left are %s", got)
 		}
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventTick})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventTick})
 		time.Sleep(2 * memberInfoInterval)
 		if s := m.leader().State(); !s.Members().WasRemoved(l.id.Node) || len(s.Members().Nodes()) != 1 {
 			t.Errorf("who left by itself is not known as removed: %v", s.Members().Removed())
@@ -150,7 +150,7 @@ func TestRemovedWhileStopped(t *testing.T) {
 func TestDuplicateID(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		f := m.follower()
 		m.stop(f.name)
@@ -195,7 +195,7 @@ func TestBootstrap(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
 		on := func(o *Options) { o.Network.Bootstrap = true }
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		want := m.settle()
 		for _, x := range []string{"a", "b", "c"} { // the flag is left on for ever, on every node
 			m.stop(x)
@@ -269,7 +269,7 @@ func TestSingleNodeBecomesCluster(t *testing.T) {
 	dir := t.TempDir()
 	n := mustOpen(t, dir)
 	waitForLeader(t, n)
-	mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+	mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 	mustAppend(t, n, drainEvent(0, n.State()))
 	mustClose(t, n)
 	want := n.State()

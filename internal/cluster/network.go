@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Network connects a node with others. This package opens no sockets itself: it calls these functions.
@@ -47,7 +47,7 @@ type Network struct {
 	// the leader has the event, and ErrNotLeader if that node does not lead; both may be wrapped. After these two,
 	// Append tries again with the same event id, so that the event is applied once. Other errors are final. Nil: Append
 	// works on the leader only.
-	Forward func(ctx context.Context, leader Member, e rota.Event) (rota.Event, error)
+	Forward func(ctx context.Context, leader Member, e state.Event) (state.Event, error)
 
 	// IsRefusal reports whether a call failed because the other node refuses this one, for instance after its removal.
 	// Nil: never.
@@ -70,7 +70,7 @@ type Network struct {
 
 	// MemberKeys returns the known public keys of members, if certificates contain no node ids. They are stored in the
 	// state to recognize a removed node. Nil: certificates contain the ids.
-	MemberKeys func() []rota.NodeKey
+	MemberKeys func() []state.NodeKey
 
 	// Ability asks a node for its Node.Ability. A leader whose disk does not answer, or that does not reach a member,
 	// transfers the leadership to a better one. Nil: it does not.

@@ -11,7 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Options are the settings of a node.
@@ -25,7 +26,7 @@ type Options struct {
 	Clock func() time.Time
 
 	// Services are those of the node's configuration file. The state uses their memory for equal ones, so that a start does not hold each service twice.
-	Services rota.ServiceList
+	Services state.ServiceList
 
 	// Network connects the node with others. Nil: it is a single node without an open port.
 	Network *Network
@@ -83,7 +84,7 @@ type Node struct {
 	snapshotAt   time.Time     // end of the last one; guarded by snapshotLock
 
 	tableMu sync.Mutex
-	table   *rota.Table // guarded by tableMu
+	table   *reportwire.Table // guarded by tableMu
 }
 
 // local is what the parts of a node share: who it is, its settings, and where they report. Only trouble changes after Open.

@@ -18,6 +18,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -73,7 +75,7 @@ func waitForLeader(t testing.TB, n *Node) {
 	}
 }
 
-func mustAppend(t testing.TB, n *Node, e rota.Event) rota.Event {
+func mustAppend(t testing.TB, n *Node, e state.Event) state.Event {
 	t.Helper()
 	got, err := n.Append(context.Background(), e)
 	if err != nil {
@@ -83,36 +85,36 @@ func mustAppend(t testing.TB, n *Node, e rota.Event) rota.Event {
 }
 
 // drainEvent returns an event that changes the state permanently.
-func drainEvent(i int, s *rota.State) rota.Event {
+func drainEvent(i int, s *state.State) state.Event {
 	at := s.At().Add(time.Duration(i))
 	v := s.ServiceList().Services()[i%len(s.ServiceList().Services())]
-	return rota.Event{Kind: rota.EventOverride, At: at, Overrides: []rota.Override{{
+	return state.Event{Kind: state.EventOverride, At: at, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: v.Name, Address: v.Endpoints[0].Address},
 		Action:   rota.ActionDrain, Author: "me", Reason: fmt.Sprint("number ", i), Set: at, Expires: at.Add(24 * time.Hour),
 	}}}
 }
 
 // wantEqual compares two states by their stored form.
-func wantEqual(t testing.TB, want, got *rota.State) {
+func wantEqual(t testing.TB, want, got *state.State) {
 	t.Helper()
 	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
 		return
 	}
-	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(rota.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}
 }
 
 // wantReopened checks that a node which was just opened has the state from before. A single node elects itself while Open returns, so the states are
 // compared after that election.
-func wantReopened(t testing.TB, before *rota.State, n *Node) {
+func wantReopened(t testing.TB, before *state.State, n *Node) {
 	t.Helper()
 	if got := n.State().Index(); got < before.Index() {
 		t.Fatalf("opened at index %d, want at least %d", got, before.Index())
 	}
 	waitForLeader(t, n)
 	records := n.Records(before.Index(), 0)
-	if len(records) != 1 || records[0].Event.Kind != rota.EventLead {
+	if len(records) != 1 || records[0].Event.Kind != state.EventLead {
 		t.Fatalf("events since the node was closed: %+v, want only its election", records)
 	}
 	want, err := before.Apply(records[0].Event)
@@ -140,11 +142,11 @@ func TestRestart(t *testing.T) {
 	}
 	waitForLeader(t, n)
 	id := n.Status().Cluster
-	mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+	mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 	for i := range 5 {
 		mustAppend(t, n, drainEvent(i, n.State()))
 	}
-	if _, err := n.Append(t.Context(), rota.Event{Kind: "nonsense"}); err == nil || !strings.Contains(err.Error(), "kind") {
+	if _, err := n.Append(t.Context(), state.Event{Kind: "nonsense"}); err == nil || !strings.Contains(err.Error(), "kind") {
 		t.Fatalf("an event of no kind: %v", err)
 	}
 	want, records := n.State(), n.Records(0, 0)
@@ -179,7 +181,7 @@ func TestRestart(t *testing.T) {
 	want = n.State()
 	mustClose(t, n)
 	wantEqual(t, want, n.State())
-	s, err := loadState(filepath.Join(dir, stateFile), rota.ServiceList{})
+	s, err := loadState(filepath.Join(dir, stateFile), state.ServiceList{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +234,7 @@ func TestLeaderSoon(t *testing.T) {
 		if err := n.VerifyLeader(t.Context(), n.Status().Term); !errors.Is(err, ErrClosed) {
 			t.Errorf("Confirm after Close: %v", err)
 		}
-		if _, err := n.Append(t.Context(), rota.Event{Kind: rota.EventTick}); !errors.Is(err, ErrClosed) {
+		if _, err := n.Append(t.Context(), state.Event{Kind: state.EventTick}); !errors.Is(err, ErrClosed) {
 			t.Errorf("Append after Close: %v", err)
 		}
 		if n.State() == nil || n.Status().Raft != "shutdown" {

@@ -8,28 +8,29 @@ import (
 	"sync/atomic"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// lossCache has results of rota.FormatLosses, which takes seconds for a large state.
+// lossCache has results of state.FormatLosses, which takes seconds for a large state.
 type lossCache struct {
 	lastEdit atomic.Uint64 // index of the last event that may change a result
 
 	mu       sync.Mutex // guards the fields below
 	ofIndex  uint64     // the results are from states with this index or a later one
-	byFormat map[int][]rota.FormatLoss
+	byFormat map[int][]state.FormatLoss
 }
 
 // noteEvent is called before others can see the state with an event. Those that only bring measurements are frequent, and add nothing that could be lost.
-func (c *lossCache) noteEvent(kind rota.EventKind, index uint64) {
-	if kind != rota.EventVerdicts && kind != rota.EventLoad {
+func (c *lossCache) noteEvent(kind state.EventKind, index uint64) {
+	if kind != state.EventVerdicts && kind != state.EventLoad {
 		c.lastEdit.Store(index)
 	}
 }
 
 // FormatLosses returns what the state would lose with an older format. The caller must not change it.
-func (n *Node) FormatLosses(format int) []rota.FormatLoss { return n.fsm.formatLosses(format) }
+func (n *Node) FormatLosses(format int) []state.FormatLoss { return n.fsm.formatLosses(format) }
 
-func (f *fsm) formatLosses(format int) []rota.FormatLoss {
+func (f *fsm) formatLosses(format int) []state.FormatLoss {
 	if format >= min(f.state().Format(), rota.NewestFormat) {
 		return nil
 	}
@@ -38,10 +39,10 @@ func (f *fsm) formatLosses(format int) []rota.FormatLoss {
 	defer c.mu.Unlock()
 	st := f.state()
 	if c.ofIndex < c.lastEdit.Load() || c.byFormat == nil {
-		c.ofIndex, c.byFormat = st.Index(), map[int][]rota.FormatLoss{}
+		c.ofIndex, c.byFormat = st.Index(), map[int][]state.FormatLoss{}
 	}
 	if _, ok := c.byFormat[format]; !ok {
-		c.byFormat[format] = rota.FormatLosses(st, format)
+		c.byFormat[format] = state.FormatLosses(st, format)
 	}
 	return c.byFormat[format]
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestFormatFallsOnlyWithConsent(t *testing.T) {
@@ -40,12 +41,12 @@ func TestFormatFallsOnlyWithConsent(t *testing.T) {
 				t.Fatalf("format %d, in the identity %d, trouble %s", a.State().Format(), id.Format, got)
 			}
 		}
-		newer := func(services int) rota.Event {
+		newer := func(services int) state.Event {
 			s := spec(services, 1)
 			for i := range s.Services {
 				s.Services[i].Policy.WithoutLeader = rota.WithoutLeaderKeep
 			}
-			return rota.Event{Kind: rota.EventSpec, Spec: s}
+			return state.Event{Kind: state.EventSpec, Spec: s}
 		}
 		want(rota.NewestFormat, identityFormat, "[]")
 		mustAppend(t, a, newer(1))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // pastFall is a fall of the format. An older version would get another state from the entries before it, so it must begin
@@ -21,7 +21,7 @@ type pastFall struct {
 }
 
 // noteFall is called when a state replaces another.
-func (f *fsm) noteFall(before, after *rota.State) {
+func (f *fsm) noteFall(before, after *state.State) {
 	if after.Format() < before.Format() {
 		f.lastFall.Store(&pastFall{from: before.Format()})
 	}
@@ -87,7 +87,7 @@ func (n *Node) replaceState(ctx context.Context, m Member, term uint64) error {
 	// The member writes its state file, and applies what came after the snapshot, only with the next event.
 	wait, cancel = context.WithTimeout(ctx, enqueueTimeout)
 	defer cancel()
-	_, err := n.appender.appendLocal(wait, rota.Event{Kind: rota.EventTick})
+	_, err := n.appender.appendLocal(wait, state.Event{Kind: state.EventTick})
 	return err
 }
 

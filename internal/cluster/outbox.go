@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 )
 
 // Times of a report that fails.
@@ -21,8 +22,8 @@ const (
 type Outbox struct {
 	Vantage string                                    // name of the vantage
 	Report  func() *rota.Report                       // returns the current report; the Outbox sets its vantage and number
-	Table   func() *rota.Table                        // returns the targets of the vantage
-	Format  func() rota.ReportFormat                  // returns the newest format that the leader reads
+	Table   func() *reportwire.Table                  // returns the targets of the vantage
+	Format  func() reportwire.Format                  // returns the newest format that the leader reads
 	Leader  func() string                             // returns the leader; empty: none is known, and nothing is sent. nil: Send finds the leader
 	Send    func(ctx context.Context, b []byte) error // sends a packed report to the leader
 	Local   func() *Inbox                             // returns the inbox of the leader if it is in this process; then a report needs neither packing nor a table. nil: it never is
@@ -36,7 +37,7 @@ type Outbox struct {
 // delivery is a report, its targets and the leader that gets it.
 type delivery struct {
 	report *rota.Report
-	table  *rota.Table // nil with local
+	table  *reportwire.Table // nil with local
 	leader string
 	local  *Inbox // of the leader; nil: it is not in this process
 }

@@ -11,17 +11,18 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 )
 
 // Each line is a moment: the report and the leader, whether the report is sent, the result, and when to ask again.
 func TestReportSchedule(t *testing.T) {
-	one, two := rota.NewTable([]rota.TargetID{"a", "b"}), rota.NewTable([]rota.TargetID{"a", "c"})
+	one, two := reportwire.NewTable([]rota.TargetID{"a", "b"}), reportwire.NewTable([]rota.TargetID{"a", "c"})
 	up, down := &rota.Opinion{Target: "a", Status: rota.Up}, &rota.Opinion{Target: "a", Status: rota.Down}
 	reports := map[byte]*rota.Report{
 		'u': {Opinions: []*rota.Opinion{up}}, 'U': {Seq: 2, Opinions: []*rota.Opinion{up}}, // the same, published again
 		'd': {Opinions: []*rota.Opinion{down}}, 'x': {Opinions: []*rota.Opinion{up}, Abstain: "uplink"},
 	}
-	tables := map[byte]*rota.Table{'1': one, '!': rota.NewTable(one.Targets()), '2': two}
+	tables := map[byte]*reportwire.Table{'1': one, '!': reportwire.NewTable(one.Targets()), '2': two}
 	for name, story := range map[string]string{
 		"nothing changes": `
 			0s u1a sent ok 10s
@@ -124,7 +125,7 @@ func TestReportSchedule(t *testing.T) {
 type testOutbox struct {
 	mu     sync.Mutex
 	report latest[*rota.Report]
-	table  latest[*rota.Table]
+	table  latest[*reportwire.Table]
 	leader latest[string]
 	sent   []string // when, to whom, number
 	fail   error
@@ -135,11 +136,11 @@ func (p *testOutbox) box(log func(string)) *Outbox {
 	return &Outbox{
 		Vantage: "a",
 		Report:  func() *rota.Report { v, _ := p.report.load(); return v },
-		Table:   func() *rota.Table { v, _ := p.table.load(); return v },
-		Format:  func() rota.ReportFormat { return rota.ReportCompact },
+		Table:   func() *reportwire.Table { v, _ := p.table.load(); return v },
+		Format:  func() reportwire.Format { return reportwire.Compact },
 		Leader:  func() string { v, _ := p.leader.load(); return v },
 		Send: func(ctx context.Context, b []byte) error {
-			e, err := rota.ReadReportHeader(b)
+			e, err := reportwire.ReadHeader(b)
 			if err != nil {
 				return err
 			}
@@ -181,7 +182,7 @@ func TestOutbox(t *testing.T) {
 			defer p.mu.Unlock()
 			p.fail, p.hang = fail, hang
 		}
-		table := rota.NewTable([]rota.TargetID{"a"})
+		table := reportwire.NewTable([]rota.TargetID{"a"})
 		p.table.store(table)
 		p.report.store(&rota.Report{})
 		p.leader.store("")
@@ -211,7 +212,7 @@ func TestOutbox(t *testing.T) {
 		time.Sleep(time.Second)
 		want("0s n3#8")
 		set(errors.New("no"), "")
-		p.table.store(rota.NewTable([]rota.TargetID{"b"}))
+		p.table.store(reportwire.NewTable([]rota.TargetID{"b"}))
 		time.Sleep(2 * time.Second)
 		want("50ms n3#9", "1.05s n3#10")
 		set(nil, "n3")
@@ -227,7 +228,7 @@ func TestOutbox(t *testing.T) {
 func TestOutboxWithoutSignals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &testOutbox{}
-		p.table.store(rota.NewTable(nil))
+		p.table.store(reportwire.NewTable(nil))
 		p.report.store(&rota.Report{})
 		p.leader.store("x")
 		sent := 0
@@ -261,7 +262,7 @@ func TestOutboxToInbox(t *testing.T) {
 			box.Send = func(_ context.Context, packed []byte) error { return in.Receive(name, "", 0, packed) }
 			if name == "a" {
 				box.Local = func() *Inbox { return in }
-				box.Table = func() *rota.Table {
+				box.Table = func() *reportwire.Table {
 					b.Error("a report for this process needs no table")
 					return v.table
 				}
@@ -298,9 +299,9 @@ func TestOutboxToInbox(t *testing.T) {
 	}
 }
 
-func mustRead(b *judgeTest, t *rota.Table, packed []byte) *rota.Report {
+func mustRead(b *judgeTest, t *reportwire.Table, packed []byte) *rota.Report {
 	b.Helper()
-	r, err := new(rota.Unpacker).Unpack(t, packed, time.Now())
+	r, err := new(reportwire.Unpacker).Unpack(t, packed, time.Now())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -313,10 +314,10 @@ func TestOutboxUsesFormatOfLeader(t *testing.T) {
 	for i := range 30_000 {
 		ids = append(ids, rota.TargetID(fmt.Sprint(i)))
 	}
-	table, r := rota.NewTable(ids), &rota.Report{Vantage: "a", Seq: 1}
-	for _, format := range []rota.ReportFormat{rota.ReportPlain, rota.ReportCompact} {
+	table, r := reportwire.NewTable(ids), &rota.Report{Vantage: "a", Seq: 1}
+	for _, format := range []reportwire.Format{reportwire.Plain, reportwire.Compact} {
 		o := &Outbox{
-			Format: func() rota.ReportFormat { return format },
+			Format: func() reportwire.Format { return format },
 			Send: func(_ context.Context, b []byte) error {
 				if string(b) != string(table.Pack(r, format)) {
 					return fmt.Errorf("the report does not have format %d", format)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // contact is the last answer of another node to this one as leader.
@@ -159,7 +159,7 @@ func (g *raftTransport) check(rpc raft.RPC) error {
 	}
 	h := c.GetRPCHeader()
 	if g.fsm.state().Members().WasRemoved(string(h.ID)) { // together, removed nodes may still be a majority of the members that they know
-		return fmt.Errorf("refused by %s: %w", g.name, rota.ErrRemoved)
+		return fmt.Errorf("refused by %s: %w", g.name, state.ErrRemoved)
 	}
 	if err := checkSender(rpc.Command, h.Addr); err != nil {
 		return err
@@ -433,7 +433,7 @@ func (g *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, 
 	}
 	if t, ok := g.Transport.(raft.WithPreVote); ok {
 		err := t.RequestPreVote(id, to, a, r)
-		if err != nil && (g.net.IsRefusal != nil && g.net.IsRefusal(err) || strings.Contains(err.Error(), rota.ErrRemoved.Error())) { // the error of check
+		if err != nil && (g.net.IsRefusal != nil && g.net.IsRefusal(err) || strings.Contains(err.Error(), state.ErrRemoved.Error())) { // the error of check
 			g.noteRejection(err)
 		}
 		return err

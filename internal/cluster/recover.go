@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Recover makes the node of a data directory the only member of its cluster, with all its events, when a majority of
@@ -16,7 +16,7 @@ import (
 // again with empty data directories. gone is called for each other node, unless it is nil; Recover returns its error.
 // If Recover fails, it has not changed the directory.
 //
-// Of two clusters with the same id, the one that was recovered more often wins. other is rota.Members.Recoveries of such
+// Of two clusters with the same id, the one that was recovered more often wins. other is state.Members.Recoveries of such
 // a cluster; 0: there is none.
 func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	address := o.Node
@@ -53,7 +53,7 @@ func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	}
 	s := base.newest
 	if s == nil {
-		s = &storedState{state: &rota.State{}}
+		s = &storedState{state: &state.State{}}
 	}
 	v := view{s.state, s.header.Term}
 	d.fsm.view.store(v)

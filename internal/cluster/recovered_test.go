@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Each recovery is counted, with or without a log, so that the recovered cluster can be distinguished from the old one.
@@ -25,7 +25,7 @@ func TestRecoveriesAreCounted(t *testing.T) {
 		}
 		<-changed
 	}
-	if _, err := n.Append(t.Context(), rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "x"}}}); err != nil {
+	if _, err := n.Append(t.Context(), state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "x"}}}); err != nil {
 		t.Fatal(err)
 	}
 	for want := range uint64(3) {

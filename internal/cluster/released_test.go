@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Data directories of earlier releases open without loss. Each archive in testdata contains one directory for each
@@ -63,7 +63,7 @@ func opensWhole(t *testing.T, dir string, many bool) {
 	}
 	n := mustOpenWith(t, o)
 	st := n.State()
-	var events []rota.Event
+	var events []state.Event
 	for _, r := range n.Records(0, 0) {
 		events = append(events, r.Event)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Nodes that were lost in a recovery and start again change nothing on the recovered node, even if the network lets
@@ -12,7 +12,7 @@ import (
 func TestNodesLostInRecoveryAreIgnored(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		m.settle()
 		m.stopAll()
 		clear(m.nodes)

@@ -8,7 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // replay builds the state from the newest stored one and the committed log entries after it. If only this node has a
@@ -21,7 +22,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 		s, committed, d.keepPrevious = nil, s.state.Index(), false
 	}
 	if s == nil {
-		s = &storedState{state: &rota.State{}}
+		s = &storedState{state: &state.State{}}
 	}
 	if d.keepPrevious {
 		d.savedIndex, d.savedNodes = s.state.Index(), len(s.state.Members().Nodes()) // otherwise the file is missing or damaged, and will be written
@@ -102,7 +103,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 				if refused != nil {
 					r.Refused = refused.Error()
 				} else {
-					r.Transitions = rota.Transitions(v.state, next)
+					r.Transitions = explain.Transitions(v.state, next)
 				}
 				d.fsm.noteFall(v.state, next)
 				v = view{next, l.Term}
@@ -225,7 +226,7 @@ func openSnapshot(snaps raft.SnapshotStore, id string, known uint64) (*storedSta
 			return nil, err
 		}
 		if whole {
-			s, err := readSaved(r, rota.ServiceList{})
+			s, err := readSaved(r, state.ServiceList{})
 			return s, errors.Join(err, r.Close())
 		}
 		var h header

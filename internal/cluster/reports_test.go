@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // testVantage holds the report of a vantage.
@@ -16,7 +18,7 @@ func (v *testVantage) Report() *rota.Report { r, _ := v.r.load(); return r }
 
 func (v *testVantage) Changed() <-chan struct{} { _, c := v.r.load(); return c }
 
-func (v *testVantage) say(s *rota.State, status rota.Status) {
+func (v *testVantage) say(s *state.State, status rota.Status) {
 	next := &rota.Report{}
 	for _, t := range s.Targets() {
 		next.Opinions = append(next.Opinions, &rota.Opinion{Target: t.ID, Status: status})
@@ -29,7 +31,7 @@ func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox)
 	return &Outbox{
 		Vantage: n.name, Report: v.Report, ReportChanged: v.Changed,
 		Table:  n.Table,
-		Format: func() rota.ReportFormat { return n.State().ReportFormat() },
+		Format: func() reportwire.Format { return reportwire.FormatFor(n.State()) },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, _ := n.Leader()
@@ -52,7 +54,7 @@ func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox)
 func TestReportsReachTheLeader(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(1, 3)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(1, 3)})
 		st := m.settle()
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
 // silence is how long a node has not answered the leader.
@@ -51,7 +52,7 @@ func (s *reportStore) noteAnswers(answered map[string]time.Time, step time.Durat
 		} else {
 			x = silence{answered: at}
 		}
-		if x.lasts >= rota.ContactTimeout && !x.outOfContact {
+		if x.lasts >= leader.ContactTimeout && !x.outOfContact {
 			x.outOfContact = true
 			s.markOutOfContact(name)
 		}
@@ -86,7 +87,7 @@ func (s *reportStore) resume(now time.Time, isBack func(vantage string) bool) {
 		switch {
 		case !isBack(r.Vantage):
 			next = append(next, r)
-		case now.Sub(r.At) < rota.ContactTimeout:
+		case now.Sub(r.At) < leader.ContactTimeout:
 			next = append(next, withContact(r, true))
 		}
 	}

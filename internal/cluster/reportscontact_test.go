@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestNodeOutOfContact(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t, a, s := m.T, m.leader(), spec(1, 1)
 		s.Quorum.Dynamic = true
-		mustAppend(t, a, rota.Event{Kind: rota.EventSpec, Spec: s})
+		mustAppend(t, a, state.Event{Kind: state.EventSpec, Spec: s})
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -26,19 +28,19 @@ func TestNodeOutOfContact(t *testing.T) {
 		after := func(d time.Duration, want rota.Status, voices int) {
 			t.Helper()
 			time.Sleep(d)
-			if got, n := a.State().Verdict(id).Status, a.State().Ballot(a.Reports(), a.clock()).Count(id).Voices; got != want || n != voices {
+			if got, n := a.State().Verdict(id).Status, leader.NewBallot(a.State(), a.Reports(), a.clock()).Count(id).Voices; got != want || n != voices {
 				t.Errorf("%v with %d votes in all, want %v with %d", got, n, want, voices)
 			}
 		}
 		say("a", rota.Up, "")
-		after(2*rota.ContactTimeout, rota.Unknown, 3) // nodes that answer count, also without a report
+		after(2*leader.ContactTimeout, rota.Unknown, 3) // nodes that answer count, also without a report
 		say("b", rota.Unknown, rota.ClassUnroutable)
 		say("c", rota.Up, "")
 		after(time.Second, rota.Up, 2)
 
 		m.net.Partition([]string{"a", "b"}, []string{"c"})
 		say("a", rota.Down, "")
-		after(rota.ContactTimeout-time.Second, rota.Up, 2)
+		after(leader.ContactTimeout-time.Second, rota.Up, 2)
 		after(2*time.Second, rota.Down, 1)
 
 		say("a", rota.Unknown, rota.ClassResource) // so the old report of c would decide alone
@@ -51,8 +53,8 @@ func TestNodeOutOfContact(t *testing.T) {
 		if err := a.Transfer(ctx, ""); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(rota.ContactTimeout)
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: id, Status: rota.Down}}})
+		time.Sleep(leader.ContactTimeout)
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: id, Status: rota.Down}}})
 		if err := m.leader().Transfer(ctx, a.id.Node); err != nil {
 			t.Fatal(err)
 		}

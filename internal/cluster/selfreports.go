@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits for the reports about one endpoint.
@@ -78,7 +80,7 @@ func NewSelfReports(n *Node) *SelfReports {
 // Receive accepts a self-report and returns its target. The caller has verified the sender. Errors are those of
 // Catalog.ReportedTarget, ErrNotLeader, ErrTooManySelfReports, ErrOldSelfReport if the number is not new, and
 // ErrDuplicateSelfReporter if two processes use the same name.
-func (k *SelfReports) Receive(x rota.EndpointReport) (rota.Target, error) {
+func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 	if !k.node.consensus.leading() {
 		return rota.Target{}, ErrNotLeader
 	}
@@ -116,7 +118,7 @@ func (k *SelfReports) Receive(x rota.EndpointReport) (rota.Target, error) {
 	if x.Reason != "" {
 		reason += ": " + x.Reason
 	}
-	next := rota.Opinion{Target: t.ID, Status: x.Status, Class: rota.ClassSaid, Reason: rota.CleanReason("%s", reason), Since: now.UTC().Round(0)}
+	next := rota.Opinion{Target: t.ID, Status: x.Status, Class: rota.ClassSaid, Reason: text.CleanReason("%s", reason), Since: now.UTC().Round(0)}
 	if x.Status == rota.Up {
 		last := uint8(0)
 		if s.opinion != nil {
@@ -142,7 +144,7 @@ func (k *SelfReports) Stats() (refused map[string]uint64, trouble string) {
 }
 
 // checkOrder returns an error unless the report is newer than the last one of the same reporter.
-func (s *targetState) checkOrder(x rota.EndpointReport, now time.Time) error {
+func (s *targetState) checkOrder(x state.EndpointReport, now time.Time) error {
 	if x.Incarnation == 0 && x.Seq == 0 {
 		return nil // this reporter does not number its reports
 	}
@@ -262,7 +264,7 @@ func (k *SelfReports) expire() {
 			s.load = nil
 			k.setOpinion(s, rota.Opinion{
 				Target: id, Class: rota.ClassStale, Since: now.UTC().Round(0),
-				Reason: rota.CleanReason("no report for %v; the last one was %v, %s", age, last.Status, last.Reason),
+				Reason: text.CleanReason("no report for %v; the last one was %v, %s", age, last.Status, last.Reason),
 			})
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // runSelfReports runs f with a leader that receives self-reports and judges them.
@@ -32,7 +34,7 @@ func runSelfReports(t *testing.T, f func(t *testing.T, n *Node, k *SelfReports))
 				e.Checks = []rota.Use{{Check: &rota.Check{Name: "own", Kind: rota.KindAgent, MaxAge: 30 * time.Second, Timing: rota.DefaultTiming()}}}
 			}
 		}
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: sp})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: sp})
 		k := NewSelfReports(n)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
@@ -54,10 +56,10 @@ func runSelfReports(t *testing.T, f func(t *testing.T, n *Node, k *SelfReports))
 }
 
 // sayingOf returns the self-report of an endpoint of the first service.
-func sayingOf(n *Node, endpoint int, s rota.Status) rota.EndpointReport {
+func sayingOf(n *Node, endpoint int, s rota.Status) state.EndpointReport {
 	v := n.State().ServiceList().Services()[0]
 	name := fmt.Sprintf("host%d", endpoint)
-	return rota.EndpointReport{Service: v.Name, Address: v.Endpoints[endpoint].Address, Status: s, Agent: name, By: "token:" + name}
+	return state.EndpointReport{Service: v.Name, Address: v.Endpoints[endpoint].Address, Status: s, Agent: name, By: "token:" + name}
 }
 
 // P15. A self-report changes the verdict at once. Without new ones the status becomes unknown after max_age, by the
@@ -71,7 +73,7 @@ func TestP15_SilenceChangesNothing(t *testing.T) {
 			if !strings.HasPrefix(string(id), "agent://") {
 				t.Fatalf("the target is %s", id)
 			}
-			v, votes := n.State().Verdict(id), n.State().Ballot(n.Reports(), n.clock()).Votes(id)
+			v, votes := n.State().Verdict(id), leader.NewBallot(n.State(), n.Reports(), n.clock()).Votes(id)
 			if v.Status != verdict || len(votes) != 1 || votes[0].Vantage != rota.OwnAgent || votes[0].Status != vote || !strings.Contains(votes[0].Reason, reason) {
 				t.Errorf("endpoint %d: verdict %v, votes %+v; want %v, %v, %q", endpoint, v.Status, votes, verdict, vote, reason)
 			}
@@ -79,7 +81,7 @@ func TestP15_SilenceChangesNothing(t *testing.T) {
 				t.Errorf("the verdict rests on %d of %+v", v.Need, v.Votes)
 			}
 		}
-		say := func(x rota.EndpointReport) {
+		say := func(x state.EndpointReport) {
 			t.Helper()
 			if _, err := k.Receive(x); err != nil {
 				t.Error(err)
@@ -135,7 +137,7 @@ func TestP15_SilenceChangesNothing(t *testing.T) {
 		// Targets that are no longer configured are removed.
 		sp := n.State().Spec()
 		sp.Services = sp.Services[1:]
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: &sp})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: &sp})
 		time.Sleep(2 * time.Second)
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -214,25 +216,25 @@ func TestP16_ReportsAboutForeignEndpoints(t *testing.T) {
 	runSelfReports(t, func(t *testing.T, n *Node, k *SelfReports) {
 		v := n.State().ServiceList().Services()[0]
 		for name, c := range map[string]struct {
-			change func(*rota.EndpointReport)
+			change func(*state.EndpointReport)
 			want   error
 		}{
-			"its own":             {func(*rota.EndpointReport) {}, nil},
-			"another's":           {func(x *rota.EndpointReport) { x.Agent = "host1" }, rota.ErrNotAllowed},
-			"nobody's":            {func(x *rota.EndpointReport) { x.Agent = "mallory" }, rota.ErrNotAllowed},
-			"an operator":         {func(x *rota.EndpointReport) { x.Agent = "" }, nil},
-			"no such service":     {func(x *rota.EndpointReport) { x.Service = "else.example.org." }, rota.ErrNoEndpoint},
-			"another's address":   {func(x *rota.EndpointReport) { x.Address = v.Endpoints[1].Address }, rota.ErrNotAllowed},
-			"no such endpoint":    {func(x *rota.EndpointReport) { x.Address = v.Endpoints[0].Address.Next().Next().Next() }, rota.ErrNoEndpoint},
-			"the check by name":   {func(x *rota.EndpointReport) { x.Check = "own" }, nil},
-			"no such check":       {func(x *rota.EndpointReport) { x.Check = "other" }, rota.ErrNoAgentCheck},
-			"another's operator":  {func(x *rota.EndpointReport) { x.Agent, x.Address = "", v.Endpoints[1].Address }, nil},
-			"by another's number": {func(x *rota.EndpointReport) { x.By = "token:host1" }, nil},
+			"its own":             {func(*state.EndpointReport) {}, nil},
+			"another's":           {func(x *state.EndpointReport) { x.Agent = "host1" }, state.ErrNotAllowed},
+			"nobody's":            {func(x *state.EndpointReport) { x.Agent = "mallory" }, state.ErrNotAllowed},
+			"an operator":         {func(x *state.EndpointReport) { x.Agent = "" }, nil},
+			"no such service":     {func(x *state.EndpointReport) { x.Service = "else.example.org." }, state.ErrNoEndpoint},
+			"another's address":   {func(x *state.EndpointReport) { x.Address = v.Endpoints[1].Address }, state.ErrNotAllowed},
+			"no such endpoint":    {func(x *state.EndpointReport) { x.Address = v.Endpoints[0].Address.Next().Next().Next() }, state.ErrNoEndpoint},
+			"the check by name":   {func(x *state.EndpointReport) { x.Check = "own" }, nil},
+			"no such check":       {func(x *state.EndpointReport) { x.Check = "other" }, state.ErrNoAgentCheck},
+			"another's operator":  {func(x *state.EndpointReport) { x.Agent, x.Address = "", v.Endpoints[1].Address }, nil},
+			"by another's number": {func(x *state.EndpointReport) { x.By = "token:host1" }, nil},
 		} {
 			x := sayingOf(n, 0, rota.Up)
 			c.change(&x)
 			_, err := k.Receive(x)
-			if !errors.Is(err, c.want) || (err == nil) != (c.want == nil) || c.want == rota.ErrNotAllowed && !strings.Contains(err.Error(), "may not report for endpoint") {
+			if !errors.Is(err, c.want) || (err == nil) != (c.want == nil) || c.want == state.ErrNotAllowed && !strings.Contains(err.Error(), "may not report for endpoint") {
 				t.Errorf("%s: %v, want %v", name, err, c.want)
 			}
 		}
@@ -242,8 +244,8 @@ func TestP16_ReportsAboutForeignEndpoints(t *testing.T) {
 		other := sp.Services[0].Endpoints[0]
 		other.Agent = "host9"
 		sp.Services[1].Endpoints = append([]rota.Endpoint{other}, sp.Services[1].Endpoints[1:]...)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: &sp})
-		if _, err := k.Receive(sayingOf(n, 0, rota.Up)); !errors.Is(err, rota.ErrNotAllowed) || !strings.Contains(err.Error(), "host9 may report for it") {
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: &sp})
+		if _, err := k.Receive(sayingOf(n, 0, rota.Up)); !errors.Is(err, state.ErrNotAllowed) || !strings.Contains(err.Error(), "host9 may report for it") {
 			t.Errorf("what it says would count for another's service: %v", err)
 		}
 	})
@@ -255,7 +257,7 @@ func TestReportedLoadsMoveShares(t *testing.T) {
 		time.Sleep(time.Second)
 		sp := n.State().Spec()
 		sp.Services[0].TTL, sp.Services[0].Policy.Balance = 30, rota.BalanceReported
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: &sp})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: &sp})
 		for range 30 {
 			for i, load := range []float64{90, 30, 30} {
 				x := sayingOf(n, i, rota.Up)
@@ -270,11 +272,11 @@ func TestReportedLoadsMoveShares(t *testing.T) {
 		if rrs := n.State().Records(sp.Services[0].Name).Of(rota.TypeA).RRs; rrs[0].Weight*2 > rrs[1].Weight || rrs[0].Weight*4 < rrs[1].Weight {
 			t.Errorf("after ten steps: %+v and %+v", rrs[0].Weight, rrs[1].Weight)
 		}
-		kinds := map[rota.EventKind]int{}
+		kinds := map[state.EventKind]int{}
 		for _, r := range n.Records(0, 0) {
 			kinds[r.Event.Kind]++
 		}
-		if kinds[rota.EventLoad] != maxLoadRecords || kinds[rota.EventSpec] != 2 {
+		if kinds[state.EventLoad] != maxLoadRecords || kinds[state.EventSpec] != 2 {
 			t.Errorf("the history has %v", kinds)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestFittest(t *testing.T) {
@@ -124,7 +124,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
-				mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				disks := startOnSlowDisks(m, "a", "b", "c")
 				a := m.nodes["a"]
 				disks["a"].takes.Store(-1)
@@ -181,7 +181,7 @@ func TestAllDisksHang(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
-				mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				disks := startOnSlowDisks(m, "a", "b", "c")
 				a := m.nodes["a"]
 				term := a.Status().Term
@@ -222,7 +222,7 @@ func TestSlowDisks(t *testing.T) {
 		t.Run(takes.String(), func(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
-				mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				disks := startOnSlowDisks(m, "a", "b", "c")
 				a := m.nodes["a"]
 				term := a.Status().Term
@@ -250,7 +250,7 @@ func TestSlowDisks(t *testing.T) {
 func TestLeaderIsTheBestConnected(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		startOnSlowDisks(m, "a", "b", "c")
 		m.net.Partition([]string{"a"}, []string{"c"})
 		begun := time.Now()
@@ -286,7 +286,7 @@ func TestCloseWhileTheDiskHangs(t *testing.T) {
 		}
 		waitForLeader(t, n)
 		d.takes.Store(-1)
-		go func() { _, _ = n.Append(context.Background(), rota.Event{Kind: rota.EventTick}) }()
+		go func() { _, _ = n.Append(context.Background(), state.Event{Kind: state.EventTick}) }()
 		time.Sleep(decisionTime)
 		if s := n.Status(); s.Healthy || !s.Stuck {
 			t.Errorf("alone, and its disk hangs: %+v", s)
@@ -303,7 +303,7 @@ func TestCloseWhileTheDiskHangs(t *testing.T) {
 func TestUnreachableMemberMovesLeadershipOnce(t *testing.T) {
 	runIdleCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		startOnSlowDisks(m, "a", "b", "c")["c"].small.Store(true)
 		c := m.nodes["c"]
 		delete(m.nodes, "c")
@@ -323,7 +323,7 @@ func TestUnreachableMemberMovesLeadershipOnce(t *testing.T) {
 func TestStallsAreDetectedWhileOthersAreAsked(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		disks := startOnSlowDisks(m, "a", "b", "c")
 		a := m.nodes["a"]
 		begun, done := make(chan time.Time, 1), make(chan error, 1)

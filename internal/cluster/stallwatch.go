@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
 // StallWatch finds out since when a node cannot commit, or gets no commits. The zero value is ready, for one goroutine at a time.
@@ -39,7 +39,7 @@ func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
 		lasted = noticed
 	case !s.Unwritten:
 		// A full disk may take the small entries of each new election, and no verdicts. That is one stall.
-		if now.Sub(w.unwritten) > rota.LocalAfter {
+		if now.Sub(w.unwritten) > leader.LocalAfter {
 			w.since = time.Time{}
 		}
 		return time.Time{}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -265,8 +265,8 @@ func (d *dataDir) logError(base *storedState, err error) error {
 }
 
 // hasOtherNodes reports whether a state contains other nodes than id.
-func hasOtherNodes(s *rota.State, id string) bool {
-	return slices.ContainsFunc(s.Members().Nodes(), func(x rota.Node) bool { return x.ID != id })
+func hasOtherNodes(s *state.State, id string) bool {
+	return slices.ContainsFunc(s.Members().Nodes(), func(x state.Node) bool { return x.ID != id })
 }
 
 // Timing of a single node. Its first election does not wait for a timeout (see startRaft). These values are for new

@@ -14,10 +14,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// The state file and raft snapshots have the same format, four lines of JSON: the header, the rota.Snapshot, the notes
+// The state file and raft snapshots have the same format, four lines of JSON: the header, the state.Snapshot, the notes
 // of the newest records, and a trailer with the checksum of the lines before.
 const stateFormat = 1
 
@@ -38,7 +39,7 @@ type trailer struct {
 // storedState is the content of a state file or a snapshot.
 type storedState struct {
 	header   header
-	state    *rota.State
+	state    *state.State
 	notes    []note
 	logIndex uint64 // the state contains the log up to this entry, if that is above its index
 }
@@ -62,7 +63,7 @@ func (s *storedState) write(w io.Writer) error {
 	return writeSnapshot(w, s.header, snap, lists, s.notes)
 }
 
-func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLists, notes []note) error {
+func writeSnapshot(w io.Writer, h header, snap state.Snapshot, lists state.LongLists, notes []note) error {
 	out := &checksumWriter{w: w}
 	e := newStreamEncoder(out)
 	h.Format, h.Knows = stateFormat, rota.NewestFormat
@@ -83,7 +84,7 @@ func writeSnapshot(w io.Writer, h header, snap rota.Snapshot, lists rota.LongLis
 }
 
 // readSaved reads a state without its trailer. All errors except *newerVersionError mean damage.
-func readSaved(r io.Reader, known rota.ServiceList) (*storedState, error) {
+func readSaved(r io.Reader, known state.ServiceList) (*storedState, error) {
 	in := jsontext.NewDecoder(r)
 	var s storedState
 	if err := decode(in, &s.header); err != nil {
@@ -95,8 +96,8 @@ func readSaved(r io.Reader, known rota.ServiceList) (*storedState, error) {
 	if s.header.Format < 1 {
 		return nil, errors.New("header: the format is missing")
 	}
-	var snap rota.Snapshot
-	long := rota.Restorer{Known: known}
+	var snap state.Snapshot
+	long := state.Restorer{Known: known}
 	err := decode(in, &snap,
 		eachElement(&snap.Spec.Services, long.AddService),
 		eachElement(&snap.Verdicts, long.AddVerdict),
@@ -117,7 +118,7 @@ func readSaved(r io.Reader, known rota.ServiceList) (*storedState, error) {
 
 // loadState reads a state file. The error is fs.ErrNotExist if it is missing and *newerVersionError if a newer version
 // wrote it. All other errors mean damage.
-func loadState(path string, known rota.ServiceList) (*storedState, error) {
+func loadState(path string, known state.ServiceList) (*storedState, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -131,7 +132,7 @@ func loadState(path string, known rota.ServiceList) (*storedState, error) {
 }
 
 // readChecked is loadState for a file that is open.
-func readChecked(f io.ReaderAt, size int64, name string, known rota.ServiceList) (*storedState, error) {
+func readChecked(f io.ReaderAt, size int64, name string, known state.ServiceList) (*storedState, error) {
 	content := io.NewSectionReader(f, 0, size)
 	if err := checkSum(f, size); err != nil {
 		// This version may only understand the header of a newer one.

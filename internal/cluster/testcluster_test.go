@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
@@ -73,7 +73,7 @@ func (m *testCluster) options(name string) Options {
 	return Options{Dir: m.dirs[name], Node: name, Log: m.log(name), Network: &Network{
 		Address: name, Cluster: m.cluster, Site: "site-" + name, Timing: m.timing,
 		Transport: func(Identity) (raft.Transport, error) { return m.net.Transport(name), nil },
-		Forward: func(ctx context.Context, leader Member, e rota.Event) (out rota.Event, err error) {
+		Forward: func(ctx context.Context, leader Member, e state.Event) (out state.Event, err error) {
 			to := m.at(leader)
 			if to == nil {
 				return e, ErrNoAnswer
@@ -191,7 +191,7 @@ func (m *testCluster) follower() *Node {
 }
 
 // settle waits until all running nodes have the same state, and returns it.
-func (m *testCluster) settle() *rota.State {
+func (m *testCluster) settle() *state.State {
 	m.Helper()
 	l := m.leader()
 	for range 600 {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // After its disk hung or it was disconnected, a node gets heartbeats some seconds before it gets the missing entries.
@@ -31,7 +31,7 @@ func TestFollowerIsOutdatedUntilItHasTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, func(m *testCluster) {
 				t := m.T
-				mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 				disks := startOnSlowDisks(m, "a", "b", "c")
 				a, c := m.nodes["a"], m.nodes["c"]
 				back := away(m, disks["c"], c)
@@ -59,7 +59,7 @@ func TestFollowerIsOutdatedUntilItHasTheLog(t *testing.T) {
 func TestFollowerOfNewLeaderIsOutdated(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		disks := map[string]*failingStore{"d": {}, "e": {}}
 		for x, d := range disks {
 			m.stop(x)
@@ -137,7 +137,7 @@ func TestNewLeaderIsNotHealthy(t *testing.T) {
 func TestLeadsAgainAfterFailedTransfers(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		disks := startOnSlowDisks(m, "a", "b", "c")
 		a, b := m.nodes["a"], m.nodes["b"]
 		disks["b"].takes.Store(-1)
@@ -171,7 +171,7 @@ func TestLeadsAgainAfterFailedTransfers(t *testing.T) {
 func TestFollowsLeaderWithNewAddress(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		mustAppend(t, m.leader(), rota.Event{Kind: rota.EventSpec, Spec: spec(3, 2)})
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
 		a := m.nodes["a"]
 		m.stop("b")
 		m.stop("c")

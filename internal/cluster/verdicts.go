@@ -6,13 +6,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // gatherReports is the time within which reports are judged together.
 const gatherReports = 5 * time.Millisecond
 
-// Judge is the main loop of the leader. It appends what rota.Leader says, and nothing else. It returns nil when ctx
+// Judge is the main loop of the leader. It appends what leader.Leader says, and nothing else. It returns nil when ctx
 // ends, and the error of an Append. Run it inside Lead.
 func (n *Node) Judge(ctx context.Context) error {
 	var watching sync.WaitGroup
@@ -22,7 +23,7 @@ func (n *Node) Judge(ctx context.Context) error {
 	if !n.alone {
 		watching.Go(func() { n.watchContact(ctx) })
 	}
-	var leader rota.Leader
+	var leader leader.Leader
 	for {
 		reports, reported := n.reports.load(n.clock())
 		changed := n.Changed()
@@ -60,13 +61,13 @@ func (n *Node) Judge(ctx context.Context) error {
 
 // appendInParts appends an event. Verdicts should take effect together, so they are split only if one event is too small
 // for them.
-func (a *appender) appendInParts(ctx context.Context, e rota.Event) error {
+func (a *appender) appendInParts(ctx context.Context, e state.Event) error {
 	_, err := a.appendLocal(ctx, e)
 	if vs := e.Verdicts; errors.Is(err, ErrTooLarge) && len(vs) > 1 {
-		if err := a.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[:len(vs)/2]}); err != nil {
+		if err := a.appendInParts(ctx, state.Event{Kind: e.Kind, Verdicts: vs[:len(vs)/2]}); err != nil {
 			return err
 		}
-		return a.appendInParts(ctx, rota.Event{Kind: e.Kind, Verdicts: vs[len(vs)/2:]})
+		return a.appendInParts(ctx, state.Event{Kind: e.Kind, Verdicts: vs[len(vs)/2:]})
 	}
 	return err
 }

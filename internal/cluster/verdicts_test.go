@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // judgeTest is a node that runs Judge in a synctest bubble.
@@ -49,7 +51,7 @@ func runJudge(t *testing.T, s *rota.Spec, f func(b *judgeTest)) {
 			t.Fatal(err)
 		}
 		waitForLeader(t, n)
-		mustAppend(t, n, rota.Event{Kind: rota.EventSpec, Spec: s})
+		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: s})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -173,7 +175,7 @@ func TestNewConfigurationIsJudged(t *testing.T) {
 			b.seq++
 			r := &rota.Report{Vantage: v, Seq: b.seq, At: time.Now()}
 			for _, t := range func() []rota.Target {
-				s, err := new(rota.State).Apply(rota.Event{Index: 1, Kind: rota.EventSpec, Spec: spec(2, 1)})
+				s, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventSpec, Spec: spec(2, 1)})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -184,12 +186,12 @@ func TestNewConfigurationIsJudged(t *testing.T) {
 			b.reports.add(r)
 		}
 		b.want(0, rota.Up)
-		mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: spec(2, 1)})
+		mustAppend(b, b.Node, state.Event{Kind: state.EventSpec, Spec: spec(2, 1)})
 		b.want(0, rota.Up)
 		b.want(1, rota.Up)
 		wider := spec(2, 1)
 		wider.Quorum.Need = "all"
-		mustAppend(b, b.Node, rota.Event{Kind: rota.EventSpec, Spec: wider})
+		mustAppend(b, b.Node, state.Event{Kind: state.EventSpec, Spec: wider})
 		b.want(1, rota.Up)
 	})
 }
@@ -208,7 +210,7 @@ func TestTicks(t *testing.T) {
 			return len(b.State().Selection(svc.Name).V4.Published())
 		}
 		now := time.Now()
-		mustAppend(b, b.Node, rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+		mustAppend(b, b.Node, state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 			Endpoint: id, Action: rota.ActionDrain, Author: "me", Set: now, Expires: now.Add(2 * time.Hour),
 		}}})
 		if answer() != 2 {
@@ -331,7 +333,7 @@ func TestLead(t *testing.T) {
 		mu.Unlock()
 
 		f.fail.Store(true)
-		if _, err := n.Append(t.Context(), rota.Event{Kind: rota.EventTick}); !errors.Is(err, errDisk) {
+		if _, err := n.Append(t.Context(), state.Event{Kind: state.EventTick}); !errors.Is(err, errDisk) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -384,9 +386,9 @@ func TestLead(t *testing.T) {
 func TestHistoryBounds(t *testing.T) {
 	h := &history{limit: 3}
 	for i := range 10 {
-		h.add(Record{Event: rota.Event{Index: uint64(i + 1)}}, 10)
+		h.add(Record{Event: state.Event{Index: uint64(i + 1)}}, 10)
 	}
-	h.add(Record{Event: rota.Event{Index: 4}}, 10) // again: nothing
+	h.add(Record{Event: state.Event{Index: 4}}, 10) // again: nothing
 	index := func(rs []Record) (out []uint64) {
 		for _, r := range rs {
 			out = append(out, r.Event.Index)
@@ -402,9 +404,9 @@ func TestHistoryBounds(t *testing.T) {
 			t.Errorf("after %d, at most %d: %s, want %s", c.after, c.limit, got, c.want)
 		}
 	}
-	h.add(Record{Event: rota.Event{Index: 11}}, maxHistory/3)
-	h.add(Record{Event: rota.Event{Index: 12}}, maxHistory/3)
-	h.add(Record{Event: rota.Event{Index: 13}}, maxHistory/2)
+	h.add(Record{Event: state.Event{Index: 11}}, maxHistory/3)
+	h.add(Record{Event: state.Event{Index: 12}}, maxHistory/3)
+	h.add(Record{Event: state.Event{Index: 13}}, maxHistory/2)
 	if got := fmt.Sprint(index(h.after(0, 0))); got != "[12 13]" || h.bytes > maxHistory {
 		t.Errorf("above the limit of their size: %s, %d bytes", got, h.bytes)
 	}
@@ -414,15 +416,15 @@ func TestHistoryBounds(t *testing.T) {
 func TestLargeEventInHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{limit: 4}
-		large := Record{Event: rota.Event{Index: 2, Spec: spec(150, 1), Verdicts: make([]rota.Verdict, 130)}, Transitions: make([]rota.Transition, 120)}
-		h.add(Record{Event: rota.Event{Index: 1}}, 10)
+		large := Record{Event: state.Event{Index: 2, Spec: spec(150, 1), Verdicts: make([]rota.Verdict, 130)}, Transitions: make([]explain.Transition, 120)}
+		h.add(Record{Event: state.Event{Index: 1}}, 10)
 		h.add(large, 2*maxHistory)
-		h.add(Record{Event: rota.Event{Index: 3, Reason: strings.Repeat("x", largeRecord)}}, largeRecord+20)
-		h.add(Record{Event: rota.Event{Index: 4}}, 10)
-		if got := h.after(0, 0); len(got) != 4 || got[1].Omitted != (rota.Omitted{Services: 50}) || len(got[1].Transitions) != 120 {
+		h.add(Record{Event: state.Event{Index: 3, Reason: strings.Repeat("x", largeRecord)}}, largeRecord+20)
+		h.add(Record{Event: state.Event{Index: 4}}, 10)
+		if got := h.after(0, 0); len(got) != 4 || got[1].Omitted != (explain.Omitted{Services: 50}) || len(got[1].Transitions) != 120 {
 			t.Errorf("at first: %d events, without %+v", len(got), got[1].Omitted)
 		}
-		want := rota.Omitted{Services: 50, Verdicts: 30, Transitions: 20}
+		want := explain.Omitted{Services: 50, Verdicts: 30, Transitions: 20}
 		if notes := h.notes(4); len(notes) != 1 || notes[0].Omitted != want || len(notes[0].Shortened.Verdicts) != 100 {
 			t.Errorf("notes: %d", len(notes))
 		}
@@ -441,9 +443,9 @@ func TestLargeEventInHistory(t *testing.T) {
 func TestLongListsTakeNoPlaceOfWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{limit: 100}
-		h.add(Record{Event: rota.Event{Index: 1, Kind: rota.EventPublished}}, largeRecord)
+		h.add(Record{Event: state.Event{Index: 1, Kind: state.EventPublished}}, largeRecord)
 		for i := range uint64(10) {
-			h.add(Record{Event: rota.Event{Index: 2 + i, Verdicts: make([]rota.Verdict, 500)}}, maxLongLists/4)
+			h.add(Record{Event: state.Event{Index: 2 + i, Verdicts: make([]rota.Verdict, 500)}}, maxLongLists/4)
 			time.Sleep(largeRecordTime + time.Second)
 		}
 		var lengths []int
@@ -461,7 +463,7 @@ func TestLargeEventAfterRestart(t *testing.T) {
 	n := mustOpen(t, dir)
 	large := spec(200, 1)
 	large.Services[199].Labels = map[string]string{"a": strings.Repeat("x", largeRecord)}
-	e, err := n.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: large, Reason: "large"})
+	e, err := n.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: large, Reason: "large"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -477,10 +479,10 @@ func TestLargeEventAfterRestart(t *testing.T) {
 // What receivers of notifications were told takes no place of other events.
 func TestHistoryOfNotifications(t *testing.T) {
 	h := &history{limit: 1000}
-	h.add(Record{Event: rota.Event{Index: 1, Kind: rota.EventOverride}}, 100)
-	told := &rota.Told{Receiver: "ops", Memory: strings.Repeat("x", rota.MaxToldMemory)}
+	h.add(Record{Event: state.Event{Index: 1, Kind: state.EventOverride}}, 100)
+	told := &state.Told{Receiver: "ops", Memory: strings.Repeat("x", state.MaxToldMemory)}
 	for i := range 100 {
-		h.add(Record{Event: rota.Event{Index: uint64(i + 2), Kind: rota.EventTold, Told: told}}, rota.MaxToldMemory)
+		h.add(Record{Event: state.Event{Index: uint64(i + 2), Kind: state.EventTold, Told: told}}, state.MaxToldMemory)
 	}
 	if all := h.after(0, 0); len(all) != 101 || all[100].Event.Told.Receiver != "ops" || all[100].Event.Told.Memory != "" || told.Memory == "" {
 		t.Errorf("%d events are left", len(all))

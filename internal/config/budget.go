@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // loss is what the death of one address or one site takes out of what one publisher keeps.
@@ -39,7 +40,7 @@ func (x *crossChecker) budgets(root *syntax.Node) {
 
 // lossOf counts the records that a publisher keeps, finds the address or site whose death takes most of them out, and returns the smallest
 // budget among its services. What a service would not let go, because too few would be left, does not count.
-func lossOf(services rota.ServiceList, publisher string) (total int, worst loss, least rota.MaxChange) {
+func lossOf(services state.ServiceList, publisher string) (total int, worst loss, least rota.MaxChange) {
 	least = rota.MaxChange{Share: 1, Per: time.Minute}
 	addresses, sites := map[string]int{}, map[string]int{}
 	for v := range services.Like(func(v *rota.Service) bool { return slices.Contains(v.Publish, publisher) }) {

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: func(s string) error {
@@ -404,8 +405,8 @@ func readTokens(in *input, n *syntax.Node) []Token {
 			in.Fail(t.Get("token").At, hint, "api: token %q: %s", token.Name, problem)
 			continue
 		}
-		if bytes := len(token.Token.Reveal()); bytes < rota.MinToken && !in.o.NoSecrets {
-			in.Fail(t.Get("token").At, "make one with `openssl rand -base64 24`", "api: token %q has %d bytes, want at least %d", token.Name, bytes, rota.MinToken)
+		if bytes := len(token.Token.Reveal()); bytes < text.MinToken && !in.o.NoSecrets {
+			in.Fail(t.Get("token").At, "make one with `openssl rand -base64 24`", "api: token %q has %d bytes, want at least %d", token.Name, bytes, text.MinToken)
 		}
 		out = append(out, token)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // fill sets what the maps say, the first that says it winning.
@@ -41,8 +42,8 @@ func joined(ns []*syntax.Node) string {
 }
 
 // jsonRules reads what the values of a JSON answer have to be. What stands in quotes is a text, unless it is a comparison.
-func jsonRules(r *syntax.Report, n *syntax.Node) []rota.JSONRule {
-	var rs []rota.JSONRule
+func jsonRules(r *syntax.Report, n *syntax.Node) []rule.JSONRule {
+	var rs []rule.JSONRule
 	for _, e := range anyKey.entries(n) {
 		if e.Value.Bad {
 			continue
@@ -51,17 +52,17 @@ func jsonRules(r *syntax.Report, n *syntax.Node) []rota.JSONRule {
 			r.Fail(e.Value.Items[i].At, "write one comparison without brackets", "a list of values cannot have a comparison")
 			continue
 		}
-		rule := rota.JSONRule{Pointer: e.Key, Want: jsonWant(e.Value)}
-		if _, err := rota.ParseJSONRule(rule); err != nil {
+		ru := rule.JSONRule{Pointer: e.Key, Want: jsonWant(e.Value)}
+		if _, err := rule.ParseJSON(ru); err != nil {
 			r.Fail(e.At, "", "%v", err)
 			continue
 		}
-		rs = append(rs, rule)
+		rs = append(rs, ru)
 	}
-	if len(rs) > rota.MaxJSONRules {
-		r.Fail(n.At, "", "%d values: want at most %d", len(rs), rota.MaxJSONRules)
+	if len(rs) > rule.MaxJSONRules {
+		r.Fail(n.At, "", "%d values: want at most %d", len(rs), rule.MaxJSONRules)
 	}
-	slices.SortFunc(rs, func(a, b rota.JSONRule) int { return cmp.Compare(a.Pointer, b.Pointer) })
+	slices.SortFunc(rs, func(a, b rule.JSONRule) int { return cmp.Compare(a.Pointer, b.Pointer) })
 	return rs
 }
 
@@ -78,7 +79,7 @@ func jsonWant(n *syntax.Node) string {
 			values = append(values, jsonWant(item))
 		}
 		slices.Sort(values)
-		return rota.WantOneOf(slices.Compact(values))
+		return rule.WantOneOf(slices.Compact(values))
 	}
 	if m := comparison.FindStringSubmatch(n.Text); m != nil {
 		return m[1] + " " + strings.TrimSpace(m[2])
@@ -187,13 +188,13 @@ func (b *checkBuilder) command(n *syntax.Node) []string {
 }
 
 // metricRules reads what a machine's numbers have to keep: names with comparisons, or names that have theirs by default.
-func metricRules(r *syntax.Report, n *syntax.Node) []rota.Rule {
-	var rs []rota.Rule
+func metricRules(r *syntax.Report, n *syntax.Node) []rule.Rule {
+	var rs []rule.Rule
 	for _, e := range anyKey.entries(n) {
 		if e.Value.Bad {
 			continue
 		}
-		p, err := rota.ParseRule(rota.Rule{Name: e.Key, Want: e.Value.Text})
+		p, err := rule.Parse(rule.Rule{Name: e.Key, Want: e.Value.Text})
 		if err != nil {
 			r.Fail(e.At, "", "%v", err)
 			continue
@@ -204,27 +205,27 @@ func metricRules(r *syntax.Report, n *syntax.Node) []rota.Rule {
 		if name.Kind != syntax.Scalar {
 			continue
 		}
-		some, err := rota.DefaultRules(name.Text)
+		some, err := rule.Defaults(name.Text)
 		if err != nil {
 			r.Fail(name.At, "", "%v", err)
 		}
 		rs = append(rs, some...)
 	}
-	if rs = sortRules(rs); len(rs) > rota.MaxRules {
-		r.Fail(n.At, "", "%d rules: want at most %d", len(rs), rota.MaxRules)
+	if rs = sortRules(rs); len(rs) > rule.MaxRules {
+		r.Fail(n.At, "", "%d rules: want at most %d", len(rs), rule.MaxRules)
 	}
 	return rs
 }
 
 // sortRules sorts rules and drops repetitions, so that the same rules are the same question.
-func sortRules(rs []rota.Rule) []rota.Rule {
-	slices.SortFunc(rs, func(a, b rota.Rule) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Want, b.Want)) })
+func sortRules(rs []rule.Rule) []rule.Rule {
+	slices.SortFunc(rs, func(a, b rule.Rule) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Want, b.Want)) })
 	return slices.Compact(rs)
 }
 
 // machineRules are the rules of a node_exporter check that says nothing.
-func machineRules() []rota.Rule {
-	rs, err := rota.DefaultRules("all")
+func machineRules() []rule.Rule {
+	rs, err := rule.Defaults("all")
 	if err != nil {
 		panic(fmt.Sprintf("config: the rules of every machine: %v", err)) // they are part of this version
 	}
@@ -407,7 +408,7 @@ func hasServerName(c *rota.Check) bool {
 const twoSamples = 500 * time.Millisecond
 
 // rate reports whether a rule compares two samples.
-func rate(r rota.Rule) bool { return r.Name == "cpu" || strings.HasPrefix(r.Name, "net(") }
+func rate(r rule.Rule) bool { return r.Name == "cpu" || strings.HasPrefix(r.Name, "net(") }
 
 func anyBad(from []*syntax.Node, key string) bool {
 	v := first(from, key)

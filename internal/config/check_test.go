@@ -15,6 +15,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // probeFiles are what checks of the tests name.
@@ -37,7 +39,7 @@ func TestKindsOfChecks(t *testing.T) {
 		set(&c)
 		return c
 	}
-	all := []rota.Rule{{Name: "cpu", Want: "< 90%"}, {Name: "load1", Want: "<= cores"}, {Name: "mem_free", Want: "> 5%"}}
+	all := []rule.Rule{{Name: "cpu", Want: "< 90%"}, {Name: "load1", Want: "<= cores"}, {Name: "mem_free", Want: "> 5%"}}
 	exporter := rota.Check{Kind: rota.KindNodeExporter, Port: 9100, Path: "/metrics", MaxBody: rota.LimitMaxBody, Rules: all}
 	withExporter := func(set func(*rota.Check)) rota.Check {
 		c := exporter
@@ -53,7 +55,7 @@ func TestKindsOfChecks(t *testing.T) {
 			c.Method, c.Data, c.Header = "POST", "{}", []rota.Header{{Name: "Content-Type", Value: "application/json"}}
 		}),
 		`{type: http, json: {/b: ok, /a/0: "< 90", /c: 90, /d: "90", /e: true, /f: "true", /g: null, /h: "null", "": '>=-1.5e3', "/i~1j": "${x}\"", /k: 1.50}}`: withWeb(func(c *rota.Check) {
-			c.JSON = []rota.JSONRule{
+			c.JSON = []rule.JSONRule{
 				{Pointer: "", Want: ">= -1.5e3"},
 				{Pointer: "/a/0", Want: "< 90"},
 				{Pointer: "/b", Want: `"ok"`},
@@ -85,14 +87,14 @@ func TestKindsOfChecks(t *testing.T) {
 		"node_exporter://{}":                         exporter,
 		"node_exporter://{}:9101/m?x=1":              withExporter(func(c *rota.Check) { c.Port, c.Path = 9101, "/m?x=1" }),
 		"{type: node_exporter, rules: all}":          exporter,
-		"{type: node_exporter, rules: [cpu, load1]}": withExporter(func(c *rota.Check) { c.Rules = []rota.Rule{all[0], all[1]} }),
+		"{type: node_exporter, rules: [cpu, load1]}": withExporter(func(c *rota.Check) { c.Rules = []rule.Rule{all[0], all[1]} }),
 		"{type: node_exporter, rules: [net(eth1), net(eth0), cpu, net(eth0)], max_body: 1000}": withExporter(func(c *rota.Check) {
 			c.MaxBody = 1000
-			c.Rules = []rota.Rule{all[0], {Name: "net(eth0)", Want: "< 80%"}, {Name: "net(eth1)", Want: "< 80%"}}
+			c.Rules = []rule.Rule{all[0], {Name: "net(eth0)", Want: "< 80%"}, {Name: "net(eth1)", Want: "< 80%"}}
 		}),
 		`{type: node_exporter, on_error: down, ping: false, rules: {cpu: "<75%", load1: "<= cores", 'up_seconds{job="a"}': "> 5"}}`: withExporter(func(c *rota.Check) {
 			c.OnError, c.NoPing = rota.Down, true
-			c.Rules = []rota.Rule{{Name: "cpu", Want: "< 75%"}, all[1], {Name: `up_seconds{job="a"}`, Want: "> 5"}}
+			c.Rules = []rule.Rule{{Name: "cpu", Want: "< 75%"}, all[1], {Name: `up_seconds{job="a"}`, Want: "> 5"}}
 		}),
 
 		"node_exporters://{}:9101": withExporter(func(c *rota.Check) { c.Port, c.TLS, c.Verify = 9101, true, rota.VerifyStrict }),
@@ -128,7 +130,7 @@ func TestKindsOfChecks(t *testing.T) {
 		`{type: tls, port: 25, starttls: smtp, source: [eth1, "::1"]}`: {
 			Kind: rota.KindTLS, Port: 25, StartTLS: "smtp", Source: []string{"eth1", "::1"}, ServerName: "www.example.org", Verify: rota.VerifyStrict,
 		},
-		`{type: http, json: {/a: [ok, 1, "1", null]}}`: withWeb(func(c *rota.Check) { c.JSON = []rota.JSONRule{{Pointer: "/a", Want: `one of ["1","ok",1,null]`}} }),
+		`{type: http, json: {/a: [ok, 1, "1", null]}}`: withWeb(func(c *rota.Check) { c.JSON = []rule.JSONRule{{Pointer: "/a", Want: `one of ["1","ok",1,null]`}} }),
 		"{type: http, header: {Upgrade: websocket}}": withWeb(func(c *rota.Check) {
 			c.Header, c.Upgrade, c.Status = []rota.Header{{Name: "Upgrade", Value: "websocket"}}, true, []rota.StatusRange{{From: 101, To: 101}}
 		}),
@@ -152,7 +154,7 @@ func TestKindsOfChecks(t *testing.T) {
 			if d := cmp.Diff(only(c), only(again), cmpopts.IgnoreFields(rota.Check{}, "Name")); d != "" {
 				t.Errorf("after the effective configuration was read: %s\n%s", d, c.Effective())
 			}
-			if err := wholeSpec(c).Validate(); err != nil {
+			if err := state.ValidateSpec(*wholeSpec(c)); err != nil {
 				t.Error(err)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func withoutSpaces(s string) string { return strings.Join(strings.Fields(s), "") }
@@ -32,7 +33,7 @@ func parseHexPattern(s string) (string, error) {
 func (b *checkBuilder) sentHex(n *syntax.Node) string {
 	digits, _ := parseHex(n.Text)
 	if n.HasVariable {
-		b.varied = append(b.varied, rota.NewSecret(digits, ""))
+		b.varied = append(b.varied, text.NewSecret(digits, ""))
 	}
 	return digits
 }
@@ -56,7 +57,7 @@ func (b *checkBuilder) judgeDialog(at *syntax.Node, c *rota.Check, from []*synta
 	}
 	for _, x := range []struct{ key, instead string }{{"send", "send_hex or {file: PATH}"}, {"data", "{file: PATH}"}, {"expect", "expect_hex"}} {
 		if n := first(from, x.key); n != nil && (meansBytes(n) || x.key == "expect" && highEscape.MatchString(n.Text)) {
-			b.Warn(n.At, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, rota.Hide(c.Name), x.key)
+			b.Warn(n.At, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, text.Hide(c.Name), x.key)
 		}
 	}
 }

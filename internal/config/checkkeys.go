@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // timingKeys are the keys that defaults, services and checks share.
@@ -476,7 +477,7 @@ func sentHeader(key string) error {
 func rules() shape {
 	return either{
 		dict{what: "rule", keys: anyKey, of: scalar{want: "a rule such as \"< 90%\"", json: "string", parse: lines(200)}},
-		list{of: scalar{want: "the name of a rule", json: "string", parse: lines(rota.MaxRuleName)}, single: true, least: 1, most: rota.MaxRules},
+		list{of: scalar{want: "the name of a rule", json: "string", parse: lines(rule.MaxRuleName)}, single: true, least: 1, most: rule.MaxRules},
 	}
 }
 

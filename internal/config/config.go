@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Config is what one rota.yaml and the files it includes say, with every default filled in. It is immutable.
@@ -41,7 +42,7 @@ type Config struct {
 	Uplink      *Uplink      // nil: this node does not ask itself whether it is cut off
 
 	// Services have canonical names, and checks with every default filled in.
-	Services rota.ServiceList
+	Services state.ServiceList
 
 	// Spec is all else that decisions depend on: its own Services are empty. Its vantages are this node and the agents, sorted by name; with Raft the file
 	// does not know the other nodes, and a quorum that is a count may be larger.
@@ -64,7 +65,7 @@ type Config struct {
 }
 
 // IsIn reports whether a state has all services.
-func (c *Config) IsIn(st *rota.State) bool {
+func (c *Config) IsIn(st *state.State) bool {
 	if c.Services.Same(st.Catalog().ConfiguredServices()) {
 		return true
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // tree is a filesystem in memory.
@@ -174,7 +175,7 @@ func TestMinimalExamplesLoad(t *testing.T) {
 	if d := cmp.Diff(&DNS{Listen: []string{":53"}, Zones: []Zone{want}, Packed: []rota.StaticZone{want.pack()}, RateLimit: RateLimit{1000, 2}}, c.DNS); d != "" {
 		t.Error(d)
 	}
-	if err := wholeSpec(c).Validate(); err != nil {
+	if err := state.ValidateSpec(*wholeSpec(c)); err != nil {
 		t.Error(err)
 	}
 

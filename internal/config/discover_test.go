@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // hosts is a configuration with one template.
@@ -43,7 +44,7 @@ publish: bind`), publisherFiles)
 	if w := said(c.Warnings); strings.Contains(w, "no service is configured") || !strings.Contains(w, `discover "register": with a TTL of 2h`) {
 		t.Errorf("warnings: %s", w)
 	}
-	if err := wholeSpec(c).Validate(); err != nil {
+	if err := state.ValidateSpec(*wholeSpec(c)); err != nil {
 		t.Error(err)
 	}
 	// The service's name is not known before there is one: in a check stands what the template says of it.

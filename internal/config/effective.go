@@ -13,6 +13,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Effective returns the configuration as YAML with every shorthand expanded and every default written out. Secrets are shown by the
@@ -111,7 +113,7 @@ func valueNode(v any) *yaml.Node {
 	case Secret:
 		return secretNode(v)
 	case rota.SecretSource:
-		return secretNode(rota.NewSecret("", string(v)))
+		return secretNode(text.NewSecret("", string(v)))
 	case []string:
 		return listNode(v)
 	case []rota.Name:
@@ -297,7 +299,7 @@ func authNode(a rota.Auth) *mapping {
 }
 
 // jsonNode writes what the values of a JSON answer have to be, so that jsonWant reads it again.
-func jsonNode(rules []rota.JSONRule) *mapping {
+func jsonNode(rules []rule.JSONRule) *mapping {
 	m := mapOf()
 	for _, r := range rules {
 		n := wantNode(r.Want)

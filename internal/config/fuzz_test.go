@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func FuzzParse(f *testing.F) {
@@ -84,7 +85,7 @@ func FuzzParse(f *testing.F) {
 			if c.Cluster.Election == Raft { // the other nodes, whom the file does not know
 				spec.Quorum.Need = "any"
 			}
-			if err := spec.Validate(); err != nil {
+			if err := state.ValidateSpec(*spec); err != nil {
 				t.Fatalf("the hub refuses what was accepted: %v\n%s", err, text)
 			}
 			_, err := Parse(filepath.Join(filepath.Dir(name), "rota.yaml"), c.Effective(), o)

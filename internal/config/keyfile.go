@@ -10,13 +10,13 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/config/tsigkey"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ReadKey reads a TSIG key from where ref says: file:PATH, or env:NAME with o.Env. What stands there is a key as BIND, Knot or NSD write it. No
 // error repeats any of it. Keys of weak algorithms (RFC 8945 §6) are refused: they are for configurations that allow them.
 func ReadKey(ref string, o Options) (Key, error) {
-	var text string
+	var s string
 	switch kind, at, _ := strings.Cut(ref, ":"); {
 	case kind == "file" && at != "":
 		f, err := os.Open(at)
@@ -31,21 +31,21 @@ func ReadKey(ref string, o Options) (Key, error) {
 		if len(b) > maxSecret {
 			return Key{}, fmt.Errorf("key: %s %w", at, source.TooLarge(maxSecret))
 		}
-		text = string(b)
+		s = string(b)
 	case kind == "env" && at != "":
 		var ok bool
-		if text, ok = o.withDefaults().Env(at); !ok {
+		if s, ok = o.withDefaults().Env(at); !ok {
 			return Key{}, fmt.Errorf("key: the environment has no %s", at)
 		}
 	default:
 		return Key{}, errors.New("key: want file:PATH or env:NAME; a secret in an argument can be seen by everyone on the machine")
 	}
-	clean, err := SecretIn([]byte(text))
+	clean, err := SecretIn([]byte(s))
 	if err != nil {
 		return Key{}, fmt.Errorf("key: %s %w", ref, err)
 	}
 	in := newInput(o)
-	k, ok := buildKey(in, syntax.Place{}, rota.NewSecret(clean, ref), tsigkey.Key{}, keyRules{whole: true})
+	k, ok := buildKey(in, syntax.Place{}, text.NewSecret(clean, ref), tsigkey.Key{}, keyRules{whole: true})
 	if !ok {
 		return Key{}, fmt.Errorf("key: %s", in.Errors()[0].Message)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A field that no key is bound to can be neither set nor shown.
@@ -89,7 +90,7 @@ func set(t *testing.T, v reflect.Value) {
 		v.Set(reflect.ValueOf(time.Unix(1, 0)))
 		return
 	case reflect.TypeFor[Secret]():
-		v.Set(reflect.ValueOf(rota.NewSecret("x", "")))
+		v.Set(reflect.ValueOf(text.NewSecret("x", "")))
 		return
 	}
 	switch v.Kind() {

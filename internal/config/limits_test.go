@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // numberedTexts returns n texts with their numbers in the place of %d, and a separator between them.
@@ -34,8 +35,8 @@ func TestLimitsOfInput(t *testing.T) {
 		files tree
 		want  string
 	}{
-		"a long list":         {"x-a: [" + strings.Repeat("1,", rota.MaxEntries) + "]", nil, "more than 1500000 entries in lists and maps"},
-		"a long list in JSON": {`{"x-a": [` + strings.Repeat("1,", rota.MaxEntries) + "]}", nil, "more than 1500000 entries in lists and maps"},
+		"a long list":         {"x-a: [" + strings.Repeat("1,", text.MaxEntries) + "]", nil, "more than 1500000 entries in lists and maps"},
+		"a long list in JSON": {`{"x-a": [` + strings.Repeat("1,", text.MaxEntries) + "]}", nil, "more than 1500000 entries in lists and maps"},
 		"many endpoints":      {with("endpoints: [" + numberedTexts(rota.MaxEndpoints+1, "h%d.test", ",") + "]"), nil, "endpoints has 20001 entries: want at most 20000"},
 		"many checks":         {with("endpoints: [192.0.2.1]\nchecks: [" + numberedTexts(101, `"tcp://{}:%d"`, ",") + "]"), nil, "checks has 101 entries: want at most 100"},
 		"a variable":          {"x-a: " + strings.Repeat("${LONG}", 100_000), nil, "aliases and variables bring more than 64 MiB"},

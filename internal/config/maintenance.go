@@ -8,6 +8,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // maintenanceKeys are the keys of a planned absence.
@@ -58,7 +60,7 @@ var maintenanceKeys = []field{
 	},
 	{
 		key: "reason", doc: "Why, for people.", shape: plainText,
-		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Reason = rota.CleanReason("%s", n.Text) }, func(w *rota.Window) any { return w.Reason }),
+		bind: by(func(_ *scope, n *syntax.Node, w *rota.Window) { w.Reason = text.CleanReason("%s", n.Text) }, func(w *rota.Window) any { return w.Reason }),
 	},
 }
 
@@ -127,7 +129,7 @@ func readMaintenance(in *input, list *syntax.Node, c *Config) (windows []rota.Wi
 				continue
 			}
 		}
-		if err := w.Check(); err != nil {
+		if err := state.CheckWindow(&w); err != nil {
 			in.Fail(n.At, "", "maintenance: %v", err)
 			continue
 		}
@@ -158,7 +160,7 @@ func overlap(a, b *rota.Window) bool {
 // warnOfReach warns of a window that takes out nothing, or all of a service.
 func warnOfReach(r *syntax.Report, c *Config, at syntax.Place, w *rota.Window) {
 	some := c.FindsServices()
-	matches := w.Matcher()
+	matches := state.WindowMatcher(w)
 	for v := range c.Services.Like(nil) {
 		n := 0
 		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Offer is the discover block of type api: what requests may use.
@@ -111,7 +112,7 @@ func (o *Offer) whyNotAt(e *rota.Endpoint) string {
 }
 
 // WithAdded returns the configuration with what requests have added, for Effective.
-func (c *Config) WithAdded(st *rota.State) *Config {
+func (c *Config) WithAdded(st *state.State) *Config {
 	out, edit := *c, c.Services.Edit()
 	for a := range st.Catalog().Added().All() {
 		if v := a.With(c.Services.Service(a.Service.Name)); v != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // using puts a publisher into a configuration with one service that it publishes.
@@ -27,8 +28,8 @@ var publisherFiles = tree{"/etc/rota/t": "opensesame", "/etc/rota/base": secret6
 const twoKeys = "keys: {old: {file: tsig.key}, new: {secret: {file: base}}}"
 
 func TestPublishersHaveDefaults(t *testing.T) {
-	token := rota.NewSecret("opensesame", "file:/etc/rota/t")
-	ddns := []Key{{Name: "ddns.", Algorithm: "hmac-sha512.", Secret: rota.NewSecret(secret64, "file:/etc/rota/tsig.key")}}
+	token := text.NewSecret("opensesame", "file:/etc/rota/t")
+	ddns := []Key{{Name: "ddns.", Algorithm: "hmac-sha512.", Secret: text.NewSecret(secret64, "file:/etc/rota/tsig.key")}}
 	for in, want := range map[string]Publisher{
 		"type: rfc2136, servers: 192.0.2.53, key: old": {
 			Settings: &publish.RFC2136Options{Servers: []string{"192.0.2.53:53"}, Transport: "auto"}, Keys: ddns, MaxRecords: 100, ReadEvery: time.Minute,
@@ -40,11 +41,11 @@ func TestPublishersHaveDefaults(t *testing.T) {
 			Settings: &publish.PowerDNSOptions{URL: "http://127.0.0.1:8081", Key: token, Server: "localhost"}, ReadEvery: time.Minute,
 		},
 		"type: autodns, user: me, password: {file: t}": {Settings: &publish.AutoDNSOptions{
-			URL: "https://api.autodns.com/v1", User: rota.NewSecret("me", ""), Password: token, Context: 4,
+			URL: "https://api.autodns.com/v1", User: text.NewSecret("me", ""), Password: token, Context: 4,
 		}, MinTTL: 1},
 		"type: dynu, token: {file: t}": {Settings: &publish.DynuOptions{URL: "https://api.dynu.com/v2", Token: token}, MinTTL: 30},
 		"type: dynu, token: {file: t}, proxy: \"http://p.b:3128\"": {
-			Settings: &publish.DynuOptions{URL: "https://api.dynu.com/v2", Token: token, Proxy: rota.NewSecret("http://p.b:3128", "")}, MinTTL: 30,
+			Settings: &publish.DynuOptions{URL: "https://api.dynu.com/v2", Token: token, Proxy: text.NewSecret("http://p.b:3128", "")}, MinTTL: 30,
 		},
 		"type: digitalocean, token: {file: t}": {Settings: &publish.DigitalOceanOptions{URL: "https://api.digitalocean.com/v2", Token: token}, MinTTL: 30},
 		"type: cloudflare, token: {file: t}": {
@@ -58,14 +59,14 @@ func TestPublishersHaveDefaults(t *testing.T) {
 			Settings: &publish.DeSECOptions{URL: "https://desec.io/api/v1", Token: token, MinTTL: 3600}, MinGap: 5 * time.Second, ReadEvery: 15 * time.Minute, MinTTL: 3600,
 		},
 		"type: webhook, url: \"https://a.b/c\", secret: {file: base}": {Settings: &publish.WebhookOptions{
-			URL: "https://a.b/c", Secret: rota.NewSecret(secret64, "file:/etc/rota/base"), Timeout: 10 * time.Second,
+			URL: "https://a.b/c", Secret: text.NewSecret(secret64, "file:/etc/rota/base"), Timeout: 10 * time.Second,
 		}, ReadEvery: time.Minute},
 		"type: exec, command: [update]": {Settings: &publish.ExecOptions{Command: []string{"update"}, Mode: "json", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
 		"type: external-dns-webhook, url: \"http://[::1]:8888\"": {
 			Settings: &publish.ExternalDNSOptions{URL: "http://[::1]:8888", Timeout: 10 * time.Second}, ReadEvery: time.Minute,
 		},
 		"type: libdns, provider: x, settings: {file: json}, min_ttl: 60": {
-			Settings: &publish.LibDNSOptions{Name: "x", Settings: rota.NewSecret(`{"token": "opensesame"}`, "file:/etc/rota/json"), MinTTL: 60}, MinTTL: 60,
+			Settings: &publish.LibDNSOptions{Name: "x", Settings: text.NewSecret(`{"token": "opensesame"}`, "file:/etc/rota/json"), MinTTL: 60}, MinTTL: 60,
 		},
 		"type: zonefile, path: a.zone": {Settings: &publish.ZoneFileOptions{Path: "/etc/rota/a.zone", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
 		"type: mock, zones: z":         {Settings: &publish.MockOptions{Zones: "/etc/rota/z"}, ReadEvery: time.Minute, Proof: Proof{Off: true}},

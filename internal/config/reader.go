@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Reader reads the configuration at one path again and again. Services whose text did not change are taken from the last reading, as long as all that stands
@@ -31,7 +32,7 @@ func NewReader(path string, o Options) *Reader {
 }
 
 // Share makes the Reader keep the services of its last reading in the memory of another list, as far as that has the same ones.
-func (r *Reader) Share(list rota.ServiceList) {
+func (r *Reader) Share(list state.ServiceList) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last.services = r.last.services.Sharing(list)
@@ -56,7 +57,7 @@ type reloadCache struct {
 	around   source.Digest // of all that services depend on beside their own text
 	outcomes map[partKey]*outcome
 	newest   uint32 // number of an outcome
-	services rota.ServiceList
+	services state.ServiceList
 	origins  []origin // of each of the services
 }
 
@@ -141,7 +142,7 @@ type listBuilder struct {
 	*builder
 	services *serviceBuilder
 	shape    shape // of all services
-	edit     *rota.ListEdit
+	edit     *state.ListEdit
 	built    []builtService
 	places   map[rota.Name]syntax.Place // of services that were built
 	kept     map[uint32]*part           // parts that are used again, by the number of their outcome
@@ -162,7 +163,7 @@ func newListBuilder(b *builder, services *serviceBuilder) *listBuilder {
 }
 
 // build returns the services of all parts, together with those that are in no part.
-func (b *listBuilder) build(others []syntax.Entry) rota.ServiceList {
+func (b *listBuilder) build(others []syntax.Entry) state.ServiceList {
 	b.buildParts()
 	for _, e := range others {
 		b.add(e)
@@ -303,7 +304,7 @@ type builtService struct {
 }
 
 // withKept returns the services that were built, together with those of the last reading that are used again, and the origins of all.
-func (b *listBuilder) withKept() (rota.ServiceList, []origin) {
+func (b *listBuilder) withKept() (state.ServiceList, []origin) {
 	built := b.built
 	slices.SortFunc(built, func(x, y builtService) int { return cmp.Compare(x.name, y.name) })
 	origins := make([]origin, 0, len(b.last.origins)+len(built))

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -35,7 +36,7 @@ func withPlainServices(c *Config) *Config {
 		return nil
 	}
 	out := *c
-	out.Spec, out.Services = *wholeSpec(c), rota.ServiceList{}
+	out.Spec, out.Services = *wholeSpec(c), state.ServiceList{}
 	return &out
 }
 
@@ -212,9 +213,9 @@ func TestReaderReadsTheSame(t *testing.T) {
 	}
 }
 
-func packed(t *testing.T, services []rota.Service) rota.ServiceList {
+func packed(t *testing.T, services []rota.Service) state.ServiceList {
 	t.Helper()
-	list, err := rota.ListOf(services)
+	list, err := state.ListOf(services)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +229,7 @@ func TestReaderShares(t *testing.T) {
 	o := options(files)
 	o.perPart = 1
 	r := NewReader("rota.yaml", o)
-	load := func() rota.ServiceList {
+	load := func() state.ServiceList {
 		c, err := r.Load()
 		if err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Receiver is notified of problems.
@@ -102,7 +103,7 @@ func pattern(s string) error {
 	if err := filledLine(s); err != nil {
 		return err
 	}
-	return rota.CheckPattern(s)
+	return state.CheckPattern(s)
 }
 
 // receiverShape is what an element of notify may be.
@@ -148,7 +149,7 @@ func warnOfUnmatched(r *syntax.Report, c *Config, at syntax.Place, patterns []st
 	}
 	left := map[string]func(*rota.Service, *rota.Endpoint) bool{}
 	for _, p := range patterns {
-		left[p] = (&rota.Window{Match: []string{p}}).Matcher()
+		left[p] = state.WindowMatcher((&rota.Window{Match: []string{p}}))
 	}
 	for v := range c.Services.Like(nil) {
 		endpoints := slices.Concat(v.Endpoints, v.ByName, []rota.Endpoint{{}}) // a service without endpoints has a name and labels too

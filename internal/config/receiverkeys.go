@@ -10,8 +10,8 @@ import (
 	"unicode"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // receiverKeys collects the keys of one type of receivers, as settings.ReceiverKeys.
@@ -65,7 +65,7 @@ func webhookTarget(s string) error {
 // readWebhookURL reads a URL that may have a token in its path, and so may be a secret.
 func readWebhookURL(in *input, n *syntax.Node) Secret {
 	if n.Kind == syntax.Scalar && n.WholeVariable == "" {
-		return rota.NewSecret(n.Text, "")
+		return text.NewSecret(n.Text, "")
 	}
 	s, ok := in.secret(n)
 	if ok && s.Reveal() != "" {
@@ -130,8 +130,8 @@ func (k *receiverKeys) readHeader(n *syntax.Node) (texts map[string]string, secr
 		seen[strings.ToLower(e.Key)] = true
 		switch v := e.Value; {
 		case v.HasVariable && v.Kind == syntax.Scalar && v.WholeVariable == "":
-			secrets[e.Key] = rota.NewSecret(v.Text, "")
-		case v.HasVariable || v.Kind != syntax.Scalar || rota.SecretName(e.Key):
+			secrets[e.Key] = text.NewSecret(v.Text, "")
+		case v.HasVariable || v.Kind != syntax.Scalar || text.SecretName(e.Key):
 			secrets[e.Key], _ = k.r.in.secret(v)
 		default:
 			texts[e.Key] = v.Text

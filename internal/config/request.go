@@ -8,16 +8,17 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Change returns what a name has after a request: without endpoints if nothing is left, and without stamps where something has changed. It reads no file
 // and no variable.
-func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Added, warnings []string, err error) {
+func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.Added, warnings []string, err error) {
 	was, configured := in.Added().Named(q.Service), in.ConfiguredServices().Service(q.Service)
-	q.Endpoint = rota.EndpointKey(q.Endpoint)
-	if was == nil && configured == nil && in.SourceOf(q.Service) == rota.AddedSource && (q.Delete || q.Endpoint != "") {
-		return nil, nil, fmt.Errorf("an older node has dropped the definition of %s, so %w: first PUT the whole service again", q.Service.Short(), rota.ErrNameTaken)
+	q.Endpoint = state.EndpointKey(q.Endpoint)
+	if was == nil && configured == nil && in.SourceOf(q.Service) == state.AddedSource && (q.Delete || q.Endpoint != "") {
+		return nil, nil, fmt.Errorf("an older node has dropped the definition of %s, so %w: first PUT the whole service again", q.Service.Short(), state.ErrNameTaken)
 	}
 	if err := whoseIs(q, was, configured); err != nil {
 		return nil, nil, err
@@ -37,7 +38,7 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 	if body.Has("services") {
 		r.Fail(body.At, "send only the keys below the name of the service", "it is a whole configuration")
 	}
-	if err := r.refusal(rota.ErrBadService); err != nil {
+	if err := r.refusal(state.ErrBadService); err != nil {
 		return nil, nil, err
 	}
 	n := treeOf(was)
@@ -57,7 +58,7 @@ func (c *Config) Change(in *rota.Catalog, q rota.ServiceRequest) (next *rota.Add
 }
 
 // warnRemoved names the endpoints that a new definition lacks, because somebody else may have added them.
-func (r *request) warnRemoved(was, next *rota.Added) {
+func (r *request) warnRemoved(was, next *state.Added) {
 	kept := map[string]bool{}
 	for _, e := range next.Endpoints {
 		kept[e.Key] = true
@@ -74,7 +75,7 @@ func (r *request) warnRemoved(was, next *rota.Added) {
 }
 
 // whoseIs refuses a request for something that belongs to the file, that does not exist, or that has another version.
-func whoseIs(q rota.ServiceRequest, was *rota.Added, configured *rota.Service) error {
+func whoseIs(q state.ServiceRequest, was *state.Added, configured *rota.Service) error {
 	what, inFile, version := "service "+q.Service.Short(), configured != nil, was.VersionOf(q.Endpoint)
 	if q.Endpoint != "" {
 		what = "endpoint " + short(q.Endpoint) + " of " + what
@@ -85,24 +86,24 @@ func whoseIs(q rota.ServiceRequest, was *rota.Added, configured *rota.Service) e
 	deletesCopy := q.Delete && version != 0 && (q.Endpoint != "" || !was.OnlyEndpoints())
 	switch {
 	case inFile && !deletesCopy:
-		return fmt.Errorf("%s is in the configuration file, so %w: edit the file, or add other endpoints", what, rota.ErrNameTaken)
+		return fmt.Errorf("%s is in the configuration file, so %w: edit the file, or add other endpoints", what, state.ErrNameTaken)
 	case isHidden(was, configured) && !q.Delete && q.Endpoint != "":
-		return fmt.Errorf("the configuration file has taken or dropped service %s, so %w: first delete the service by the API", q.Service.Short(), rota.ErrNameTaken)
+		return fmt.Errorf("the configuration file has taken or dropped service %s, so %w: first delete the service by the API", q.Service.Short(), state.ErrNameTaken)
 	case was == nil && configured == nil && q.Endpoint != "":
-		return fmt.Errorf("service %s is not in the configuration file, and %w", q.Service.Short(), rota.ErrNotAdded)
+		return fmt.Errorf("service %s is not in the configuration file, and %w", q.Service.Short(), state.ErrNotAdded)
 	case q.If != nil && !q.If(version):
 		if version == 0 {
-			return fmt.Errorf("%s does not exist, so %w", what, rota.ErrPrecondition)
+			return fmt.Errorf("%s does not exist, so %w", what, state.ErrPrecondition)
 		}
-		return fmt.Errorf("%s already exists, and %w: read it again, and send its ETag as If-Match", what, rota.ErrPrecondition)
+		return fmt.Errorf("%s already exists, and %w: read it again, and send its ETag as If-Match", what, state.ErrPrecondition)
 	case q.Delete && version == 0:
-		return fmt.Errorf("%s: %w", what, rota.ErrNotAdded)
+		return fmt.Errorf("%s: %w", what, state.ErrNotAdded)
 	}
 	return nil
 }
 
 // isHidden reports whether the file has taken or dropped the name since a request.
-func isHidden(a *rota.Added, configured *rota.Service) bool {
+func isHidden(a *state.Added, configured *rota.Service) bool {
 	return a != nil && a.OnlyEndpoints() != (configured != nil)
 }
 
@@ -126,20 +127,20 @@ func (r *request) keyOf(n *syntax.Node) string {
 	if strings.Contains(n.Text, "://") {
 		n = (&scope{input: r.input, what: "endpoint"}).hostOfURL(n)
 	}
-	return rota.EndpointKey(asciiHost(textOr(cmp.Or(n.Get("address"), n.Get("alias"), n), "")))
+	return state.EndpointKey(asciiHost(textOr(cmp.Or(n.Get("address"), n.Get("alias"), n), "")))
 }
 
 // remove deletes an endpoint, or with "" all. It also works for what the file hides or no longer allows.
-func (c *Config) remove(was *rota.Added, configured *rota.Service, key string) (*rota.Added, error) {
+func (c *Config) remove(was *state.Added, configured *rota.Service, key string) (*state.Added, error) {
 	name := was.Service.Name
 	switch last := len(was.Endpoints) == 1; {
 	case key == "" || last && was.OnlyEndpoints():
-		return &rota.Added{Service: rota.Service{Name: name}}, nil
+		return &state.Added{Service: rota.Service{Name: name}}, nil
 	case last:
-		return nil, fmt.Errorf("%w: %s is the last endpoint of %s: first add another one, or delete the service", rota.ErrBadService, key, name.Short())
+		return nil, fmt.Errorf("%w: %s is the last endpoint of %s: first add another one, or delete the service", state.ErrBadService, key, name.Short())
 	}
 	less, is := *was, func(e rota.Endpoint) bool { return e.Key() == key }
-	less.Stamp, less.Endpoints = rota.Stamp{}, slices.DeleteFunc(slices.Clone(was.Endpoints), func(e rota.AddedEndpoint) bool { return e.Key == key })
+	less.Stamp, less.Endpoints = state.Stamp{}, slices.DeleteFunc(slices.Clone(was.Endpoints), func(e state.AddedEndpoint) bool { return e.Key == key })
 	less.Service.Endpoints, less.Service.ByName = slices.DeleteFunc(slices.Clone(was.Service.Endpoints), is), slices.DeleteFunc(slices.Clone(was.Service.ByName), is)
 	next, err := c.Rebuild(&less, configured)
 	if err != nil {
@@ -152,7 +153,7 @@ func (c *Config) remove(was *rota.Added, configured *rota.Service, key string) (
 
 // Rebuild builds what was added with this configuration, and returns a itself if that changes nothing. configured is the service of the file with this name,
 // or nil. With an error, it returns what has to stay in force.
-func (c *Config) Rebuild(a *rota.Added, configured *rota.Service) (next *rota.Added, err error) {
+func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.Added, err error) {
 	if isHidden(a, configured) {
 		return a, nil
 	}
@@ -161,7 +162,7 @@ func (c *Config) Rebuild(a *rota.Added, configured *rota.Service) (next *rota.Ad
 		next, err = r.define(treeOf(a))
 	}
 	if err != nil {
-		next = &rota.Added{Service: c.withoutWithdrawn(asConfigured(&a.Service)), Definition: a.Definition}
+		next = &state.Added{Service: c.withoutWithdrawn(asConfigured(&a.Service)), Definition: a.Definition}
 	}
 	if a.Has(&next.Service) && a.Size == next.Size {
 		return a, err
@@ -171,5 +172,5 @@ func (c *Config) Rebuild(a *rota.Added, configured *rota.Service) (next *rota.Ad
 
 // asConfigured returns a service without the addresses of its host names.
 func asConfigured(v *rota.Service) rota.Service {
-	return rota.Spec{Services: []rota.Service{*v}}.Configured().Services[0]
+	return state.ConfiguredSpec(rota.Spec{Services: []rota.Service{*v}}).Services[0]
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const offering = `
@@ -42,12 +44,12 @@ const withNetworks = ", checks: [login], networks: [192.0.2.0/24]"
 type requester struct {
 	testing.TB
 	c  *Config
-	st *rota.State
+	st *state.State
 }
 
 func newRequester(t testing.TB, edits ...string) *requester {
-	r := &requester{TB: t, st: new(rota.State)}
-	r.check(r.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}}))
+	r := &requester{TB: t, st: new(state.State)}
+	r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}}))
 	r.load(edits...)
 	return r
 }
@@ -59,7 +61,7 @@ func (r *requester) check(err error) {
 	}
 }
 
-func (r *requester) apply(e rota.Event) (err error) {
+func (r *requester) apply(e state.Event) (err error) {
 	e.Index = r.st.Index() + 1
 	r.st, err = r.st.Apply(e)
 	return err
@@ -67,21 +69,21 @@ func (r *requester) apply(e rota.Event) (err error) {
 
 func (r *requester) load(edits ...string) {
 	r.c = parse(r, strings.NewReplacer(edits...).Replace(offering), tree{"/token": "0123456789"})
-	r.check(r.apply(rota.Event{Kind: rota.EventSpec, Spec: wholeSpec(r.c)}))
+	r.check(r.apply(state.Event{Kind: state.EventSpec, Spec: wholeSpec(r.c)}))
 }
 
 // event makes the event for "NAME[/ENDPOINT] BODY". The body "-" deletes, and a name without a dot is in example.org.
-func (r *requester) event(line string) (rota.Event, error) {
+func (r *requester) event(line string) (state.Event, error) {
 	path, body, _ := strings.Cut(line, " ")
 	name, endpoint, _ := strings.Cut(path, "/")
 	if !strings.Contains(name, ".") {
 		name += ".example.org"
 	}
-	a, _, err := r.c.Change(r.st.Catalog(), rota.ServiceRequest{Service: rota.Name(name + "."), Endpoint: endpoint, Body: []byte(body), Delete: body == "-"})
+	a, _, err := r.c.Change(r.st.Catalog(), state.ServiceRequest{Service: rota.Name(name + "."), Endpoint: endpoint, Body: []byte(body), Delete: body == "-"})
 	if err != nil {
-		return rota.Event{}, err
+		return state.Event{}, err
 	}
-	return rota.Event{Kind: rota.EventService, Actor: "deploy", Added: []rota.AddedChange{r.st.Revision().ChangeTo(a)}}, nil
+	return state.Event{Kind: state.EventService, Actor: "deploy", Added: []state.AddedChange{r.st.Revision().ChangeTo(a)}}, nil
 }
 
 func (r *requester) try(line string) error {
@@ -99,7 +101,7 @@ func (r *requester) do(lines ...string) {
 	}
 }
 
-func (r *requester) added(label rota.Name) *rota.Added {
+func (r *requester) added(label rota.Name) *state.Added {
 	return r.st.Catalog().Added().Named(label + ".example.org.")
 }
 
@@ -107,11 +109,11 @@ func (r *requester) added(label rota.Name) *rota.Added {
 func (r *requester) has(label rota.Name, want string) {
 	r.Helper()
 	text, err := json.Marshal(r.st.Snapshot())
-	var snap rota.Snapshot
+	var snap state.Snapshot
 	r.check(errors.Join(err, json.Unmarshal(text, &snap)))
-	restarted, err := rota.Restore(snap)
+	restarted, err := state.Restore(snap)
 	r.check(err)
-	for _, r.st = range []*rota.State{r.st, restarted} {
+	for _, r.st = range []*state.State{r.st, restarted} {
 		var got []string
 		if sel := r.st.Selection(label + ".example.org."); sel != nil {
 			for _, e := range r.st.Service(sel.Service).Endpoints {
@@ -132,21 +134,21 @@ var requestCases = map[error][]string{
 		newWith(`check: {type: http, json: {/a: "1", /b: 1, /c: ok}}, disabled: true, ttl: 10`),
 		"new.example.com {endpoints: ['https://192.0.2.2/'], publish: bind}", "www/192.0.2.2", "near/192.0.2.2 site: ams", "admin/192.0.2.2 check: web",
 	},
-	rota.ErrNotOffered: {
+	state.ErrNotOffered: {
 		newWith("check: {type: exec, command: [/bin/true]}"), newWith("check: script"), newWith("checks: [web, admin]"), newWith("check: {use: keyed}"), newWith("check: query"),
 		newWith("check: {use: login, verify: none}"), newWith("check: {use: web, path: {file: /token}}"), newWith("check: {type: http, header: {A: {env: HOME}}}"),
 		newWith("check: {type: https, ca: /token}"), newWith("check: {type: https, auth: {bearer: {file: /token}}}"), newWith("check: {type: tcp, port: 1, send: {credential: a}}"),
 		newWith("publish: other"), newWith("publish: 'rfc2136://192.0.2.9/example.org?key=file:/token'"), newWith("safety: {max_change: {records: 100%}}"), newWith("<<: {shared: true}"),
 		"www/192.0.2.2 check: admin", "admin/192.0.2.2", "inline/192.0.2.2", "www/198.51.100.1", "www/192.0.2.2 monitor: 198.51.100.1", "www/host.example.net",
 	},
-	rota.ErrBadService: {
+	state.ErrBadService: {
 		"new", "new [", "new 1", newWith("include: /token"), newWith("check: none"), newWith("publish: bind"), "new {endpoints: [192.0.2.2, 192.0.2.2]}",
 		"mail {endpoints: [192.0.2.2]}", "host {endpoints: [192.0.2.2]}", "192-0-2-1.near.example.org {endpoints: [192.0.2.2]}", "new.example.net {endpoints: [192.0.2.2]}",
 		"www/192.0.2.2 address: 192.0.2.3", "near/192.0.2.2", "mixed/192.0.2.2", newWith("safety: {on_all_down: fallback, fallback: {cname: new.example.org}}"),
 	},
-	rota.ErrNameTaken:  {"www {endpoints: [192.0.2.2]}", "www -", "www/192.0.2.1 weight: 2", "www/192.0.2.1 -"},
-	rota.ErrNotAdded:   {"new -", "new/192.0.2.2", "www/192.0.2.2 -"},
-	rota.ErrAddedLimit: {"new endpoints: [" + strings.Repeat("a,", rota.MaxAddedEndpoints) + "a]"},
+	state.ErrNameTaken:  {"www {endpoints: [192.0.2.2]}", "www -", "www/192.0.2.1 weight: 2", "www/192.0.2.1 -"},
+	state.ErrNotAdded:   {"new -", "new/192.0.2.2", "www/192.0.2.2 -"},
+	state.ErrAddedLimit: {"new endpoints: [" + strings.Repeat("a,", state.MaxAddedEndpoints) + "a]"},
 }
 
 func TestRequestsUseOnlyWhatIsOffered(t *testing.T) {
@@ -158,7 +160,7 @@ func TestRequestsUseOnlyWhatIsOffered(t *testing.T) {
 			}
 		}
 	}
-	if err := newRequester(t, "discover:", "x-discover:").try("www/192.0.2.2"); !errors.Is(err, rota.ErrNotOffered) {
+	if err := newRequester(t, "discover:", "x-discover:").try("www/192.0.2.2"); !errors.Is(err, state.ErrNotOffered) {
 		t.Errorf("without the block: %v", err)
 	}
 	if got := said(problems(t, "checks: {a: 'tcp://{}:1'}\ndiscover: [{type: api, checks: a}]")); !strings.Contains(got, "to any address") {
@@ -201,7 +203,7 @@ func TestVersionsOfAddedServices(t *testing.T) {
 	}
 	late, _ := r.event("new/192.0.2.4")
 	r.do("new/192.0.2.3")
-	if err := r.apply(late); !errors.Is(err, rota.ErrAddedChanged) {
+	if err := r.apply(late); !errors.Is(err, state.ErrAddedChanged) {
 		t.Errorf("an event from an older version: %v", err)
 	}
 	r.has("new", "192.0.2.2 192.0.2.3")
@@ -209,15 +211,15 @@ func TestVersionsOfAddedServices(t *testing.T) {
 		t.Errorf("%+v", a.Definition)
 	}
 	late, _ = r.event("new/192.0.2.4")
-	if r.load("20s", "21s"); !errors.Is(r.apply(late), rota.ErrAddedChanged) {
+	if r.load("20s", "21s"); !errors.Is(r.apply(late), state.ErrAddedChanged) {
 		t.Error("an event from an older configuration was applied")
 	}
-	if r.do("new/192.0.2.2 -"); !errors.Is(r.try("new/192.0.2.3 -"), rota.ErrBadService) {
+	if r.do("new/192.0.2.2 -"); !errors.Is(r.try("new/192.0.2.3 -"), state.ErrBadService) {
 		t.Error("the last endpoint was deleted")
 	}
 	const falls = " {endpoints: [192.0.2.2], safety: {on_all_down: fallback, fallback: {cname: %s.example.org}}}"
 	late, _ = r.event(fmt.Sprintf("a"+falls, "b"))
-	if r.do(fmt.Sprintf("b"+falls, "a")); !errors.Is(r.apply(late), rota.ErrBadService) {
+	if r.do(fmt.Sprintf("b"+falls, "a")); !errors.Is(r.apply(late), state.ErrBadService) {
 		t.Error("two requests made a loop of fallbacks")
 	}
 }
@@ -245,11 +247,11 @@ func TestAddedServicesAndSources(t *testing.T) {
 	r := newRequester(t, withNetworks, "")
 	r.do("new endpoints: [host.example.net]", "www/host.example.net")
 	both := []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.9")}
-	r.check(r.apply(rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{Name: "host.example.net.", Addresses: both}}}))
-	r.check(r.apply(rota.Event{Kind: rota.EventDiscover, Discovered: &rota.Discovered{Source: "file", Services: []rota.Service{{Name: "new.example.org."}, {Name: "found.example.org."}}}}))
+	r.check(r.apply(state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{{Name: "host.example.net.", Addresses: both}}}))
+	r.check(r.apply(state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "file", Services: []rota.Service{{Name: "new.example.org."}, {Name: "found.example.org."}}}}))
 	r.has("new", "192.0.2.9")
 	r.has("www", "192.0.2.1 192.0.2.9")
-	for line, want := range map[string]error{"found endpoints: [192.0.2.2]": rota.ErrNameTaken, "new/127.0.0.1": rota.ErrNotOffered, "new/www.example.org": rota.ErrBadService} {
+	for line, want := range map[string]error{"found endpoints: [192.0.2.2]": state.ErrNameTaken, "new/127.0.0.1": state.ErrNotOffered, "new/www.example.org": state.ErrBadService} {
 		if err := r.try(line); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", line, err, want)
 		}
@@ -261,7 +263,7 @@ func TestAddedServiceAnswersBesideOlderNode(t *testing.T) {
 	r.do(newWith(""), "www/192.0.2.2")
 	r.load("www.", "web.")
 	for _, format := range []int{6, 7} {
-		r.check(r.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 2, Format: format}}))
+		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: format}}))
 		r.has("new", "192.0.2.2")
 	}
 	if err := r.try("new -"); !strings.Contains(fmt.Sprint(err), "PUT the whole service again") {
@@ -276,8 +278,8 @@ func TestRequestBlocksNoAgentOfOthers(t *testing.T) {
 	r := newRequester(t)
 	r.do(fmt.Sprintf(service, "a", "one", "1m"), fmt.Sprintf(service, "b", "one", "1m"), fmt.Sprintf(service, "c", "two", "2m"))
 	refused := r.try(fmt.Sprintf(service, "d", "two", "1m"))
-	_, err := r.st.Catalog().ReportedTarget(rota.EndpointReport{Service: "a.example.org.", Address: netip.MustParseAddr("192.0.2.2"), Agent: "one"})
-	if err != nil || !errors.Is(refused, rota.ErrBadService) {
+	_, err := r.st.Catalog().ReportedTarget(state.EndpointReport{Service: "a.example.org.", Address: netip.MustParseAddr("192.0.2.2"), Agent: "one"})
+	if err != nil || !errors.Is(refused, state.ErrBadService) {
 		t.Errorf("the request: %v; the report: %v", refused, err)
 	}
 }
@@ -287,7 +289,7 @@ func TestWithdrawnCheckStops(t *testing.T) {
 	r.do(newWith("checks: [login, web]"), "new/192.0.2.3")
 	r.load("[login]", "[]")
 	a, err := r.c.Rebuild(r.added("new"), nil)
-	if checks := a.Service.Endpoints[0].Checks; !errors.Is(err, rota.ErrNotOffered) || checks[0].Check.Kind != rota.KindAgent || checks[1].Check.Path != "/health" {
+	if checks := a.Service.Endpoints[0].Checks; !errors.Is(err, state.ErrNotOffered) || checks[0].Check.Kind != rota.KindAgent || checks[1].Check.Path != "/health" {
 		t.Errorf("%v, %+v", err, checks[0].Check)
 	}
 	r.do("new/192.0.2.2 -")
@@ -314,7 +316,7 @@ func TestAddedServicesAreShown(t *testing.T) {
 	}
 	e, err := r.event(newWith(`checks: ["http://{}/?token=hunter2", {type: http, method: POST, path: "/?token=hunter2", data: password=hunter2, header: {X-Token: hunter2}}]`))
 	r.check(errors.Join(err, r.apply(e)))
-	record := rota.Record{Event: e}
+	record := explain.Record{Event: e}
 	record.Compact(r.st)
 	if shown := string(DefinitionOf(r.added("new"), "")) + record.Event.Added[0].Settings; strings.Contains(shown, "hunter2") {
 		t.Error(shown)

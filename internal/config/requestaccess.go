@@ -5,6 +5,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // requestAccess says whether a request may write a key of a service, of its safety, of an endpoint or of a check. It
@@ -91,7 +92,7 @@ func isReference(n *syntax.Node) bool { return n.Has("file") || n.Has("env") || 
 
 func (r *request) needsOffer(at syntax.Place, check string) {
 	if !slices.Contains(r.c.Offer.Checks, check) {
-		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file or may send a secret", rota.Hide(check))
+		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file or may send a secret", text.Hide(check))
 	}
 }
 
@@ -117,7 +118,7 @@ func (c *Config) isPrivate(check *rota.Check) bool {
 			return true
 		}
 	}
-	return check.SendsFrom() || len(check.Secrets()) > 0 || slices.Contains(c.varied, rota.NewSecret(check.Path, ""))
+	return check.SendsFrom() || len(check.Secrets()) > 0 || slices.Contains(c.varied, text.NewSecret(check.Path, ""))
 }
 
 // withoutWithdrawn returns a service that cannot be built again, without the private checks that the file no longer offers. Their replacement never has a

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // request builds what was added to one name, with the builders of the file.
@@ -21,19 +22,19 @@ type request struct {
 	c          *Config
 	b          *serviceBuilder
 	name       rota.Name
-	was        *rota.Added   // nil: nothing yet
+	was        *state.Added  // nil: nothing yet
 	configured *rota.Service // nil: the file does not have the name
 }
 
 // requestFile is what messages call the text of a request.
 const requestFile = "request"
 
-func (c *Config) newRequest(name rota.Name, was *rota.Added, configured *rota.Service) (*request, error) {
+func (c *Config) newRequest(name rota.Name, was *state.Added, configured *rota.Service) (*request, error) {
 	if c.Offer == nil {
-		return nil, fmt.Errorf("%w: add `discover: [{type: api}]` to the configuration file", rota.ErrNotOffered)
+		return nil, fmt.Errorf("%w: add `discover: [{type: api}]` to the configuration file", state.ErrNotOffered)
 	}
 	if _, err := parseHost(name.String()); err != nil {
-		return nil, fmt.Errorf("%w: %v", rota.ErrBadService, err)
+		return nil, fmt.Errorf("%w: %v", state.ErrBadService, err)
 	}
 	file := &c.Offer.builder
 	in := newInput(Options{
@@ -45,8 +46,8 @@ func (c *Config) newRequest(name rota.Name, was *rota.Added, configured *rota.Se
 
 // parse reads the body of a request. It returns nil after a problem, and for a body without a value.
 func (r *request) parse(body []byte) *syntax.Node {
-	if len(body) > rota.MaxAddedText {
-		r.Fail(syntax.Place{}, "", "the request has more than %d KiB", rota.MaxAddedText>>10)
+	if len(body) > state.MaxAddedText {
+		r.Fail(syntax.Place{}, "", "the request has more than %d KiB", state.MaxAddedText>>10)
 		return nil
 	}
 	src, ok := r.Decode(requestFile, string(body), source.MaxSize)
@@ -54,8 +55,8 @@ func (r *request) parse(body []byte) *syntax.Node {
 		return nil
 	}
 	n := r.parser.Parse(src)
-	if r.parser.Expansion() > rota.MaxAddedText {
-		r.Fail(syntax.Place{}, "", "the aliases of the request bring more than %d KiB", rota.MaxAddedText>>10)
+	if r.parser.Expansion() > state.MaxAddedText {
+		r.Fail(syntax.Place{}, "", "the aliases of the request bring more than %d KiB", state.MaxAddedText>>10)
 	}
 	return n
 }
@@ -80,19 +81,19 @@ func (r *request) refusal(kind error) error {
 }
 
 // define checks and builds a service. For one of the file, n has only endpoints.
-func (r *request) define(n *syntax.Node) (*rota.Added, error) {
-	if written(n.Get("endpoints")) > rota.MaxAddedEndpoints {
-		return nil, fmt.Errorf("%w: the API adds at most %d endpoints to a service", rota.ErrAddedLimit, rota.MaxAddedEndpoints)
+func (r *request) define(n *syntax.Node) (*state.Added, error) {
+	if written(n.Get("endpoints")) > state.MaxAddedEndpoints {
+		return nil, fmt.Errorf("%w: the API adds at most %d endpoints to a service", state.ErrAddedLimit, state.MaxAddedEndpoints)
 	}
 	service().check(&examiner{input: r.input, checks: r.b.checks.format}, n, fmt.Sprintf("service %q", r.name.Short()))
-	if err := r.refusal(rota.ErrBadService); err != nil {
+	if err := r.refusal(state.ErrBadService); err != nil {
 		return nil, err
 	}
 	r.allowService(n)
-	if err := r.refusal(rota.ErrNotOffered); err != nil {
+	if err := r.refusal(state.ErrNotOffered); err != nil {
 		return nil, err
 	}
-	a := &rota.Added{Definition: r.definition(n)}
+	a := &state.Added{Definition: r.definition(n)}
 	if r.configured != nil {
 		r.inherit(n)
 	}
@@ -100,7 +101,7 @@ func (r *request) define(n *syntax.Node) (*rota.Added, error) {
 	if !r.Failed() {
 		r.crossCheck(&v)
 	}
-	if err := r.refusal(rota.ErrBadService); err != nil {
+	if err := r.refusal(state.ErrBadService); err != nil {
 		return nil, err
 	}
 	if a.Service = v; r.configured != nil {
@@ -119,22 +120,22 @@ func (r *request) define(n *syntax.Node) (*rota.Added, error) {
 			r.Fail(syntax.Place{}, "see networks in the discover block of type api", "%s", why)
 		}
 		built, _ := json.Marshal(e) // an error shows when the event is written
-		if a.Size += len(built); a.Size > rota.MaxAddedSize {
-			return nil, fmt.Errorf("%w: with the checks of each endpoint, the service takes more than %d MiB: split it", rota.ErrAddedLimit, rota.MaxAddedSize>>20)
+		if a.Size += len(built); a.Size > state.MaxAddedSize {
+			return nil, fmt.Errorf("%w: with the checks of each endpoint, the service takes more than %d MiB: split it", state.ErrAddedLimit, state.MaxAddedSize>>20)
 		}
 	}
-	return a, r.refusal(rota.ErrNotOffered)
+	return a, r.refusal(state.ErrNotOffered)
 }
 
 // definition returns the texts of a service. What is written as before keeps its stamp.
-func (r *request) definition(n *syntax.Node) (d rota.Definition) {
-	was := cmp.Or(r.was, &rota.Added{})
+func (r *request) definition(n *syntax.Node) (d state.Definition) {
+	was := cmp.Or(r.was, &state.Added{})
 	if r.configured == nil {
 		keys := slices.DeleteFunc(slices.Clone(n.Entries), func(e syntax.Entry) bool { return e.Key == "endpoints" })
 		d.Settings = (&syntax.Node{Kind: syntax.Map, Entries: keys}).JSON()
 	}
 	d.Size = 2 * len(d.Settings) // as text, and built
-	stamps := map[string]rota.Stamp{}
+	stamps := map[string]state.Stamp{}
 	for _, e := range was.Endpoints {
 		stamps[e.Text] = e.Stamp
 	}
@@ -143,7 +144,7 @@ func (r *request) definition(n *syntax.Node) (d rota.Definition) {
 			e = address
 		}
 		text := e.JSON()
-		d.Endpoints, d.Size = append(d.Endpoints, rota.AddedEndpoint{Key: r.keyOf(e), Text: text, Stamp: stamps[text]}), d.Size+len(text)
+		d.Endpoints, d.Size = append(d.Endpoints, state.AddedEndpoint{Key: r.keyOf(e), Text: text, Stamp: stamps[text]}), d.Size+len(text)
 	}
 	if d.Settings == was.Settings && slices.Equal(d.Endpoints, was.Endpoints) {
 		d.Stamp = was.Stamp
@@ -173,9 +174,9 @@ func (r *request) inherit(n *syntax.Node) {
 	}
 }
 
-// crossCheck checks one service against zones and publishers. rota.Catalog.CheckAdded checks it against other services.
+// crossCheck checks one service against zones and publishers. state.Catalog.CheckAdded checks it against other services.
 func (r *request) crossCheck(v *rota.Service) {
-	one, err := rota.ListOf([]rota.Service{*v})
+	one, err := state.ListOf([]rota.Service{*v})
 	if err != nil {
 		r.Fail(syntax.Place{}, "", "%v", err)
 		return

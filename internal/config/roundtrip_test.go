@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -77,7 +78,7 @@ func readsBack(t *testing.T, name, text string, o Options) bool {
 
 // sameMeaning compares configurations but for where they stand. A check without a name gets one by how it was written.
 var sameMeaning = cmp.Options{
-	cmp.Transformer("services", rota.ServiceList.Services),
+	cmp.Transformer("services", state.ServiceList.Services),
 	cmpopts.IgnoreUnexported(Offer{}), cmpopts.IgnoreFields(rota.Spec{}, "Offer"), // of the text, which Effective expands
 	cmpopts.IgnoreFields(Config{}, "Files", "Warnings", "Notes", "Sources", "varied"), cmpopts.IgnoreFields(rota.Check{}, "Name"), cmpopts.EquateEmpty(),
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),

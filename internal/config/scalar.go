@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Forms for the schema. Reading a large configuration would spend much of its time on regular expressions.
@@ -499,7 +500,7 @@ func parseClusterID(s string) error {
 
 // parseSite reads where a vantage stands, as agents may say it themselves.
 func parseSite(s string) error {
-	if s == "" || len(s) > 64 || rota.CleanReason("%s", s) != s {
+	if s == "" || len(s) > 64 || text.CleanReason("%s", s) != s {
 		return fmt.Errorf("%q cannot be a site: want 1 to 64 bytes that can be printed", short(s))
 	}
 	return nil
@@ -582,7 +583,7 @@ func parsePath(s string) error {
 		return fmt.Errorf("path %q cannot be asked for: encode what is no part of a path", s)
 	case strings.Contains(s, "#"):
 		return fmt.Errorf("path %q has a fragment, which is never sent", s)
-	case strings.ContainsFunc(s, func(r rune) bool { return rota.FalseBlank(r) != "" }):
+	case strings.ContainsFunc(s, func(r rune) bool { return text.FalseBlank(r) != "" }):
 		return fmt.Errorf("path %q holds %s: write it without", s, syntax.Lookalike(s))
 	}
 	return nil

@@ -12,13 +12,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // hidden is what every way of printing a Secret shows.
-const hidden = rota.Hidden
+const hidden = text.Hidden
 
 // Secret is a value that no log, error, answer, metric or dump may show.
-type Secret = rota.Secret
+type Secret = text.Secret
 
 // errHidden refuses text in which a secret was hidden: it would be taken for the secret.
 var errHidden = errors.New("has " + hidden + ", which is written where a secret was hidden: write {file: PATH}, {env: NAME} or {credential: NAME} instead")
@@ -30,7 +31,7 @@ func headerTokenProblem(token Secret) (problem, hint string) {
 	switch {
 	case strings.ContainsFunc(token.Reveal(), unicode.IsControl):
 		return "the token has several lines", "the token alone, in one line"
-	case rest != "" && (strings.EqualFold(first, "Bearer") || named && rota.SecretName(field)): // a passphrase may have blanks and colons, too
+	case rest != "" && (strings.EqualFold(first, "Bearer") || named && text.SecretName(field)): // a passphrase may have blanks and colons, too
 		return "the beginning of an HTTP header stands before the token", "leave only the token, without the words before it"
 	}
 	return "", ""
@@ -50,11 +51,11 @@ func (in *input) secret(n *syntax.Node) (Secret, bool) {
 	}
 	if n.Kind == syntax.Scalar && n.WholeVariable != "" {
 		value, ok := in.secretValue(n.At, "env:"+n.WholeVariable, n.Text)
-		return rota.NewSecret(value, "env:"+n.WholeVariable), ok
+		return text.NewSecret(value, "env:"+n.WholeVariable), ok
 	}
 	if n.Kind == syntax.Scalar {
 		in.Warn(n.At, "use {file: PATH}, {env: NAME} or {credential: NAME}", "a secret is written in the configuration itself")
-		return rota.NewSecret(n.Text, ""), true
+		return text.NewSecret(n.Text, ""), true
 	}
 	form, v := in.secretForm(n)
 	if v == nil {
@@ -85,15 +86,15 @@ func (in *input) secretFrom(at syntax.Place, form, name string) (Secret, bool) {
 		in.warnWorldReadable(at, c.path)
 	}
 	if !ok || in.o.NoSecrets {
-		return rota.NewSecret("", c.from), ok
+		return text.NewSecret("", c.from), ok
 	}
 	value, ok := in.secretValue(at, c.from, string(c.text))
-	return rota.NewSecret(value, c.from), ok
+	return text.NewSecret(value, c.from), ok
 }
 
 // secretValue returns the secret in the text of a source, and says when it takes only a part of the text.
-func (in *input) secretValue(at syntax.Place, from, text string) (string, bool) {
-	value, left, problem := rota.SecretValue(text)
+func (in *input) secretValue(at syntax.Place, from, s string) (string, bool) {
+	value, left, problem := text.SecretValue(s)
 	if problem != "" {
 		in.Fail(at, "", "secret %s %s", from, problem)
 		return "", false
@@ -183,13 +184,13 @@ func ReadPlace(p rota.SecretSource, o Options) ([]byte, error) {
 	return c.whole, nil
 }
 
-// SecretIn returns the secret that a file or variable holds, as the configuration reads one (rota.SecretValue).
+// SecretIn returns the secret that a file or variable holds, as the configuration reads one (text.SecretValue).
 func SecretIn(raw []byte) (string, error) {
-	text, err := wholeText(raw)
+	s, err := wholeText(raw)
 	if err != nil {
 		return "", err
 	}
-	value, _, problem := rota.SecretValue(string(text))
+	value, _, problem := text.SecretValue(string(s))
 	if problem != "" {
 		return "", errors.New(problem)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func TestSecretIsNeverShown(t *testing.T) {
@@ -21,7 +21,7 @@ func TestSecretIsNeverShown(t *testing.T) {
 		S Secret
 		P *Secret
 	}
-	s := rota.NewSecret("hush", "file:/x")
+	s := text.NewSecret("hush", "file:/x")
 	h := holder{s, &s}
 	var shown []string
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {

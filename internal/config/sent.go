@@ -8,18 +8,19 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // What a check sends is stored in the state, on every node and in every backup. Of a secret only the file, variable or credential is stored, which each
 // vantage reads for itself.
 
 // sent reads the path, the data or what is sent: a text, or where it is. text is what counts when nothing is said.
-func (b *checkBuilder) sent(key string, n *syntax.Node, text string) (string, rota.SecretSource) {
+func (b *checkBuilder) sent(key string, n *syntax.Node, s string) (string, rota.SecretSource) {
 	if n == nil || n.Kind != syntax.Map {
 		if n != nil && n.HasVariable {
-			b.varied = append(b.varied, rota.NewSecret(n.Text, ""))
+			b.varied = append(b.varied, text.NewSecret(n.Text, ""))
 		}
-		return textOr(n, text), ""
+		return textOr(n, s), ""
 	}
 	return "", b.sendable(key, n)
 }
@@ -61,21 +62,21 @@ func (b *checkBuilder) sentHeaders(n *syntax.Node) []rota.Header {
 var told = regexp.MustCompile(`([\w-]+)["']?\s*[:=]\s*["']?[^\s"',;&}]|(?i:\b(auth|pass|login)[ \t]+\S)`)
 
 // tells reports whether data, or what is sent to a server, looks as if it had a secret in it.
-func tells(text string) bool {
-	return rota.HideHeader("", text) != text || slices.ContainsFunc(told.FindAllStringSubmatch(text, -1), func(m []string) bool { return m[2] != "" || rota.SecretName(m[1]) })
+func tells(s string) bool {
+	return text.HideHeader("", s) != s || slices.ContainsFunc(told.FindAllStringSubmatch(s, -1), func(m []string) bool { return m[2] != "" || text.SecretName(m[1]) })
 }
 
 // plain warns of secrets that stand in the check itself, and keeps them out of what is shown of the configuration.
 func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
-	warn := func(n *syntax.Node, name, text string, secret, isHidden bool) {
-		if text == "" {
+	warn := func(n *syntax.Node, name, str string, secret, isHidden bool) {
+		if str == "" {
 			return
 		}
 		n = cmp.Or(n, at)
 		why := ""
 		switch {
 		case isHidden:
-			s.Fail(n.At, "", "check %q: %s %v", rota.Hide(c.Name), name, errHidden)
+			s.Fail(n.At, "", "check %q: %s %v", text.Hide(c.Name), name, errHidden)
 			return
 		case n.SecretVariable != "":
 			why = "holds the variable " + n.SecretVariable + ", so that its value is stored in the state of every node and in backups"
@@ -84,14 +85,14 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		default:
 			return
 		}
-		s.Warn(n.At, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", rota.Hide(c.Name), name, why)
+		s.Warn(n.At, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", text.Hide(c.Name), name, why)
 	}
 	looks := c
 	looks.Data, looks.Send, looks.SendHex = "", "", ""
 	for _, secret := range looks.Secrets() {
 		s.HideSecret(secret)
 	}
-	warn(first(from, "path"), "its path", c.Path, rota.HidePath(c.Path) != c.Path, strings.Contains(c.Path, hidden))
+	warn(first(from, "path"), "its path", c.Path, text.HidePath(c.Path) != c.Path, strings.Contains(c.Path, hidden))
 	for key, text := range map[string]string{"data": c.Data, "send": c.Send, "send_hex": c.SendHex} {
 		if tells(text) {
 			s.HideSecret(text)
@@ -100,7 +101,7 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 	}
 	fields := first(from, "header")
 	for _, h := range c.Header {
-		warn(fields.Get(h.Name), "header "+h.Name, h.Value, rota.HideHeader(h.Name, h.Value) != h.Value, strings.Contains(h.Value, hidden))
+		warn(fields.Get(h.Name), "header "+h.Name, h.Value, text.HideHeader(h.Name, h.Value) != h.Value, strings.Contains(h.Value, hidden))
 	}
 }
 
@@ -109,7 +110,7 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 func (c *Config) shownCheck(check *rota.Check) rota.Check {
 	out := check.Shown()
 	for _, x := range []struct{ is, into *string }{{&check.Data, &out.Data}, {&check.Send, &out.Send}, {&check.SendHex, &out.SendHex}} {
-		if !tells(*x.is) && !slices.Contains(c.varied, rota.NewSecret(*x.is, "")) {
+		if !tells(*x.is) && !slices.Contains(c.varied, text.NewSecret(*x.is, "")) {
 			*x.into = *x.is
 		}
 	}

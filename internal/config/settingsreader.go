@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // settingsReader reads the values of declared keys from the map of one publisher or receiver.
@@ -54,7 +54,7 @@ func (r *settingsReader) token() Secret {
 // account reads what names an account: a secret's forms are taken, and plain text is nothing to warn of.
 func (r *settingsReader) account(key string) Secret {
 	if v := r.n.Get(key); v != nil && v.Kind == syntax.Scalar {
-		return rota.NewSecret(v.Text, "")
+		return text.NewSecret(v.Text, "")
 	}
 	return r.secret(key)
 }
@@ -69,7 +69,7 @@ func (r *settingsReader) proxy() Secret {
 		r.fail(n.At, "remove proxy", "proxy leads to APIs by https only, and this one is reached by plain HTTP")
 	}
 	if u, err := url.Parse(n.Text); n.Kind == syntax.Scalar && (err != nil || u.User == nil) {
-		return rota.NewSecret(n.Text, "")
+		return text.NewSecret(n.Text, "")
 	}
 	s, ok := r.in.secret(n)
 	if ok && s.Reveal() != "" && parseProxy(s.Reveal()) != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // steered has each key of sites, aliases and derived records, and nothing to warn of.
@@ -79,7 +80,7 @@ func TestSteeringKeys(t *testing.T) {
 		{true, cdn.ByName[0].Alias && cdn.ByName[0].Name == "a.example.net." && cdn.Records.HTTPS != nil},
 		{true, c.DNS.ECS && c.DNS.GeoIP == "/etc/rota/country.mmdb"},
 		{"", said(c.Warnings) + said(c.Notes)},
-		{nil, wholeSpec(c).Validate()},
+		{nil, state.ValidateSpec(*wholeSpec(c))},
 	} {
 		if d := cmp.Diff(pair[0], pair[1], addresses); d != "" {
 			t.Error(d)

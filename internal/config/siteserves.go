@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 )
 
 // serves reads the clients of a site. They are sorted, so that another order in a generated file changes nothing.
@@ -111,7 +112,7 @@ func parseClientNetwork(s string) (netip.Prefix, error) {
 	case !network.IsValid() || strings.Contains(s, "%"):
 		return network, fmt.Errorf("%q is no network: want one such as 10.0.0.0/8 or 2001:db8::/32", short(s))
 	}
-	if inner, offset, ok := rota.EmbeddedIPv4(network.Addr()); ok && network.Bits() >= offset {
+	if inner, offset, ok := clients.EmbeddedIPv4(network.Addr()); ok && network.Bits() >= offset {
 		return network, fmt.Errorf("%s is IPv4 inside IPv6, and such clients count as IPv4: write %s", s, netip.PrefixFrom(inner, min(network.Bits()-offset, 32)).Masked())
 	}
 	return network, prefix.parse(s)

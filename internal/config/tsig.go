@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/tsigkey"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // tsigKeys are the keys of a TSIG key. What they say is put together with the text of its secret, so that they are read together; what is guessed is not
@@ -156,7 +157,7 @@ func buildKey(in *input, at syntax.Place, s Secret, want tsigkey.Key, r keyRules
 	if !ok {
 		return Key{}, false
 	}
-	out := Key{Name: parsed, Algorithm: tsigkey.CanonicalAlgorithm(algorithm), Secret: rota.NewSecret(strings.Join(strings.Fields(k.Secret), ""), s.Source())}
+	out := Key{Name: parsed, Algorithm: tsigkey.CanonicalAlgorithm(algorithm), Secret: text.NewSecret(strings.Join(strings.Fields(k.Secret), ""), s.Source())}
 	if unread {
 		out.Guessed = Guessed{Name: want.Name == "", Algorithm: want.Algorithm == "", AllowWeak: r.weak && want.Algorithm == ""}
 		if in.o.KeyNames {

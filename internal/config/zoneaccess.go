@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -88,8 +89,8 @@ func parseUpdateNames(s string) (string, error) {
 
 func parseUpdateType(s string) (rota.Type, error) {
 	t := rota.Type(dns.StringToType[strings.ToUpper(s)])
-	if !slices.Contains(rota.UpdatableTypes, t) {
-		return 0, fmt.Errorf("updates cannot change records of type %q: want %s", short(s), humanize.OneOf(typeWords(rota.UpdatableTypes)))
+	if !slices.Contains(state.UpdatableTypes, t) {
+		return 0, fmt.Errorf("updates cannot change records of type %q: want %s", short(s), humanize.OneOf(typeWords(state.UpdatableTypes)))
 	}
 	return t, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -59,7 +60,7 @@ func Services(from *rota.FileSource, files []rota.TargetFile, parse Parse, befor
 		}
 		usable = usable || len(members) > 0
 	}
-	before = rota.Spec{Services: before}.Configured().Services
+	before = state.ConfiguredSpec(rota.Spec{Services: before}).Services
 	ended := func(e rota.Endpoint) bool { return usable && !from.Reads(e.Labels[from.PathLabel()]) }
 	stay := map[string][]member{}
 	for _, v := range before {

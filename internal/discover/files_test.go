@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var parse = Parse{
@@ -110,7 +111,7 @@ func TestServicesOfFiles(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.name, text, c.says)
 		}
 		again, same := Services(&from, c.files, parse, now)
-		if d := rota.Differences("file", now, again); len(d) > 0 || strings.Join(same.All(), "\n") != text {
+		if d := state.Differences("file", now, again); len(d) > 0 || strings.Join(same.All(), "\n") != text {
 			t.Errorf("%s: the second time it is %s, %q", c.name, written(again), same)
 		}
 	}
@@ -166,10 +167,10 @@ func TestOlderFileAfterAnEmptyList(t *testing.T) {
 	files := []rota.TargetFile{file("a", "192.0.2.1:443"), file("b", "192.0.2.2:443")}
 	before, _ := Services(from, files[:1], parse, nil)
 	w := newWorld(t)
-	if err := w.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}}); err != nil {
+	if err := w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.apply(rota.Event{Kind: rota.EventDiscover, Discovered: &rota.Discovered{Source: "file", Inputs: Inputs(from, []rota.TargetFile{file("a")})}}); err != nil {
+	if err := w.apply(state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "file", Inputs: Inputs(from, []rota.TargetFile{file("a")})}}); err != nil {
 		t.Fatal(err)
 	}
 	now, troubles := Services(from, WithoutOlder(w.state, files, Inputs(from, files), before), parse, before)

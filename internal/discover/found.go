@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // found is the result of the lookups of one name.
@@ -25,10 +26,10 @@ type found struct {
 }
 
 // changedNames returns the host names that the state must change, after these lookups.
-func changedNames(st *rota.State, all map[rota.Name]*found) []rota.ResolvedName {
+func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName {
 	names := st.Catalog().HostNames()
 	noneResolves := !slices.ContainsFunc(names, func(n rota.Name) bool { return all[n] == nil || all[n].fromDNS })
-	failed := sync.OnceValue(func() map[netip.Addr]bool { return rota.FailedAddresses(st) })
+	failed := sync.OnceValue(func() map[netip.Addr]bool { return state.FailedAddresses(st) })
 	var out []rota.ResolvedName
 	for _, name := range names {
 		f, was := all[name], st.Resolved().Of(name)

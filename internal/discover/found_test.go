@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var connects = rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
 
-func (w *world) mustApply(e rota.Event) {
+func (w *world) mustApply(e state.Event) {
 	w.t.Helper()
 	if err := w.apply(e); err != nil {
 		w.t.Fatal(err)
@@ -25,8 +26,8 @@ func twoNames(t *testing.T, format int, alias bool) *world {
 	for _, n := range []rota.Name{"a.test.", "b.test."} {
 		v.ByName = append(v.ByName, rota.Endpoint{Name: n, Weight: 1, Alias: alias, Checks: []rota.Use{{Check: &connects}}})
 	}
-	w.mustApply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "n1", Term: 1, Format: format}})
-	w.mustApply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
+	w.mustApply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: format}})
+	w.mustApply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
 	w.set("a.test.", "192.0.2.1")
 	w.set("b.test.", "192.0.2.9")
 	return w
@@ -40,12 +41,12 @@ func TestFormerAddressThatFailsIsGone(t *testing.T) {
 			time.Sleep(time.Second)
 			w.set("a.test.", "192.0.2.4")
 			time.Sleep(time.Minute)
-			w.mustApply(rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+			w.mustApply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 				Endpoint: rota.EndpointID{Service: "www.test.", Address: netip.MustParseAddr("192.0.2.3")}, Action: rota.ActionDrain, Author: "ops", Reason: "work",
 				Set: time.Now(), Expires: time.Now().Add(time.Hour),
 			}}})
 			for _, a := range addresses("1 3 4") {
-				w.mustApply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(a, connects).ID, Status: rota.Down}}})
+				w.mustApply(state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(a, connects).ID, Status: rota.Down}}})
 			}
 			for _, wait := range []time.Duration{time.Second, 3 * time.Minute} {
 				time.Sleep(wait)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // BlockHash returns a hash of the settings of a block. Nodes may have its files in different folders.
@@ -51,7 +52,7 @@ func hashOf(text []byte) string {
 
 // WithoutOlder replaces the files of which the state has a newer version by what that one named. own are the versions of the files, and before the
 // services that the source has in the state.
-func WithoutOlder(st *rota.State, files []rota.TargetFile, own []rota.SourceInput, before []rota.Service) []rota.TargetFile {
+func WithoutOlder(st *state.State, files []rota.TargetFile, own []rota.SourceInput, before []rota.Service) []rota.TargetFile {
 	older, newer := map[string]bool{}, map[string][]rota.FileTarget{}
 	var emptied []rota.TargetFile
 	for _, x := range own {
@@ -67,7 +68,7 @@ func WithoutOlder(st *rota.State, files []rota.TargetFile, own []rota.SourceInpu
 	if len(older) == 0 {
 		return files
 	}
-	for _, v := range (rota.Spec{Services: before}).Configured().Services {
+	for _, v := range state.ConfiguredSpec((rota.Spec{Services: before})).Services {
 		for _, e := range slices.Concat(v.Endpoints, v.ByName) {
 			path := e.Labels[rota.FileLabel]
 			if targets, wanted := newer[path]; wanted {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 // Names looks up the host names of endpoints. A name whose lookup fails keeps its addresses, however long that lasts, and also if the name does not exist any
 // more: the checks decide about them. Only an alias is down then.
 type Names struct {
-	State   func() *rota.State
+	State   func() *state.State
 	Changed func() <-chan struct{} // closed after the next change of the state
 	Apply   func(context.Context, []rota.ResolvedName) error
 	Lookup  Lookup
@@ -124,7 +126,7 @@ func (n *Names) Run(ctx context.Context) {
 }
 
 // difference returns the names of which the state has something else than what was found.
-func (n *Names) difference(st *rota.State) []rota.ResolvedName {
+func (n *Names) difference(st *state.State) []rota.ResolvedName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return changedNames(st, n.found)
@@ -215,7 +217,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 			}
 		}
 		if err != nil {
-			next.trouble = rota.CleanReason("%s", reason(err))
+			next.trouble = text.CleanReason("%s", reason(err))
 		}
 		if next.trouble != "" && last.trouble == "" {
 			n.Log.Warn("a host name of endpoints cannot be looked up as it should", "name", name.Short(), "err", next.trouble)
@@ -259,7 +261,7 @@ var errOwnService = errors.New("whose addresses rota chooses")
 
 // resolve looks up both address families of a name once. It returns the addresses that can be used, their TTL as in Answer, and for which
 // addresses there was an answer. The error says what is wrong, also if there are addresses.
-func resolve(ctx context.Context, lookup Lookup, name rota.Name, st *rota.State) (got []netip.Addr, ttl time.Duration, asked func(netip.Addr) bool, err error) {
+func resolve(ctx context.Context, lookup Lookup, name rota.Name, st *state.State) (got []netip.Addr, ttl time.Duration, asked func(netip.Addr) bool, err error) {
 	if st.Service(name) != nil {
 		return nil, 0, nil, fmt.Errorf("%s is a service, %w", name.Short(), errOwnService)
 	}
@@ -336,7 +338,7 @@ func notFound(err error) bool {
 }
 
 // Once looks up all host names of a state one time. The errors are by name.
-func Once(ctx context.Context, lookup Lookup, st *rota.State) ([]rota.ResolvedName, map[rota.Name]error) {
+func Once(ctx context.Context, lookup Lookup, st *state.State) ([]rota.ResolvedName, map[rota.Name]error) {
 	lookup = withoutDNS64(lookup)
 	var mu sync.Mutex
 	var out []rota.ResolvedName

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // world has a state, and a resolver that answers from a table: addresses, "fails", "hangs", or nothing for a name that does not exist.
@@ -22,7 +23,7 @@ type world struct {
 	t *testing.T
 
 	mu      sync.Mutex // guards what follows
-	state   *rota.State
+	state   *state.State
 	changed chan struct{}
 	says    map[string]string
 	aliases map[string]rota.Name
@@ -36,10 +37,10 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	return &world{t: t, state: &rota.State{}, changed: make(chan struct{}), says: map[string]string{}, aliases: map[string]rota.Name{}, at: map[string][]time.Duration{}, ttl: time.Minute, begun: time.Now()}
+	return &world{t: t, state: &state.State{}, changed: make(chan struct{}), says: map[string]string{}, aliases: map[string]rota.Name{}, at: map[string][]time.Duration{}, ttl: time.Minute, begun: time.Now()}
 }
 
-func (w *world) apply(e rota.Event) error {
+func (w *world) apply(e state.Event) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e.Index, e.At = w.state.Index()+1, time.Now()
@@ -60,7 +61,7 @@ func (w *world) configure(names ...string) {
 	for _, n := range names {
 		v.ByName = append(v.ByName, rota.Endpoint{Name: rota.MustParseName(n), Weight: 1})
 	}
-	if err := w.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}}); err != nil {
+	if err := w.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -110,7 +111,7 @@ func (w *world) lookup(ctx context.Context, network, name string) (Answer, error
 
 func (w *world) names() *Names {
 	return &Names{
-		State: func() *rota.State { w.mu.Lock(); defer w.mu.Unlock(); return w.state }, Changed: func() <-chan struct{} { w.mu.Lock(); defer w.mu.Unlock(); return w.changed },
+		State: func() *state.State { w.mu.Lock(); defer w.mu.Unlock(); return w.state }, Changed: func() <-chan struct{} { w.mu.Lock(); defer w.mu.Unlock(); return w.changed },
 		Apply: func(_ context.Context, found []rota.ResolvedName) error {
 			w.mu.Lock()
 			w.events++
@@ -119,7 +120,7 @@ func (w *world) names() *Names {
 			if refuses != nil {
 				return refuses
 			}
-			return w.apply(rota.Event{Kind: rota.EventResolve, Resolved: found})
+			return w.apply(state.Event{Kind: state.EventResolve, Resolved: found})
 		},
 		Lookup: w.lookup, Log: slog.New(slog.DiscardHandler),
 	}
@@ -283,7 +284,7 @@ func TestNothingChangesDuringAFreeze(t *testing.T) {
 		w := newWorld(t)
 		w.configure("a.test")
 		w.set("a.test.", "192.0.2.1")
-		if err := w.apply(rota.Event{Kind: rota.EventFreeze, Actor: "ops"}); err != nil {
+		if err := w.apply(state.Event{Kind: state.EventFreeze, Actor: "ops"}); err != nil {
 			t.Fatal(err)
 		}
 		w.run(func(*Names) {
@@ -293,7 +294,7 @@ func TestNothingChangesDuringAFreeze(t *testing.T) {
 				t.Errorf("%d events during the freeze", events)
 			}
 			w.refuse(errors.New("no majority"))
-			if err := w.apply(rota.Event{Kind: rota.EventThaw}); err != nil {
+			if err := w.apply(state.Event{Kind: state.EventThaw}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // askedAs returns how a host name is written in its first lookup. With its last dot, the search domains of this machine do not count. A name of one label, as that of a
@@ -28,7 +29,7 @@ const noHost = "rota-wildcard-test."
 
 // search looks up a name for each network. Only if it has nothing as it is written, it is looked for in the search domains, whatever ndots says. A wildcard
 // there does not count: it would give clients its address for each host that is mistyped or deleted.
-func search(ctx context.Context, lookup Lookup, st *rota.State, name rota.Name, networks ...string) ([]Answer, []error) {
+func search(ctx context.Context, lookup Lookup, st *state.State, name rota.Name, networks ...string) ([]Answer, []error) {
 	ask := func(name string) ([]Answer, []error) {
 		answers, errs := make([]Answer, len(networks)), make([]error, len(networks))
 		var all sync.WaitGroup
@@ -56,7 +57,7 @@ func allNotFound(errs []error) bool {
 }
 
 // isAlias reports whether clients get a name in a CNAME record. They do not have the search domains of this machine.
-func isAlias(st *rota.State, name rota.Name) bool {
+func isAlias(st *state.State, name rota.Name) bool {
 	for range st.ServiceList().Like(func(v *rota.Service) bool {
 		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return e.Alias && e.Name == name })
 	}) {

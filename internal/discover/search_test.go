@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // foundFor returns the addresses of an endpoint web.test. In says, a name without its last dot is one in the search domains.
@@ -19,7 +20,7 @@ func foundFor(t *testing.T, alias bool, says map[string]string) (got string) {
 		w := newWorld(t)
 		w.says = says
 		v := rota.Service{Name: "www.test.", TTL: 30, Safety: rota.DefaultSafety(), ByName: []rota.Endpoint{{Name: "web.test.", Weight: 1, Alias: alias}}}
-		if err := w.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}}); err != nil {
+		if err := w.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}}); err != nil {
 			t.Fatal(err)
 		}
 		found, _ := Once(t.Context(), w.lookup, w.state)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // SRV is one record (RFC 2782).
@@ -37,7 +39,7 @@ func NewSRVReader(from *rota.FileSource, lookup Lookup) *SRVReader {
 
 // Read returns the targets of each name as a file, and when to ask again. A name without targets has a Trouble, so that its endpoints stay: Consul gives the
 // same answer if its own checks fail, or if its token may not read the service.
-func (r *SRVReader) Read(ctx context.Context, st *rota.State) ([]rota.TargetFile, time.Duration) {
+func (r *SRVReader) Read(ctx context.Context, st *state.State) ([]rota.TargetFile, time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	n := len(r.from.Paths)
@@ -48,7 +50,7 @@ func (r *SRVReader) Read(ctx context.Context, st *rota.State) ([]rota.TargetFile
 			answers, errs := search(ctx, r.lookup, st, rota.Name(name+"."), "srv")
 			f := rota.TargetFile{Path: name}
 			if errs[0] != nil {
-				f.Trouble = name + ": " + rota.CleanReason("%s", reason(errs[0]))
+				f.Trouble = name + ": " + text.CleanReason("%s", reason(errs[0]))
 			} else if f.Targets = targetsOf(name, answers[0].SRV); len(f.Targets) == 0 {
 				f.Trouble = name + ": no SRV record has a target"
 			}

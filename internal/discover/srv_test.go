@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -44,7 +45,7 @@ lo 60 A 127.0.0.1
 		{"example.net", server, "", "REFUSED", leastWait},
 	} {
 		from := &rota.FileSource{SRV: true, Paths: strings.Fields(c.names), Server: c.server, ServiceName: "www.test"}
-		files, again := NewSRVReader(from, r.Lookup).Read(t.Context(), &rota.State{})
+		files, again := NewSRVReader(from, r.Lookup).Read(t.Context(), &state.State{})
 		services, troubles := Services(from, files, parse, nil)
 		got, says := strings.TrimPrefix(written(services), "www.test: "), strings.Join(troubles.All(), "\n")
 		if got != c.want || again != c.again || !strings.Contains(says, c.says) || c.says == "" && says != "" {

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Finding is something about this machine that the user should know.
@@ -105,7 +107,7 @@ func KeyFile(path string, excess fs.FileMode) []Finding {
 	if excess == 0 {
 		return nil
 	}
-	return []Finding{{Fault: true, About: path, Text: "other users can read this secret", Cure: "run `chmod 600 " + rota.ShellWord(path) + "`"}}
+	return []Finding{{Fault: true, About: path, Text: "other users can read this secret", Cure: "run `chmod 600 " + text.ShellWord(path) + "`"}}
 }
 
 // DataDir judges the data directory: err is why a file could not be created in it, or in the directory above if it does not exist yet.
@@ -114,7 +116,7 @@ func DataDir(path string, err error) []Finding {
 		return nil
 	}
 	return []Finding{{
-		Fault: true, About: "data directory " + path, Text: "this user cannot write to it: " + rota.CleanReason("%v", err),
+		Fault: true, About: "data directory " + path, Text: "this user cannot write to it: " + text.CleanReason("%v", err),
 		Cure: "start rota as the user that owns it, or set node.data_dir to another directory",
 	}}
 }
@@ -169,8 +171,8 @@ func Delegation(zone rota.Name, servers []string, own []rota.Name, err error) []
 }
 
 // DS judges the DS records of a zone of rota's own name server. keys are those on this machine, and signed says that the zone has dnssec.
-func DS(zone rota.Name, records []rota.DS, keys []rota.PublicKey, signed bool) []Finding {
-	if len(records) == 0 || slices.ContainsFunc(keys, func(k rota.PublicKey) bool { return k.In(zone, records) }) {
+func DS(zone rota.Name, records []dnssec.DS, keys []dnssec.PublicKey, signed bool) []Finding {
+	if len(records) == 0 || slices.ContainsFunc(keys, func(k dnssec.PublicKey) bool { return k.In(zone, records) }) {
 		return nil
 	}
 	f := Finding{

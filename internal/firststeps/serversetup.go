@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Key is a TSIG key without its secret.
@@ -87,7 +88,7 @@ func (s ServerSetup) Steps() string {
 		fmt.Fprintf(&b, "\n"+heading, s.Server, w.name)
 		steps := w.steps(s, w.keyFile)
 		if s.Key.New && s.Key.File != w.keyFile {
-			to := rota.ShellWord(s.Key.File)
+			to := text.ShellWord(s.Key.File)
 			steps = append(steps, step{"Copy the key to rota's machine. If that is the same one:", "test -e " + to + " || install -D -m 0600 " + w.keyFile + " " + to})
 		}
 		for i, lines := range steps {
@@ -115,7 +116,7 @@ func (s ServerSetup) bind(keyFile string) []step {
 	steps := []step{{ifKeyUnknown + ", to named.conf.local:", fmt.Sprintf(`key %q { algorithm %s; secret "SECRET"; };`, k.Name, k.Algorithm)}}
 	if k.New {
 		steps = []step{
-			makeKey("tsig-keygen -a "+k.Algorithm+" "+rota.ShellWord(k.Name), keyFile, "bind"),
+			makeKey("tsig-keygen -a "+k.Algorithm+" "+text.ShellWord(k.Name), keyFile, "bind"),
 			{"Add to /etc/bind/named.conf.local:", fmt.Sprintf("include %q;", keyFile)},
 		}
 	}
@@ -140,7 +141,7 @@ func (s ServerSetup) knot(keyFile string) []step {
 	steps := []step{{ifKeyUnknown + ", at the top of knot.conf:", "key:", "  - id: " + k.Name, "    algorithm: " + k.Algorithm, "    secret: SECRET"}}
 	acl := step{"Add to /etc/knot/knot.conf, above templates and zones (if it has this acl, add the names to it):"}
 	if k.New {
-		steps = []step{makeKey("keymgr -t "+rota.ShellWord(k.Name)+" "+k.Algorithm, keyFile, "knot")}
+		steps = []step{makeKey("keymgr -t "+text.ShellWord(k.Name)+" "+k.Algorithm, keyFile, "knot")}
 		acl = append(acl, "include: "+keyFile)
 	}
 	var owners []string
@@ -162,7 +163,7 @@ func (s ServerSetup) knot(keyFile string) []step {
 }
 
 func (s ServerSetup) powerDNS(keyFile string) []step {
-	name, line := rota.ShellWord(s.Key.Name), rota.ShellWord("^"+s.Key.Name+"[.] ")
+	name, line := text.ShellWord(s.Key.Name), text.ShellWord("^"+s.Key.Name+"[.] ")
 	unlessKnown := "pdnsutil list-tsig-keys | grep -q " + line + " || "
 	// PowerDNS stores any text as a secret, so a placeholder that is pasted unchanged has to fail in the shell.
 	key := step{
@@ -180,7 +181,7 @@ func (s ServerSetup) powerDNS(keyFile string) []step {
 		"# are then refused, and all its keys work from any address, unless you write rota's for 0.0.0.0/0 ::/0.",
 	}
 	for _, g := range s.Grants {
-		zone := rota.ShellWord(g.Zone.Short())
+		zone := text.ShellWord(g.Zone.Short())
 		allow = append(allow, "pdnsutil add-meta "+zone+" TSIG-ALLOW-DNSUPDATE "+name+" &&", // without it, the next line would allow unsigned updates
 			"  pdnsutil add-meta "+zone+" ALLOW-DNSUPDATE-FROM 0.0.0.0/0 ::/0", "pdnsutil set-meta "+zone+" NOTIFY-DNSUPDATE 1")
 	}

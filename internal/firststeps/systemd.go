@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // The files that the unit rota.service reads.
@@ -59,7 +59,7 @@ func UnitReads(path string, mode fs.FileMode) []Finding {
 	case slices.ContainsFunc([]string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}, func(dir string) bool { return strings.HasPrefix(path, dir) }):
 		f.Cure = "the unit hides home and temporary directories: move the file to another one"
 	case mode&0o004 == 0:
-		f.Cure = "the unit has its own user: run `chmod a+r " + rota.ShellWord(path) + "`"
+		f.Cure = "the unit has its own user: run `chmod a+r " + text.ShellWord(path) + "`"
 	default:
 		return nil
 	}
@@ -79,10 +79,10 @@ func SystemdSteps(services []Service, config, key string) string {
 	}
 	b.WriteString("# Next, as root:\n")
 	if config != UnitConfig {
-		fmt.Fprintf(&b, "install -D -m 0644 %s /etc/rota/rota.yaml\n", rota.ShellWord(config))
+		fmt.Fprintf(&b, "install -D -m 0644 %s /etc/rota/rota.yaml\n", text.ShellWord(config))
 	}
 	if to := "/etc/rota/" + filepath.Base(key); used && key != to {
-		fmt.Fprintf(&b, "install -m 0600 %s %s\n", rota.ShellWord(key), rota.ShellWord(to))
+		fmt.Fprintf(&b, "install -m 0600 %s %s\n", text.ShellWord(key), text.ShellWord(to))
 	}
 	b.WriteString("rota doctor\nrota test\nsystemctl daemon-reload\nsystemctl enable rota\nsystemctl restart rota\nrota status\n")
 	return b.String()

@@ -1,5 +1,5 @@
-// Package geo reads a location database in MaxMind's format into a rota.Locations, notices when its file is replaced, and keeps the last good one, also
-// on disk. Which site serves a location is decided by rota.ClientMap. DESIGN.md has the reasons.
+// Package geo reads a location database in MaxMind's format into a clients.Locations, notices when its file is replaced, and keeps the last good one, also
+// on disk. Which site serves a location is decided by clients.Map. DESIGN.md has the reasons.
 //
 // # Files
 //

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 )
 
 // pollEvery is how often Watch looks at the file.
@@ -18,8 +19,8 @@ const pollEvery = time.Second
 
 // Options are the settings of a File.
 type Options struct {
-	Stored  string                // the file in which the last good database is kept
-	Changed func(*rota.Locations) // gets each database that comes into use, one call at a time; nil stands for none
+	Stored  string                   // the file in which the last good database is kept
+	Changed func(*clients.Locations) // gets each database that comes into use, one call at a time; nil stands for none
 	Log     *slog.Logger
 }
 
@@ -136,7 +137,7 @@ func (f *File) set(v version) {
 }
 
 // Locations returns the database in use, or nil. f may be nil.
-func (f *File) Locations() *rota.Locations {
+func (f *File) Locations() *clients.Locations {
 	if f == nil {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 )
 
 // watched is a File with what it has passed on.
@@ -18,7 +18,7 @@ type watched struct {
 	*File
 	t    *testing.T
 	path string
-	told atomic.Pointer[rota.Locations]
+	told atomic.Pointer[clients.Locations]
 }
 
 func newWatched(t *testing.T) *watched { return &watched{t: t, path: filepath.Join(t.TempDir(), "db")} }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -21,7 +22,7 @@ import (
 func finder(t *testing.T, db Database, sites []rota.Site) func(netip.Addr) string {
 	siteMap, err := rota.NewSiteMap(sites)
 	must(t, err)
-	m := rota.NewClientMap(siteMap, db.Locations)
+	m := clients.NewMap(siteMap, db.Locations)
 	return func(a netip.Addr) string {
 		place, scope := m.Find(a)
 		return fmt.Sprintf("%s/%d", siteMap.Name(place), scope)

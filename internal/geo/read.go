@@ -15,6 +15,8 @@ import (
 	"github.com/oschwald/maxminddb-golang/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of a database. The size does not limit the networks, because nodes of the search tree can share their children.
@@ -25,7 +27,7 @@ const (
 
 // Database is the content of a file.
 type Database struct {
-	Locations *rota.Locations
+	Locations *clients.Locations
 	Hash      string // SHA-256 of the file
 	Built     time.Time
 }
@@ -94,7 +96,7 @@ func parse(content []byte) (Database, error) {
 	locations, hasCountries, err := readNetworks(r)
 	switch {
 	case err != nil:
-		return Database{}, fmt.Errorf("is damaged, or has an unknown layout (%s): download it again", rota.CleanReason("%v", err))
+		return Database{}, fmt.Errorf("is damaged, or has an unknown layout (%s): download it again", text.CleanReason("%v", err))
 	case !hasCountries:
 		return Database{}, fmt.Errorf("has no countries (its type is %.60q): want a database of countries or cities, with country.iso_code or country_code", r.Metadata.DatabaseType)
 	}
@@ -138,8 +140,8 @@ func whyNoDatabase(content []byte) error {
 	return errors.New("is incomplete, or not in MaxMind format (.mmdb): download it again")
 }
 
-func readNetworks(r *maxminddb.Reader) (_ *rota.Locations, hasCountries bool, _ error) {
-	b, count := rota.NewLocationsBuilder(), 0
+func readNetworks(r *maxminddb.Reader) (_ *clients.Locations, hasCountries bool, _ error) {
+	b, count := clients.NewLocationsBuilder(), 0
 	numbers := map[uintptr]uint16{} // by the offset of a record, which many networks share
 	for network := range r.Networks(maxminddb.IncludeNetworksWithoutData()) {
 		if count++; count > maxNetworks {
@@ -186,7 +188,7 @@ type isoCode struct {
 	Code string `maxminddb:"iso_code"`
 }
 
-func locationOf(network maxminddb.Result) (l rota.Location, err error) {
+func locationOf(network maxminddb.Result) (l clients.Location, err error) {
 	var flat flatRecord
 	var nested nestedRecord
 	if err = network.Decode(&flat); err == nil && flat == (flatRecord{}) { // a flat record may have a name under the key "country"

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 )
 
@@ -20,7 +21,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func areasOf(l *rota.Locations, address string) string {
+func areasOf(l *clients.Locations, address string) string {
 	return strings.Trim(fmt.Sprint(l.Of(netip.MustParseAddr(address))), "{ }")
 }
 
@@ -96,7 +97,7 @@ func TestEachDamagedOctet(t *testing.T) {
 			damaged[i] ^= bit
 			if db, err := parse(damaged); err == nil {
 				b, _ := db.Locations.MarshalBinary()
-				must(t, new(rota.Locations).UnmarshalBinary(b)) // it checks the order of the ranges
+				must(t, new(clients.Locations).UnmarshalBinary(b)) // it checks the order of the ranges
 			}
 		}
 	}

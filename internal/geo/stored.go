@@ -11,7 +11,7 @@ import (
 )
 
 // storedMark begins a stored database. A stored value in gob and the SHA-256 of everything before follow. The number must grow when the binary form of
-// rota.Locations changes, or when the same file gives other locations.
+// clients.Locations changes, or when the same file gives other locations.
 const storedMark = "rota locations 1\n"
 
 type stored struct {

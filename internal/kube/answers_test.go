@@ -16,12 +16,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // installation connects translate with rota's real state, and writes the status of Services back. Time is a variable.
 type installation struct {
 	t        rapid.TB
-	state    *rota.State
+	state    *state.State
 	now      time.Time
 	clusters map[string]*testCluster
 	silent   map[string]bool // addresses
@@ -42,12 +44,12 @@ const shop rota.Name = "shop.lb.test."
 var named = annotated(AnnotationHostname, shop.Short())
 
 func newInstallation(t rapid.TB, format int) *installation {
-	x := &installation{t: t, state: &rota.State{}, now: start, clusters: map[string]*testCluster{}, silent: map[string]bool{}, refusing: map[string]bool{}}
-	x.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: format}})
+	x := &installation{t: t, state: &state.State{}, now: start, clusters: map[string]*testCluster{}, silent: map[string]bool{}, refusing: map[string]bool{}}
+	x.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
 	return x
 }
 
-func (x *installation) apply(e rota.Event) {
+func (x *installation) apply(e state.Event) {
 	x.t.Helper()
 	e.Index, e.At = x.state.Index()+1, x.now
 	var err error
@@ -75,7 +77,7 @@ func (x *installation) pass(seconds int) {
 			x.follow(x.clusters[name])
 		}
 		x.judge()
-		x.apply(rota.Event{Kind: rota.EventTick})
+		x.apply(state.Event{Kind: state.EventTick})
 		for w := range x.state.Wants("k8s") {
 			for _, c := range x.clusters {
 				if !w.Unproven || len(c.status[w.Service]) == 0 {
@@ -97,8 +99,8 @@ func (x *installation) follow(c *testCluster) {
 	c.cluster.state = x.state
 	before := c.before
 	c.translate()
-	for _, d := range rota.Differences(c.source.Name, before, c.before) {
-		x.apply(rota.Event{Kind: rota.EventDiscover, Discovered: &d})
+	for _, d := range state.Differences(c.source.Name, before, c.before) {
+		x.apply(state.Event{Kind: state.EventDiscover, Discovered: &d})
 	}
 }
 
@@ -111,7 +113,7 @@ func (x *installation) judge() {
 					verdict.Status, verdict.Unreachable = rota.Down, true
 				}
 				if x.state.Verdict(verdict.Target).Status != verdict.Status {
-					x.apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{verdict}})
+					x.apply(state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{verdict}})
 				}
 			}
 		}
@@ -120,13 +122,13 @@ func (x *installation) judge() {
 
 // restart stores the state and reads it again.
 func (x *installation) restart() {
-	var snapshot rota.Snapshot
+	var snapshot state.Snapshot
 	text, err := json.Marshal(x.state.Snapshot())
 	if err == nil {
 		err = json.Unmarshal(text, &snapshot)
 	}
 	if err == nil {
-		x.state, err = rota.Restore(snapshot)
+		x.state, err = state.Restore(snapshot)
 	}
 	if err != nil {
 		x.t.Fatal(err)
@@ -190,7 +192,7 @@ func TestDrainedNode(t *testing.T) {
 		},
 		"cordon": func(_ *installation, c *testCluster) { c.source.DrainCordoned = true },
 		"rota drain": func(x *installation, _ *testCluster) {
-			x.apply(rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+			x.apply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 				Endpoint: rota.EndpointID{Service: web, Address: netip.MustParseAddr("10.0.0.2")}, Action: rota.ActionDrain, Author: "ops", Reason: "x", Set: x.now, Expires: x.now.Add(time.Hour),
 			}}})
 		},
@@ -329,7 +331,7 @@ func TestPolicyLocal(t *testing.T) {
 	x.failing = func(e rota.Endpoint, c *rota.Check) bool { return c.Port == 31000 && e.Labels[nodeLabel] != "n1" }
 	x.after(1, "one pod is ready", shop, "1")
 	x.after(30, "the terminating pod serves", web, "1 2")
-	if m := x.state.Selection(shop).Candidate(netip.MustParseAddr("10.0.0.3")); m == nil || m.Cause != rota.CauseDown {
+	if m := x.state.Selection(shop).Candidate(netip.MustParseAddr("10.0.0.3")); m == nil || m.Cause != selection.CauseDown {
 		t.Errorf("the node with the unready pod: %+v", m)
 	}
 }
@@ -337,11 +339,11 @@ func TestPolicyLocal(t *testing.T) {
 func TestSharedWithConfiguredService(t *testing.T) {
 	x := newInstallation(t, rota.NewestFormat)
 	vm := rota.Service{Name: shop, TTL: 60, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("10.0.0.9"), Weight: 1, Priority: 9}}}
-	x.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{vm}}})
+	x.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{vm}}})
 	ams := x.cluster("ams", 1, behindIngress(n1)...)
 	x.after(5, "the service is not shared", shop, "9")
 	vm.Shared, vm.Policy.Failback = true, rota.FailbackManual
-	x.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{vm}}})
+	x.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{vm}}})
 	x.restart()
 	if x.after(2, "shared", shop, "1"); x.state.Service(shop).TTL != 30 {
 		t.Errorf("the TTL is %d, want the lowest", x.state.Service(shop).TTL)
@@ -392,7 +394,7 @@ func TestNameStaysWithItsCluster(t *testing.T) {
 			t.Errorf("no Event:\n%s", got)
 		}
 		sto := x.cluster("sto", 3, service("web", 80, named), n3, pods("web", "n3"))
-		x.apply(rota.Event{Kind: rota.EventDiscover, Discovered: &rota.Discovered{Source: "file", Services: []rota.Service{{Name: shop}}}})
+		x.apply(state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "file", Services: []rota.Service{{Name: shop}}}})
 		x.restart()
 		x.after(5, "after a restart", shop, "2")
 		fra.objects = nil

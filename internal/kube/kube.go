@@ -13,6 +13,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Options of a Source.
@@ -24,7 +25,7 @@ type Options struct {
 	// Apply adds the changes to rota's state. If it returns an error, the source reads Before again and repeats what is still missing.
 	Apply func(context.Context, rota.Discovered) error
 	// State returns rota's state, for the answers of names and for who else has them; nil: an empty one.
-	State func() *rota.State
+	State func() *state.State
 	// ParseCheck reads a check as in the configuration: a URL with {} for the address.
 	ParseCheck func(text string) (*rota.Check, error)
 
@@ -56,7 +57,7 @@ func New(o Options) (*Source, error) {
 		o.Source.Service.Safety.MaxChange = rota.DefaultMaxChange() // as rota's state does, which is compared with
 	}
 	if o.State == nil {
-		o.State = func() *rota.State { return &rota.State{} }
+		o.State = func() *state.State { return &state.State{} }
 	}
 	if o.Source.Inside == rota.InsideAuto && o.Source.Kubeconfig != "" && o.Source.SharesNames() {
 		o.Source.Inside = rota.InsideNo // one of several clusters: most vantages are elsewhere, and do not reach its private addresses

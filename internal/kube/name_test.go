@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func newWorldWithNames() *world {
@@ -72,7 +73,7 @@ func TestIngressAsInExternalDNS(t *testing.T) {
 		if w.set(i); w.names() != c.want {
 			t.Errorf("%s=%s: %s, want %s", c.key, c.value, w.names(), c.want)
 		}
-		if again := rota.Differences("kubernetes", stored(t, w.before), w.before); len(again) > 0 {
+		if again := state.Differences("kubernetes", stored(t, w.before), w.before); len(again) > 0 {
 			t.Errorf("%s=%s: what was stored differs", c.key, c.value)
 		}
 	}

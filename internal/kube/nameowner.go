@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // claim says that an object asks for a DNS name.
@@ -132,7 +133,7 @@ func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool
 	}
 	v := *parts[0]
 	if len(parts) > 1 {
-		v = rota.JoinServices(parts...)
+		v = state.JoinServices(parts...)
 		slices.SortFunc(v.Endpoints, byAddress)
 		if !slices.ContainsFunc(parts, func(p *rota.Service) bool { return p.SameAs != parts[0].SameAs }) {
 			v.SameAs = parts[0].SameAs

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // drawObjects returns any nodes, Services and pods. Each Service has a port of its own.
@@ -69,7 +70,7 @@ func TestTranslateAnything(t *testing.T) {
 			w.set(objects...)
 			w.cluster.inside = rapid.Bool().Draw(t, "inside")
 			w.translate()
-			if err := (rota.Spec{Services: w.before}).Validate(); err != nil {
+			if err := state.ValidateSpec((rota.Spec{Services: w.before})); err != nil {
 				t.Fatal(err)
 			}
 			for i := range w.before {
@@ -95,7 +96,7 @@ func TestTranslateAnything(t *testing.T) {
 					t.Fatalf("%s has lost its last address", old.Name)
 				}
 			}
-			if again := rota.Differences("kubernetes", stored(t, w.before), w.before); len(again) > 0 {
+			if again := state.Differences("kubernetes", stored(t, w.before), w.before); len(again) > 0 {
 				t.Fatalf("what was stored differs: %+v", again)
 			}
 		}
@@ -133,7 +134,7 @@ func BenchmarkTranslate(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		now, _ := translate(&w.source, parseCheck, &w.cluster, before)
-		if d := rota.Differences("kubernetes", before, now); len(d) > 0 {
+		if d := state.Differences("kubernetes", before, now); len(d) > 0 {
 			b.Fatal("something changed")
 		}
 		before = now

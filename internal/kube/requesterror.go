@@ -9,7 +9,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // RequestError explains why a request to the API server failed.
@@ -40,7 +40,7 @@ func requestError(err error, writes bool, right string) error {
 	if writes && (apierrors.IsConflict(err) || apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err)) {
 		return ErrChanged
 	}
-	e := &RequestError{Text: rota.CleanReason("%v", err)}
+	e := &RequestError{Text: text.CleanReason("%v", err)}
 	status, ok := errors.AsType[*apierrors.StatusError](err)
 	if !ok {
 		e.Transient, e.InDoubt, e.Advice = true, writes, "check that the API server can be reached from here"

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // servingOf returns the addresses that serve a Service according to Kubernetes. It returns false for Services that cannot have a name.
@@ -139,7 +140,7 @@ func (ns *nodeSet) nodesOf(s *corev1.Service, checked bool) []*node {
 	slices.SortFunc(found, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
 	inPool, err := ns.poolOf(s)
 	if err != nil {
-		ns.notices.warn(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, rota.CleanReason("%v", err))
+		ns.notices.warn(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, text.CleanReason("%v", err))
 	}
 	in := slices.DeleteFunc(slices.Clone(found), func(n *node) bool { return n.barred != "" || n.leaving != "" || !inPool(n) })
 	if len(in) == 0 && len(found) > 0 {

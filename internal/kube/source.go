@@ -19,6 +19,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const (
@@ -36,7 +37,7 @@ type run struct {
 
 	statusTimes statusTimes
 	recheck     <-chan time.Time // when to translate again without a change; nil: never
-	taken       map[rota.Name]rota.NameOwner
+	taken       map[rota.Name]state.NameOwner
 
 	changed chan struct{} // gets a value after a change
 	ipvs    bool
@@ -187,7 +188,7 @@ func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]ro
 	s.count(len(now), len(c.nodes), warnings)
 	r.setNames(now)
 	r.events.tell(notices)
-	for _, d := range rota.Differences(s.options.Source.Name, before, now) {
+	for _, d := range state.Differences(s.options.Source.Name, before, now) {
 		if err := s.options.Apply(ctx, d); err != nil {
 			return nil, err
 		}

@@ -21,6 +21,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // hub has the services of the source as rota's state has them.
@@ -166,7 +167,7 @@ func TestFollowsChanges(t *testing.T) {
 }
 
 func TestRepeatsWhatWasRefused(t *testing.T) {
-	h := &hub{refuse: rota.ErrFrozen}
+	h := &hub{refuse: state.ErrFrozen}
 	follow(t, h, nil, func(c *fake.Clientset, _ *Source) {
 		time.Sleep(10 * time.Minute)
 		updatePods(t, c, "n2")

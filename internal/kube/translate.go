@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // cluster is what the API server has said. The objects are trimmed, and must not be changed.
@@ -26,14 +27,14 @@ type cluster struct {
 	routes    []*gatewayRoute
 	records   []*dnsEndpoint
 
-	unread map[part]bool                // their services stay as they were
-	recent map[statusAddress]bool       // kube-proxy may not know them yet
-	taken  map[rota.Name]rota.NameOwner // by others than this cluster
-	inside bool                         // the vantages are in the cluster
-	ipvs   bool                         // kube-proxy runs in IPVS mode
+	unread map[part]bool                 // their services stay as they were
+	recent map[statusAddress]bool        // kube-proxy may not know them yet
+	taken  map[rota.Name]state.NameOwner // by others than this cluster
+	inside bool                          // the vantages are in the cluster
+	ipvs   bool                          // kube-proxy runs in IPVS mode
 
-	state *rota.State // of rota
-	waits bool        // set by translate: the result changes when the state does
+	state *state.State // of rota
+	waits bool         // set by translate: the result changes when the state does
 }
 
 func (c *cluster) add(trimmed any) {
@@ -128,7 +129,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		served:   map[rota.Name]*namedService{}, byTCPPort: map[uint16][]*namedService{}, claims: map[rota.Name][]claim{},
 		elsewhere: slices.DeleteFunc(slices.Clone(source.Service.Publish), func(p string) bool { return p == rota.Embedded }),
 	}
-	t.readBefore(rota.Spec{Services: before}.Configured().Services)
+	t.readBefore(state.ConfiguredSpec(rota.Spec{Services: before}).Services)
 	slices.SortFunc(c.slices, byName) // so that equal objects always give equal services
 	for _, s := range c.slices {
 		k := objectKey{serviceLabel, s.Namespace, s.Labels[discoveryv1.LabelServiceName]}

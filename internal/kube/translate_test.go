@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -136,7 +137,7 @@ func newWorld(objects ...any) *world {
 // set replaces all objects.
 func (w *world) set(objects ...any) {
 	t := newTrimmer(&w.source)
-	w.cluster = cluster{state: &rota.State{}, inside: w.cluster.inside, ipvs: w.cluster.ipvs}
+	w.cluster = cluster{state: &state.State{}, inside: w.cluster.inside, ipvs: w.cluster.ipvs}
 	for _, o := range objects {
 		trimmed, _ := t.trim(o)
 		w.cluster.add(trimmed)

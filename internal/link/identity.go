@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Role is the role of a certificate's owner.
@@ -112,7 +112,7 @@ func printable(s string) string {
 	if len(s) > 400 {
 		s = s[:400] + "…"
 	}
-	return rota.ReplaceUnsafe(s, "")
+	return text.ReplaceUnsafe(s, "")
 }
 
 const scheme = "rota"

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 )
 
 // gdnsd has an order of datacenters for each client and resource. rota has one order of sites for each client, in which a service skips the sites where it
@@ -77,7 +78,7 @@ func (c siteClients) isPublicNetwork() bool {
 	if c.area != "" {
 		return false
 	}
-	block, private := rota.PrivateBlock(c.network.Addr())
+	block, private := clients.PrivateBlock(c.network.Addr())
 	return !private || c.network.Bits() < block.Bits()
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of the YAML and JSON that is read.
@@ -107,8 +107,8 @@ func (yamlLimits) CheckAlias(_, _ int) error { return nil }
 
 // documents parses YAML or JSON. If a key is repeated, the last value counts, as in the old programs.
 func (s *source) documents() ([]*tree, error) {
-	if rota.CountEntries(s.text) > rota.MaxEntries {
-		return nil, s.errorf(0, "more than %d entries in lists and maps are not read: is this the right file?", rota.MaxEntries)
+	if text.CountEntries(s.text) > text.MaxEntries {
+		return nil, s.errorf(0, "more than %d entries in lists and maps are not read: is this the right file?", text.MaxEntries)
 	}
 	if t, err := s.json(); err == nil {
 		return []*tree{t}, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Code is the exit code of a plugin.
@@ -138,7 +139,7 @@ func Judge(s *status.ServiceDetail, w *Situation) (Code, string) {
 	}
 	if v.AwaitsFailback {
 		better, _ := v.Failover().Words()
-		found(Warning, "%s is up again, and waits for `rota failback %s`", better, rota.ShellWord(v.Service))
+		found(Warning, "%s is up again, and waits for `rota failback %s`", better, text.ShellWord(v.Service))
 	}
 	for _, text := range v.Unreachable {
 		found(Warning, "%s", text)
@@ -245,15 +246,15 @@ func onlyDown(s *status.ServiceDetail, publisher string) bool {
 const maxText = 600
 
 // Line returns the output of a plugin: the code, the text, and numbers for graphs.
-func Line(c Code, text, numbers string) string {
+func Line(c Code, s, numbers string) string {
 	// In the output of a plugin, | separates the text from the numbers.
-	text = strings.NewReplacer("|", "/", "\n", "; ").Replace(strings.TrimSpace(text))
-	text = rota.EscapeUnsafe(rota.Hide(text), "")
-	if r := []rune(text); len(r) > maxText {
-		text = string(r[:maxText]) + "…"
+	s = strings.NewReplacer("|", "/", "\n", "; ").Replace(strings.TrimSpace(s))
+	s = text.EscapeUnsafe(text.Hide(s), "")
+	if r := []rune(s); len(r) > maxText {
+		s = string(r[:maxText]) + "…"
 	}
 	if numbers != "" {
-		text += " | " + numbers
+		s += " | " + numbers
 	}
-	return fmt.Sprintf("%v: %s", c, text)
+	return fmt.Sprintf("%v: %s", c, s)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A socket without room for an answer takes nothing: the kernel may lack memory for TCP.
@@ -36,7 +36,7 @@ func TestLargeAnswersAreSentInParts(t *testing.T) {
 	for i := range 100 {
 		fmt.Fprintf(&records, "large TXT \"%d%s\"\n", i, strings.Repeat("x", 200))
 	}
-	s, err := New(Options{Zones: []Zone{zoneOf("example.org.", records.String())}, State: fixed(&rota.State{})})
+	s, err := New(Options{Zones: []Zone{zoneOf("example.org.", records.String())}, State: fixed(&state.State{})})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 )
 
 func benchServices(n int) []rota.Service {
@@ -182,9 +183,9 @@ func BenchmarkPrepared(b *testing.B) {
 
 // BenchmarkSteered is BenchmarkWorker with client subnets and a database of 500,000 networks.
 func BenchmarkSteered(b *testing.B) {
-	rng, database := rand.New(rand.NewPCG(1, 1)), rota.NewLocationsBuilder()
+	rng, database := rand.New(rand.NewPCG(1, 1)), clients.NewLocationsBuilder()
 	for i := range 1 << 19 {
-		country, _ := database.Number(rota.Location{Country: []rota.Area{"GB", "DE"}[rng.IntN(2)]})
+		country, _ := database.Number(clients.Location{Country: []rota.Area{"GB", "DE"}[rng.IntN(2)]})
 		database.Add(netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(i >> 11), byte(i >> 3), byte(i << 5)}), 19), country)
 	}
 	s := serverOf(b, steering(b, "", service("plain.example.org", "192.0.2.1"), withRecords(nearest("place.example.org")),

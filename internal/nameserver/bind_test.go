@@ -17,6 +17,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -100,7 +101,7 @@ func TestAgainstBIND(t *testing.T) {
 		}
 	}
 	bind := startBIND(t, files)
-	st := &rota.State{}
+	st := &state.State{}
 	c := zoneIndexOf(t, st, zones...)
 
 	// Names are made of the labels of the zones, of unknown ones and of every owner with labels put before it.

@@ -5,6 +5,9 @@ import (
 	"net/netip"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A service is steered if its answer depends on the client: it has a place, or is sticky. The client is the sender of the query, or the subnet that a
@@ -13,7 +16,7 @@ import (
 // clientFinder has what decides who a client is, and where.
 type clientFinder struct {
 	ecs    bool // see Options.ECS
-	places *rota.ClientMap
+	places *clients.Map
 }
 
 // room returns how many octets each answer leaves free for a subnet, so that all clients get the same number of addresses.
@@ -36,10 +39,10 @@ func (s *Server) SetECS(on bool) {
 }
 
 // SetLocations replaces the database that has the countries of clients; nil: there is none.
-func (s *Server) SetLocations(l *rota.Locations) {
+func (s *Server) SetLocations(l *clients.Locations) {
 	places := s.ClientMap()
 	if places.Locations() != l {
-		places = rota.NewClientMap(places.SiteMap(), l) // before the lock, so that no failover waits for it
+		places = clients.NewMap(places.SiteMap(), l) // before the lock, so that no failover waits for it
 	}
 	s.rebuild.Lock()
 	defer s.rebuild.Unlock()
@@ -52,15 +55,15 @@ func (s *Server) SetLocations(l *rota.Locations) {
 }
 
 // ClientMap returns the map by which queries are answered now. It is the same pointer until the sites or the locations change.
-func (s *Server) ClientMap() *rota.ClientMap { return s.source.Load().index.clients.places }
+func (s *Server) ClientMap() *clients.Map { return s.source.Load().index.clients.places }
 
 // withSitesOf returns a finder whose places are those of a State.
-func (f clientFinder) withSitesOf(st *rota.State) clientFinder {
+func (f clientFinder) withSitesOf(st *state.State) clientFinder {
 	switch sites := st.Catalog().SiteMap(); {
 	case f.places == nil:
-		f.places = rota.NewClientMap(sites, nil)
+		f.places = clients.NewMap(sites, nil)
 	case f.places.SiteMap() != sites:
-		f.places = rota.NewClientMap(sites, f.places.Locations())
+		f.places = clients.NewMap(sites, f.places.Locations())
 	}
 	return f
 }
@@ -118,8 +121,8 @@ func newClient(sender netip.Addr, s *subnet) client {
 		return client{addr: sender}
 	}
 	addr := s.address()
-	if block, private := rota.PrivateBlock(addr); private {
-		if _, inside := rota.PrivateBlock(sender); !inside {
+	if block, private := clients.PrivateBlock(addr); private {
+		if _, inside := clients.PrivateBlock(sender); !inside {
 			return client{addr: sender, scope: block.Bits()} // the subnet is in somebody else's network (RFC 7871 §10)
 		}
 	}
@@ -127,7 +130,7 @@ func newClient(sender netip.Addr, s *subnet) client {
 }
 
 // place returns where the client is.
-func (c *client) place(places *rota.ClientMap) rota.Place {
+func (c *client) place(places *clients.Map) rota.Place {
 	place, scope := places.Find(c.addr)
 	c.narrow(scope)
 	return place
@@ -135,7 +138,7 @@ func (c *client) place(places *rota.ClientMap) rota.Place {
 
 // network returns an address for a sticky answer or for spill, which depend on its network.
 func (c *client) network() netip.Addr {
-	c.narrow(rota.ClientNetwork(c.addr).Bits())
+	c.narrow(selection.ClientNetwork(c.addr).Bits())
 	return c.addr
 }
 
@@ -151,16 +154,16 @@ func sticky(s *rota.Service) bool  { return s != nil && s.Policy.Pick == rota.Pi
 func steered(s *rota.Service) bool { return placed(s) || sticky(s) }
 
 // RecordsOfClient returns the records of a service for the client with an address.
-func RecordsOfClient(st *rota.State, s *rota.Service, places *rota.ClientMap, address netip.Addr) rota.Records {
+func RecordsOfClient(st *state.State, s *rota.Service, places *clients.Map, address netip.Addr) selection.Records {
 	return (&client{addr: address}).records(liveNames{state: st}, s, places)
 }
 
 // records returns the records of a service for the client.
-func (c *client) records(st nameData, s *rota.Service, places *rota.ClientMap) (records rota.Records) {
+func (c *client) records(st nameData, s *rota.Service, places *clients.Map) (records selection.Records) {
 	if placed(s) {
 		place := c.place(places)
 		records = st.RecordsFor(s.Name, place)
-		if percent, to := st.SpillFor(s.Name, place); percent > 0 && rota.Spills(s.Name, c.network(), percent) {
+		if percent, to := st.SpillFor(s.Name, place); percent > 0 && selection.Spills(s.Name, c.network(), percent) {
 			records = to
 		}
 	} else {
@@ -169,9 +172,9 @@ func (c *client) records(st nameData, s *rota.Service, places *rota.ClientMap) (
 	if sticky(s) {
 		network := c.network()
 		for i := range records {
-			for _, rrs := range []*[]rota.RR{&records[i].RRs, &records[i].Replaced} {
+			for _, rrs := range []*[]selection.RR{&records[i].RRs, &records[i].Replaced} {
 				if len(*rrs) > 1 {
-					*rrs = []rota.RR{rota.StickyRR(s.Name, network, *rrs)}
+					*rrs = []selection.RR{selection.StickyRR(s.Name, network, *rrs)}
 				}
 			}
 		}

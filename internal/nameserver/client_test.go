@@ -12,6 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
@@ -49,13 +51,13 @@ func withAlias(s rota.Service, target rota.Name, site string, weight uint32) rot
 }
 
 // configure returns the state with these sites and services. All host names are resolved, and all endpoints are up.
-func configure(t testing.TB, st *rota.State, sites []rota.Site, services ...rota.Service) *rota.State {
+func configure(t testing.TB, st *state.State, sites []rota.Site, services ...rota.Service) *state.State {
 	t.Helper()
 	at := epoch.Add(time.Duration(st.Index()) * time.Second)
-	st = apply(t, st, rota.Event{Index: st.Index() + 1, At: at, Kind: rota.EventSpec, Spec: &rota.Spec{Sites: sites, Services: services}})
+	st = apply(t, st, state.Event{Index: st.Index() + 1, At: at, Kind: state.EventSpec, Spec: &rota.Spec{Sites: sites, Services: services}})
 	for i, n := range st.Catalog().HostNames() {
 		found := []rota.ResolvedName{{Name: n, Addresses: []netip.Addr{netip.AddrFrom4([4]byte{198, 51, 100, byte(1 + i)})}}}
-		st = apply(t, st, rota.Event{Index: st.Index() + 1, At: at, Kind: rota.EventResolve, Resolved: found})
+		st = apply(t, st, state.Event{Index: st.Index() + 1, At: at, Kind: state.EventResolve, Resolved: found})
 	}
 	if len(st.Targets()) == 0 {
 		return st
@@ -66,7 +68,7 @@ func configure(t testing.TB, st *rota.State, sites []rota.Site, services ...rota
 // steering returns the options of a server with exampleSites.
 func steering(t testing.TB, static string, services ...rota.Service) Options {
 	t.Helper()
-	return Options{ECS: true, Zones: []Zone{zoneOf("example.org.", static)}, State: fixed(configure(t, &rota.State{}, exampleSites(), services...)), Draw: first}
+	return Options{ECS: true, Zones: []Zone{zoneOf("example.org.", static)}, State: fixed(configure(t, &state.State{}, exampleSites(), services...)), Draw: first}
 }
 
 func serverOf(t rapid.TB, o Options) *Server {
@@ -329,8 +331,8 @@ func TestRoomForSubnet(t *testing.T) {
 
 // TestPlacesChange: answers follow the database, the sites and the policy, and each change keeps the others.
 func TestPlacesChange(t *testing.T) {
-	st := &rota.State{}
-	s := serverOf(t, Options{ECS: true, Zones: []Zone{zoneOf("example.org.", "to CNAME www\n")}, State: func() *rota.State { return st }})
+	st := &state.State{}
+	s := serverOf(t, Options{ECS: true, Zones: []Zone{zoneOf("example.org.", "to CNAME www\n")}, State: func() *state.State { return st }})
 	check := func(when, want string) {
 		t.Helper()
 		s.Refresh()
@@ -343,8 +345,8 @@ func TestPlacesChange(t *testing.T) {
 	st = configure(t, st, sites, www)
 	check("without a database", "192.0.2.3 /3")
 
-	b := rota.NewLocationsBuilder()
-	britain, _ := b.Number(rota.Location{Country: "GB"})
+	b := clients.NewLocationsBuilder()
+	britain, _ := b.Number(clients.Location{Country: "GB"})
 	b.Add(netip.MustParsePrefix("81.2.0.0/16"), britain)
 	s.SetLocations(b.Locations())
 	check("with a database", "192.0.2.1 /16")
@@ -389,8 +391,8 @@ func TestSticky(t *testing.T) {
 	www := func(addrs ...string) rota.Service {
 		return withPick(service("www.example.org", addrs...), rota.PickSticky)
 	}
-	st := configure(t, &rota.State{}, nil, www("192.0.2.1", "192.0.2.2", "192.0.2.3*2"))
-	s := serverOf(t, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+	st := configure(t, &state.State{}, nil, www("192.0.2.1", "192.0.2.2", "192.0.2.3*2"))
+	s := serverOf(t, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 	before := answersOfNetworks(t, s)
 	checkShares(t, before, map[string]int{"192.0.2.1 /24": 25, "192.0.2.2 /24": 25, "192.0.2.3 /24": 50})
 	for _, other := range []rota.Service{www("192.0.2.3*2", "192.0.2.2", "192.0.2.1"), www("192.0.2.2", "192.0.2.3*2", "192.0.2.1")} {
@@ -415,12 +417,12 @@ func TestSticky(t *testing.T) {
 func TestSpill(t *testing.T) {
 	www := nearest("www.example.org")
 	www.Policy.Balance, www.Policy.SpillAbove = "cpu", 0.8
-	st := configure(t, &rota.State{}, exampleSites(), www)
-	s := serverOf(t, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+	st := configure(t, &state.State{}, exampleSites(), www)
+	s := serverOf(t, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 	journal := journalOf(t, s)
 	for _, percent := range []int{30, 60} {
 		spills := []rota.Spill{{Place: "c", From: []string{"c"}, To: []string{"a"}, Percent: percent}}
-		st = apply(t, st, rota.Event{Index: st.Index() + 1, At: st.At(), Kind: rota.EventLoad, Balances: []rota.Balance{{Service: www.Name, By: "cpu", Spills: spills}}})
+		st = apply(t, st, state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLoad, Balances: []rota.Balance{{Service: www.Name, By: "cpu", Spills: spills}}})
 		s.Refresh()
 		for _, s := range []*Server{s, restartedFrom(t, written(t, journal))} {
 			checkShares(t, answersOfNetworks(t, s), map[string]int{"192.0.2.1 /24": percent, "192.0.2.3 /24": 100 - percent})
@@ -452,10 +454,10 @@ func TestAliasesByWeight(t *testing.T) {
 func TestPreparedSteered(t *testing.T) {
 	subnets := []string{"", "0.0.0.0/0", "203.0.113.0/24", "::ffff:203.0.113.7/128", "10.1.0.0/16", "9.9.9.0/24", "2001:db8::/56"}
 	rapid.Check(t, func(rt *rapid.T) {
-		st, names, rnd := &rota.State{}, []rota.Name{}, seeded(rapid.Uint64().Draw(rt, "seed"))
-		o := Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }}
+		st, names, rnd := &state.State{}, []rota.Name{}, seeded(rapid.Uint64().Draw(rt, "seed"))
+		o := Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }}
 		s := serverOf(rt, o)
-		randomstate.WalkSteered(rt, func(next *rota.State) {
+		randomstate.WalkSteered(rt, func(next *state.State) {
 			st = next
 			s.Refresh()
 			for v := range st.ServiceList().All() {

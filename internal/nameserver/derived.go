@@ -8,6 +8,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // derivedName is a name below a service with SRV records: it has these, or is one of their targets.
@@ -24,11 +26,11 @@ func (d *derivedName) rtype() uint16 {
 }
 
 // derive replaces the derived names of the service n, which is s or nil. It returns the names whose answers may have changed.
-func (c *zoneIndex) derive(st *rota.State, n rota.Name, s *rota.Service) (changed []rota.Name) {
+func (c *zoneIndex) derive(st *state.State, n rota.Name, s *rota.Service) (changed []rota.Name) {
 	before, next := c.derivedBy.Value(n), []rota.Name(nil)
 	if serves(s) && s.Records != nil && len(s.Records.SRV) > 0 {
 		n = copied(n)
-		for _, set := range s.Derived(st.RecordsFor(n, rota.DefaultPlace), st.SelectionFor(n, rota.DefaultPlace)) {
+		for _, set := range selection.DerivedRecords(s, st.RecordsFor(n, rota.DefaultPlace), st.SelectionFor(n, rota.DefaultPlace)) {
 			if _, err := rota.ParseName(set.Name.String()); err != nil || set.Name == n || c.view(set.Name) == nil { // the error: it is too long
 				continue
 			}
@@ -95,7 +97,7 @@ func parseSRV(hdr dns.RR_Header, data string) dns.RR {
 func hasHTTPS(s *rota.Service) bool { return s.Records != nil && s.Records.HTTPS != nil }
 
 // httpsRecord returns the HTTPS record of a service for a client that gets these records, or nil.
-func httpsRecord(s *rota.Service, records rota.Records) dns.RR {
+func httpsRecord(s *rota.Service, records selection.Records) dns.RR {
 	rr, err := dns.NewRR(". HTTPS " + s.Records.HTTPS.Data(records.Addresses()))
 	if err != nil {
 		return nil // the configuration refuses such protocols

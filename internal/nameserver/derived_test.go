@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func withRecords(s rota.Service) rota.Service {
@@ -20,9 +21,9 @@ func withRecords(s rota.Service) rota.Service {
 // TestDerivedRecords: HTTPS and SRV follow health under the serial of the addresses, and the names of targets follow the configuration.
 func TestDerivedRecords(t *testing.T) {
 	var log strings.Builder
-	st := configure(t, &rota.State{}, nil, withRecords(service("www.example.org", "192.0.2.1", "192.0.2.2*3")))
+	st := configure(t, &state.State{}, nil, withRecords(service("www.example.org", "192.0.2.1", "192.0.2.2*3")))
 	s := serverOf(t, Options{
-		Zones: []Zone{zoneOf("example.org.", "www HTTPS 2 other\nto CNAME 192-0-2-1.www\n")}, State: func() *rota.State { return st }, Draw: first,
+		Zones: []Zone{zoneOf("example.org.", "www HTTPS 2 other\nto CNAME 192-0-2-1.www\n")}, State: func() *state.State { return st }, Draw: first,
 		Log: slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	serials := map[uint32]bool{}

@@ -1,5 +1,5 @@
 // Package nameserver is an authoritative name server (RFC 1034, RFC 1035) for the zones that rota serves itself. All
-// records come from the present rota.State. While that has no zones for this node, static records come from its file.
+// records come from the present state.State. While that has no zones for this node, static records come from its file.
 //
 // The function lookup finds the answer. It is pure: its arguments are the zones, a State, the question and a source
 // of random numbers. Most queries over UDP get an answer that was packed when the State changed.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/selfsigned"
@@ -30,7 +30,7 @@ import (
 func withTLS(t *testing.T) Options {
 	sites, o := exampleSites(), steering(t, "")
 	sites[3].Networks = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
-	o.State, o.IOTimeout, o.IdleTimeout = fixed(configure(t, &rota.State{}, sites, nearest("www.example.org"))), time.Minute, time.Minute
+	o.State, o.IOTimeout, o.IdleTimeout = fixed(configure(t, &state.State{}, sites, nearest("www.example.org"))), time.Minute, time.Minute
 	o.Listen = []string{"127.0.0.1:0"}
 	o.Encrypted = []Encrypted{{Listen: o.Listen}, {Listen: o.Listen, Path: "/dns-query"}}
 	return o

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -40,13 +41,13 @@ func service(name string, addrs ...string) rota.Service {
 }
 
 // stateOf returns a state in which all endpoints are up, except for those in down.
-func stateOf(t testing.TB, services []rota.Service, down ...string) *rota.State {
+func stateOf(t testing.TB, services []rota.Service, down ...string) *state.State {
 	t.Helper()
-	st := apply(t, &rota.State{}, rota.Event{Index: 1, At: epoch, Kind: rota.EventSpec, Spec: &rota.Spec{Services: services}})
+	st := apply(t, &state.State{}, state.Event{Index: 1, At: epoch, Kind: state.EventSpec, Spec: &rota.Spec{Services: services}})
 	return judge(t, st, down...)
 }
 
-func apply(t testing.TB, st *rota.State, e rota.Event) *rota.State {
+func apply(t testing.TB, st *state.State, e state.Event) *state.State {
 	t.Helper()
 	next, err := st.Apply(e)
 	if err != nil {
@@ -56,10 +57,10 @@ func apply(t testing.TB, st *rota.State, e rota.Event) *rota.State {
 }
 
 // judge returns the state one second later, with these addresses down and all others up.
-func judge(t testing.TB, st *rota.State, down ...string) *rota.State {
+func judge(t testing.TB, st *state.State, down ...string) *state.State {
 	t.Helper()
 	at := st.At().Add(time.Second)
-	e := rota.Event{Index: st.Index() + 1, At: at, Kind: rota.EventVerdicts}
+	e := state.Event{Index: st.Index() + 1, At: at, Kind: state.EventVerdicts}
 	for _, target := range st.Targets() {
 		v := rota.Verdict{Target: target.ID, Status: rota.Up, Since: at}
 		if slices.Contains(down, target.Address.String()) {
@@ -98,7 +99,7 @@ func zoneOf(name, text string) Zone {
 // hostName is the canonical form of a name in a record.
 func hostName(s string) rota.Name { return rota.MustParseName(s) }
 
-func zoneIndexOf(t testing.TB, st *rota.State, zones ...Zone) *zoneIndex {
+func zoneIndexOf(t testing.TB, st *state.State, zones ...Zone) *zoneIndex {
 	t.Helper()
 	c := newZoneIndex(indexZones(zones))
 	c.addAll(st)
@@ -128,7 +129,7 @@ func udpOrTCP(udp bool) transport {
 func seeded(seed uint64) draw { return rand.New(rand.NewPCG(seed, 1)).Uint64N }
 
 // ask calls lookup and returns the answer as text.
-func ask(c *zoneIndex, st *rota.State, name, qtype string, rnd draw) answer {
+func ask(c *zoneIndex, st *state.State, name, qtype string, rnd draw) answer {
 	n, err := rota.ParseName(name)
 	if err != nil {
 		panic(err)

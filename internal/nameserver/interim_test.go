@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestStoringGathersGroups: after many changes, a Journal replaces the table by a gathered one. Queries may still read the old one, so it stays as it is.
@@ -123,7 +124,7 @@ func TestInterimStopsSoon(t *testing.T) {
 
 // TestInterimElsewhere: if the new configuration has other addresses, the old ones become free, and the new ones answer before the server runs.
 func TestInterimElsewhere(t *testing.T) {
-	old, err := New(Options{Listen: []string{"127.0.0.1:0"}, State: fixed(&rota.State{})})
+	old, err := New(Options{Listen: []string{"127.0.0.1:0"}, State: fixed(&state.State{})})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +134,7 @@ func TestInterimElsewhere(t *testing.T) {
 	}
 	defer interim.Stop()
 	before := interim.server.tcp[0]
-	s := serverOf(t, Options{Listen: []string{"127.0.0.1:0", "127.0.0.1:0"}, State: fixed(&rota.State{}), Interim: interim})
+	s := serverOf(t, Options{Listen: []string{"127.0.0.1:0", "127.0.0.1:0"}, State: fixed(&state.State{}), Interim: interim})
 	if err := s.Listen(); err != nil {
 		t.Fatal(err)
 	}

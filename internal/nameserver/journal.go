@@ -17,7 +17,11 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // A journal is a file with the zones as they are served, for the next process. Its lines are:
@@ -38,10 +42,10 @@ type journalHead struct {
 	Listen []string      `json:"listen"`
 	Guards storedGuards  `json:"guards"`
 	ECS    bool          `json:"ecs"`
-	Places []byte        `json:"places"` // a rota.ClientMap
+	Places []byte        `json:"places"` // a clients.Map
 	Zones  []wireRecords `json:"zones"`  // static records, SOA first
 
-	Signed rota.SignedZones `json:"signed,omitempty"`
+	Signed dnssec.SignedZones `json:"signed,omitempty"`
 
 	Encrypted []Encrypted `json:"encrypted,omitempty"`
 }
@@ -85,8 +89,8 @@ func (j *Journal) Write(index uint64) (err error) {
 	return err
 }
 
-func signAlike(a, b *rota.State) bool {
-	return slices.EqualFunc(a.Revision().Signed(), b.Revision().Signed(), func(a, b rota.SignedZone) bool { return a.Name == b.Name && a.SignsLike(&b) })
+func signAlike(a, b *state.State) bool {
+	return slices.EqualFunc(a.Revision().Signed(), b.Revision().Signed(), func(a, b dnssec.SignedZone) bool { return a.Name == b.Name && a.SignsLike(&b) })
 }
 
 // gather returns the present data. It also replaces the prepared table by a gathered one, for which no change of an answer should wait.
@@ -134,7 +138,7 @@ func (j *Journal) writeAll(now liveNames, guards Guards, index uint64) (err erro
 	return err
 }
 
-func namesIn[V any](m rota.Map[rota.Name, V]) (names []rota.Name) {
+func namesIn[V any](m immutable.Map[rota.Name, V]) (names []rota.Name) {
 	for n := range m.All() {
 		names = append(names, n)
 	}
@@ -221,6 +225,6 @@ func (h *journalHead) zoneIndex() (*zoneIndex, error) {
 	for _, v := range c.views {
 		v.counts = new(zoneCounts)
 	}
-	c.clients = clientFinder{h.ECS, new(rota.ClientMap)}
+	c.clients = clientFinder{h.ECS, new(clients.Map)}
 	return c, c.clients.places.UnmarshalBinary(h.Places)
 }

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -93,10 +94,10 @@ func TestStoredNamesWithAnyOctet(t *testing.T) {
 func TestJournalFollowsEvents(t *testing.T) {
 	subnets, path := []string{"", "203.0.113.0/24", "10.1.0.0/16", "9.9.9.0/24", "2001:db8::/56"}, journalOf(t, nil).Path
 	rapid.Check(t, func(rt *rapid.T) {
-		st, names, rnd := &rota.State{}, []rota.Name{"example.org."}, seeded(rapid.Uint64().Draw(rt, "seed"))
-		s := serverOf(rt, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+		st, names, rnd := &state.State{}, []rota.Name{"example.org."}, seeded(rapid.Uint64().Draw(rt, "seed"))
+		s := serverOf(rt, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 		j := &Journal{Server: s, Path: path}
-		randomstate.WalkSteered(rt, func(next *rota.State) {
+		randomstate.WalkSteered(rt, func(next *state.State) {
 			st = next
 			s.Refresh()
 			if rnd(6) > 0 { // one write may have several events
@@ -120,7 +121,7 @@ func TestJournalFollowsEvents(t *testing.T) {
 // TestJournalSize: a change costs what it changes, and the file does not grow without end.
 func TestJournalSize(t *testing.T) {
 	st := stateOf(t, append(benchServices(100), service("www.example.org", "198.51.100.1", "198.51.100.2")))
-	j := journalOf(t, serverOf(t, Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }}))
+	j := journalOf(t, serverOf(t, Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }}))
 	before := written(t, j)
 	st = judge(t, st, "198.51.100.1")
 	j.Server.Refresh()

@@ -9,6 +9,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The service has SRV records, because their targets are names that come and go in the index and in the NSEC chain.
@@ -17,7 +19,7 @@ func TestLocalCopyIsSignedButNotTransferred(t *testing.T) {
 	www.Records = &rota.DerivedRecords{SRV: []rota.SRVRecord{{Name: "_sip._tcp", Port: 5060}}}
 	p.configure(www)
 	committed := judge(t, p.st.Load())
-	use := func(st *rota.State, addresses int) {
+	use := func(st *state.State, addresses int) {
 		t.Helper()
 		p.st.Store(st)
 		p.Refresh()
@@ -34,10 +36,10 @@ func TestLocalCopyIsSignedButNotTransferred(t *testing.T) {
 	use(committed, 2)
 	zone, serial := p.dump(), p.serial()
 
-	drain := rota.Event{Kind: rota.EventOverride, ID: "1", Index: committed.Index() + 1, At: p.at, Overrides: []rota.Override{{
+	drain := state.Event{Kind: state.EventOverride, ID: "1", Index: committed.Index() + 1, At: p.at, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: www.Name, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionDrain, Set: p.at, Expires: p.at.Add(time.Hour),
 	}}}
-	var local rota.Local
+	var local leader.Local
 	if err := local.Order(committed, drain); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // maxAliases limits how many CNAME records are followed for one answer.
@@ -47,7 +49,7 @@ type answer struct {
 type draw func(n uint64) uint64
 
 // lookup finds the answer to q (RFC 1034 §4.3.2). All its data is from this index and this State.
-func lookup(c *zoneIndex, st *rota.State, q question, rnd draw) answer {
+func lookup(c *zoneIndex, st *state.State, q question, rnd draw) answer {
 	l := &search{zoneIndex: c, data: c.names(st), draw: rnd, asked: q, client: q.client}
 	v := c.viewFor(q.name, q.qtype)
 	if v == nil {
@@ -94,7 +96,7 @@ type search struct {
 	last struct { // the result of the last call of service
 		name    rota.Name
 		service *rota.Service
-		records rota.Records // of that service; nil: not read yet
+		records selection.Records // of that service; nil: not read yet
 	}
 }
 
@@ -316,7 +318,7 @@ func (l *search) service(n rota.Name) *rota.Service {
 }
 
 // records returns what the client gets of the service that the last call of service has returned.
-func (l *search) records() rota.Records {
+func (l *search) records() selection.Records {
 	if l.last.records == nil {
 		l.last.records = l.client.records(l.data, l.last.service, l.clients.places)
 	}

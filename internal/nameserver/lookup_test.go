@@ -11,6 +11,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestLookup reads testdata/lookup/*.txtar: "zone NAME" files are zones, "services" lists services (name, then addresses, and "none" for
@@ -113,15 +114,15 @@ func render(q string, a answer) string {
 func TestHiddenServicesAreLogged(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("a.cut.example.org", "192.0.2.1"), service("b.old.example.org", "192.0.2.1"), service("c.example.org", "192.0.2.1")})
 	var log strings.Builder
-	now := &rota.State{}
+	now := &state.State{}
 	s, err := New(Options{
-		Zones: []Zone{zoneOf("example.org.", "cut NS ns.example.net.\nold DNAME new")}, State: func() *rota.State { return now },
+		Zones: []Zone{zoneOf("example.org.", "cut NS ns.example.net.\nold DNAME new")}, State: func() *state.State { return now },
 		Log: slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, now = range []*rota.State{st, judge(t, st, "192.0.2.1")} { // once, not with each verdict
+	for _, now = range []*state.State{st, judge(t, st, "192.0.2.1")} { // once, not with each verdict
 		s.Refresh()
 	}
 	if text := log.String(); strings.Count(text, "is not answered") != 2 || !strings.Contains(text, "service=a.cut.example.org delegation=cut.example.org") ||

@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const (
@@ -260,7 +261,7 @@ type sender struct {
 
 // respond returns the answer to a packet, or nil if it gets none. The client limits the size over UDP, and 65,535
 // bytes is the limit over TCP.
-func respond(c *zoneIndex, st *rota.State, packet []byte, from sender, rnd draw) (reply []byte, what outcome) {
+func respond(c *zoneIndex, st *state.State, packet []byte, from sender, rnd draw) (reply []byte, what outcome) {
 	from.sig, from.badSig = from.keys.verify(packet, time.Now)
 	if reply, what = respondUnsigned(c, st, packet, from, rnd); reply == nil {
 		return nil, what
@@ -274,7 +275,7 @@ func respond(c *zoneIndex, st *rota.State, packet []byte, from sender, rnd draw)
 }
 
 // respondUnsigned returns the answer without its TSIG record. A slowRequest signs its replies itself.
-func respondUnsigned(c *zoneIndex, st *rota.State, packet []byte, from sender, rnd draw) (reply []byte, what outcome) {
+func respondUnsigned(c *zoneIndex, st *state.State, packet []byte, from sender, rnd draw) (reply []byte, what outcome) {
 	h, err := readHeader(packet)
 	if err != nil {
 		return nil, outcome{drop: dropMalformed}

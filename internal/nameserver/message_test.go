@@ -13,10 +13,11 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // wireFixture has a zone with services, large RRsets, delegations and CNAME records.
-func wireFixture(t testing.TB) (*zoneIndex, *rota.State) {
+func wireFixture(t testing.TB) (*zoneIndex, *state.State) {
 	t.Helper()
 	var records strings.Builder
 	records.WriteString("cut NS ns.cut\nns.cut A 192.0.2.1\nalias CNAME www\n*.wild TXT x\nout CNAME a.elsewhere.test.\n")
@@ -331,7 +332,7 @@ func TestRespondIsSmall(t *testing.T) {
 
 func FuzzServe(f *testing.F) {
 	c, st := wireFixture(f)
-	s, err := New(Options{Zones: []Zone{c.views["example.org."].source}, State: func() *rota.State { return st }, Draw: first})
+	s, err := New(Options{Zones: []Zone{c.views["example.org."].source}, State: func() *state.State { return st }, Draw: first})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -1,26 +1,30 @@
 package nameserver
 
-import "github.com/rota-dns/rota/internal/rota"
+import (
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
 
 // nameData is all that lookup reads besides the static records. liveNames computes it, and storedNames has its results from the last process.
 type nameData interface {
-	// As in rota.State. Service may return a wildcard (see keepWildcard), so the others take the name of its result.
+	// As in state.State. Service may return a wildcard (see keepWildcard), so the others take the name of its result.
 	Service(n rota.Name) *rota.Service
-	Records(n rota.Name) rota.Records
-	RecordsFor(n rota.Name, p rota.Place) rota.Records
-	SpillFor(n rota.Name, p rota.Place) (percent int, to rota.Records)
+	Records(n rota.Name) selection.Records
+	RecordsFor(n rota.Name, p rota.Place) selection.Records
+	SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records)
 
 	exists(v *view, n rota.Name, service *rota.Service) bool // as in zoneIndex
 	claimsAt(n rota.Name) *node
 	derivedAt(n rota.Name) *derivedName
 	srvData(s *rota.Service, n rota.Name, p rota.Place) []string
 	serialOf(v *view) uint32
-	answersOf(s *rota.Service) []rota.Records // for the clients of all places
-	owners() []rota.Name                      // that have a service, claims or derived records; in any order, some twice
+	answersOf(s *rota.Service) []selection.Records // for the clients of all places
+	owners() []rota.Name                           // that have a service, claims or derived records; in any order, some twice
 }
 
 // names returns the data for a lookup.
-func (c *zoneIndex) names(st *rota.State) nameData {
+func (c *zoneIndex) names(st *state.State) nameData {
 	if c.stored != nil {
 		return c.stored
 	}
@@ -30,17 +34,17 @@ func (c *zoneIndex) names(st *rota.State) nameData {
 // liveNames is a State with its index.
 type liveNames struct {
 	*zoneIndex
-	state *rota.State
+	state *state.State
 }
 
-func (l liveNames) Service(n rota.Name) *rota.Service { return l.state.Service(l.serviceName(n)) }
-func (l liveNames) Records(n rota.Name) rota.Records  { return l.state.Records(n) }
+func (l liveNames) Service(n rota.Name) *rota.Service     { return l.state.Service(l.serviceName(n)) }
+func (l liveNames) Records(n rota.Name) selection.Records { return l.state.Records(n) }
 
-func (l liveNames) RecordsFor(n rota.Name, p rota.Place) rota.Records {
+func (l liveNames) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	return l.state.RecordsFor(n, p)
 }
 
-func (l liveNames) SpillFor(n rota.Name, p rota.Place) (int, rota.Records) {
+func (l liveNames) SpillFor(n rota.Name, p rota.Place) (int, selection.Records) {
 	return l.state.SpillFor(n, p)
 }
 
@@ -49,7 +53,7 @@ func (l liveNames) derivedAt(n rota.Name) *derivedName { return l.derived.Value(
 func (l liveNames) serialOf(v *view) uint32            { return serial(v.minSerial, l.state.ZoneSerial(v.name)) }
 
 func (l liveNames) srvData(s *rota.Service, n rota.Name, p rota.Place) []string {
-	for _, set := range s.Derived(l.RecordsFor(s.Name, p), l.state.SelectionFor(s.Name, p)) {
+	for _, set := range selection.DerivedRecords(s, l.RecordsFor(s.Name, p), l.state.SelectionFor(s.Name, p)) {
 		if set.Name == n {
 			return set.Data
 		}
@@ -57,9 +61,9 @@ func (l liveNames) srvData(s *rota.Service, n rota.Name, p rota.Place) []string 
 	return nil
 }
 
-func (l liveNames) answersOf(s *rota.Service) (all []rota.Records) {
+func (l liveNames) answersOf(s *rota.Service) (all []selection.Records) {
 	if !placed(s) {
-		return []rota.Records{l.Records(s.Name)}
+		return []selection.Records{l.Records(s.Name)}
 	}
 	for p := range l.state.Catalog().SiteMap().Places() {
 		all = append(all, l.RecordsFor(s.Name, p))

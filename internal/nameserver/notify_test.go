@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -167,7 +168,7 @@ func BenchmarkSecondary(b *testing.B) {
 					time.Sleep(1300 * time.Millisecond)
 					for i, status := range []rota.Status{rota.Down, rota.Up} {
 						begun := time.Now()
-						p.apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: target, Status: status}}})
+						p.apply(state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: target, Status: status}}})
 						testhelp.Until(b, "the secondary has the change", func() bool {
 							m, err := dns.Exchange(new(dns.Msg).SetQuestion("s000000.example.org.", dns.TypeA), s.Addr())
 							return err == nil && len(m.Answer) == i+1

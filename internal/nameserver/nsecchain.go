@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // sortedName is a name with a key, whose order is the canonical order of names (RFC 4034 §6.1).
@@ -155,7 +156,7 @@ func sortNames(names []sortedName) []sortedName {
 }
 
 // followNames updates the chains and the kept signatures of an index that no query reads yet. It returns the result of nsecAffected.
-func (c *zoneIndex) followNames(before *zoneIndex, st *rota.State, changed []rota.Name) []rota.Name {
+func (c *zoneIndex) followNames(before *zoneIndex, st *state.State, changed []rota.Name) []rota.Name {
 	if c.signed.Len() == 0 {
 		return nil
 	}

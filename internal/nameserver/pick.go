@@ -6,17 +6,18 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // candidate is an address that can be in the answer.
 type candidate struct {
 	addr   netip.Addr
-	weight uint64 // rota.Candidate.Counts
+	weight uint64 // selection.Candidate.Counts
 	last   bool   // it is down and others are not; its weight is 0
 }
 
 // addressesOf returns the records of an RRset of addresses. apex says that its name is that of the zone.
-func addressesOf(set rota.RecordSet, apex bool) []rota.RR {
+func addressesOf(set selection.RecordSet, apex bool) []selection.RR {
 	if apex && len(set.Replaced) > 0 {
 		return set.Replaced
 	}
@@ -25,11 +26,11 @@ func addressesOf(set rota.RecordSet, apex bool) []rota.RR {
 
 // aliasesOf returns the CNAME records of a service, of which an answer has one, by weight: its aliases or its fallback, if they answer now. The apex cannot
 // have one, because it has SOA and NS records; there all endpoints are answered.
-func aliasesOf(zone rota.Name, s *rota.Service, records rota.Records) []rota.RR {
+func aliasesOf(zone rota.Name, s *rota.Service, records selection.Records) []selection.RR {
 	if s.Name == zone {
 		return nil
 	}
-	rrs := slices.Clone(rota.PreferredRRs(records.Of(rota.TypeCNAME).RRs))
+	rrs := slices.Clone(selection.PreferredRRs(records.Of(rota.TypeCNAME).RRs))
 	if s.Policy.Pick == rota.PickRotate {
 		for i := range rrs {
 			rrs[i].Weight = 1
@@ -41,9 +42,9 @@ func aliasesOf(zone rota.Name, s *rota.Service, records rota.Records) []rota.RR 
 // candidates returns the addresses that can be in an answer.
 //
 // In a panic those that are down come last, and only if the answer has room for them: most clients try the first address first.
-func candidates(rrs []rota.RR, p rota.Pick) []candidate {
+func candidates(rrs []selection.RR, p rota.Pick) []candidate {
 	out := make([]candidate, len(rrs))
-	mixed := slices.ContainsFunc(rrs, func(rr rota.RR) bool { return rr.Last != rrs[0].Last })
+	mixed := slices.ContainsFunc(rrs, func(rr selection.RR) bool { return rr.Last != rrs[0].Last })
 	for i, rr := range rrs {
 		c := candidate{addr: rr.Address, weight: rr.Weight}
 		switch {

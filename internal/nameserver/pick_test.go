@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // everyOutcome runs f once for each possible sequence of random numbers, and passes its probability.
@@ -188,7 +189,7 @@ func TestServerRandomness(t *testing.T) {
 // others are equal.
 func TestPickShares(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("www.example.org", "192.0.2.0", "192.0.2.1", "192.0.2.2")})
-	e := rota.Event{Index: st.Index() + 1, At: st.At(), Kind: rota.EventVerdicts}
+	e := state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventVerdicts}
 	for _, target := range st.Targets() {
 		v := rota.Verdict{Target: target.ID, Status: rota.Up}
 		if target.Address.As4()[3] == 1 {
@@ -220,7 +221,7 @@ func TestLivingFirstInPanic(t *testing.T) {
 		v := service("www.example.org", "192.0.2.1*9", "192.0.2.2", "192.0.2.3", "192.0.2.4*2", "192.0.2.5")
 		v.Policy = policy
 		st := stateOf(t, []rota.Service{v})
-		s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+		s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,17 +5,18 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // RecordShare is a record with the share of clients that use it.
 type RecordShare struct {
-	rota.RR
+	selection.RR
 	First    float64 // if resolvers keep the order of an answer
 	Shuffled float64 // if they do not
 }
 
 // Shares returns the records of a type that a service's answers can have.
-func Shares(s *rota.Service, records rota.Records, t rota.Type) []RecordShare {
+func Shares(s *rota.Service, records selection.Records, t rota.Type) []RecordShare {
 	if t == rota.TypeCNAME {
 		return sharesOf(aliasesOf(s.Zone, s, records), 1)
 	}
@@ -24,9 +25,9 @@ func Shares(s *rota.Service, records rota.Records, t rota.Type) []RecordShare {
 	if sticky(s) || s.Policy.Answers > 0 && s.Policy.Answers <= len(preferred) {
 		cs = preferred
 	}
-	rrs, byWeight := make([]rota.RR, len(cs)), len(cs) > 1 && weighted(cs, s.Policy.Pick)
+	rrs, byWeight := make([]selection.RR, len(cs)), len(cs) > 1 && weighted(cs, s.Policy.Pick)
 	for i, c := range cs {
-		if rrs[i] = (rota.RR{Address: c.addr, Weight: 1}); byWeight {
+		if rrs[i] = (selection.RR{Address: c.addr, Weight: 1}); byWeight {
 			rrs[i].Weight = c.weight
 		}
 	}
@@ -34,7 +35,7 @@ func Shares(s *rota.Service, records rota.Records, t rota.Type) []RecordShare {
 }
 
 // sharesOf returns the shares in answers with k records, which are drawn as in drawMembers.
-func sharesOf(rrs []rota.RR, k int) []RecordShare {
+func sharesOf(rrs []selection.RR, k int) []RecordShare {
 	out, sum := make([]RecordShare, len(rrs)), uint64(0)
 	for i, rr := range rrs {
 		out[i].RR, sum = rr, sum+rr.Weight

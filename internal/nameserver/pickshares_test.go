@@ -7,15 +7,16 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 func TestSharesAreThoseOfTheAnswers(t *testing.T) {
 	const queries = 10_000
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, weights := range [][]uint64{{1, 1, 1}, {1, 2, 3, 4}, {1, 100, 2, 40}, {1, 0, 0}} {
-		var rrs []rota.RR
+		var rrs []selection.RR
 		for i, w := range weights {
-			rrs = append(rrs, rota.RR{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Weight: w})
+			rrs = append(rrs, selection.RR{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Weight: w})
 		}
 		for k := 1; k <= len(rrs); k++ {
 			first, anywhere := map[netip.Addr]float64{}, map[netip.Addr]float64{}

@@ -6,6 +6,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // users has the prepared names by the other names that their answers depend on.
@@ -224,7 +225,7 @@ func (s *source) prepareService(p *preparedName, v *view, service *rota.Service,
 		return false
 	}
 	p.ttl = service.TTL
-	var records rota.Records
+	var records selection.Records
 	if !steered(service) {
 		records = s.state.Records(service.Name)
 	}

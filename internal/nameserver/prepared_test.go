@@ -19,10 +19,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // sourceOf returns what a server answers from.
-func sourceOf(t testing.TB, st *rota.State, zones ...Zone) *source {
+func sourceOf(t testing.TB, st *state.State, zones ...Zone) *source {
 	t.Helper()
 	s, err := New(Options{Zones: zones, State: fixed(st)})
 	if err != nil {
@@ -216,17 +217,17 @@ func TestPreparedChanges(t *testing.T) {
 			}
 			return out
 		}
-		state := func(s []rota.Service) *rota.State {
-			st, err := new(rota.State).Apply(rota.Event{Index: 1, At: epoch, Kind: rota.EventSpec, Spec: &rota.Spec{Services: s}})
+		now := func(s []rota.Service) *state.State {
+			st, err := new(state.State).Apply(state.Event{Index: 1, At: epoch, Kind: state.EventSpec, Spec: &rota.Spec{Services: s}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			return st
 		}
 		current := services("services")
-		st := state(current)
+		st := now(current)
 		zone := zoneOf("example.org.", "@ MX 1 www\nmx MX 1 www\nmx MX 2 mail\nmail A 192.0.2.99\nalias CNAME www\npost CNAME mail\nlost CNAME c.b\n")
-		s, err := New(Options{Zones: []Zone{zone}, State: func() *rota.State { return st }})
+		s, err := New(Options{Zones: []Zone{zone}, State: func() *state.State { return st }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -235,7 +236,7 @@ func TestPreparedChanges(t *testing.T) {
 				current = services("next")
 				spec := st.Spec()
 				spec.Services = current
-				if st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: st.At(), Kind: rota.EventSpec, Spec: &spec}); err != nil {
+				if st, err = st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventSpec, Spec: &spec}); err != nil {
 					t.Fatal(err)
 				}
 			} else if st, err = st.Apply(anyEvent(t, st, current[0])); err != nil {

@@ -14,10 +14,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-func addSecondKey(z *rota.SignedZone) {
-	z.Keys = []rota.ZoneKey{z.Keys[0], {PublicKey: p256Key, Step: rota.KeyPublished}}
+func addSecondKey(z *dnssec.SignedZone) {
+	z.Keys = []dnssec.ZoneKey{z.Keys[0], {PublicKey: p256Key, Step: dnssec.KeyPublished}}
 }
 
 // withEndpoints returns a service with so many addresses of each family, and weights from 1 to heaviest.
@@ -33,7 +35,7 @@ func withEndpoints(name string, endpoints, heaviest, answers int) rota.Service {
 
 // TestPreparedSigned: the usual signed answers are prepared, equal those of lookup, and need neither memory nor further signatures.
 func TestPreparedSigned(t *testing.T) {
-	st := configure(t, &rota.State{}, exampleSites(),
+	st := configure(t, &state.State{}, exampleSites(),
 		withEndpoints("all.example.org", 4, 1, 0), withEndpoints("rotate.example.org", 20, 1, 3), withEndpoints("weights.example.org", 20, 5, 3),
 		withEndpoints("full.example.org", 45, 1, 0), withEndpoints("*.w.example.org", 3, 2, 2), withEndpoints("huge.example.org", signedInName+1, 1, 3),
 		withRecords(nearest("near.example.org")), withPick(withAlias(nearest("sticky.example.org"), "cdn.example.net.", "a", 1), rota.PickSticky))
@@ -75,13 +77,13 @@ func TestPreparedSigned(t *testing.T) {
 }
 
 // signedNames returns a state of today with services that share two addresses.
-func signedNames(t *testing.T, names int, static string) *rota.State {
+func signedNames(t *testing.T, names int, static string) *state.State {
 	var all []rota.Service
 	for i := range names {
 		all = append(all, service(fmt.Sprintf("name%d.example.org", i), "192.0.2.1", "192.0.2.2", fmt.Sprintf("10.0.%d.%d", i>>8, i&0xff)))
 	}
 	st := withSignedZones(t, stateOf(t, all), edKey, false, zoneOf("example.org.", static))
-	return withSigning(t, st, func(z *rota.SignedZone) { z.Day = rota.DayOf(time.Now()) })
+	return withSigning(t, st, func(z *dnssec.SignedZone) { z.Day = dnssec.DayOf(time.Now()) })
 }
 
 // countPrepared compares the answers for signedNames with those of lookup, and returns for how many names they are prepared.
@@ -123,11 +125,11 @@ func TestSigningAfterChanges(t *testing.T) {
 		for range 7 {
 			steps = append(steps, step{"renewal", func() {
 				time.Sleep(24 * time.Hour)
-				st = withSigning(t, st, func(z *rota.SignedZone) { z.Day++ })
+				st = withSigning(t, st, func(z *dnssec.SignedZone) { z.Day++ })
 			}, names - 2*seventh, 3, 4 * seventh})
 		}
 		for _, step := range append(steps,
-			step{"an earlier day", func() { st = withSigning(t, st, func(z *rota.SignedZone) { z.Day-- }) }, 0, 3, 4 * seventh},
+			step{"an earlier day", func() { st = withSigning(t, st, func(z *dnssec.SignedZone) { z.Day-- }) }, 0, 3, 4 * seventh},
 			step{"no leader", func() { time.Sleep(7 * 24 * time.Hour) }, 0, 3, 4 * seventh},
 			step{"second key", func() { st = withSigning(t, st, addSecondKey) }, 0, 6, 2 * (2*names + others)},
 		) {
@@ -165,15 +167,17 @@ func (k *interruptedKey) Sign(random io.Reader, data []byte, o crypto.SignerOpts
 // TestChangeDuringSigning: a change does not wait for signatures in the background, and these do not bring old answers back.
 func TestChangeDuringSigning(t *testing.T) {
 	const names = 5
-	for name, change := range map[string]func(*rota.State) *rota.State{
-		"verdict": func(st *rota.State) *rota.State { return judge(t, st, "192.0.2.1") },
-		"day":     func(st *rota.State) *rota.State { return withSigning(t, st, func(z *rota.SignedZone) { z.Day -= 7 }) },
-		"static records": func(st *rota.State) *rota.State {
+	for name, change := range map[string]func(*state.State) *state.State{
+		"verdict": func(st *state.State) *state.State { return judge(t, st, "192.0.2.1") },
+		"day": func(st *state.State) *state.State {
+			return withSigning(t, st, func(z *dnssec.SignedZone) { z.Day -= 7 })
+		},
+		"static records": func(st *state.State) *state.State {
 			return withSignedZones(t, st, edKey, false, zoneOf("example.org.", "name1y TXT x\n"))
 		},
 	} {
 		st, key := signedNames(t, names, ""), &interruptedKey{Signer: edPrivate}
-		s := serverOf(t, Options{State: func() *rota.State { return st }, PrivateKeys: func([]byte) crypto.Signer { return key }})
+		s := serverOf(t, Options{State: func() *state.State { return st }, PrivateKeys: func([]byte) crypto.Signer { return key }})
 		key.during.Store(new(func() {
 			st = change(st)
 			s.Refresh()

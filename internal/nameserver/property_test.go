@@ -11,6 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -42,7 +44,7 @@ func TestNeverEmpty(t *testing.T) {
 		if s.Safety.OnAllDown == rota.OnAllDownFallback {
 			s.Safety.Fallback = "sorry.example.net."
 		}
-		st, err := new(rota.State).Apply(rota.Event{Index: 1, At: epoch, Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{s}}})
+		st, err := new(state.State).Apply(state.Event{Index: 1, At: epoch, Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{s}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,11 +68,11 @@ func endpointOf(t *rapid.T, addr string) rota.Endpoint {
 	return e
 }
 
-func anyEvent(t *rapid.T, st *rota.State, s rota.Service) rota.Event {
+func anyEvent(t *rapid.T, st *state.State, s rota.Service) state.Event {
 	at := st.At().Add(time.Duration(rapid.IntRange(1, 100).Draw(t, "seconds")) * time.Second)
-	e := rota.Event{Index: st.Index() + 1, At: at, Kind: rota.EventVerdicts}
+	e := state.Event{Index: st.Index() + 1, At: at, Kind: state.EventVerdicts}
 	if len(s.Endpoints) > 0 && rapid.Bool().Draw(t, "override") {
-		e.Kind = rota.EventOverride
+		e.Kind = state.EventOverride
 		e.Overrides = []rota.Override{{
 			Endpoint: rota.EndpointID{Service: s.Name, Address: rapid.SampledFrom(s.Endpoints).Draw(t, "endpoint").Address},
 			Action: rapid.SampledFrom([]rota.Action{
@@ -88,7 +90,7 @@ func anyEvent(t *rapid.T, st *rota.State, s rota.Service) rota.Event {
 	return e
 }
 
-func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *rota.State, s rota.Service, apex bool, rnd draw) {
+func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *state.State, s rota.Service, apex bool, rnd draw) {
 	for qtype, want := range map[string]func(netip.Addr) bool{"A": netip.Addr.Is4, "AAAA": netip.Addr.Is6} {
 		configured := map[string]bool{}
 		for _, e := range s.Endpoints {
@@ -101,7 +103,7 @@ func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *rota.State, s rota.Service, a
 		if a.rcode != dns.RcodeSuccess || !a.aa {
 			t.Fatalf("%s: rcode %d, aa %v", qtype, a.rcode, a.aa)
 		}
-		if len(a.answer) == 0 && len(configured) > 0 && mode != rota.ModeNone {
+		if len(a.answer) == 0 && len(configured) > 0 && mode != selection.ModeNone {
 			t.Fatalf("%s: empty in mode %s, endpoints %v", qtype, mode, configured)
 		}
 		if (len(a.answer) == 0) != (len(a.authority) == 1) {
@@ -136,7 +138,7 @@ func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *rota.State, s rota.Service, a
 func TestLookupAnswersRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rnd := seeded(rapid.Uint64().Draw(t, "seed"))
-		randomstate.Walk(t, func(st *rota.State) {
+		randomstate.Walk(t, func(st *state.State) {
 			c := newZoneIndex(indexZones([]Zone{exampleZone()}))
 			c.addAll(st)
 			for _, v := range st.ServiceList().Services() {

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestRefreshIsAsNew: after any events and reloads, a server answers as one that has just started, in prepared answers as well.
@@ -38,21 +39,21 @@ func TestRefreshIsAsNew(t *testing.T) {
 		{template("a", "{host}.child.example.org")}, {template("a", "{host}.example.org")}, {template("a", "{host}.child.example.org"), template("b", "{host}.example.org")},
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		st, present := &rota.State{}, zones[0]
-		s, err := New(Options{Zones: present, State: func() *rota.State { return st }})
+		st, present := &state.State{}, zones[0]
+		s, err := New(Options{Zones: present, State: func() *state.State { return st }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range rapid.IntRange(1, 8).Draw(t, "events") {
 			before := s.source.Load()
-			e := rota.Event{Index: st.Index() + 1, At: epoch.Add(time.Duration(st.Index()) * time.Second)}
+			e := state.Event{Index: st.Index() + 1, At: epoch.Add(time.Duration(st.Index()) * time.Second)}
 			kinds := []string{"services", "host", "verdicts", "reload"}
 			if i == 0 {
 				kinds = kinds[:1] // without templates no host can register
 			}
 			switch rapid.SampledFrom(kinds).Draw(t, "event") {
 			case "services":
-				e.Kind, e.Spec = rota.EventSpec, &rota.Spec{Registers: rapid.SampledFrom(templates).Draw(t, "templates")}
+				e.Kind, e.Spec = state.EventSpec, &rota.Spec{Registers: rapid.SampledFrom(templates).Draw(t, "templates")}
 				for _, n := range rapid.SliceOfNDistinct(rapid.SampledFrom(names), 0, 4, rapid.ID[string]).Draw(t, "services") {
 					v := service(n, "192.0.2.1", "192.0.2.2")
 					if rapid.Bool().Draw(t, "elsewhere") {
@@ -62,9 +63,9 @@ func TestRefreshIsAsNew(t *testing.T) {
 				}
 			case "host":
 				r := rota.Registration{Template: "a", Host: rapid.SampledFrom([]string{"h1", "h2", "b"}).Draw(t, "host"), At: e.At, Renewed: e.At}
-				e.Kind = rota.EventDeregister
+				e.Kind = state.EventDeregister
 				if rapid.IntRange(0, 3).Draw(t, "registers") > 0 {
-					e.Kind = rota.EventRegister
+					e.Kind = state.EventRegister
 					r.Addresses = []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(rapid.IntRange(1, 3).Draw(t, "address"))})}
 				}
 				e.Registrations = []rota.Registration{r}
@@ -107,7 +108,7 @@ func TestRefreshIsAsNew(t *testing.T) {
 // www. With only the first half of it, www would not exist, and resolvers would remember that.
 func TestChangeIsSeenWhole(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("*.example.org", "192.0.2.1")})
-	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +118,7 @@ func TestChangeIsSeenWhole(t *testing.T) {
 	before := s.source.Load()
 	want := map[uint16]string{dns.TypeA: answer(before, dns.TypeA), dns.TypeAAAA: answer(before, dns.TypeAAAA)} // the second has the serial
 	spec := &rota.Spec{Services: []rota.Service{service("www.example.org", "192.0.2.2")}}
-	st = apply(t, st, rota.Event{Index: st.Index() + 1, At: st.At().Add(time.Second), Kind: rota.EventSpec, Spec: spec})
+	st = apply(t, st, state.Event{Index: st.Index() + 1, At: st.At().Add(time.Second), Kind: state.EventSpec, Spec: spec})
 	s.Refresh()
 	for qtype, old := range want {
 		diff(t, "the query that has begun before", answer(before, qtype), old)

@@ -19,23 +19,24 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Options configure a Server.
 type Options struct {
-	Listen      []string           // HOST:PORT; without a host: all addresses; [::]: only IPv6; empty list: DefaultListen
-	Encrypted   []Encrypted        // more addresses, with TLS
-	Node        string             // as in rota.NodeZones
-	Zones       []Zone             // of the node's file: see SetZones
-	State       func() *rota.State // returns the present State; called by Refresh and SetZones
-	Log         *slog.Logger       // nil: nothing is logged
-	MaxTCP      int                // maximum number of TCP connections; 0: DefaultMaxTCP
-	MaxClient   int                // the same for one client, which is an IPv4 address or an IPv6 /64, unless it is exempt; 0: DefaultMaxClient
-	IdleTimeout time.Duration      // until a TCP connection without a query is closed; 0: DefaultIdleTimeout
-	IOTimeout   time.Duration      // for reading a query and for writing an answer; 0: DefaultIOTimeout
-	Readers     int                // goroutines for UDP for each address; 0: the number of processors
-	ECS         bool               // the client is the subnet that a resolver names in its query (RFC 7871)
-	PrivateKeys PrivateKeys        // of signed zones; nil: there are none
+	Listen      []string            // HOST:PORT; without a host: all addresses; [::]: only IPv6; empty list: DefaultListen
+	Encrypted   []Encrypted         // more addresses, with TLS
+	Node        string              // as in state.NodeZones
+	Zones       []Zone              // of the node's file: see SetZones
+	State       func() *state.State // returns the present State; called by Refresh and SetZones
+	Log         *slog.Logger        // nil: nothing is logged
+	MaxTCP      int                 // maximum number of TCP connections; 0: DefaultMaxTCP
+	MaxClient   int                 // the same for one client, which is an IPv4 address or an IPv6 /64, unless it is exempt; 0: DefaultMaxClient
+	IdleTimeout time.Duration       // until a TCP connection without a query is closed; 0: DefaultIdleTimeout
+	IOTimeout   time.Duration       // for reading a query and for writing an answer; 0: DefaultIOTimeout
+	Readers     int                 // goroutines for UDP for each address; 0: the number of processors
+	ECS         bool                // the client is the subnet that a resolver names in its query (RFC 7871)
+	PrivateKeys PrivateKeys         // of signed zones; nil: there are none
 	Guards      Guards
 	Interim     *Interim            // answers until Run; nil: nobody does
 	Sockets     *Sockets            // nil: the sockets end with the server
@@ -60,7 +61,7 @@ type Server struct {
 	Transfers *Transfers
 	Updates   *Updates
 	opts      Options
-	state     func() *rota.State
+	state     func() *state.State
 	log       *slog.Logger
 	cookies   cookieKey
 
@@ -130,12 +131,12 @@ func newServer(o Options) *Server {
 
 // New returns a server that does not listen yet.
 func New(o Options) (*Server, error) {
-	nothing := &rota.State{}
+	nothing := &state.State{}
 	if o.State == nil {
 		return nil, errors.New("dns: no state to answer from")
 	}
 	o = o.withDefaults()
-	state := func() *rota.State { return cmp.Or(o.State(), nothing) }
+	state := func() *state.State { return cmp.Or(o.State(), nothing) }
 	s := newServer(o)
 	s.state, s.file, s.opts.Zones = state, o.Zones, nil
 	s.SetTSIGKeys(nil)
@@ -151,7 +152,7 @@ func New(o Options) (*Server, error) {
 // source is all that queries are answered from. What they read of it never changes, so each answer is from one version of the data.
 type source struct {
 	index    *zoneIndex
-	state    *rota.State
+	state    *state.State
 	prepared *preparedTable
 
 	// Only for who holds Server.rebuild.
@@ -169,7 +170,7 @@ func (s *Server) SetZones(zones []Zone) {
 }
 
 // refreshZones answers from a State whose zones may be others. The caller holds rebuild.
-func (s *Server) refreshZones(st *rota.State) {
+func (s *Server) refreshZones(st *state.State) {
 	zones, ofState := s.zonesIn(st)
 	if index := s.source.Load().index; !index.zones.same(zones) || ofState && index.hasOwnSerials() {
 		s.build(st, zones, ofState, index.clients)
@@ -179,7 +180,7 @@ func (s *Server) refreshZones(st *rota.State) {
 }
 
 // build makes a new source with all its answers. The caller holds rebuild.
-func (s *Server) build(st *rota.State, zones []Zone, ofState bool, clients clientFinder) {
+func (s *Server) build(st *state.State, zones []Zone, ofState bool, clients clientFinder) {
 	before, next := s.source.Load(), &source{index: newZoneIndex(indexZones(zones)), state: st}
 	next.index.clients = clients
 	for n, v := range next.index.views {
@@ -226,10 +227,10 @@ func (s *Server) Refresh() {
 	}
 }
 
-func sameZones(a, b *rota.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
+func sameZones(a, b *state.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
 
 // refreshNames answers from a State with the same static records. The caller holds rebuild.
-func (s *Server) refreshNames(st *rota.State) {
+func (s *Server) refreshNames(st *state.State) {
 	before := s.source.Load()
 	signed, renewed, ok := s.renewSigners(before.index, st.Revision().Signed())
 	if !ok {
@@ -251,7 +252,7 @@ func (s *Server) refreshNames(st *rota.State) {
 	changed = slices.Compact(changed)
 	next.prepareAgain(changed)
 	// Serials may change without any name.
-	rota.ChangedSerials(before.state, st, func(zone rota.Name) {
+	state.ChangedSerials(before.state, st, func(zone rota.Name) {
 		if v := next.index.views[zone]; v != nil {
 			next.prepareSerial(v)
 		}

@@ -22,12 +22,13 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func exampleZone() Zone { return zoneOf("example.org.", "") }
 
-func fixed(st *rota.State) func() *rota.State { return func() *rota.State { return st } }
+func fixed(st *state.State) func() *state.State { return func() *state.State { return st } }
 
 // TestServe: the same question over UDP and TCP, IPv4 and IPv6, on addresses with and without a host.
 func TestServe(t *testing.T) {
@@ -58,11 +59,11 @@ func TestServe(t *testing.T) {
 // TestVerdictIsVisibleAtOnce: the first query after a change of state sees it.
 func TestVerdictIsVisibleAtOnce(t *testing.T) {
 	up := stateOf(t, []rota.Service{service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12")})
-	var now atomic.Pointer[rota.State]
+	var now atomic.Pointer[state.State]
 	now.Store(up)
 	s, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: now.Load, Draw: first})
 	for _, tt := range []struct {
-		st   *rota.State
+		st   *state.State
 		want int
 	}{{up, 3}, {judge(t, up, "192.0.2.11"), 2}, {up, 3}} {
 		now.Store(tt.st)
@@ -76,7 +77,7 @@ func TestVerdictIsVisibleAtOnce(t *testing.T) {
 // TestServicesChange: the first query after a change of the configured services sees the new ones, and no longer the old.
 func TestServicesChange(t *testing.T) {
 	st := stateOf(t, []rota.Service{service("old.example.org", "192.0.2.10")})
-	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *rota.State { return st }})
+	s, err := New(Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +105,7 @@ func exchangeUDP(t testing.TB, addr, name string) *dns.Msg {
 // TestStorm: while states and zones change constantly, all data of an answer is from one version.
 func TestStorm(t *testing.T) {
 	// Version v has its own addresses, TTL and, by the other writer, its own TXT and MX.
-	var versions []*rota.State
+	var versions []*state.State
 	for v := range 4 {
 		name := fmt.Sprintf("10.0.%d.", v)
 		s := service("www.example.org", name+"1", name+"2", name+"3")
@@ -112,7 +113,7 @@ func TestStorm(t *testing.T) {
 		extra := service(fmt.Sprintf("only%d.example.org", v), "192.0.2.1") // the names that exist change too
 		versions = append(versions, stateOf(t, []rota.Service{s, extra}))
 	}
-	var now atomic.Pointer[rota.State]
+	var now atomic.Pointer[state.State]
 	now.Store(versions[0])
 	zone := func(v int) Zone {
 		return zoneOf("example.org.", fmt.Sprintf("$TTL %d\nmx MX %d www\nmx MX %d mail%d\nmail%d A 10.9.9.%d\n", 200+v, v, v, v, v, v))
@@ -288,7 +289,7 @@ func TestStats(t *testing.T) {
 // A stop is no error of the system, so it is not logged as one.
 func TestStopIsNotLogged(t *testing.T) {
 	var log bytes.Buffer
-	s, err := New(Options{Listen: []string{"127.0.0.1:0"}, Zones: []Zone{exampleZone()}, State: fixed(&rota.State{}), Log: slog.New(slog.NewTextHandler(&log, nil))})
+	s, err := New(Options{Listen: []string{"127.0.0.1:0"}, Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), Log: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +310,7 @@ func TestStopIsNotLogged(t *testing.T) {
 // The server listens on an address that the machine does not have yet, and reports it as absent.
 func TestListenBeforeTheAddress(t *testing.T) {
 	want := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:5353"), netip.MustParseAddrPort("[2001:db8::1]:5353")}
-	s, err := New(Options{Listen: []string{"127.0.0.1:0", want[0].String(), want[1].String()}, State: fixed(&rota.State{})})
+	s, err := New(Options{Listen: []string{"127.0.0.1:0", want[0].String(), want[1].String()}, State: fixed(&state.State{})})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -344,7 +345,7 @@ func TestListenErrors(t *testing.T) {
 		{"127.0.0.1:domain", `port "domain" is not a number`},
 		{"127.0.0.1:65536", `port "65536" is not a number`},
 	} {
-		s, err := New(Options{Listen: []string{"127.0.0.1:0", tt.listen}, State: fixed(&rota.State{})})
+		s, err := New(Options{Listen: []string{"127.0.0.1:0", tt.listen}, State: fixed(&state.State{})})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -362,7 +363,7 @@ func TestListenErrors(t *testing.T) {
 }
 
 func TestRunStops(t *testing.T) {
-	s, err := New(Options{Listen: []string{"127.0.0.1:0"}, Zones: []Zone{exampleZone()}, State: fixed(&rota.State{}), IdleTimeout: time.Hour})
+	s, err := New(Options{Listen: []string{"127.0.0.1:0"}, Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), IdleTimeout: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,7 +423,7 @@ func ask1(t testing.TB, c *net.TCPConn) {
 
 // TestTCPPipeline: thousands of queries at once, answered in their order, then half close.
 func TestTCPPipeline(t *testing.T) {
-	_, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&rota.State{})})
+	_, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&state.State{})})
 	c := dialTCP(t, addr)
 	const n = 10000
 	go func() {
@@ -451,7 +452,7 @@ func TestTCPPipeline(t *testing.T) {
 
 // TestTCPCounts: an answer is counted also if the connection ends because of what follows its query.
 func TestTCPCounts(t *testing.T) {
-	s, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&rota.State{})})
+	s, addr := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&state.State{})})
 	c := dialTCP(t, addr)
 	c.Write(append(frame(packed(t, "no.example.org.", dns.TypeA)), frame([]byte("junk"))...))
 	for _, want := range []error{nil, io.EOF} {
@@ -466,7 +467,7 @@ func TestTCPCounts(t *testing.T) {
 // in time, or if the client sends nothing or invalid data, or never reads.
 func TestTCPSlow(t *testing.T) {
 	s, addr := start(t, Options{
-		Zones: []Zone{exampleZone()}, State: fixed(&rota.State{}), IdleTimeout: 300 * time.Millisecond, IOTimeout: 300 * time.Millisecond,
+		Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), IdleTimeout: 300 * time.Millisecond, IOTimeout: 300 * time.Millisecond,
 	})
 	c := dialTCP(t, addr)
 	c.SetNoDelay(true)
@@ -513,7 +514,7 @@ func TestTCPSlow(t *testing.T) {
 // TestTCPLimits: each client has a maximum number of connections, unless it is exempt, and new ones replace idle ones.
 func TestTCPLimits(t *testing.T) {
 	s, addr := start(t, Options{
-		Listen: []string{"0.0.0.0:0"}, Zones: []Zone{exampleZone()}, State: fixed(&rota.State{}), MaxTCP: 4, MaxClient: 2, IdleTimeout: time.Hour,
+		Listen: []string{"0.0.0.0:0"}, Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), MaxTCP: 4, MaxClient: 2, IdleTimeout: time.Hour,
 		ownAddresses: func() []netip.Prefix { return nil },
 	})
 	_, port, _ := net.SplitHostPort(addr)

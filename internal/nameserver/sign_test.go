@@ -16,6 +16,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -55,9 +57,9 @@ func checkSigned(t rapid.TB, s, restarted *Server, rnd draw, name func() string)
 func TestSignedAnswersOfRandomStates(t *testing.T) {
 	zone := zoneOf("example.org.", "@ MX 1 s0\ns1 TXT x\nto CNAME s2\n")
 	rapid.Check(t, func(rt *rapid.T) {
-		st, rnd := &rota.State{}, seeded(rapid.Uint64().Draw(rt, "seed"))
+		st, rnd := &state.State{}, seeded(rapid.Uint64().Draw(rt, "seed"))
 		s, compact := signingServer(rt, &st), rnd(4) == 0
-		randomstate.WalkSteered(rt, func(next *rota.State) {
+		randomstate.WalkSteered(rt, func(next *state.State) {
 			if rnd(16) > 0 {
 				return
 			}
@@ -90,31 +92,31 @@ func TestSignedAnswersOfRandomNames(t *testing.T) {
 				static[n] = n + " " + data + "\n"
 			}
 		}
-		st := withSignedZones(t, &rota.State{}, p256Key, seed%4 == 0, zoneOf("child.example.org.", "ns A 192.0.2.53\n"),
+		st := withSignedZones(t, &state.State{}, p256Key, seed%4 == 0, zoneOf("child.example.org.", "ns A 192.0.2.53\n"),
 			zoneOf("example.org.", strings.Join(slices.Sorted(maps.Values(static)), "")), zoneOf("plain.example.org.", "a CNAME "+name()))
 		s := signingServer(t, &st)
 		j := &Journal{Server: s, Path: path}
 		for step := range 10 {
-			e := rota.Event{Index: st.Index() + 1, At: epoch}
+			e := state.Event{Index: st.Index() + 1, At: epoch}
 			switch step % 3 {
 			case 0:
-				e.Kind, e.Spec = rota.EventSpec, &rota.Spec{Registers: hosts}
+				e.Kind, e.Spec = state.EventSpec, &rota.Spec{Registers: hosts}
 				for _, n := range slices.Compact(slices.Sorted(slices.Values([]string{name(), name(), name(), oneOf(rnd, name(), "*.example.org.")}))) {
 					e.Spec.Services = append(e.Spec.Services, service(n, "192.0.2.1", oneOf(rnd, "192.0.2.2", "2001:db8::1")))
 				}
 			case 1:
 				host := rota.Registration{Template: "vm", Host: oneOf(rnd, "a-a", "a-b"), Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}
-				e.Kind, e.Actor, e.Registrations = oneOf(rnd, rota.EventRegister, rota.EventRegister, rota.EventDeregister), "a", []rota.Registration{host}
+				e.Kind, e.Actor, e.Registrations = oneOf(rnd, state.EventRegister, state.EventRegister, state.EventDeregister), "a", []rota.Registration{host}
 			case 2:
 				n := hostName(oneOf(rnd, "", "_acme-challenge.") + name())
-				e.Kind, e.Update = rota.EventUpdate, &rota.Update{
-					UpdateID: rota.UpdateID{Signed: epoch.Unix(), Hash: fmt.Sprint(step)}, Zone: s.source.Load().index.view(n).name,
-					Changes: []rota.UpdateChange{{Key: rota.Key{Name: n, Type: rota.TypeTXT}, TTL: 5, Data: []byte("\x01x")}},
+				e.Kind, e.Update = state.EventUpdate, &state.Update{
+					UpdateID: state.UpdateID{Signed: epoch.Unix(), Hash: fmt.Sprint(step)}, Zone: s.source.Load().index.view(n).name,
+					Changes: []state.UpdateChange{{Key: rota.Key{Name: n, Type: rota.TypeTXT}, TTL: 5, Data: []byte("\x01x")}},
 				}
 			}
 			if st, _ = st.Apply(e); step == 8 { // a refused event changes nothing
-				st = withSigning(t, st, func(z *rota.SignedZone) {
-					z.Keys = append(z.Keys, rota.ZoneKey{PublicKey: edKey, Step: rota.KeyPublished})
+				st = withSigning(t, st, func(z *dnssec.SignedZone) {
+					z.Keys = append(z.Keys, dnssec.ZoneKey{PublicKey: edKey, Step: dnssec.KeyPublished})
 				})
 			}
 			s.Refresh()
@@ -140,13 +142,13 @@ func outline(m *dns.Msg) string {
 }
 
 // signedExample returns a state with a name of each kind.
-func signedExample(t testing.TB, key rota.PublicKey, compact bool) *rota.State {
+func signedExample(t testing.TB, key dnssec.PublicKey, compact bool) *state.State {
 	otherProvider := dnskeyOf("example.org.", key)
 	otherProvider.Hdr.Ttl = 600
 	if _, err := otherProvider.Generate(256); err != nil {
 		t.Fatal(err)
 	}
-	st := configure(t, &rota.State{}, exampleSites(), withAlias(nearest("mixed.example.org"), "cdn.example.net.", "a", 1), service("*.w.example.org", "192.0.2.1"))
+	st := configure(t, &state.State{}, exampleSites(), withAlias(nearest("mixed.example.org"), "cdn.example.net.", "a", 1), service("*.w.example.org", "192.0.2.1"))
 	return withSignedZones(t, st, key, compact, zoneOf("child.example.org.", "ns A 192.0.2.53\n"), zoneOf("example.org.", `
 `+otherProvider.String()+`
 @ MX 1 ns
@@ -259,7 +261,7 @@ func manyAddresses(name string, n int) rota.Service {
 func TestSignaturesAreBounded(t *testing.T) {
 	hinted := withPick(manyAddresses("sticky.example.org", 20), rota.PickSticky)
 	hinted.Records = &rota.DerivedRecords{HTTPS: &rota.HTTPSRecord{Hints: true}}
-	st := withSignedZones(t, configure(t, &rota.State{}, nil, hinted, manyAddresses("*.w.example.org", 50)), edKey, false, exampleZone())
+	st := withSignedZones(t, configure(t, &state.State{}, nil, hinted, manyAddresses("*.w.example.org", 50)), edKey, false, exampleZone())
 	s := signingServer(t, &st)
 	before := s.Stats().Signatures
 	for i := range 500 {
@@ -277,7 +279,7 @@ func TestSignaturesAreBounded(t *testing.T) {
 
 // TestOldSignaturesGo: changes do not fill the memory.
 func TestOldSignaturesGo(t *testing.T) {
-	st := withSignedZones(t, &rota.State{}, edKey, false, exampleZone())
+	st := withSignedZones(t, &state.State{}, edKey, false, exampleZone())
 	s := signingServer(t, &st)
 	for i := range 50 {
 		name := fmt.Sprint(i, ".example.org.")
@@ -291,7 +293,7 @@ func TestOldSignaturesGo(t *testing.T) {
 	if n := len(slices.Concat(slices.Collect(maps.Values(kept.byName))...)); n > 20 {
 		t.Errorf("%d signatures are kept", n)
 	}
-	kept.dropRenewed(rota.SigningDays{})
+	kept.dropRenewed(dnssec.SigningDays{})
 	diff(t, "names after a renewal of all", len(kept.byName), 0)
 }
 
@@ -299,7 +301,7 @@ func TestOldSignaturesGo(t *testing.T) {
 func TestSignedTruncation(t *testing.T) {
 	srv := manyAddresses("srv.example.org", 4)
 	srv.Records = &rota.DerivedRecords{SRV: []rota.SRVRecord{{Name: "_sip._tcp", Port: 5060}}}
-	s := signingServer(t, new(withSignedZones(t, configure(t, &rota.State{}, nil, srv, manyAddresses("www.example.org", 90)), edKey, false, exampleZone())))
+	s := signingServer(t, new(withSignedZones(t, configure(t, &state.State{}, nil, srv, manyAddresses("www.example.org", 90)), edKey, false, exampleZone())))
 	for size := uint16(plainSize); size <= ednsSize; size += 20 {
 		for name, qtype := range map[string]uint16{"_sip._tcp.srv": dns.TypeSRV, "www": dns.TypeA, strings.Repeat("x", 63): dns.TypeA} {
 			m := askWithDO(t, s, viaUDP, name+".example.org.", qtype, withCookie(8), withSubnet("2001:db8::1/128"), func(m *dns.Msg) {
@@ -340,15 +342,15 @@ func TestCompactLimit(t *testing.T) {
 
 func TestOnlyKeyWithDSIsNeeded(t *testing.T) {
 	st := signedExample(t, edKey, false)
-	s := serverOf(t, Options{State: func() *rota.State { return st }, PrivateKeys: func(public []byte) crypto.Signer {
+	s := serverOf(t, Options{State: func() *state.State { return st }, PrivateKeys: func(public []byte) crypto.Signer {
 		if string(public) == "new" {
 			return nil
 		}
 		return edPrivate
 	}})
 	for _, noDS := range []bool{true, false, true} {
-		st = withSigning(t, st, func(z *rota.SignedZone) {
-			z.Keys = []rota.ZoneKey{z.Keys[0], {PublicKey: rota.PublicKey{Algorithm: dns.ED25519, Key: "bmV3"}, Step: rota.KeyPublished, NoDS: noDS}}
+		st = withSigning(t, st, func(z *dnssec.SignedZone) {
+			z.Keys = []dnssec.ZoneKey{z.Keys[0], {PublicKey: dnssec.PublicKey{Algorithm: dns.ED25519, Key: "bmV3"}, Step: dnssec.KeyPublished, NoDS: noDS}}
 		})
 		s.Refresh()
 		diff(t, "it answers", answerFor(t, s, "ns A", "") != "SERVFAIL", noDS)

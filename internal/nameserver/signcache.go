@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // keptSignatures has the signatures of the names of a zone. They are found by content, so an outdated one is never used; the name only says when they go.
@@ -70,7 +71,7 @@ func (k *keptSignatures) changed(n rota.Name, exists bool) {
 }
 
 // dropRenewed drops the signatures of other days. So those that the method changed misses, as after an edit of static records, stay for a week at most.
-func (k *keptSignatures) dropRenewed(days rota.SigningDays) {
+func (k *keptSignatures) dropRenewed(days dnssec.SigningDays) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for n, all := range k.byName {

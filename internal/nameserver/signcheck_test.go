@@ -20,6 +20,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // One key of each algorithm.
@@ -28,8 +30,8 @@ var (
 	p256Point, _   = p256Private.PublicKey.Bytes()
 	edPrivate      = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 
-	p256Key = rota.PublicKey{Algorithm: dns.ECDSAP256SHA256, Key: base64.StdEncoding.EncodeToString(p256Point[1:])}
-	edKey   = rota.PublicKey{Algorithm: dns.ED25519, Key: base64.StdEncoding.EncodeToString(edPrivate[ed25519.SeedSize:])}
+	p256Key = dnssec.PublicKey{Algorithm: dns.ECDSAP256SHA256, Key: base64.StdEncoding.EncodeToString(p256Point[1:])}
+	edKey   = dnssec.PublicKey{Algorithm: dns.ED25519, Key: base64.StdEncoding.EncodeToString(edPrivate[ed25519.SeedSize:])}
 )
 
 func bothKeys(public []byte) crypto.Signer {
@@ -39,11 +41,11 @@ func bothKeys(public []byte) crypto.Signer {
 	return p256Private
 }
 
-func dnskeyOf(zone string, k rota.PublicKey) *dns.DNSKEY {
+func dnskeyOf(zone string, k dnssec.PublicKey) *dns.DNSKEY {
 	return &dns.DNSKEY{Hdr: dns.RR_Header{Name: zone, Rrtype: dns.TypeDNSKEY, Class: dns.ClassINET}, Flags: 257, Protocol: 3, Algorithm: k.Algorithm, PublicKey: k.Key}
 }
 
-func afterEvent(t rapid.TB, st *rota.State, e rota.Event) *rota.State {
+func afterEvent(t rapid.TB, st *state.State, e state.Event) *state.State {
 	t.Helper()
 	if e.Index, e.At = st.Index()+1, st.At(); e.At.IsZero() {
 		e.At = epoch
@@ -56,12 +58,12 @@ func afterEvent(t rapid.TB, st *rota.State, e rota.Event) *rota.State {
 }
 
 // withSignedZones returns the state with these zones, signed by a key unless their name begins with "plain".
-func withSignedZones(t rapid.TB, st *rota.State, key rota.PublicKey, compact bool, zones ...Zone) *rota.State {
+func withSignedZones(t rapid.TB, st *state.State, key dnssec.PublicKey, compact bool, zones ...Zone) *state.State {
 	t.Helper()
 	if !st.Revision().KnowsZones() {
-		st = afterEvent(t, st, rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Format: rota.NewestFormat}})
+		st = afterEvent(t, st, state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}})
 	}
-	file := &rota.NodeZones{Edited: true}
+	file := &state.NodeZones{Edited: true}
 	for _, z := range zones {
 		z.SOA.Serial = 0
 		static := rota.StaticZone{Name: z.Name, Hash: fmt.Sprintf("%x", sha256.Sum256(wireOf(z))), Records: wireOf(z)}
@@ -70,23 +72,23 @@ func withSignedZones(t rapid.TB, st *rota.State, key rota.PublicKey, compact boo
 		}
 		file.Zones = append(file.Zones, static)
 	}
-	st = afterEvent(t, st, rota.Event{Kind: rota.EventSpec, Zones: file})
-	return withSigning(t, st, func(z *rota.SignedZone) { z.Keys = []rota.ZoneKey{{PublicKey: key, Step: rota.KeyActive}} })
+	st = afterEvent(t, st, state.Event{Kind: state.EventSpec, Zones: file})
+	return withSigning(t, st, func(z *dnssec.SignedZone) { z.Keys = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}} })
 }
 
 // withSigning returns the state after a change of all signed zones.
-func withSigning(t rapid.TB, st *rota.State, change func(*rota.SignedZone)) *rota.State {
+func withSigning(t rapid.TB, st *state.State, change func(*dnssec.SignedZone)) *state.State {
 	t.Helper()
 	all := slices.Clone(st.Revision().Signed())
 	for i := range all {
 		change(&all[i])
 	}
-	return afterEvent(t, st, rota.Event{Kind: rota.EventDNSSEC, Signed: all})
+	return afterEvent(t, st, state.Event{Kind: state.EventDNSSEC, Signed: all})
 }
 
 // signingServer returns a server that answers from what a variable has at each Refresh.
-func signingServer(t rapid.TB, st **rota.State) *Server {
-	return serverOf(t, Options{ECS: true, State: func() *rota.State { return *st }, PrivateKeys: bothKeys, Draw: seeded(1)})
+func signingServer(t rapid.TB, st **state.State) *Server {
+	return serverOf(t, Options{ECS: true, State: func() *state.State { return *st }, PrivateKeys: bothKeys, Draw: seeded(1)})
 }
 
 func queryWithDO(name string, qtype uint16, edit ...func(*dns.Msg)) []byte {
@@ -134,7 +136,7 @@ func checkSignatures(c *zoneIndex, m *dns.Msg) error {
 			if nsec, ok := rr.(*dns.NSEC); ok && !slices.Contains(nsec.TypeBitMap, dns.TypeSOA) {
 				v = c.viewFor(n, dns.TypeDS)
 			}
-			var keys []rota.PublicKey
+			var keys []dnssec.PublicKey
 			if z := c.signed.Value(v.name); z != nil && v.moved(n) == "" && (v.delegation(n) == "" || t == dns.TypeDS || t == dns.TypeNSEC) && (section != 1 || t != dns.TypeNS) {
 				keys = z.of.Signing()
 			}

@@ -13,17 +13,18 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // validated is a running server with each real validator in front of it.
 type validated struct {
-	state      atomic.Pointer[rota.State]
+	state      atomic.Pointer[state.State]
 	server     *Server
 	validators []peers.Validator
 }
 
-func startValidated(t *testing.T, st *rota.State) *validated {
+func startValidated(t *testing.T, st *state.State) *validated {
 	v, addr := new(validated), ""
 	v.state.Store(st)
 	v.server, addr = start(t, Options{State: v.state.Load, PrivateKeys: bothKeys})
@@ -34,7 +35,7 @@ func startValidated(t *testing.T, st *rota.State) *validated {
 	return v
 }
 
-func (v *validated) set(st *rota.State) {
+func (v *validated) set(st *state.State) {
 	v.state.Store(st)
 	v.server.Refresh()
 }
@@ -58,7 +59,7 @@ func (v *validated) ask(t *testing.T, question string) string {
 // TestValidatorsAcceptEachKindOfName: both algorithms, and both kinds of denial.
 func TestValidatorsAcceptEachKindOfName(t *testing.T) {
 	t.Parallel()
-	for missing, st := range map[string]*rota.State{"nxdomain": signedExample(t, p256Key, false), "noerror": signedExample(t, edKey, true)} {
+	for missing, st := range map[string]*state.State{"nxdomain": signedExample(t, p256Key, false), "noerror": signedExample(t, edKey, true)} {
 		v := startValidated(t, st)
 		longest := strings.Repeat(strings.Repeat("x", 59)+".", 4) + "x"
 		for _, c := range [][2]string{
@@ -90,7 +91,7 @@ func TestValidatorsAcceptEachKindOfName(t *testing.T) {
 }
 
 // threeOfTwenty returns a state with 10 weighted endpoints at each of two sites. The clients of a network belong to the first.
-func threeOfTwenty(t *testing.T, st *rota.State, network string) *rota.State {
+func threeOfTwenty(t *testing.T, st *state.State, network string) *state.State {
 	sites := []rota.Site{{Name: "a", Networks: []netip.Prefix{netip.MustParsePrefix(network)}}, {Name: "b", Areas: []rota.Area{rota.AreaDefault}}}
 	s := service("www.example.org")
 	for i := range 20 {
@@ -105,7 +106,7 @@ func threeOfTwenty(t *testing.T, st *rota.State, network string) *rota.State {
 // TestSignedShares: signed answers follow the weights, with one signature for each endpoint at most.
 func TestSignedShares(t *testing.T) {
 	const queries = 4000
-	s := signingServer(t, new(threeOfTwenty(t, withSignedZones(t, &rota.State{}, p256Key, false, exampleZone()), "9.0.0.0/8")))
+	s := signingServer(t, new(threeOfTwenty(t, withSignedZones(t, &state.State{}, p256Key, false, exampleZone()), "9.0.0.0/8")))
 	before, percent := s.Stats().Signatures, [20]float64{}
 	for i := range 2 * queries {
 		for _, rr := range askWithDO(t, s, viaUDP, "www.example.org.", dns.TypeA, withSubnet(fmt.Sprint(8+i%2, ".0.0.0/24"))).Answer[:3] {
@@ -126,7 +127,7 @@ func TestSignedShares(t *testing.T) {
 func TestValidatorsFollowHealth(t *testing.T) {
 	t.Parallel()
 	zone := zoneOf("example.org.", "@ SOA ns hostmaster 0 7200 1800 604800 1\n@ NS ns\nsorry A 192.0.2.99\n")
-	v := startValidated(t, withSignedZones(t, &rota.State{}, p256Key, false, zone))
+	v := startValidated(t, withSignedZones(t, &state.State{}, p256Key, false, zone))
 	for site, network := range []string{"127.0.0.0/8", "9.0.0.0/8"} {
 		v.set(threeOfTwenty(t, v.state.Load(), network))
 		var dead []string

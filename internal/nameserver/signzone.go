@@ -12,6 +12,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // PrivateKeys returns the *ecdsa.PrivateKey or ed25519.PrivateKey for the key in a DNSKEY record, or nil if this node lacks it. Call Refresh when one has arrived.
@@ -25,8 +27,8 @@ type signedZone struct {
 
 // zoneSigner signs the records of a zone. It stays the same pointer until the keys or the days change.
 type zoneSigner struct {
-	of      rota.SignedZone
-	days    rota.SigningDays
+	of      dnssec.SignedZone
+	days    dnssec.SigningDays
 	compact bool
 	keyless bool // a private key is missing, so all answers are SERVFAIL
 	partial bool // it signs without a key that no DS names, so other nodes may have other records
@@ -38,15 +40,15 @@ type zoneSigner struct {
 }
 
 type signingKey struct {
-	rota.PublicKey
+	dnssec.PublicKey
 	tag     uint16
 	private crypto.Signer
 }
 
 // signerOf returns the signer of a zone by the present clock. That is the one it had, if nothing has changed. was may be nil.
-func (s *Server) signerOf(of *rota.SignedZone, was *signedZone) *zoneSigner {
+func (s *Server) signerOf(of *dnssec.SignedZone, was *signedZone) *zoneSigner {
 	days, whole := of.DaysAt(time.Now()), of
-	of, _ = of.OnNode(func(k rota.PublicKey) bool { return s.privateKey(k) != nil })
+	of, _ = of.OnNode(func(k dnssec.PublicKey) bool { return s.privateKey(k) != nil })
 	partial := of != whole
 	same := was != nil && was.partial == partial && was.days == days && was.of.SignsLike(of)
 	if same && !was.keyless {
@@ -67,7 +69,7 @@ func (s *Server) signerOf(of *rota.SignedZone, was *signedZone) *zoneSigner {
 	return z
 }
 
-func (s *Server) privateKey(k rota.PublicKey) crypto.Signer {
+func (s *Server) privateKey(k dnssec.PublicKey) crypto.Signer {
 	public, err := base64.StdEncoding.DecodeString(k.Key)
 	if err != nil || s.opts.PrivateKeys == nil {
 		return nil
@@ -76,8 +78,8 @@ func (s *Server) privateKey(k rota.PublicKey) crypto.Signer {
 }
 
 // signZones makes the signed zones of a new index.
-func (s *Server) signZones(c *zoneIndex, data nameData, all rota.SignedZones) {
-	var before rota.Map[rota.Name, *signedZone]
+func (s *Server) signZones(c *zoneIndex, data nameData, all dnssec.SignedZones) {
+	var before immutable.Map[rota.Name, *signedZone]
 	if now := s.source.Load(); now != nil {
 		before = now.index.signed
 	}
@@ -97,7 +99,7 @@ func (s *Server) signZones(c *zoneIndex, data nameData, all rota.SignedZones) {
 
 // renewSigners returns the signed zones of an index with the present keys and days, and the names of those that have others than before. ok is false if more
 // than their signatures and their apex differ, so that a new index is needed.
-func (s *Server) renewSigners(c *zoneIndex, all rota.SignedZones) (signed rota.Map[rota.Name, *signedZone], renewed []rota.Name, ok bool) {
+func (s *Server) renewSigners(c *zoneIndex, all dnssec.SignedZones) (signed immutable.Map[rota.Name, *signedZone], renewed []rota.Name, ok bool) {
 	signed, count := c.signed, 0
 	for i, of := range all {
 		if c.views[of.Name] == nil || of.Signing() == nil {
@@ -161,7 +163,7 @@ func (c *zoneIndex) keySet(v *view, z *signedZone, t uint16) *rrset {
 		keys = append(keys, c.views[z.of.Name].otherProviders()...)
 	}
 	for _, k := range keys {
-		var rr dns.RR = &dns.DNSKEY{Hdr: hdr, Flags: rota.KeyFlags, Protocol: 3, Algorithm: k.Algorithm, PublicKey: k.Key}
+		var rr dns.RR = &dns.DNSKEY{Hdr: hdr, Flags: dnssec.KeyFlags, Protocol: 3, Algorithm: k.Algorithm, PublicKey: k.Key}
 		if t == dns.TypeDS || t == dns.TypeCDS {
 			ds := k.DS(z.of.Name)
 			rr = &dns.DS{Hdr: hdr, KeyTag: ds.Tag, Algorithm: ds.Algorithm, DigestType: ds.DigestType, Digest: ds.Digest}
@@ -177,11 +179,11 @@ func (c *zoneIndex) keySet(v *view, z *signedZone, t uint16) *rrset {
 }
 
 // otherProviders returns the static keys that need a DS record. A parent that reads CDS records would remove it if they were not among them (RFC 8901 §8).
-func (v *view) otherProviders() (keys []rota.PublicKey) {
+func (v *view) otherProviders() (keys []dnssec.PublicKey) {
 	if static := v.nodes[v.name].set(dns.TypeDNSKEY); static != nil {
 		for _, data := range canonicalData(static.rrs) {
-			if len(data) > 4 && binary.BigEndian.Uint16(data) == rota.KeyFlags {
-				keys = append(keys, rota.PublicKey{Algorithm: data[3], Key: base64.StdEncoding.EncodeToString(data[4:])})
+			if len(data) > 4 && binary.BigEndian.Uint16(data) == dnssec.KeyFlags {
+				keys = append(keys, dnssec.PublicKey{Algorithm: data[3], Key: base64.StdEncoding.EncodeToString(data[4:])})
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // storedName has the results of nameData for a name that exists. Other versions read it: fields may be added, but must keep their meaning.
@@ -43,14 +44,14 @@ type storedPlace struct {
 	Percent int `json:"percent,omitzero"`
 }
 
-// storedRR is a rota.RR. The keys are short, because most of a journal consists of them.
+// storedRR is a selection.RR. The keys are short, because most of a journal consists of them.
 type storedRR struct {
 	Type     uint16     `json:"t"`
 	Address  netip.Addr `json:"a,omitzero"`
 	Target   rota.Name  `json:"n,omitzero"`
 	Weight   uint64     `json:"w,omitzero"`
 	Last     bool       `json:"last,omitzero"`
-	Replaced bool       `json:"replaced,omitzero"` // see rota.RecordSet
+	Replaced bool       `json:"replaced,omitzero"` // see selection.RecordSet
 }
 
 // store returns what has to be stored for a name, or nil if it does not exist.
@@ -105,7 +106,7 @@ func (l liveNames) storeService(s *rota.Service) *storedService {
 }
 
 // add returns the index of an answer, and adds it if it is new.
-func (s *storedService) add(records rota.Records) int {
+func (s *storedService) add(records selection.Records) int {
 	var all []storedRR
 	for _, set := range records {
 		for i, rr := range slices.Concat(set.RRs, set.Replaced) {
@@ -120,12 +121,12 @@ func (s *storedService) add(records rota.Records) int {
 }
 
 // records is the reverse of add.
-func (s *storedService) records(index int) (out rota.Records) {
+func (s *storedService) records(index int) (out selection.Records) {
 	for _, x := range s.Answers[index] {
 		if t := rota.Type(x.Type); len(out) == 0 || out[len(out)-1].Type != t {
-			out = append(out, rota.RecordSet{Key: rota.Key{Type: t}})
+			out = append(out, selection.RecordSet{Key: rota.Key{Type: t}})
 		}
-		set, rr := &out[len(out)-1], rota.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last}
+		set, rr := &out[len(out)-1], selection.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last}
 		if x.Replaced {
 			set.Replaced = append(set.Replaced, rr)
 		} else {
@@ -172,14 +173,14 @@ func (s *storedNames) Service(n rota.Name) *rota.Service {
 	return out
 }
 
-func (s *storedNames) Records(n rota.Name) rota.Records { return s.get(n).Service.records(0) }
+func (s *storedNames) Records(n rota.Name) selection.Records { return s.get(n).Service.records(0) }
 
-func (s *storedNames) RecordsFor(n rota.Name, p rota.Place) rota.Records {
+func (s *storedNames) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	x := s.get(n).Service
 	return x.records(x.Places[p].Answer)
 }
 
-func (s *storedNames) SpillFor(n rota.Name, p rota.Place) (percent int, to rota.Records) {
+func (s *storedNames) SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records) {
 	x := s.get(n).Service
 	return x.Places[p].Percent, x.records(x.Places[p].SpillTo)
 }
@@ -219,7 +220,7 @@ func (s *storedNames) srvData(_ *rota.Service, n rota.Name, p rota.Place) []stri
 
 func (s *storedNames) serialOf(v *view) uint32 { return s.get(v.name).Serial }
 
-func (s *storedNames) answersOf(of *rota.Service) (all []rota.Records) {
+func (s *storedNames) answersOf(of *rota.Service) (all []selection.Records) {
 	x := s.get(of.Name).Service
 	for i := range x.Answers {
 		all = append(all, x.records(i))

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TransferRule says who may transfer a zone. Both the key and the address must fit.
@@ -37,7 +38,7 @@ func (t *Transfers) allows(zone rota.Name, from sender) *refusal {
 }
 
 // refusesRefresh returns why a secondary gets no SOA record, or nil. The record would tell it that its copy is good for the whole time of expire.
-func (t *Transfers) refusesRefresh(c *zoneIndex, st *rota.State, zone rota.Name, from sender) *refusal {
+func (t *Transfers) refusesRefresh(c *zoneIndex, st *state.State, zone rota.Name, from sender) *refusal {
 	if t.allows(zone, from) != nil {
 		return nil
 	}

@@ -21,6 +21,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
@@ -33,7 +35,7 @@ var primaryKey, _ = ecdsa.ParseRawPrivateKey(elliptic.P256(), []byte("0123456789
 type primary struct {
 	*Server
 	t      rapid.TB
-	st     atomic.Pointer[rota.State]
+	st     atomic.Pointer[state.State]
 	at     time.Time
 	signed bool
 	node   string // that edit and options are for
@@ -41,9 +43,9 @@ type primary struct {
 
 func newPrimary(t rapid.TB, signed bool) *primary {
 	p := &primary{t: t, signed: signed, at: time.Now().Add(-72 * time.Hour)} // leaves days to renew
-	p.st.Store(new(rota.State))
+	p.st.Store(new(state.State))
 	p.use(serverOf(t, p.options()))
-	p.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+	p.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 	p.edit("", "")
 	return p
 }
@@ -59,7 +61,7 @@ func (p *primary) use(s *Server, notify ...netip.AddrPort) {
 	s.Transfers.SetRules(map[rota.Name]TransferRule{primaryZone: {"rota.", []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, notify}})
 }
 
-func (p *primary) apply(e rota.Event) {
+func (p *primary) apply(e state.Event) {
 	e.Index, e.At = p.st.Load().Index()+1, p.at
 	next, _ := p.st.Load().Apply(e) // a refused event leaves the state as it is
 	p.st.Store(next)
@@ -75,9 +77,9 @@ func (p *primary) edit(text, below string) {
 	if below != "" {
 		zones = append(zones, rota.StaticZone{Name: "sub." + primaryZone, Hash: below, Records: wireOf(zoneOf("sub."+primaryZone, below))})
 	}
-	p.apply(rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Node: p.node, Edited: true, Zones: zones}})
+	p.apply(state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Node: p.node, Edited: true, Zones: zones}})
 	if z := p.st.Load().Revision().Signed().Zone(primaryZone); z.HoldsTransfers() {
-		p.apply(rota.Event{Kind: rota.EventDNSSEC, Signed: rota.SignedZones{z.Started()}})
+		p.apply(state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z.Started()}})
 	}
 }
 
@@ -85,13 +87,13 @@ func (p *primary) configure(services ...rota.Service) {
 	for i := range services {
 		services[i].Zone = primaryZone
 	}
-	p.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: services}})
+	p.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: services}})
 }
 
 func (p *primary) renew() {
-	if zones := slices.Clone(p.st.Load().Revision().Signed()); p.signed && zones[0].Day < rota.DayOf(time.Now()) {
+	if zones := slices.Clone(p.st.Load().Revision().Signed()); p.signed && zones[0].Day < dnssec.DayOf(time.Now()) {
 		zones[0].Day++
-		p.apply(rota.Event{Kind: rota.EventDNSSEC, Signed: zones})
+		p.apply(state.Event{Kind: state.EventDNSSEC, Signed: zones})
 	}
 }
 
@@ -174,7 +176,7 @@ func (p *primary) randomEvent(t *rapid.T) {
 		for i := range spec.Registers {
 			spec.Registers[i].HostPublish = publish.Draw(t, "publish hosts")
 		}
-		p.apply(rota.Event{Kind: rota.EventSpec, Spec: &spec})
+		p.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
 	default:
 		e := randomstate.Event(t, st, false)
 		if rapid.Bool().Draw(t, "steered") {
@@ -296,7 +298,7 @@ func byHostName(name string) rota.Service {
 // A secondary gets neither the zone nor its SOA record, so its copy expires. Resolvers still get answers.
 func TestWithheldZones(t *testing.T) {
 	for name, cause := range map[string]func(*primary){
-		"zone of the file": func(p *primary) { p.st.Store(new(rota.State)) },
+		"zone of the file": func(p *primary) { p.st.Store(new(state.State)) },
 		"unresolved apex":  func(p *primary) { p.configure(byHostName(primaryZone)) },
 		"own clock": func(p *primary) { // from the last moment at which a copy expires before its signatures
 			time.Sleep(time.Until(p.source.Load().index.signed.Value(primaryZone).days.Expires().Add(-7 * 24 * time.Hour)))

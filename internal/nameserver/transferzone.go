@@ -9,6 +9,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Limits of the differences of all zones together.
@@ -48,7 +50,7 @@ func (s *source) version(zone rota.Name) (zoneVersion, *refusal) {
 		why = "resolvers may expect a DNSSEC key that rota lacks: see `rota dnssec status`"
 	case signed != nil && (signed.keyless || signed.partial):
 		why = "this node lacks a private key of the zone"
-	case signed != nil && signed.days != (rota.SigningDays{From: signed.of.Day, To: signed.of.Day}):
+	case signed != nil && signed.days != (dnssec.SigningDays{From: signed.of.Day, To: signed.of.Day}):
 		why = "this node renews signatures by its own clock: the cluster has no leader, or a clock is wrong"
 	case serves(apex) && apex.Unresolved():
 		why = "the name of the zone would have no addresses, because the host names of its endpoints are not resolved"
@@ -171,8 +173,8 @@ func (z zoneVersion) compare(ctx context.Context, next zoneVersion, changed func
 // so a difference of one node does not fit the copy from another.
 func (z zoneVersion) dependsOnNode() bool {
 	all := z.source.state.Revision().Zones()
-	own := all[slices.IndexFunc(all, func(o rota.SharedZone) bool { return o.Name == z.view.name })]
-	return slices.ContainsFunc(all, func(below rota.SharedZone) bool {
+	own := all[slices.IndexFunc(all, func(o state.SharedZone) bool { return o.Name == z.view.name })]
+	return slices.ContainsFunc(all, func(below state.SharedZone) bool {
 		return below.Name.In(own.Name) && slices.ContainsFunc(own.Nodes, func(node string) bool {
 			return slices.Contains(below.Nodes, node) != slices.Contains(below.Nodes, own.Nodes[0])
 		})
@@ -202,7 +204,7 @@ func (z zoneVersion) sets(n rota.Name) []zoneSet {
 	return z.source.zoneSets(z.view, n)
 }
 
-func (z zoneVersion) keys() []rota.PublicKey {
+func (z zoneVersion) keys() []dnssec.PublicKey {
 	if z.signed == nil {
 		return nil
 	}

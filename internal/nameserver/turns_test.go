@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestPickTurns: if an answer does not have all addresses, each is in it, and first in it, as often as its weight
@@ -74,7 +75,7 @@ func TestThroughBIND(t *testing.T) {
 	v := many("www.example.org", 150)
 	v.TTL = 0
 	st := stateOf(t, []rota.Service{v})
-	_, addr := start(t, Options{State: func() *rota.State { return st }, Zones: []Zone{exampleZone()}})
+	_, addr := start(t, Options{State: func() *state.State { return st }, Zones: []Zone{exampleZone()}})
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)

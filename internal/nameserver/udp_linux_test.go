@@ -8,12 +8,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestSocketBuffers: both buffers are as large as the machine allows.
 func TestSocketBuffers(t *testing.T) {
-	s, _ := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&rota.State{})})
+	s, _ := start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&state.State{})})
 	for name, option := range map[string]int{"rmem_max": unix.SO_RCVBUF, "wmem_max": unix.SO_SNDBUF} {
 		text, err := os.ReadFile("/proc/sys/net/core/" + name)
 		if err != nil {

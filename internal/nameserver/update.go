@@ -17,12 +17,14 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // An Updater brings updates into the State. Several goroutines call it.
 type Updater interface {
 	// Append appends the event, and waits until the Server answers from a State with it. After an error the event may still be applied.
-	Append(ctx context.Context, u *rota.Update) error
+	Append(ctx context.Context, u *state.Update) error
 	// Spread waits until the other nodes that can be reached answer with all that this one has. An error means that the next leader may lack it.
 	Spread(ctx context.Context) error
 }
@@ -78,7 +80,7 @@ func (u *Updates) respond(c *zoneIndex, packet []byte, q query, m *dns.Msg, from
 	}
 	// Nobody can change the MAC, unlike the id of the message. It is hashed, or readers of events could put the signed message together.
 	hash := sha256.Sum256(from.sig.mac)
-	update := rota.Update{Zone: zone, UpdateID: rota.UpdateID{Key: key, Signed: from.sig.signed, Hash: hex.EncodeToString(hash[:12])}}
+	update := state.Update{Zone: zone, UpdateID: state.UpdateID{Key: key, Signed: from.sig.signed, Hash: hex.EncodeToString(hash[:12])}}
 	no := readUpdate(packet, q.header, &update)
 	reply := func(rcode int) []byte {
 		m.Rcode = rcode
@@ -86,7 +88,7 @@ func (u *Updates) respond(c *zoneIndex, packet []byte, q query, m *dns.Msg, from
 		return from.sig.sign(p)
 	}
 	run := func(ctx context.Context, _ *Server, send sendFunc) outcome {
-		_, repeated := rota.UpdatesOf(u.server.source.Load().state).Result(update.UpdateID)
+		_, repeated := state.UpdatesOf(u.server.source.Load().state).Result(update.UpdateID)
 		if no == nil {
 			no = u.carryOut(ctx, update, may)
 		}
@@ -100,7 +102,7 @@ func (u *Updates) respond(c *zoneIndex, packet []byte, q query, m *dns.Msg, from
 	return nil, outcome{slow: &slowRequest{kind: slowUpdate, run: run, busy: func() []byte { return reply(dns.RcodeServerFailure) }}}
 }
 
-func (u *Updates) log(update *rota.Update, no *refusal, from sender, repeated bool) {
+func (u *Updates) log(update *state.Update, no *refusal, from sender, repeated bool) {
 	if !u.logLimit.Allow() {
 		return
 	}
@@ -111,18 +113,18 @@ func (u *Updates) log(update *rota.Update, no *refusal, from sender, repeated bo
 	case repeated:
 		log.Info("an update came again, and was not applied again")
 	default:
-		log.Info("update confirmed", "changes", rota.CleanReason("%s", strings.Join(update.Commands(), "; ")))
+		log.Info("update confirmed", "changes", text.CleanReason("%s", strings.Join(update.Commands(), "; ")))
 	}
 }
 
 // carryOut returns nil when the nodes answer with an update. A copy of a message gets the result of the first one, which the State has.
-func (u *Updates) carryOut(ctx context.Context, update rota.Update, may permission) *refusal {
+func (u *Updates) carryOut(ctx context.Context, update state.Update, may permission) *refusal {
 	updater := *u.updater.Load()
 	appending, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	for try := 0; ; try++ {
 		now := u.server.source.Load()
-		switch result, known := rota.UpdatesOf(now.state).Result(update.UpdateID); {
+		switch result, known := state.UpdatesOf(now.state).Result(update.UpdateID); {
 		case known && result.Why != "":
 			return &refusal{dns.StringToRcode[result.Rcode], result.Why}
 		case known:
@@ -137,7 +139,7 @@ func (u *Updates) carryOut(ctx context.Context, update rota.Update, may permissi
 		if no != nil {
 			return no
 		}
-		if err := updater.Append(appending, checked); errors.Is(err, rota.ErrSpecChanged) {
+		if err := updater.Append(appending, checked); errors.Is(err, state.ErrSpecChanged) {
 			select { // this node needs the newer State
 			case <-appending.Done():
 			case <-time.After(updatePause << try):
@@ -161,7 +163,7 @@ func (u *Updates) SetChallenge(ctx context.Context, name rota.Name, value string
 	if present {
 		r.class, r.ttl = dns.ClassINET, challengeTTL
 	}
-	update := rota.Update{Zone: v.name, UpdateID: rota.UpdateID{Signed: time.Now().Unix(), Hash: rand.Text()}}
+	update := state.Update{Zone: v.name, UpdateID: state.UpdateID{Signed: time.Now().Unix(), Hash: rand.Text()}}
 	r.addAsChange(&update)
 	if no := u.carryOut(ctx, update, rota.Key.IsChallenge); no != nil {
 		return fmt.Errorf("update of %s: %s", v.name.Short(), no.why)

@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var tsigSecret = base64.StdEncoding.EncodeToString([]byte("secret"))
@@ -24,7 +25,7 @@ var tsigSecret = base64.StdEncoding.EncodeToString([]byte("secret"))
 type updatable struct {
 	*Server
 	t         rapid.TB
-	st        *rota.State
+	st        *state.State
 	id        uint16
 	logged    strings.Builder
 	meanwhile func() error // called before an event is appended; nil: nothing
@@ -33,23 +34,23 @@ type updatable struct {
 const updatableZone = "static TXT file\n_acme-challenge.moved CNAME example.net.\nsub NS ns.example.net.\n* TXT wild\n*.alias CNAME www\n@ MX 1 shop"
 
 func newUpdatable(t rapid.TB) *updatable {
-	u := &updatable{t: t, st: new(rota.State)}
+	u := &updatable{t: t, st: new(state.State)}
 	u.Server = serverOf(t, Options{
-		Zones: []Zone{zoneOf("example.org.", updatableZone)}, State: func() *rota.State { return u.st }, Draw: first, Log: slog.New(slog.NewTextHandler(&u.logged, nil)),
+		Zones: []Zone{zoneOf("example.org.", updatableZone)}, State: func() *state.State { return u.st }, Draw: first, Log: slog.New(slog.NewTextHandler(&u.logged, nil)),
 	})
 	key := TSIGKey{dns.HmacSHA256, []byte("secret")}
 	u.SetTSIGKeys(TSIGKeys{"acme.": key, "admin.": key, "xfr.": key})
 	u.Updates.SetRules(UpdateRules{"example.org.": {
 		{Key: "acme.", Names: []string{"_acme-challenge.*"}, Types: []rota.Type{rota.TypeTXT}},
-		{Key: "admin.", Names: []string{"example.org.", "*.example.org."}, Types: append([]rota.Type{rota.TypeNS}, rota.UpdatableTypes...)},
+		{Key: "admin.", Names: []string{"example.org.", "*.example.org."}, Types: append([]rota.Type{rota.TypeNS}, state.UpdatableTypes...)},
 	}})
 	u.Updates.Use(u)
-	_ = u.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+	_ = u.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 	u.configure("www", "*")
 	return u
 }
 
-func (u *updatable) apply(e rota.Event) (err error) {
+func (u *updatable) apply(e state.Event) (err error) {
 	e.Index, e.At = u.st.Index()+1, time.Now()
 	u.st, err = u.st.Apply(e)
 	u.Refresh()
@@ -61,21 +62,21 @@ func (u *updatable) configure(services ...string) {
 	for _, n := range services {
 		spec.Services = append(spec.Services, service(n+".example.org", "192.0.2.1", "192.0.2.2"))
 	}
-	if err := u.apply(rota.Event{Kind: rota.EventSpec, Spec: spec}); err != nil {
+	if err := u.apply(state.Event{Kind: state.EventSpec, Spec: spec}); err != nil {
 		u.t.Fatal(err)
 	}
 }
 
 func (u *updatable) Spread(context.Context) error { return nil }
 
-func (u *updatable) Append(_ context.Context, x *rota.Update) error {
+func (u *updatable) Append(_ context.Context, x *state.Update) error {
 	if do := u.meanwhile; do != nil {
 		u.meanwhile = nil
 		if err := do(); err != nil {
 			return err
 		}
 	}
-	return u.apply(rota.Event{Kind: rota.EventUpdate, Update: x})
+	return u.apply(state.Event{Kind: state.EventUpdate, Update: x})
 }
 
 // message returns an UPDATE with commands such as "add NAME TYPE DATA; delete NAME TYPE". Prerequisites are "has" and "lacks".
@@ -193,7 +194,7 @@ func TestUpdateRefusals(t *testing.T) {
 	diff(t, "no zone", u.rcode(elsewhere), "NOTAUTH")
 	u.meanwhile = func() error { return errors.New("no leader") }
 	diff(t, "no leader", u.send("admin", "add y TXT a"), "SERVFAIL")
-	diff(t, "serial and records", []any{u.st.Serial(), len(rota.UpdatesOf(u.st).Records)}, []any{serial, 3})
+	diff(t, "serial and records", []any{u.st.Serial(), len(state.UpdatesOf(u.st).Records)}, []any{serial, 3})
 	diff(t, "logged", strings.Contains(u.logged.String(), `rcode=REFUSED why="delete www.example.org A: a service has the name"`), true)
 }
 
@@ -308,7 +309,7 @@ func FuzzUpdate(f *testing.F) {
 		if m := checkReply(t, p, u.exchange(p), ednsSize); m.Rcode != dns.RcodeSuccess && u.st.Serial() != serial || u.Stats().Panics > 0 {
 			t.Fatalf("a change or a panic: %v\n%s", m, &u.logged)
 		}
-		for _, r := range rota.UpdatesOf(u.st).Records {
+		for _, r := range state.UpdatesOf(u.st).Records {
 			m := new(dns.Msg)
 			if err := m.Unpack(lookedUp(u.Server, packed(t, r.Name.String(), uint16(r.Type)), 1)); err != nil || len(m.Answer) == 0 && !m.Truncated {
 				t.Fatalf("%v: %v %v", r, m, err)

@@ -6,14 +6,15 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // permission reports whether the sender of an update may change an RRset.
 type permission func(rota.Key) bool
 
-// checkUpdate returns the event for an update. It decides what needs the rules of this node or the records that are not from updates. rota.State.Apply
+// checkUpdate returns the event for an update. It decides what needs the rules of this node or the records that are not from updates. state.State.Apply
 // decides the rest.
-func (s *source) checkUpdate(u rota.Update, may permission) (*rota.Update, *refusal) {
+func (s *source) checkUpdate(u state.Update, may permission) (*state.Update, *refusal) {
 	others := liveNames{s.index.withoutUpdates(), s.state}
 	asked := u.Changes
 	u.Changes, u.Prerequisites = nil, slices.Clone(u.Prerequisites)
@@ -36,15 +37,15 @@ func (s *source) checkUpdate(u rota.Update, may permission) (*rota.Update, *refu
 }
 
 // changedTypes returns the types that a change is for, or why it is forbidden. l has no records of updates.
-func (l liveNames) changedTypes(zone rota.Name, c rota.UpdateChange, may permission) (types []rota.Type, why string) {
-	concerns := func(t rota.Type) bool { return c.Type == t || c.Type == rota.TypeANY }
-	for _, t := range rota.UpdatableTypes {
+func (l liveNames) changedTypes(zone rota.Name, c state.UpdateChange, may permission) (types []rota.Type, why string) {
+	concerns := func(t rota.Type) bool { return c.Type == t || c.Type == state.TypeANY }
+	for _, t := range state.UpdatableTypes {
 		if concerns(t) && may(rota.Key{Name: c.Name, Type: t}) {
 			types = append(types, t)
 		}
 	}
 	allowed, deletes := len(types) > 0, false
-	for _, r := range rota.UpdatesOf(l.state).At(zone, c.Name) {
+	for _, r := range state.UpdatesOf(l.state).At(zone, c.Name) {
 		allowed = allowed && (!concerns(r.Type) || may(r.Key))
 		deletes = deletes || c.Delete && c.Type == r.Type
 	}
@@ -63,7 +64,7 @@ func (l liveNames) whyTaken(zone rota.Name, k rota.Key) string {
 	if v == nil || v.name != zone || v.delegation(k.Name) != "" || v.moved(k.Name) != "" {
 		return "the name belongs to another zone"
 	}
-	wholeName := k.Type == rota.TypeANY || k.Type == rota.TypeCNAME
+	wholeName := k.Type == state.TypeANY || k.Type == rota.TypeCNAME
 	has := func(d *node) bool {
 		return d != nil && (wholeName && len(d.sets) > 0 || d.set(uint16(k.Type)) != nil || d.set(dns.TypeCNAME) != nil)
 	}
@@ -78,7 +79,7 @@ func (l liveNames) whyTaken(zone rota.Name, k rota.Key) string {
 	return ""
 }
 
-// dataOf returns the data of an RRset as in rota.UpdatedRecord, or for rota.TypeANY of some records of the name. Wildcards do not match (RFC 2136 §1.1.3).
+// dataOf returns the data of an RRset as in state.UpdatedRecord, or for state.TypeANY of some records of the name. Wildcards do not match (RFC 2136 §1.1.3).
 func (l liveNames) dataOf(zone rota.Name, k rota.Key) (data [][]byte) {
 	a := lookup(l.zoneIndex, l.state, question{asked: k.Name.String(), name: k.Name, qtype: uint16(k.Type)}, func(uint64) uint64 { return 0 })
 	if a.source != k.Name || a.zone.name != zone {
@@ -89,7 +90,7 @@ func (l liveNames) dataOf(zone rota.Name, k rota.Key) (data [][]byte) {
 	}
 	for _, rr := range a.answer {
 		p, _ := (&dns.Msg{Answer: []dns.RR{rr}}).Pack() // an error leaves no record to read
-		if r, _, ok := readUpdateRecord(p, headerSize); ok && r.Name == k.Name && (r.Type == k.Type || k.Type == rota.TypeANY) {
+		if r, _, ok := readUpdateRecord(p, headerSize); ok && r.Name == k.Name && (r.Type == k.Type || k.Type == state.TypeANY) {
 			data = append(data, r.data)
 		}
 	}

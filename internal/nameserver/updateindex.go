@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // updatedNames is what updates add to a zoneIndex. Their records are in its claims, beside those of registered hosts. Any other name that comes or goes may
@@ -16,8 +18,8 @@ type updatedNames struct {
 	hidden map[rota.Key]string     // RRsets that are not answered, and why
 
 	// Those of the index without updates.
-	above  rota.Map[rota.Name, int]
-	claims rota.Map[rota.Name, *node]
+	above  immutable.Map[rota.Name, int]
+	claims immutable.Map[rota.Name, *node]
 }
 
 // withoutUpdates returns a copy that has no records of updates.
@@ -38,14 +40,14 @@ func (c *zoneIndex) serviceName(n rota.Name) rota.Name {
 }
 
 // addUpdates adds the records of updates to an index that has none.
-func (c *zoneIndex) addUpdates(st *rota.State) {
-	records := rota.UpdatesOf(st).Records
+func (c *zoneIndex) addUpdates(st *state.State) {
+	records := state.UpdatesOf(st).Records
 	if len(records) == 0 {
 		return
 	}
 	others := liveNames{new(*c), st}
 	c.updated = updatedNames{map[rota.Name]*node{}, map[rota.Name]rota.Name{}, map[rota.Key]string{}, c.above, c.claims}
-	var challenges []rota.UpdatedRecord
+	var challenges []state.UpdatedRecord
 	for _, r := range records {
 		switch why := others.whyTaken(r.Zone, r.Key); {
 		case c.views[r.Zone] == nil: // other nodes may serve it
@@ -82,7 +84,7 @@ func (c *zoneIndex) updatedNode(n rota.Name) *node {
 	return d
 }
 
-func (c *zoneIndex) addUpdated(r rota.UpdatedRecord) {
+func (c *zoneIndex) addUpdated(r state.UpdatedRecord) {
 	var rrs wireRecords
 	if rrs.unpack(packRecord(r.Key, r.TTL, r.Data)) != nil {
 		return // readUpdate has checked the data
@@ -136,11 +138,11 @@ func (c *zoneIndex) setsAt(v *view, wildcard rota.Name) (sets []rrset) {
 
 // update returns the index for the next State, and the names whose answers may have changed. Those in selected are services that only have other records:
 // no prepared answer of another name has any of these.
-func (c *zoneIndex) update(prev, next *rota.State) (index *zoneIndex, changed, selected []rota.Name) {
+func (c *zoneIndex) update(prev, next *state.State) (index *zoneIndex, changed, selected []rota.Name) {
 	index = c.withoutUpdates()
 	changed, selected = index.followServicesAndHosts(prev, next)
 	sameNames := len(changed) == 0 || c.updated.nodes != nil && prev.SameServices(next) && index.above == c.updated.above && index.claims == c.updated.claims
-	if sameNames && sameList(rota.UpdatesOf(prev).Records, rota.UpdatesOf(next).Records) {
+	if sameNames && sameList(state.UpdatesOf(prev).Records, state.UpdatesOf(next).Records) {
 		index.above, index.claims, index.updated = c.above, c.claims, c.updated
 	} else {
 		index.addUpdates(next)

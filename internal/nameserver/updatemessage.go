@@ -12,6 +12,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const maxUpdateRecords = 1000 // prerequisites and changes of a message
@@ -19,11 +21,11 @@ const maxUpdateRecords = 1000 // prerequisites and changes of a message
 // updateRecord is a record of an UPDATE message.
 type updateRecord struct {
 	rota.Key
-	rawRecord // with data as in rota.UpdatedRecord
+	rawRecord // with data as in state.UpdatedRecord
 }
 
-// readUpdate adds the prerequisites and changes of a message that readQuery has accepted to u, which has the zone. A change with rota.TypeANY deletes a name.
-func readUpdate(p []byte, h header, u *rota.Update) *refusal {
+// readUpdate adds the prerequisites and changes of a message that readQuery has accepted to u, which has the zone. A change with state.TypeANY deletes a name.
+func readUpdate(p []byte, h header, u *state.Update) *refusal {
 	count := int(h.counts[1]) + int(h.counts[2])
 	if count > maxUpdateRecords {
 		return refusef(dns.RcodeRefused, "it has %d records: send at most %d in one message", count, maxUpdateRecords)
@@ -49,22 +51,22 @@ func readUpdate(p []byte, h header, u *rota.Update) *refusal {
 }
 
 // addAsPrerequisite reports whether the record is one (RFC 2136 §3.2).
-func (r updateRecord) addAsPrerequisite(u *rota.Update) bool {
+func (r updateRecord) addAsPrerequisite(u *state.Update) bool {
 	if r.class != dns.ClassINET {
-		u.Prerequisites = append(u.Prerequisites, rota.Prerequisite{Key: r.Key, Absent: r.class == dns.ClassNONE})
+		u.Prerequisites = append(u.Prerequisites, state.Prerequisite{Key: r.Key, Absent: r.class == dns.ClassNONE})
 		return r.ttl == 0 && len(r.data) == 0 && (r.class == dns.ClassANY || r.class == dns.ClassNONE)
 	}
-	i := slices.IndexFunc(u.Prerequisites, func(p rota.Prerequisite) bool { return p.Key == r.Key && p.Data != nil })
+	i := slices.IndexFunc(u.Prerequisites, func(p state.Prerequisite) bool { return p.Key == r.Key && p.Data != nil })
 	if i < 0 {
-		i, u.Prerequisites = len(u.Prerequisites), append(u.Prerequisites, rota.Prerequisite{Key: r.Key})
+		i, u.Prerequisites = len(u.Prerequisites), append(u.Prerequisites, state.Prerequisite{Key: r.Key})
 	}
 	u.Prerequisites[i].Data = append(u.Prerequisites[i].Data, r.data)
 	return r.ttl == 0 && r.hasValidData()
 }
 
 // addAsChange reports whether the record is one (RFC 2136 §3.4.1).
-func (r updateRecord) addAsChange(u *rota.Update) bool {
-	c := rota.UpdateChange{Key: r.Key, Data: r.data}
+func (r updateRecord) addAsChange(u *state.Update) bool {
+	c := state.UpdateChange{Key: r.Key, Data: r.data}
 	switch {
 	case r.class == dns.ClassINET && r.hasValidData():
 		if c.Text = r.command("add"); r.ttl <= math.MaxInt32 { // otherwise it means 0 (RFC 2181 §8)
@@ -72,7 +74,7 @@ func (r updateRecord) addAsChange(u *rota.Update) bool {
 		}
 	case r.ttl != 0:
 		return false
-	case r.class == dns.ClassNONE && r.hasValidData(), r.class == dns.ClassANY && len(r.data) == 0 && (r.Type == rota.TypeANY || ordinaryType(r.rtype)):
+	case r.class == dns.ClassNONE && r.hasValidData(), r.class == dns.ClassANY && len(r.data) == 0 && (r.Type == state.TypeANY || ordinaryType(r.rtype)):
 		c.Delete, c.Text = true, r.command("delete")
 	default:
 		return false
@@ -86,7 +88,7 @@ func (r updateRecord) command(verb string) string {
 	if rr, _, err := dns.UnpackRR(packRecord(r.Key, 0, r.data), 0); err == nil && len(r.data) > 0 {
 		data = " " + strings.TrimPrefix(rr.String(), rr.Header().String())
 	}
-	return rota.CleanReason("%s %s %s%s", verb, r.Name.Short(), dns.Type(r.Type), data)
+	return text.CleanReason("%s %s %s%s", verb, r.Name.Short(), dns.Type(r.Type), data)
 }
 
 func packRecord(k rota.Key, ttl uint32, data []byte) []byte {
@@ -121,7 +123,7 @@ func readUpdateRecord(p []byte, off int) (r updateRecord, end int, ok bool) {
 	return r, end, end-off == layout.after
 }
 
-// hasValidData checks the rota.UpdatableTypes without names. One malformed record would make secondaries refuse all transfers of the zone.
+// hasValidData checks the state.UpdatableTypes without names. One malformed record would make secondaries refuse all transfers of the zone.
 func (r updateRecord) hasValidData() bool {
 	d := r.data
 	switch r.rtype {

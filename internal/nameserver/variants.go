@@ -7,6 +7,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // packedVariants has the prepared answers of a service that is steered or answers with a CNAME record. Its parts, with numbers in little-endian order:
@@ -49,10 +51,10 @@ func (s *source) prepareVariants(v *view, service *rota.Service, g *signing) pac
 	}
 	b := packedVariants{0, 0, flag(placed(service), flagPlaced) | flag(sticky(service), flagSticky) | flag(hasHTTPS(service), flagHTTPS) |
 		flag(placed(service) && service.Policy.SpillAbove > 0, flagSpills) | flag(g != nil, flagRRSIG)}
-	b = binary.LittleEndian.AppendUint64(b, uint64(service.Name.StickyID()))
+	b = binary.LittleEndian.AppendUint64(b, uint64(selection.StickyIDOf(service.Name)))
 	b = append(b, make([]byte, b.entry(places)-variantsStart)...)
 	offsets := map[string]int{}
-	add := func(at int, records rota.Records) bool {
+	add := func(at int, records selection.Records) bool {
 		variant := s.prepareVariant(v, service, records, g)
 		if offsets[string(variant)] == 0 {
 			offsets[string(variant)] = len(b)
@@ -79,20 +81,20 @@ func (s *source) prepareVariants(v *view, service *rota.Service, g *signing) pac
 }
 
 // prepareVariant packs the answers for the clients that get these records. It returns nil if lookup has to answer.
-func (s *source) prepareVariant(v *view, service *rota.Service, records rota.Records, g *signing) []byte {
+func (s *source) prepareVariant(v *view, service *rota.Service, records selection.Records, g *signing) []byte {
 	aliases := aliasesOf(v.name, service, records)
 	for _, rr := range aliases {
 		if !steered(service) && s.index.view(rr.Target) != nil {
 			return nil // the answer goes on with the records of the target
 		}
 	}
-	b := appendChoice(make([]byte, 0, 64), aliases, func(rr rota.RR) []byte { return g.signData(dns.TypeCNAME, service.TTL, wireName(rr.Target)) })
+	b := appendChoice(make([]byte, 0, 64), aliases, func(rr selection.RR) []byte { return g.signData(dns.TypeCNAME, service.TTL, wireName(rr.Target)) })
 	if len(aliases) > 0 {
 		return b
 	}
 	for _, t := range addressTypes {
 		if rrs := addressesOf(records.Of(t), service.Name == v.name); sticky(service) {
-			b = appendChoice(b, rota.PreferredRRs(rrs), func(rr rota.RR) []byte { return g.signData(uint16(t), service.TTL, rr.Address.AsSlice()) })
+			b = appendChoice(b, selection.PreferredRRs(rrs), func(rr selection.RR) []byte { return g.signData(uint16(t), service.TTL, rr.Address.AsSlice()) })
 		} else {
 			set := s.prepareSet(service, candidates(rrs, service.Policy.Pick), t, g)
 			b = set.appendTo(b)
@@ -105,7 +107,7 @@ func (s *source) prepareVariant(v *view, service *rota.Service, records rota.Rec
 	if data == nil || sticky(service) && service.Records.HTTPS.Hints { // each pair of addresses would need a record
 		return appendChoice(b, nil, nil)
 	}
-	return appendChoice(b, []rota.RR{{}}, func(rota.RR) []byte { return g.signData(dns.TypeHTTPS, service.TTL, data) })
+	return appendChoice(b, []selection.RR{{}}, func(selection.RR) []byte { return g.signData(dns.TypeHTTPS, service.TTL, data) })
 }
 
 // recordData returns the data of a record as in a message, or nil. rr may be nil.
@@ -121,7 +123,7 @@ func recordData(rr dns.RR) []byte {
 	return b[end-int(rr.Header().Rdlength) : end]
 }
 
-func appendChoice(b []byte, rrs []rota.RR, dataOf func(rota.RR) []byte) []byte {
+func appendChoice(b []byte, rrs []selection.RR, dataOf func(selection.RR) []byte) []byte {
 	start := len(b)
 	b = append(b, 0, 0)
 	for _, rr := range rrs {
@@ -145,12 +147,12 @@ func (v packedVariants) entry(p rota.Place) int {
 	return variantsStart + 2*int(p)
 }
 
-func (v packedVariants) rendezvous(c *client) rota.Rendezvous {
-	return rota.NewRendezvous(rota.StickyID(binary.LittleEndian.Uint64(v[3:])), c.network())
+func (v packedVariants) rendezvous(c *client) selection.Rendezvous {
+	return selection.NewRendezvous(selection.StickyID(binary.LittleEndian.Uint64(v[3:])), c.network())
 }
 
 // variant returns the variant for a client.
-func (v packedVariants) variant(c *client, places *rota.ClientMap) []byte {
+func (v packedVariants) variant(c *client, places *clients.Map) []byte {
 	at := variantsStart
 	if v.has(flagPlaced) {
 		at = v.entry(c.place(places))
@@ -187,7 +189,7 @@ func (v packedVariants) choose(from packedChoice, c *client, p *picker) []byte {
 	}
 	r, best := v.rendezvous(c), 0
 	for _, s := range p.rest {
-		if r.Add(rota.StickyID(binary.LittleEndian.Uint64(from[s.index+8:])), s.weight) {
+		if r.Add(selection.StickyID(binary.LittleEndian.Uint64(from[s.index+8:])), s.weight) {
 			best = s.index
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // TestNegativeTTL: resolvers remember a missing name for at most the TTL and the minimum of the SOA record (RFC 2308 §3, §5), whatever TTL a service has.
@@ -37,7 +38,7 @@ func TestNegativeTTL(t *testing.T) {
 
 // TestZonesTogether: a zone below another one makes the names between them exist.
 func TestZonesTogether(t *testing.T) {
-	st := &rota.State{}
+	st := &state.State{}
 	c := zoneIndexOf(t, st, zoneOf("a.test.", ""), zoneOf("c.b.a.test.", ""))
 	for name, want := range map[string]int{"b.a.test": dns.RcodeSuccess, "z.b.a.test": dns.RcodeNameError, "d.c.b.a.test": dns.RcodeNameError} {
 		if got := ask(c, st, name, "A", first).rcode; got != want {

@@ -10,6 +10,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // zoneIndex has all data that lookup needs besides the State: the zones, the records of registered hosts, and the names that exist because of services and hosts below
@@ -19,16 +21,16 @@ type zoneIndex struct {
 	views   map[rota.Name]*view
 	clients clientFinder
 
-	above  rota.Map[rota.Name, int]         // names above those of services, of registered hosts and derived ones, in the same zone, with how many are below
-	claims rota.Map[rota.Name, *node]       // records of registered hosts and of updates
-	hidden rota.Map[rota.Name, *rota.Claim] // PTR records of hosts that are not used because the zone has a static one
+	above  immutable.Map[rota.Name, int]          // names above those of services, of registered hosts and derived ones, in the same zone, with how many are below
+	claims immutable.Map[rota.Name, *node]        // records of registered hosts and of updates
+	hidden immutable.Map[rota.Name, *state.Claim] // PTR records of hosts that are not used because the zone has a static one
 
 	updated updatedNames
 
-	derived   rota.Map[rota.Name, *derivedName]
-	derivedBy rota.Map[rota.Name, []rota.Name] // the keys of derived, by service
+	derived   immutable.Map[rota.Name, *derivedName]
+	derivedBy immutable.Map[rota.Name, []rota.Name] // the keys of derived, by service
 
-	signed rota.Map[rota.Name, *signedZone] // by the name of the zone
+	signed immutable.Map[rota.Name, *signedZone] // by the name of the zone
 
 	stored *storedNames // of an Interim, instead of a State and the maps above
 }
@@ -64,7 +66,7 @@ func (c *zoneIndex) hasOwnSerials() bool {
 func serves(s *rota.Service) bool { return s != nil && slices.Contains(s.Publish, rota.Embedded) }
 
 // addAll adds the services and hosts of a State. The index must be new.
-func (c *zoneIndex) addAll(st *rota.State) {
+func (c *zoneIndex) addAll(st *state.State) {
 	c.clients = c.clients.withSitesOf(st)
 	above := map[rota.Name]int{}
 	add := func(n rota.Name) {
@@ -121,8 +123,8 @@ func (c *zoneIndex) changeName(n rota.Name, by int) []rota.Name {
 func copied(n rota.Name) rota.Name { return rota.Name(strings.Clone(string(n))) }
 
 // byName yields the claims of each name. They are sorted by name.
-func byName(all []rota.Claim) func(func([]rota.Claim) bool) {
-	return func(yield func([]rota.Claim) bool) {
+func byName(all []state.Claim) func(func([]state.Claim) bool) {
+	return func(yield func([]state.Claim) bool) {
 		for len(all) > 0 {
 			n := 1
 			for n < len(all) && all[n].Set.Name == all[0].Set.Name {
@@ -137,7 +139,7 @@ func byName(all []rota.Claim) func(func([]rota.Claim) bool) {
 }
 
 // claim sets the records that registered hosts have for one name. It reports whether there are any for this server.
-func (c *zoneIndex) claim(st *rota.State, of []rota.Claim) bool {
+func (c *zoneIndex) claim(st *state.State, of []state.Claim) bool {
 	name := of[0].Set.Name
 	v := c.view(name)
 	if v == nil {
@@ -200,10 +202,10 @@ func (s *Server) StaticPointerStays(pointer rota.Name) bool {
 }
 
 // followServicesAndHosts changes a copy of an index without updates. Its results are those of update.
-func (c *zoneIndex) followServicesAndHosts(prev, next *rota.State) (changed, selected []rota.Name) {
+func (c *zoneIndex) followServicesAndHosts(prev, next *state.State) (changed, selected []rota.Name) {
 	c.clients = c.clients.withSitesOf(next)
 	defined := prev.Catalog() != next.Catalog()
-	for n := range rota.ChangedServices(prev, next) {
+	for n := range state.ChangedServices(prev, next) {
 		if defined || c.derivedBy.Value(n) != nil {
 			changed = append(changed, c.derive(next, n, next.Service(n))...)
 		}
@@ -245,8 +247,8 @@ func (c *zoneIndex) followServicesAndHosts(prev, next *rota.State) (changed, sel
 	return changed, selected
 }
 
-func claimsOf(all []rota.Claim, n rota.Name) []rota.Claim {
-	first, _ := slices.BinarySearchFunc(all, n, func(c rota.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
+func claimsOf(all []state.Claim, n rota.Name) []state.Claim {
+	first, _ := slices.BinarySearchFunc(all, n, func(c state.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
 	last := first
 	for last < len(all) && all[last].Set.Name == n {
 		last++
@@ -255,7 +257,7 @@ func claimsOf(all []rota.Claim, n rota.Name) []rota.Claim {
 }
 
 // changedClaims returns the names of which the records of hosts differ.
-func changedClaims(prev, next []rota.Claim) map[rota.Name]bool {
+func changedClaims(prev, next []state.Claim) map[rota.Name]bool {
 	out := map[rota.Name]bool{}
 	if sameList(prev, next) {
 		return out
@@ -301,7 +303,7 @@ func (c *zoneIndex) view(n rota.Name) *view {
 
 // warn logs services that cannot be answered as configured, and static PTR records that are used instead of those of hosts. names are new or changed ones; what was
 // so before is not repeated.
-func (c *zoneIndex) warn(log *slog.Logger, st *rota.State, before *source, names []rota.Name) {
+func (c *zoneIndex) warn(log *slog.Logger, st *state.State, before *source, names []rota.Name) {
 	c.updated.warn(log, before)
 	for _, n := range names {
 		if x := c.hidden.Value(n); x != nil && (before == nil || before.index.hidden.Value(n) == nil) {
@@ -335,7 +337,7 @@ func (c *zoneIndex) warn(log *slog.Logger, st *rota.State, before *source, names
 }
 
 // replacesStatic reports whether a service answers instead of static records with this name and type.
-func (c *zoneIndex) replacesStatic(st *rota.State, n rota.Name, t uint16) bool {
+func (c *zoneIndex) replacesStatic(st *state.State, n rota.Name, t uint16) bool {
 	s, d := st.Service(n), c.derived.Value(n)
 	return serves(s) && replacedByService(s, t) || d != nil && (t == d.rtype() || t == dns.TypeCNAME)
 }

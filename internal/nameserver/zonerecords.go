@@ -6,6 +6,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // reader returns a search without a question, to read what names have.
@@ -85,7 +87,7 @@ func (l *search) types(v *view, n rota.Name) []uint16 {
 
 // serviceTypes returns the types that a service has with these answers. Resolvers deny all others from their cache (RFC 8198), for clients in all places. And they
 // accept no denial that lists CNAME. So an alias that only some clients get counts as addresses, as do addresses that are not known yet.
-func serviceTypes(v *view, s *rota.Service, answers []rota.Records) (types []uint16) {
+func serviceTypes(v *view, s *rota.Service, answers []selection.Records) (types []uint16) {
 	apex, aliases := s.Name == v.name, 0
 	for _, records := range answers {
 		if !apex && records.Alias() != "" {
@@ -96,7 +98,7 @@ func serviceTypes(v *view, s *rota.Service, answers []rota.Records) (types []uin
 		return []uint16{dns.TypeCNAME}
 	}
 	for _, t := range addressTypes {
-		if aliases > 0 || s.Unresolved() || slices.ContainsFunc(answers, func(r rota.Records) bool { return len(addressesOf(r.Of(t), apex)) > 0 }) {
+		if aliases > 0 || s.Unresolved() || slices.ContainsFunc(answers, func(r selection.Records) bool { return len(addressesOf(r.Of(t), apex)) > 0 }) {
 			types = append(types, uint16(t))
 		}
 	}
@@ -186,12 +188,12 @@ func (f fixedNames) Service(n rota.Name) *rota.Service {
 	return &rota.Service{Name: s.Name, TTL: s.TTL, Publish: s.Publish, Records: s.Records, Policy: rota.Policy{Pick: rota.PickRotate, Answers: rota.MaxAnswer}}
 }
 
-func (f fixedNames) Records(n rota.Name) rota.Records {
-	return rota.FixedRecords(f.state, n, f.views[n] != nil)
+func (f fixedNames) Records(n rota.Name) selection.Records {
+	return state.FixedRecords(f.state, n, f.views[n] != nil)
 }
 
-func (f fixedNames) answersOf(s *rota.Service) []rota.Records {
-	return []rota.Records{f.Records(s.Name)}
+func (f fixedNames) answersOf(s *rota.Service) []selection.Records {
+	return []selection.Records{f.Records(s.Name)}
 }
 
 func (f fixedNames) srvData(s *rota.Service, n rota.Name, p rota.Place) []string {

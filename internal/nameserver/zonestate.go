@@ -6,10 +6,11 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // zonesIn returns the zones that a State has for this node, or else those of its file. It unpacks only records that it does not have. The caller holds rebuild.
-func (s *Server) zonesIn(st *rota.State) (zones []Zone, ofState bool) {
+func (s *Server) zonesIn(st *state.State) (zones []Zone, ofState bool) {
 	wanted := st.Revision().Zones().Of(s.opts.Node)
 	if len(wanted) == 0 {
 		return s.file, false

@@ -8,6 +8,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func wireOf(z Zone) []byte {
@@ -25,22 +26,22 @@ func TestZonesOfState(t *testing.T) {
 		z.Hash, z.SOA.Serial = target, 0
 		return z
 	}
-	st := &rota.State{}
-	s, err := New(Options{Zones: []Zone{version("first")}, State: func() *rota.State { return st }})
+	st := &state.State{}
+	s, err := New(Options{Zones: []Zone{version("first")}, State: func() *state.State { return st }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply := func(e rota.Event) {
+	apply := func(e state.Event) {
 		e.Index, e.At = st.Index()+1, time.Unix(1e9, 0)
 		if st, err = st.Apply(e); err != nil {
 			t.Fatal(err)
 		}
 		s.Refresh()
 	}
-	lead := func(format int) { apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Format: format}}) }
+	lead := func(format int) { apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format}}) }
 	edit := func(target string, room int) {
 		z := rota.StaticZone{Name: "a.test.", Hash: target, Records: wireOf(version(target))}
-		apply(rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: []rota.StaticZone{z.Within(&room)}}})
+		apply(state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: []rota.StaticZone{z.Within(&room)}}})
 	}
 	for _, tt := range []struct {
 		name   string

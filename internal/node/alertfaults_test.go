@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -132,7 +133,7 @@ func faults() []fault {
 		of("another installation takes a zone", 10*time.Minute, func(c *quickCluster) {
 			c.changeRecord("bind", publish.FenceKey("example.test."), fmt.Sprintf("%q", publish.Fence{Owner: "others", ID: "others", Epoch: 1000, Seq: 1, By: "x"}))
 		}, func(c *quickCluster) {
-			c.appendEvent(0, rota.Event{Kind: rota.EventInstruct, Reason: "it is ours", Instruction: &rota.Instruction{Verb: rota.VerbImport, Publisher: "bind", Zone: "example.test.", From: "others"}})
+			c.appendEvent(0, state.Event{Kind: state.EventInstruct, Reason: "it is ours", Instruction: &state.Instruction{Verb: state.VerbImport, Publisher: "bind", Zone: "example.test.", From: "others"}})
 		}, "RotaPublishFailing", "RotaZoneOwnedByAnother"),
 		// The fault continues under the next leader: the alert for the former one must end.
 		of("a name server does not answer one node", 10*time.Minute, func(c *quickCluster) {

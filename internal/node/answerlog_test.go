@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An event that changes very many answers has a line for the first of them, and one that counts the others.
@@ -23,11 +26,11 @@ func TestAnswersOfOneEventAreLogged(t *testing.T) {
 		{maxLoggedAnswers + 7, 0, maxLoggedAnswers + 1, "answers=7 in_panic=0 event=5"},
 		{100_000, 3, maxLoggedAnswers + 1, "answers=99900 in_panic=3 event=5"},
 	} {
-		r := rota.Record{Event: rota.Event{Index: 5}}
+		r := explain.Record{Event: state.Event{Index: 5}}
 		for i := range c.answers {
-			x := rota.Transition{Service: rota.Name(fmt.Sprintf("s%d.example.org.", i)), Type: rota.TypeA, After: []string{"192.0.2.1"}, Mode: rota.ModeNormal}
+			x := explain.Transition{Service: rota.Name(fmt.Sprintf("s%d.example.org.", i)), Type: rota.TypeA, After: []string{"192.0.2.1"}, Mode: selection.ModeNormal}
 			if i >= c.answers-c.panics {
-				x.Mode = rota.ModeKeep
+				x.Mode = selection.ModeKeep
 			}
 			r.Transitions = append(r.Transitions, x)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -123,7 +124,7 @@ const (
 
 // order appends an event for a client that waits. It returns an error as soon as it is known that no majority can store
 // the event.
-func (n *Node) order(ctx context.Context, e rota.Event) (rota.Event, error) {
+func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
 	if why := n.members.WhyOrderFails(); why != "" {
 		return e, fmt.Errorf("%w: %s", api.ErrNoLeader, why)
 	}
@@ -138,7 +139,7 @@ func (n *Node) order(ctx context.Context, e rota.Event) (rota.Event, error) {
 	if err == nil {
 		applying, end := context.WithTimeout(ctx, applyTimeout)
 		defer end()
-		lifecycle.AwaitState(applying, n.raft, func(st *rota.State) bool { return st.Index() >= e.Index })
+		lifecycle.AwaitState(applying, n.raft, func(st *state.State) bool { return st.Index() >= e.Index })
 		if n.dns != nil {
 			n.dns.Refresh() // so that who asks next gets the answer that was ordered
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // measured has the results of a measurement.
@@ -132,7 +133,7 @@ func BenchmarkLeaderLoss(b *testing.B) {
 				leader, other := f.leader(), f.follower()
 				e := drainOf(9)
 				if i%2 == 1 {
-					e = rota.Event{Kind: rota.EventLift, At: time.Now(), Lift: []rota.EndpointID{e.Overrides[0].Endpoint}}
+					e = state.Event{Kind: state.EventLift, At: time.Now(), Lift: []rota.EndpointID{e.Overrides[0].Endpoint}}
 				}
 				begun := time.Now()
 				leader.cut()

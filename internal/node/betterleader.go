@@ -14,7 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/publish"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/scenario"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -120,7 +120,7 @@ func (h *handover) findBetterLeaders(ctx context.Context, lost []string) (out []
 	for i, m := range asked {
 		wg.Go(func() {
 			var f dnsReach
-			fits[i] = h.net.Call(ctx, m.ID, http.MethodGet, membership.DNSReachPath, nil, &f) == nil && rota.ReachesMore(f.Unreachable, lost)
+			fits[i] = h.net.Call(ctx, m.ID, http.MethodGet, membership.DNSReachPath, nil, &f) == nil && leader.ReachesMore(f.Unreachable, lost)
 		})
 	}
 	wg.Wait()

@@ -19,6 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -73,7 +75,7 @@ func TestThreeNodes(t *testing.T) {
 			r.Seq = uint64(i + 1)
 			code, text := rawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
 				"Content-Type": {"application/octet-stream"}, "Rota-Site": {fmt.Sprint("site", i)},
-			}, m.raft.Table().Pack(&r, rota.ReportCompact))
+			}, m.raft.Table().Pack(&r, reportwire.Compact))
 			if code != http.StatusNoContent {
 				t.Fatal(code, text)
 			}
@@ -87,7 +89,7 @@ func TestThreeNodes(t *testing.T) {
 	step("an agent learns the format of reports", func(t *testing.T) {
 		creds := issueCertificate(t, f.leader(), link.Agent, "berlin", "berlin")
 		for _, m := range f.members {
-			f.await("the node knows that all nodes read compact reports", func() bool { return m.raft.State().ReportFormat() == rota.ReportCompact })
+			f.await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.raft.State()) == reportwire.Compact })
 			if code, text := rawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
 				t.Errorf("%s: %d %s", m.name, code, text)
 			}
@@ -161,8 +163,8 @@ func TestThreeNodes(t *testing.T) {
 		if err != nil || again.Index != first.Index || !still() {
 			t.Errorf("counted twice: %d, then %d, %v", first.Index, again.Index, err)
 		}
-		for _, k := range []rota.EventKind{rota.EventVerdicts, rota.EventTick, rota.EventLead, rota.EventPublished, rota.EventVantages, "nonsense"} {
-			if _, err := m.net.Options().Forward(t.Context(), to, rota.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
+		for _, k := range []state.EventKind{state.EventVerdicts, state.EventTick, state.EventLead, state.EventPublished, state.EventVantages, "nonsense"} {
+			if _, err := m.net.Options().Forward(t.Context(), to, state.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
 				t.Errorf("%s: %v", k, err)
 			}
 		}
@@ -195,7 +197,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 		for _, s := range []*rota.Spec{&spec, &base} {
 			f.await("it is ordered", func() bool { // the leader may change: compressing takes long on a busy machine
-				_, err := m.raft.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: s})
+				_, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: s})
 				if err != nil && !errors.Is(err, cluster.ErrNotLeader) && !errors.Is(err, cluster.ErrNoLeader) && !errors.Is(err, cluster.ErrNoAnswer) {
 					t.Fatal(err)
 				}
@@ -333,7 +335,7 @@ func TestThreeNodes(t *testing.T) {
 		writes(m.index, of(4))
 		m.start()
 		agreed(4)
-		if had, err := m.file.recorded(); err != nil || had == (rota.ConfigHashes{}) {
+		if had, err := m.file.recorded(); err != nil || had == (state.ConfigHashes{}) {
 			t.Error(had, err)
 		}
 	})
@@ -454,7 +456,7 @@ func TestOneNode(t *testing.T) {
 		t.Errorf("an edit is none: %v, %v", e, err)
 	}
 	// The same with the hash that an earlier version stored for the first text.
-	mark, path := rota.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, membership.ConfigMarkFile)
+	mark, path := state.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, membership.ConfigMarkFile)
 	present, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // pastState is an old state of a service with endpoints 192.0.2.1, 192.0.2.2 and so on, with the current reports of one
@@ -23,7 +24,7 @@ import (
 type pastState struct {
 	t    *testing.T
 	spec rota.Spec
-	*rota.State
+	*state.State
 }
 
 var webCheck = rota.Check{Name: "web", Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
@@ -31,7 +32,7 @@ var webCheck = rota.Check{Name: "web", Kind: rota.KindTCP, Port: 80, Timing: rot
 const webName = rota.Name("www.example.org.")
 
 func newPastState(t *testing.T, endpoints int) *pastState {
-	p := &pastState{t: t, State: new(rota.State), spec: rota.Spec{
+	p := &pastState{t: t, State: new(state.State), spec: rota.Spec{
 		Vantages: []rota.Vantage{{Name: "a", Site: "a"}},
 		Services: []rota.Service{{Name: webName, TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{"dns"}, Zone: "example.org."}},
 	}}
@@ -39,7 +40,7 @@ func newPastState(t *testing.T, endpoints int) *pastState {
 	return p
 }
 
-func (p *pastState) apply(e rota.Event) {
+func (p *pastState) apply(e state.Event) {
 	p.t.Helper()
 	e.Index, e.At = p.Index()+1, time.Now()
 	next, err := p.Apply(e)
@@ -59,7 +60,7 @@ func (p *pastState) configure(endpoints int) {
 		spec.Services[0].Endpoints = append(spec.Services[0].Endpoints, rota.Endpoint{Address: a, Weight: 1, Checks: []rota.Use{{Check: &webCheck}}})
 	}
 	p.spec = spec
-	p.apply(rota.Event{Kind: rota.EventSpec, Spec: &spec})
+	p.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
 }
 
 func (p *pastState) target(i int) rota.TargetID {
@@ -69,7 +70,7 @@ func (p *pastState) target(i int) rota.TargetID {
 // judge puts verdicts on the endpoints into the state.
 func (p *pastState) judge(status ...rota.Status) {
 	p.t.Helper()
-	e := rota.Event{Kind: rota.EventVerdicts}
+	e := state.Event{Kind: state.EventVerdicts}
 	for i, s := range status {
 		e.Verdicts = append(e.Verdicts, rota.Verdict{Target: p.target(i), Status: s})
 	}
@@ -121,7 +122,7 @@ type pastSource struct {
 	changed lifecycle.Signal
 }
 
-func (s *pastSource) State() *rota.State {
+func (s *pastSource) State() *state.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seen.update(s.past.State, s.heard, time.Now())

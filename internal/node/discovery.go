@@ -23,8 +23,11 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // discovery finds services and addresses in files with targets, in SRV records, in Kubernetes clusters and by host names. Only the leader applies them.
@@ -37,7 +40,7 @@ type discovery struct {
 	clustered        bool // the node has a cluster port
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
-	configMark       func(*config.Config) (rota.ConfigHashes, error)
+	configMark       func(*config.Config) (state.ConfigHashes, error)
 
 	hostNames     *discover.Names
 	fileTroubles  fileTroubles
@@ -62,7 +65,7 @@ func (ds *discovery) run(ctx context.Context) error {
 			}
 		}
 		for _, name := range sourcesIn(ds.raft.State()) {
-			if name == rota.AddedSource && now.cfg.Offer != nil { // an older node has joined: its services keep answering
+			if name == state.AddedSource && now.cfg.Offer != nil { // an older node has joined: its services keep answering
 				continue
 			}
 			if !slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == name }) &&
@@ -91,9 +94,9 @@ func (ds *discovery) run(ctx context.Context) error {
 
 // untilOutdated returns errReplaced when sources have to send their services again: a backup was restored, or it has changed whether all nodes know
 // the marks of written keys.
-func (ds *discovery) untilOutdated(ctx context.Context, seen *rota.State) error {
-	isRestore := func(r rota.Record) bool { return r.Event.Kind == rota.EventRestore }
-	outdated := func(st *rota.State) bool {
+func (ds *discovery) untilOutdated(ctx context.Context, seen *state.State) error {
+	isRestore := func(r explain.Record) bool { return r.Event.Kind == state.EventRestore }
+	outdated := func(st *state.State) bool {
 		was, is, since := seen.Revision(), st.Revision(), seen.Index()
 		seen = st
 		return is.KnowsMarks() != was.KnowsMarks() || is.Index() != was.Index() && slices.ContainsFunc(ds.raft.Records(since, 0), isRestore)
@@ -105,7 +108,7 @@ func (ds *discovery) untilOutdated(ctx context.Context, seen *rota.State) error 
 }
 
 // sourcesIn returns the sources that have services or a block in force.
-func sourcesIn(st *rota.State) []string {
+func sourcesIn(st *state.State) []string {
 	out := slices.Clone(st.Catalog().Sources())
 	for _, x := range st.SourceInputs() {
 		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
@@ -118,7 +121,7 @@ func sourcesIn(st *rota.State) []string {
 // orderSource appends that a source was added to the configuration, or removed from it. During a freeze it waits.
 func (ds *discovery) orderSource(ctx context.Context, reason string, d rota.Discovered) {
 	for {
-		_, err := ds.raft.Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: ds.name, Reason: reason, Discovered: &d})
+		_, err := ds.raft.Append(ctx, state.Event{Kind: state.EventDiscover, Actor: ds.name, Reason: reason, Discovered: &d})
 		if err == nil || clock.Pause(ctx, 10*time.Second, nil) != nil {
 			return
 		}
@@ -128,7 +131,7 @@ func (ds *discovery) orderSource(ctx context.Context, reason string, d rota.Disc
 
 // orderAddresses appends the addresses that host names have now.
 func (ds *discovery) orderAddresses(ctx context.Context, found []rota.ResolvedName) error {
-	_, err := ds.raft.Append(ctx, rota.Event{Kind: rota.EventResolve, Actor: ds.name, Resolved: found})
+	_, err := ds.raft.Append(ctx, state.Event{Kind: state.EventResolve, Actor: ds.name, Resolved: found})
 	return err
 }
 
@@ -241,7 +244,7 @@ func (ds *discovery) targetReader(ctx context.Context, from *rota.FileSource) fu
 func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
 	defer applied()
 	defer ds.fileTroubles.set(from.Name, "")
-	if upgraded := func(st *rota.State) bool { return st.Format() >= 7 }; from.SRV && !upgraded(ds.raft.State()) { // an older leader would end the service
+	if upgraded := func(st *state.State) bool { return st.Format() >= 7 }; from.SRV && !upgraded(ds.raft.State()) { // an older leader would end the service
 		ds.fileTroubles.set(from.Name, "SRV records are not looked up until all nodes are upgraded")
 		applied()
 		lifecycle.AwaitState(ctx, ds.raft, upgraded)
@@ -263,9 +266,9 @@ func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, 
 		}
 		var err error
 		for i := 0; i < len(changes) && err == nil; i++ {
-			_, err = ds.raft.Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: ds.name, Discovered: &changes[i]})
+			_, err = ds.raft.Append(ctx, state.Event{Kind: state.EventDiscover, Actor: ds.name, Discovered: &changes[i]})
 		}
-		if err != nil && !errors.Is(err, rota.ErrFrozen) {
+		if err != nil && !errors.Is(err, state.ErrFrozen) {
 			troubles = append(troubles, "not applied yet: "+err.Error())
 		}
 		if text := listed(troubles); ds.fileTroubles.set(from.Name, text) && ctx.Err() == nil {
@@ -307,7 +310,7 @@ func (ds *discovery) fileTrouble() []string {
 
 // unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". Of several nodes
 // only the leader reads clusters.
-func (ds *discovery) unread(k *build.Kubernetes, st *rota.State) string {
+func (ds *discovery) unread(k *build.Kubernetes, st *state.State) string {
 	if ds.clustered && !ds.leads() {
 		return ""
 	}
@@ -320,7 +323,7 @@ func (ds *discovery) unread(k *build.Kubernetes, st *rota.State) string {
 }
 
 // kubernetesTrouble says which clusters the leader cannot read, and which names they do not get.
-func kubernetesTrouble(k *build.Kubernetes, state *rota.State) []string {
+func kubernetesTrouble(k *build.Kubernetes, state *state.State) []string {
 	var out, taken []string
 	for _, s := range k.All() {
 		if st := s.Status(); !st.Connected && st.Error != "" {
@@ -382,14 +385,14 @@ func (ds *discovery) writeKubernetesEvents(ctx context.Context, s *kube.Source, 
 }
 
 func describeAddresses(addresses []string, why string) string {
-	text := "no address"
+	s := "no address"
 	if len(addresses) > 0 {
-		text = strings.Join(addresses, ", ")
+		s = strings.Join(addresses, ", ")
 	}
 	if why != "" {
-		text += ": " + why
+		s += ": " + why
 	}
-	return rota.CleanText(text)
+	return text.Clean(s)
 }
 
 // heldServices returns the Services of a source whose changes are held back, with the reasons.

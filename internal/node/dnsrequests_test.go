@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // countedDNS records when it is read and written.
@@ -76,7 +77,7 @@ func TestNodeAtRest(t *testing.T) {
 				}
 				dns := &countedDNS{reads: map[rota.Name][]time.Time{}}
 				now := *n.current.Load()
-				built, err := build.After(new(rota.State), cfg, func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
+				built, err := build.After(new(state.State), cfg, func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
 					dns.Backend, err = build.BackendOf(p, nil)
 					return dns, err
 				})
@@ -100,7 +101,7 @@ func TestNodeAtRest(t *testing.T) {
 				for _, v := range vantages {
 					all = append(all, rota.Vantage{Name: v, Site: v, Agent: v != "a"})
 				}
-				if _, err := n.raft.Append(ctx, rota.Event{Kind: rota.EventVantages, Vantages: all}); err != nil {
+				if _, err := n.raft.Append(ctx, state.Event{Kind: state.EventVantages, Vantages: all}); err != nil {
 					t.Fatal(err)
 				}
 				seen := &sharedResults{n: n, changed: make(chan struct{})}

@@ -11,12 +11,13 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // refreshed returns zonekeys.Keeper.Answers. s may be nil.
-func refreshed(s *nameserver.Server, state func() *rota.State) func() *rota.State {
-	return func() *rota.State {
-		st := state()
+func refreshed(s *nameserver.Server, current func() *state.State) func() *state.State {
+	return func() *state.State {
+		st := current()
 		if s != nil {
 			s.Refresh()
 		}

@@ -18,6 +18,9 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
@@ -59,7 +62,7 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 	}
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()
-	var last *rota.State
+	var last *state.State
 	var in *activeConfig
 	var at time.Time
 	var took time.Duration
@@ -123,7 +126,7 @@ type dnsExpectations struct {
 }
 
 // subjects returns the zones to watch: those of all publishers with a proof, and those of rota's own name server.
-func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.Subject {
+func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness.Subject {
 	var out []witness.Subject
 	for _, p := range now.publishers {
 		for _, z := range p.Status().Zones {
@@ -166,13 +169,13 @@ func (f *dnsExpectations) subjects(st *rota.State, now *activeConfig) []witness.
 }
 
 // wasReleased reports whether a person released a zone. rota does not watch it then.
-func wasReleased(st *rota.State, publisher string, zone rota.Name) bool {
+func wasReleased(st *state.State, publisher string, zone rota.Name) bool {
 	out := false
 	for _, x := range st.Publishing().Instructions(publisher, zone) {
 		switch x.Verb {
-		case rota.VerbRelease:
+		case state.VerbRelease:
 			out = true
-		case rota.VerbImport:
+		case state.VerbImport:
 			out = false
 		}
 	}
@@ -201,7 +204,7 @@ func possibleAnswers(v *rota.Service) []string {
 
 // changes returns the changes that an event makes in the DNS: what a publisher wrote and read back, and what this
 // node's own name server answers from now on.
-func (f *dnsExpectations) changes(e rota.Event, moved []rota.Transition) []witness.Change {
+func (f *dnsExpectations) changes(e state.Event, moved []explain.Transition) []witness.Change {
 	st, cfg := f.watch.raft.State(), f.watch.current.config()
 	var out []witness.Change
 	if p := e.Published; p != nil {
@@ -295,7 +298,7 @@ func (w *dnsWatch) disagreements() []rota.Disagreement {
 
 // publishedRecords returns the last known records of every service with several publishers. A publisher in a dry run does
 // not count, since it writes nothing.
-func publishedRecords(st *rota.State, now *activeConfig) []witness.Holding {
+func publishedRecords(st *state.State, now *activeConfig) []witness.Holding {
 	var out []witness.Holding
 	status := map[string]publish.Status{}
 	sets := map[string]map[rota.Name][]rota.RRset{}
@@ -371,7 +374,7 @@ func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []ro
 		m.Gauge("rota_proof_oldest_pending_seconds", "For how long the oldest of them is waited for.", oldest, labels...)
 		m.Gauge("rota_proof_blind", "1 while something of the zone cannot be seen from here.", min(1, float64(len(z.Blind))), labels...)
 		if z.Trust != "" {
-			m.Bool("rota_dnssec_secure", "1 while the parent's servers have the DS of a key that signs.", z.Trust == rota.TrustSecure, "zone", z.Zone)
+			m.Bool("rota_dnssec_secure", "1 while the parent's servers have the DS of a key that signs.", z.Trust == dnssec.TrustSecure, "zone", z.Zone)
 		}
 		states, codes := map[string]int{}, map[string]int{}
 		for _, s := range z.Servers {

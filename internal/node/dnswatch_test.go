@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -51,8 +52,8 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 		HostPublish: []string{"bind", rota.Embedded}, Service: rota.Service{TTL: 60, Publish: []string{"bind"}, Safety: rota.DefaultSafety()},
 		Endpoint: rota.Endpoint{Weight: 1},
 	}}
-	st := &rota.State{}
-	apply := func(e rota.Event) {
+	st := &state.State{}
+	apply := func(e state.Event) {
 		t.Helper()
 		e.Index, e.At = st.Index()+1, time.Unix(1e9+int64(st.Index()), 0)
 		next, err := st.Apply(e)
@@ -61,8 +62,8 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 		}
 		st = next
 	}
-	apply(rota.Event{Kind: rota.EventSpec, Spec: &spec})
-	apply(rota.Event{Kind: rota.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "x1-db-prod", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.77")}}}})
+	apply(state.Event{Kind: state.EventSpec, Spec: &spec})
+	apply(state.Event{Kind: state.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "x1-db-prod", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.77")}}}})
 	f := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
 	f.addZone("bind", "example.test.")
 	shown := func() map[string]witness.Expect {
@@ -95,7 +96,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 			t.Errorf("%s is watched", key)
 		}
 	}
-	apply(rota.Event{Kind: rota.EventInstruct, Actor: "a person", Reason: "moves", Instruction: &rota.Instruction{Verb: rota.VerbRelease, Publisher: "bind", Zone: "example.test."}})
+	apply(state.Event{Kind: state.EventInstruct, Actor: "a person", Reason: "moves", Instruction: &state.Instruction{Verb: state.VerbRelease, Publisher: "bind", Zone: "example.test."}})
 	if got := shown(); len(got) != 2 {
 		t.Errorf("after the zone was given up %v are watched, want what this node answers", slices.Sorted(maps.Keys(got)))
 	}

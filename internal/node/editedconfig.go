@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -48,14 +49,14 @@ type configFile struct {
 // markedConfig is a configuration with its hashes. It is never changed.
 type markedConfig struct {
 	cfg      *config.Config
-	mark     rota.ConfigHashes
-	services rota.ListHash
+	mark     state.ConfigHashes
+	services state.ListHash
 }
 
-// meaningPrefix tells the present kind of rota.ConfigHashes.Meaning from that of earlier versions.
+// meaningPrefix tells the present kind of state.ConfigHashes.Meaning from that of earlier versions.
 const meaningPrefix = "2:"
 
-// earlierMeaning returns rota.ConfigHashes.Meaning as earlier versions stored it.
+// earlierMeaning returns state.ConfigHashes.Meaning as earlier versions stored it.
 func earlierMeaning(cfg *config.Config) (string, error) {
 	rest, services := specOf(cfg)
 	rest.Vantages = nil
@@ -63,12 +64,12 @@ func earlierMeaning(cfg *config.Config) (string, error) {
 		Spec   *rota.Spec
 		Agents []config.Agent
 		Nodes  bool
-	}{new(rest.With(services).Unmarked()), cfg.Agents, cfg.NodesVote})
+	}{new(state.UnmarkedSpec(*state.SpecWith(rest, services))), cfg.Agents, cfg.NodesVote})
 	return fmt.Sprintf("%x", sha256.Sum256(b)), err
 }
 
 // configMark returns the hashes of a configuration. Those of the last one are kept: the first hash of 100,000 services takes a second.
-func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
+func (c *configFile) configMark(cfg *config.Config) (state.ConfigHashes, error) {
 	last := cmp.Or(c.marked.Load(), &markedConfig{})
 	if last.cfg == cfg {
 		return last.mark, nil
@@ -76,7 +77,7 @@ func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 	rest, list := specOf(cfg)
 	services, err := last.services.Of(list)
 	if err != nil {
-		return rota.ConfigHashes{}, err
+		return state.ConfigHashes{}, err
 	}
 	rest.Vantages = nil
 	b, err := json.Marshal(struct {
@@ -84,16 +85,16 @@ func (c *configFile) configMark(cfg *config.Config) (rota.ConfigHashes, error) {
 		Services []byte
 		Agents   []config.Agent
 		Nodes    bool
-	}{rest.Unmarked(), services.Sum[:], cfg.Agents, cfg.NodesVote})
+	}{state.UnmarkedSpec(rest), services.Sum[:], cfg.Agents, cfg.NodesVote})
 	if err != nil {
-		return rota.ConfigHashes{}, err
+		return state.ConfigHashes{}, err
 	}
 	templates, err := json.Marshal(rest.Registers)
 	if err != nil {
-		return rota.ConfigHashes{}, err
+		return state.ConfigHashes{}, err
 	}
 	sum, marks := sha256.Sum256(b), sha256.Sum256(append(templates, services.Marks[:]...))
-	mark := rota.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
+	mark := state.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
 	mark.Zones, mark.Quorum = zonesHash(cfg.DNS), fmt.Sprintf("written=%t", rest.Quorum.Written)
 	c.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
@@ -118,7 +119,7 @@ func (c *configFile) record(cfg *config.Config) {
 }
 
 // recorded returns what record wrote last.
-func (c *configFile) recorded() (f rota.ConfigHashes, err error) {
+func (c *configFile) recorded() (f state.ConfigHashes, err error) {
 	path := filepath.Join(c.dir, membership.ConfigMarkFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -158,18 +159,18 @@ func (c *configFile) shouldApply(cfg *config.Config) bool {
 type configDifference struct {
 	cfg      *config.Config
 	with     rota.Spec // in force, without services
-	services rota.ServiceList
-	marks    int // rota.Revision.MarksFormat
+	services state.ServiceList
+	marks    int // state.Revision.MarksFormat
 	text     string
 }
 
 // isOf reports whether the comparison was with the configuration in force of this state.
-func (d *configDifference) isOf(st *rota.State) bool {
+func (d *configDifference) isOf(st *state.State) bool {
 	return d.marks == st.Revision().MarksFormat() && d.services.Same(st.Catalog().ConfiguredServices()) && reflect.DeepEqual(d.with, st.SpecWithoutServices())
 }
 
 // isConfigured reports whether a file with services, or one that lets the API add them, is in force.
-func isConfigured(st *rota.State) bool {
+func isConfigured(st *state.State) bool {
 	return st.Catalog().ConfiguredServices().Len() > 0 || st.SpecWithoutServices().Offer != ""
 }
 
@@ -234,7 +235,7 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 }
 
 // specOf returns everything that decisions depend on, with a hash of the static records.
-func specOf(cfg *config.Config) (rota.Spec, rota.ServiceList) {
+func specOf(cfg *config.Config) (rota.Spec, state.ServiceList) {
 	rest := cfg.Spec
 	if cfg.DNS != nil {
 		rest.Static = cfg.DNS.Fingerprint()
@@ -248,7 +249,7 @@ const followersMarkAfter = 3 * time.Second
 // markWrittenKeys tells the cluster which keys a person wrote in this node's file, as soon as all nodes know such marks. It does so only if the file is the
 // configuration in force, and not after a later edit: that may have removed a key.
 func (n *Node) markWrittenKeys(ctx context.Context) error {
-	due := func(st *rota.State) bool { return st.Revision().LacksMarks() && st.Frozen() == nil }
+	due := func(st *state.State) bool { return st.Revision().LacksMarks() && st.Frozen() == nil }
 	for lifecycle.AwaitState(ctx, n.raft, due) {
 		if !n.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
 			break
@@ -259,7 +260,7 @@ func (n *Node) markWrittenKeys(ctx context.Context) error {
 			_ = clock.Pause(ctx, applyAgainAfter, nil) // lifecycle.AwaitState sees the end of ctx
 			continue
 		}
-		lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return !due(st) || st.Revision().Index() != index || st.Format() != format })
+		lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return !due(st) || st.Revision().Index() != index || st.Format() != format })
 	}
 	return nil
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// zonesID returns rota.NodeZones.Node.
+// zonesID returns state.NodeZones.Node.
 func zonesID(raft *cluster.Node, clustered bool) string {
 	if !clustered {
 		return ""
@@ -24,18 +24,18 @@ func zonesID(raft *cluster.Node, clustered bool) string {
 }
 
 // zones returns the zones of a file, for an event.
-func (c *configFile) zones(cfg *config.Config, edited bool) rota.NodeZones {
+func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
 	out := c.keys.Zones(zonesID(c.raft, c.clustered), cfg.DNS)
 	for _, z := range cmp.Or(cfg.DNS, new(config.DNS)).Zones {
 		if z.Serial != 0 {
-			out.Serials = append(out.Serials, rota.ZoneSerial{Zone: z.Name, Serial: z.Serial})
+			out.Serials = append(out.Serials, state.ZoneSerial{Zone: z.Name, Serial: z.Serial})
 		}
 	}
-	out.Edited, out.Serials = edited, rota.SerialsAhead(c.raft.State(), out.Serials)
+	out.Edited, out.Serials = edited, state.SerialsAhead(c.raft.State(), out.Serials)
 	return out
 }
 
-// zonesHash returns rota.ConfigHashes.Zones.
+// zonesHash returns state.ConfigHashes.Zones.
 func zonesHash(d *config.DNS) string {
 	if d == nil {
 		return ""
@@ -48,7 +48,7 @@ func zonesHash(d *config.DNS) string {
 }
 
 // zonesChange returns what an event needs of a file's zones, or nil.
-func zonesChange(st *rota.State, file rota.NodeZones) *rota.NodeZones {
+func zonesChange(st *state.State, file state.NodeZones) *state.NodeZones {
 	if !st.Revision().KnowsZones() {
 		return nil
 	}
@@ -56,19 +56,19 @@ func zonesChange(st *rota.State, file rota.NodeZones) *rota.NodeZones {
 }
 
 // hasZonesIn reports whether a state has the zones of the file, or cannot have them because other nodes are older.
-func (c *configFile) hasZonesIn(st *rota.State) bool {
+func (c *configFile) hasZonesIn(st *state.State) bool {
 	return (c.clustered || st.Revision().KnowsZones()) && zonesChange(st, c.zones(c.current.config(), true)) == nil
 }
 
 // checkZones returns why the cluster would refuse the zones of a file at a reload.
 func (c *configFile) checkZones(cfg *config.Config) error {
 	st := c.raft.State()
-	return rota.CheckZones(st, zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
+	return state.CheckZones(st, zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
 }
 
 // zonesTrouble says why a zone of the file is not in force, or returns "". whyDiffers does not see dnssec and transfer.
-func zonesTrouble(st *rota.State, file rota.NodeZones) string {
-	if err := rota.CheckZones(st, zonesChange(st, file)); err != nil {
+func zonesTrouble(st *state.State, file state.NodeZones) string {
+	if err := state.CheckZones(st, zonesChange(st, file)); err != nil {
 		return err.Error()
 	}
 	for _, z := range file.Zones {
@@ -99,17 +99,17 @@ func (c *configFile) zonesUntilEvent(old, next *config.DNS) []nameserver.Zone {
 // keepZonesInState adds the zones of this node to a state that has none of them, until ctx ends: after it has joined, and when the last older node is upgraded.
 // That is no edit, so no other node gets other records.
 func (n *Node) keepZonesInState(ctx context.Context) {
-	missing := func(st *rota.State) *rota.NodeZones {
-		if zones := zonesChange(st, n.file.zones(n.current.config(), false)); rota.CheckZones(st, zones) == nil {
+	missing := func(st *state.State) *state.NodeZones {
+		if zones := zonesChange(st, n.file.zones(n.current.config(), false)); state.CheckZones(st, zones) == nil {
 			return zones
 		}
 		return nil // zonesTrouble reports it
 	}
-	for lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return missing(st) != nil }) {
+	for lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return missing(st) != nil }) {
 		var err error
 		n.reloading.Lock()
 		if zones := missing(n.raft.State()); zones != nil {
-			_, err = n.raft.Append(ctx, rota.Event{Kind: rota.EventSpec, Reason: "configuration", Zones: zones})
+			_, err = n.raft.Append(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
 		}
 		n.reloading.Unlock()
 		if err != nil && ctx.Err() == nil {
@@ -123,7 +123,7 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 
 // keepZonesAfterDowngrade is keepZonesInState for a single node. That stores its zones at each start, so only a downgrade removes them.
 func (n *Node) keepZonesAfterDowngrade(ctx context.Context) error {
-	if lifecycle.AwaitState(ctx, n.raft, func(st *rota.State) bool { return st.Lead().Downgrade }) {
+	if lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return st.Lead().Downgrade }) {
 		n.keepZonesInState(ctx)
 	}
 	return nil

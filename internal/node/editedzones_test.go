@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -72,7 +73,7 @@ func TestLargeZonesAreLeftOut(t *testing.T) {
 	defer raft.Close()
 	testhelp.Until(t, "the node leads", func() bool { return raft.State().Revision().KnowsZones() })
 	zones := []rota.StaticZone{{Name: "large.test.", Hash: "1", Records: make([]byte, 200<<10)}, {Name: "small.test.", Hash: "2", Records: []byte{1}}}
-	e, err := raft.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Zones: zones}})
+	e, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Zones: zones}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,11 +93,11 @@ func TestLargeZonesAreLeftOut(t *testing.T) {
 	}
 }
 
-func stateWithZones(t *testing.T, format int, zones ...rota.StaticZone) *rota.State {
+func stateWithZones(t *testing.T, format int, zones ...rota.StaticZone) *state.State {
 	t.Helper()
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, Kind: rota.EventLead, Lead: &rota.Lead{Node: "x", Term: 1, Format: format}})
+	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: format}})
 	if err == nil && zones != nil {
-		st, err = st.Apply(rota.Event{Index: 2, Kind: rota.EventSpec, Zones: &rota.NodeZones{Node: "x", Zones: zones}})
+		st, err = st.Apply(state.Event{Index: 2, Kind: state.EventSpec, Zones: &state.NodeZones{Node: "x", Zones: zones}})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -107,16 +108,16 @@ func stateWithZones(t *testing.T, format int, zones ...rota.StaticZone) *rota.St
 func TestZonesThatAreNotInForceAreReported(t *testing.T) {
 	plain, transferred := rota.StaticZone{Name: "a.test.", Hash: "1"}, rota.StaticZone{Name: "a.test.", Hash: "2", Transferred: true}
 	for _, tt := range []struct {
-		st         *rota.State
+		st         *state.State
 		node, want string
 	}{
 		{stateWithZones(t, 6), "x", "when all nodes are upgraded"},
 		{stateWithZones(t, 7, plain), "x", "differs from the one in force"},
 		{stateWithZones(t, 7, plain), "y", "all must have the same"},
 		{stateWithZones(t, 7, transferred), "y", ""},
-		{new(rota.State), "x", ""},
+		{new(state.State), "x", ""},
 	} {
-		got := zonesTrouble(tt.st, rota.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})
+		got := zonesTrouble(tt.st, state.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}

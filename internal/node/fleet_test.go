@@ -27,6 +27,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -252,9 +253,9 @@ func issueCertificate(t *testing.T, m *member, role link.Role, id, name string) 
 }
 
 // drainOf is an override of an endpoint of oneService.
-func drainOf(i int) rota.Event {
+func drainOf(i int) state.Event {
 	now := time.Now()
-	return rota.Event{Kind: rota.EventOverride, At: now, Actor: "me", Overrides: []rota.Override{{
+	return state.Event{Kind: state.EventOverride, At: now, Actor: "me", Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: rota.MustParseName("www.example.test"), Address: netip.MustParseAddr(fmt.Sprint("192.0.2.", i))},
 		Action:   rota.ActionDrain, Author: "me", Reason: "a test", Set: now, Expires: now.Add(time.Hour),
 	}}}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A node can be frozen by a file in its data directory, without a leader and without a network. While the file is
@@ -40,7 +42,7 @@ type NodeFreeze struct {
 // frozenNode is the freeze by the file, with the state at that time.
 type frozenNode struct {
 	NodeFreeze
-	answers *rota.State // the name server answers from it
+	answers *state.State // the name server answers from it
 }
 
 // ReadFreeze reads the file of a data directory, or returns nil if there is none. A file that cannot be read freezes
@@ -48,7 +50,7 @@ type frozenNode struct {
 func ReadFreeze(dir string) *NodeFreeze {
 	path := filepath.Join(dir, FreezeFile)
 	unread := func(err error) *NodeFreeze {
-		f := rota.Freeze{Actor: "the file " + path, Reason: rota.CleanReason("the file cannot be read: %v", err)}
+		f := rota.Freeze{Actor: "the file " + path, Reason: text.CleanReason("the file cannot be read: %v", err)}
 		if info, err := os.Lstat(path); err == nil {
 			f.At = info.ModTime().UTC()
 		}
@@ -78,7 +80,7 @@ func ReadFreeze(dir string) *NodeFreeze {
 	if err := json.Unmarshal(b, &f); err != nil {
 		return unread(err)
 	}
-	f.Actor, f.Reason = rota.CleanReason("%s", f.Actor), rota.CleanReason("%s", f.Reason)
+	f.Actor, f.Reason = text.CleanReason("%s", f.Actor), text.CleanReason("%s", f.Reason)
 	return &f
 }
 
@@ -119,8 +121,8 @@ type freezer struct {
 	log     *slog.Logger
 	dir     string // the data directory
 	raft    *cluster.Node
-	state   func() *rota.State // that the name server answers from without a freeze
-	changed func()             // called after each change
+	state   func() *state.State // that the name server answers from without a freeze
+	changed func()              // called after each change
 
 	freezing sync.Mutex // held while the file is read
 	frozen   atomic.Pointer[frozenNode]
@@ -174,7 +176,7 @@ func (z *freezer) watchFile(ctx context.Context) error {
 
 // answeredState returns the state that the name server answers from. A node that was frozen before it had any services
 // uses the current state: otherwise it would say that names do not exist, and resolvers would keep that.
-func (z *freezer) answeredState() *rota.State {
+func (z *freezer) answeredState() *state.State {
 	if f := z.frozen.Load(); f != nil && f.answers.ServiceList().Len() > 0 {
 		return f.answers
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -104,7 +105,7 @@ func TestFrozenNode(t *testing.T) {
 		now := time.Now()
 		e := n.raft.State().ServiceList().Services()[0].Endpoints[i]
 		id := rota.EndpointID{Service: n.raft.State().ServiceList().Services()[0].Name, Address: e.Address}
-		if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 			Endpoint: id, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 		}}}); err != nil {
 			t.Fatal(err)
@@ -132,7 +133,7 @@ func TestFrozenNode(t *testing.T) {
 		if err := n.freeze.freeze(rota.Freeze{At: time.Now(), Actor: "alice", Reason: "why not"}, here); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventFreeze, Actor: "alice", Reason: "why not"}); err != nil {
+		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventFreeze, Actor: "alice", Reason: "why not"}); err != nil {
 			t.Fatal(err)
 		}
 		n.freeze.readFile()

@@ -16,6 +16,9 @@ import (
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -81,7 +84,7 @@ func (k *historyKeeper) run(ctx context.Context) error {
 type historyRecorder struct {
 	node    string // name of this node
 	store   *history.Store
-	state   *rota.State             // that was recorded last
+	state   *state.State            // that was recorded last
 	reports map[string]*rota.Report // by vantage, that were recorded last
 	leads   time.Time               // since when this node leads; zero: it does not
 
@@ -91,7 +94,7 @@ type historyRecorder struct {
 
 // record records until ctx ends.
 func (k *historyKeeper) record(ctx context.Context) {
-	r := &historyRecorder{node: k.name, store: k.Store, state: &rota.State{}, reports: map[string]*rota.Report{}}
+	r := &historyRecorder{node: k.name, store: k.Store, state: &state.State{}, reports: map[string]*rota.Report{}}
 	defer k.Pause()
 	for _, name := range k.Services() { // those that were removed while rota did not run
 		if !k.raft.State().ServiceList().Has(name) {
@@ -123,10 +126,10 @@ func (k *historyKeeper) pauseIfOutdated() {
 }
 
 // record records what differs from the last call. leading says whether reports has those of all vantages; otherwise it has only this node's own.
-func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading bool, now time.Time) {
+func (r *historyRecorder) record(st *state.State, reports []*rota.Report, leading bool, now time.Time) {
 	changed := map[rota.Name]bool{}
 	if st != r.state {
-		for _, name := range rota.AffectedServices(r.state, st) {
+		for _, name := range state.AffectedServices(r.state, st) {
 			changed[name] = true
 		}
 		r.state = st
@@ -186,7 +189,7 @@ func (r *historyRecorder) record(st *rota.State, reports []*rota.Report, leading
 
 // isIncomplete reports whether a service is new, an endpoint has no verdict yet, and none has failed. At the first start of very many services this saves two of three
 // records, and each would take much longer than this function.
-func (r *historyRecorder) isIncomplete(st *rota.State, name rota.Name, now time.Time) bool {
+func (r *historyRecorder) isIncomplete(st *state.State, name rota.Name, now time.Time) bool {
 	svc := st.Service(name)
 	if svc == nil {
 		return false
@@ -218,7 +221,7 @@ func (r *historyRecorder) vantages(configured []rota.Vantage, heard map[string]*
 }
 
 // service records a service with its endpoints and the votes on them. Votes that are not in a report are those of the time of the verdict.
-func (r *historyRecorder) service(st *rota.State, name rota.Name, vantages []string, heard map[string]*rota.Report, now time.Time) {
+func (r *historyRecorder) service(st *state.State, name rota.Name, vantages []string, heard map[string]*rota.Report, now time.Time) {
 	svc := st.Service(name)
 	if svc == nil {
 		r.store.SetService(name, history.None, false, nil)
@@ -272,12 +275,12 @@ func reportsItself(e *rota.Endpoint) bool {
 var pastStatus = [...]history.State{rota.Unknown: history.Unknown, rota.Up: history.Up, rota.Down: history.Down, rota.Draining: history.Draining}
 
 // pastServiceState returns the state of a service, and whether at least one of its endpoints is up.
-func pastServiceState(st *rota.State, svc *rota.Service, sel *rota.Selection, now time.Time) (state history.State, up bool) {
+func pastServiceState(st *state.State, svc *rota.Service, sel *selection.Selection, now time.Time) (state history.State, up bool) {
 	if sel == nil {
 		return history.None, false
 	}
 	health, overridden := st.CountEndpoints(svc, now)
-	switch rota.ServiceStatus(sel, health, overridden) {
+	switch selection.ServiceStatus(sel, health, overridden) {
 	case "up":
 		state = history.Up
 	case "degraded":
@@ -333,7 +336,7 @@ func (n *Node) logAnswers(ctx context.Context) error {
 }
 
 // logAnswersOf logs the answers that an event has changed.
-func logAnswersOf(ctx context.Context, log *slog.Logger, r rota.Record) {
+func logAnswersOf(ctx context.Context, log *slog.Logger, r explain.Record) {
 	listed := r.Transitions[:min(len(r.Transitions), maxLoggedAnswers)]
 	for _, t := range listed {
 		log.Log(ctx, answerLevel(t), "answer", "service", t.Service.Short(), "type", t.Type.String(), "before", shortList(t.Before),
@@ -360,7 +363,7 @@ func shortList(list []string) []string {
 	return append(slices.Clone(list[:rota.MaxAnswer]), fmt.Sprintf("and %d more", len(list)-rota.MaxAnswer))
 }
 
-func answerLevel(t rota.Transition) slog.Level {
+func answerLevel(t explain.Transition) slog.Level {
 	if t.Mode.Panic() {
 		return slog.LevelWarn
 	}

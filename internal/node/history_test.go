@@ -12,6 +12,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var pastStart = time.Date(2026, 12, 21, 10, 0, 0, 0, time.UTC)
@@ -20,7 +22,7 @@ var pastStart = time.Date(2026, 12, 21, 10, 0, 0, 0, time.UTC)
 type pastTest struct {
 	t       *testing.T
 	at      time.Time
-	state   *rota.State
+	state   *state.State
 	targets []rota.Target
 	reports []*rota.Report
 	leading bool
@@ -28,20 +30,20 @@ type pastTest struct {
 }
 
 func newPastTest(t *testing.T, leading bool) *pastTest {
-	p := &pastTest{t: t, at: pastStart, state: &rota.State{}, leading: leading}
-	p.historyRecorder = &historyRecorder{node: "ams", store: history.New(func() time.Time { return p.at }), state: &rota.State{}, reports: map[string]*rota.Report{}}
+	p := &pastTest{t: t, at: pastStart, state: &state.State{}, leading: leading}
+	p.historyRecorder = &historyRecorder{node: "ams", store: history.New(func() time.Time { return p.at }), state: &state.State{}, reports: map[string]*rota.Report{}}
 	check := &rota.Check{Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
 	svc := rota.Service{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety()}
 	for _, a := range []string{"192.0.2.10", "192.0.2.11"} {
 		svc.Endpoints = append(svc.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1, Checks: []rota.Use{{Check: check}}})
 	}
-	p.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{svc}, Vantages: []rota.Vantage{{Name: "ams"}, {Name: "fra"}, {Name: "sto"}}}})
+	p.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{svc}, Vantages: []rota.Vantage{{Name: "ams"}, {Name: "fra"}, {Name: "sto"}}}})
 	p.targets = p.state.Targets()
 	p.store.Resume()
 	return p
 }
 
-func (p *pastTest) apply(e rota.Event) {
+func (p *pastTest) apply(e state.Event) {
 	p.t.Helper()
 	e.Index, e.At = p.state.Index()+1, p.at
 	next, err := p.state.Apply(e)
@@ -73,8 +75,8 @@ func (p *pastTest) judge(reports []*rota.Report) {
 	for _, t := range p.targets {
 		ids = append(ids, t.ID)
 	}
-	if vs := p.state.Ballot(reports, p.at).Judge(ids); len(vs) > 0 {
-		p.apply(rota.Event{Kind: rota.EventVerdicts, Verdicts: vs})
+	if vs := leader.NewBallot(p.state, reports, p.at).Judge(ids); len(vs) > 0 {
+		p.apply(state.Event{Kind: state.EventVerdicts, Verdicts: vs})
 	}
 }
 
@@ -190,7 +192,7 @@ func TestRemovedServiceIsRecorded(t *testing.T) {
 	p.report("fra", "uu")
 	p.judge(p.reports)
 	p.next()
-	p.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "ams"}}}})
+	p.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "ams"}}}})
 	p.next()
 	if got := p.strips()[0].States; got[0] != "up" || got[1] != "" {
 		t.Errorf("got %q", got)
@@ -234,7 +236,7 @@ func TestMemoryOfIncompleteServices(t *testing.T) {
 			Name: rota.Name(fmt.Sprintf("s%05d.example.org.", i)), TTL: 30, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: address, Weight: 1, Checks: check}},
 		})
 	}
-	p.apply(rota.Event{Kind: rota.EventSpec, Spec: &spec})
+	p.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
 	p.targets = p.state.Targets()
 	for _, up := range []int{0, services * 9 / 10} {
 		p.report("ams", strings.Repeat("u", up)+strings.Repeat("-", services-up))
@@ -292,7 +294,7 @@ func TestServiceWithoutEndpointsIsDown(t *testing.T) {
 	for disabled, want := range map[bool]string{false: "down", true: ""} {
 		p := newPastTest(t, true)
 		svc := rota.Service{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Disabled: disabled}
-		p.apply(rota.Event{Kind: rota.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "ams"}}, Services: []rota.Service{svc}}})
+		p.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "ams"}}, Services: []rota.Service{svc}}})
 		p.next()
 		if got := p.strips()[0].States; got[0] != want {
 			t.Errorf("disabled: %v: got %q, want %q", disabled, got, want)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -33,7 +34,7 @@ func TestHostNamesInACluster(t *testing.T) {
 				if n == nil {
 					continue
 				}
-				x, _ := n.raft.State().Explain("www.example.test.", rota.TypeA)
+				x, _ := explain.Answer(n.raft.State(), "www.example.test.", rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q, want %q", when, m.name, got, want)
 				}

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -63,7 +64,7 @@ func (n *Node) orderActiveConfig(ctx context.Context) error {
 		return nil
 	}
 	switch err := n.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config())); {
-	case errors.Is(err, rota.ErrSeveralViews): // the node can lead with the configuration of the others
+	case errors.Is(err, state.ErrSeveralViews): // the node can lead with the configuration of the others
 		return nil
 	case errors.Is(err, cluster.ErrOlderNodes) && n.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on
 		return nil
@@ -142,7 +143,7 @@ func (n *Node) runMaintenance(ctx context.Context) error {
 }
 
 // orderMaintenance appends the events of a plan.
-func (n *Node) orderMaintenance(ctx context.Context, plan *rota.PlannedChange) error {
+func (n *Node) orderMaintenance(ctx context.Context, plan *state.PlannedChange) error {
 	var errs []error
 	for _, e := range plan.Events(n.name) {
 		_, err := n.raft.Append(ctx, e)

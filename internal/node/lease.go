@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -30,7 +31,7 @@ type underLease struct {
 	object     *kube.StateObject  // claimed
 	dns        *nameserver.Server // of the replica; nil: none
 	geoIP      *geo.File          // with dns
-	earlier    []rota.Event       // what earlier leaders published lately
+	earlier    []state.Event      // what earlier leaders published lately
 
 	urgent   chan struct{}    // has a token while somebody waits for the state to be stored
 	progress lifecycle.Signal // fired after each try
@@ -76,7 +77,7 @@ func pack(write func(io.Writer) error) ([]byte, error) {
 }
 
 // unpackWrites reads what earlier leaders published. Without it, only the limits on changes count anew.
-func unpackWrites(b []byte) (events []rota.Event, err error) {
+func unpackWrites(b []byte) (events []state.Event, err error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
@@ -84,11 +85,11 @@ func unpackWrites(b []byte) (events []rota.Event, err error) {
 	if err == nil {
 		err = json.NewDecoder(r).Decode(&events)
 	}
-	return slices.DeleteFunc(events, func(e rota.Event) bool { return e.Published == nil }), err
+	return slices.DeleteFunc(events, func(e state.Event) bool { return e.Published == nil }), err
 }
 
 // packWrites drops the oldest events if they are too large.
-func packWrites(events []rota.Event) ([]byte, error) {
+func packWrites(events []state.Event) ([]byte, error) {
 	for {
 		b, err := pack(func(w io.Writer) error { return json.NewEncoder(w).Encode(events) })
 		if err != nil || len(b) <= maxStoredWrites {
@@ -99,8 +100,8 @@ func packWrites(events []rota.Event) ([]byte, error) {
 }
 
 // writes returns what this node and, under a Lease, earlier leaders published, oldest first.
-func (u *underLease) writes(raft *cluster.Node) []rota.Event {
-	var out []rota.Event
+func (u *underLease) writes(raft *cluster.Node) []state.Event {
+	var out []state.Event
 	if u != nil {
 		out = slices.Clone(u.earlier)
 	}
@@ -205,9 +206,9 @@ func (u *underLease) store(ctx context.Context, raft *cluster.Node) (size int, e
 }
 
 // recentWrites returns what was published in the longest time that a limit on changes can have.
-func (u *underLease) recentWrites(raft *cluster.Node) []rota.Event {
+func (u *underLease) recentWrites(raft *cluster.Node) []state.Event {
 	since := raft.Now().Add(-rota.MaxChangePer)
-	return slices.DeleteFunc(u.writes(raft), func(e rota.Event) bool { return !e.At.After(since) })
+	return slices.DeleteFunc(u.writes(raft), func(e state.Event) bool { return !e.At.After(since) })
 }
 
 // trouble returns what the next leader would not know.
@@ -231,7 +232,7 @@ func (u *underLease) checkRoom(more int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.size+more > kube.MaxStateObject*3/4 || u.detail > cluster.DetailVotes {
-		return fmt.Errorf("%w: under a Lease the state must fit into a ConfigMap, which would be over 3/4 full: write the service into the configuration file", rota.ErrAddedLimit)
+		return fmt.Errorf("%w: under a Lease the state must fit into a ConfigMap, which would be over 3/4 full: write the service into the configuration file", state.ErrAddedLimit)
 	}
 	return nil
 }

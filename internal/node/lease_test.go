@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The state of 1,000 services with 50 endpoints each fits into the object for the next leader.
@@ -46,7 +47,7 @@ func TestStoredState(t *testing.T) {
 		}
 		spec.Services = append(spec.Services, v)
 	}
-	appendEvent := func(e rota.Event) {
+	appendEvent := func(e state.Event) {
 		t.Helper()
 		if _, err := raft.Append(t.Context(), e); err != nil {
 			t.Fatal(err)
@@ -55,14 +56,14 @@ func TestStoredState(t *testing.T) {
 	for raft.Status().Leader == "" {
 		<-raft.LeaderChanged()
 	}
-	appendEvent(rota.Event{Kind: rota.EventSpec, Spec: &spec})
+	appendEvent(state.Event{Kind: state.EventSpec, Spec: &spec})
 	var vs []rota.Verdict
 	for i, x := range raft.State().Targets() {
 		vs = append(vs, rota.Verdict{Target: x.ID, Status: rota.Up, Need: 1, Votes: []rota.Vote{{
 			Vantage: spec.Vantages[0].Name, Site: spec.Vantages[0].Site, Status: rota.Up, Class: rota.ClassOK, Since: time.Now().Add(time.Duration(i) * 1234567),
 		}}})
 	}
-	appendEvent(rota.Event{Kind: rota.EventVerdicts, Verdicts: vs})
+	appendEvent(state.Event{Kind: state.EventVerdicts, Verdicts: vs})
 
 	before := kube.MaxStateObject + 1
 	for d := cluster.DetailAll; d <= cluster.DetailOrders; d++ {
@@ -90,10 +91,10 @@ func TestStoredState(t *testing.T) {
 
 // The newest writes are kept when there are too many.
 func TestStoredWrites(t *testing.T) {
-	var events []rota.Event
+	var events []state.Event
 	for i := range 20_000 {
 		old := netip.AddrFrom4([4]byte{byte(rand.N(256)), byte(rand.N(256)), byte(rand.N(256)), byte(i)})
-		events = append(events, rota.Event{Index: uint64(i + 1), At: time.Unix(int64(i), 0).UTC(), Published: &rota.Published{
+		events = append(events, state.Event{Index: uint64(i + 1), At: time.Unix(int64(i), 0).UTC(), Published: &state.Published{
 			Publisher: "p", Zone: "example.org.", Changes: []rota.Change{{Old: rota.RRset{Name: "www.example.org.", Type: rota.TypeA, Data: []string{old.String()}}}},
 		}})
 	}
@@ -102,7 +103,7 @@ func TestStoredWrites(t *testing.T) {
 		t.Fatalf("%d bytes, %v", len(b), err)
 	}
 	got, err := unpackWrites(b)
-	if err != nil || len(got) == 0 || len(got) == len(events) || got[len(got)-1].Index != 20_000 || !slices.IsSortedFunc(got, func(a, b rota.Event) int { return a.At.Compare(b.At) }) {
+	if err != nil || len(got) == 0 || len(got) == len(events) || got[len(got)-1].Index != 20_000 || !slices.IsSortedFunc(got, func(a, b state.Event) int { return a.At.Compare(b.At) }) {
 		t.Errorf("%d writes, %v", len(got), err)
 	}
 	if none, err := unpackWrites(nil); none != nil || err != nil {
@@ -155,7 +156,7 @@ func TestStandbyForgetsServices(t *testing.T) {
 		Name: "www.lb.example.org.", TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(),
 		Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}},
 	}}}
-	if _, err := raft.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: &spec}); err != nil {
+	if _, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
 	r := &replica{log: slog.New(slog.DiscardHandler)}
@@ -171,7 +172,7 @@ func TestStandbyForgetsServices(t *testing.T) {
 	reduced[onlyOrders] = []byte("yes")
 	take("too large", reduced, 1)
 	spec.Services = nil
-	if _, err := raft.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: &spec}); err != nil {
+	if _, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
 	take("removed", stored(cluster.DetailAll), 0)

@@ -11,6 +11,9 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -19,19 +22,19 @@ const localEvery = time.Second
 
 const maxLocalRecords = 100
 
-// localDecider drives rota.Local: it decides for the name server of this node while nothing can be committed. It waits for no disk and no other node;
+// localDecider drives leader.Local: it decides for the name server of this node while nothing can be committed. It waits for no disk and no other node;
 // localFile and localSync do that.
 type localDecider struct {
 	log         *slog.Logger
 	raft        *cluster.Node
 	leaderStuck func() bool
 
-	current atomic.Pointer[localCopy]     // nil: there is none
-	records atomic.Pointer[[]rota.Record] // see Records
-	changed lifecycle.Signal              // fired when current was replaced
+	current atomic.Pointer[localCopy]        // nil: there is none
+	records atomic.Pointer[[]explain.Record] // see Records
+	changed lifecycle.Signal                 // fired when current was replaced
 
 	mu           sync.Mutex // guards the fields below
-	local        rota.Local
+	local        leader.Local
 	watch        cluster.StallWatch
 	stalled      bool
 	report       *rota.Report
@@ -40,19 +43,19 @@ type localDecider struct {
 
 // localCopy is the state of a node that decides alone.
 type localCopy struct {
-	state *rota.State
+	state *state.State
 	since time.Time
 	acts  bool // the vote of this node is enough for a verdict, or an order has changed an answer
 }
 
-func newLocalCopy(st *rota.State, since time.Time) *localCopy {
+func newLocalCopy(st *state.State, since time.Time) *localCopy {
 	spec := st.SpecWithoutServices()
 	need, _ := spec.Quorum.Needed(spec.Quorum.VotesOf(spec.Vantages))
 	return &localCopy{st, since, spec.Quorum.Dynamic || need == 1 || len(st.LocalServices()) > 0}
 }
 
 // State returns the copy, or else the committed state. It has all events that raft's state had before the call.
-func (l *localDecider) State() *rota.State {
+func (l *localDecider) State() *state.State {
 	committed, c := l.raft.State(), l.current.Load()
 	if c != nil && c.state.Committed() != committed {
 		l.decide(nil)
@@ -77,7 +80,7 @@ func (l *localDecider) aloneSince() time.Time {
 }
 
 // Records is api.Options.LocalRecords.
-func (l *localDecider) Records() []rota.Record {
+func (l *localDecider) Records() []explain.Record {
 	if all := l.records.Load(); all != nil {
 		return *all
 	}
@@ -106,7 +109,7 @@ func (l *localDecider) run(ctx context.Context, report func() *rota.Report, repo
 	return nil
 }
 
-// decide calls change, which may be nil, with mu held. Then it brings the copy up to date. The result is that of rota.Local.Next.
+// decide calls change, which may be nil, with mu held. Then it brings the copy up to date. The result is that of leader.Local.Next.
 func (l *localDecider) decide(change func()) (wake time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,7 +120,7 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 		return time.Time{}
 	}
 	since := l.watch.Check(l.raft, l.leaderStuck())
-	in := rota.LocalInput{Committed: l.raft.State(), Report: l.report, Now: l.raft.Clock(), EventTime: l.raft.Now()}
+	in := leader.LocalInput{Committed: l.raft.State(), Report: l.report, Now: l.raft.Clock(), EventTime: l.raft.Now()}
 	if l.stalled = !since.IsZero(); l.stalled {
 		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
 	} else {
@@ -129,7 +132,7 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 }
 
 // use replaces the copy by next, which may be nil. The caller holds mu.
-func (l *localDecider) use(next *rota.State, in rota.LocalInput) {
+func (l *localDecider) use(next *state.State, in leader.LocalInput) {
 	wasAlone := !l.aloneSince().IsZero()
 	switch was := l.current.Load(); {
 	case was == nil && next == nil, was != nil && was.state == next:
@@ -154,9 +157,9 @@ func (l *localDecider) use(next *rota.State, in rota.LocalInput) {
 }
 
 // note logs and remembers the changes of answers that no event has. The caller holds mu.
-func (l *localDecider) note(before, after *rota.State, in rota.LocalInput) {
-	r := rota.Record{Event: rota.Event{Kind: status.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
-	for _, t := range rota.Transitions(before, after) {
+func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
+	r := explain.Record{Event: state.Event{Kind: status.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	for _, t := range explain.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
 			r.Transitions = append(r.Transitions, t)
 		}
@@ -173,7 +176,7 @@ func (l *localDecider) note(before, after *rota.State, in rota.LocalInput) {
 }
 
 // decisions returns what this node has decided alone, and whether it still cannot commit.
-func (l *localDecider) decisions() (_ rota.LocalDecisions, stalled bool) {
+func (l *localDecider) decisions() (_ leader.LocalDecisions, stalled bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.local.Decisions(), l.stalled

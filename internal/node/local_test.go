@@ -20,6 +20,8 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -33,8 +35,8 @@ services:
   db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
   other.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:82", publish: bind}
 `
-	untilAlone  = rota.LocalAfter + 2*time.Second
-	untilAgreed = 75 * time.Second // an election, and the time that rota.Local gives the other vantages for new probes
+	untilAlone  = leader.LocalAfter + 2*time.Second
+	untilAgreed = 75 * time.Second // an election, and the time that leader.Local gives the other vantages for new probes
 )
 
 const diskHangs = -1
@@ -133,7 +135,7 @@ func TestLastNodeDecidesAlone(t *testing.T) {
 		c.nodes[0].cutOff()
 		c.nodes[1].cutOff()
 		c.setStatus(rota.Down, "c "+mainSite)
-		last.answers("www", mainSite, rota.LocalAfter-time.Second)
+		last.answers("www", mainSite, leader.LocalAfter-time.Second)
 		c.nodes[0].end()
 		c.nodes[1].end()
 		time.Sleep(2 * time.Second)
@@ -283,7 +285,7 @@ func TestRefusedOrderHereEnds(t *testing.T) {
 	inTwoSites(t, 1, func(t *testing.T, c *quickCluster, last *quickNode) {
 		l := last.running.Load().local
 		l.decide(func() {
-			l.local = rota.ResumeLocal(rota.LocalDecisions{Orders: []rota.Event{{ID: "1", Kind: "of a later version"}}})
+			l.local = leader.ResumeLocal(leader.LocalDecisions{Orders: []state.Event{{ID: "1", Kind: "of a later version"}}})
 		})
 		time.Sleep(5 * time.Second)
 		c.agree("www", mainSite)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -23,7 +23,7 @@ const localFileName = "local.json"
 
 type storedDecisions struct {
 	Cluster string `json:"cluster"`
-	rota.LocalDecisions
+	leader.LocalDecisions
 }
 
 // localFile keeps the decisions of a localDecider for the next process.
@@ -32,8 +32,8 @@ type localFile struct {
 	path    string // empty under a Lease
 	decider *localDecider
 
-	turn   chan struct{}       // has a token during a write
-	stored rota.LocalDecisions // guarded by turn
+	turn   chan struct{}         // has a token during a write
+	stored leader.LocalDecisions // guarded by turn
 }
 
 // resume gives the decider the decisions of the last process. Call it before the first answer.
@@ -47,7 +47,7 @@ func (f *localFile) resume() {
 		f.stored = d.LocalDecisions
 		if l := f.decider; d.Cluster == l.raft.Cluster() && lifecycle.CaughtUp(l.raft) {
 			d.Orders = slices.Clone(d.Orders)
-			l.decide(func() { l.local = rota.ResumeLocal(d.LocalDecisions) })
+			l.decide(func() { l.local = leader.ResumeLocal(d.LocalDecisions) })
 		}
 	}
 }

@@ -9,17 +9,18 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // orderHere is api.Options.AppendHere. The event has one id for all tries, so it counts once even if a leader has stored it without an answer.
-func (n *Node) orderHere(ctx context.Context, e rota.Event) (rota.Event, *api.LocalOrder, error) {
+func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.LocalOrder, error) {
 	if !lifecycle.CaughtUp(n.raft) {
 		return e, nil, fmt.Errorf("%w: %w", api.ErrNoLeader, membership.ErrStateIncomplete)
 	}
 	e.ID = cluster.NewID()
 	if !n.local.takesOrders() {
-		within, cancel := context.WithTimeout(ctx, rota.LocalAfter)
+		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
 		done, err := n.order(within, e)
 		unconfirmed := errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
@@ -47,10 +48,10 @@ func (l *localDecider) takesOrders() bool {
 }
 
 // order applies an event to the copy.
-func (l *localDecider) order(e rota.Event) (err error) {
+func (l *localDecider) order(e state.Event) (err error) {
 	l.decide(func() {
 		e.At = l.raft.Now().UTC().Round(0)
-		if err = l.local.Order(l.raft.State(), e); errors.Is(err, rota.ErrDuplicate) {
+		if err = l.local.Order(l.raft.State(), e); errors.Is(err, state.ErrDuplicate) {
 			err = nil
 		}
 	})

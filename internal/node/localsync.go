@@ -10,6 +10,8 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -26,8 +28,8 @@ type confirmation struct {
 	targets []rota.TargetID // sorted
 }
 
-// covers returns rota.LocalInput.Confirmed.
-func (c confirmation) covers(disputed []rota.TargetID, committed *rota.State) bool {
+// covers returns leader.LocalInput.Confirmed.
+func (c confirmation) covers(disputed []rota.TargetID, committed *state.State) bool {
 	return c.Confirmed && committed.Index() >= c.Index && !slices.ContainsFunc(disputed, func(id rota.TargetID) bool {
 		_, asked := slices.BinarySearch(c.targets, id)
 		return !asked
@@ -40,7 +42,7 @@ type localSync struct {
 	raft    *cluster.Node
 	decider *localDecider
 	leads   func() bool
-	order   func(context.Context, rota.Event) (rota.Event, error)
+	order   func(context.Context, state.Event) (state.Event, error)
 	ask     func(context.Context, cluster.Member, []rota.TargetID) (confirmation, error) // calls serveConfirm on another node
 }
 
@@ -118,7 +120,7 @@ func (s *localSync) confirm(ctx context.Context) {
 
 func (s *localSync) serveConfirm(_ context.Context, _ link.Identity, targets []rota.TargetID) (confirmation, error) {
 	st := s.raft.State()
-	confirmed := st.Ballot(s.raft.Reports(), s.raft.Clock()).Confirmed()
+	confirmed := leader.NewBallot(st, s.raft.Reports(), s.raft.Clock()).Confirmed()
 	open := func(id rota.TargetID) bool {
 		_, known := st.Target(id)
 		return known && !confirmed(id)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -27,7 +28,7 @@ func TestLeaderOrdersPlannedMaintenance(t *testing.T) {
 		t.Helper()
 		spec := n.raft.State().Spec()
 		spec.Maintenance = windows
-		if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventSpec, Spec: &spec}); err != nil {
+		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // registry returns all metrics of this node. They are read when somebody asks for them.
@@ -63,7 +64,7 @@ func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	m.Time("rota_config_timestamp_seconds", "When the configuration in force was read.", now.since)
 }
 
-func dnssecMetrics(m api.MetricWriter, zones rota.SignedZones, keyMissing bool) {
+func dnssecMetrics(m api.MetricWriter, zones dnssec.SignedZones, keyMissing bool) {
 	if len(zones) > 0 {
 		m.Bool("rota_dnssec_key_missing", "1 while this node lacks a key that signs.", keyMissing)
 	}

@@ -21,6 +21,8 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -36,9 +38,9 @@ func (b fullNode) Collect(out chan<- prometheus.Metric) {
 	publisherMetrics(m, publish.Status{Publisher: "bind", Leading: true, Zones: []publish.ZoneStatus{{Zone: "example.org.", RRsets: 1, LastRight: time.Now()}}}, time.Minute)
 	publisherMetrics(m, publish.Status{Publisher: "trial", Leading: true, DryRun: true, Zones: []publish.ZoneStatus{{Zone: "example.org."}}}, time.Minute)
 	nameserverMetrics(m, nameserver.Stats{Queries: []nameserver.QueryCount{{Zone: "example.org.", Proto: "udp", Rcode: "NOERROR"}}, Updates: map[string]uint64{"NOERROR": 1}})
-	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: rota.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: rota.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []rota.Disagreement{{Service: "www.example.org"}})
+	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: rota.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: dnssec.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []rota.Disagreement{{Service: "www.example.org"}})
 	clockMetrics(m, []cluster.NodeClock{{Name: "fra", ID: "n1"}, {Name: "fra", ID: "n2"}}) // both nodes have the same name
-	dnssecMetrics(m, rota.SignedZones{{Name: "example.org.", Keys: []rota.ZoneKey{{Step: rota.KeyActive}}}}, false)
+	dnssecMetrics(m, dnssec.SignedZones{{Name: "example.org.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}}}, false)
 	notifyMetrics(m, []notify.Status{{Name: "ops"}})
 	kubernetesMetrics(m, kube.Status{Source: "kubernetes"})
 	portMetrics(m, link.PortStats{Refused: map[link.Reason]uint64{link.NotTLS: 1}}, time.Now(), time.Now())
@@ -87,7 +89,7 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	placed.Name, placed.Policy = "www2.example.test.", rota.Policy{Place: rota.PlaceNearest}
 	spec.Services = append(spec.Services, placed)
 	spec.Sites = []rota.Site{{Name: "fra", Areas: []rota.Area{rota.AreaDefault}, Vantages: []string{"a", "fra"}}}
-	if _, err := n.raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventSpec, Actor: "a", Spec: &spec}); err != nil {
+	if _, err := n.raft.AppendLocal(t.Context(), state.Event{Kind: state.EventSpec, Actor: "a", Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
 	there := metricsOf(t, n.registry())

@@ -17,14 +17,15 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// openNameServer binds the sockets of rota's own name server. node is as in rota.NodeZones. after may be nil.
-func openNameServer(d *config.DNS, node string, state func() *rota.State, keys *zonekeys.Store, after *Restart, log *slog.Logger) (*nameserver.Server, error) {
+// openNameServer binds the sockets of rota's own name server. node is as in state.NodeZones. after may be nil.
+func openNameServer(d *config.DNS, node string, st func() *state.State, keys *zonekeys.Store, after *Restart, log *slog.Logger) (*nameserver.Server, error) {
 	after = cmp.Or(after, new(Restart))
 	s, err := nameserver.New(nameserver.Options{
-		Node: node, Listen: d.Listen, Zones: nameserverZones(d), Guards: nameserverGuards(d), ECS: d.ECS, State: func() *rota.State { return keys.Answered(node, state()) },
+		Node: node, Listen: d.Listen, Zones: nameserverZones(d), Guards: nameserverGuards(d), ECS: d.ECS, State: func() *state.State { return keys.Answered(node, st()) },
 		PrivateKeys: keys.Signer, Encrypted: encryptedListeners(d), Interim: after.interim, Sockets: after.sockets, Log: log.With("component", "nameserver"),
 	})
 	if err == nil {
@@ -52,7 +53,7 @@ const locationsFile = "locations"
 
 // openGeoIP passes the database to set before it returns, so that the first answers are right. A file that cannot be used does not stop a node: clients
 // are better off at a distant site than without an answer.
-func openGeoIP(cfg *config.Config, log *slog.Logger, set func(*rota.Locations)) *geo.File {
+func openGeoIP(cfg *config.Config, log *slog.Logger, set func(*clients.Locations)) *geo.File {
 	return geo.Open(cfg.DNS.GeoIP, geo.Options{Stored: filepath.Join(cfg.Node.DataDir, locationsFile), Changed: set, Log: log.With("component", "geoip")})
 }
 
@@ -123,7 +124,7 @@ type answerer struct {
 	file             *configFile
 	decisionsChanged *lifecycle.Signal
 	local            *localDecider
-	unread           func(*build.Kubernetes, *rota.State) string // see discovery.unread
+	unread           func(*build.Kubernetes, *state.State) string // see discovery.unread
 }
 
 // newServiceWait is how long queries wait after a start if the state on disk does not have all configured services.
@@ -189,7 +190,7 @@ func (a *answerer) refreshAnswers(ctx context.Context) error {
 }
 
 // hasAllServices reports whether the state has all configured services, and those of the Kubernetes clusters.
-func (a *answerer) hasAllServices(st *rota.State) bool {
+func (a *answerer) hasAllServices(st *state.State) bool {
 	now := a.current.Load()
 	return now.cfg.IsIn(st) && a.unread(now.kubernetes, st) == ""
 }

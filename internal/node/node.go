@@ -31,7 +31,9 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/raftadmin"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -102,7 +104,7 @@ type Node struct {
 // Process connects a node with the process that runs it.
 type Process struct {
 	Load    func() (*config.Config, error) // reads the configuration again; nil: it cannot change
-	Share   func(rota.ServiceList)         // makes Load use the memory of a list for the same services; nil: it keeps none
+	Share   func(state.ServiceList)        // makes Load use the memory of a list for the same services; nil: it keeps none
 	Hangups <-chan os.Signal               // SIGHUP; nil: none comes
 
 	LoadDraft func() (*config.Config, []string, error) // config.Reader.LoadDraft; nil as for Load
@@ -143,7 +145,7 @@ func NewAfter(r *Restart, cfg *config.Config, log *slog.Logger) (*Node, error) {
 }
 
 func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node, error) {
-	built, err := build.After(new(rota.State), cfg, around.backend)
+	built, err := build.After(new(state.State), cfg, around.backend)
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +250,7 @@ func (n *Node) open(built *build.Built) (err error) {
 		if n.dns, err = openNameServer(cfg.DNS, zonesID(n.raft, n.net != nil), n.freeze.answeredState, n.environment.keys, r, n.log); err != nil {
 			return err
 		}
-		n.geoIP = openGeoIP(cfg, n.log, func(l *rota.Locations) {
+		n.geoIP = openGeoIP(cfg, n.log, func(l *clients.Locations) {
 			n.dns.SetLocations(l)
 			n.decisionsChanged.Fire() // so that the answers are stored again
 		})
@@ -454,7 +456,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // State returns the newest state that this node has.
-func (n *Node) State() *rota.State { return n.raft.State() }
+func (n *Node) State() *state.State { return n.raft.State() }
 
 // Leads reports whether this node leads.
 func (n *Node) Leads() bool { return n.leadingTerm.Load() != 0 }

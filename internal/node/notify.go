@@ -20,6 +20,8 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -31,7 +33,7 @@ import (
 const toldFile = "told.json"
 
 // maxToldFile limits how much of the file is read, in bytes.
-const maxToldFile = config.MaxReceivers * rota.MaxToldMemory
+const maxToldFile = config.MaxReceivers * state.MaxToldMemory
 
 // notifications gives a Notifier what is wrong, and stores what receivers know.
 type notifications struct {
@@ -63,7 +65,7 @@ func (n *notifications) view() notify.View {
 	}
 	stalled := s.StaleSince
 	if since := n.local.aloneSince(); !since.IsZero() && s.Unwritten { // on a full disk StaleSince begins anew with each election
-		stalled = time.Now().Add(since.Sub(v.Now) - rota.LocalAfter)
+		stalled = time.Now().Add(since.Sub(v.Now) - leader.LocalAfter)
 	}
 	v.Own = notify.Topic{
 		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
@@ -74,7 +76,7 @@ func (n *notifications) view() notify.View {
 }
 
 // ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.
-func ownProblems(all []notify.Problem, st *rota.State) (out []notify.Problem) {
+func ownProblems(all []notify.Problem, st *state.State) (out []notify.Problem) {
 	alone := func(service string) bool { return st.DecidedLocally(rota.Name(service + ".")) }
 	for _, p := range all {
 		if p.Services != nil || p.Kind == "undecided" || p.Kind == "outdated" {
@@ -109,7 +111,7 @@ func (n *notifications) servicesThatMatch(patterns []string) map[string]bool {
 
 // storeTold stores what a receiver knows in the state of the cluster.
 func (n *notifications) storeTold(ctx context.Context, receiver, memory, title string) error {
-	_, err := n.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventTold, Actor: n.name, Reason: title, Told: &rota.Told{Receiver: receiver, Memory: memory}})
+	_, err := n.raft.AppendLocal(ctx, state.Event{Kind: state.EventTold, Actor: n.name, Reason: title, Told: &state.Told{Receiver: receiver, Memory: memory}})
 	return err
 }
 

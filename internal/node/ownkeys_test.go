@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // After any changes, the keys are the same as if all services were looked at.
@@ -33,9 +34,9 @@ func TestOwnKeysFollowChanges(t *testing.T) {
 		return v
 	}
 	spec := rota.Spec{Vantages: []rota.Vantage{{Name: "n", Site: "n"}}, Quorum: rota.Quorum{}}
-	st, kept, zones, changes := &rota.State{}, ownKeys{}, []rota.Name{"a.test.", "b.a.test."}, 0
+	st, kept, zones, changes := &state.State{}, ownKeys{}, []rota.Name{"a.test.", "b.a.test."}, 0
 	for step := range 400 {
-		e := rota.Event{Index: st.Index() + 1, At: time.Unix(1e9+int64(step), 0)}
+		e := state.Event{Index: st.Index() + 1, At: time.Unix(1e9+int64(step), 0)}
 		if targets := st.Targets(); step%3 == 0 || len(targets) == 0 {
 			spec.Services = slices.Clone(spec.Services)
 			v := service(r.IntN(30))
@@ -49,10 +50,10 @@ func TestOwnKeysFollowChanges(t *testing.T) {
 				spec.Services = slices.Insert(spec.Services, i, v)
 			}
 			next := spec
-			e.Kind, e.Spec = rota.EventSpec, &next
+			e.Kind, e.Spec = state.EventSpec, &next
 		} else {
 			status := []rota.Status{rota.Up, rota.Down}[r.IntN(2)]
-			e.Kind = rota.EventVerdicts
+			e.Kind = state.EventVerdicts
 			e.Verdicts = []rota.Verdict{{Target: targets[r.IntN(len(targets))].ID, Status: status}}
 		}
 		next, err := st.Apply(e)
@@ -87,8 +88,8 @@ func TestOwnAnswerOfAllPlaces(t *testing.T) {
 		ByName:    []rota.Endpoint{{Name: "cdn.test.", Alias: true, Weight: 1, Site: "b"}},
 	}
 	sites := []rota.Site{{Name: "a", Areas: []rota.Area{rota.AreaDefault}}, {Name: "b", Areas: []rota.Area{"GB"}}}
-	st, _ := new(rota.State).Apply(rota.Event{Index: 1, Kind: rota.EventLead, Lead: &rota.Lead{Node: "n", Term: 1, Format: rota.NewestFormat}})
-	st, err := st.Apply(rota.Event{Index: 2, Kind: rota.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}, Sites: sites}})
+	st, _ := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "n", Term: 1, Format: rota.NewestFormat}})
+	st, err := st.Apply(state.Event{Index: 2, Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}, Sites: sites}})
 	if err != nil {
 		t.Fatal(err)
 	}

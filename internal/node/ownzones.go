@@ -8,11 +8,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 // embedded returns the zones of this node's own name server, with the answers that it gives now.
-func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness.Subject {
+func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witness.Subject {
 	if f.watch.dns == nil {
 		return nil
 	}
@@ -63,8 +65,8 @@ func (f *dnsExpectations) embedded(st *rota.State, cfg *config.Config) []witness
 }
 
 // ownAnswer returns the records with which this node's own name server answers any client for a service.
-func ownAnswer(st *rota.State, k rota.Key) witness.Expect {
-	v, all := st.Service(k.Name), []rota.Records{st.Records(k.Name)}
+func ownAnswer(st *state.State, k rota.Key) witness.Expect {
+	v, all := st.Service(k.Name), []selection.Records{st.Records(k.Name)}
 	if v != nil && v.Policy.SpillAbove > 0 {
 		for p := range st.Catalog().SiteMap().Places() {
 			if percent, to := st.SpillFor(k.Name, p); percent > 0 {
@@ -85,7 +87,7 @@ func ownAnswer(st *rota.State, k rota.Key) witness.Expect {
 }
 
 // steeredChanges returns the changes of RRsets for a transition of a service with place or aliases. A transition has the aliases among the addresses.
-func steeredChanges(st *rota.State, v *rota.Service, x witness.Change) []witness.Change {
+func steeredChanges(st *state.State, v *rota.Service, x witness.Change) []witness.Change {
 	var out []witness.Change
 	for _, k := range answeredKeys(st, v) {
 		if k.Type != x.Old.Type && k.Type != rota.TypeCNAME {
@@ -108,7 +110,7 @@ func steeredChanges(st *rota.State, v *rota.Service, x witness.Change) []witness
 }
 
 // answersWithFallback reports whether clients get the fallback. It is not checked, because the apex of a zone has addresses instead.
-func answersWithFallback(v *rota.Service, records rota.Records) bool {
+func answersWithFallback(v *rota.Service, records selection.Records) bool {
 	return records.Alias() != "" && !v.HasAliases()
 }
 
@@ -145,13 +147,13 @@ func neverDelegated(zone rota.Name) bool {
 
 // ownKeys are the RRsets of services that this node's own name server answers. For the next state it looks only at the services that have changed.
 type ownKeys struct {
-	state  *rota.State // nil: none yet
+	state  *state.State // nil: none yet
 	zones  []rota.Name
 	byZone map[rota.Name][]rota.Key // sorted by name and type; the lists are never changed, only replaced
 }
 
 // update returns the RRsets of each zone in a state.
-func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota.Key {
+func (o *ownKeys) update(st *state.State, zones []rota.Name) map[rota.Name][]rota.Key {
 	was := o.state
 	o.state = st
 	if was == nil || !slices.Equal(o.zones, zones) {
@@ -164,7 +166,7 @@ func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota
 		return o.byZone
 	}
 	changed := map[rota.Name][]rota.Name{} // by zone
-	for name := range rota.ChangedServices(was, st) {
+	for name := range state.ChangedServices(was, st) {
 		if zone, ok := rota.LongestZone(name, zones); ok {
 			changed[zone] = append(changed[zone], name)
 		}
@@ -177,7 +179,7 @@ func (o *ownKeys) update(st *rota.State, zones []rota.Name) map[rota.Name][]rota
 }
 
 // answeredKeys returns the RRsets with which this node's own name server answers for the endpoints of a service.
-func answeredKeys(st *rota.State, v *rota.Service) []rota.Key {
+func answeredKeys(st *state.State, v *rota.Service) []rota.Key {
 	if v == nil || !slices.Contains(v.Publish, rota.Embedded) {
 		return nil
 	}
@@ -187,7 +189,7 @@ func answeredKeys(st *rota.State, v *rota.Service) []rota.Key {
 	}
 	var out []rota.Key
 	for _, set := range records {
-		if (set.Type != rota.TypeCNAME || v.HasAliases()) && set.Basis != rota.BasisWarmup {
+		if (set.Type != rota.TypeCNAME || v.HasAliases()) && set.Basis != selection.BasisWarmup {
 			out = append(out, set.Key)
 		}
 	}

@@ -10,11 +10,12 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 // parentDS asks every server of a zone's parent for its DS records now.
-func (w *dnsWatch) parentDS(ctx context.Context, zone rota.Name) rota.ParentView {
+func (w *dnsWatch) parentDS(ctx context.Context, zone rota.Name) dnssec.ParentView {
 	return w.AskDS(ctx, zone, w.dsSource(w.current.config(), zone))
 }
 
@@ -22,7 +23,7 @@ func (w *dnsWatch) parentDS(ctx context.Context, zone rota.Name) rota.ParentView
 const parentPath = "/v1/zone-parent"
 
 // parentForLeader is parentDS, by a node that serves the zone: only its file says whom to ask.
-func (n *Node) parentForLeader(ctx context.Context, zone rota.Name) (view rota.ParentView) {
+func (n *Node) parentForLeader(ctx context.Context, zone rota.Name) (view dnssec.ParentView) {
 	for _, z := range n.raft.State().Revision().Zones() {
 		if z.Name != zone || n.net == nil || slices.Contains(z.Nodes, n.raft.ID()) {
 			continue
@@ -38,12 +39,12 @@ func (n *Node) parentForLeader(ctx context.Context, zone rota.Name) (view rota.P
 	return n.dnsWatch.parentDS(ctx, zone)
 }
 
-func (n *Node) serveParent(ctx context.Context, _ link.Identity, zone rota.Name) (rota.ParentView, error) {
+func (n *Node) serveParent(ctx context.Context, _ link.Identity, zone rota.Name) (dnssec.ParentView, error) {
 	return n.dnsWatch.parentDS(ctx, zone), nil
 }
 
 // parentDSForPerson is parentDS for somebody who may just have changed the records, and expects that the findings follow.
-func (w *dnsWatch) parentDSForPerson(ctx context.Context, zone rota.Name) rota.ParentView {
+func (w *dnsWatch) parentDSForPerson(ctx context.Context, zone rota.Name) dnssec.ParentView {
 	w.RecheckParent(zone)
 	return w.parentDS(ctx, zone)
 }
@@ -87,13 +88,13 @@ func dsSource(zones []config.Zone, name rota.Name, own []netip.AddrPort, reachab
 		}
 		return witness.DSSource{Servers: servers, OnlyDS: true}
 	case zone.Undelegated, name == ".":
-		out := witness.DSSource{Fixed: &rota.ParentView{Complete: true}}
+		out := witness.DSSource{Fixed: &dnssec.ParentView{Complete: true}}
 		if zone.Transfer != nil {
 			out.Secondaries = zone.Transfer.Notify
 		}
 		return out
 	case trial:
-		return witness.DSSource{Fixed: &rota.ParentView{Unknown: onLoopback, Trial: true}}
+		return witness.DSSource{Fixed: &dnssec.ParentView{Unknown: onLoopback, Trial: true}}
 	case !reachable:
 		return unknownParent(onLoopback)
 	}
@@ -106,5 +107,5 @@ func onOtherMachine(server string) bool {
 }
 
 func unknownParent(why string) witness.DSSource {
-	return witness.DSSource{Fixed: &rota.ParentView{Unknown: why, Serving: rota.UnknownDelegation("the parent was not asked")}}
+	return witness.DSSource{Fixed: &dnssec.ParentView{Unknown: why, Serving: dnssec.UnknownDelegation("the parent was not asked")}}
 }

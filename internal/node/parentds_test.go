@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 func TestWhoIsAskedForTheDS(t *testing.T) {
@@ -33,7 +34,7 @@ func TestWhoIsAskedForTheDS(t *testing.T) {
 		from := dsSource(zones, c.zone, []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:53")}, c.reachable)
 		got := strings.Join(from.Servers, " ")
 		if from.Fixed != nil {
-			got = string(new(rota.SignedZone).Trust(*from.Fixed))
+			got = string(new(dnssec.SignedZone).Trust(*from.Fixed))
 		}
 		if got != c.want {
 			t.Errorf("%+v: got %q", c, got)

@@ -13,16 +13,18 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	a := startFirstNode(t)
-	packed := a.raft.Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, rota.ReportCompact)
+	packed := a.raft.Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, reportwire.Compact)
 	for name, want := range map[string]bool{"a": false, "nobody": false, "far": true} {
 		b := slices.Clone(packed)
 		if name == "far" {
-			b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, rota.ReportCompact)
+			b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
 		}
 		r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
 		r.Header.Set("Content-Type", agent.ReportType)
@@ -49,7 +51,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 		st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
 		heard := a.raft.ReportsChanged()
 		r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-		if err := a.reporting.inbox.Receive("far", "", 0, st.TargetSet().Table(nil).Pack(r, rota.ReportCompact)); err != nil {
+		if err := a.reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
 			t.Fatal(err)
 		}
 		<-heard
@@ -64,7 +66,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 			continue // for an earlier change
 		default:
 		}
-		if _, err := a.raft.Append(t.Context(), rota.Event{Kind: rota.EventTick}); err != nil {
+		if _, err := a.raft.Append(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
 			t.Fatal(err)
 		}
 		<-told

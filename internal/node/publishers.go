@@ -23,9 +23,12 @@ import (
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // publishing makes and runs the publishers, and tells them whether and as whom they may write.
@@ -58,8 +61,8 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 			Owner: func() string { return pb.owner(cfg) }, ID: pb.installationID, FormerOwners: func() []string { return pb.previousOwners(cfg) },
 			Successor:  pb.members.Others.NoteOwner,
 			OnlyWriter: pb.members.WritesAlone, WrittenFences: &pb.writtenFences,
-			Record: func(ctx context.Context, done rota.Published) error {
-				_, err := pb.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventPublished, Actor: cfg.Node.Name, Published: &done})
+			Record: func(ctx context.Context, done state.Published) error {
+				_, err := pb.raft.AppendLocal(ctx, state.Event{Kind: state.EventPublished, Actor: cfg.Node.Name, Published: &done})
 				return err
 			},
 			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
@@ -84,7 +87,7 @@ func (pb *publishing) recentChanges(publisher string, zone rota.Name) []publish.
 }
 
 // State returns the newest state. Before, it takes in the reports that confirm it.
-func (pb *publishing) State() *rota.State {
+func (pb *publishing) State() *state.State {
 	st := pb.raft.State()
 	pb.confirmations.update(st, pb.raft.Reports(), pb.clock.Now())
 	return st
@@ -141,7 +144,7 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 		Records: z.Records, Notes: z.Notes, Held: z.Held,
 	}
 	if z.Damage != nil && s.Leading {
-		view.Damage, view.Damaged = rota.CleanText(z.Damage.Error()), z.Damaged
+		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged
 		view.Notes = append([]string{view.Damage}, view.Notes...)
 	}
 	state, why := "", (*publish.Reason)(nil)
@@ -271,26 +274,26 @@ func (pb *publishing) whyFrozen() string {
 	return pb.members.Others.WhyNoWrites()
 }
 
-// confirmations lets all publishers use the rota.Confirmations of the term.
+// confirmations lets all publishers use the leader.Confirmations of the term.
 type confirmations struct {
 	mu     sync.Mutex // guards ofTerm
-	ofTerm rota.Confirmations
+	ofTerm leader.Confirmations
 }
 
 // reset clears everything at the beginning of a term.
 func (e *confirmations) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.ofTerm = rota.Confirmations{}
+	e.ofTerm = leader.Confirmations{}
 }
 
-func (e *confirmations) update(st *rota.State, reports []*rota.Report, now time.Time) {
+func (e *confirmations) update(st *state.State, reports []*rota.Report, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.ofTerm.Update(st, reports, now)
 }
 
-func (e *confirmations) unconfirmed(st *rota.State, name rota.Name) []netip.Addr {
+func (e *confirmations) unconfirmed(st *state.State, name rota.Name) []netip.Addr {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.ofTerm.Unconfirmed(st, name)

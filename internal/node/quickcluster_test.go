@@ -31,6 +31,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -243,7 +244,7 @@ func (m *quickNode) surroundings() environment {
 			if !m.c.realTiming {
 				o.Timing = cluster.Timing{Heartbeat: 5 * time.Second, Commit: 5 * time.Second}
 			}
-			o.Forward = func(ctx context.Context, leader cluster.Member, e rota.Event) (out rota.Event, err error) {
+			o.Forward = func(ctx context.Context, leader cluster.Member, e state.Event) (out state.Event, err error) {
 				err = m.call(ctx, leader.Address, func(ctx context.Context, n *Node) (err error) {
 					out, err = n.raft.AppendLocal(ctx, e)
 					return err
@@ -503,7 +504,7 @@ func (c *quickCluster) log(format string, args ...any) {
 }
 
 // appendEvent appends an event on a node.
-func (c *quickCluster) appendEvent(at int, e rota.Event) {
+func (c *quickCluster) appendEvent(at int, e state.Event) {
 	c.t.Helper()
 	e.Actor = "a person"
 	if _, err := c.nodes[at].running.Load().raft.Append(c.t.Context(), e); err != nil {
@@ -539,7 +540,7 @@ func (c *quickCluster) changeRecord(publisher string, key rota.Key, data ...stri
 // setOverride orders something about endpoints, on the node with this number.
 func (c *quickCluster) setOverride(at int, action rota.Action, service string, last time.Duration, endpoints ...string) {
 	c.t.Helper()
-	e := rota.Event{Kind: rota.EventOverride, Reason: "a deploy"}
+	e := state.Event{Kind: state.EventOverride, Reason: "a deploy"}
 	now := c.nodes[at].running.Load().raft.Now()
 	for _, a := range endpoints {
 		e.Overrides = append(e.Overrides, rota.Override{

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -138,7 +139,7 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 			for range 5 {
 				c.setOverride(0, rota.ActionDrain, "www.example.test", time.Hour, "192.0.2.10")
 				c.advance(2 * time.Minute)
-				c.appendEvent(0, rota.Event{Kind: rota.EventLift, Reason: "done", Lift: []rota.EndpointID{{Service: "www.example.test.", Address: netip.MustParseAddr("192.0.2.10")}}})
+				c.appendEvent(0, state.Event{Kind: state.EventLift, Reason: "done", Lift: []rota.EndpointID{{Service: "www.example.test.", Address: netip.MustParseAddr("192.0.2.10")}}})
 				c.advance(4 * time.Minute)
 			}
 		})
@@ -186,13 +187,13 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 			c.changeRecord("slow", rota.Key{Name: "www.example.test.", Type: rota.TypeA}, "192.0.2.99")
 		})
 		day("a freeze, in which a host restarts", func() {
-			c.appendEvent(0, rota.Event{Kind: rota.EventFreeze, Reason: "a test"})
+			c.appendEvent(0, state.Event{Kind: state.EventFreeze, Reason: "a test"})
 			c.advance(5 * time.Minute)
 			c.setStatus(rota.Down, "192.0.2.12")
 			c.advance(3 * time.Minute)
 			c.setStatus(rota.Up, "192.0.2.12")
 			c.advance(15 * time.Minute)
-			c.appendEvent(0, rota.Event{Kind: rota.EventThaw, Reason: "a test"})
+			c.appendEvent(0, state.Event{Kind: state.EventThaw, Reason: "a test"})
 		})
 		read = c.read
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -74,14 +75,14 @@ func (r *replica) readyInAnyRole() error {
 }
 
 // readinessParts returns the parts that a process runs for its readiness.
-func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *rota.State, current func() *config.Config) (parts lifecycle.Parts) {
+func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *state.State, current func() *config.Config) (parts lifecycle.Parts) {
 	parts.Add("access to Kubernetes", func(ctx context.Context) error { return access.check(ctx, state, current) })
 	parts.Add("readiness", func(ctx context.Context) error { return logReadiness(ctx, log, ready) })
 	return parts
 }
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
-func whyNoAnswers(st *rota.State, cfg *config.Config, access *kubernetesAccess) error {
+func whyNoAnswers(st *state.State, cfg *config.Config, access *kubernetesAccess) error {
 	if st.ServiceList().Len() == 0 && cfg.Services.Len() > 0 {
 		return errors.New("no state yet")
 	}
@@ -105,7 +106,7 @@ type kubernetesAccess struct {
 const accessRetry = 2 * time.Second
 
 // check asks the clusters of which the state has no services, until all have answered. Then it waits until ctx ends.
-func (a *kubernetesAccess) check(ctx context.Context, state func() *rota.State, current func() *config.Config) error {
+func (a *kubernetesAccess) check(ctx context.Context, state func() *state.State, current func() *config.Config) error {
 	var of *config.Config
 	var k *build.Kubernetes
 	for {
@@ -132,7 +133,7 @@ func (a *kubernetesAccess) check(ctx context.Context, state func() *rota.State, 
 }
 
 // missing returns an error if a state has no services of a cluster, and this process has never been able to read it.
-func (a *kubernetesAccess) missing(st *rota.State, cfg *config.Config) error {
+func (a *kubernetesAccess) missing(st *state.State, cfg *config.Config) error {
 	i := slices.IndexFunc(cfg.Kubernetes, func(k rota.KubernetesSource) bool { return !slices.Contains(st.Catalog().Sources(), k.Name) })
 	if i < 0 || a.granted.Load() {
 		return nil

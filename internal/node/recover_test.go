@@ -11,7 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
@@ -136,7 +136,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 			err := m.ready()
 			return err != nil && strings.Contains(err.Error(), successor) && len(m.clusterStatus().YieldsTo) > 0
 		})
-		if err := m.postAs(m.net.Credentials.Identity(), appendPath, rota.Event{Kind: rota.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
+		if err := m.postAs(m.net.Credentials.Identity(), appendPath, state.Event{Kind: state.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
 			t.Errorf("an order that another node forwards to %s: %v", m.name, err)
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // activeConfig is a configuration in force, with its publishers.
@@ -237,7 +238,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 }
 
 // checkFits refuses a valid configuration that contradicts the state.
-func (n *Node) checkFits(st *rota.State, old, next *config.Config) error {
+func (n *Node) checkFits(st *state.State, old, next *config.Config) error {
 	if err := errors.Join(checkAgentNames(st, next), n.file.checkZones(next)); err != nil || !n.file.shouldApply(next) {
 		return err
 	}
@@ -253,7 +254,7 @@ func (n *Node) putInForce(b *build.Built) {
 }
 
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
-func checkAgentNames(st *rota.State, next *config.Config) error {
+func checkAgentNames(st *state.State, next *config.Config) error {
 	var errs []error
 	for _, x := range st.Members().Nodes() {
 		if slices.ContainsFunc(next.Agents, func(a config.Agent) bool { return a.Name == x.Name }) {
@@ -264,7 +265,7 @@ func checkAgentNames(st *rota.State, next *config.Config) error {
 }
 
 // appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
-// edited is as in rota.NodeZones.
+// edited is as in state.NodeZones.
 func (n *Node) appendSpec(ctx context.Context, cfg *config.Config, edited bool) error {
 	st := n.raft.State()
 	rest, services := specOf(cfg)
@@ -272,17 +273,17 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config, edited bool) 
 	e, err := st.Revision().EventFor(rest, services)
 	zones := n.file.zones(cfg, edited)
 	change := zonesChange(st, zones)
-	err = cmp.Or(err, rota.CheckZones(st, change)) // otherwise each new try would add a refused event to the log
+	err = cmp.Or(err, state.CheckZones(st, change)) // otherwise each new try would add a refused event to the log
 	if err != nil || e == nil && change == nil {
 		return err
 	}
-	e = cmp.Or(e, &rota.Event{Kind: rota.EventSpec})
+	e = cmp.Or(e, &state.Event{Kind: state.EventSpec})
 	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
 	e.Actor, e.Reason, e.Zones = actor, reason, change
 	isEdit := e.Edit != nil || change != nil // e is not used after Append, so that its services can be freed meanwhile
 	_, err = n.raft.Append(ctx, *e)
-	if isEdit && (errors.Is(err, rota.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = n.raft.Append(ctx, rota.Event{Kind: rota.EventSpec, Actor: actor, Reason: reason, Spec: rest.With(services), Zones: &zones})
+	if isEdit && (errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
+		_, err = n.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones})
 	}
 	if err != nil {
 		return err
@@ -312,7 +313,7 @@ func (n *Node) packActiveConfig() *config.Config {
 }
 
 // warnAboutRemoved logs the services that were removed from the configuration, because rota leaves their records in the DNS.
-func warnAboutRemoved(log *slog.Logger, old, now rota.ServiceList) {
+func warnAboutRemoved(log *slog.Logger, old, now state.ServiceList) {
 	for v, stays := range old.Changes(now) {
 		if stays != nil {
 			continue

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A reload names the settings that need a restart. Most of them do not delay the rest of the file. If others depend on
@@ -60,7 +61,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 		}},
 	} {
 		next := base
-		next.Services, _ = rota.ListOf([]rota.Service{{Name: "new.example.org."}})
+		next.Services, _ = state.ListOf([]rota.Service{{Name: "new.example.org."}})
 		next.API.CertFile = "new"
 		c.change(&next)
 		now, held, err := untilRestart(&base, &next)

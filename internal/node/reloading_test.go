@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -88,8 +89,8 @@ func TestReloadWithoutItsClient(t *testing.T) {
 // The configuration, its reader and the state have the same services in memory.
 func TestServicesAreInMemoryOnce(t *testing.T) {
 	n := newServingNode(t, 2)
-	var kept rota.ServiceList
-	n.Share = func(list rota.ServiceList) { kept = list }
+	var kept state.ServiceList
+	n.Share = func(list state.ServiceList) { kept = list }
 	once := func() bool {
 		n.reloading.Lock()
 		defer n.reloading.Unlock()
@@ -281,14 +282,14 @@ func TestQueriesWaitAtFirstStart(t *testing.T) {
 // A node compares its file again if anything in the configuration in force has changed, not only services.
 func TestConfigDifferenceIsOfOneConfiguration(t *testing.T) {
 	in := rota.Spec{Services: []rota.Service{{Name: "www.example.org.", Safety: rota.DefaultSafety()}}, Static: "a"}
-	apply := func(st *rota.State) *rota.State {
-		next, err := st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventSpec, Spec: &in})
+	apply := func(st *state.State) *state.State {
+		next, err := st.Apply(state.Event{Index: st.Index() + 1, At: time.Now(), Kind: state.EventSpec, Spec: &in})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return next
 	}
-	st := apply(new(rota.State))
+	st := apply(new(state.State))
 	d := configDifference{with: st.SpecWithoutServices(), marks: st.Revision().MarksFormat(), services: st.Catalog().ConfiguredServices()}
 	if !d.isOf(st) {
 		t.Error("the same configuration is compared again")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // reloaded has the fields of a configuration that need no restart, by what puts a new value in force. Lists count as a whole, since they are replaced as a whole.
@@ -81,8 +82,8 @@ func fieldAt(c *config.Config, path string) reflect.Value {
 
 func makeNonZero(t *testing.T, v reflect.Value) {
 	switch {
-	case v.Type() == reflect.TypeFor[rota.ServiceList]():
-		list, _ := rota.ListOf([]rota.Service{{Name: "www.example.org."}})
+	case v.Type() == reflect.TypeFor[state.ServiceList]():
+		list, _ := state.ListOf([]rota.Service{{Name: "www.example.org."}})
 		v.Set(reflect.ValueOf(list))
 	case v.Kind() == reflect.String:
 		v.SetString("x")

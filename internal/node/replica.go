@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -53,9 +54,9 @@ type replica struct {
 
 // followed is a stored state.
 type followed struct {
-	state *rota.State // never nil; empty: there is none yet
-	err   error       // why a newer one cannot be used; nil: this is the newest
-	since time.Time   // of err
+	state *state.State // never nil; empty: there is none yet
+	err   error        // why a newer one cannot be used; nil: this is the newest
+	since time.Time    // of err
 }
 
 // leadAgainAfter is how long a replica that could not lead leaves it to others.
@@ -72,7 +73,7 @@ func RunReplica(ctx context.Context, cfg *config.Config, log *slog.Logger, p Pro
 }
 
 func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Process) (*replica, error) {
-	if _, err := build.After(new(rota.State), cfg, around.backend); err != nil {
+	if _, err := build.After(new(state.State), cfg, around.backend); err != nil {
 		return nil, err
 	}
 	around.access = new(kubernetesAccess)
@@ -119,8 +120,8 @@ func (r *replica) run(ctx context.Context) error {
 }
 
 // State returns the state that the name server answers from.
-func (r *replica) State() *rota.State {
-	stored := &rota.State{}
+func (r *replica) State() *state.State {
+	stored := &state.State{}
 	if f := r.followed.Load(); f != nil {
 		stored = f.state
 	}
@@ -177,7 +178,7 @@ func (r *replica) takeStored() {
 	if data == nil {
 		return
 	}
-	st, err := &rota.State{}, error(nil)
+	st, err := &state.State{}, error(nil)
 	if b := (*data)[storedState]; len(b) > 0 {
 		st, err = readStored(b)
 	}
@@ -187,7 +188,7 @@ func (r *replica) takeStored() {
 	r.keep(st, err)
 }
 
-func readStored(b []byte) (*rota.State, error) {
+func readStored(b []byte) (*state.State, error) {
 	in, err := unpack(b)
 	if err != nil {
 		return nil, err
@@ -196,13 +197,13 @@ func readStored(b []byte) (*rota.State, error) {
 }
 
 // keep replaces the state that a standby has, or notes why there is no newer one. The caller holds taking.
-func (r *replica) keep(st *rota.State, err error) {
+func (r *replica) keep(st *state.State, err error) {
 	was := r.followed.Load()
 	switch {
 	case err == nil:
 		r.followed.Store(&followed{state: st})
 	case was == nil:
-		r.followed.Store(&followed{state: &rota.State{}, err: err, since: time.Now()})
+		r.followed.Store(&followed{state: &state.State{}, err: err, since: time.Now()})
 	case was.err == nil:
 		r.followed.Store(&followed{state: was.state, err: err, since: time.Now()})
 	}
@@ -275,7 +276,7 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	n.Process = r.Process
 	r.leading.Store(n)
 	if n.raft.State().ServiceList().Len() > 0 {
-		r.followed.Store(&followed{state: &rota.State{}}) // otherwise State would return the old services when the last one is removed
+		r.followed.Store(&followed{state: &state.State{}}) // otherwise State would return the old services when the last one is removed
 	}
 	r.stateChanged()
 	r.log.Info("this replica leads", "lease", r.election.Lease(), "took_over_in", time.Since(begun).Round(time.Millisecond))
@@ -326,7 +327,7 @@ func (r *replica) reload(context.Context, string) error {
 	old := r.current.Load()
 	next, err := r.readAgain(old.cfg)
 	if err == nil {
-		_, err = build.After(new(rota.State), next, r.environment.backend)
+		_, err = build.After(new(state.State), next, r.environment.backend)
 	}
 	if err != nil {
 		r.current.refuse(r.log, err)
@@ -357,12 +358,12 @@ func (r *replica) standbyAPI() (*api.Server, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector)
 	o := api.Options{
 		Source: r, Cluster: status, Ready: r.ready, Admission: admission, Registry: registry, MetricsPath: cfg.Metrics.Path, Locations: r.geoIP.Locations,
-		Append:     func(context.Context, rota.Event) (rota.Event, error) { return rota.Event{}, r.notLeading() },
-		Say:        func(context.Context, rota.EndpointReport) error { return r.notLeading() },
+		Append:     func(context.Context, state.Event) (state.Event, error) { return state.Event{}, r.notLeading() },
+		Say:        func(context.Context, state.EndpointReport) error { return r.notLeading() },
 		Config:     func() []byte { return r.current.config().WithAdded(r.State()).Effective() },
 		Definition: config.DefinitionOf,
-		ChangeService: func(context.Context, rota.ServiceRequest) (rota.ServiceResult, error) {
-			return rota.ServiceResult{}, r.notLeading()
+		ChangeService: func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {
+			return state.ServiceResult{}, r.notLeading()
 		},
 		Backups: standbyBackups{r.notLeading},
 		WhatIf:  func(context.Context, api.Question) (*api.Forecast, error) { return nil, r.notLeading() },

@@ -25,7 +25,10 @@ import (
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // reporting gives targets to the prober and to agents, and takes their reports to the leader.
@@ -81,7 +84,7 @@ func (rp *reporting) sendReports(ctx context.Context) error {
 }
 
 // reportFormat returns the newest format of reports that all nodes read.
-func (rp *reporting) reportFormat() rota.ReportFormat { return rp.raft.State().ReportFormat() }
+func (rp *reporting) reportFormat() reportwire.Format { return reportwire.FormatFor(rp.raft.State()) }
 
 // reportTarget returns the leadershipID, or "" while this node is no vantage: it has just joined, or was removed.
 func (rp *reporting) reportTarget() string {
@@ -92,7 +95,7 @@ func (rp *reporting) reportTarget() string {
 }
 
 // isVantage reports whether this node is one of the vantages.
-func (rp *reporting) isVantage(st *rota.State) bool {
+func (rp *reporting) isVantage(st *state.State) bool {
 	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Name == rp.name && !v.Agent })
 }
 
@@ -140,9 +143,9 @@ func (rp *reporting) serveReports(agents http.Handler) http.HandlerFunc {
 			agents.ServeHTTP(rw, r)
 			return
 		}
-		b, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, rota.MaxPacked))
+		b, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, reportwire.MaxPacked))
 		if err != nil {
-			err = &agent.Refusal{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf("the report is incomplete, or has more than %d bytes", rota.MaxPacked)}
+			err = &agent.Refusal{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf("the report is incomplete, or has more than %d bytes", reportwire.MaxPacked)}
 		} else {
 			err = rp.takeFromNode(who, r, b)
 		}
@@ -168,7 +171,7 @@ func (rp *reporting) takeFromNode(who link.Identity, r *http.Request, b []byte) 
 		return nil
 	}
 	if !membership.IsAcceptedAgent(rp.raft.State(), vantage) {
-		return reportRefusal(fmt.Errorf("%s sent a report of %s, which is not an accepted agent: %w", who, rota.CleanReason("%s", vantage), cluster.ErrUnknownVantage))
+		return reportRefusal(fmt.Errorf("%s sent a report of %s, which is not an accepted agent: %w", who, text.CleanReason("%s", vantage), cluster.ErrUnknownVantage))
 	}
 	age, err := agent.ParseAge(r.Header.Get(agent.AgeHeader))
 	if err != nil {
@@ -213,9 +216,9 @@ func reportRefusal(err error) *agent.Refusal {
 		{cluster.ErrReplay, http.StatusConflict, agent.RefusedOldReport},
 		{cluster.ErrTooOld, http.StatusConflict, agent.RefusedOldReport},
 		{cluster.ErrDuplicateSender, http.StatusConflict, agent.RefusedDuplicateName},
-		{rota.ErrTable, http.StatusConflict, agent.RefusedOtherTargets},
+		{reportwire.ErrTable, http.StatusConflict, agent.RefusedOtherTargets},
 		{cluster.ErrTooManyReports, http.StatusTooManyRequests, ""},
-		{rota.ErrReport, http.StatusBadRequest, ""},
+		{reportwire.ErrReport, http.StatusBadRequest, ""},
 		{cluster.ErrNotLeader, http.StatusMisdirectedRequest, ""},
 	} {
 		if errors.Is(err, k.err) {
@@ -253,13 +256,13 @@ func (rp *reporting) vantageStats() []rota.VantageStats {
 
 // followState gives the current targets to the prober, and wakes all who wait for changes.
 func (rp *reporting) followState(ctx context.Context) error {
-	var probed rota.TargetSet
-	var last *rota.State
+	var probed state.TargetSet
+	var last *state.State
 	leadership := ""
 	for {
-		state, reports, opinions, abstention, leader := rp.raft.Changed(), rp.raft.ReportsChanged(), rp.prober.Changed(), rp.selfCheck.Changed.Wait(), rp.raft.LeaderChanged()
+		s, reports, opinions, abstention, leader := rp.raft.Changed(), rp.raft.ReportsChanged(), rp.prober.Changed(), rp.selfCheck.Changed.Wait(), rp.raft.LeaderChanged()
 		st := rp.raft.State()
-		var ts rota.TargetSet
+		var ts state.TargetSet
 		if rp.isVantage(st) {
 			ts = st.TargetSet()
 		}
@@ -274,7 +277,7 @@ func (rp *reporting) followState(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-state:
+		case <-s:
 		case <-reports:
 		case <-opinions:
 		case <-abstention:
@@ -284,7 +287,7 @@ func (rp *reporting) followState(ctx context.Context) error {
 }
 
 // nameOf returns the name that the cluster has for a node.
-func nameOf(st *rota.State, who link.Identity) (string, bool) {
+func nameOf(st *state.State, who link.Identity) (string, bool) {
 	for _, x := range st.Members().Nodes() {
 		if x.ID == who.ID && who.ID != "" || who.ID == "" && x.Name == who.Name {
 			return x.Name, true
@@ -296,12 +299,12 @@ func nameOf(st *rota.State, who link.Identity) (string, bool) {
 // listedTargets is the last list of targets that an agent asked for. Without agents there is none, which saves memory.
 type listedTargets struct {
 	mu   sync.Mutex // guards the fields below
-	of   rota.TargetSet
+	of   state.TargetSet
 	list []rota.Target
 }
 
 // get returns the same slice until the targets change, by which the servers for agents see that nothing is new.
-func (l *listedTargets) get(set rota.TargetSet) []rota.Target {
+func (l *listedTargets) get(set state.TargetSet) []rota.Target {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.list == nil || !set.Same(l.of) {
@@ -316,7 +319,7 @@ const selfReportTimeout = 5 * time.Second
 
 // sendSelfReport sends what an endpoint reports about itself, or a person about it, to the leader. Without a leader it
 // tries again until selfReportTimeout.
-func (rp *reporting) sendSelfReport(ctx context.Context, x rota.EndpointReport) error {
+func (rp *reporting) sendSelfReport(ctx context.Context, x state.EndpointReport) error {
 	ctx, cancel := context.WithTimeout(ctx, selfReportTimeout)
 	defer cancel()
 	if rp.raft.State().Format() < 7 { // an older leader would refuse the whole report
@@ -349,7 +352,7 @@ func (rp *reporting) sendSelfReport(ctx context.Context, x rota.EndpointReport) 
 }
 
 // takeSelfReport takes such a report on the leader.
-func (rp *reporting) takeSelfReport(_ context.Context, _ link.Identity, x rota.EndpointReport) (struct{}, error) {
+func (rp *reporting) takeSelfReport(_ context.Context, _ link.Identity, x state.EndpointReport) (struct{}, error) {
 	_, err := rp.selfReports.Receive(x)
 	switch {
 	case errors.Is(err, cluster.ErrOldSelfReport), errors.Is(err, cluster.ErrDuplicateSelfReporter):

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/agent"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 )
 
 func TestRefusalOf(t *testing.T) {
@@ -17,13 +17,13 @@ func TestRefusalOf(t *testing.T) {
 	}{
 		{cluster.ErrNotLeader, 421, ""},
 		{cluster.ErrNoLeader, 503, ""},
-		{fmt.Errorf("report of edge: %w", rota.ErrTable), 409, agent.RefusedOtherTargets},
+		{fmt.Errorf("report of edge: %w", reportwire.ErrTable), 409, agent.RefusedOtherTargets},
 		{cluster.ErrReplay, 409, agent.RefusedOldReport},
 		{cluster.ErrDuplicateSender, 409, agent.RefusedDuplicateName},
 		{cluster.ErrTooManyReports, 429, ""},
 		{cluster.ErrUnknownVantage, 403, ""},
 		{cluster.ErrWrongVantage, 403, ""},
-		{rota.ErrReport, 400, ""},
+		{reportwire.ErrReport, 400, ""},
 		{fmt.Errorf("leader: %w", &agent.Refusal{Status: 409, Code: agent.RefusedDuplicateName, Text: "x"}), 409, agent.RefusedDuplicateName},
 		{&agent.Refusal{Status: 421, Text: "x"}, 421, ""},
 	} {

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -28,7 +29,7 @@ type requests struct {
 	lease   *underLease         // nil: there is none
 	current *currentConfig
 	freeze  *freezer
-	order   func(context.Context, rota.Event) (rota.Event, error)
+	order   func(context.Context, state.Event) (state.Event, error)
 	turn    chan struct{} // has a token while a request runs; at the same time, all but one for a name would be refused
 
 	misfits atomic.Pointer[map[rota.Name]misfit] // while this node leads
@@ -41,25 +42,25 @@ type misfit struct {
 }
 
 // change carries out a request. Apply refuses an event that was made from an older state. Then the request and its condition are judged again.
-func (r *requests) change(ctx context.Context, q rota.ServiceRequest) (rota.ServiceResult, error) {
+func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.ServiceResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	select {
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
 	case <-ctx.Done():
-		return rota.ServiceResult{}, fmt.Errorf("%w: earlier changes of services still wait", api.ErrBusy)
+		return state.ServiceResult{}, fmt.Errorf("%w: earlier changes of services still wait", api.ErrBusy)
 	}
 	for current := r.net == nil; ; current = true {
 		st := r.raft.State()
 		out, e, err := r.plan(st, q)
 		switch {
 		case err == nil && out.Changed && !q.DryRun:
-			if e, err = r.order(ctx, e); !errors.Is(err, rota.ErrAddedChanged) {
+			if e, err = r.order(ctx, e); !errors.Is(err, state.ErrAddedChanged) {
 				out.Added = e.Stamped(out.Added)
 				return out, err
 			}
-		case current && (err == nil || errors.Is(err, rota.ErrNotAdded)) && !q.DryRun: // it may repeat a request that could not be stored
+		case current && (err == nil || errors.Is(err, state.ErrNotAdded)) && !q.DryRun: // it may repeat a request that could not be stored
 			if unstored := r.lease.awaitStored(ctx, cmp.Or(out.Added.VersionOf(""), st.Index())); unstored != nil {
 				err = fmt.Errorf("%w: %v", api.ErrNotStored, unstored)
 			}
@@ -68,13 +69,13 @@ func (r *requests) change(ctx context.Context, q rota.ServiceRequest) (rota.Serv
 			return out, err
 		}
 		if err := r.catchUp(ctx); err != nil {
-			return rota.ServiceResult{}, err
+			return state.ServiceResult{}, err
 		}
 	}
 }
 
 // plan returns the result that a request would have, without new stamps, and its event.
-func (r *requests) plan(st *rota.State, q rota.ServiceRequest) (out rota.ServiceResult, e rota.Event, err error) {
+func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.ServiceResult, e state.Event, err error) {
 	cfg, was := r.current.config(), st.Catalog().Added().Named(q.Service)
 	switch {
 	case len(st.SpecWithoutServices().Vantages) == 0:
@@ -86,28 +87,28 @@ func (r *requests) plan(st *rota.State, q rota.ServiceRequest) (out rota.Service
 	}
 	next, warnings, err := cfg.Change(st.Catalog(), q)
 	if err != nil || next.Version != 0 {
-		return rota.ServiceResult{Added: was, Warnings: warnings}, e, err
+		return state.ServiceResult{Added: was, Warnings: warnings}, e, err
 	}
 	if f := r.freeze.current(); f != nil {
-		return out, e, fmt.Errorf("%w: %v", rota.ErrFrozen, f)
+		return out, e, fmt.Errorf("%w: %v", state.ErrFrozen, f)
 	}
 	if err := r.lease.checkRoom(next.Size); err != nil && !q.Delete {
 		return out, e, err
 	}
-	e = rota.Event{Kind: rota.EventService, At: r.raft.Now(), Actor: q.Author, Reason: q.Reason, Added: []rota.AddedChange{st.Revision().ChangeTo(next)}}
+	e = state.Event{Kind: state.EventService, At: r.raft.Now(), Actor: q.Author, Reason: q.Reason, Added: []state.AddedChange{st.Revision().ChangeTo(next)}}
 	if len(next.Endpoints) == 0 {
 		next = nil
 	}
 	_, err = stateAfter(st, e) // what is refused stays out of the log
-	return rota.ServiceResult{Added: next, Created: was.VersionOf(q.Endpoint) == 0, Changed: true, Warnings: warnings}, e, err
+	return state.ServiceResult{Added: next, Created: was.VersionOf(q.Endpoint) == 0, Changed: true, Warnings: warnings}, e, err
 }
 
-func hasOfferInForce(cfg *config.Config, st *rota.State) bool {
+func hasOfferInForce(cfg *config.Config, st *state.State) bool {
 	return cfg.Spec.Offer == st.SpecWithoutServices().Offer
 }
 
 // stateAfter tries an event. Its error does not name the index.
-func stateAfter(st *rota.State, e rota.Event) (*rota.State, error) {
+func stateAfter(st *state.State, e state.Event) (*state.State, error) {
 	e.Index, e.At = st.Index()+1, st.At()
 	next, err := st.Apply(e)
 	return next, errors.Unwrap(err)
@@ -133,14 +134,14 @@ func (r *requests) awaitConfirmed(ctx context.Context) error {
 	} else if ok {
 		err = r.net.Call(ctx, leader.ID, http.MethodPost, membership.IndexPath, struct{}{}, &index)
 	}
-	if err == nil && !lifecycle.AwaitState(ctx, r.raft, func(st *rota.State) bool { return st.Index() >= index }) {
+	if err == nil && !lifecycle.AwaitState(ctx, r.raft, func(st *state.State) bool { return st.Index() >= index }) {
 		err = ctx.Err()
 	}
 	return err
 }
 
 // beforeRequests reports whether some node is too old for requests.
-func beforeRequests(st *rota.State) bool { return st.Format() < 7 }
+func beforeRequests(st *state.State) bool { return st.Format() < 7 }
 
 // serveIndex returns the index of the newest event, if this node leads.
 func (r *requests) serveIndex(ctx context.Context, _ link.Identity, _ struct{}) (uint64, error) {
@@ -149,7 +150,7 @@ func (r *requests) serveIndex(ctx context.Context, _ link.Identity, _ struct{}) 
 }
 
 // rebuild is config.Config.Rebuild with the rules across services.
-func rebuild(cfg *config.Config, st *rota.State, a *rota.Added) (*rota.Added, error) {
+func rebuild(cfg *config.Config, st *state.State, a *state.Added) (*state.Added, error) {
 	next, err := cfg.Rebuild(a, st.Catalog().ConfiguredServices().Service(a.Service.Name))
 	if err == nil && st.Catalog().WhyUnused(a) == "" {
 		err = st.Catalog().CheckAdded(a)
@@ -158,7 +159,7 @@ func rebuild(cfg *config.Config, st *rota.State, a *rota.Added) (*rota.Added, er
 }
 
 // checkAdded refuses a configuration that breaks something that requests have added, as it would if that stood in the file.
-func checkAdded(st *rota.State, old, next *config.Config) error {
+func checkAdded(st *state.State, old, next *config.Config) error {
 	if st.Catalog().Added().Len() == 0 {
 		return nil
 	}
@@ -190,7 +191,7 @@ func (r *requests) follow(ctx context.Context) error {
 	return r.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
 		g.Go(func() error {
 			var done uint64
-			due := func(st *rota.State) bool {
+			due := func(st *state.State) bool {
 				return st.Revision().Index() != done && st.Frozen() == nil && hasOfferInForce(now.cfg, st)
 			}
 			for ctx.Err() == nil && lifecycle.AwaitState(ctx, r.raft, due) {
@@ -208,8 +209,8 @@ func (r *requests) follow(ctx context.Context) error {
 // rebuiltAtOnce is how many names one event has.
 const rebuiltAtOnce = 50
 
-func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *rota.State) (failed error) {
-	var changes []rota.AddedChange
+func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *state.State) (failed error) {
+	var changes []state.AddedChange
 	misfits := map[rota.Name]misfit{}
 	for a := range st.Catalog().Added().All() {
 		if ctx.Err() != nil {
@@ -226,7 +227,7 @@ func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *rota.
 		}
 	}
 	for some := range slices.Chunk(changes, rebuiltAtOnce) {
-		if _, err := r.raft.Append(ctx, rota.Event{Kind: rota.EventService, Reason: "the configuration has changed", Added: some}); err != nil {
+		if _, err := r.raft.Append(ctx, state.Event{Kind: state.EventService, Reason: "the configuration has changed", Added: some}); err != nil {
 			failed, misfits[some[0].Service.Name] = err, misfit{some[0].Version, err.Error()}
 		}
 	}

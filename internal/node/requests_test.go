@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const requested rota.Name = "new.example.test."
@@ -32,25 +33,25 @@ func newOfferingFleet(t *testing.T, size int) (f *fleet, file *atomic.Value) {
 	f = newFleet(t, size, func(int) string {
 		return fmt.Sprint("publish: {m: {type: mock, zones: ", zones, "}}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: m}}\ndiscover: [{type: api, publish: m}]\n", file.Load())
 	})
-	out, err := f.leader().requests.change(t.Context(), rota.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
+	out, err := f.leader().requests.change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
 	if err != nil || !out.Created || out.Added.Stamp != f.leader().added().Stamp {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	return f, file
 }
 
-func (m *member) added() *rota.Added { return m.raft.State().Catalog().Added().Named(requested) }
+func (m *member) added() *state.Added { return m.raft.State().Catalog().Added().Named(requested) }
 
 func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 	f, _ := newOfferingFleet(t, 3)
 	var done atomic.Int32
-	onAll := func(request func(i int) rota.ServiceRequest) {
+	onAll := func(request func(i int) state.ServiceRequest) {
 		var all sync.WaitGroup
 		for i, m := range f.members {
 			all.Go(func() {
 				if _, err := m.requests.change(t.Context(), request(i)); err == nil {
 					done.Add(1)
-				} else if !errors.Is(err, rota.ErrPrecondition) {
+				} else if !errors.Is(err, state.ErrPrecondition) {
 					t.Error(err)
 				}
 			})
@@ -58,14 +59,14 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 		all.Wait()
 	}
 	first := f.leader().added().Version
-	onAll(func(i int) rota.ServiceRequest {
-		return rota.ServiceRequest{Service: requested, Body: fmt.Append(nil, "publish: m\nttl: ", 10+i), If: func(v uint64) bool { return v == first }}
+	onAll(func(i int) state.ServiceRequest {
+		return state.ServiceRequest{Service: requested, Body: fmt.Append(nil, "publish: m\nttl: ", 10+i), If: func(v uint64) bool { return v == first }}
 	})
 	if done.Load() != 1 {
 		t.Errorf("%d requests replaced the same version", done.Load())
 	}
-	onAll(func(i int) rota.ServiceRequest {
-		return rota.ServiceRequest{Service: requested, Endpoint: fmt.Sprint("192.0.2.", 10+i)}
+	onAll(func(i int) state.ServiceRequest {
+		return state.ServiceRequest{Service: requested, Endpoint: fmt.Sprint("192.0.2.", 10+i)}
 	})
 	f.leader().end()
 	f.await("the next leader has all endpoints", func() bool { return len(f.leader().added().Endpoints) == 4 })
@@ -99,7 +100,7 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 	if err := errors.Join(m.raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.raft.WriteState(&least, cluster.DetailOrders)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.requests.change(t.Context(), rota.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
+	if _, err := m.requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
 		t.Fatal("not deleted: ", err)
 	}
 	if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin", m.raft.Append); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
@@ -107,20 +108,20 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 	}
 	st, err := cluster.ReadState(&least)
 	if err == nil {
-		st, err = stateAfter(st, rota.Event{Kind: rota.EventSpec, Spec: new(m.raft.State().Spec())})
+		st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.raft.State().Spec())})
 	}
 	if err != nil || st.Selection(requested) == nil {
 		t.Error("the next holder of the Lease has no answer: ", err)
 	}
-	if err := (&underLease{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, rota.ErrAddedLimit) {
+	if err := (&underLease{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, state.ErrAddedLimit) {
 		t.Error("a full ConfigMap: ", err)
 	}
 }
 
 func TestRequestsThatMustBeRepeated(t *testing.T) {
 	f, _ := newOfferingFleet(t, 1)
-	m, q := f.leader().requests, rota.ServiceRequest{Service: requested, Delete: true}
-	if _, _, err := m.plan(new(rota.State), q); !errors.Is(err, api.ErrNoLeader) {
+	m, q := f.leader().requests, state.ServiceRequest{Service: requested, Delete: true}
+	if _, _, err := m.plan(new(state.State), q); !errors.Is(err, api.ErrNoLeader) {
 		t.Error("at the first start: ", err)
 	}
 	if _, err := m.change(t.Context(), q); err != nil {

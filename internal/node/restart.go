@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Restart has what a process takes over from the last one, so that no query is lost: the sockets of the name server, and its zones.
@@ -40,7 +40,7 @@ func (r *Restart) Replace(ctx context.Context, cfg *config.Config, log *slog.Log
 	if cfg.Cluster.Election == config.Kubernetes {
 		return errors.New("--replace does not work with `cluster: {election: kubernetes}`: restart one replica after the other")
 	}
-	if _, err := build.After(new(rota.State), cfg, realEnvironment.backend); err != nil {
+	if _, err := build.After(new(state.State), cfg, realEnvironment.backend); err != nil {
 		return err
 	}
 	fds, err := lifecycle.Replace(ctx, cfg.Node.DataDir, func(o lifecycle.Offer) error {

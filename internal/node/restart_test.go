@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -187,7 +188,7 @@ func TestEachEventIsStored(t *testing.T) {
 func drainFirst(t *testing.T, n *Node) {
 	t.Helper()
 	s, now := n.raft.State().ServiceList().Services()[0], time.Now()
-	if _, err := n.raft.Append(t.Context(), rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+	if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: s.Name, Address: s.Endpoints[0].Address}, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 	}}}); err != nil {
 		t.Fatal(err)

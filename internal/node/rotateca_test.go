@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	nodeagent "github.com/rota-dns/rota/internal/node/agent"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -298,14 +298,14 @@ func TestRotateCAAfterLosses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rootOf := func(cert []byte) rota.Root { return rota.Root{ID: link.PinOf(cert).String(), Cert: cert} }
-	var was []rota.Root
+	rootOf := func(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
+	var was []state.Root
 	for _, r := range a.net.Credentials.Roots() {
 		was = append(was, rootOf(r))
 	}
-	x := (*rota.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
+	x := (*state.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
 	f.await("the event is ordered", func() bool {
-		_, err := f.leader().raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventAuthority, Actor: "test", Authority: &x})
+		_, err := f.leader().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
 		return err == nil
 	})
 	f.awaitStep(a, api.AuthorityDone)

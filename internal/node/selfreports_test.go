@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
 const ownAgents = "vantage: {agents: {accept: [web1]}}\nservices:\n" +
@@ -88,19 +89,19 @@ func TestSelfReports(t *testing.T) {
 		t.Errorf("explain does not say who said it:\n%s", out)
 	}
 	// Nodes forward self-reports, and agents cannot send them.
-	leader := f.leader()
-	agent := issueCertificate(t, leader, link.Agent, "web1", "web1")
-	if code, text := rawCall(t, agent, leader, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
+	l := f.leader()
+	agent := issueCertificate(t, l, link.Agent, "web1", "web1")
+	if code, text := rawCall(t, agent, l, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
 		t.Errorf("an agent speaks as a node: %d %s", code, text)
 	}
-	index := leader.raft.State().Index()
-	if err := leader.raft.Transfer(t.Context(), ""); err != nil {
+	index := l.raft.State().Index()
+	if err := l.raft.Transfer(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
-	f.await("another leads", func() bool { return f.leader() != leader })
+	f.await("another leads", func() bool { return f.leader() != l })
 	next := f.leader()
 	f.await("it has not heard anything", func() bool {
-		for _, v := range next.raft.State().Ballot(next.raft.Reports(), next.raft.Now()).Votes(next.raft.State().Targets()[0].ID) {
+		for _, v := range leader.NewBallot(next.raft.State(), next.raft.Reports(), next.raft.Now()).Votes(next.raft.State().Targets()[0].ID) {
 			if v.Status != rota.Unknown || v.Vantage != rota.OwnAgent {
 				return false
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // electedWithin is how long an election takes at most if a majority of the voters runs.
@@ -126,11 +127,11 @@ func firstError(err error) string {
 	if !ok || len(all.Problems) == 0 {
 		return membership.OneLine(err)
 	}
-	text := all.Problems[0].Error()
+	s := all.Problems[0].Error()
 	if n := len(all.Problems) + all.More - 1; n > 0 {
-		text += "; and " + humanize.Count(n, "more error")
+		s += "; and " + humanize.Count(n, "more error")
 	}
-	return rota.CleanReason("%s", text+"; `rota validate` shows it")
+	return text.CleanReason("%s", s+"; `rota validate` shows it")
 }
 
 // Frozen returns the freeze of this node alone, or nil.

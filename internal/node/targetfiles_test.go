@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The leader reads files with targets, and every node has their endpoints. What a broken or missing file named stays, also after a restart and with another
@@ -37,7 +39,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 				if n == nil {
 					continue
 				}
-				x, _ := n.raft.State().Explain(rota.MustParseName(service+".example.test"), rota.TypeA)
+				x, _ := explain.Answer(n.raft.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q for %s, want %q", when, m.name, got, service, want)
 				}
@@ -63,10 +65,10 @@ func TestTargetFilesInACluster(t *testing.T) {
 		expect("no file and another leader", "www", "192.0.2.10 192.0.2.11", "there is no such file any more")
 		first.start()
 
-		c.appendEvent(0, rota.Event{Kind: rota.EventFreeze, Reason: "a test"})
+		c.appendEvent(0, state.Event{Kind: state.EventFreeze, Reason: "a test"})
 		write(`[{"targets": ["192.0.2.11:80"], "labels": {"job": "www"}}]`)
 		expect("a freeze", "www", "192.0.2.10 192.0.2.11", "no file names an endpoint of mail.example.test any more")
-		c.appendEvent(0, rota.Event{Kind: rota.EventThaw})
+		c.appendEvent(0, state.Event{Kind: state.EventThaw})
 		expect("the end of the freeze", "www", "192.0.2.11", "no file names an endpoint of mail.example.test any more")
 		expect("the last endpoint of a service", "mail", "192.0.2.12", "no file names")
 
@@ -100,7 +102,7 @@ func TestSRVInACluster(t *testing.T) {
 			c.advance(time.Minute)
 			synctest.Wait()
 			n := c.leader().running.Load()
-			x, _ := n.raft.State().Explain("www.example.test.", rota.TypeA)
+			x, _ := explain.Answer(n.raft.State(), "www.example.test.", rota.TypeA)
 			if got, text := strings.Join(x.Answer, " "), strings.Join(n.discovery.fileTrouble(), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
 			}

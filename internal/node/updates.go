@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -45,7 +46,7 @@ type updates struct {
 	lease  *underLease         // nil: there is none
 	dns    *nameserver.Server  // nil: the node answers no queries
 	freeze *freezer
-	order  func(context.Context, rota.Event) (rota.Event, error)
+	order  func(context.Context, state.Event) (state.Event, error)
 }
 
 // A certificate authority asks any node as soon as an update is confirmed.
@@ -54,11 +55,11 @@ const (
 	standbyDelay  = time.Second     // for standbys under a Lease to read the stored state: they cannot be asked
 )
 
-func (u *updates) Append(ctx context.Context, x *rota.Update) error {
+func (u *updates) Append(ctx context.Context, x *state.Update) error {
 	if u.freeze.current() != nil {
 		return errors.New("this node is frozen, so its answers cannot change: run `rota thaw` on it")
 	}
-	e := rota.Event{Kind: rota.EventUpdate, Update: x}
+	e := state.Event{Kind: state.EventUpdate, Update: x}
 	if x.Key != "" {
 		e.Actor = "key:" + x.Key.Short()
 	}
@@ -90,7 +91,7 @@ func (u *updates) Spread(ctx context.Context) error {
 func (u *updates) serveAnswers(ctx context.Context, _ link.Identity, index uint64) (struct{}, error) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	if u.dns != nil && lifecycle.AwaitState(ctx, u.raft, func(st *rota.State) bool { return st.Index() >= index }) {
+	if u.dns != nil && lifecycle.AwaitState(ctx, u.raft, func(st *state.State) bool { return st.Index() >= index }) {
 		u.dns.Refresh()
 	}
 	return struct{}{}, ctx.Err()
@@ -99,7 +100,7 @@ func (u *updates) serveAnswers(ctx context.Context, _ link.Identity, index uint6
 // replicaUpdates is the nameserver.Updater of a replica. A standby has no connection to the leader.
 type replicaUpdates struct{ *replica }
 
-func (r replicaUpdates) Append(ctx context.Context, x *rota.Update) error {
+func (r replicaUpdates) Append(ctx context.Context, x *state.Update) error {
 	if n := r.leading.Load(); n != nil {
 		return n.updates.Append(ctx, x)
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -47,8 +49,8 @@ func TestUpdatesInCluster(t *testing.T) {
 	to := f.follower()
 	// Only the wait for other nodes refreshes this name server, so it cannot have an update by chance.
 	other := f.members[(to.index+1)%len(f.members)]
-	var refreshedWith atomic.Pointer[rota.State]
-	idle, err := nameserver.New(nameserver.Options{State: func() *rota.State {
+	var refreshedWith atomic.Pointer[state.State]
+	idle, err := nameserver.New(nameserver.Options{State: func() *state.State {
 		other.dns.Refresh()
 		refreshedWith.Store(other.raft.State())
 		return nil
@@ -91,12 +93,12 @@ func TestUpdatesInCluster(t *testing.T) {
 		t.Fatal("a refused update has changed the zone")
 	}
 	testhelp.Until(t, "refusals are counted", func() bool { return to.dns.Stats().Updates["REFUSED"] == 3 })
-	if !slices.ContainsFunc(to.raft.Records(0, 0), func(r rota.Record) bool {
+	if !slices.ContainsFunc(to.raft.Records(0, 0), func(r explain.Record) bool {
 		return r.Event.Actor == "key:rota" && strings.Contains(status.EventText(r), `TXT "token"; REFUSED: the prerequisite`)
 	}) {
 		t.Error("no event has the prerequisite that failed")
 	}
-	if took := nsupdate(add, ""); took < spreadTimeout && (rota.UpdatesOf(refreshedWith.Load()).Records == nil || !allHave(1)) {
+	if took := nsupdate(add, ""); took < spreadTimeout && (state.UpdatesOf(refreshedWith.Load()).Records == nil || !allHave(1)) {
 		t.Error("the update was confirmed before all nodes had it")
 	}
 
@@ -138,7 +140,7 @@ func TestUpdatesInCluster(t *testing.T) {
 
 func TestStandbyTakesNoUpdate(t *testing.T) {
 	standby := replicaUpdates{&replica{election: new(kube.Election)}}
-	if err := standby.Append(t.Context(), new(rota.Update)); err == nil || !strings.Contains(err.Error(), "holder of the Lease") {
+	if err := standby.Append(t.Context(), new(state.Update)); err == nil || !strings.Contains(err.Error(), "holder of the Lease") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,8 +16,10 @@ import (
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // vantageList says who votes.
@@ -33,7 +35,7 @@ type vantageList struct {
 
 // of returns the vantages: the nodes of the cluster and the accepted agents, sorted by name. A node that runs
 // alone has the name in the file.
-func (l *vantageList) of(st *rota.State, cfg *config.Config) []rota.Vantage {
+func (l *vantageList) of(st *state.State, cfg *config.Config) []rota.Vantage {
 	var nodes, out []rota.Vantage
 	for _, x := range st.Members().Nodes() {
 		nodes = append(nodes, rota.Vantage{Name: x.Name, Site: x.Site})
@@ -59,7 +61,7 @@ func (l *vantageList) of(st *rota.State, cfg *config.Config) []rota.Vantage {
 }
 
 // siteOf returns the site that an agent reported last, or the one in the state.
-func (l *vantageList) siteOf(st *rota.State, name string) string {
+func (l *vantageList) siteOf(st *state.State, name string) string {
 	if site, ok := l.sites.byAgent.Load(name); ok {
 		return site.(string)
 	}
@@ -83,8 +85,8 @@ func (l *vantageList) keep(ctx context.Context) error {
 		spec := st.SpecWithoutServices()
 		want := l.members.WithoutNewcomers(l.wanted(st), st)
 		if st.Catalog().ConfiguredServices().Len()+len(spec.Vantages) > 0 && len(want) > 0 && !slices.Equal(spec.Vantages, want) {
-			if _, err := l.raft.AppendLocal(ctx, rota.Event{
-				Kind: rota.EventVantages, Actor: l.name, Reason: "who votes: " + vantageNames(want), Vantages: want,
+			if _, err := l.raft.AppendLocal(ctx, state.Event{
+				Kind: state.EventVantages, Actor: l.name, Reason: "who votes: " + vantageNames(want), Vantages: want,
 			}); err != nil {
 				return err
 			}
@@ -102,7 +104,7 @@ func (l *vantageList) keep(ctx context.Context) error {
 
 // wanted is of with the agents in the state instead of those in this node's file, which may not be in
 // force.
-func (l *vantageList) wanted(st *rota.State) []rota.Vantage {
+func (l *vantageList) wanted(st *state.State) []rota.Vantage {
 	cfg := *l.current.config()
 	cfg.Agents, cfg.NodesVote = nil, false
 	for _, v := range st.SpecWithoutServices().Vantages {
@@ -141,7 +143,7 @@ type sites struct {
 }
 
 func (s *sites) set(agent, site string) {
-	if site == "" || len(site) > maxSite || rota.CleanReason("%s", site) != site {
+	if site == "" || len(site) > maxSite || text.CleanReason("%s", site) != site {
 		return
 	}
 	s.byAgent.Store(agent, site)

@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/forecast"
 	"github.com/rota-dns/rota/internal/publish"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -30,7 +30,7 @@ func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error
 }
 
 // readDraft returns what a reload would put in force if the drafts had replaced their files.
-func (n *Node) readDraft(st *rota.State, old *config.Config) (edit forecast.Edit, err error) {
+func (n *Node) readDraft(st *state.State, old *config.Config) (edit forecast.Edit, err error) {
 	if n.LoadDraft == nil {
 		return edit, errNoFile
 	}

@@ -26,7 +26,8 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func withDNSSEC(value string) string {
@@ -34,7 +35,7 @@ func withDNSSEC(value string) string {
 		"dns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, delegated: false, dnssec: " + value + "}}}"
 }
 
-func (m *member) signingKeys() []rota.PublicKey {
+func (m *member) signingKeys() []dnssec.PublicKey {
 	return m.State().Revision().Signed().Zone("example.test.").Signing()
 }
 
@@ -48,12 +49,12 @@ func signedAnswer(s *nameserver.Server) *dns.Msg {
 }
 
 // signsWith reports whether the node is ready, and its answer has a valid signature of a key.
-func (m *member) signsWith(k rota.PublicKey) bool {
+func (m *member) signsWith(k dnssec.PublicKey) bool {
 	return m.ready() == nil && hasSignature(signedAnswer(m.dns), k)
 }
 
-func hasSignature(in *dns.Msg, k rota.PublicKey) bool {
-	key := &dns.DNSKEY{Hdr: dns.RR_Header{Name: "example.test.", Class: dns.ClassINET}, Flags: rota.KeyFlags, Protocol: 3, Algorithm: k.Algorithm, PublicKey: k.Key}
+func hasSignature(in *dns.Msg, k dnssec.PublicKey) bool {
+	key := &dns.DNSKEY{Hdr: dns.RR_Header{Name: "example.test.", Class: dns.ClassINET}, Flags: dnssec.KeyFlags, Protocol: 3, Algorithm: k.Algorithm, PublicKey: k.Key}
 	all := in.Answer
 	set := slices.DeleteFunc(slices.Clone(all), func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeRRSIG })
 	return slices.ContainsFunc(all, func(rr dns.RR) bool {
@@ -63,7 +64,7 @@ func hasSignature(in *dns.Msg, k rota.PublicKey) bool {
 }
 
 // firstKey waits for the zone's key, and returns it with the text of its private file.
-func (m *member) firstKey() (rota.PublicKey, string) {
+func (m *member) firstKey() (dnssec.PublicKey, string) {
 	m.fleet.await("a key signs", func() bool { return m.signingKeys() != nil })
 	exported, err := zonekeys.Export(m.dir, "example.test.")
 	if err != nil {
@@ -141,8 +142,8 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 	key, private := m.firstKey()
 	f.await("the key may be a trust anchor", func() bool {
 		z := m.State().Revision().Signed()[0]
-		z.Keys, z.Wait = []rota.ZoneKey{{PublicKey: key, Step: rota.KeyActive}}, 0
-		_, err := m.raft.Append(t.Context(), rota.Event{Kind: rota.EventDNSSEC, Signed: rota.SignedZones{z}})
+		z.Keys, z.Wait = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}}, 0
+		_, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
 		return err == nil
 	})
 	m.end()
@@ -180,11 +181,11 @@ func TestNodeSignsFromItsFile(t *testing.T) {
 	m := f.members[0]
 	key, _ := m.firstKey()
 	st := m.State()
-	older, err := st.Apply(rota.Event{Index: st.Index() + 1, At: st.At(), Kind: rota.EventLead, Lead: &rota.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
+	older, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *rota.State { return older }, m.keys.Store, nil, m.log)
+	s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, m.log)
 	if err != nil {
 		t.Fatal(err)
 	}

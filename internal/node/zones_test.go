@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The fingerprint of static zones is part of their serial, and nodes compare it. If it changed for the same zones, it
@@ -63,8 +64,8 @@ func TestStaticFingerprint(t *testing.T) {
 // Every zone text that the configuration accepts is answered by the name server: each record at its name, or a referral
 // if the name is delegated.
 func TestStaticRecordsAreAnswered(t *testing.T) {
-	var st *rota.State
-	server, err := nameserver.New(nameserver.Options{Listen: []string{"127.0.0.1:0"}, State: func() *rota.State { return st }, Log: slog.New(slog.DiscardHandler)})
+	var st *state.State
+	server, err := nameserver.New(nameserver.Options{Listen: []string{"127.0.0.1:0"}, State: func() *state.State { return st }, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +97,7 @@ func TestStaticRecordsAreAnswered(t *testing.T) {
 		file := nameserverZones(cfg.DNS)
 		if st = nil; seed%2 == 1 { // edited on another node
 			file = nil
-			if st, err = rota.Restore(rota.Snapshot{SharedZones: rota.SharedZones{{StaticZone: cfg.DNS.Packed[0], Nodes: []string{""}}}}); err != nil {
+			if st, err = state.Restore(state.Snapshot{SharedZones: state.SharedZones{{StaticZone: cfg.DNS.Packed[0], Nodes: []string{""}}}}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -189,7 +190,7 @@ func BenchmarkBigZone(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := nameserver.New(nameserver.Options{Zones: nameserverZones(cfg.DNS), State: func() *rota.State { return nil }, Log: slog.New(slog.DiscardHandler)}); err != nil {
+		if _, err := nameserver.New(nameserver.Options{Zones: nameserverZones(cfg.DNS), State: func() *state.State { return nil }, Log: slog.New(slog.DiscardHandler)}); err != nil {
 			b.Fatal(err)
 		}
 	}

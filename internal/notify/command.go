@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Command is a command that internal/util/process runs.
@@ -42,11 +42,11 @@ func (s *CommandSender) Send(ctx context.Context, m Message) (string, error) {
 		"ROTA_EVENT=" + m.Event, "ROTA_TITLE=" + m.Title, "ROTA_NODE=" + m.Node,
 	}})
 	if err == nil && code != 0 {
-		text := fmt.Sprintf("%s ended with exit code %d", s.Argv[0], code)
+		str := fmt.Sprintf("%s ended with exit code %d", s.Argv[0], code)
 		if said := strings.TrimSpace(string(stderr)); said != "" {
-			text += ": " + cut(said, maxReply)
+			str += ": " + cut(said, maxReply)
 		}
-		err = errors.New(rota.CleanReason("%s", text))
+		err = errors.New(text.CleanReason("%s", str))
 	}
 	return "", err
 }

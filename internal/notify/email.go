@@ -20,10 +20,10 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Values of Email.TLS.
@@ -38,7 +38,7 @@ type Email struct {
 	Server   string // host:port
 	TLS      string
 	User     string // empty: no login
-	Password rota.Secret
+	Password text.Secret
 	From     string   // an address, or "Name <address>"
 	To       []string // the same
 	CAFile   string   // see tlsConfig
@@ -235,18 +235,18 @@ func (a *loginAuth) Next(question []byte, more bool) ([]byte, error) {
 
 func (e *Email) explain(ctx context.Context, what string, err error) error {
 	err = cmp.Or(ctx.Err(), err) // not that the connection was closed
-	text := humanize.NetworkError(err)
+	s := humanize.NetworkError(err)
 	if errors.Is(err, context.DeadlineExceeded) {
-		text = "no reply came in time"
+		s = "no reply came in time"
 	}
 	if what != "" {
-		text = what + ": " + text
+		s = what + ": " + s
 	}
-	text = e.Server + ": " + text
+	s = e.Server + ": " + s
 	if p := e.Password.Reveal(); p != "" {
-		text = strings.ReplaceAll(text, p, rota.Hidden)
+		s = strings.ReplaceAll(s, p, text.Hidden)
 	}
-	return errors.New(rota.CleanReason("%s", text))
+	return errors.New(text.CleanReason("%s", s))
 }
 
 // maxSubject limits the line Subject, in bytes.

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/selfsigned"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // mailServer is a small SMTP server.
@@ -155,7 +155,7 @@ func TestEmail(t *testing.T) {
 		{"one of two recipients", mailServer{tls: TLSOff, refuse: "b@"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := &Email{Server: c.s.start(t), TLS: c.s.tls, User: c.user, Password: rota.NewSecret("secret", ""), From: "röta <rota@example.org>", To: []string{"ops@example.org", "B <b@example.org>"}}
+			e := &Email{Server: c.s.start(t), TLS: c.s.tls, User: c.user, Password: text.NewSecret("secret", ""), From: "röta <rota@example.org>", To: []string{"ops@example.org", "B <b@example.org>"}}
 			e.CAFile, e.Hello = c.s.ca, c.user
 			warning, err := e.Send(t.Context(), attack)
 			if err != nil || (warning != "") != (c.s.refuse != "") {
@@ -229,7 +229,7 @@ func TestEmailErrors(t *testing.T) {
 		{"an unknown certificate", mailServer{tls: TLSOn}, Email{TLS: TLSOn, CAFile: caFileOf(t, other.Certificate[0])}, "certificate signed by unknown authority"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.is.Server, c.is.Password, c.is.From, c.is.To = c.s.start(t), rota.NewSecret("secret", ""), "rota@example.org", []string{"ops@example.org"}
+			c.is.Server, c.is.Password, c.is.From, c.is.To = c.s.start(t), text.NewSecret("secret", ""), "rota@example.org", []string{"ops@example.org"}
 			c.is.CAFile = cmp.Or(c.is.CAFile, c.s.ca)
 			ctx, cancel := context.WithTimeout(t.Context(), map[bool]time.Duration{true: 200 * time.Millisecond, false: time.Minute}[c.s.silent])
 			defer cancel()

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const (
@@ -26,10 +26,10 @@ const (
 
 // HTTP says how to reach a receiver. Only URL is required.
 type HTTP struct {
-	URL          rota.Secret // many services put a token into it
-	Token        rota.Secret // sent as Authorization: Bearer
+	URL          text.Secret // many services put a token into it
+	Token        text.Secret // sent as Authorization: Bearer
 	Header       map[string]string
-	SecretHeader map[string]rota.Secret
+	SecretHeader map[string]text.Secret
 	CAFile       string // see tlsConfig
 }
 
@@ -48,7 +48,7 @@ type request struct {
 	query  map[string]string // added to that of the URL, unless that has the key
 	header map[string]string
 	body   []byte      // JSON, unless header says otherwise
-	secret rota.Secret // one more that errors must not show
+	secret text.Secret // one more that errors must not show
 
 	// judge is for a service that says more than the status. refused counts also with 2xx, and pause is the least time until the next try. It may be nil.
 	judge func(status int, body []byte) (refused bool, pause time.Duration)
@@ -92,16 +92,16 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 		}
 		pause = max(pause, least)
 	}
-	text := fmt.Sprintf("%s: HTTP %d %s", req.URL.Host, answer.StatusCode, http.StatusText(answer.StatusCode))
+	s := fmt.Sprintf("%s: HTTP %d %s", req.URL.Host, answer.StatusCode, http.StatusText(answer.StatusCode))
 	if class == 2 {
-		text += ", but it did not take the message"
+		s += ", but it did not take the message"
 	}
 	if class == 3 {
-		text += ": it redirects elsewhere, which rota does not follow"
+		s += ": it redirects elsewhere, which rota does not follow"
 	} else if len(said) > 0 {
-		text += ": " + cut(h.withoutSecrets(strings.TrimSpace(string(said)), req.URL, r.secret), maxReply)
+		s += ": " + cut(h.withoutSecrets(strings.TrimSpace(string(said)), req.URL, r.secret), maxReply)
 	}
-	if err = errors.New(rota.CleanReason("%s", text)); pause > 0 {
+	if err = errors.New(text.CleanReason("%s", s)); pause > 0 {
 		return &retryLater{err, min(pause, maxRetryAfter)}
 	}
 	return err
@@ -139,7 +139,7 @@ func (h *HTTP) newRequest(ctx context.Context, r request) (*http.Request, error)
 }
 
 // withoutSecrets hides the secrets that an answer repeats: also long parts of the URL, because many services have a token there.
-func (h *HTTP) withoutSecrets(text string, u *url.URL, other rota.Secret) string {
+func (h *HTTP) withoutSecrets(str string, u *url.URL, other text.Secret) string {
 	secrets := []string{h.Token.Reveal(), other.Reveal(), u.RequestURI(), u.Path}
 	for _, s := range h.SecretHeader {
 		_, credentials, _ := strings.Cut(s.Reveal(), " ") // as after Basic
@@ -152,10 +152,10 @@ func (h *HTTP) withoutSecrets(text string, u *url.URL, other rota.Secret) string
 	}
 	for _, s := range secrets {
 		if len(s) > 1 {
-			text = strings.ReplaceAll(text, s, rota.Hidden)
+			str = strings.ReplaceAll(str, s, text.Hidden)
 		}
 	}
-	return text
+	return str
 }
 
 // retryAfter returns the time from a header Retry-After, or 0.

@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
@@ -215,7 +215,7 @@ func TestManyProblems(t *testing.T) {
 	}
 	m = m.After(t0.Add(time.Minute), n)
 	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil).Next(t0.Add(2*time.Hour), nil, timing))
-	if size := len(encode(ending)); size > rota.MaxToldMemory {
+	if size := len(encode(ending)); size > state.MaxToldMemory {
 		t.Errorf("the memory takes %d bytes", size)
 	}
 	if n := m.Next(t0.Add(time.Hour), found, timing); n != nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Detail is a problem with its text, as in the API.
@@ -151,7 +151,7 @@ func compose(now time.Time, n *News, found []Problem, own bool) Message {
 		m.Event = EventReminder
 		m.Title = "Still: " + m.Problems[0].phrase() + andMore(len(n.Known)-1, "other problem")
 	}
-	m.Title = rota.CleanText(m.Title)
+	m.Title = text.Clean(m.Title)
 	m.Text = m.write(maxWritten, maxNames)
 	return m
 }
@@ -281,12 +281,12 @@ func lines(list []string, most int) string {
 
 // testMessage returns the message with which somebody tries a receiver.
 func testMessage(now time.Time, by string) Message {
-	text := "This is a test"
+	s := "This is a test"
 	if by != "" {
-		text += " by " + by
+		s += " by " + by
 	}
 	return Message{
 		Version: 1, Event: EventTest, Title: "Test of notifications", At: now, Problems: []Listed{}, Open: []Open{}, Over: []Past{},
-		Text: rota.CleanText(text) + ". It says nothing about problems: `rota status` shows them.\n",
+		Text: text.Clean(s) + ". It says nothing about problems: `rota status` shows them.\n",
 	}
 }

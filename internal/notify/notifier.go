@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Receiver is who is told, as configured.
@@ -411,7 +411,7 @@ func (n *Notifier) Test(ctx context.Context, name, by string) []TestResult {
 	out := make([]TestResult, len(receivers))
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	m := testMessage(v.Now.UTC().Round(0), rota.CleanReason("%s", by))
+	m := testMessage(v.Now.UTC().Round(0), text.CleanReason("%s", by))
 	m.Cluster, m.Node = v.Cluster, v.Node
 	var all sync.WaitGroup
 	for i, r := range receivers {

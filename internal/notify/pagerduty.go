@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const maxSummary = 1024
@@ -17,7 +17,7 @@ const maxSummary = 1024
 // PagerDuty triggers and resolves an alert for each problem, by the Events API v2.
 type PagerDuty struct {
 	HTTP
-	Key rota.Secret // of the integration
+	Key text.Secret // of the integration
 
 	// taken has, by key, the version of each event that PagerDuty took of a message that then failed. It takes about 120 a minute, so a large message
 	// would never get through if each try began anew.
@@ -25,7 +25,7 @@ type PagerDuty struct {
 }
 
 func newPagerDuty() settings.Receiver {
-	return &PagerDuty{HTTP: HTTP{URL: rota.NewSecret("https://events.pagerduty.com", "")}}
+	return &PagerDuty{HTTP: HTTP{URL: text.NewSecret("https://events.pagerduty.com", "")}}
 }
 
 // Keys declares the configuration keys.

@@ -18,7 +18,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const testToken = "12:s3cret"
@@ -47,12 +47,12 @@ func newRecorder(t *testing.T, status int, answer string) *recorder {
 		_, _ = io.WriteString(w, answer)
 	}))
 	t.Cleanup(s.Close)
-	x.URL = rota.NewSecret(s.URL+"/base/", "")
+	x.URL = text.NewSecret(s.URL+"/base/", "")
 	return x
 }
 
 func (x *recorder) sender(kind string) Sender {
-	token := rota.NewSecret(testToken, "")
+	token := text.NewSecret(testToken, "")
 	return map[string]Sender{
 		"teams": &Teams{x.HTTP}, "telegram": &Telegram{x.HTTP, token, "-100"}, "ntfy": &Ntfy{x.HTTP},
 		"pagerduty": &PagerDuty{HTTP: x.HTTP, Key: token}, "alertmanager": &Alertmanager{x.HTTP},
@@ -126,7 +126,7 @@ func TestRefusals(t *testing.T) {
 		if x, ok := errors.AsType[*retryLater](err); ok {
 			pause = x.after
 		}
-		if err == nil || !strings.HasSuffix(err.Error(), strings.ReplaceAll(c.answer, testToken, rota.Hidden)) || pause != c.pause {
+		if err == nil || !strings.HasSuffix(err.Error(), strings.ReplaceAll(c.answer, testToken, text.Hidden)) || pause != c.pause {
 			t.Errorf("%+v: %v, again after %v", c, err, pause)
 		}
 	}
@@ -142,7 +142,7 @@ func TestAnswerThatIsNotHTTP(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	bot := Telegram{HTTP: HTTP{URL: rota.NewSecret(s.URL, "")}, Bot: rota.NewSecret(testToken, "")}
+	bot := Telegram{HTTP: HTTP{URL: text.NewSecret(s.URL, "")}, Bot: text.NewSecret(testToken, "")}
 	if _, err := bot.Send(t.Context(), sample()); err == nil || strings.Contains(err.Error(), testToken) {
 		t.Error(err)
 	}
@@ -254,7 +254,7 @@ func TestHeadersAndCA(t *testing.T) {
 		http.Error(w, r.Header.Get("X-Team")+" has "+r.Header.Get("X-Key"), http.StatusForbidden)
 	}))
 	defer s.Close()
-	h := HTTP{URL: rota.NewSecret(s.URL, ""), Header: map[string]string{"x-team": "ops"}, SecretHeader: map[string]rota.Secret{"X-Key": rota.NewSecret(testToken, "")}}
+	h := HTTP{URL: text.NewSecret(s.URL, ""), Header: map[string]string{"x-team": "ops"}, SecretHeader: map[string]text.Secret{"X-Key": text.NewSecret(testToken, "")}}
 	for file, want := range map[string]string{caFileOf(t, s.Certificate().Raw): "ops has ***", "": "certificate", os.DevNull: "holds no certificate"} {
 		h.CAFile = file
 		if err := h.post(t.Context(), request{}); err == nil || !strings.Contains(err.Error(), want) {

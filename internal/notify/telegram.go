@@ -7,19 +7,19 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Telegram sends messages as a bot (https://core.telegram.org/bots/api#sendmessage).
 type Telegram struct {
 	HTTP
-	Bot  rota.Secret // its token
+	Bot  text.Secret // its token
 	Chat string      // a number, or @NAME of a channel
 }
 
 func newTelegram() settings.Receiver {
-	return &Telegram{HTTP: HTTP{URL: rota.NewSecret("https://api.telegram.org", "")}}
+	return &Telegram{HTTP: HTTP{URL: text.NewSecret("https://api.telegram.org", "")}}
 }
 
 // Keys declares the configuration keys.

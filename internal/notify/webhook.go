@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // The formats of a webhook's body.
@@ -39,7 +39,7 @@ const (
 type Webhook struct {
 	HTTP
 	Format string
-	Secret rota.Secret // signs the body; zero: no signature
+	Secret text.Secret // signs the body; zero: no signature
 }
 
 func newWebhook() settings.Receiver { return &Webhook{Format: FormatJSON} }
@@ -64,7 +64,7 @@ func (w *Webhook) Send(ctx context.Context, m Message) (string, error) {
 }
 
 // sign returns the signature of a body, in the form that publishers of the type webhook use.
-func sign(secret rota.Secret, at time.Time, body []byte) string {
+func sign(secret text.Secret, at time.Time, body []byte) string {
 	t := strconv.FormatInt(at.Unix(), 10)
 	h := hmac.New(sha256.New, []byte(secret.Reveal()))
 	h.Write([]byte(t + "."))

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // sample returns a message with everything in it.
@@ -61,8 +61,8 @@ func TestWebhookFormats(t *testing.T) {
 				body, _ = io.ReadAll(r.Body)
 			}))
 			defer s.Close()
-			secret := rota.NewSecret("signs", "")
-			if _, err := (&Webhook{HTTP: HTTP{URL: rota.NewSecret(s.URL+"/x", ""), Token: rota.NewSecret("t0ken", "")}, Format: format, Secret: secret}).Send(t.Context(), m); err != nil {
+			secret := text.NewSecret("signs", "")
+			if _, err := (&Webhook{HTTP: HTTP{URL: text.NewSecret(s.URL+"/x", ""), Token: text.NewSecret("t0ken", "")}, Format: format, Secret: secret}).Send(t.Context(), m); err != nil {
 				t.Fatal(err)
 			}
 			var is map[string]any
@@ -142,7 +142,7 @@ func TestWebhookErrors(t *testing.T) {
 			w.WriteHeader(c.status)
 			_, _ = io.WriteString(w, "no_team for /T0/hidden and t0ken")
 		}))
-		_, err := (&Webhook{HTTP: HTTP{URL: rota.NewSecret(s.URL+"/T0/hidden", ""), Token: rota.NewSecret("t0ken", "")}, Format: FormatSlack}).Send(t.Context(), sample())
+		_, err := (&Webhook{HTTP: HTTP{URL: text.NewSecret(s.URL+"/T0/hidden", ""), Token: text.NewSecret("t0ken", "")}, Format: FormatSlack}).Send(t.Context(), sample())
 		s.Close()
 		want := strings.ReplaceAll(c.want, "/T0/***", "***")
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") || strings.Contains(err.Error(), "t0ken") {
@@ -163,13 +163,13 @@ func TestWebhookErrors(t *testing.T) {
 			w.WriteHeader(http.StatusNotFound)
 			_, _ = io.WriteString(w, answer)
 		}))
-		_, err := (&Webhook{HTTP: HTTP{URL: rota.NewSecret(s.URL+"/hooks/"+key+"?wait=true", "")}, Format: FormatSlack}).Send(t.Context(), sample())
+		_, err := (&Webhook{HTTP: HTTP{URL: text.NewSecret(s.URL+"/hooks/"+key+"?wait=true", "")}, Format: FormatSlack}).Send(t.Context(), sample())
 		s.Close()
 		if err == nil || strings.Contains(err.Error(), key[:5]) {
 			t.Errorf("%v", err)
 		}
 	}
-	_, err := (&Webhook{HTTP: HTTP{URL: rota.NewSecret("http://127.0.0.1:1/hidden", "")}, Format: FormatJSON}).Send(t.Context(), sample())
+	_, err := (&Webhook{HTTP: HTTP{URL: text.NewSecret("http://127.0.0.1:1/hidden", "")}, Format: FormatJSON}).Send(t.Context(), sample())
 	if err == nil || err.Error() != "127.0.0.1:1: nothing listens there" {
 		t.Errorf("%v", err)
 	}

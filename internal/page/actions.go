@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // order is what the form of a service's page says of an endpoint.
@@ -31,11 +32,11 @@ func (o order) command(service string) string {
 	verb := map[string]string{
 		string(rota.ActionDrain): "drain", string(rota.ActionMaintenance): "maint", string(rota.ActionForceDown): "force down", string(rota.ActionForceUp): "force up",
 	}[o.Action]
-	reason := rota.ShellWord(o.Reason)
+	reason := text.ShellWord(o.Reason)
 	if o.Reason == "…" {
 		reason = `"…"`
 	}
-	return strings.Join([]string{"rota", verb, rota.ShellWord(service + "/" + o.Endpoint), "--for", rota.ShellWord(o.For), "--reason", reason}, " ")
+	return strings.Join([]string{"rota", verb, text.ShellWord(service + "/" + o.Endpoint), "--for", text.ShellWord(o.For), "--reason", reason}, " ")
 }
 
 // outcome is what would follow from an order.

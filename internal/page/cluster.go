@@ -11,8 +11,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // cluster is the page about where rota writes and who decides.
@@ -202,7 +204,7 @@ func newHeld(publisher string, z status.PublishedZone) heldRow {
 		changes = append(changes, x.Change.String())
 	}
 	h.Text = humanize.Names(changes, 5) + ": " + z.Held[0].Why + "."
-	h.Command = "rota apply " + rota.ShellWord(publisher+"/"+h.Zone) + " --force --reason TEXT"
+	h.Command = "rota apply " + text.ShellWord(publisher+"/"+h.Zone) + " --force --reason TEXT"
 	return h
 }
 
@@ -276,7 +278,7 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 		_, err = s.api.Writer.Thaw(ctx, api.ThawRequest{})
 	case "release":
 		_, err = s.api.Writer.Instruct(ctx, api.InstructionRequest{
-			Verb: string(rota.VerbApply), Publisher: r.PostFormValue("publisher"), Zone: r.PostFormValue("zone"), Names: r.PostForm["name"], For: "10m", Reason: reason,
+			Verb: string(state.VerbApply), Publisher: r.PostFormValue("publisher"), Zone: r.PostFormValue("zone"), Names: r.PostForm["name"], For: "10m", Reason: reason,
 		})
 	default:
 		s.showCluster(w, r, &notice{Bad: true, Text: "This page does not know what to do. Load it again."}, http.StatusBadRequest)

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // events is the page with the latest events.
@@ -38,13 +40,13 @@ func (s *Site) events(w http.ResponseWriter, r *http.Request) {
 }
 
 // add adds the newest events before an index that have all words of the query; 0 is no limit.
-func (p *events) add(list []rota.Record, query string, before uint64) {
+func (p *events) add(list []explain.Record, query string, before uint64) {
 	words := strings.Fields(strings.ToLower(query))
 	for _, x := range slices.Backward(list) {
-		if before > 0 && x.Event.Index >= before || x.Event.Kind == rota.EventTick && len(x.Transitions) == 0 {
+		if before > 0 && x.Event.Index >= before || x.Event.Kind == state.EventTick && len(x.Transitions) == 0 {
 			continue
 		}
-		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), status.ActorText(x.Event.Actor), rota.CleanText(status.EventText(x))}
+		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), status.ActorText(x.Event.Actor), text.Clean(status.EventText(x))}
 		text := strings.ToLower(row.Kind + " " + row.By + " " + row.Text)
 		if slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) }) {
 			continue

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestPageOfServiceWithPlaces(t *testing.T) {
@@ -23,7 +24,7 @@ func TestPageOfServiceWithPlaces(t *testing.T) {
 	spec.Services, spec.Sites = []rota.Service{svc}, []rota.Site{
 		{Name: "fra", Areas: []rota.Area{rota.AreaDefault}}, {Name: "lon", Areas: []rota.Area{"IE"}, Networks: []netip.Prefix{netip.MustParsePrefix("81.2.0.0/16")}},
 	}
-	for _, e := range []rota.Event{{Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: rota.EventSpec, Spec: &spec}} {
+	for _, e := range []state.Event{{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}} {
 		e.At = start
 		if _, err := src.Append(t.Context(), e); err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -274,7 +275,7 @@ func (d *serviceData) chain(p *service) []link {
 		verdict.Cut = true
 	case x.Lost != "":
 		answer.Look, answer.Text = lookDown.as("no "+x.Lost), "No "+x.Lost+" endpoint is up. "+clientsGet(x)
-	case x.ModeA == rota.ModeFallback || x.ModeAAAA == rota.ModeFallback:
+	case x.ModeA == selection.ModeFallback || x.ModeAAAA == selection.ModeFallback:
 		answer.Look = lookPart.as("fallback")
 	case len(x.Answer) == 0:
 		answer.Look, answer.Text = lookDown.as("no address"), ""
@@ -335,9 +336,9 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 		out.Note = "its alias is still in the answer"
 	case e.InAnswer && e.Verdict == rota.Down:
 		out.Note = "still in the answer"
-	case e.Cause == rota.CauseHeld:
+	case e.Cause == selection.CauseHeld:
 		out.Note = "not in the answer until min_hold is over"
-	case e.Cause == rota.CauseAwaitsFailback:
+	case e.Cause == selection.CauseAwaitsFailback:
 		out.Note = "not in the answer until a failback"
 	case !e.InAnswer:
 		out.Note = "not in the answer"

@@ -18,17 +18,20 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // source applies events at once, as a single node does.
 type source struct {
 	mu      sync.Mutex
-	state   *rota.State
-	records []rota.Record
+	state   *state.State
+	records []explain.Record
 }
 
-func (s *source) State() *rota.State {
+func (s *source) State() *state.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
@@ -36,17 +39,17 @@ func (s *source) State() *rota.State {
 
 func (s *source) Changed() <-chan struct{} { return nil }
 
-func (s *source) Append(_ context.Context, e rota.Event) (rota.Event, error) {
+func (s *source) Append(_ context.Context, e state.Event) (state.Event, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.Index = s.state.Index() + 1
 	next, err := s.state.Apply(e)
-	s.records = append(s.records, rota.Record{Event: e, Transitions: rota.Transitions(s.state, next)})
+	s.records = append(s.records, explain.Record{Event: e, Transitions: explain.Transitions(s.state, next)})
 	s.state = next
 	return e, err
 }
 
-func (s *source) Records(uint64, int) []rota.Record {
+func (s *source) Records(uint64, int) []explain.Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.records
@@ -64,7 +67,7 @@ func check() rota.Check {
 // siteWith returns the pages of a node with this many services of two endpoints. The second endpoint of the first service is down.
 func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source, http.Handler) {
 	t.Helper()
-	src := &source{state: &rota.State{}}
+	src := &source{state: &state.State{}}
 	spec := &rota.Spec{Vantages: []rota.Vantage{{Name: "ams", Site: "ams"}}}
 	verdicts := map[string]rota.Verdict{}
 	for i := range services {
@@ -84,11 +87,11 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 		}
 		spec.Services = append(spec.Services, v)
 	}
-	e := rota.Event{At: start, Kind: rota.EventVerdicts}
+	e := state.Event{At: start, Kind: state.EventVerdicts}
 	for _, v := range verdicts {
 		e.Verdicts = append(e.Verdicts, v)
 	}
-	for _, x := range []rota.Event{{At: start, Kind: rota.EventSpec, Spec: spec}, e} {
+	for _, x := range []state.Event{{At: start, Kind: state.EventSpec, Spec: spec}, e} {
 		if _, err := src.Append(t.Context(), x); err != nil {
 			t.Fatal(err)
 		}
@@ -274,7 +277,7 @@ func TestClusterPageOfFollower(t *testing.T) {
 func TestHeadingOfDrain(t *testing.T) {
 	src, h := siteWith(t, 1)
 	id := rota.EndpointID{Service: "s00000.example.org.", Address: netip.MustParseAddr("192.0.2.2")}
-	if _, err := src.Append(t.Context(), rota.Event{At: start, Kind: rota.EventOverride, Author: "mira", Overrides: []rota.Override{{
+	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventOverride, Author: "mira", Overrides: []rota.Override{{
 		Endpoint: id, Action: rota.ActionDrain, Author: "mira", Reason: "kernel", Set: start, Expires: start.Add(time.Hour),
 	}}}); err != nil {
 		t.Fatal(err)
@@ -377,10 +380,10 @@ func TestPagesHideSecrets(t *testing.T) {
 	}}}
 	down := rota.Verdict{Target: rota.NewTarget(a, c).ID, Status: rota.Down, Since: start, Need: 1}
 	down.Votes = []rota.Vote{{Vantage: "ams", Status: rota.Down, Since: start, Reason: "redirected to " + url}}
-	for _, e := range []rota.Event{
-		{At: start, Kind: rota.EventSpec, Spec: spec},
-		{At: start, Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{down}},
-		{At: start, Kind: rota.EventOverride, Author: "mira", Overrides: []rota.Override{{
+	for _, e := range []state.Event{
+		{At: start, Kind: state.EventSpec, Spec: spec},
+		{At: start, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{down}},
+		{At: start, Kind: state.EventOverride, Author: "mira", Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: "www.example.org.", Address: a}, Action: rota.ActionDrain, Author: "mira", Reason: "see " + url, Set: start, Expires: start.Add(time.Hour),
 		}}},
 	} {
@@ -393,7 +396,7 @@ func TestPagesHideSecrets(t *testing.T) {
 		if i := strings.Index(body, secret); i >= 0 {
 			t.Errorf("%s shows a secret: %s", path, body[max(i-200, 0):min(i+50, len(body))])
 		}
-		if !strings.Contains(body, rota.Hidden) {
+		if !strings.Contains(body, text.Hidden) {
 			t.Errorf("%s has no text with a secret, so this test shows nothing", path)
 		}
 	}
@@ -407,9 +410,9 @@ func TestFailbackByButton(t *testing.T) {
 	v := &spec.Services[1]
 	v.Policy.Failback, v.Safety.MinHold = rota.FailbackManual, 0
 	v.Endpoints[0].Priority, v.Endpoints[1].Priority = 1, 2
-	events := []rota.Event{{Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: rota.EventSpec, Spec: &spec}}
+	events := []state.Event{{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}}
 	for _, status := range []rota.Status{rota.Down, rota.Up} {
-		events = append(events, rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(v.Endpoints[0].Address, check()).ID, Status: status, Since: start, Need: 1}}})
+		events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(v.Endpoints[0].Address, check()).ID, Status: status, Since: start, Need: 1}}})
 	}
 	for _, e := range events {
 		e.At = start

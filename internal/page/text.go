@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // part is a piece of a sentence. Names, addresses and commands are shown in another font, so that they can be told from the words around them.
@@ -25,7 +25,7 @@ var names = regexp.MustCompile("`[^`]+`" +
 
 // parts splits a sentence for people at its names. It hides secrets, as the API does in its answers.
 func parts(s string) []part {
-	s = humanize.CheckText(rota.Hide(s))
+	s = humanize.CheckText(text.Hide(s))
 	var out []part
 	end := 0
 	for _, m := range names.FindAllStringIndex(s, -1) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // maxFailures limits the failures that the page of a service offers. Others can be typed.
@@ -50,12 +50,12 @@ func (s *Site) whatIf(w http.ResponseWriter, r *http.Request) {
 
 // whatIfCommand returns the same question for a shell.
 func whatIfCommand(in api.WhatIfRequest) string {
-	text := "rota explain " + rota.ShellWord(in.Name)
+	s := "rota explain " + text.ShellWord(in.Name)
 	for _, step := range in.If {
-		text += " --if " + rota.ShellWord(step)
+		s += " --if " + text.ShellWord(step)
 	}
 	if in.Client != "" {
-		text += " --client " + rota.ShellWord(in.Client)
+		s += " --client " + text.ShellWord(in.Client)
 	}
-	return text
+	return s
 }

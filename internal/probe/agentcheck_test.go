@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // says returns a server that sends text to each client.
@@ -249,7 +250,7 @@ func FuzzAgentLine(f *testing.F) {
 			return
 		}
 		v := s.finding()
-		if v.status == rota.Unknown || v.weight > 100 || len(v.reason) > rota.MaxReason || (v.weight != 0 && v.status != rota.Up) {
+		if v.status == rota.Unknown || v.weight > 100 || len(v.reason) > text.MaxReason || (v.weight != 0 && v.status != rota.Up) {
 			t.Errorf("%q: %+v", line, v)
 		}
 		again := s

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func TestHTTPAuth(t *testing.T) {
@@ -81,7 +83,7 @@ func TestCredentialsAreNotShown(t *testing.T) {
 			"drain":       "HTTP/1.1 200 OK\r\nRota-Drain: %[1]s\r\n\r\n",
 			"location":    "HTTP/1.1 302 OK\r\nLocation: /?%[2]s\r\n\r\n",
 			"elsewhere":   "HTTP/1.1 302 OK\r\nLocation: http://192.0.2.1/?%[2]s\r\n\r\n",
-			"cut there":   "HTTP/1.1 302 OK\r\nLocation: http://192.0.2.1/?" + strings.Repeat("x", rota.MaxReason-70) + "%[2]s\r\n\r\n",
+			"cut there":   "HTTP/1.1 302 OK\r\nLocation: http://192.0.2.1/?" + strings.Repeat("x", text.MaxReason-70) + "%[2]s\r\n\r\n",
 			"json":        "HTTP/1.1 200 OK\r\n\r\n{\"a\":\"%[2]s\"}",
 			"json cut":    "HTTP/1.1 200 OK\r\n\r\n{\"a\":\"" + strings.Repeat("x", 50) + "%[2]s\"}",
 			"text":        "HTTP/1.1 200 OK\r\n\r\n%[1]s %[2]s",
@@ -111,7 +113,7 @@ func TestCredentialsAreNotShown(t *testing.T) {
 					Secret: places(map[rota.SecretSource]string{"file:/pw": password, "file:/token": token}),
 				})
 				for _, check := range []rota.Check{
-					{Kind: rota.KindHTTP, Follow: true, JSON: []rota.JSONRule{{Pointer: "/a", Want: "1"}}},
+					{Kind: rota.KindHTTP, Follow: true, JSON: []rule.JSONRule{{Pointer: "/a", Want: "1"}}},
 					exporterCheck(rules("load1", "< 1")),
 				} {
 					check.Port, check.Timeout, check.Auth = at.Port(), patient, auth
@@ -259,7 +261,7 @@ func TestEncodedCredentialsAreRedacted(t *testing.T) {
 					})
 					o := Options{Secret: places(map[rota.SecretSource]string{"file:/pw": password})}
 					tr := ask(t, o, at, rota.Check{
-						Kind: rota.KindHTTP, Auth: rota.Auth{User: user, Secret: "file:/pw"}, Follow: true, JSON: []rota.JSONRule{{Pointer: "/a", Want: "1"}},
+						Kind: rota.KindHTTP, Auth: rota.Auth{User: user, Secret: "file:/pw"}, Follow: true, JSON: []rule.JSONRule{{Pointer: "/a", Want: "1"}},
 					})
 					// Unprintable characters are escaped in a trace, so the test looks for parts.
 					shown := fmt.Sprintf("%s %q %+v", tr.Received, tr.Received, tr.Observation.Reason)

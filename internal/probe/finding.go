@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // finding is the result of a probe, without its duration.
@@ -19,21 +20,21 @@ type finding struct {
 }
 
 func up(format string, args ...any) finding {
-	return finding{status: rota.Up, class: rota.ClassOK, reason: rota.CleanReason(format, args...)}
+	return finding{status: rota.Up, class: rota.ClassOK, reason: text.CleanReason(format, args...)}
 }
 
 func down(class rota.Class, format string, args ...any) finding {
-	return finding{status: rota.Down, class: class, reason: rota.CleanReason(format, args...)}
+	return finding{status: rota.Down, class: class, reason: text.CleanReason(format, args...)}
 }
 
 // draining is the result of an endpoint that announces that it will stop.
 func draining(format string, args ...any) finding {
-	return finding{status: rota.Draining, class: rota.ClassSaid, reason: rota.CleanReason(format, args...), sure: true}
+	return finding{status: rota.Draining, class: rota.ClassSaid, reason: text.CleanReason(format, args...), sure: true}
 }
 
 // unknown is the result when this machine failed. It says nothing about the target.
 func unknown(class rota.Class, format string, args ...any) finding {
-	return finding{status: rota.Unknown, class: class, reason: rota.CleanReason(format, args...)}
+	return finding{status: rota.Unknown, class: class, reason: text.CleanReason(format, args...)}
 }
 
 // noRoute is the result when this machine has no route to the target.

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // grpcServer runs a gRPC server; register adds its services.
@@ -371,7 +372,7 @@ func FuzzGRPCAnswer(f *testing.F) {
 		if s.err != nil {
 			return
 		}
-		if v := r.plan.judgeCall(a); v.status == rota.Unknown || len(v.reason) > rota.MaxReason {
+		if v := r.plan.judgeCall(a); v.status == rota.Unknown || len(v.reason) > text.MaxReason {
 			t.Errorf("%+v", v)
 		}
 	})

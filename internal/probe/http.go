@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 var (
@@ -44,12 +45,12 @@ func prepareHTTP(plan *compiledCheck) error {
 		errs = append(errs, errors.New("reuse and watch are for HTTP/1.1; leave out http2"))
 	}
 	errs = append(errs, validateAuth(c))
-	if len(c.JSON) > rota.MaxJSONRules {
-		errs = append(errs, fmt.Errorf("more than %d rules on JSON", rota.MaxJSONRules))
+	if len(c.JSON) > rule.MaxJSONRules {
+		errs = append(errs, fmt.Errorf("more than %d rules on JSON", rule.MaxJSONRules))
 	}
-	var rules []rota.ParsedJSONRule
+	var rules []rule.ParsedJSON
 	for _, r := range c.JSON {
-		p, err := rota.ParseJSONRule(r)
+		p, err := rule.ParseJSON(r)
 		rules, errs = append(rules, p), append(errs, err)
 	}
 	if c.BodyNot != "" && c.Method == http.MethodHead {
@@ -315,8 +316,8 @@ func (p *compiledCheck) matchExpectations(a httpResponse) finding {
 			return down(rota.ClassBody, "body has %q, which body_not excludes", escape(found, maxCitedBody))
 		}
 	}
-	if rules, _ := p.prepared.([]rota.ParsedJSONRule); len(rules) > 0 {
-		if err := rota.JudgeJSON(a.body, rules); err != nil {
+	if rules, _ := p.prepared.([]rule.ParsedJSON); len(rules) > 0 {
+		if err := rule.JudgeJSON(a.body, rules); err != nil {
 			if len(a.body) == p.maxBody {
 				return down(rota.ClassBody, "%v in its first %d bytes; more is read with max_body", err, p.maxBody)
 			}

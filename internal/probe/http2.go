@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of an HTTP/2 response. Its headers and trailers have the limits of HTTP/1.1, compressed and uncompressed.
@@ -61,7 +62,7 @@ func encodeHTTP2Request(p httpRequest, fields []rota.Header, maxBody int) []byte
 	var head, out bytes.Buffer
 	pack := hpack.NewEncoder(&head)
 	field := func(name, value string) {
-		_ = pack.WriteField(hpack.HeaderField{Name: name, Value: value, Sensitive: rota.SecretName(name)})
+		_ = pack.WriteField(hpack.HeaderField{Name: name, Value: value, Sensitive: text.SecretName(name)})
 	}
 	scheme := "http"
 	if p.tls {

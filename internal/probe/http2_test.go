@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // web runs net/http's server on loopback: with TLS if conf is set, with HTTP/2, and with HTTP/1.1 if both is true.
@@ -104,7 +105,7 @@ func TestHTTP2(t *testing.T) {
 			{"/500", rota.Check{}, "down status: status 500, want 200-399"},
 			{"/hints", rota.Check{Body: "^hello$"}, "up ok: status 200"},
 			{"/to", rota.Check{}, "up ok: status 302"},
-			{"/to", rota.Check{Follow: true, JSON: []rota.JSONRule{{Pointer: "/status", Want: `"ok"`}}}, "up ok: status 200"},
+			{"/to", rota.Check{Follow: true, JSON: []rule.JSONRule{{Pointer: "/status", Want: `"ok"`}}}, "up ok: status 200"},
 			{"/big", rota.Check{Body: "y"}, `down body: body does not match "y"`},
 			{"/big", rota.Check{MaxBody: rota.LimitMaxBody}, "up ok: status 200"},
 			{"/endless", rota.Check{}, "up ok: status 200"},

@@ -23,6 +23,8 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // places returns an Options.Secret that reads from a map.
@@ -135,7 +137,7 @@ func TestForeignPageInTrace(t *testing.T) {
 	for _, head := range []string{"HTTP/1.1 200 OK\r\nContent-Type: text/html", "HTTP/1.1 404 Not Found"} {
 		at := serve(t, answers(head+"\r\n\r\n<title>Welcome to nginx!</title>"+strings.Repeat(" x", maxShownBody)))
 		c := rota.Check{
-			Kind: rota.KindNodeExporter, Port: at.Port(), NoPing: true, Rules: []rota.Rule{{Name: "load1", Want: "<= cores"}}, Timing: rota.Timing{Timeout: patient},
+			Kind: rota.KindNodeExporter, Port: at.Port(), NoPing: true, Rules: []rule.Rule{{Name: "load1", Want: "<= cores"}}, Timing: rota.Timing{Timeout: patient},
 		}
 		tr := New(Options{}).Once(t.Context(), rota.NewTarget(at.Addr(), c))
 		if _, body, _ := strings.Cut(tr.Received, "\n\n"); !strings.HasPrefix(body, "<title>Welcome to nginx!</title> x") || len(body) > maxShownBody+50 {
@@ -149,16 +151,16 @@ func TestForeignPageInTrace(t *testing.T) {
 
 func TestHTTPJSON(t *testing.T) {
 	page := func(body string) func(net.Conn) { return answers("HTTP/1.1 200 OK\r\n\r\n" + body) }
-	rule := func(pointer, want string) rota.Check {
-		return rota.Check{JSON: []rota.JSONRule{{Pointer: pointer, Want: want}}}
+	r := func(pointer, want string) rota.Check {
+		return rota.Check{JSON: []rule.JSONRule{{Pointer: pointer, Want: want}}}
 	}
-	two := rule("/status", `"ok"`)
-	two.JSON = append(two.JSON, rota.JSONRule{Pointer: "/load", Want: "< 90"})
-	short := rule("/status", `"ok"`)
+	two := r("/status", `"ok"`)
+	two.JSON = append(two.JSON, rule.JSONRule{Pointer: "/load", Want: "< 90"})
+	short := r("/status", `"ok"`)
 	short.MaxBody = 10
-	head := rule("", "1")
+	head := r("", "1")
 	head.Method = "HEAD"
-	many := rota.Check{JSON: make([]rota.JSONRule, 17)}
+	many := rota.Check{JSON: make([]rule.JSONRule, 17)}
 	for i := range many.JSON {
 		many.JSON[i].Want = "1"
 	}
@@ -172,13 +174,13 @@ func TestHTTPJSON(t *testing.T) {
 		{"first fails", page(`{"status":"bad","load":89}`), two, `down body: JSON /status is "bad", want "ok"`},
 		{"second fails", page(`{"status":"ok","load":90}`), two, "down body: JSON /load is 90, want < 90"},
 		{"not there", page(`{"load":90}`), two, "down body: JSON /status is not there"},
-		{"twice", page(`{"status":"bad","status":"ok"}`), rule("/status", `"ok"`), "down body: JSON /status is there twice"},
+		{"twice", page(`{"status":"bad","status":"ok"}`), r("/status", `"ok"`), "down body: JSON /status is there twice"},
 		{"no JSON", page(`<html>ok</html>`), two, "down body: body is not JSON"},
 		{"empty", page(``), two, "down body: body is not JSON"},
 		{"cut", page(`{"status":"ok"}`), short, "down body: body is not JSON in its first 10 bytes; more is read with max_body"},
 		{"deep", page(strings.Repeat("[", 60_000)), two, "down body: body is not JSON"},
 		{"another status", answers("HTTP/1.1 503 no\r\n\r\n{}"), two, "down status: status 503, want 200-399"},
-		{"bad pointer", silent, rule("status", "1"), `unknown : the check cannot run: JSON pointer "status": begin with /, as in /status/db (RFC 6901)`},
+		{"bad pointer", silent, r("status", "1"), `unknown : the check cannot run: JSON pointer "status": begin with /, as in /status/db (RFC 6901)`},
 		{"HEAD", silent, head, "unknown : the check cannot run: an answer to HEAD has no body that rules on JSON could hold for"},
 		{"too many", silent, many, "unknown : the check cannot run: more than 16 rules on JSON"},
 	} {
@@ -305,7 +307,7 @@ func TestFiftyHostileTargets(t *testing.T) {
 	}{
 		{"body", flood("HTTP/1.1 200 OK\r\n\r\n", zeros), rota.Check{}, "up ok: status 200"},
 		{"gzip", flood("HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n\r\n\x1f\x8b\x08", zeros), rota.Check{Body: "up"}, `down body: body does not match "up"`},
-		{"lying length", flood("HTTP/1.1 200 OK\r\nContent-Length: 9223372036854775807\r\n\r\n", zeros), rota.Check{JSON: []rota.JSONRule{{Want: "1"}}}, "down body: body is not JSON in its first 65536 bytes; more is read with max_body"},
+		{"lying length", flood("HTTP/1.1 200 OK\r\nContent-Length: 9223372036854775807\r\n\r\n", zeros), rota.Check{JSON: []rule.JSONRule{{Want: "1"}}}, "down body: body is not JSON in its first 65536 bytes; more is read with max_body"},
 		{"chunks", flood("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "7fff\r\n"+zeros[:0x7fff]+"\r\n"), rota.Check{}, "up ok: status 200"},
 		{"one chunk", flood("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n7fffffffffffffff\r\n", zeros), rota.Check{}, "up ok: status 200"},
 		{"header", flood("HTTP/1.1 200 OK\r\nX: ", strings.Repeat("y", 32<<10)), rota.Check{}, "down protocol: answer: head larger than 64 KiB"},
@@ -614,7 +616,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\nX: y\r\n\r\n"), "GET")
 	f.Add([]byte("HTTP/1.0 302 x\r\nLocation: //[::1]:1/\r\n\r\n"), "HEAD")
 	f.Add([]byte("HTTP/1.1 200 OK\r\nRota-Drain: 0\r\nX: y\r\n\r\n{\"ok\":[1]}"), "GET")
-	check := rota.Check{Kind: rota.KindHTTP, Port: 80, Follow: true, Body: "ok", ExpectHeader: []rota.Header{{Name: "X"}}, JSON: []rota.JSONRule{{Pointer: "/ok/0", Want: "< 2"}}}
+	check := rota.Check{Kind: rota.KindHTTP, Port: 80, Follow: true, Body: "ok", ExpectHeader: []rota.Header{{Name: "X"}}, JSON: []rule.JSONRule{{Pointer: "/ok/0", Want: "< 2"}}}
 	r := &run{plan: newCheckPlan(check), addr: netip.MustParseAddr("192.0.2.1")}
 	f.Fuzz(func(t *testing.T, b []byte, method string) {
 		a := readResponse(bytes.NewReader(b), method, 100, new(responseBuffer), func() {})
@@ -624,10 +626,10 @@ func FuzzAnswer(f *testing.F) {
 		if a.err != nil {
 			return
 		}
-		if v, leaves := r.plan.announcesDrain(a); leaves && (v.status != rota.Draining || len(v.reason) > rota.MaxReason) {
+		if v, leaves := r.plan.announcesDrain(a); leaves && (v.status != rota.Draining || len(v.reason) > text.MaxReason) {
 			t.Errorf("leaves %+v", v)
 		}
-		if v := r.plan.matchExpectations(a); v.status == rota.Unknown || len(v.reason) > rota.MaxReason {
+		if v := r.plan.matchExpectations(a); v.status == rota.Unknown || len(v.reason) > text.MaxReason {
 			t.Errorf("judged %+v", v)
 		}
 		if _, next := r.plan.redirect(r.addr, httpRequest{method: "GET", host: "192.0.2.1", path: "/"}, a); next != nil {

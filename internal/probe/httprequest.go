@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // httpRequest is one request of an HTTP check: the first one, or one after a redirect.
@@ -97,7 +98,7 @@ func (r *run) headerFields(p httpRequest) []rota.Header {
 		case "connection", "content-length", "transfer-encoding":
 			continue // these belong to the connection, which the probe controls
 		}
-		if p.crossOrigin && (h.From != "" || rota.SecretName(h.Name)) {
+		if p.crossOrigin && (h.From != "" || text.SecretName(h.Name)) {
 			continue
 		}
 		fields = append(fields, h)
@@ -190,8 +191,8 @@ func (secrets secretPatterns) requestLine(p httpRequest) string {
 // redactedPath returns a path without secrets. Known secrets are replaced first: HidePath may hide a part of one, and
 // then the rest would not be found.
 func (secrets secretPatterns) redactedPath(path string) string {
-	return rota.HidePath(string(secrets.redact([]byte(path))))
+	return text.HidePath(string(secrets.redact([]byte(path))))
 }
 
 // hiddenText replaces sent data in a trace. Any part of it may be a secret.
-func hiddenText(sent string) string { return fmt.Sprintf("%s (%d bytes)", rota.Hidden, len(sent)) }
+func hiddenText(sent string) string { return fmt.Sprintf("%s (%d bytes)", text.Hidden, len(sent)) }

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // measure notes the load that a rule has found, if a service needs it.
@@ -15,7 +17,7 @@ func (r *run) measure(rule int, load float64) {
 
 // measureJSON notes the loads in the body of a response.
 func (r *run) measureJSON(body []byte) {
-	rules, _ := r.plan.prepared.([]rota.ParsedJSONRule)
+	rules, _ := r.plan.prepared.([]rule.ParsedJSON)
 	for i := range rules {
 		if r.measures.Has(i) {
 			r.measure(i, rules[i].Number(body))
@@ -32,7 +34,7 @@ type measuredTarget struct {
 }
 
 // edit follows an edit of the targets, and reports whether loads were dropped.
-func (m measuredTargets) edit(x rota.TargetEdit) (changed bool) {
+func (m measuredTargets) edit(x state.TargetEdit) (changed bool) {
 	for _, id := range x.Gone {
 		delete(m, id)
 	}

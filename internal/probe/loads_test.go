@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 func TestProbesMeasureLoads(t *testing.T) {
 	const page = "node_load1 3\nnode_memory_MemAvailable_bytes 25\nnode_memory_MemTotal_bytes 100\napp_queue{q=\"a\"} 7\napp_queue{q=\"b\"} 9\n" +
 		"node_cpu_seconds_total{cpu=\"0\",mode=\"idle\"} 1\nnode_cpu_seconds_total{cpu=\"1\",mode=\"idle\"} 1\n"
 	exporter := exporterCheck(rules("load1", "<= cores", "load1", "< 5", "mem_free", "> 5%", "app_queue", "< 10", "app_missing", "< 1"))
-	web := rota.Check{Kind: rota.KindHTTP, Timing: rota.DefaultTiming(), JSON: []rota.JSONRule{{Pointer: "/a", Want: "< 90"}, {Pointer: "/b/0", Want: "< 90"}}}
+	web := rota.Check{Kind: rota.KindHTTP, Timing: rota.DefaultTiming(), JSON: []rule.JSONRule{{Pointer: "/a", Want: "< 90"}, {Pointer: "/b/0", Want: "< 90"}}}
 	for _, c := range []struct {
 		check    rota.Check
 		body     string

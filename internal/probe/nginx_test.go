@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -217,7 +218,7 @@ http {
 	}
 	version, head, json, private, stranger, slow, big, post := page("/version"), page("/version"), page("/json"), page("/private"), page("/private"), page("/slow"), page("/big"), page("/post")
 	version.Body, head.Method = "^HTTP/2.0 GET www.example.org$", "HEAD"
-	json.JSON = []rota.JSONRule{{Pointer: "/status", Want: `"ok"`}, {Pointer: "/load", Want: "< 1"}}
+	json.JSON = []rule.JSONRule{{Pointer: "/status", Want: `"ok"`}, {Pointer: "/load", Want: "< 1"}}
 	private.Auth, private.Body = rota.Auth{Secret: "env:TOKEN"}, "^in$"
 	slow.Timing, big.Body, big.MaxBody = rota.Timing{Timeout: hasty}, `up\n$`, rota.LimitMaxBody
 	post.Method, post.Data = "POST", strings.Repeat("x", 2000)

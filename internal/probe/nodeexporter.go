@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/probe/exporter"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // pings is how many echo requests are sent before a machine counts as down. One reply is enough.
@@ -114,7 +115,7 @@ func (r *run) pingFirst(ctx context.Context) finding {
 		r.trace.ReceivedSize = 0 // shall count only the bytes of the page
 	}
 	if f.class == rota.ClassPermission {
-		f.reason = rota.CleanReason("%s; or let the check say ping: false", f.reason)
+		f.reason = text.CleanReason("%s; or let the check say ping: false", f.reason)
 	}
 	return f
 }
@@ -221,7 +222,7 @@ func (p *compiledCheck) exporterFailure(f finding) finding {
 	if f.status == rota.Unknown && f.class != rota.ClassExporter {
 		return p.applyOnError(f)
 	}
-	f.status, f.class, f.reason = rota.Unknown, rota.ClassExporter, rota.CleanReason("exporter: %s", f.reason)
+	f.status, f.class, f.reason = rota.Unknown, rota.ClassExporter, text.CleanReason("exporter: %s", f.reason)
 	if p.check.OnError == rota.Down {
 		f.status = rota.Down
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -73,7 +74,7 @@ func testNodeExporter(t *testing.T) {
 // expectedShow returns the text of a violated rule with the exporter's present value.
 func expectedShow(t *testing.T, n *peers.NodeExporter, name, want string) string {
 	t.Helper()
-	p, err := rota.ParseRule(rota.Rule{Name: name, Want: want})
+	p, err := rule.Parse(rule.Rule{Name: name, Want: want})
 	if err != nil {
 		t.Fatal(err)
 	}

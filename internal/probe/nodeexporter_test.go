@@ -18,20 +18,21 @@ import (
 	"github.com/rota-dns/rota/internal/probe/exporter"
 	"github.com/rota-dns/rota/internal/probe/exporter/exportertest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // okHead is the head of an exporter's answer that ends with the connection.
 const okHead = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\r\n"
 
-func rules(namesAndWants ...string) (rs []rota.Rule) {
+func rules(namesAndWants ...string) (rs []rule.Rule) {
 	for i := 0; i < len(namesAndWants); i += 2 {
-		rs = append(rs, rota.Rule{Name: namesAndWants[i], Want: namesAndWants[i+1]})
+		rs = append(rs, rule.Rule{Name: namesAndWants[i], Want: namesAndWants[i+1]})
 	}
 	return rs
 }
 
-func exporterCheck(rs []rota.Rule) rota.Check {
+func exporterCheck(rs []rule.Rule) rota.Check {
 	return rota.Check{Kind: rota.KindNodeExporter, Rules: rs, NoPing: true}
 }
 
@@ -374,9 +375,9 @@ func TestExporterCachedPage(t *testing.T) {
 }
 
 func TestExporterRefusesChecks(t *testing.T) {
-	for want, rs := range map[string][]rota.Rule{
+	for want, rs := range map[string][]rule.Rule{
 		"0 rules; want 1 to 32":  nil,
-		"33 rules; want 1 to 32": make([]rota.Rule, 33),
+		"33 rules; want 1 to 32": make([]rule.Rule, 33),
 		"as in < 90%":            rules("cpu", "90"),
 	} {
 		c := exporterCheck(rs)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Options configure a Prober. The zero value works.
@@ -132,14 +133,14 @@ func (p *Prober) Set(targets []rota.Target) {
 		targets = slices.CompactFunc(targets, func(a, b rota.Target) bool { return a.ID == b.ID })
 	}
 	p.mu.Lock()
-	p.edits = []pendingEdit{{rota.TargetEdit{Set: targets}, true}}
+	p.edits = []pendingEdit{{state.TargetEdit{Set: targets}, true}}
 	p.mu.Unlock()
 	p.post((*scheduler).applyTargets)
 }
 
 // Edit is Set for the targets that have changed. With very many others it takes much less time. An edit that closely follows
 // another waits for up to maxEditGap.
-func (p *Prober) Edit(x rota.TargetEdit) {
+func (p *Prober) Edit(x state.TargetEdit) {
 	if x.Set = withoutAgents(x.Set); len(x.Set)+len(x.Gone) == 0 {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A target may limit the rate of requests. Then it refuses probes at the fast interval, and only these. Such a refusal
@@ -82,7 +83,7 @@ func (s *scheduler) applyRateLimit(e *entry, t *Trace, o rota.Observation, overl
 // notCounted turns a refusal into an unknown observation that says why.
 func notCounted(o rota.Observation, why string) rota.Observation {
 	o.Status, o.Sure = rota.Unknown, false
-	o.Reason = rota.CleanReason("%s: not counted, %s", o.Reason, why)
+	o.Reason = text.CleanReason("%s: not counted, %s", o.Reason, why)
 	return o
 }
 

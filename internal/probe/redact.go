@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // encoding is a way to write text inside other text.
@@ -227,7 +228,7 @@ func (secrets secretPatterns) withoutSecrets(f finding, a httpResponse) finding 
 	switch f.class {
 	case rota.ClassBody, rota.ClassRedirect, rota.ClassProtocol, rota.ClassSaid:
 		if repeatsSecret(a, secrets) {
-			f.reason = rota.CleanReason("%s: the target's answer is not shown, because it contains a secret of the check", f.class)
+			f.reason = text.CleanReason("%s: the target's answer is not shown, because it contains a secret of the check", f.class)
 		}
 	}
 	return f

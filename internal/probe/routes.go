@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A route that comes from BGP or with a tunnel goes away when its site dies. So a missing route is a failed probe, if this machine had one to the target.
@@ -36,7 +37,7 @@ func (s *scheduler) applyLostRoute(e *entry, t *Trace, o rota.Observation) rota.
 		routes.last = addr
 	case t.noRouteFrom == nil, e.visibility == neverSeen && !s.p.seen.has(e.id()):
 	case s.p.uplink || s.hasAnyRoute(routes, *t.noRouteFrom, addr.Is4()):
-		o.Status, o.Class, o.Reason = rota.Down, rota.ClassUnreachable, rota.CleanReason("%s; there was a route before", o.Reason)
+		o.Status, o.Class, o.Reason = rota.Down, rota.ClassUnreachable, text.CleanReason("%s; there was a route before", o.Reason)
 	}
 	return o
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 type finishedProbe struct {
@@ -279,7 +280,7 @@ func (s *scheduler) cleanUp() {
 		for i := range targets {
 			targets[i].Measures = s.measured[targets[i].ID].rules
 		}
-		s.p.edits = slices.Insert(s.p.edits, 0, pendingEdit{rota.TargetEdit{Set: targets}, true})
+		s.p.edits = slices.Insert(s.p.edits, 0, pendingEdit{state.TargetEdit{Set: targets}, true})
 	}
 	s.p.mu.Unlock()
 	for _, e := range slices.AppendSeq(slices.Clone(s.list.entries), maps.Values(s.removedInFlight)) {

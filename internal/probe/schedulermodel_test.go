@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // fakeEngine is an engine whose probes end when the test decides.
@@ -118,7 +119,7 @@ func probeEveryTarget(t *testing.T, seed uint64) {
 				by[target.ID] = min(by[target.ID], now()+time.Duration(float64(timing.Interval)*slack))
 			}
 		}
-		var edit rota.TargetEdit
+		var edit state.TargetEdit
 		for _, id := range slices.Sorted(maps.Keys(wanted)) {
 			if _, ok := next[id]; !ok {
 				delete(by, id)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits for secrets.
@@ -76,7 +77,7 @@ func (r *run) authorization() (string, *finding) {
 		return "", &f
 	}
 	b, err := r.p.secret(a.Secret)
-	text, _, problem := rota.SecretValue(string(b))
+	text, _, problem := text.SecretValue(string(b))
 	switch {
 	case err != nil:
 		return refuse("auth: %v", err)

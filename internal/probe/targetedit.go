@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // pendingEdit is what Set or Edit has asked for, until the scheduler applies it.
 type pendingEdit struct {
-	rota.TargetEdit
+	state.TargetEdit
 	all bool // targets that are not in Set are gone
 }
 
@@ -88,7 +89,7 @@ func (s *scheduler) applyTargets() {
 }
 
 // applyEdit removes and adds targets. Those that stay keep their state.
-func (s *scheduler) applyEdit(x rota.TargetEdit, now int64) {
+func (s *scheduler) applyEdit(x state.TargetEdit, now int64) {
 	places, added := s.list.placesAfter(x)
 	s.reportOutdated = s.reportOutdated || !places.isEmpty()
 	s.timesOutdated = s.measured.edit(x) || s.timesOutdated

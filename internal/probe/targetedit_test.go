@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestSeriesOfEditsIsAppliedAsOne(t *testing.T) {
@@ -18,7 +19,7 @@ func TestSeriesOfEditsIsAppliedAsOne(t *testing.T) {
 		s.applyTargets()
 		time.Sleep(maxEditGap)
 		var until int64
-		for i, x := range []rota.TargetEdit{{Set: ts[:1]}, {Set: ts[1:2]}, {Set: ts[2:3]}, {Gone: []rota.TargetID{ts[1].ID}}} {
+		for i, x := range []state.TargetEdit{{Set: ts[:1]}, {Set: ts[1:2]}, {Set: ts[2:3]}, {Gone: []rota.TargetID{ts[1].ID}}} {
 			p.Edit(x)
 			if until = s.step(t.Context()); s.list.len() != 1001 {
 				t.Fatalf("%d targets after edit %d: want the first edit at once, and the others later", s.list.len(), i)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // targetList has the scheduler's state of all targets, sorted by id. There may be very many, and most are up and wait
@@ -84,7 +85,7 @@ func (l *targetList) without(others []rota.Target) []rota.TargetID {
 }
 
 // placesAfter returns how an edit changes the places, and the targets that it adds.
-func (l *targetList) placesAfter(x rota.TargetEdit) (c placeChange, added []rota.Target) {
+func (l *targetList) placesAfter(x state.TargetEdit) (c placeChange, added []rota.Target) {
 	if l.len() == 0 {
 		return placeChange{added: make([]int, len(x.Set))}, x.Set
 	}

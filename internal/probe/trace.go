@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Trace is the log of one probe, for `rota check` and `rota explain`.
@@ -76,10 +77,10 @@ func (t *Trace) addStep(name string, start, end time.Time, note string) {
 
 // cleanNote escapes and shortens the note of a step.
 func cleanNote(note string) string {
-	if len(note) <= rota.MaxReason && isPrintable(note) {
+	if len(note) <= text.MaxReason && isPrintable(note) {
 		return note
 	}
-	return escape([]byte(note), rota.MaxReason)
+	return escape([]byte(note), text.MaxReason)
 }
 
 // isPrintable reports whether s is printable ASCII.
@@ -112,7 +113,7 @@ func escape(b []byte, limit int) string {
 			i++
 			continue
 		}
-		piece := rota.EscapeUnsafe(string(b[i:i+n]), "\n\t")
+		piece := text.EscapeUnsafe(string(b[i:i+n]), "\n\t")
 		if s.Len()+len(piece) > limit {
 			s.WriteString(cut)
 			break
@@ -141,11 +142,11 @@ func maskHead(head string) string {
 	lines := strings.Split(head, "\n")
 	if method, rest, ok := strings.Cut(lines[0], " /"); ok {
 		path, version, _ := strings.Cut(rest, " ")
-		lines[0] = method + " " + rota.HidePath("/"+path) + " " + version
+		lines[0] = method + " " + text.HidePath("/"+path) + " " + version
 	}
 	for i, line := range lines[1:] {
 		if name, value, ok := strings.Cut(line, ": "); ok {
-			lines[i+1] = name + ": " + rota.HideHeader(name, value)
+			lines[i+1] = name + ": " + text.HideHeader(name, value)
 		}
 	}
 	return strings.Join(lines, "\n")

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -316,7 +317,7 @@ func acceptTTL(x *acceptance, raises bool) {
 		time.Sleep(3 * time.Minute)
 	}
 	asked := time.Now()
-	x.w.order(rota.Instruction{Verb: rota.VerbApply})
+	x.w.order(state.Instruction{Verb: state.VerbApply})
 	testhelp.Until(x.t, "another round", func() bool { return settled(x.p.Publisher, asked) })
 	if n := len(x.written()); n != 2 {
 		x.t.Errorf("%d writes, want one of the fence and one of the TTL", n)

@@ -20,6 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // memoryDriver is a driver and recordEditor in memory. Each request first calls gate, which may end the goroutine of
@@ -823,7 +824,7 @@ func TestLateRequest(t *testing.T) {
 				if deposed {
 					b := newTestState(t, apiService("app.example.test", pair...)).up(pair...)
 					start(b, f.apiFront, 2)
-					a.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "b", Term: 2}})
+					a.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 2}})
 					<-pa.done
 				} else {
 					a.up("192.0.2.1")

@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -486,9 +487,9 @@ func apiLifecycle(t *testing.T, x *apiTarget) {
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) && reasonCode(p.Publisher) == "" })
 	writes := x.writes()
 	for range 5 {
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 	}
-	w.order(rota.Instruction{Verb: rota.VerbApply})
+	w.order(state.Instruction{Verb: state.VerbApply})
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	if now := x.writes(); now != writes {
 		t.Errorf("%d requests changed something while nothing changed", now-writes)
@@ -551,7 +552,7 @@ func apiRequestHeld(t *testing.T, x *apiTarget) {
 	ob := x.options(b)
 	ob.ReadEvery = time.Second
 	pb := run(t, ob, 6)
-	a.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "b", Term: 6}})
+	a.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 6}})
 	testhelp.Until(t, "B's round", func() bool { return settled(pb.Publisher, b.State().At()) && reasonCode(pb.Publisher) == "" })
 	within(t, "A's end", pa.done)
 	if !errors.Is(pa.err, ErrFenced) {
@@ -575,7 +576,7 @@ func apiGivenUp(t *testing.T, x *apiTarget) {
 	w := newTestState(t, apiService("app.example.test", "192.0.2.1")).up("192.0.2.1")
 	p := run(t, x.options(w), 1)
 	testhelp.Until(t, "the write", func() bool { return settled(p.Publisher, w.State().At()) && len(x.data("app.example.test.", "A")) == 1 })
-	w.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+	w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
 	testhelp.Until(t, "the end of it", func() bool { return reasonCode(p.Publisher) == CodeReleased && x.holds("_rota.example.test.", "TXT")() })
 	w.down("192.0.2.1")
 	time.Sleep(time.Second)
@@ -646,7 +647,7 @@ func apiAnswerLost(t *testing.T, x *apiTarget) {
 		w.down("192.0.2.2")
 		testhelp.Until(t, "the change", x.holds("app.example.test.", "A", "192.0.2.1"))
 		at := time.Now()
-		w.order(rota.Instruction{Verb: rota.VerbApply})
+		w.order(state.Instruction{Verb: state.VerbApply})
 		testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, at) && reasonCode(p.Publisher) == "" })
 		x.fail(apiFine, 0)
 		p.stop()

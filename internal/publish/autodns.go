@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var autoDNSKind = settings.PublisherKind{
@@ -33,11 +34,11 @@ const (
 // required.
 type AutoDNSOptions struct {
 	URL      string
-	User     rota.Secret
-	Password rota.Secret
+	User     text.Secret
+	Password text.Secret
 	Context  int               // of the account, X-Domainrobot-Context; 0: autoDNSLive
 	Rate     float64           // requests per second of this process to the account; 0: 3, which is the limit of the API
-	Proxy    rota.Secret       // see useProxy
+	Proxy    text.Secret       // see useProxy
 	Client   http.RoundTripper // nil: the network
 }
 
@@ -278,7 +279,7 @@ func (a *autoDNS) server(ctx context.Context, zone rota.Name) (string, error) {
 		case vns != "":
 			return "", &Reason{
 				Code: CodeNoZone, Zone: zone, Server: a.rest.server,
-				Text:   rota.CleanReason("the account holds the zone twice, at %s and %s", vns, z.VNS),
+				Text:   text.CleanReason("the account holds the zone twice, at %s and %s", vns, z.VNS),
 				Advice: "use a user who can see only one of them",
 			}
 		default:
@@ -403,7 +404,7 @@ func (a *autoDNS) commit(ctx context.Context, b Batch, held []providerRecord) er
 	}
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
 		if err := plan.change(c); err != nil {
-			return &Reason{Code: CodeUnsupported, Zone: b.Zone, Name: c.Key().Name, Text: rota.CleanReason("%v", err)}
+			return &Reason{Code: CodeUnsupported, Zone: b.Zone, Name: c.Key().Name, Text: text.CleanReason("%v", err)}
 		}
 	}
 	zone := "/zone/" + url.PathEscape(b.Zone.Short())

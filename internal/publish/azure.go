@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var azureKind = settings.PublisherKind{
@@ -40,11 +41,11 @@ type AzureOptions struct {
 	ResourceGroup string
 	Tenant        string
 	ClientID      string
-	ClientSecret  rota.Secret
+	ClientSecret  text.Secret
 	Identity      string        // machineIdentity, workloadIdentity, or empty
 	TokenURL      string        // empty: Azure's for these credentials
 	Timeout       time.Duration // of one request; 0: 15 seconds
-	Proxy         rota.Secret   // see useProxy
+	Proxy         text.Secret   // see useProxy
 
 	client http.RoundTripper
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var cloudflareKind = settings.PublisherKind{
@@ -33,12 +34,12 @@ const (
 // CloudflareOptions configure the API of Cloudflare. URL and Token are required.
 type CloudflareOptions struct {
 	URL     string
-	Token   rota.Secret   // an API token that may read zones and edit DNS
+	Token   text.Secret   // an API token that may read zones and edit DNS
 	Proxied string        // of addresses and CNAMEs; empty: ProxiedKeep
 	Batch   int           // records in one transaction; 0: 200, which every plan allows
 	MinTTL  uint32        // seconds; 0: cloudflareMinTTL
 	Timeout time.Duration // of one request; 0: 15 seconds
-	Proxy   rota.Secret   // see useProxy
+	Proxy   text.Secret   // see useProxy
 
 	client http.RoundTripper
 }

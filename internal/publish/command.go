@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Run runs a command until it ends or its time limit is over. It returns an error if the command was not started or
@@ -25,14 +25,14 @@ func failedCommand(c process.Command, out process.Output, err error, changes boo
 	r := &Reason{Code: CodeScript, Transient: true, InDoubt: changes && out.Started}
 	switch {
 	case err != nil && errors.Is(err, context.DeadlineExceeded):
-		r.Code, r.Text = CodeUnreachable, rota.CleanReason("%v", err)
+		r.Code, r.Text = CodeUnreachable, text.CleanReason("%v", err)
 	case err != nil:
-		r.Text = rota.CleanReason("%v", err)
+		r.Text = text.CleanReason("%v", err)
 	default:
 		r.Text = fmt.Sprintf("%s ended with exit code %d", c.Argv[0], out.Code)
 	}
 	if said := lastLine(out.Stderr); said != "" {
-		r.Text += " and said: " + rota.CleanReason("%s", said)
+		r.Text += " and said: " + text.CleanReason("%s", said)
 	}
 	r.Advice = "run it by hand as the same user; docs/reference/protocols.md describes how rota calls it"
 	return r

@@ -17,6 +17,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -168,7 +169,7 @@ func lifecycle(t *testing.T, x *testServer) {
 			slices.Contains(x.server.Dump("example.test."), "www.example.test. 60 IN AAAA 2001:db8::1")
 	})
 	w.down("192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2")
-	w.order(rota.Instruction{Verb: rota.VerbApply})
+	w.order(state.Instruction{Verb: state.VerbApply})
 	testhelp.Until(t, "settled", func() bool { return w.recorded() != nil && settled(p.Publisher, w.State().At()) })
 	if got := x.server.Lookup("www.example.test.", dns.TypeA); len(got) == 0 {
 		t.Error("the name was emptied")
@@ -194,9 +195,9 @@ func lifecycle(t *testing.T, x *testServer) {
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	serial := x.server.Serial("example.test.")
 	for range 5 {
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 	}
-	w.order(rota.Instruction{Verb: rota.VerbApply})
+	w.order(state.Instruction{Verb: state.VerbApply})
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	if now := x.server.Serial("example.test."); now != serial {
 		t.Errorf("the serial went from %d to %d while nothing changed", serial, now)
@@ -468,7 +469,7 @@ func staleWriter(t *testing.T, x *testServer) {
 	x.proxy.Set(held.rule(true))
 	a.down("192.0.2.1")
 	testhelp.Until(t, "A's update is held", func() bool { _, n := held.count(); return n > 0 })
-	a.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "b", Term: 6}})
+	a.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 6}})
 
 	// B comes to the same conclusion as the DNS already says: it has nothing to write but the fence.
 	b := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3")).up("192.0.2.1", "192.0.2.2", "192.0.2.3")

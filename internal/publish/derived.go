@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // Derived records (rota.DerivedRecords) have no limits of their own. They follow what the limits have left of the changes of their service's addresses.
@@ -22,8 +23,8 @@ func derivedType(service, name rota.Name) rota.Type {
 	return rota.TypeSRV
 }
 
-func splitDerived(wants []rota.Want) (own, derived []rota.Want) {
-	return partition(wants, func(w rota.Want) bool { return w.Derived })
+func splitDerived(wants []selection.Want) (own, derived []selection.Want) {
+	return partition(wants, func(w selection.Want) bool { return w.Derived })
 }
 
 // partition divides a list by a test. If no element passes, no is the list itself.
@@ -43,7 +44,7 @@ func partition[T any](all []T, test func(T) bool) (no, yes []T) {
 
 // derive adds the changes of derived records to a plan.
 func (d desire) derive(p ZonePlan, have Reading) ZonePlan {
-	if !slices.ContainsFunc(d.wants, func(w rota.Want) bool { return w.Derived }) {
+	if !slices.ContainsFunc(d.wants, func(w selection.Want) bool { return w.Derived }) {
 		return p
 	}
 	x := deriver{desire: d, plan: &p, blocked: have.Blocked, anyTTL: have.AnyTTL, before: indexOf(have.Sets), after: indexOf(have.Sets)}
@@ -83,14 +84,14 @@ type deriver struct {
 	before, after index // the zone without and with the planned changes
 }
 
-func (x *deriver) planService(name rota.Name, own, derived []rota.Want) {
+func (x *deriver) planService(name rota.Name, own, derived []selection.Want) {
 	waiting, stuck := x.waitingTargets(name, own)
 	if stuck {
 		return
 	}
 	v := x.state.Service(name)
 	// During a warm-up the SRV records stay as they are, so they may have any target.
-	srvUnknown := v != nil && !slices.ContainsFunc(derived, func(w rota.Want) bool { return w.Drop == nil && w.Set.Type == rota.TypeSRV }) && v.DerivedNames() != nil
+	srvUnknown := v != nil && !slices.ContainsFunc(derived, func(w selection.Want) bool { return w.Drop == nil && w.Set.Type == rota.TypeSRV }) && v.DerivedNames() != nil
 	derived, r := x.ownedWants(derived, x.before)
 	if r != nil {
 		x.plan.Reasons = append(x.plan.Reasons, r)
@@ -112,7 +113,7 @@ func (x *deriver) planService(name rota.Name, own, derived []rota.Want) {
 }
 
 // waitingTargets returns the SRV targets of the endpoints whose records must stay as they are. stuck means that all records of the name wait.
-func (x *deriver) waitingTargets(name rota.Name, own []rota.Want) (waiting map[rota.Name]bool, stuck bool) {
+func (x *deriver) waitingTargets(name rota.Name, own []selection.Want) (waiting map[rota.Name]bool, stuck bool) {
 	waiting = map[rota.Name]bool{}
 	follows := false
 	for _, w := range own {
@@ -134,7 +135,7 @@ func (x *deriver) waitingTargets(name rota.Name, own []rota.Want) (waiting map[r
 }
 
 // add plans that a derived RRset becomes next.
-func (x *deriver) add(w rota.Want, old, next rota.RRset) {
+func (x *deriver) add(w selection.Want, old, next rota.RRset) {
 	r := x.blocked[old.Name]
 	if old.Name != w.Service {
 		if other, _ := x.want(old.Key()); other.Service != w.Service {
@@ -166,7 +167,7 @@ func (x *deriver) add(w rota.Want, old, next rota.RRset) {
 }
 
 // httpsFor returns the HTTPS record of a service for a zone with these records. Its hints are those addresses of the zone that rota writes.
-func httpsFor(v *rota.Service, set rota.RRset, own []rota.Want, zone index) rota.RRset {
+func httpsFor(v *rota.Service, set rota.RRset, own []selection.Want, zone index) rota.RRset {
 	if len(zone[rota.Key{Name: v.Name, Type: rota.TypeCNAME}].Data) > 0 {
 		return set.WithVariants(nil)
 	}
@@ -185,9 +186,9 @@ func httpsFor(v *rota.Service, set rota.RRset, own []rota.Want, zone index) rota
 
 // srvData returns the wanted SRV records, but the old ones for targets that wait.
 func srvData(wanted, old []string, waiting map[rota.Name]bool) []string {
-	data := exceptWaiting(wanted, old, func(d string) bool { return waiting[rota.TargetOfSRV(d)] })
+	data := exceptWaiting(wanted, old, func(d string) bool { return waiting[selection.TargetOfSRV(d)] })
 	if len(data) > 1 { // "." says that there is no other (RFC 2782)
-		data = slices.DeleteFunc(data, func(d string) bool { return rota.TargetOfSRV(d) == "." })
+		data = slices.DeleteFunc(data, func(d string) bool { return selection.TargetOfSRV(d) == "." })
 	}
 	return firstWithData(data[:min(len(data), rota.MaxAnswer)], old, wanted)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -40,7 +41,7 @@ func withAliases(v *rota.Service) {
 func noRemovals(v *rota.Service) { v.Safety.MaxChange.Share = 0 }
 
 func (w *testState) aliasesUp() {
-	w.apply(rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{
+	w.apply(state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{
 		{Name: "x.test.", Addresses: []netip.Addr{netip.MustParseAddr(ipOfX)}}, {Name: "y.test.", Addresses: []netip.Addr{netip.MustParseAddr(ipOfY)}},
 	}})
 	w.up(ipOfX, ipOfY)
@@ -96,7 +97,7 @@ func (z *plannedZone) write() ZonePlan {
 		z.sets[c.Key()] = c.New
 		z.recent.note(c, time.Now())
 	}
-	z.apply(rota.Event{Kind: rota.EventPublished, Published: &rota.Published{Publisher: testPublisher, Changes: p.Changes}})
+	z.apply(state.Event{Kind: state.EventPublished, Published: &state.Published{Publisher: testPublisher, Changes: p.Changes}})
 	return p
 }
 
@@ -231,7 +232,7 @@ func TestDerivedRecordsOfARemovedService(t *testing.T) {
 			z.changeSpec(func(s *rota.Spec) { s.Services = []rota.Service{service(string(appName), ip1)} })
 			z.becomes("A .1; SRV 9 9 9 other.test.")
 		} else {
-			z.apply(rota.Event{Kind: rota.EventInstruct, Actor: "ann", Reason: "test", Instruction: &rota.Instruction{Verb: rota.VerbRemove, Publisher: testPublisher, Names: []rota.Name{appName}}})
+			z.apply(state.Event{Kind: state.EventInstruct, Actor: "ann", Reason: "test", Instruction: &state.Instruction{Verb: state.VerbRemove, Publisher: testPublisher, Names: []rota.Name{appName}}})
 			z.becomes("SRV 9 9 9 other.test.")
 		}
 		if p := z.State().Publishing(); len(p.Leftovers())+len(p.Unmanaged()) > 0 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // deSEC takes 2,000 requests a day from an account, and 15 writes a minute to a zone.
@@ -30,10 +31,10 @@ const (
 // DeSECOptions say how deSEC's API is reached. URL and Token must be set.
 type DeSECOptions struct {
 	URL     string
-	Token   rota.Secret   // of the account
+	Token   text.Secret   // of the account
 	MinTTL  uint32        // seconds, the least that the account's domains may have; 0: deSECMinTTL
 	Timeout time.Duration // of one request; 0: 15 seconds
-	Proxy   rota.Secret   // see useProxy
+	Proxy   text.Secret   // see useProxy
 
 	client http.RoundTripper
 }

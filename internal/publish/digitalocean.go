@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var digitalOceanKind = settings.PublisherKind{
@@ -30,8 +31,8 @@ const (
 // DigitalOceanOptions say how to reach one account of DigitalOcean (API v2). All but Proxy must be set.
 type DigitalOceanOptions struct {
 	URL    string
-	Token  rota.Secret       // with the scope to read and write domains
-	Proxy  rota.Secret       // see useProxy
+	Token  text.Secret       // with the scope to read and write domains
+	Proxy  text.Secret       // see useProxy
 	Client http.RoundTripper // nil: the network
 }
 

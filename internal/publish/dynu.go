@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var dynuKind = settings.PublisherKind{
@@ -30,8 +31,8 @@ const (
 // DynuOptions say how to reach one account of Dynu (API v2). All but Proxy must be set.
 type DynuOptions struct {
 	URL    string
-	Token  rota.Secret       // the API key
-	Proxy  rota.Secret       // see useProxy
+	Token  text.Secret       // the API key
+	Proxy  text.Secret       // see useProxy
 	Client http.RoundTripper // nil: the network
 }
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Sizes of UDP messages.
@@ -90,7 +90,7 @@ func (r *serverConn) knownServers() *knownServers {
 // unresolved returns the reason for a server name without addresses.
 func (r *serverConn) unresolved(err error) *Reason {
 	return &Reason{
-		Code: CodeUnreachable, Transient: true, Server: r.server, Text: rota.CleanReason("%v", err),
+		Code: CodeUnreachable, Transient: true, Server: r.server, Text: text.CleanReason("%v", err),
 		Advice: "check the name and the resolvers in /etc/resolv.conf, or configure the address of the server",
 	}
 }

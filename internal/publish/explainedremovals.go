@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // max_change is there for a wrong file and a broken check. Both have many causes at once. One host, one site or one pool is one cause, however many
@@ -23,11 +24,11 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 	add := func(r record) {
 		switch m := l.member(r); {
 		case r.key.Type != rota.TypeA && r.key.Type != rota.TypeAAAA, !l.safety(r.key.Name).CountsCauses(), !l.name(r.key.Name).served:
-		case l.name(r.key.Name).byAlias && (m == nil || m.Cause == rota.CauseRemoved || m.Alias != ""):
+		case l.name(r.key.Name).byAlias && (m == nil || m.Cause == selection.CauseRemoved || m.Alias != ""):
 			l.explained[r] = true
-		case m == nil, m.Cause == rota.CauseRemoved:
+		case m == nil, m.Cause == selection.CauseRemoved:
 			byConfiguration, removedAddresses[r.data] = append(byConfiguration, r), true
-		case m.Cause.Origin() == rota.ByHealth, m.Cause.Origin() == rota.ByPreference:
+		case m.Cause.Origin() == selection.ByHealth, m.Cause.Origin() == selection.ByPreference:
 			byHealth = append(byHealth, r)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Each zone has 50 names with two addresses, so max_change allows 30 removals.
@@ -13,7 +14,7 @@ func TestLimitCountsCauses(t *testing.T) {
 	own := func(i int) []string { return []string{fmt.Sprint("192.0.2.", i+1), fmt.Sprint("198.51.100.", i+1)} }
 	fail := func(unreachable bool, endpoints ...int) func(*testState) {
 		return func(w *testState) {
-			e := rota.Event{Kind: rota.EventVerdicts}
+			e := state.Event{Kind: state.EventVerdicts}
 			for _, v := range w.State().ServiceList().Services() {
 				for _, i := range endpoints {
 					x := verdict(rota.Down, v.Endpoints[i].Address.String())
@@ -64,7 +65,7 @@ func TestLimitCountsCauses(t *testing.T) {
 				services, all = append(services, v), append(all, c.addresses(i)...)
 			}
 			w := newTestState(t, services...)
-			w.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+			w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 			have := wanted(w.up(all...))
 			c.happens(w)
 			if p := planned(w, have, removals{}); gone(p.Changes) != c.removed || heldOf(p) != c.held {

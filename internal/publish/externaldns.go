@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var externalDNSKind = settings.PublisherKind{
@@ -23,7 +24,7 @@ type ExternalDNSOptions struct {
 	URL     string            // such as http://127.0.0.1:8888
 	Zones   []rota.Name       // empty: the domains that the provider names when it is asked
 	Timeout time.Duration     // of one request; 0: 15 seconds
-	Proxy   rota.Secret       // see useProxy
+	Proxy   text.Secret       // see useProxy
 	Client  http.RoundTripper // nil: the network
 }
 
@@ -136,7 +137,7 @@ func (x *externalDNS) list(ctx context.Context, zone rota.Name, _ []rota.Name) (
 		locked := ""
 		switch {
 		case e.Identifier != "":
-			locked = rota.CleanReason("is one of several that share the name (set identifier %s)", e.Identifier)
+			locked = text.CleanReason("is one of several that share the name (set identifier %s)", e.Identifier)
 		case k.Type == rota.TypeCNAME && len(e.Targets) > 1:
 			locked = "has several targets"
 		}
@@ -333,7 +334,7 @@ func (x *externalDNS) adjust(ctx context.Context, wanted []externalDNSEndpoint) 
 		name, _ := rota.ParseName(wanted[i].Name)
 		return nil, &Reason{
 			Code: CodeUnsupported, Name: name, Server: x.rest.server,
-			Text:   rota.CleanReason("the provider does not take %s records %s", wanted[i].Type, strings.Join(wanted[i].Targets, " ")),
+			Text:   text.CleanReason("the provider does not take %s records %s", wanted[i].Type, strings.Join(wanted[i].Targets, " ")),
 			Advice: "see what the provider supports",
 		}
 	}

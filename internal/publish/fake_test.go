@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // fault is a fault in the next write of a fake.
@@ -228,5 +229,5 @@ func (f *fake) dump() string {
 	return fmt.Sprint(out)
 }
 
-// hide returns a text as a rota.Secret.
-func hide(text string) rota.Secret { return rota.NewSecret(text, "") }
+// hide returns a text as a text.Secret.
+func hide(s string) text.Secret { return text.NewSecret(s, "") }

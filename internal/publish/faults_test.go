@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -179,7 +179,7 @@ func killedAfterWrite(t *testing.T, x *testServer) {
 	first.stop()
 	o := fastOptions(w, x.backend())
 	written := make(chan struct{})
-	o.Record = func(ctx context.Context, _ rota.Published) error {
+	o.Record = func(ctx context.Context, _ state.Published) error {
 		close(written)
 		<-ctx.Done()
 		return ctx.Err()

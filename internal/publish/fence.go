@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Fence is the record that says who may write a zone. It is a TXT record in the zone (see FenceKey). Each write
@@ -107,7 +108,7 @@ func parseFences(set rota.RRset, one []string) (Fence, error) {
 		switch {
 		case f.yielded(all):
 		case newest.Owner != "" && f.Owner != newest.Owner && !both:
-			return Fence{}, fmt.Errorf("%s names two owners, %q and %q", set.Name.Short(), rota.CleanReason("%s", newest.Owner), rota.CleanReason("%s", f.Owner))
+			return Fence{}, fmt.Errorf("%s names two owners, %q and %q", set.Name.Short(), text.CleanReason("%s", newest.Owner), text.CleanReason("%s", f.Owner))
 		case newest.Owner == "" || f.newer(newest):
 			newest = f
 		}
@@ -130,11 +131,11 @@ func (f Fence) yielded(all []Fence) bool {
 }
 
 func parseFence(name rota.Name, data string) (Fence, error) {
-	text := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(data, `"`), `"`), `" "`, "")
+	s := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(data, `"`), `"`), `" "`, "")
 	var f Fence
 	var err error
 	seen := 0
-	for field := range strings.FieldsSeq(text) {
+	for field := range strings.FieldsSeq(s) {
 		key, value, _ := strings.Cut(field, "=")
 		switch key {
 		case "owner":
@@ -157,11 +158,11 @@ func parseFence(name rota.Name, data string) (Fence, error) {
 			f.Offer, err = url.QueryUnescape(value)
 		}
 		if err != nil {
-			return Fence{}, fmt.Errorf("%s says %q, which rota did not write", name.Short(), rota.CleanReason("%s", text))
+			return Fence{}, fmt.Errorf("%s says %q, which rota did not write", name.Short(), text.CleanReason("%s", s))
 		}
 	}
 	if seen != 2 || f.Owner == "" {
-		return Fence{}, fmt.Errorf("%s says %q, which rota did not write", name.Short(), rota.CleanReason("%s", text))
+		return Fence{}, fmt.Errorf("%s says %q, which rota did not write", name.Short(), text.CleanReason("%s", s))
 	}
 	return f, nil
 }

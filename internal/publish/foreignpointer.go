@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // foreignPointer is a PTR record that somebody else made for the address of a registered host. rota does not change
@@ -31,7 +32,7 @@ func (d desire) pointer(have, want rota.RRset) (next rota.RRset, strange bool) {
 }
 
 func (s foreignPointer) String() string {
-	return rota.CleanText(fmt.Sprintf("%s points to %s, which is not the name of a registered host, so rota does not change it; remove the record if it should point to %s",
+	return text.Clean(fmt.Sprintf("%s points to %s, which is not the name of a registered host, so rota does not change it; remove the record if it should point to %s",
 		s.stands.Name.Short(), strings.Join(s.stands.Data, " "), strings.Join(s.want.Data, " ")))
 }
 

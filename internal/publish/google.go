@@ -22,6 +22,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var googleKind = settings.PublisherKind{
@@ -39,14 +40,14 @@ const (
 // GoogleOptions configure Google Cloud DNS. URL must be set, and Credentials or Identity.
 type GoogleOptions struct {
 	URL         string
-	Credentials rota.Secret   // the JSON file of a service account's key, or of a login with gcloud
+	Credentials text.Secret   // the JSON file of a service account's key, or of a login with gcloud
 	Identity    string        // machineIdentity, or empty
 	TokenURL    string        // empty: Google's for these credentials
 	Project     string        // empty: that of the key
 	Zone        string        // name or id of the only managed zone; empty: zones are found by their DNS names
 	Private     bool          // only private zones; otherwise public ones are preferred
 	Timeout     time.Duration // of one request; 0: 15 seconds
-	Proxy       rota.Secret   // see useProxy
+	Proxy       text.Secret   // see useProxy
 
 	client http.RoundTripper
 }

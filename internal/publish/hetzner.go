@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var hetznerKind = settings.PublisherKind{
@@ -32,8 +33,8 @@ const (
 // HetznerOptions say how to reach one project of Hetzner's Cloud API (https://docs.hetzner.cloud/reference/cloud). All but Proxy must be set.
 type HetznerOptions struct {
 	URL    string
-	Token  rota.Secret       // with the permission Read & Write
-	Proxy  rota.Secret       // see useProxy
+	Token  text.Secret       // with the permission Read & Write
+	Proxy  text.Secret       // see useProxy
 	Client http.RoundTripper // nil: the network
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // WrittenFences remembers which fences this process has written, for all publishers and across reloads of the
@@ -114,7 +115,7 @@ func heldBy(zone rota.Name, o *Options, from []string, sets []rota.RRset) (Fence
 // conflict returns the reason for a zone that belongs to another installation, with an advice how to take it over.
 func (o *Options) conflict(zone rota.Name, f Fence, own bool) *Reason {
 	r := &Reason{Code: CodeConflict, Zone: zone}
-	name, since := rota.CleanReason("%s", f.Owner), ""
+	name, since := text.CleanReason("%s", f.Owner), ""
 	if !f.Since.IsZero() {
 		since = " since " + f.Since.Format("2006-01-02 15:04:05 MST")
 	}
@@ -135,12 +136,12 @@ func (o *Options) conflict(zone rota.Name, f Fence, own bool) *Reason {
 	case o.hasSameName(f) && f.ID != "":
 		from = f.ID
 		r.Text = fmt.Sprintf("the zone is written%s by another installation that is called %q, too: its id is %s, this one's %s", since, name,
-			rota.CleanReason("%s", from), o.id())
+			text.CleanReason("%s", from), o.id())
 	default:
 		r.Text = fmt.Sprintf("the zone is written%s by rota %q, this is %q", since, name, o.Owner())
 	}
 	r.Advice = fmt.Sprintf("stop one of them, or join them to one cluster; to give the zone to this one: rota import %s --from %s --publisher %s --reason TEXT",
-		zone.Short(), rota.ShellWord(from), rota.ShellWord(o.Name))
+		zone.Short(), text.ShellWord(from), text.ShellWord(o.Name))
 	return r
 }
 

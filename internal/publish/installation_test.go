@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // copies are two installations with the same configuration and separate data directories. They publish different
@@ -127,7 +128,7 @@ func TestTakeOverByID(t *testing.T) {
 		time.Sleep(time.Minute)
 		run(t, c.ob, 1)
 		time.Sleep(time.Minute)
-		c.wb.order(rota.Instruction{Verb: rota.VerbImport, From: "id-a"})
+		c.wb.order(state.Instruction{Verb: state.VerbImport, From: "id-a"})
 		time.Sleep(time.Minute)
 		c.stays(t, "192.0.2.2")
 		failing(t, a, "id-b")

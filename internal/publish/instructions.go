@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // instructions has what operators have asked for in one zone, as far as it is still valid.
@@ -12,31 +13,31 @@ type instructions struct {
 	index    uint64               // of the newest one
 	released map[rota.Name]bool   // names whose delayed changes may be written
 	refresh  map[rota.Name]uint64 // names to refresh in two steps, with the index of the newest instruction
-	imports  []rota.Instructed
-	release  *rota.Instructed // not nil: the zone is released
+	imports  []state.Instructed
+	release  *state.Instructed // not nil: the zone is released
 }
 
 // instructionsOf reads the instructions, which are sorted by index.
-func instructionsOf(all []rota.Instructed, now time.Time) instructions {
+func instructionsOf(all []state.Instructed, now time.Time) instructions {
 	o := instructions{released: map[rota.Name]bool{}, refresh: map[rota.Name]uint64{}}
 	for i, x := range all {
-		if x.Verb != rota.VerbRelease && !now.Before(x.Until) {
+		if x.Verb != state.VerbRelease && !now.Before(x.Until) {
 			continue
 		}
 		o.index = x.Index
 		switch x.Verb {
-		case rota.VerbApply, rota.VerbRemove:
+		case state.VerbApply, state.VerbRemove:
 			for _, n := range x.Names {
 				o.released[n] = true
 			}
-		case rota.VerbRefresh:
+		case state.VerbRefresh:
 			for _, n := range x.Names {
 				o.refresh[n] = x.Index
 			}
-		case rota.VerbImport:
+		case state.VerbImport:
 			o.imports = append(o.imports, x)
 			o.release = nil
-		case rota.VerbRelease:
+		case state.VerbRelease:
 			o.release, o.imports = &all[i], nil
 		}
 	}
@@ -46,7 +47,7 @@ func instructionsOf(all []rota.Instructed, now time.Time) instructions {
 // importsRecord reports whether an operator has imported the records of a name. They must have no owner in the
 // registry, or the owner that the operator has named.
 func (o instructions) importsRecord(name rota.Name, c ownershipRecord) bool {
-	return slices.ContainsFunc(o.imports, func(x rota.Instructed) bool {
+	return slices.ContainsFunc(o.imports, func(x state.Instructed) bool {
 		return (len(x.Names) == 0 || slices.Contains(x.Names, name)) && (!c.foreign || c.labels.hasOwner(x.From))
 	})
 }
@@ -54,7 +55,7 @@ func (o instructions) importsRecord(name rota.Name, c ownershipRecord) bool {
 // withoutImportsUpTo leaves out the imports up to the index done. Each import takes over a zone once. Otherwise two
 // installations that both got one would take the zone from each other again and again.
 func (o instructions) withoutImportsUpTo(done uint64) instructions {
-	o.imports = slices.DeleteFunc(slices.Clone(o.imports), func(x rota.Instructed) bool { return x.Index <= done })
+	o.imports = slices.DeleteFunc(slices.Clone(o.imports), func(x state.Instructed) bool { return x.Index <= done })
 	return o
 }
 

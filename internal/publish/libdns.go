@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var libDNSKind = settings.PublisherKind{
@@ -34,7 +35,7 @@ type LibDNSMaker func(settings []byte) (any, error)
 // LibDNSOptions say what provider of the libdns project to write to.
 type LibDNSOptions struct {
 	Name     string      // of the provider
-	Settings rota.Secret // JSON, for its maker
+	Settings text.Secret // JSON, for its maker
 	// Provider must be a libdns.RecordGetter, RecordAppender, RecordSetter and RecordDeleter. It is called by several goroutines at once
 	// and must heed contexts, as libdns demands.
 	Provider any
@@ -163,14 +164,14 @@ func (l *libDNS) capabilities() Capabilities {
 
 // reason converts the error of a provider, which has only a text.
 func (l *libDNS) reason(err error, changes bool) error {
-	text := err.Error()
+	str := err.Error()
 	for _, s := range l.o.Secrets {
 		if s != "" {
-			text = strings.ReplaceAll(text, s, "***")
+			str = strings.ReplaceAll(str, s, "***")
 		}
 	}
 	r := &Reason{
-		Code: CodeServfail, Transient: true, InDoubt: changes, Server: l.o.Name, Text: rota.CleanReason("%s", text),
+		Code: CodeServfail, Transient: true, InDoubt: changes, Server: l.o.Name, Text: text.CleanReason("%s", str),
 		Advice: "see what the provider says; check its credentials and its zone",
 	}
 	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
@@ -338,7 +339,7 @@ func (l *libDNS) own(zone rota.Name, e providerRecord) (libdns.Record, error) {
 func (l *libDNS) create(ctx context.Context, zone rota.Name, e providerRecord) error {
 	own, err := l.own(zone, e)
 	if err != nil {
-		return &Reason{Code: CodeUnsupported, Name: e.Key.Name, Text: rota.CleanReason("%v", err)}
+		return &Reason{Code: CodeUnsupported, Name: e.Key.Name, Text: text.CleanReason("%v", err)}
 	}
 	_, err = libDNSCall(ctx, l, true, func(ctx context.Context) ([]libdns.Record, error) {
 		return l.p.AppendRecords(ctx, zone.String(), []libdns.Record{own})
@@ -369,7 +370,7 @@ func (l *libDNS) retime(ctx context.Context, zone rota.Name, e providerRecord, t
 		r.providerRecord.TTL = ttl
 		own, err := l.own(zone, r.providerRecord)
 		if err != nil {
-			return &Reason{Code: CodeUnsupported, Name: e.Key.Name, Text: rota.CleanReason("%v", err)}
+			return &Reason{Code: CodeUnsupported, Name: e.Key.Name, Text: text.CleanReason("%v", err)}
 		}
 		set = append(set, own)
 	}

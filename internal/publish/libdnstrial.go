@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Most libdns modules were made for the single TXT record of an ACME challenge. Asked to remove one of several records, many remove all, or
@@ -231,7 +232,7 @@ func (t *trial) expect(ctx context.Context, call string, want []string, late fun
 		return err
 	}
 	fault := func(format string, args ...any) error {
-		return moduleFault(call + " " + rota.CleanReason(format, args...))
+		return moduleFault(call + " " + text.CleanReason(format, args...))
 	}
 	lost, extra := without(want, now), without(now, want)
 	switch {

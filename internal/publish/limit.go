@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // HeldChange is what a safety limit keeps from being written until a person says so.
@@ -56,7 +57,7 @@ func (d desire) limit(p ZonePlan, have index, left removals, now time.Time) Zone
 }
 
 // affectedData returns the records of an RRset that a want is about.
-func affectedData(w rota.Want, s rota.RRset) []string {
+func affectedData(w selection.Want, s rota.RRset) []string {
 	if len(w.Drop) == 0 || s.Variants != nil { // only rota writes variants
 		return s.Data
 	}

@@ -14,6 +14,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // third is the usual budget.
@@ -73,17 +75,17 @@ func heldOf(p ZonePlan) (n int) {
 
 func (w *testState) say(id rota.EndpointID, a rota.Action) {
 	w.t.Helper()
-	w.apply(rota.Event{Kind: rota.EventOverride, Actor: "ann", Reason: "test", Overrides: []rota.Override{{
+	w.apply(state.Event{Kind: state.EventOverride, Actor: "ann", Reason: "test", Overrides: []rota.Override{{
 		Endpoint: id, Action: a, Author: "ann", Reason: "test", Set: time.Now(), Expires: time.Now().Add(time.Hour),
 	}}})
 }
 
-func (w *testState) order(x rota.Instruction) {
+func (w *testState) order(x state.Instruction) {
 	w.t.Helper()
 	if x.Publisher == "" {
 		x.Publisher, x.Zone = testPublisher, "example.test."
 	}
-	w.apply(rota.Event{Kind: rota.EventInstruct, Actor: "ann", Reason: "test", Instruction: &x})
+	w.apply(state.Event{Kind: state.EventInstruct, Actor: "ann", Reason: "test", Instruction: &x})
 }
 
 func TestLimit(t *testing.T) {
@@ -128,7 +130,7 @@ func TestLimit(t *testing.T) {
 		}, 5, 1, "5 of 18"},
 		{"released", fleet(6, nil, all...), 0, func(w *testState) {
 			w.down(a)
-			w.order(rota.Instruction{Verb: rota.VerbApply, Names: []rota.Name{"s00.example.test.", "s05.example.test."}})
+			w.order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{"s00.example.test.", "s05.example.test."}})
 		}, 5, 1, "5 of 18"},
 		{"all released", fleet(6, nil, all...), 9, func(w *testState) {
 			w.down(a)
@@ -136,7 +138,7 @@ func TestLimit(t *testing.T) {
 			for i := range 6 {
 				names = append(names, rota.Name(fmt.Sprintf("s%02d.example.test.", i)))
 			}
-			w.order(rota.Instruction{Verb: rota.VerbApply, Names: names})
+			w.order(state.Instruction{Verb: state.VerbApply, Names: names})
 		}, 6, 0, ""},
 		{"fallbacks come whole", fleet(6, fallback, all...), 0, func(w *testState) { w.down(all...) }, 3, 15, "3 of 18"},
 		{"all of a site say that they drain", fleet(6, nil, all...), 0, func(w *testState) { w.setVerdicts(rota.Draining, a) }, 5, 1, "5 of 18"},
@@ -178,16 +180,16 @@ func TestLimit(t *testing.T) {
 // Services that requests delete one by one have the limit that they had before.
 func TestLimitOfDeletedServices(t *testing.T) {
 	w := newTestState(t)
-	order := func(a rota.Added) {
-		w.apply(rota.Event{Kind: rota.EventService, Added: []rota.AddedChange{w.State().Revision().ChangeTo(&a)}})
+	order := func(a state.Added) {
+		w.apply(state.Event{Kind: state.EventService, Added: []state.AddedChange{w.State().Revision().ChangeTo(&a)}})
 	}
 	services := fleet(20, func(s *rota.Safety) { s.MaxChange.Share = 0.1 }, "192.0.2.1")
 	for _, v := range services {
-		order(rota.Added{Service: v, Definition: rota.Definition{Settings: "{}", Endpoints: []rota.AddedEndpoint{{Key: "192.0.2.1"}}}})
+		order(state.Added{Service: v, Definition: state.Definition{Settings: "{}", Endpoints: []state.AddedEndpoint{{Key: "192.0.2.1"}}}})
 	}
 	have := wanted(w.up("192.0.2.1"))
 	for _, v := range services {
-		order(rota.Added{Service: rota.Service{Name: v.Name}})
+		order(state.Added{Service: rota.Service{Name: v.Name}})
 	}
 	if p := planned(w, have, removals{}); gone(p.Changes) != 2 || heldOf(p) != 18 {
 		t.Errorf("%d records leave and %d are held, want 2 and 18", gone(p.Changes), heldOf(p))
@@ -310,7 +312,7 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 		f := newFake(t)
 		o := defaultOptions(w, f)
 		var past []PastWrite
-		o.Record = func(_ context.Context, p rota.Published) error {
+		o.Record = func(_ context.Context, p state.Published) error {
 			past = append(past, PastWrite{time.Now(), p})
 			return nil
 		}
@@ -341,7 +343,7 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 		if n := records(); n != 21 {
 			t.Errorf("a new leader leaves %d records", n)
 		}
-		w.order(rota.Instruction{Verb: rota.VerbApply, Names: []rota.Name{s.Held[0].Change.Key().Name}})
+		w.order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{s.Held[0].Change.Key().Name}})
 		time.Sleep(2 * time.Second)
 		if n := records(); n != 20 {
 			t.Errorf("after apply there are %d records", n)
@@ -485,7 +487,7 @@ func TestLimitWithoutService(t *testing.T) {
 		for typ, data := range map[rota.Type]string{rota.TypeA: "198.51.100.1", rota.TypePTR: "x.example.test."} {
 			s := rota.RRset{Name: name, Type: typ, TTL: 30, Data: []string{data}}
 			r.Sets = append(r.Sets, s)
-			d.wants = append(d.wants, rota.Want{Service: name, Set: rota.RRset{Name: name, Type: typ, TTL: 30}, Drop: s.Data, Empty: rota.EmptyConfigured})
+			d.wants = append(d.wants, selection.Want{Service: name, Set: rota.RRset{Name: name, Type: typ, TTL: 30}, Drop: s.Data, Empty: selection.EmptyConfigured})
 		}
 	}
 	p := d.decide("example.test.", r, removals{}, time.Now())

@@ -21,6 +21,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/process"
@@ -177,9 +178,9 @@ func localLife(t *testing.T, s *store) {
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	before := s.fence(t)
 	for range 3 {
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 	}
-	w.order(rota.Instruction{Verb: rota.VerbApply})
+	w.order(state.Instruction{Verb: state.VerbApply})
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	if now := s.fence(t); now != before {
 		t.Errorf("the fence went from %v to %v while nothing changed", before, now)

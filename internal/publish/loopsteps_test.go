@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // hangingBackend answers no read until its context ends.
@@ -23,7 +24,7 @@ type stuckSource struct {
 	stuck, release chan struct{}
 }
 
-func (s stuckSource) State() *rota.State {
+func (s stuckSource) State() *state.State {
 	select {
 	case <-s.stuck:
 		<-s.release

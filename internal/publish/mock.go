@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var (
@@ -204,7 +205,7 @@ func (m *Mock) Write(ctx context.Context, b Batch) (int, error) {
 	m.counter++
 	if serr := m.save(); serr != nil && err == nil {
 		err = &Reason{
-			Code: CodeServfail, Transient: true, InDoubt: true, Text: rota.CleanReason("the state file cannot be written: %v", serr),
+			Code: CodeServfail, Transient: true, InDoubt: true, Text: text.CleanReason("the state file cannot be written: %v", serr),
 			Advice: "check publish.….state: the directory must exist and be writable",
 		}
 	}
@@ -307,7 +308,7 @@ func (m *mockDriver) commit(_ context.Context, b Batch, _ []providerRecord) erro
 		for _, data := range missing {
 			r, err := mockRecordOf(b.Zone, c.Key(), c.New.TTL, data)
 			if err != nil {
-				return &Reason{Code: CodeUnsupported, Zone: b.Zone, Name: c.Key().Name, Text: rota.CleanReason("%v", err), Advice: "see the data of the record"}
+				return &Reason{Code: CodeUnsupported, Zone: b.Zone, Name: c.Key().Name, Text: text.CleanReason("%v", err), Advice: "see the data of the record"}
 			}
 			records = append(records, r)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -49,7 +50,7 @@ func TestMockJSON(t *testing.T) {
 	o := fastOptions(w, m)
 	o.ReadEvery = 50 * time.Millisecond
 	p := run(t, o, 1)
-	w.apply(rota.Event{Kind: rota.EventTick})
+	w.apply(state.Event{Kind: state.EventTick})
 	if now := readState(t, path); now.Counter != 0 || !cmp.Equal(now, begin) {
 		t.Errorf("with nothing to publish: %+v", now)
 	}
@@ -103,7 +104,7 @@ func TestMockJSON(t *testing.T) {
 	}
 	count := m.Counter()
 	for range 3 {
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 	}
 	testhelp.Until(t, "settled", func() bool { return settled(p.Publisher, w.State().At()) })
 	if m.Counter() != count {

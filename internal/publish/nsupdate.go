@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var (
@@ -105,7 +106,7 @@ func (b *NSUpdate) Write(ctx context.Context, batch Batch) (int, error) {
 	conn := b.read.writes[b.read.current.Load()]
 	script, err := updateScript(m, conn)
 	if err != nil {
-		return n, &Reason{Code: CodeUnsupported, Zone: batch.Zone, Text: rota.CleanReason("%v", err), Advice: "take the service out of this publisher"}
+		return n, &Reason{Code: CodeUnsupported, Zone: batch.Zone, Text: text.CleanReason("%v", err), Advice: "take the service out of this publisher"}
 	}
 	// Options of both programs: TCP, no retries, and a time limit below ours.
 	limit := strconv.Itoa(max(1, int(b.o.Timeout/time.Second)-1))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var ovhKind = settings.PublisherKind{
@@ -33,10 +34,10 @@ const (
 // OVHOptions say how to reach one account of OVHcloud (API v1, /domain/zone). All but Proxy must be set.
 type OVHOptions struct {
 	URL               string
-	ApplicationKey    rota.Secret
-	ApplicationSecret rota.Secret
-	ConsumerKey       rota.Secret
-	Proxy             rota.Secret       // see useProxy
+	ApplicationKey    text.Secret
+	ApplicationSecret text.Secret
+	ConsumerKey       text.Secret
+	Proxy             text.Secret       // see useProxy
 	Client            http.RoundTripper // nil: the network
 }
 

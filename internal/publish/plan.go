@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Plan is what a publisher would write now.
@@ -33,15 +36,15 @@ type ZonePlan struct {
 
 // desire has the wanted records of one zone.
 type desire struct {
-	state        *rota.State
-	place        rota.Place  // whose answers the publisher gets, unless caps.Routes
-	wants        []rota.Want // sorted by service; TTLs fit caps
+	state        *state.State
+	place        rota.Place       // whose answers the publisher gets, unless caps.Routes
+	wants        []selection.Want // sorted by service; TTLs fit caps
 	caps         Capabilities
 	instructions instructions
 	registry     registry
 
 	unconfirmed map[rota.Name][]netip.Addr // endpoints without a new verdict since this node became the leader
-	lastDone    []rota.Want                // what was wanted when the DNS last had all wanted records; nil: unknown
+	lastDone    []selection.Want           // what was wanted when the DNS last had all wanted records; nil: unknown
 }
 
 // decide returns the changes that may be written now.
@@ -51,7 +54,7 @@ func (d desire) decide(zone rota.Name, have Reading, left removals, now time.Tim
 }
 
 // selection returns the decisions behind the wanted records of a service.
-func (d desire) selection(n rota.Name) *rota.Selection {
+func (d desire) selection(n rota.Name) *selection.Selection {
 	if d.caps.Routes {
 		return d.state.Selection(n)
 	}
@@ -91,7 +94,7 @@ func (d desire) keysToRead() []rota.Key {
 	// If rota wants no record for a name, keepLastRecords has to know whether it has addresses that rota leaves as they are.
 	for wants := range byService(d.wants) {
 		wants, _ := splitDerived(wants)
-		if !slices.ContainsFunc(wants, isReplaced) || slices.ContainsFunc(wants, func(w rota.Want) bool { return len(w.Set.Data) > 0 }) {
+		if !slices.ContainsFunc(wants, isReplaced) || slices.ContainsFunc(wants, func(w selection.Want) bool { return len(w.Set.Data) > 0 }) {
 			continue
 		}
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
@@ -117,13 +120,13 @@ func (d desire) keys() []rota.Key {
 
 // sameWants reports whether both want the same records.
 func (d desire) sameWants(o desire) bool {
-	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, func(a, b rota.Want) bool {
+	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, func(a, b selection.Want) bool {
 		return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven && a.Empty == b.Empty
 	})) && maps.EqualFunc(d.unconfirmed, o.unconfirmed, slices.Equal)
 }
 
 // want returns what is wanted for a key.
-func (d desire) want(k rota.Key) (rota.Want, bool) {
+func (d desire) want(k rota.Key) (selection.Want, bool) {
 	for service := k.Name; ; service = service.Parent() { // derived records may be below their service
 		i, _ := slices.BinarySearchFunc(d.wants, service, compareService)
 		for ; i < len(d.wants) && d.wants[i].Service == service; i++ {
@@ -132,7 +135,7 @@ func (d desire) want(k rota.Key) (rota.Want, bool) {
 			}
 		}
 		if len(service) <= 1 {
-			return rota.Want{}, false
+			return selection.Want{}, false
 		}
 	}
 }
@@ -177,7 +180,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 					p.strangers = append(p.strangers, foreignPointer{s, w.Set})
 				}
 				w.Set = next
-			case w.Unproven && !d.instructions.released[name] && (index.answers(name) || slices.ContainsFunc(wants, func(o rota.Want) bool { return !o.Unproven && len(o.Set.Data) > 0 })):
+			case w.Unproven && !d.instructions.released[name] && (index.answers(name) || slices.ContainsFunc(wants, func(o selection.Want) bool { return !o.Unproven && len(o.Set.Data) > 0 })):
 				if !s.Equal(w.Set) {
 					why := "no configured endpoint was ever up, so the records stay: are the addresses and the check right? rota apply --force releases it"
 					p.Held = append(p.Held, HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why, Forceable: true})
@@ -220,7 +223,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 
 // keepLastRecords keeps the records of a name if it would lose all of them before their replacement can be written: the other address family may
 // have no verdict yet, or be somebody else's. held and sets are as in keepUnconfirmed.
-func keepLastRecords(wants []rota.Want, have index, held, sets []rota.RRset) (now []rota.RRset, waits []HeldChange) {
+func keepLastRecords(wants []selection.Want, have index, held, sets []rota.RRset) (now []rota.RRset, waits []HeldChange) {
 	if !slices.ContainsFunc(wants, isReplaced) || have.answersWith(wants[0].Service, sets) {
 		return sets, nil
 	}
@@ -230,10 +233,10 @@ func keepLastRecords(wants []rota.Want, have index, held, sets []rota.RRset) (no
 	return held, waits
 }
 
-func isReplaced(w rota.Want) bool { return w.Empty == rota.EmptyReplaced }
+func isReplaced(w selection.Want) bool { return w.Empty == selection.EmptyReplaced }
 
 // unsupportedType returns a reason if the DNS does not accept the type of a wanted record.
-func (d desire) unsupportedType(wants []rota.Want) *Reason {
+func (d desire) unsupportedType(wants []selection.Want) *Reason {
 	for _, w := range wants {
 		if len(w.Set.Data) > 0 && !d.caps.Takes(w.Set.Type) {
 			return &Reason{
@@ -246,8 +249,8 @@ func (d desire) unsupportedType(wants []rota.Want) *Reason {
 }
 
 // byService yields the wants of each service together.
-func byService(wants []rota.Want) func(func([]rota.Want) bool) {
-	return func(yield func([]rota.Want) bool) {
+func byService(wants []selection.Want) func(func([]selection.Want) bool) {
+	return func(yield func([]selection.Want) bool) {
 		for len(wants) > 0 {
 			n := 1
 			for n < len(wants) && wants[n].Service == wants[0].Service {
@@ -262,7 +265,7 @@ func byService(wants []rota.Want) func(func([]rota.Want) bool) {
 }
 
 // dropped returns s without the records in w.Drop.
-func dropped(s rota.RRset, w rota.Want) rota.RRset {
+func dropped(s rota.RRset, w selection.Want) rota.RRset {
 	drop := affectedData(w, s)
 	s.Variants = nil
 	s.Data = slices.DeleteFunc(slices.Clone(s.Data), func(d string) bool { return slices.Contains(drop, d) })
@@ -300,7 +303,7 @@ type permission struct {
 
 // permit fills p. The data is taken from the configuration, not from the decisions: the configured addresses and aliases, the fallback, and the records of
 // registered hosts.
-func (d desire) permit(p permission, name rota.Name, wants []rota.Want) {
+func (d desire) permit(p permission, name rota.Name, wants []selection.Want) {
 	clear(p.data)
 	clear(p.empty)
 	if v := d.state.Service(name); v != nil {
@@ -320,7 +323,7 @@ func (d desire) permit(p permission, name rota.Name, wants []rota.Want) {
 				p.data[data] = true
 			}
 		}
-		p.empty[w.Set.Type] = w.Empty != rota.EmptyNever
+		p.empty[w.Set.Type] = w.Empty != selection.EmptyNever
 	}
 }
 
@@ -331,7 +334,7 @@ func (d desire) permitReplaced(p permission, v *rota.Service) {
 			continue
 		}
 		for _, set := range d.state.RecordsFor(v.Name, place) {
-			if set.Basis != rota.BasisProven && (d.caps.Routes || set.Type == rota.TypeCNAME) {
+			if set.Basis != selection.BasisProven && (d.caps.Routes || set.Type == rota.TypeCNAME) {
 				for _, data := range set.Data() {
 					p.data[data] = true
 				}
@@ -397,7 +400,7 @@ func (d desire) why(c rota.Change) string {
 	if t == rota.TypeCNAME {
 		t = rota.TypeA
 	}
-	summary, ok := st.Summary(name, t)
+	summary, ok := explain.Summary(st, name, t)
 	switch {
 	case st.Hosts().Claim(c.Key()) != nil:
 		return summary
@@ -411,20 +414,20 @@ func (d desire) why(c rota.Change) string {
 		}
 		return ""
 	}
-	mode := rota.ModeNormal
+	mode := selection.ModeNormal
 	if sel := d.selection(name); sel != nil {
 		mode = sel.Family(t).Mode
-		if mode == rota.ModeAbsent && c.Key().Type == rota.TypeCNAME {
+		if mode == selection.ModeAbsent && c.Key().Type == rota.TypeCNAME {
 			mode = sel.Family(rota.TypeAAAA).Mode
 			t = rota.TypeAAAA
-			summary, _ = st.Summary(name, t)
+			summary, _ = explain.Summary(st, name, t)
 		}
 	}
-	var ofPlace []rota.EndpointExplanation
+	var ofPlace []explain.EndpointExplanation
 	if v := st.Service(name); v != nil && (v.Policy.Place != "" || v.HasAliases()) {
-		x, _ := st.ExplainFor(name, t, d.place)
+		x, _ := explain.AnswerFor(st, name, t, d.place)
 		if d.caps.Routes {
-			x, _ = st.Explain(name, t)
+			x, _ = explain.Answer(st, name, t)
 		}
 		summary, ofPlace = x.Summary, x.Endpoints
 	}
@@ -446,14 +449,14 @@ func (d desire) why(c rota.Change) string {
 	return strings.Join(parts, "; ")
 }
 
-func whyRecord(st *rota.State, ofPlace []rota.EndpointExplanation, k rota.Key, data string) string {
+func whyRecord(st *state.State, ofPlace []explain.EndpointExplanation, k rota.Key, data string) string {
 	for _, e := range ofPlace {
 		if e.Address.String() == data || string(e.Name) == data {
 			return e.Why
 		}
 	}
 	if a, err := netip.ParseAddr(data); err == nil {
-		if text := st.Why(rota.EndpointID{Service: k.Name, Address: a}); text != "" {
+		if text := explain.Why(st, rota.EndpointID{Service: k.Name, Address: a}); text != "" {
 			return text
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -23,7 +25,7 @@ func withFallback(v rota.Service) rota.Service {
 // newestState is newTestState for a cluster whose nodes all have this version.
 func newestState(t testing.TB, services ...rota.Service) *testState {
 	w := newTestState(t)
-	w.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+	w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 	w.changeSpec(func(s *rota.Spec) { s.Services = services })
 	return w
 }
@@ -104,10 +106,10 @@ func TestPlansOfRandomStates(t *testing.T) {
 	})
 }
 
-func checkRandomPlans(t *testing.T, walk func(*rapid.T, func(*rota.State)), caps Capabilities) {
+func checkRandomPlans(t *testing.T, walk func(*rapid.T, func(*state.State)), caps Capabilities) {
 	rapid.Check(t, func(t *rapid.T) {
 		zone := index{}
-		walk(t, func(st *rota.State) {
+		walk(t, func(st *state.State) {
 			if rapid.IntRange(0, 3).Draw(t, "the publisher misses this state") == 3 {
 				return
 			}
@@ -161,9 +163,9 @@ func checkRandomPlans(t *testing.T, walk func(*rapid.T, func(*rota.State)), caps
 }
 
 // checkHasRecords checks that a zone has those RRsets that other name servers have to get.
-func checkHasRecords(t *rapid.T, zone index, records rota.Records, policy rota.Policy) {
+func checkHasRecords(t *rapid.T, zone index, records selection.Records, policy rota.Policy) {
 	for _, set := range records {
-		if set.Basis != rota.BasisProven || set.Former != nil {
+		if set.Basis != selection.BasisProven || set.Former != nil {
 			continue
 		}
 		got, want := zone[set.Key].Data, set.Data()
@@ -204,7 +206,7 @@ func TestGuardClaims(t *testing.T) {
 			Service: rota.Service{TTL: 60, Zone: "example.test.", Publish: []string{testPublisher}, Safety: rota.DefaultSafety()},
 		}}
 	})
-	w.apply(rota.Event{Kind: rota.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "a-web", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}}})
+	w.apply(state.Event{Kind: state.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: "a-web", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}}})
 	d := desire{state: w.State()}
 	for x := range d.state.Wants(testPublisher) {
 		if x.Zone == "example.test." {
@@ -217,7 +219,7 @@ func TestGuardClaims(t *testing.T) {
 	}
 	// Pointers: that of a dead host is replaced, and so is one that was wanted before; one that somebody else made stays.
 	key := rota.Key{Name: "7.2.0.192.in-addr.arpa.", Type: rota.TypePTR}
-	reverse := desire{state: w.State(), wants: slices.DeleteFunc(slices.Collect(w.State().Wants(testPublisher)), func(x rota.Want) bool { return x.Set.Key() != key })}
+	reverse := desire{state: w.State(), wants: slices.DeleteFunc(slices.Collect(w.State().Wants(testPublisher)), func(x selection.Want) bool { return x.Set.Key() != key })}
 	for _, c := range []struct{ have, said, changes, note string }{
 		{"", "", "[7.2.0.192.in-addr.arpa PTR +a-web.example.test.]", ""},
 		{"dead-web.example.test.", "", "[7.2.0.192.in-addr.arpa PTR -dead-web.example.test. +a-web.example.test.]", ""},
@@ -228,7 +230,7 @@ func TestGuardClaims(t *testing.T) {
 		pointer := func(to string) rota.RRset {
 			return rota.RRset{Name: key.Name, Type: key.Type, TTL: 60, Data: strings.Fields(to)}
 		}
-		reverse.lastDone = []rota.Want{{Service: key.Name, Set: pointer(c.said)}}
+		reverse.lastDone = []selection.Want{{Service: key.Name, Set: pointer(c.said)}}
 		plan := reverse.plan("2.0.192.in-addr.arpa.", Reading{Sets: []rota.RRset{pointer(c.have)}})
 		if got, notes := fmt.Sprint(plan.Changes), strings.Join(notesOn(plan.strangers), ""); got != c.changes || !strings.HasPrefix(notes, c.note) || (notes == "") != (c.note == "") || len(plan.Reasons) > 0 {
 			t.Errorf("over %q: %s, %q, %v", c.have, got, notes, plan.Reasons)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Planner makes the plans of a publisher for addresses and aliases, with all safety limits, but without a DNS, a clock or a goroutine. It has the records
@@ -46,7 +48,7 @@ func (p *Planner) RRset(k rota.Key) rota.RRset { return p.records[k] }
 
 // Plan returns what the publisher would write and hold back, sorted by zone. unconfirmed is as Options.UnconfirmedEndpoints. If nothing else changes,
 // the plans are different at again; zero: never.
-func (p *Planner) Plan(st *rota.State, unconfirmed func(rota.Name) []netip.Addr, now time.Time) (plans []ZonePlan, again time.Time) {
+func (p *Planner) Plan(st *state.State, unconfirmed func(rota.Name) []netip.Addr, now time.Time) (plans []ZonePlan, again time.Time) {
 	compared := p.byZone(p.wantsToCompare(st))
 	if p.notInSync = nil; len(compared) == 0 {
 		return nil, again
@@ -83,13 +85,13 @@ func (p *Planner) Plan(st *rota.State, unconfirmed func(rota.Name) []netip.Addr,
 }
 
 // wantsToCompare returns the wants that may differ from the records, sorted by service.
-func (p *Planner) wantsToCompare(st *rota.State) (out []rota.Want) {
+func (p *Planner) wantsToCompare(st *state.State) (out []selection.Want) {
 	before := p.wanted.state
 	wants := p.wanted.update(st, p.Publisher)
 	if before == nil || !before.SameServices(st) || !sameOutsideServices(before, st) {
 		return wants
 	}
-	names := slices.AppendSeq(slices.Clone(p.notInSync), rota.ChangedServices(before, st))
+	names := slices.AppendSeq(slices.Clone(p.notInSync), state.ChangedServices(before, st))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		for i, _ := slices.BinarySearchFunc(wants, name, compareService); i < len(wants) && wants[i].Service == name; i++ {
@@ -99,14 +101,14 @@ func (p *Planner) wantsToCompare(st *rota.State) (out []rota.Want) {
 	return out
 }
 
-func (p *Planner) byZone(wants []rota.Want) map[rota.Name][]rota.Want {
-	zoneOf := func(w *rota.Want) rota.Name {
+func (p *Planner) byZone(wants []selection.Want) map[rota.Name][]selection.Want {
+	zoneOf := func(w *selection.Want) rota.Name {
 		if w.Zone != "" {
 			return w.Zone
 		}
 		return p.ZoneOf(w.Service)
 	}
-	out := map[rota.Name][]rota.Want{}
+	out := map[rota.Name][]selection.Want{}
 	for len(wants) > 0 {
 		zone, n := zoneOf(&wants[0]), 1
 		for n < len(wants) && zoneOf(&wants[n]) == zone {
@@ -122,7 +124,7 @@ func (p *Planner) byZone(wants []rota.Want) map[rota.Name][]rota.Want {
 	return out
 }
 
-func (p *Planner) read(wants []rota.Want) (out Reading) {
+func (p *Planner) read(wants []selection.Want) (out Reading) {
 	for some := range byService(wants) {
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, some[0].Set.Type} {
 			if s := p.records[rota.Key{Name: some[0].Service, Type: t}]; len(s.Data) > 0 {

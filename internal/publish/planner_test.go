@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -17,7 +18,7 @@ func TestPlannerAgreesWithWholePlans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := Planner{Publisher: randomstate.Publisher, ZoneOf: func(rota.Name) rota.Name { return "example.org." }}
 		p.Load(nil, nil)
-		randomstate.WalkSteered(t, func(st *rota.State) {
+		randomstate.WalkSteered(t, func(st *state.State) {
 			plans, _ := p.Plan(st, func(rota.Name) []netip.Addr { return nil }, st.At())
 			for zone, wants := range p.byZone(slices.Collect(st.Wants(p.Publisher))) {
 				d := desire{state: st, wants: wants, place: st.Catalog().SiteMap().OfPublisher(p.Publisher)}

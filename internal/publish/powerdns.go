@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var powerDNSKind = settings.PublisherKind{
@@ -26,10 +27,10 @@ const powerDNSServer = "localhost"
 // PowerDNSOptions say how a PowerDNS Authoritative Server's HTTP API is reached. URL and Key must be set.
 type PowerDNSOptions struct {
 	URL     string        // of the server, as in http://127.0.0.1:8081
-	Key     rota.Secret   // the server's api-key
+	Key     text.Secret   // the server's api-key
 	Server  string        // its id; empty: powerDNSServer
 	Timeout time.Duration // of one request; 0: 15 seconds
-	Proxy   rota.Secret   // see useProxy
+	Proxy   text.Secret   // see useProxy
 
 	client http.RoundTripper
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // providerRecord is a record as a provider has it.
@@ -26,30 +27,30 @@ type providerRecord struct {
 // newProviderRecord reads a record from the text of an API. If rota cannot read it, Locked is set. If the type exists
 // only at this provider, the type in Key is 0. Data of types that rota never writes stays as it is, because some APIs
 // shorten it.
-func newProviderRecord(name rota.Name, kind string, ttl uint32, text string) providerRecord {
+func newProviderRecord(name rota.Name, kind string, ttl uint32, s string) providerRecord {
 	t, ok := dns.StringToType[strings.ToUpper(kind)]
 	if !ok {
 		if n, err := rota.ParseType(kind); err == nil {
 			t, ok = uint16(n), true
 		}
 	}
-	e := providerRecord{Key: rota.Key{Name: name, Type: rota.Type(t)}, TTL: ttl, Data: text}
+	e := providerRecord{Key: rota.Key{Name: name, Type: rota.Type(t)}, TTL: ttl, Data: s}
 	if !ok {
-		e.Locked = fmt.Sprintf("has the type %s, which only this provider has", rota.CleanReason("%s", kind))
+		e.Locked = fmt.Sprintf("has the type %s, which only this provider has", text.CleanReason("%s", kind))
 		return e
 	}
 	switch e.Key.Type {
 	case rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypePTR, rota.TypeNS, rota.TypeMX, rota.TypeSRV, rota.Type(dns.TypeDNAME):
 	case rota.TypeHTTPS:
 		// Providers have forms of their own, such as ipv4hint=auto at PowerDNS. These must not lock the addresses of the name.
-		if data, err := canonical(e.Key.Type, text); err == nil {
+		if data, err := canonical(e.Key.Type, s); err == nil {
 			e.Data = data
 		}
 		return e
 	default:
 		return e
 	}
-	data, err := canonical(e.Key.Type, text)
+	data, err := canonical(e.Key.Type, s)
 	if err != nil {
 		e.Locked = fmt.Sprintf("cannot be read: %v", err)
 		return e
@@ -123,10 +124,10 @@ func canonical(t rota.Type, text string) (string, error) {
 }
 
 // parseData returns a record with this data, which gives access to its fields.
-func parseData(t rota.Type, text string) (dns.RR, error) {
-	rr, err := dns.NewRR(". 0 IN " + mnemonic(t) + " " + text)
+func parseData(t rota.Type, s string) (dns.RR, error) {
+	rr, err := dns.NewRR(". 0 IN " + mnemonic(t) + " " + s)
 	if err != nil || rr == nil {
-		return nil, fmt.Errorf("%q is not the data of a %s record", rota.CleanReason("%s", text), mnemonic(t))
+		return nil, fmt.Errorf("%q is not the data of a %s record", text.CleanReason("%s", s), mnemonic(t))
 	}
 	return rr, nil
 }

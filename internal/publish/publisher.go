@@ -18,12 +18,14 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Source provides the state that a Publisher writes to the DNS.
 type Source interface {
 	// State returns the newest state.
-	State() *rota.State
+	State() *state.State
 	// Changed returns a channel that is closed, or receives a value, when the state changes after the call.
 	Changed() <-chan struct{}
 }
@@ -53,7 +55,7 @@ type Options struct {
 	WrittenFences *WrittenFences
 
 	// Record is called for each write, after the changed records were read again. If it fails, the error is only logged.
-	Record func(context.Context, rota.Published) error
+	Record func(context.Context, state.Published) error
 	// Recent returns the writes to a zone in at least the last rota.MaxChangePer, also those of former leaders, the oldest first. If it is
 	// nil, the change limit starts anew with each leader.
 	Recent func(zone rota.Name) []PastWrite
@@ -110,7 +112,7 @@ func New(o Options) *Publisher {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	if o.Record == nil {
-		o.Record = func(context.Context, rota.Published) error { return nil }
+		o.Record = func(context.Context, state.Published) error { return nil }
 	}
 	if o.Recent == nil {
 		o.Recent = func(rota.Name) []PastWrite { return nil }
@@ -214,7 +216,7 @@ func (p *Publisher) Run(ctx context.Context, term uint64) error {
 }
 
 // newestInstruction returns the index of the newest instruction that is valid, or 0.
-func newestInstruction(st *rota.State) uint64 {
+func newestInstruction(st *state.State) uint64 {
 	if all := st.Publishing().Instructed(); len(all) > 0 {
 		return all[len(all)-1].Index
 	}
@@ -223,7 +225,7 @@ func newestInstruction(st *rota.State) uint64 {
 
 // desires returns the wanted records of each zone, and the names whose zone is not known yet. If others than before are wanted, it takes time for all of
 // them, otherwise only for the zones.
-func (p *Publisher) desires(st *rota.State) (map[rota.Name]desire, []rota.Name) {
+func (p *Publisher) desires(st *state.State) (map[rota.Name]desire, []rota.Name) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	caps := p.o.Backend.Capabilities()
@@ -237,7 +239,7 @@ func (p *Publisher) desires(st *rota.State) (map[rota.Name]desire, []rota.Name) 
 		out[zone] = desire{state: st, place: st.Catalog().SiteMap().OfPublisher(p.o.Name), caps: caps, wants: w.wants, unconfirmed: w.unconfirmed}
 	}
 	for _, x := range st.Publishing().Instructed() {
-		if _, ok := out[x.Zone]; !ok && x.Verb == rota.VerbRelease && x.Publisher == p.o.Name {
+		if _, ok := out[x.Zone]; !ok && x.Verb == state.VerbRelease && x.Publisher == p.o.Name {
 			out[x.Zone] = desire{state: st, caps: caps}
 		}
 	}
@@ -254,7 +256,7 @@ func (p *Publisher) desires(st *rota.State) (map[rota.Name]desire, []rota.Name) 
 }
 
 // assignZones finds the zone of each wanted record, and forgets the zones of names that are no longer wanted. p.mu must be held.
-func (p *Publisher) assignZones(wants []rota.Want, minTTL uint32) *wantedByZone {
+func (p *Publisher) assignZones(wants []selection.Want, minTTL uint32) *wantedByZone {
 	out := &wantedByZone{wants: wants, minTTL: minTTL, zones: map[rota.Name]*zoneWants{}}
 	homeless, missing := map[rota.Name]bool{}, map[rota.Name]bool{} // names without a configured zone; names whose zone is not known
 	ttlsFit := true

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // defaultOptions are the options of a publisher in virtual time.
@@ -343,14 +344,14 @@ func TestPlanIsGuarded(t *testing.T) {
 	w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
 	st := w.State()
 	have := Reading{Sets: []rota.RRset{{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.2"}}}}
-	for name, want := range map[string]rota.Want{
+	for name, want := range map[string]selection.Want{
 		"a want of nothing":    {Service: "www.example.test.", Set: rota.RRset{Name: "www.example.test.", Type: rota.TypeA}},
 		"a drop of everything": {Service: "www.example.test.", Set: rota.RRset{Name: "www.example.test.", Type: rota.TypeA}, Drop: have.Sets[0].Data},
 		"a foreign address": {Service: "www.example.test.", Set: rota.RRset{
 			Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"203.0.113.1"},
 		}},
 	} {
-		p := desire{state: st, wants: []rota.Want{want}}.plan("example.test.", have)
+		p := desire{state: st, wants: []selection.Want{want}}.plan("example.test.", have)
 		if len(p.Changes) != 0 || len(p.Reasons) != 1 || p.Reasons[0].Code != CodeGuard {
 			t.Errorf("%s: plan %+v", name, p)
 		}

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // member returns the endpoint of a record with the decision about it, or nil if no endpoint has this address.
-func (d desire) member(r record) *rota.Candidate { return memberOf(d.selection(r.key.Name), r) }
+func (d desire) member(r record) *selection.Candidate { return memberOf(d.selection(r.key.Name), r) }
 
 // nameInLimit is what the limits look up for each record of a name. The state makes a new copy of it at each call.
 type nameInLimit struct {
-	selection *rota.Selection
+	selection *selection.Selection
 	safety    rota.Safety       // the defaults for a registered host without a service
 	sites     map[string]string // by address
 	served    bool              // an endpoint that is up is in the answer
@@ -44,16 +45,18 @@ func (l *limiter) name(n rota.Name) *nameInLimit {
 	return x
 }
 
-func (l *limiter) member(r record) *rota.Candidate { return memberOf(l.name(r.key.Name).selection, r) }
+func (l *limiter) member(r record) *selection.Candidate {
+	return memberOf(l.name(r.key.Name).selection, r)
+}
 
 func (l *limiter) safety(n rota.Name) rota.Safety { return l.name(n).safety }
 
-func memberOf(sel *rota.Selection, r record) *rota.Candidate {
+func memberOf(sel *selection.Selection, r record) *selection.Candidate {
 	a, err := netip.ParseAddr(r.data)
 	if sel == nil || err != nil || a.Is4() != (r.key.Type == rota.TypeA) {
 		return nil
 	}
-	if m := sel.Candidate(a); m != nil && m.Cause != rota.CauseReplaced {
+	if m := sel.Candidate(a); m != nil && m.Cause != selection.CauseReplaced {
 		return m
 	}
 	return nil
@@ -63,20 +66,20 @@ func memberOf(sel *rota.Selection, r record) *rota.Candidate {
 // place for it.
 func (l *limiter) byPerson(r record) bool {
 	m := l.member(r)
-	return byPerson(m) || m != nil && m.Step == rota.StepKept && l.crowdedOut(r)
+	return byPerson(m) || m != nil && m.Step == selection.StepKept && l.crowdedOut(r)
 }
 
 // crowdedOut reports whether a record is left out only because an RRset has at most rota.MaxAnswer records.
 func (l *limiter) crowdedOut(r record) bool {
-	i := slices.IndexFunc(l.wants, func(w rota.Want) bool { return w.Set.Key() == r.key })
+	i := slices.IndexFunc(l.wants, func(w selection.Want) bool { return w.Set.Key() == r.key })
 	return i >= 0 && len(l.wants[i].Set.Data) >= rota.MaxAnswer && !slices.Contains(l.wants[i].Set.Data, r.data)
 }
 
-func byPerson(m *rota.Candidate) bool { return m != nil && m.Cause.Origin() == rota.ByPerson }
+func byPerson(m *selection.Candidate) bool { return m != nil && m.Cause.Origin() == selection.ByPerson }
 
 // byHealth reports whether the endpoint was taken out because of its health.
-func byHealth(m *rota.Candidate) bool {
-	return m != nil && !m.Serves() && m.Cause.Origin() == rota.ByHealth
+func byHealth(m *selection.Candidate) bool {
+	return m != nil && !m.Serves() && m.Cause.Origin() == selection.ByHealth
 }
 
 // site returns the site of the endpoint of a record.

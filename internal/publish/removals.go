@@ -4,12 +4,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // PastWrite is a write with its time.
 type PastWrite struct {
 	At time.Time
-	rota.Published
+	state.Published
 }
 
 // record is one record of an RRset.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Records of removed services stay until a person removes them. Then all of them go at once, whatever the safety limits say, and records of others
@@ -22,10 +23,10 @@ func TestRemovedServices(t *testing.T) {
 			names = append(names, services[i].Name)
 		}
 		w := newTestState(t, services...)
-		w.apply(rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+		w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 		o := defaultOptions(w.up("192.0.2.1"), f)
-		o.Record = func(_ context.Context, p rota.Published) error {
-			w.apply(rota.Event{Kind: rota.EventPublished, Published: &p})
+		o.Record = func(_ context.Context, p state.Published) error {
+			w.apply(state.Event{Kind: state.EventPublished, Published: &p})
 			return nil
 		}
 		run(t, o, 1)
@@ -40,7 +41,7 @@ func TestRemovedServices(t *testing.T) {
 			f.zone[rota.Key{Name: names[1], Type: rota.TypeA}] = rota.RRset{Name: names[1], Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.99"}}
 			delete(f.zone, rota.Key{Name: names[2], Type: rota.TypeA})
 		})
-		w.apply(rota.Event{Kind: rota.EventInstruct, Actor: "bob", Reason: "x", Instruction: &rota.Instruction{Verb: rota.VerbRemove, Names: names[1:]}})
+		w.apply(state.Event{Kind: state.EventInstruct, Actor: "bob", Reason: "x", Instruction: &state.Instruction{Verb: state.VerbRemove, Names: names[1:]}})
 		time.Sleep(10 * time.Second)
 		if got := f.dump(); got != "[s0.example.test 30 A 192.0.2.1 s1.example.test 30 A 192.0.2.99]" {
 			t.Errorf("the zone is %s", got)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -180,7 +181,7 @@ func TestRequestsOnWire(t *testing.T) {
 	p := run(t, fastOptions(w, x.backend()), 1)
 	testhelp.Until(t, "the first write", func() bool { return settled(p.Publisher, w.State().At()) })
 	look := func() int32 {
-		w.order(rota.Instruction{Verb: rota.VerbApply})
+		w.order(state.Instruction{Verb: state.VerbApply})
 		testhelp.Until(t, "a look", func() bool { return settled(p.Publisher, w.State().At()) })
 		return sent.Swap(0)
 	}
@@ -188,7 +189,7 @@ func TestRequestsOnWire(t *testing.T) {
 	one := look()
 	for range 100 {
 		w.news()
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 	}
 	if got := look(); one == 0 || got != one {
 		t.Errorf("%d messages for a hundred reports and a look, want %d as for a look alone", got, one)
@@ -329,7 +330,7 @@ func TestBudgetAfterRestart(t *testing.T) {
 					f := newFake(t)
 					o := defaultOptions(w, f)
 					var past []PastWrite
-					o.Record = func(_ context.Context, p rota.Published) error {
+					o.Record = func(_ context.Context, p state.Published) error {
 						past = append(past, PastWrite{time.Now(), p})
 						return nil
 					}

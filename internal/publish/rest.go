@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // restOptions configure the client of an HTTP API. base is required.
@@ -32,7 +32,7 @@ type restOptions struct {
 	timeout time.Duration       // of one request; 0: 15 seconds
 	explain func(*restAnswer) *Reason
 	believe func(*http.Request, *restAnswer) *Reason // checks each answer first; nil: no check
-	proxy   rota.Secret                              // see useProxy
+	proxy   text.Secret                              // see useProxy
 	client  http.RoundTripper                        // nil: the normal HTTP client
 }
 
@@ -316,11 +316,11 @@ func (r *restClient) refused(a *restAnswer, changes bool) *Reason {
 }
 
 // clean removes secrets and unsafe characters from a text of the API.
-func (r *restClient) clean(text string) string {
+func (r *restClient) clean(str string) string {
 	for _, s := range r.o.secrets {
 		if s != "" {
-			text = strings.ReplaceAll(text, s, "***")
+			str = strings.ReplaceAll(str, s, "***")
 		}
 	}
-	return rota.CleanReason("%s", text)
+	return text.CleanReason("%s", str)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // parallelQueries is the number of queries at the same time.
@@ -211,7 +212,7 @@ func (r *serverConn) read(answer *dns.Msg, zone rota.Name, k rota.Key) ([]rota.R
 		data, err := rdata(rr)
 		if err != nil {
 			return nil, nil, &Reason{
-				Code: CodeMalformed, Zone: zone, Name: k.Name, Server: r.server, Text: rota.CleanReason("%v", err), Transient: true,
+				Code: CodeMalformed, Zone: zone, Name: k.Name, Server: r.server, Text: text.CleanReason("%v", err), Transient: true,
 			}
 		}
 		s.TTL = min(s.TTL, h.Ttl)
@@ -233,7 +234,7 @@ func (r *serverConn) read(answer *dns.Msg, zone rota.Name, k rota.Key) ([]rota.R
 func redirected(name, at rota.Name, target, server string) *Reason {
 	return &Reason{
 		Code: CodeDNAME, Name: name, Server: server,
-		Text:   fmt.Sprintf("a DNAME at %s redirects it to %s", at.Short(), rota.CleanReason("%s", target)),
+		Text:   fmt.Sprintf("a DNAME at %s redirects it to %s", at.Short(), text.CleanReason("%s", target)),
 		Advice: "remove the DNAME, or take the service out of rota",
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Swap applies all changes in one UPDATE without a fence, if the zone still has every Old and every RRset in require.
@@ -24,7 +25,7 @@ func (b *RFC2136) Swap(ctx context.Context, zone rota.Name, require []rota.RRset
 	for _, s := range require {
 		must, err := prerequisite(s)
 		if err != nil {
-			return &Reason{Code: CodeInternal, Zone: zone, Name: s.Name, Text: rota.CleanReason("%v", err)}
+			return &Reason{Code: CodeInternal, Zone: zone, Name: s.Name, Text: text.CleanReason("%v", err)}
 		}
 		m.Answer = append(m.Answer, must...)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // records converts an RRset into records of the DNS library.
@@ -133,7 +134,7 @@ func update(batch Batch) (*dns.Msg, int, error) {
 		r, d, a := len(require), len(remove), len(add)
 		for _, c := range changes {
 			if err := include(c); err != nil {
-				return nil, 0, &Reason{Code: CodeInternal, Zone: batch.Zone, Name: c.Key().Name, Text: rota.CleanReason("%v", err)}
+				return nil, 0, &Reason{Code: CodeInternal, Zone: batch.Zone, Name: c.Key().Name, Text: text.CleanReason("%v", err)}
 			}
 		}
 		for _, rrs := range [][]dns.RR{require[r:], remove[d:], add[a:]} {

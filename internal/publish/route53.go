@@ -27,6 +27,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var route53Kind = settings.PublisherKind{
@@ -37,8 +38,8 @@ var route53Kind = settings.PublisherKind{
 // Route53Options configure Amazon Route 53. The zero value uses the credentials of other AWS programs: from the
 // environment, the shared files, or the role of the container or machine.
 type Route53Options struct {
-	AccessKey rota.Secret   // id of an access key; empty: as AWS programs find it
-	SecretKey rota.Secret   // of AccessKey
+	AccessKey text.Secret   // id of an access key; empty: as AWS programs find it
+	SecretKey text.Secret   // of AccessKey
 	Profile   string        // of the shared files; empty: the one that the environment names
 	Role      string        // ARN of a role to assume (STS); empty: none
 	Zone      string        // id of the only hosted zone to be written; empty: zones are found by their names
@@ -48,7 +49,7 @@ type Route53Options struct {
 	Region    string        // empty: us-east-1 unless the environment names one; Route 53 has one for all
 	Endpoint  string        // URL of the API; empty: Amazon's
 	Timeout   time.Duration // of one request; 0: 15 seconds
-	Proxy     rota.Secret   // see useProxy
+	Proxy     text.Secret   // see useProxy
 
 	client http.RoundTripper
 }
@@ -232,7 +233,7 @@ func route53Call[In, Out any](ctx context.Context, d *route53Driver, changes boo
 	defer cancel()
 	if _, err := d.who.Retrieve(ctx); err != nil {
 		return nil, &Reason{
-			Code: CodeDenied, Transient: true, Server: "route53", Text: rota.CleanReason("no credentials: %v", err),
+			Code: CodeDenied, Transient: true, Server: "route53", Text: text.CleanReason("no credentials: %v", err),
 			Advice: "check where the credentials should come from: keys, environment, shared files, or the role",
 		}
 	}
@@ -537,7 +538,7 @@ func route53Reason(err error, changes bool) error {
 	if a, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
 		status = a.HTTPStatusCode()
 	}
-	r.Text = rota.CleanReason("HTTP %d, %s: %s", status, api.ErrorCode(), api.ErrorMessage())
+	r.Text = text.CleanReason("HTTP %d, %s: %s", status, api.ErrorCode(), api.ErrorMessage())
 	if status < 500 {
 		r.InDoubt = false
 	}
@@ -549,11 +550,11 @@ func route53Reason(err error, changes bool) error {
 		}
 		for _, moved := range []string{"was not found", "do not match", "already exists"} {
 			if strings.Contains(said, moved) {
-				return fmt.Errorf("%w: %s", ErrChanged, rota.CleanReason("%s", said))
+				return fmt.Errorf("%w: %s", ErrChanged, text.CleanReason("%s", said))
 			}
 		}
 		r.Transient = false
-		r.Text = rota.CleanReason("Route 53 says: %s", said)
+		r.Text = text.CleanReason("Route 53 says: %s", said)
 		switch {
 		case strings.Contains(said, "conflicts with other records"):
 			say(CodeOther, "remove the other records, or use no alias and no fallback for this name")
@@ -603,16 +604,16 @@ func route53Reason(err error, changes bool) error {
 
 // route53Transport fills the reason of an error that no API gave.
 func route53Transport(err error, r *Reason) error {
-	r.Text = rota.CleanReason("%v", err)
+	r.Text = text.CleanReason("%v", err)
 	if u, ok := errors.AsType[*url.Error](err); ok {
-		r.Text = rota.CleanReason("%v", u.Err) // without the URL
+		r.Text = text.CleanReason("%v", u.Err) // without the URL
 	}
 	if a, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && a.HTTPStatusCode() != 0 {
 		r.Code, r.Advice = CodeMalformed, "check the endpoint, and proxies on the way to it"
 	} else {
 		r.Code, r.Advice = CodeUnreachable, "check that Amazon can be reached from here"
-		if text := proxyFault(err); text != "" {
-			r.Text, r.Advice = rota.CleanReason("%s", text), proxyAdvice
+		if s := proxyFault(err); s != "" {
+			r.Text, r.Advice = text.CleanReason("%s", s), proxyAdvice
 		}
 	}
 	return r

@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Scripts and webhooks use the same protocol (docs/reference/protocols.md): one request and one reply, both JSON objects. Both sides ignore unknown fields, so
@@ -87,7 +88,7 @@ var scriptCodes = map[Code]bool{
 // reason converts the error. changes means that the request was a write.
 func (e *scriptError) reason(changes bool) *Reason {
 	r := &Reason{
-		Code: e.Code, Text: rota.CleanReason("%s", e.Text), Advice: rota.CleanReason("%s", e.Advice), Transient: e.Transient,
+		Code: e.Code, Text: text.CleanReason("%s", e.Text), Advice: text.CleanReason("%s", e.Advice), Transient: e.Transient,
 		InDoubt: changes && !e.Untouched && e.Code != codeMoved,
 	}
 	if !scriptCodes[r.Code] {
@@ -249,7 +250,7 @@ func (s scriptRRset) key() (rota.Key, error) {
 
 func malformedReply(format string, args ...any) *Reason {
 	return &Reason{
-		Code: CodeMalformed, Transient: true, Text: rota.CleanReason(format, args...), Advice: "see docs/reference/protocols.md for what a reply looks like",
+		Code: CodeMalformed, Transient: true, Text: text.CleanReason(format, args...), Advice: "see docs/reference/protocols.md for what a reply looks like",
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // serverConn sends requests to one server. If it has a key, it signs them and accepts only signed answers.
@@ -91,7 +91,7 @@ func (r *serverConn) judge(m *dns.Msg, packet []byte, mac string) (*dns.Msg, *Re
 	if err := answer.Unpack(packet); err != nil {
 		return nil, &Reason{
 			Code: CodeMalformed, Transient: true, InDoubt: m.Opcode == dns.OpcodeUpdate, Server: r.server,
-			Text: fmt.Sprintf("the answer cannot be read: %s", rota.CleanReason("%v", err)),
+			Text: fmt.Sprintf("the answer cannot be read: %s", text.CleanReason("%v", err)),
 		}
 	}
 	// A server may leave the question out of an error (RFC 2136 §3.8 lets it copy or drop the sections).
@@ -161,21 +161,21 @@ func skew(other string) string {
 }
 
 func (r *serverConn) unreachable(m *dns.Msg, err error, sent bool) *Reason {
-	text := rota.CleanReason("%v", err)
+	s := text.CleanReason("%v", err)
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		text = rota.CleanReason("%v", op.Err) // without the ports, which differ each time
+		s = text.CleanReason("%v", op.Err) // without the ports, which differ each time
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
-			text = rota.CleanReason("%v", call.Err)
+			s = text.CleanReason("%v", call.Err)
 		}
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) || timeout(err):
-		text = fmt.Sprintf("no answer within %v", r.timeout)
+		s = fmt.Sprintf("no answer within %v", r.timeout)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		text = "the server closed the connection without an answer"
+		s = "the server closed the connection without an answer"
 	}
 	return &Reason{
-		Code: CodeUnreachable, Transient: true, InDoubt: sent && m.Opcode == dns.OpcodeUpdate, Server: r.server, Text: text,
+		Code: CodeUnreachable, Transient: true, InDoubt: sent && m.Opcode == dns.OpcodeUpdate, Server: r.server, Text: s,
 		Advice: "check that the server runs and that UDP and TCP reach it",
 	}
 }

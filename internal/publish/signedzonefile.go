@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // CheckZoneFile returns an error if rota can never write to a zone file, for example because it is signed. It returns
@@ -26,7 +26,7 @@ func CheckZoneFile(path string) error {
 // still list removed ones. Validating resolvers reject such answers (RFC 4035 §5).
 func signedZone(why, source string) *Reason {
 	return &Reason{
-		Code: CodeUnsupported, Text: rota.CleanReason("the zone file is signed (%s), and records that rota writes would have no signature", why),
+		Code: CodeUnsupported, Text: text.CleanReason("the zone file is signed (%s), and records that rota writes would have no signature", why),
 		Advice: "configure " + source + ", and let the publisher's reload command sign it; if the name server itself signs the zone, it may accept updates: type rfc2136",
 	}
 }
@@ -52,7 +52,7 @@ func checkZoneEntries(entries []string) *Reason {
 		words := strings.Fields(e)
 		if len(words) > 1 && strings.EqualFold(words[0], "$INCLUDE") {
 			return &Reason{
-				Code: CodeUnsupported, Text: rota.CleanReason("the zone file has $INCLUDE %s, which rota does not follow", words[1]),
+				Code: CodeUnsupported, Text: text.CleanReason("the zone file has $INCLUDE %s, which rota does not follow", words[1]),
 				Advice: "configure a zone file without $INCLUDE and signatures",
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // testState is a Source whose state tests can change.
@@ -16,11 +17,11 @@ type testState struct {
 	t  testing.TB
 	mu sync.Mutex // guards what follows
 
-	state   *rota.State
+	state   *state.State
 	changed chan struct{}
 	index   uint64
 	spec    rota.Spec
-	events  []rota.Published
+	events  []state.Published
 }
 
 var testCheck = rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
@@ -28,7 +29,7 @@ var testCheck = rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 80, Timing: ro
 const testPublisher = "p"
 
 func newTestState(t testing.TB, services ...rota.Service) *testState {
-	w := &testState{t: t, state: &rota.State{}, changed: make(chan struct{})}
+	w := &testState{t: t, state: &state.State{}, changed: make(chan struct{})}
 	w.spec = rota.Spec{Services: services, Vantages: []rota.Vantage{{Name: "v1", Site: "s1"}}}
 	w.changeSpec(func(*rota.Spec) {})
 	return w
@@ -48,7 +49,7 @@ func service(name string, addrs ...string) rota.Service {
 	return v
 }
 
-func (w *testState) State() *rota.State {
+func (w *testState) State() *state.State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state
@@ -60,7 +61,7 @@ func (w *testState) Changed() <-chan struct{} {
 	return w.changed
 }
 
-func (w *testState) apply(e rota.Event) {
+func (w *testState) apply(e state.Event) {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -84,12 +85,12 @@ func (w *testState) changeSpec(change func(*rota.Spec)) {
 	}
 	change(&s)
 	w.spec = s
-	w.apply(rota.Event{Kind: rota.EventSpec, Spec: &s})
+	w.apply(state.Event{Kind: state.EventSpec, Spec: &s})
 }
 
 func (w *testState) setVerdicts(status rota.Status, addrs ...string) {
 	w.t.Helper()
-	e := rota.Event{Kind: rota.EventVerdicts}
+	e := state.Event{Kind: state.EventVerdicts}
 	for _, a := range addrs {
 		e.Verdicts = append(e.Verdicts, verdict(status, a))
 	}
@@ -115,14 +116,14 @@ func (w *testState) down(addrs ...string) *testState {
 	return w
 }
 
-func (w *testState) record(_ context.Context, p rota.Published) error {
+func (w *testState) record(_ context.Context, p state.Published) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, p)
 	return nil
 }
 
-func (w *testState) recorded() []rota.Published {
+func (w *testState) recorded() []state.Published {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.events)

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // For many keys the whole zone is transferred (AXFR, RFC 5936).
@@ -128,7 +129,7 @@ func (r *serverConn) transfer(ctx context.Context, zone rota.Name, keys []rota.K
 		}
 		answer := new(dns.Msg)
 		if err := answer.Unpack(packet); err != nil {
-			return Reading{}, r.garbled(zone, rota.CleanReason("%v", err))
+			return Reading{}, r.garbled(zone, text.CleanReason("%v", err))
 		}
 		if answer.Id != m.Id || !answer.Response || answer.Opcode != dns.OpcodeQuery || answer.Truncated ||
 			len(answer.Question) > 1 || len(answer.Question) == 1 && !sameQuestion(answer.Question[0], m.Question[0]) {
@@ -141,7 +142,7 @@ func (r *serverConn) transfer(ctx context.Context, zone rota.Name, keys []rota.K
 			if errors.Is(err, errCostly) {
 				return Reading{}, err
 			}
-			return Reading{}, r.garbled(zone, rota.CleanReason("%v", err))
+			return Reading{}, r.garbled(zone, text.CleanReason("%v", err))
 		}
 		if err := signed.next(m, answer, packet, in.done); err != nil {
 			return Reading{}, err

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -247,7 +248,7 @@ func manyNames(t *testing.T, x *testServer) {
 		}
 		return [][]byte{p.Wire}
 	})
-	w.apply(rota.Event{Kind: rota.EventTick})
+	w.apply(state.Event{Kind: state.EventTick})
 	testhelp.Until(t, "the transfer fails", refused)
 	w.up("192.0.2.1")
 	testhelp.Until(t, "both again", holds("192.0.2.1", "192.0.2.2"))

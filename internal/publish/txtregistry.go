@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // DefaultPrefix is the first part of the names of registry records.
@@ -171,7 +173,7 @@ func (c ownershipRecord) hasText(data []string) bool {
 func (c ownershipRecord) ownerText() string {
 	switch owner := c.labels[labelOwner]; {
 	case owner != "":
-		return fmt.Sprintf("%s says that it belongs to %q", c.key, rota.CleanReason("%s", owner))
+		return fmt.Sprintf("%s says that it belongs to %q", c.key, text.CleanReason("%s", owner))
 	case c.foreign:
 		return fmt.Sprintf("%s is a record without an owner", c.key)
 	}
@@ -180,7 +182,7 @@ func (c ownershipRecord) ownerText() string {
 
 // ownedWants returns the wants of a name that the registry allows rota to write, and a reason if some are left out.
 // If a CNAME is to replace other records, all of them must belong to rota.
-func (d desire) ownedWants(wants []rota.Want, have index) (kept []rota.Want, reason *Reason) {
+func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection.Want, reason *Reason) {
 	if !d.registry.on {
 		return wants, nil
 	}
@@ -190,7 +192,7 @@ func (d desire) ownedWants(wants []rota.Want, have index) (kept []rota.Want, rea
 		c, err := d.ownershipRecord(w.Set.Key(), have)
 		if err != nil {
 			return nil, &Reason{
-				Code: CodeUnsupported, Name: w.Service, Text: rota.CleanReason("the registry has no name for it: %v", err),
+				Code: CodeUnsupported, Name: w.Service, Text: text.CleanReason("the registry has no name for it: %v", err),
 				Advice: "shorten the name or ownership.prefix, or switch the registry off",
 			}
 		}

@@ -12,13 +12,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
-
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 func TestRegistryKey(t *testing.T) {
@@ -181,7 +180,7 @@ func TestRegistry(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		// A person gives rota what nobody owns, then what the other one has.
-		w.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test."})
+		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test."})
 		time.Sleep(2 * time.Second)
 		if got := f.data("mail.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.1"}) {
 			t.Errorf("after the import mail is %v", got)
@@ -189,7 +188,7 @@ func TestRegistry(t *testing.T) {
 		if got := f.data("app.example.test.", rota.TypeA); !slices.Equal(got, []string{"198.51.100.2"}) {
 			t.Errorf("an import that does not name the owner took app: %v", got)
 		}
-		w.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "k8s", Names: []rota.Name{"app.example.test."}})
+		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "k8s", Names: []rota.Name{"app.example.test."}})
 		time.Sleep(2 * time.Second)
 		if got := f.data("_rota.a-app.example.test.", rota.TypeTXT); len(got) != 1 || !strings.Contains(got[0], "owner=test,external-dns/resource=rota/app.example.test,external-dns/team=blue") {
 			t.Errorf("after the import the registry says %v", got)
@@ -199,7 +198,7 @@ func TestRegistry(t *testing.T) {
 		}
 
 		// Released: the addresses stay, what says that they are ours goes.
-		w.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+		w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
 		time.Sleep(time.Minute)
 		want("released", "www.example.test A 192.0.2.1 192.0.2.2", "www.example.test AAAA 2001:db8::1")
 		f.set(func() {
@@ -277,13 +276,13 @@ func TestHandOver(t *testing.T) {
 				}
 				load(10 * time.Second)
 				if named {
-					wb.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "somebody"})
+					wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "somebody"})
 					load(10 * time.Second)
 					if c := reasonCode(b.Publisher); c != CodeConflict {
 						t.Errorf("who names another takes over: %q", c)
 					}
 				} else {
-					wa.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "other"})
+					wa.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "other"})
 					load(10 * time.Second)
 					if c := reasonCode(a.Publisher); c != CodeReleased {
 						t.Errorf("who released says %q", c)
@@ -304,7 +303,7 @@ func TestHandOver(t *testing.T) {
 						t.Error("a new leader writes to a released zone")
 					}
 				}
-				wb.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test"})
+				wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test"})
 				load(20 * time.Second)
 				if f := b.Status().Zones[0]; !strings.HasPrefix(f.Fence, "owner=other ") || len(f.Reasons) > 0 {
 					t.Errorf("after the import: %+v", f)
@@ -399,7 +398,7 @@ func TestHandOverIsCutOff(t *testing.T) {
 				f := newFake(t, both)
 				w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
 				if x.from != "" {
-					w.order(rota.Instruction{Verb: rota.VerbImport, From: x.from})
+					w.order(state.Instruction{Verb: state.VerbImport, From: x.from})
 				}
 				o := defaultOptions(w, f)
 				o.Owner, o.FormerOwners = named("b"), func() []string { return x.formerly }
@@ -428,12 +427,12 @@ func TestHandOverThereAndBack(t *testing.T) {
 		run(t, oa, 1)
 		time.Sleep(time.Minute)
 		b := run(t, ob, 1)
-		wb.order(rota.Instruction{Verb: rota.VerbImport, From: "a"})
+		wb.order(state.Instruction{Verb: state.VerbImport, From: "a"})
 		time.Sleep(time.Minute)
 		if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Fatalf("after the import www is %v", got)
 		}
-		wa.order(rota.Instruction{Verb: rota.VerbImport, From: "b"})
+		wa.order(state.Instruction{Verb: state.VerbImport, From: "b"})
 		time.Sleep(10 * time.Second)
 		for range 8 {
 			if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.1"}) {
@@ -508,7 +507,7 @@ func TestOracleOfInstructions(t *testing.T) {
 			}}
 			var past []PastWrite
 			o := registered(w, back)
-			o.Record = func(_ context.Context, p rota.Published) error {
+			o.Record = func(_ context.Context, p state.Published) error {
 				past = append(past, PastWrite{time.Now(), p})
 				return nil
 			}
@@ -533,18 +532,18 @@ func TestOracleOfInstructions(t *testing.T) {
 					term++
 					p = run(t, o, term)
 				case 7:
-					w.order(rota.Instruction{Verb: rota.VerbRefresh, Names: names[s[1]%2:][:1]})
+					w.order(state.Instruction{Verb: state.VerbRefresh, Names: names[s[1]%2:][:1]})
 				case 8:
 					f.set(func() { asked, struck = true, true })
-					w.order(rota.Instruction{Verb: rota.VerbRelease})
+					w.order(state.Instruction{Verb: state.VerbRelease})
 				case 9:
 					f.set(func() { asked, given = false, false })
-					w.order(rota.Instruction{Verb: rota.VerbImport})
+					w.order(state.Instruction{Verb: state.VerbImport})
 				}
 				time.Sleep(time.Duration(s[2]) * time.Millisecond)
 			}
 			f.set(func() { f.faults, asked, given = nil, false, false })
-			w.order(rota.Instruction{Verb: rota.VerbImport})
+			w.order(state.Instruction{Verb: state.VerbImport})
 			w.up(pool...)
 			time.Sleep(5 * time.Minute)
 			f.release()
@@ -572,7 +571,7 @@ func TestRelease(t *testing.T) {
 		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
 		p := run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Minute)
-		w.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+		w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
 		time.Sleep(time.Second)
 		f.set(func() { f.tries = nil })
 		w.down("192.0.2.1")
@@ -588,7 +587,7 @@ func TestRelease(t *testing.T) {
 		}
 		w.changeSpec(func(s *rota.Spec) { s.Services = []rota.Service{service("www.example.test", "192.0.2.1", "192.0.2.2")} })
 		w.up("192.0.2.1", "192.0.2.2").down("192.0.2.1")
-		w.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test."})
+		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test."})
 		time.Sleep(2 * time.Second)
 		if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Errorf("after the import it has %v", got)
@@ -607,7 +606,7 @@ func TestRefresh(t *testing.T) {
 		f.put("www.example.test.", rota.TypeA, "203.0.113.1")
 		f.put("app.example.test.", rota.TypeA, "203.0.113.1")
 		f.set(func() { f.writes = nil })
-		w.order(rota.Instruction{Verb: rota.VerbRefresh, Names: []rota.Name{"www.example.test."}})
+		w.order(state.Instruction{Verb: state.VerbRefresh, Names: []rota.Name{"www.example.test."}})
 		time.Sleep(time.Second)
 		f.set(func() {
 			var got []string
@@ -645,7 +644,7 @@ func TestApplyLooksAtOnce(t *testing.T) {
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(10 * time.Minute)
 		f.set(func() { f.dark, f.reads = false, 0 })
-		w.order(rota.Instruction{Verb: rota.VerbApply})
+		w.order(state.Instruction{Verb: state.VerbApply})
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		if got := f.data("www.example.test.", rota.TypeA); len(got) != 1 {
@@ -670,9 +669,9 @@ func dryRunOnWire(t *testing.T, x *testServer) {
 	p := run(t, o, 1)
 	testhelp.Until(t, "says what it would write", func() bool { return reasonCode(p.Publisher) == CodeDryRun })
 	w.down("192.0.2.1")
-	w.order(rota.Instruction{Verb: rota.VerbRefresh, Names: []rota.Name{"www.example.test."}})
-	w.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "x"})
-	w.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "x"})
+	w.order(state.Instruction{Verb: state.VerbRefresh, Names: []rota.Name{"www.example.test."}})
+	w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "x"})
+	w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "x"})
 	testhelp.Until(t, "is released", func() bool { return reasonCode(p.Publisher) == CodeReleased })
 	if _, err := p.Plan(t.Context()); err != nil {
 		t.Error(err)
@@ -703,12 +702,12 @@ func ownership(t *testing.T, x *testServer) {
 	testhelp.Until(t, "mail is not ours", func() bool { return reasonCode(a.Publisher) == CodeNotOwned })
 	b := run(t, ob, 1)
 	testhelp.Until(t, "conflict", func() bool { return reasonCode(b.Publisher) == CodeConflict })
-	wa.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "second one"})
+	wa.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "second one"})
 	testhelp.Until(t, "released", func() bool { return reasonCode(a.Publisher) == CodeReleased })
 	if f := x.fence(); f.Owner != "test" || f.Offer != "second one" {
 		t.Errorf("the fence says %v", f)
 	}
-	wb.order(rota.Instruction{Verb: rota.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test", Names: []rota.Name{"new.example.test.", "example.test."}})
+	wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test", Names: []rota.Name{"new.example.test.", "example.test."}})
 	wb.down(pool[0])
 	testhelp.Until(t, "handed over", x.holds("new.example.test.", dns.TypeA, pool[1]))
 	testhelp.Until(t, "the registry names the new owner", func() bool {
@@ -717,7 +716,7 @@ func ownership(t *testing.T, x *testServer) {
 	if f := x.fence(); f.Owner != "second one" || f.Offer != "" {
 		t.Errorf("the fence says %v", f)
 	}
-	wb.order(rota.Instruction{Verb: rota.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+	wb.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
 	testhelp.Until(t, "released for good", func() bool {
 		return len(x.server.Lookup("_rota.example.test.", dns.TypeTXT)) == 0 && len(x.server.Lookup("_rota.a-new.example.test.", dns.TypeTXT)) == 0
 	})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // When a node becomes the leader, its state may be days old. Until an endpoint has a new verdict, the DNS keeps its record, or stays without it:
@@ -73,8 +74,8 @@ func (d desire) aliasWaits(c rota.Change, unconfirmed map[string]bool) bool {
 		return false
 	}
 	for _, target := range slices.Concat(c.Added(), c.Removed()) {
-		addresses := slices.DeleteFunc(slices.Concat(sel.V4.Candidates, sel.V6.Candidates), func(m rota.Candidate) bool { return string(m.Alias) != target })
-		if len(addresses) == 0 || slices.ContainsFunc(addresses, func(m rota.Candidate) bool { return !unconfirmed[m.Address.String()] }) {
+		addresses := slices.DeleteFunc(slices.Concat(sel.V4.Candidates, sel.V6.Candidates), func(m selection.Candidate) bool { return string(m.Alias) != target })
+		if len(addresses) == 0 || slices.ContainsFunc(addresses, func(m selection.Candidate) bool { return !unconfirmed[m.Address.String()] }) {
 			continue
 		}
 		if slices.Contains(c.New.Data, target) || byHealth(&addresses[0]) {
@@ -92,7 +93,7 @@ func (d desire) confirmedData(held, wanted rota.RRset, unconfirmed map[string]bo
 	for _, x := range wanted.Data {
 		m := d.member(record{wanted.Key(), x})
 		// An endpoint that is down can be wanted because of the state of the others.
-		up := !unconfirmed[x] && m != nil && (m.Health == rota.Up || m.Cause == rota.CauseForcedUp)
+		up := !unconfirmed[x] && m != nil && (m.Health == rota.Up || m.Cause == selection.CauseForcedUp)
 		open = open || !up
 		if up || slices.Contains(held.Data, x) {
 			data = append(data, x)
@@ -106,7 +107,7 @@ func (d desire) confirmedData(held, wanted rota.RRset, unconfirmed map[string]bo
 		stays := false
 		switch {
 		case m == nil, byPerson(m):
-		case m.Cause == rota.CauseDown, m.Cause == rota.CauseAnnounced:
+		case m.Cause == selection.CauseDown, m.Cause == selection.CauseAnnounced:
 			stays = unconfirmed[x]
 		default: // other endpoints are preferred, or the fallback
 			stays = open || len(wanted.Data) == 0 && unconfirmed[x]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An endpoint that was never up does not replace a record that somebody made by hand, and adds no second address
@@ -31,7 +32,7 @@ func TestUnprovenReplacesNothing(t *testing.T) {
 					f.put("www.example.test.", rota.TypeA, c.dns...)
 				}
 				w := newTestState(t, service("www.example.test", slices.Concat(c.up, c.down)...))
-				e := rota.Event{Kind: rota.EventVerdicts}
+				e := state.Event{Kind: state.EventVerdicts}
 				for status, addresses := range map[rota.Status][]string{rota.Up: c.up, rota.Down: c.down} {
 					for _, a := range addresses {
 						e.Verdicts = append(e.Verdicts, verdict(status, a))

@@ -8,19 +8,21 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // With Capabilities.Routes an RRset has the records of all clients. The guard and the limits look only at these, so an address counts as removed when
 // no area has it any more. route then makes the variants fit what they have allowed.
 
 // withVariants returns the wants of one service with a variant for each area, or else for each weight. wants are those of the default place.
-func withVariants(st *rota.State, wants []rota.Want, limits *RouteLimits) []rota.Want {
+func withVariants(st *state.State, wants []selection.Want, limits *RouteLimits) []selection.Want {
 	v := st.Service(wants[0].Service)
 	if v == nil {
 		return wants
 	}
 	places := wantsByArea(st, v, limits)
-	var out []rota.Want
+	var out []selection.Want
 	sets := index{}
 	for _, w := range wants {
 		sameForAll := w.Derived && w.Set.Type != rota.TypeSRV && (w.Set.Type != rota.TypeHTTPS || w.Drop != nil || !v.Records.HTTPS.Hints)
@@ -36,7 +38,7 @@ func withVariants(st *rota.State, wants []rota.Want, limits *RouteLimits) []rota
 		}
 		out, sets[w.Set.Key()] = append(out, w), w.Set
 	}
-	if slices.ContainsFunc(out, func(w rota.Want) bool { return hasAreas(w.Set) && w.Set.Type == rota.TypeCNAME && !w.Unproven }) {
+	if slices.ContainsFunc(out, func(w selection.Want) bool { return hasAreas(w.Set) && w.Set.Type == rota.TypeCNAME && !w.Unproven }) {
 		for i := range out { // the addresses must go, even if the default place is not proven
 			out[i].Unproven = out[i].Unproven && len(out[i].Set.Data) > 0
 		}
@@ -46,19 +48,19 @@ func withVariants(st *rota.State, wants []rota.Want, limits *RouteLimits) []rota
 
 // wantsByArea returns what the clients of each area get, with AreaDefault; nil for a service without place. A name has CNAMEs or addresses for all
 // areas, so those that would get the other kind get the default answer.
-func wantsByArea(st *rota.State, v *rota.Service, limits *RouteLimits) map[rota.Area][]rota.Want {
+func wantsByArea(st *state.State, v *rota.Service, limits *RouteLimits) map[rota.Area][]selection.Want {
 	if v.Policy.Place == "" {
 		return nil
 	}
-	isCNAME := func(w rota.Want) bool { return w.Set.Type == rota.TypeCNAME && len(w.Set.Data) > 0 }
+	isCNAME := func(w selection.Want) bool { return w.Set.Type == rota.TypeCNAME && len(w.Set.Data) > 0 }
 	sites, standard := st.Catalog().SiteMap(), wantsOfPlace(st, v, rota.DefaultPlace)
-	places := make([][]rota.Want, sites.Places())
+	places := make([][]selection.Want, sites.Places())
 	for p := range sites.Places() {
 		if places[p] = wantsOfPlace(st, v, p); slices.ContainsFunc(places[p], isCNAME) != slices.ContainsFunc(standard, isCNAME) {
 			places[p] = standard
 		}
 	}
-	out := map[rota.Area][]rota.Want{rota.AreaDefault: standard}
+	out := map[rota.Area][]selection.Want{rota.AreaDefault: standard}
 	for _, site := range sites.Sites() {
 		for _, a := range site.Areas {
 			if p, _ := sites.OfArea(a); limits.HasArea(a) && len(out) < limits.Variants {
@@ -71,23 +73,23 @@ func wantsByArea(st *rota.State, v *rota.Service, limits *RouteLimits) map[rota.
 
 // wantsOfPlace returns the wants of one place. An RRset is written for all areas at once, and they must not wait for one. So where no endpoint is proven,
 // the place gets what rota's own name server answers.
-func wantsOfPlace(st *rota.State, v *rota.Service, p rota.Place) []rota.Want {
-	out := slices.DeleteFunc(st.WantsOf(v, p), func(w rota.Want) bool { return w.Unproven && !w.Derived })
+func wantsOfPlace(st *state.State, v *rota.Service, p rota.Place) []selection.Want {
+	out := slices.DeleteFunc(st.WantsOf(v, p), func(w selection.Want) bool { return w.Unproven && !w.Derived })
 	for _, set := range unprovenSets(st, v.Name, p) {
-		out = append(out, rota.Want{Set: set, Unproven: true})
+		out = append(out, selection.Want{Set: set, Unproven: true})
 	}
 	return out
 }
 
 // unprovenSets returns the answers of a place without a proven endpoint. They may have what an edit has replaced.
-func unprovenSets(st *rota.State, n rota.Name, p rota.Place) []rota.RRset {
+func unprovenSets(st *state.State, n rota.Name, p rota.Place) []rota.RRset {
 	var out []rota.RRset
 	for _, set := range st.RecordsFor(n, p) {
 		most := rota.MaxAnswer
 		if set.Type == rota.TypeCNAME {
 			most = 1
 		}
-		if set.Basis != rota.BasisProven {
+		if set.Basis != selection.BasisProven {
 			out = append(out, rota.RRset{Name: n, Type: set.Type, Data: set.Data()[:min(most, len(set.RRs))]})
 		}
 	}
@@ -95,12 +97,12 @@ func unprovenSets(st *rota.State, n rota.Name, p rota.Place) []rota.RRset {
 }
 
 // withAreas gives a want a variant for each area.
-func withAreas(w rota.Want, areas map[rota.Area][]rota.Want, limits *RouteLimits) rota.Want {
+func withAreas(w selection.Want, areas map[rota.Area][]selection.Want, limits *RouteLimits) selection.Want {
 	var variants []rota.Variant
 	records := 0
 	for a, wants := range areas {
 		data := w.Set.Data
-		if i := slices.IndexFunc(wants, func(o rota.Want) bool { return o.Set.Key() == w.Set.Key() && len(o.Set.Data) > 0 }); i >= 0 {
+		if i := slices.IndexFunc(wants, func(o selection.Want) bool { return o.Set.Key() == w.Set.Key() && len(o.Set.Data) > 0 }); i >= 0 {
 			data, w.Unproven = wants[i].Set.Data, w.Unproven && wants[i].Unproven
 		}
 		variants, records = append(variants, rota.Variant{Area: a, Data: data}), records+len(data)
@@ -138,9 +140,9 @@ func srvRank(data string) int {
 }
 
 // withWeights gives an RRset a variant for each record, if a client is to get one of them by weight.
-func withWeights(set rota.RRset, policy rota.Policy, rrs []rota.RR, limits *RouteLimits) rota.RRset {
+func withWeights(set rota.RRset, policy rota.Policy, rrs []selection.RR, limits *RouteLimits) rota.RRset {
 	if len(rrs) > limits.Variants {
-		_, rrs = partition(rrs, func(rr rota.RR) bool { return slices.Contains(set.Data, rr.String()) })
+		_, rrs = partition(rrs, func(rr selection.RR) bool { return slices.Contains(set.Data, rr.String()) })
 	}
 	unit, most := uint64(100), uint64(0) // weights count in hundredths
 	for _, rr := range rrs {
@@ -148,7 +150,7 @@ func withWeights(set rota.RRset, policy rota.Policy, rrs []rota.RR, limits *Rout
 			unit = 1
 		}
 	}
-	unequal := slices.ContainsFunc(rrs, func(rr rota.RR) bool { return rr.Weight != most })
+	unequal := slices.ContainsFunc(rrs, func(rr selection.RR) bool { return rr.Weight != most })
 	weighted := policy.Pick == rota.PickWeighted || unequal && policy.Pick != rota.PickRotate
 	if len(rrs) < 2 || !weighted && set.Type != rota.TypeCNAME {
 		return set

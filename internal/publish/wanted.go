@@ -6,18 +6,20 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // wantedInState has what a publisher wants in one state. For the next state it only looks at the services that have changed.
 type wantedInState struct {
 	caps  Capabilities
-	state *rota.State        // nil: none yet
-	wants []rota.Want        // sorted by service; never changed, only replaced
+	state *state.State       // nil: none yet
+	wants []selection.Want   // sorted by service; never changed, only replaced
 	left  map[rota.Name]bool // names with leftovers
 }
 
 // update returns what a publisher wants in st, as Publisher.Wants does. It is the same slice as before if nothing of it has changed.
-func (w *wantedInState) update(st *rota.State, publisher string) []rota.Want {
+func (w *wantedInState) update(st *state.State, publisher string) []selection.Want {
 	was := w.state
 	w.state = st
 	switch {
@@ -32,7 +34,7 @@ func (w *wantedInState) update(st *rota.State, publisher string) []rota.Want {
 		return w.wants
 	}
 	var changed []rota.Name
-	for name := range rota.ChangedServices(was, st) {
+	for name := range state.ChangedServices(was, st) {
 		if !publishes(was, name, publisher) && !publishes(st, name, publisher) {
 			continue
 		}
@@ -46,7 +48,7 @@ func (w *wantedInState) update(st *rota.State, publisher string) []rota.Want {
 		return w.wants
 	}
 	slices.Sort(changed)
-	next, rest := make([]rota.Want, 0, len(w.wants)+len(changed)), w.wants
+	next, rest := make([]selection.Want, 0, len(w.wants)+len(changed)), w.wants
 	for _, name := range changed {
 		i, _ := slices.BinarySearchFunc(rest, name, compareService)
 		next, rest = append(next, rest[:i]...), rest[i:]
@@ -61,40 +63,40 @@ func (w *wantedInState) update(st *rota.State, publisher string) []rota.Want {
 	return w.wants
 }
 
-// sameOutsideServices reports whether the wants of two states differ only for rota.ChangedServices.
-func sameOutsideServices(a, b *rota.State) bool {
+// sameOutsideServices reports whether the wants of two states differ only for state.ChangedServices.
+func sameOutsideServices(a, b *state.State) bool {
 	return a.Format() == b.Format() && sameSlice(a.Hosts().Claims(), b.Hosts().Claims()) && sameSlice(a.Publishing().Leftovers(), b.Publishing().Leftovers())
 }
 
 // Wants returns State.Wants as the DNS of the publisher can have them.
-func (p *Publisher) Wants(st *rota.State) []rota.Want {
+func (p *Publisher) Wants(st *state.State) []selection.Want {
 	return p.o.Backend.Capabilities().adapt(st, slices.Collect(st.Wants(p.o.Name)))
 }
 
 // adapt leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
-func (c Capabilities) adapt(st *rota.State, wants []rota.Want) []rota.Want {
+func (c Capabilities) adapt(st *state.State, wants []selection.Want) []selection.Want {
 	if c.Routes && st.Format() >= 7 { // older nodes cannot read events with variants
-		var routed []rota.Want
+		var routed []selection.Want
 		for some := range byService(wants) {
 			routed = append(routed, withVariants(st, some, c.RouteLimits)...)
 		}
 		wants = routed
 	}
-	return slices.DeleteFunc(wants, func(w rota.Want) bool {
+	return slices.DeleteFunc(wants, func(w selection.Want) bool {
 		return w.Derived && w.Drop == nil && !c.Takes(derivedType(w.Service, w.Set.Name)) // a leftover stays until it is reported as gone
 	})
 }
 
-func compareService(w rota.Want, name rota.Name) int { return cmp.Compare(w.Service, name) }
+func compareService(w selection.Want, name rota.Name) int { return cmp.Compare(w.Service, name) }
 
-func publishes(st *rota.State, name rota.Name, publisher string) bool {
+func publishes(st *state.State, name rota.Name, publisher string) bool {
 	v := st.Service(name)
 	return v != nil && slices.Contains(v.Publish, publisher)
 }
 
 // isClaimed reports whether registered hosts have records at a name.
-func isClaimed(st *rota.State, name rota.Name) bool {
-	_, claimed := slices.BinarySearchFunc(st.Hosts().Claims(), name, func(c rota.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
+func isClaimed(st *state.State, name rota.Name) bool {
+	_, claimed := slices.BinarySearchFunc(st.Hosts().Claims(), name, func(c state.Claim, n rota.Name) int { return cmp.Compare(c.Set.Name, n) })
 	return claimed
 }
 
@@ -105,7 +107,7 @@ func sameSlice[T any](a, b []T) bool {
 
 // wantedByZone is the result of assigning wanted records to zones. It stays valid until other records are wanted or a zone is found.
 type wantedByZone struct {
-	wants  []rota.Want // all of them, from wantedInState
+	wants  []selection.Want // all of them, from wantedInState
 	minTTL uint32
 	zones  map[rota.Name]*zoneWants
 	lost   []rota.Name // names whose zone is not known yet
@@ -113,6 +115,6 @@ type wantedByZone struct {
 }
 
 type zoneWants struct {
-	wants       []rota.Want // sorted by service; TTLs fit the DNS
+	wants       []selection.Want // sorted by service; TTLs fit the DNS
 	unconfirmed map[rota.Name][]netip.Addr
 }

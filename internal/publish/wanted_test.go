@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The records of a single zone are kept once, unless the DNS needs other TTLs.
@@ -44,7 +45,7 @@ func TestWantsFollowState(t *testing.T) {
 		HostPublish: []string{testPublisher}, Service: rota.Service{TTL: 60, Publish: []string{testPublisher}, Safety: rota.DefaultSafety()}, Endpoint: rota.Endpoint{Weight: 1},
 	}
 	register := func(name, address string) {
-		w.apply(rota.Event{Kind: rota.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: name, Addresses: []netip.Addr{netip.MustParseAddr(address)}}}})
+		w.apply(state.Event{Kind: state.EventRegister, Registrations: []rota.Registration{{Template: "vm", Host: name, Addresses: []netip.Addr{netip.MustParseAddr(address)}}}})
 	}
 	var wanted wantedInState
 	for _, step := range []struct {

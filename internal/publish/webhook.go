@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var webhookKind = settings.PublisherKind{
@@ -31,11 +32,11 @@ const minWebhookSecret = 16
 type WebhookOptions struct {
 	Name    string            // of the publisher, sent with each request
 	URL     string            // https://…, or http:// to a loopback address
-	Secret  rota.Secret       // for signatures of requests and replies; at least minWebhookSecret bytes
+	Secret  text.Secret       // for signatures of requests and replies; at least minWebhookSecret bytes
 	Signed  bool              // replies must be signed
 	Zones   []rota.Name       // none: the webhook is asked
 	Timeout time.Duration     // of one request; 0: 15 seconds
-	Proxy   rota.Secret       // see useProxy
+	Proxy   text.Secret       // see useProxy
 	Client  http.RoundTripper // nil: the network
 }
 

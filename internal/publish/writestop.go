@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // zoneReader has the methods of Backend that do not write.
@@ -35,7 +36,7 @@ func (o *Options) writeStop(zone rota.Name) *Reason {
 		if strings.Contains(why, "`rota ") { // the text already says which command to use
 			advice = ""
 		}
-		return &Reason{Code: CodeFrozen, Zone: zone, Text: "frozen (" + rota.CleanReason("%s", why) + ")", Advice: advice}
+		return &Reason{Code: CodeFrozen, Zone: zone, Text: "frozen (" + text.CleanReason("%s", why) + ")", Advice: advice}
 	}
 	return nil
 }
@@ -51,7 +52,7 @@ func (z *zone) send(ctx context.Context, b Batch) (int, error) {
 			z.ownsFence = false
 			return 0, &Reason{
 				Code: CodeFenced, Transient: true, Zone: z.name,
-				Text: rota.CleanReason("this process was stopped for a while, and cannot confirm that it still leads: %v", err),
+				Text: text.CleanReason("this process was stopped for a while, and cannot confirm that it still leads: %v", err),
 			}
 		}
 		z.longStops = n

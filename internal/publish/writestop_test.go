@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // rota never sends what a DNS does not support, and does not correct what the DNS changes itself.
@@ -181,7 +182,7 @@ func TestFreeze(t *testing.T) {
 		}
 		f.set(func() { f.allowed = nil })
 		frozen.Store(false)
-		w.apply(rota.Event{Kind: rota.EventTick})
+		w.apply(state.Event{Kind: state.EventTick})
 		time.Sleep(2 * time.Second)
 		if got := f.data("s29.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Errorf("after the freeze it has %v", got)

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // releasedBy returns the reason for a released zone.
-func releasedBy(zone rota.Name, x *rota.Instructed) *Reason {
+func releasedBy(zone rota.Name, x *state.Instructed) *Reason {
 	r := &Reason{
 		Code: CodeReleased, Zone: zone, Text: fmt.Sprintf("%s released the zone at %s: %s", x.Actor, x.At.UTC().Format(time.RFC3339), x.Reason),
 		Advice: "use rota import to take it back",

@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 var zoneFileKind = settings.PublisherKind{
@@ -120,7 +121,7 @@ func (z *ZoneFile) missing() *Reason {
 
 // failed returns the reason for a failed file operation.
 func (z *ZoneFile) failed(err error, doubt bool) *Reason {
-	r := &Reason{Code: CodeServfail, Transient: true, InDoubt: doubt, Text: rota.CleanReason("%v", err), Advice: "check the disk and the directory of the zone file"}
+	r := &Reason{Code: CodeServfail, Transient: true, InDoubt: doubt, Text: text.CleanReason("%v", err), Advice: "check the disk and the directory of the zone file"}
 	if errors.Is(err, fs.ErrPermission) {
 		r.Code = CodeDenied
 		r.Advice = "let the user that rota runs as read and write the file and its directory, and keep the file's owner and group; if a reload has added the file, or its directory was replaced, restart rota"
@@ -169,7 +170,7 @@ func (z *ZoneFile) locked(ctx context.Context, do func() error) error {
 		}
 		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(end) || ctx.Err() != nil {
 			return &Reason{
-				Code: CodeServfail, Transient: true, Text: rota.CleanReason("the lock file %s cannot be locked: %v", path, err),
+				Code: CodeServfail, Transient: true, Text: text.CleanReason("the lock file %s cannot be locked: %v", path, err),
 				Advice: "see which other rota writes the same file",
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // The comments before and after the records of rota.
@@ -23,7 +24,7 @@ const (
 // badZoneFile returns the reason for a zone file with an error.
 func badZoneFile(format string, args ...any) *Reason {
 	return &Reason{
-		Code: CodeMalformed, Transient: true, Text: "the zone file: " + rota.CleanReason(format, args...), Advice: "check it with named-checkzone or nsd-checkzone",
+		Code: CodeMalformed, Transient: true, Text: "the zone file: " + text.CleanReason(format, args...), Advice: "check it with named-checkzone or nsd-checkzone",
 	}
 }
 
@@ -229,7 +230,7 @@ func (z zoneText) edit(b Batch, now time.Time) (string, error) {
 		set.Data = missing[c.Key()]
 		rrs, err := records(set)
 		if err != nil {
-			return "", &Reason{Code: CodeInternal, Zone: b.Zone, Name: c.Key().Name, Text: rota.CleanReason("%v", err)}
+			return "", &Reason{Code: CodeInternal, Zone: b.Zone, Name: c.Key().Name, Text: text.CleanReason("%v", err)}
 		}
 		for _, rr := range rrs {
 			fresh = append(fresh, rr.String()+"\n")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // unverifiedChange is a change that was sent and not yet seen in the DNS.
@@ -453,7 +454,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 	index := indexOf(have.Sets)
 	effects := z.effects(index)
 	var missed []rota.Change
-	out := rota.Published{Publisher: z.o.Name, Zone: z.name, Changes: make([]rota.Change, 0, len(z.unverified))}
+	out := state.Published{Publisher: z.o.Name, Zone: z.name, Changes: make([]rota.Change, 0, len(z.unverified))}
 	start := time.Now()
 	var open []unverifiedChange
 	for _, p := range z.unverified {
@@ -523,7 +524,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 // if a person adds them later. names has the reasons of this round.
 func (z *zone) reportGone(ctx context.Context, d desire, have Reading, names []*Reason) {
 	index := indexOf(have.Sets)
-	out := rota.Published{Publisher: z.o.Name, Zone: z.name, Epoch: z.fence.Epoch}
+	out := state.Published{Publisher: z.o.Name, Zone: z.name, Epoch: z.fence.Epoch}
 	for _, l := range d.state.Publishing().Leftovers() {
 		w, ok := d.want(l.Key)
 		if l.Publisher != z.o.Name || !ok || have.Blocked[l.Key.Name] != nil || len(affectedData(w, index[l.Key])) > 0 ||
@@ -552,7 +553,7 @@ func minTime(a, b time.Time) time.Time {
 // countWrite counts changes that were seen in the DNS. The lag starts with the newest decision among them, if it was
 // made after this node began to lead. If the same records were already wanted and present before, somebody else had
 // changed the DNS.
-func (z *zone) countWrite(d desire, out rota.Published) {
+func (z *zone) countWrite(d desire, out state.Published) {
 	var decided time.Time
 	edited := true
 	for _, c := range out.Changes {

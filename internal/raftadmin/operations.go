@@ -10,9 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of operations.
@@ -217,7 +218,7 @@ func clean(s string) string {
 	if len(s) > maxError {
 		s = s[:maxError] + "…"
 	}
-	return rota.ReplaceUnsafe(s, "\n")
+	return text.ReplaceUnsafe(s, "\n")
 }
 
 // forget removes a token. The operation continues.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // DNS is an authoritative server. Each method has its own timeout.
@@ -252,7 +253,7 @@ type ZoneOwnedError struct {
 
 func (k *ZoneOwnedError) Error() string {
 	return fmt.Sprintf("zone %s is kept by rota, as its record %s says (%s): nothing is written", k.Zone.Short(), k.Mark.Key(),
-		rota.CleanReason("%s", strings.Join(k.Mark.Data, " ")))
+		text.CleanReason("%s", strings.Join(k.Mark.Data, " ")))
 }
 
 // steps returns the updates that have changes, in the order of writing.
@@ -363,7 +364,7 @@ func (p *plan) readForward(ctx context.Context, name, zone rota.Name) (*update, 
 	}
 	if c := find(sets, rota.Key{Name: name, Type: rota.TypeCNAME}); len(c.Data) > 0 {
 		return nil, nil, fmt.Errorf("%s is a CNAME to %s: nothing is written; remove it, or choose another name", name.Short(),
-			rota.CleanReason("%s", strings.Join(c.Data, " ")))
+			text.CleanReason("%s", strings.Join(c.Data, " ")))
 	}
 	u.requireNoCNAME(name)
 	return u, sets, nil
@@ -424,7 +425,7 @@ func (p *plan) pointer(ctx context.Context, a netip.Addr, wanted bool) error {
 			next, others := rota.MergePointers([]rota.RegisterTemplate{*p.Template}, have.Data, []string{p.result.Record.String()})
 			if len(others) == len(next) {
 				p.result.Notes = append(p.result.Notes, fmt.Sprintf("%s points to %s, which is not a host name of the pattern %s, so this pointer stays; remove it if it should point to %s",
-					a, rota.CleanReason("%s", strings.Join(others, " ")), p.Template.HostName, p.result.Record.Short()))
+					a, text.CleanReason("%s", strings.Join(others, " ")), p.Template.HostName, p.result.Record.Short()))
 				return nil
 			}
 			u.requireNoCNAME(name)

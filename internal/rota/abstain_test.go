@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
@@ -104,44 +103,6 @@ func TestV3_Recheck(t *testing.T) {
 		}
 		if got.Cause != c.want || from != c.from || to != c.to || again != c.again {
 			t.Errorf("at %d: %+v, asked about %d to %d, again %d; want %q, %d to %d, %d", c.at, got, from, to, again, c.want, c.from, c.to, c.again)
-		}
-	}
-}
-
-func TestReachesMore(t *testing.T) {
-	for _, c := range []struct {
-		there, here string
-		want        bool
-	}{{"", "a", true}, {"a", "a b", true}, {"a", "a", false}, {"a b", "a b", false}, {"b", "a", false}, {"", "", false}, {"c", "a b", false}} {
-		if got := ReachesMore(strings.Fields(c.there), strings.Fields(c.here)); got != c.want {
-			t.Errorf("%q is out of reach there and %q here: %v", c.there, c.here, got)
-		}
-	}
-}
-
-func TestEditedSince(t *testing.T) {
-	if older := (ConfigHashes{"a", "1", "", "", ""}); (ConfigHashes{"a", "2", "x", "", "z"}).EditedSince(older) {
-		t.Error("an upgrade and a new comment count as an edit")
-	}
-	had := ConfigHashes{"a", "1", "x", "", "z"}
-	for now, want := range map[ConfigHashes]bool{had: false, {"a", "1", "x", "", "other"}: true, {"a", "2", "x", "", "z"}: false, {"b", "1", "x", "", "z"}: false, {"b", "2", "x", "", "z"}: true, {"a", "2", "y", "", "z"}: true} {
-		if now.EditedSince(had) != want {
-			t.Errorf("%+v after %+v: want edited %v", now, had, want)
-		}
-	}
-	for _, c := range []struct {
-		members int
-		state   Members
-		want    bool
-	}{
-		{1, Members{}, true},
-		{1, Members{nodes: []Node{{ID: "a"}}}, true},
-		{2, Members{nodes: []Node{{ID: "a"}}}, false},
-		{1, Members{nodes: []Node{{ID: "a"}, {ID: "b"}}}, false},
-		{1, Members{nodes: []Node{{ID: "a"}}, removed: []Removed{{ID: "b"}}}, false},
-	} {
-		if got := c.state.NeverHadOtherNodes(c.members); got != c.want {
-			t.Errorf("%d members, %d nodes, %d removed: %v", c.members, len(c.state.nodes), len(c.state.removed), got)
 		}
 	}
 }

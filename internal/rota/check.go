@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Kind is the type of a check. internal/probe lists the kinds and has a function for each: see CheckKind.
@@ -100,18 +102,6 @@ type Auth struct {
 	Secret SecretSource `json:"secret,omitempty"`
 }
 
-// JSONRule is a condition for one value of a JSON answer.
-type JSONRule struct {
-	Pointer string `json:"pointer"` // of the value (RFC 6901); empty: the whole document
-	Want    string `json:"want"`    // a JSON value that it must equal, the result of WantOneOf, or a comparison of numbers such as "< 90"
-}
-
-// Rule is a condition for one metric of a machine: see ParseRule.
-type Rule struct {
-	Name string `json:"name"` // cpu, mem_free, load1, net(IFACE), or a metric with its labels
-	Want string `json:"want"` // such as "< 90%"
-}
-
 // DefaultDrainHeader is the header field by which an endpoint announces in an HTTP answer that it drains.
 const DefaultDrainHeader = "Rota-Drain"
 
@@ -136,14 +126,14 @@ type Check struct {
 	Follow       bool          `json:"follow,omitempty"`   // follow redirects, but only to the same address and port
 	MaxBody      int           `json:"max_body,omitempty"` // how many bytes of an answer are read; 0: DefaultMaxBody; or NoBody
 
-	Data        string     `json:"data,omitempty"`         // sent as the request's body, at most MaxData bytes
-	JSON        []JSONRule `json:"json,omitempty"`         // all have to hold
-	Auth        Auth       `json:"auth,omitzero"`          // grpc and node_exporter too
-	HTTP2       bool       `json:"http2,omitempty"`        // by ALPN, or on http by prior knowledge (RFC 9113 §3.3); HTTP/1.1 is then an error
-	DrainHeader string     `json:"drain_header,omitempty"` // empty: DefaultDrainHeader; "-": none
-	Upgrade     bool       `json:"upgrade,omitempty"`      // Header has Upgrade, so Connection names it (RFC 9110 §7.8); older agents see by this that they cannot send it
-	Reuse       bool       `json:"reuse,omitempty"`        // one connection serves many probes
-	Watch       bool       `json:"watch,omitempty"`        // tcp too: a connection stays open between probes; if it closes, the endpoint is probed at once
+	Data        string          `json:"data,omitempty"`         // sent as the request's body, at most MaxData bytes
+	JSON        []rule.JSONRule `json:"json,omitempty"`         // all have to hold
+	Auth        Auth            `json:"auth,omitzero"`          // grpc and node_exporter too
+	HTTP2       bool            `json:"http2,omitempty"`        // by ALPN, or on http by prior knowledge (RFC 9113 §3.3); HTTP/1.1 is then an error
+	DrainHeader string          `json:"drain_header,omitempty"` // empty: DefaultDrainHeader; "-": none
+	Upgrade     bool            `json:"upgrade,omitempty"`      // Header has Upgrade, so Connection names it (RFC 9110 §7.8); older agents see by this that they cannot send it
+	Reuse       bool            `json:"reuse,omitempty"`        // one connection serves many probes
+	Watch       bool            `json:"watch,omitempty"`        // tcp too: a connection stays open between probes; if it closes, the endpoint is probed at once
 
 	AcceptRefused bool `json:"accept_refused,omitempty"` // tcp and http: a refused connection is up, too, because the machine has answered
 
@@ -156,9 +146,9 @@ type Check struct {
 	CA         SecretSource `json:"ca,omitempty"`          // PEM: authorities that are trusted instead of the system's
 
 	// node_exporter, with Path and MaxBody
-	Rules   []Rule `json:"rules,omitempty"`    // all have to hold
-	OnError Status `json:"on_error,omitempty"` // status if the exporter cannot be read: Unknown or Down
-	NoPing  bool   `json:"no_ping,omitempty"`  // read the exporter even if the machine does not answer ICMP
+	Rules   []rule.Rule `json:"rules,omitempty"`    // all have to hold
+	OnError Status      `json:"on_error,omitempty"` // status if the exporter cannot be read: Unknown or Down
+	NoPing  bool        `json:"no_ping,omitempty"`  // read the exporter even if the machine does not answer ICMP
 
 	// dns, with Expect for the records as text, one a line
 	Query     string `json:"query,omitempty"`      // name asked for, with its last dot
@@ -319,10 +309,10 @@ type Target struct {
 }
 
 // NewTarget returns the target for a check of an address.
-func NewTarget(addr netip.Addr, c Check) Target { return newTarget(addr, &c, c.Key()) }
+func NewTarget(addr netip.Addr, c Check) Target { return NewTargetWithKey(addr, &c, c.Key()) }
 
-// newTarget is NewTarget for a check with a known key.
-func newTarget(addr netip.Addr, c *Check, key string) Target {
+// NewTargetWithKey is NewTarget for a check with a known key.
+func NewTargetWithKey(addr netip.Addr, c *Check, key string) Target {
 	var room [128]byte
 	return Target{ID: TargetID(appendTargetID(room[:0], addr, key)), Address: addr, Check: c}
 }

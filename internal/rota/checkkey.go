@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Key is the question without the address: checks with equal keys ask the same thing in the same way, and services whose
@@ -63,9 +65,9 @@ func textInKey(name string, value any) (string, string) {
 			return name + "_from", field + string(v.From)
 		}
 		return name, field + v.Value
-	case JSONRule:
+	case rule.JSONRule:
 		return name, v.Pointer + " " + v.Want
-	case Rule:
+	case rule.Rule:
 		return name, v.Name + " " + v.Want
 	}
 	return name, fmt.Sprint(value)
@@ -172,4 +174,23 @@ func keyFieldsOf(t reflect.Type, index []int) []keyField {
 		out = append(out, keyField{name, at, reflect.ValueOf(usualCheck).FieldByIndex(at), options == ""})
 	}
 	return out
+}
+
+// Question returns what the check of a target asks, for people: the id without timing and conditions.
+func (id TargetID) Question() string {
+	question, rest, _ := strings.Cut(string(id), "#")
+	before := map[string]string{"query": "/", "service": "/", "query_type": " ", "path_from": " path ", "host": " host ", "command": " "}
+	parts := map[string]string{}
+	for rest != "" {
+		key, after, _ := strings.Cut(rest, "=")
+		quoted, err := strconv.QuotedPrefix(after)
+		if err != nil {
+			break
+		}
+		if value, err := strconv.Unquote(quoted); err == nil && before[key] != "" {
+			parts[key] += before[key] + value
+		}
+		rest = strings.TrimPrefix(after[len(quoted):], "&")
+	}
+	return question + parts["query"] + parts["service"] + parts["query_type"] + parts["path_from"] + parts["host"] + parts["command"]
 }

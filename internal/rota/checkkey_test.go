@@ -3,6 +3,8 @@ package rota
 import (
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Ids of targets are made of keys and stored, so that no byte of a key may change.
@@ -13,9 +15,9 @@ func TestCheckKeyIsExactly(t *testing.T) {
 		Timing: Timing{Interval: 20 * time.Second, FastInterval: 2 * time.Second, SlowInterval: time.Minute, Timeout: 1500 * time.Millisecond, Fall: 4, Rise: 5, OK: 6},
 		Header: []Header{{Name: "A", Value: "1"}, {Name: "B:c", Value: `"2"`}, {Name: "D", From: "env:X"}}, Status: []StatusRange{{200, 200}, {300, 399}},
 		ExpectHeader: []Header{{Name: "Server"}, {Name: "X", Value: "^y$"}}, Body: "ok&", Follow: true, MaxBody: 1000,
-		Data: "{}\n", JSON: []JSONRule{{"/a", "< 90"}, {"", `"ü"`}}, Auth: Auth{User: "me", Secret: "file:/pw"}, HTTP2: true, DrainHeader: "-", Reuse: true, Watch: true,
+		Data: "{}\n", JSON: []rule.JSONRule{{Pointer: "/a", Want: "< 90"}, {Pointer: "", Want: `"ü"`}}, Auth: Auth{User: "me", Secret: "file:/pw"}, HTTP2: true, DrainHeader: "-", Reuse: true, Watch: true,
 		ServerName: "s.example.org", Verify: VerifyCA, CertDays: 7, ClientCert: "file:/crt", ClientKey: "credential:key", CA: "env:CA",
-		Rules: []Rule{{"cpu", "< 90%"}, {"load1", "< 2"}}, OnError: Down, NoPing: true,
+		Rules: []rule.Rule{{Name: "cpu", Want: "< 90%"}, {Name: "load1", Want: "< 2"}}, OnError: Down, NoPing: true,
 		Query: "a.example.org.", QueryType: "SOA", RCode: "NOERROR,NXDOMAIN", Transport: "tcp", Recurse: true, Service: "a.B", TLS: true,
 		Command: []string{"/bin/check", "{}", "a b"}, MaxAge: 2 * time.Minute, Send: "a\r\n", Expect: "^b", PathFrom: "env:P", DataFrom: "env:D", SendFrom: "env:S",
 		Count: 3, Loss: 0.05,
@@ -33,7 +35,7 @@ func TestCheckKeyIsExactly(t *testing.T) {
 		{Check{Kind: KindHTTPS, Port: 443, Path: "/a#b", Host: "a.example.org", MaxBody: NoBody, Timing: timing}, `https://{}:443"/a#b"#host="a.example.org"&max_body="-1"`},
 		{Check{Kind: KindTLS, Port: 853, ServerName: "a.example.org", Verify: VerifyNone, Timing: timing}, `tls://{}:853#server_name="a.example.org"&verify="none"`},
 		{Check{Kind: KindICMP, Count: 1, Loss: 1, Timing: timing}, `icmp://{}#loss="1"`},
-		{Check{Kind: KindNodeExporter, Port: 9100, Path: "/metrics", MaxBody: LimitMaxBody, Rules: []Rule{{"cpu", "< 90%"}}, Timing: timing}, `node_exporter://{}:9100/metrics#max_body="4194304"&rule="cpu < 90%"`},
+		{Check{Kind: KindNodeExporter, Port: 9100, Path: "/metrics", MaxBody: LimitMaxBody, Rules: []rule.Rule{{Name: "cpu", Want: "< 90%"}}, Timing: timing}, `node_exporter://{}:9100/metrics#max_body="4194304"&rule="cpu < 90%"`},
 		{Check{Kind: KindDNS, Port: 53, Query: "example.org.", QueryType: "A", RCode: "NOERROR", Transport: "udp", Timing: timing}, `dns://{}:53#query="example.org."`},
 		{Check{Kind: KindGRPC, Port: 1, Verify: VerifyStrict, Auth: Auth{Secret: "file:/token"}, TLS: true, Timing: timing}, `grpc://{}:1#secret="file:/token"&tls="true"`},
 		{Check{Kind: KindExec, Command: []string{"check"}, Timing: timing}, `exec://{}#command="check"`},

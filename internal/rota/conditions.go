@@ -1,10 +1,6 @@
 package rota
 
-import (
-	"net/netip"
-	"slices"
-	"time"
-)
+import "slices"
 
 // NodeLabel is the label with the Kubernetes node of an endpoint.
 const NodeLabel = "node"
@@ -22,8 +18,8 @@ type Conditions struct {
 // NameFailsReason is why an endpoint with Conditions.NameFails is down.
 const NameFailsReason = "the name of the alias does not resolve, while other names do"
 
-// overrule returns the health of an endpoint whose checks say checked. reason is empty if the checks decide.
-func (c Conditions) overrule(checked Status) (health Status, reason string) {
+// Overrule returns the health of an endpoint whose checks say checked. reason is empty if the checks decide.
+func (c Conditions) Overrule(checked Status) (health Status, reason string) {
 	switch {
 	case c.NameFails:
 		return Down, NameFailsReason
@@ -35,81 +31,12 @@ func (c Conditions) overrule(checked Status) (health Status, reason string) {
 	return checked, ""
 }
 
-// applyConditions corrects the health that the checks gave.
-func (s *endpointState) applyConditions() {
-	if health, reason := s.endpoint.Conditions.overrule(s.health); reason != "" {
-		s.health, s.since, s.unreachable, s.trial = health, time.Time{}, false, false
-	}
-}
+// HasConditions reports whether anything but its checks is known of an endpoint.
+func HasConditions(e Endpoint) bool { return e.Conditions != Conditions{} }
 
-// explainedByConditions reports whether its conditions give a reason why the candidate at a position is down. Then its check is not at fault, and it counts
-// on neither side of fail_open_below.
-func (f *family) explainedByConditions(i int) bool {
-	c := f.endpoints[i].endpoint.Conditions
-	opening := f.shared && f.candidates[i].New // its port is closed until the status has it, and its check notices the change later
-	return opening || c.NameFails || c.Unready || c.Draining || c.Lost && f.safety.ExceptsLostSites()
-}
-
-// noteConditions notes what later steps need of the conditions of an endpoint. One that has left the status for a known reason counts as new again.
-func (f *family) noteConditions(m, old *Candidate, s *endpointState) {
-	c := s.endpoint.Conditions
-	explained := c.Draining || c.Unready || c.Lost || s.override.out() || old != nil && (old.Health == Draining || old.Cause == CausePending)
-	if c.Pending && m.Health == Down && explained {
-		m.New = true
-	}
-	if c.Unready || c.NameFails {
-		if f.unready == nil {
-			f.unready = map[netip.Addr]bool{}
-		}
-		f.unready[m.Address] = true
-	}
-}
-
-// dropPending drops the pending endpoints that could serve, if another one works.
-func (f *family) dropPending() {
-	var pending []*Candidate
-	up := 0
-	for i, s := range f.endpoints {
-		if m := &f.candidates[i]; s.endpoint.Conditions.Pending && s.override == nil && (m.Health == Up || m.Health == Unknown) {
-			pending, up = append(pending, m), up+oneIf(m.Health == Up)
-		}
-	}
-	if len(pending) == 0 || up == f.up && !f.stillWorks() {
-		return
-	}
-	for _, m := range pending {
-		m.Step, m.Cause = StepEligible, CausePending
-	}
-	f.up, f.unknown = f.up-up, f.unknown-(len(pending)-up)
-}
-
-// delayRemovals keeps endpoints that are drained and not down for Service.RemovalDelay.
-func (f *family) delayRemovals() {
-	if f.removalDelay <= 0 || f.prev.Mode == ModeWarmup || f.mode != ModeNormal && f.mode != ModeKeep {
-		return
-	}
-	for i := range f.candidates {
-		m := &f.candidates[i]
-		old := f.before.findAt(i, m.Address)
-		if m.Serves() || m.Health == Down || old == nil || !old.Serves() || !slices.Contains([]Cause{CauseAnnounced, CauseDrained, CauseMaintenance}, m.Cause) {
-			continue
-		}
-		until := f.now.Add(f.removalDelay)
-		if !old.Until.IsZero() && old.Until.Before(until) {
-			until = old.Until
-		}
-		if f.now.Before(until) {
-			m.Step, m.Until = StepKept, until
-			f.lookAgainAt(until)
-		}
-	}
-}
-
-func hasConditions(e Endpoint) bool { return e.Conditions != Conditions{} }
-
-// withoutConditions returns endpoints for nodes before format 7. Those that should get no clients are left out, unless they are the last ones.
-func withoutConditions(endpoints []Endpoint) []Endpoint {
-	if !slices.ContainsFunc(endpoints, hasConditions) {
+// WithoutConditions returns endpoints for nodes before format 7. Those that should get no clients are left out, unless they are the last ones.
+func WithoutConditions(endpoints []Endpoint) []Endpoint {
+	if !slices.ContainsFunc(endpoints, HasConditions) {
 		return endpoints
 	}
 	out := slices.DeleteFunc(slices.Clone(endpoints), func(e Endpoint) bool { return e.Conditions.Unready || e.Conditions.Draining })
@@ -121,3 +48,9 @@ func withoutConditions(endpoints []Endpoint) []Endpoint {
 	}
 	return out
 }
+
+// Several sources may ask for one name. The configuration comes first, then the API, then the source that has asked for the longest time. The others get nothing, unless
+// they share the name with that owner: then it is one service with the endpoints of all.
+
+// ClusterLabel is the label with the Kubernetes cluster of an endpoint of a shared name.
+const ClusterLabel = "cluster"

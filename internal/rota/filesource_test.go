@@ -52,12 +52,3 @@ func TestNameOfAFile(t *testing.T) {
 		}
 	}
 }
-
-// Nodes of older versions know no such sources: as leaders they would end them.
-func TestServicesOfFilesNeedFormat4(t *testing.T) {
-	for leave, want := range map[bool]int{true: 4, false: 3} {
-		if got := (&Event{Kind: EventDiscover, Discovered: &Discovered{Source: "file", Leave: leave}}).Format(); got != want {
-			t.Errorf("leave %v is an event of format %d, want %d", leave, got, want)
-		}
-	}
-}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // HostPattern finds the parts of a host name. It is text with the placeholders {id}, {service} and {env}, each at most once and never side by
@@ -43,12 +45,12 @@ func pieces(s string) ([]piece, error) {
 	}
 	var out []piece
 	for s != "" {
-		text, rest, open := strings.Cut(s, "{")
-		if strings.Contains(text, "}") {
+		str, rest, open := strings.Cut(s, "{")
+		if strings.Contains(str, "}") {
 			return nil, errors.New("has a } without a {")
 		}
-		if text != "" {
-			out = append(out, piece{text: text})
+		if str != "" {
+			out = append(out, piece{text: str})
 		}
 		if !open {
 			break
@@ -58,7 +60,7 @@ func pieces(s string) ([]piece, error) {
 		case !closed:
 			return nil, errors.New("has a { without a }")
 		case name != "host" && name != "id" && name != "service" && name != "env":
-			return nil, fmt.Errorf("has the placeholder {%s}: want {id}, {service}, {env} or {host}", CleanReason("%s", name))
+			return nil, fmt.Errorf("has the placeholder {%s}: want {id}, {service}, {env} or {host}", text.CleanReason("%s", name))
 		}
 		out = append(out, piece{name, true})
 		s = after
@@ -108,9 +110,9 @@ func HostLabel(name string) (string, error) {
 	host, _, _ := strings.Cut(strings.ToLower(name), ".")
 	switch {
 	case host == "" || len(host) > maxLabel:
-		return "", fmt.Errorf("%q is not a host name: want 1 to %d letters, digits and hyphens before the first dot", CleanReason("%s", name), maxLabel)
+		return "", fmt.Errorf("%q is not a host name: want 1 to %d letters, digits and hyphens before the first dot", text.CleanReason("%s", name), maxLabel)
 	case strings.Trim(host, hostLetters) != "" || host[0] == '-' || host[len(host)-1] == '-':
-		return "", fmt.Errorf("%q is not a host name: want letters, digits and hyphens, and no hyphen at the beginning or the end", CleanReason("%s", host))
+		return "", fmt.Errorf("%q is not a host name: want letters, digits and hyphens, and no hyphen at the beginning or the end", text.CleanReason("%s", host))
 	}
 	return host, nil
 }

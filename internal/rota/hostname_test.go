@@ -78,19 +78,6 @@ func TestRegisterNames(t *testing.T) {
 	}
 }
 
-func TestMayRegister(t *testing.T) {
-	if e := (Event{Kind: EventSpec, Spec: &Spec{Registers: []RegisterTemplate{{Agents: []string{}}}}}); e.Format() != 2 {
-		t.Error("nodes that do not know whom a template admits are told of it")
-	}
-	for host, want := range map[string][3]bool{"a-web": {true, true, false}, "b-web": {true, false, false}, "b-db": {true, true, false}} {
-		for i, agents := range [][]string{nil, {"a-web", "{id}-db"}, {}} {
-			if got := (&RegisterTemplate{Agents: agents}).MayRegister(host); got != want[i] {
-				t.Errorf("%v admits %s: %v", agents, host, got)
-			}
-		}
-	}
-}
-
 // The templates decide whether a name belongs to a registered host.
 func TestRecords(t *testing.T) {
 	for _, c := range []struct {

@@ -57,7 +57,7 @@ func ParseName(s string) (Name, error) {
 			continue
 		case c == '\\':
 			var err error
-			if c, i, err = unescape(s, i); err != nil {
+			if c, i, err = UnescapeOctet(s, i); err != nil {
 				return "", err
 			}
 		}
@@ -84,8 +84,8 @@ func MustParseName(s string) Name {
 	return n
 }
 
-// unescape reads the escape at s[i] and returns its octet and the index of its last byte.
-func unescape(s string, i int) (octet byte, last int, err error) {
+// UnescapeOctet reads the escape at s[i] and returns its octet and the index of its last byte.
+func UnescapeOctet(s string, i int) (octet byte, last int, err error) {
 	if i+1 >= len(s) {
 		return 0, i, fmt.Errorf("domain name %q ends in a backslash", s)
 	}

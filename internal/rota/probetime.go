@@ -45,8 +45,8 @@ func (p ProbeTime) Duration() time.Duration { return probeTimes[min(p, MaxProbeT
 // Milliseconds returns the time in milliseconds; 0 if it is unknown.
 func (p ProbeTime) Milliseconds() float64 { return float64(p.Duration()) / float64(time.Millisecond) }
 
-// timeAt returns the probe time that belongs to the opinion at a position.
-func (r *Report) timeAt(i int) ProbeTime {
+// TimeAt returns the probe time that belongs to the opinion at a position.
+func (r *Report) TimeAt(i int) ProbeTime {
 	if i < len(r.Times) {
 		return r.Times[i]
 	}
@@ -78,11 +78,11 @@ func ChangedTimes(a, b *Report) []TargetID {
 		var was, is ProbeTime
 		var target TargetID
 		if order <= 0 {
-			target, was = a.Opinions[i].Target, a.timeAt(i)
+			target, was = a.Opinions[i].Target, a.TimeAt(i)
 			i++
 		}
 		if order >= 0 {
-			target, is = b.Opinions[j].Target, b.timeAt(j)
+			target, is = b.Opinions[j].Target, b.TimeAt(j)
 			j++
 		}
 		if was != is {

@@ -1,13 +1,14 @@
 package rota
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // RegisterTemplate says which names registered hosts get. From the name of a host follow its service, the name of its own record, and its PTR
@@ -46,7 +47,7 @@ func TemplateOf(all []RegisterTemplate, name string) (*RegisterTemplate, error) 
 	case name == "":
 		return nil, fmt.Errorf("there are several register blocks, name one: %s", strings.Join(names, " or "))
 	}
-	return nil, fmt.Errorf("there is no register block %q: want %s", CleanReason("%s", name), strings.Join(names, " or "))
+	return nil, fmt.Errorf("there is no register block %q: want %s", text.CleanReason("%s", name), strings.Join(names, " or "))
 }
 
 // Reverse is a zone for PTR records. If an address belongs to several, the most specific one is used.
@@ -75,101 +76,16 @@ const (
 	LeftoverLife  = 7 * 24 * time.Hour // after this time a leftover is dropped, although no publisher removed it: perhaps it never existed
 )
 
-// Registered is a registration with the names that it got.
-type Registered struct {
-	Registration
-	Service Name      `json:"service,omitempty"`
-	Record  Name      `json:"record,omitempty"`
-	Expires time.Time `json:"expires,omitzero"`  // zero: never
-	Problem string    `json:"problem,omitempty"` // why it has no records: the configuration has changed
-}
-
-// registered is a registration with everything that follows from its template. It never changes.
-type registered struct {
-	Registration
-	template *RegisterTemplate // nil: there is a problem
-	service  Name
-	record   Name
-	claims   []Claim // in any order; the data of each is sorted
-	problem  string
-}
-
-func compareHosts(a, b *registered) int {
-	return cmp.Or(cmp.Compare(a.Template, b.Template), cmp.Compare(a.Host, b.Host))
-}
-
-// Hosts are the registered hosts, with their leases and their own records.
-type Hosts struct {
-	all         []*registered      // sorted by template and host
-	claims      []Claim            // their RRsets, sorted by name and type
-	templates   []RegisterTemplate // of the configuration in force
-	leasesSince time.Time          // leases count from this time at the earliest, because hosts could not renew them before
-}
-
-// Hosts returns the registered hosts.
-func (s *State) Hosts() *Hosts { return &s.hosts }
-
-// Registrations returns the registered hosts, sorted by template and host.
-func (hs *Hosts) Registrations() []Registered {
-	out := make([]Registered, len(hs.all))
-	for i, h := range hs.all {
-		out[i] = Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: hs.Expires(&h.Registration), Problem: h.problem}
-	}
-	return out
-}
-
-// Registration returns a registered host, and false if it is not registered.
-func (hs *Hosts) Registration(template, host string) (Registered, bool) {
-	h := hs.find(template, host)
-	if h == nil {
-		return Registered{}, false
-	}
-	return Registered{Registration: h.Registration, Service: h.service, Record: h.record, Expires: hs.Expires(&h.Registration), Problem: h.problem}, true
-}
-
-// find returns a host, or nil.
-func (hs *Hosts) find(template, host string) *registered {
-	if i, ok := slices.BinarySearchFunc(hs.all, &registered{Registration: Registration{Template: template, Host: host}}, compareHosts); ok {
-		return hs.all[i]
-	}
-	return nil
-}
-
-// Expires returns when a registration ends without a renewal, or the zero time. A lease counts from the last renewal, but not from before
-// leasesSince.
-func (hs *Hosts) Expires(r *Registration) time.Time {
-	for i := range hs.templates {
-		if t := &hs.templates[i]; t.Name == r.Template && t.ExpireAfter > 0 {
-			from := r.Renewed
-			if hs.leasesSince.After(from) {
-				from = hs.leasesSince
-			}
-			return from.Add(t.ExpireAfter)
-		}
-	}
-	return time.Time{}
-}
-
-// NeedsEvent reports whether a registration changes anything, or renews a lease of which more than a third has passed. Others need no event.
-func (hs *Hosts) NeedsEvent(r Registration, now time.Time) bool {
-	h := hs.find(r.Template, r.Host)
-	if h == nil || h.problem != "" {
-		return true
-	}
-	return !slices.Equal(h.Addresses, r.sorted().Addresses) ||
-		h.template.ExpireAfter > 0 && now.Sub(h.Renewed) > h.template.ExpireAfter/3
-}
-
-// sorted returns the registration with sorted addresses, without duplicates.
-func (r Registration) sorted() Registration {
+// Sorted returns the registration with sorted addresses, without duplicates.
+func (r Registration) Sorted() Registration {
 	r.Addresses = slices.Compact(slices.SortedFunc(slices.Values(r.Addresses), netip.Addr.Compare))
 	return r
 }
 
 const maxTemplateName = 128 // bytes
 
-// registers returns the errors in the templates.
-func (s Spec) registers() []error {
+// RegisterErrors returns the errors in the templates.
+func (s Spec) RegisterErrors() []error {
 	var errs []error
 	seen := map[string]bool{}
 	for i := range s.Registers {
@@ -220,7 +136,7 @@ func (s Spec) registers() []error {
 		if v.Safety.MaxChange == (MaxChange{}) {
 			v.Safety.MaxChange = DefaultMaxChange()
 		}
-		for _, err := range v.contradictions() {
+		for _, err := range v.Contradictions() {
 			bad("%w", err)
 		}
 		if t.Service.Name != "" || len(t.Service.Endpoints) > 0 || t.Endpoint.Address.IsValid() {
@@ -242,3 +158,23 @@ func CheckPublishable(a netip.Addr) error {
 }
 
 var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
+
+// Refuses says why the addresses must not be registered, or returns "".
+func (t *RegisterTemplate) Refuses(all []netip.Addr) string {
+	for _, a := range all {
+		if len(t.Networks) > 0 && !slices.ContainsFunc(t.Networks, func(p netip.Prefix) bool { return p.Contains(a) }) {
+			return fmt.Sprintf("address %v is in none of the networks that are allowed for hosts", a)
+		}
+	}
+	return ""
+}
+
+// Checks returns the checks for the endpoints of a service. If a check has the template of the service name as its host name, it gets the name
+// of this service.
+func (t *RegisterTemplate) Checks(service Name) []Use {
+	out := slices.Clone(t.Endpoint.Checks)
+	for i := range out {
+		out[i].Check = out[i].Check.WithHost(t.ServiceName, service.Short())
+	}
+	return out
+}

@@ -5,8 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
+
+// OwnAgent is the name of the vantage in reports and votes for checks of KindAgent. No other vantage can have it.
+const OwnAgent = "(agent)"
+
+// IsReported reports whether nobody probes the target, because its status is reported (KindAgent).
+func (id TargetID) IsReported() bool { return strings.HasPrefix(string(id), string(KindAgent)+"://") }
 
 // Vantage is a node or an agent that probes endpoints.
 type Vantage struct {
@@ -74,7 +81,7 @@ func RoundWeight(last, weight uint8) uint8 {
 
 // NotProbed reports whether the vantage has not probed the target since it started.
 func (o *Opinion) NotProbed() bool {
-	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == notProbed || o.Reason == "")
+	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == NotProbedReason || o.Reason == "")
 }
 
 // When a vantage sends its report.
@@ -113,7 +120,7 @@ func (r *Report) Find(t TargetID) (*Opinion, ProbeTime) {
 	if !ok {
 		return nil, 0
 	}
-	return r.Opinions[i], r.timeAt(i)
+	return r.Opinions[i], r.TimeAt(i)
 }
 
 // Validate returns an error if the report has no vantage, or if opinions are missing, without a target, not sorted or duplicate.
@@ -183,4 +190,28 @@ func ChangedOpinions(a, b *Report) []TargetID {
 		}
 	}
 	return moved
+}
+
+// Reasons of opinions that no probe has given.
+const (
+	NotProbedReason = "not probed yet"
+	NotToldReason   = "too many targets have different problems to report every reason"
+)
+
+const (
+	msPerDay   = 24 * 60 * 60 * 1000
+	latestTime = 2_900_000 * msPerDay // before the year 10000, which JSON cannot have
+)
+
+// PlainlyUp reports whether a target is up and nothing else is to be said. A packed report has neither the reason of such an opinion nor its time.
+func PlainlyUp(s Status, c Class) bool {
+	return s == Up && (c == ClassOK || c == ClassNone)
+}
+
+// TimeOfMillis returns the time that many milliseconds after 1970, or the zero time if it is out of range.
+func TimeOfMillis(ms int64) time.Time {
+	if ms <= 0 || ms >= latestTime {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
 }

@@ -3,6 +3,7 @@ package rota
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,7 +108,7 @@ func (s RRset) WithVariants(variants []Variant) RRset {
 	for _, v := range variants {
 		s.Data = append(s.Data, v.Data...)
 	}
-	return s.normal()
+	return s.Normalized()
 }
 
 // Key returns the name and type of the RRset.
@@ -123,8 +124,8 @@ func (s RRset) String() string {
 	return fmt.Sprintf("%s %d %s %s", s.Name.Short(), s.TTL, s.Type, strings.Join(s.Data, " "))
 }
 
-// normal returns s with sorted data without duplicates.
-func (s RRset) normal() RRset {
+// Normalized returns s with sorted data without duplicates.
+func (s RRset) Normalized() RRset {
 	s.Data = slices.Clone(s.Data)
 	slices.Sort(s.Data)
 	s.Data = slices.Compact(s.Data)
@@ -142,10 +143,6 @@ type Change struct {
 
 // Key returns the changed RRset's name and type.
 func (c Change) Key() Key { return c.New.Key() }
-
-func (c Change) needsFormat7() bool {
-	return c.DerivedFrom != "" || len(c.Old.Variants)+len(c.New.Variants) > 0
-}
 
 // Added lists the data that the change brings, sorted.
 func (c Change) Added() []string { return without(c.New.Data, c.Old.Data) }
@@ -202,11 +199,11 @@ func (c Change) String() string {
 func Diff(have, want []RRset) []Change {
 	byKey := make(map[Key]RRset, len(have))
 	for _, s := range have {
-		byKey[s.Key()] = s.normal()
+		byKey[s.Key()] = s.Normalized()
 	}
 	var changes []Change
 	for _, w := range want {
-		w = w.normal()
+		w = w.Normalized()
 		h, ok := byKey[w.Key()]
 		if !ok {
 			h = RRset{Name: w.Name, Type: w.Type}
@@ -219,4 +216,23 @@ func Diff(have, want []RRset) []Change {
 		return cmp.Or(cmp.Compare(a.Key().Name, b.Key().Name), cmp.Compare(a.Key().Type, b.Key().Type))
 	})
 	return changes
+}
+
+// AddressTypes has the record type of each address family.
+var AddressTypes = [...]Type{TypeA, TypeAAAA}
+
+// AddressType returns the type of a record with this address.
+func AddressType(a netip.Addr) Type {
+	if a.Is4() {
+		return TypeA
+	}
+	return TypeAAAA
+}
+
+// FamilyName returns IPv4 or IPv6 for the type of an address record.
+func FamilyName(t Type) string {
+	if t == TypeAAAA {
+		return "IPv6"
+	}
+	return "IPv4"
 }

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Site says which clients the endpoints of one site serve, in services with PlaceNearest.
@@ -57,7 +59,8 @@ type placedNetwork struct {
 	place   Place
 }
 
-var noSites = &SiteMap{places: [][]string{nil}, names: []string{placeName(nil)}}
+// NoSites is the map without sites: all clients have DefaultPlace.
+var NoSites = &SiteMap{places: [][]string{nil}, names: []string{placeName(nil)}}
 
 // NewSiteMap finds the places of these sites. It returns an error if they contradict each other.
 func NewSiteMap(sites []Site) (*SiteMap, error) {
@@ -115,21 +118,13 @@ func placeName(sites []string) string {
 	return strings.Join(sites, "+")
 }
 
-// SiteMap returns the sites in force. It is the same pointer until they change, and never nil.
-func (c *Catalog) SiteMap() *SiteMap {
-	if c.siteMap == nil {
-		return noSites
-	}
-	return c.siteMap
-}
-
-// with returns the map of other sites, or m if they are the same.
-func (m *SiteMap) with(sites []Site) (*SiteMap, error) {
-	if sameOrNone(m.sites, sites) || reflect.DeepEqual(m.sites, sites) {
+// With returns the map of other sites, or m if they are the same.
+func (m *SiteMap) With(sites []Site) (*SiteMap, error) {
+	if immutable.SameOrEmpty(m.sites, sites) || reflect.DeepEqual(m.sites, sites) {
 		return m, nil
 	}
 	if len(sites) == 0 {
-		return noSites, nil
+		return NoSites, nil
 	}
 	return NewSiteMap(sites)
 }

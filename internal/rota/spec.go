@@ -84,8 +84,8 @@ type Endpoint struct {
 	Alias bool `json:"alias,omitempty"`
 }
 
-// sameSettings compares all fields but Address and Checks.
-func (e *Endpoint) sameSettings(o *Endpoint) bool {
+// SameSettings compares all fields but Address and Checks.
+func (e *Endpoint) SameSettings(o *Endpoint) bool {
 	return e.Name == o.Name && e.Monitor == o.Monitor && e.Weight == o.Weight && e.Priority == o.Priority &&
 		e.Site == o.Site && e.Agent == o.Agent && e.Alias == o.Alias && e.Conditions == o.Conditions && maps.Equal(e.Labels, o.Labels)
 }
@@ -97,18 +97,18 @@ type Use struct {
 }
 
 // Target returns the target for a check of the endpoint.
-func (e Endpoint) Target(u Use) Target { return newTarget(e.probed(), u.Check, u.Check.Key()) }
+func (e Endpoint) Target(u Use) Target { return NewTargetWithKey(e.Probed(), u.Check, u.Check.Key()) }
 
-// label returns the address of the endpoint, or the host name of one that is configured by name.
-func (e *Endpoint) label() string {
+// Label returns the address of the endpoint, or the host name of one that is configured by name.
+func (e *Endpoint) Label() string {
 	if e.Address.IsValid() {
 		return e.Address.String()
 	}
 	return e.Name.Short()
 }
 
-// probed returns the address that is probed for the endpoint.
-func (e *Endpoint) probed() netip.Addr {
+// Probed returns the address that is probed for the endpoint.
+func (e *Endpoint) Probed() netip.Addr {
 	if e.Monitor.IsValid() {
 		return e.Monitor
 	}
@@ -234,8 +234,8 @@ const (
 	MaxSlowStart = 24 * time.Hour
 )
 
-// complete returns a list of services sorted by name, with the fields that older versions do not have. It changes only a copy.
-func complete(services []Service) []Service {
+// Complete returns a list of services sorted by name, with the fields that older versions do not have. It changes only a copy.
+func Complete(services []Service) []Service {
 	done := true
 	for i := range services {
 		done = done && services[i].Safety.MaxChange != (MaxChange{}) && (i == 0 || services[i-1].Name <= services[i].Name)
@@ -253,8 +253,8 @@ func complete(services []Service) []Service {
 	return services
 }
 
-// voters returns the errors in the list of vantages and the quorum.
-func (s Spec) voters() []error {
+// VantageErrors returns the errors in the list of vantages and the quorum.
+func (s Spec) VantageErrors() []error {
 	var errs []error
 	if slices.ContainsFunc(s.Vantages, func(v Vantage) bool { return v.Name == OwnAgent }) {
 		errs = append(errs, fmt.Errorf("a vantage has the name %s, which is reserved", OwnAgent))
@@ -284,71 +284,12 @@ func (s Spec) voters() []error {
 // maxTTL is the largest TTL in seconds (RFC 2181 §8).
 const maxTTL = 1<<31 - 1
 
-// contradictions returns the errors with which no decision is possible.
-func (v *Service) contradictions() []error {
-	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("service %s: "+format, append([]any{v.Name.Short()}, args...)...))
-	}
-	if n, err := ParseName(string(v.Name)); err != nil {
-		errs = append(errs, fmt.Errorf("service: %w", err))
-	} else if n != v.Name {
-		bad("its name is not in canonical form, which is %s", n)
-	}
-	if v.TTL > maxTTL {
-		bad("TTL %d is above %d", v.TTL, maxTTL)
-	}
-	if f := v.Safety.FailOpenBelow; !(f >= 0 && f <= 1) {
-		bad("fail_open_below %v: want a share from 0 to 1", f)
-	}
-	if m := v.Safety.MaxChange; !(m.Share >= 0 && m.Share <= 1) {
-		bad("max_change of %v: want a share from 0 to 1", m.Share)
-	} else if m.Per <= 0 || m.Per > MaxChangePer || m.MinRecords < 0 {
-		bad("max_change per %v from %d records: want a time above 0 and up to %v, and no negative count", m.Per, m.MinRecords, MaxChangePer)
-	}
-	if v.Safety.MaxSites < 0 {
-		bad("max_sites %d is negative", v.Safety.MaxSites)
-	}
-	if d := v.Policy.SlowStart; d != 0 && (d < MinSlowStart || d > MaxSlowStart) {
-		bad("slow_start %v: want 0, or %v to %v", d, MinSlowStart, MaxSlowStart)
-	}
-	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual {
-		bad("failback %q: want manual, or nothing", f)
-	}
-	if w := v.Policy.WithoutLeader; w != "" && w != WithoutLeaderFailover && w != WithoutLeaderKeep {
-		bad("without_leader %q: want failover or keep", w)
-	}
-	if v.Policy.ExpectUp < 0 {
-		bad("expect_up %d is negative", v.Policy.ExpectUp)
-	}
-	switch v.Safety.OnAllDown {
-	case "", OnAllDownKeep, OnAllDownAll, OnAllDownNone:
-	case OnAllDownFallback:
-		// Without a name, the fallback would be an empty answer.
-		if fb := v.Safety.Fallback; fb == "" || fb == v.Name {
-			bad("on_all_down is fallback: want a fallback with another name than the service")
-		}
-	default:
-		bad("on_all_down %q: want keep, all, fallback or none", v.Safety.OnAllDown)
-	}
-	return errs
-}
+// WithoutLeader says what a node that cannot commit does with a service. Empty: WithoutLeaderKeep with FailbackManual, because
+// such a service must not run at two sites; otherwise WithoutLeaderFailover.
+type WithoutLeader string
 
-// Validate returns all contradictions in the spec.
-func (s Spec) Validate() error {
-	packed, err := noSpec.pack(s, ServiceList{})
-	if err != nil {
-		return err
-	}
-	_, err = defineAll(noSpec, packed, nil, nil)
-	return err
-}
-
-// Validate returns all contradictions in the next configuration, which has these services. It checks only those that differ from the ones in force, which have
-// no contradictions.
-func (c *Catalog) Validate(rest Spec, services ServiceList) error {
-	before := *c
-	before.found, before.hosts, before.added = nil, nil, AddedList{} // only the configuration is compared
-	_, err := defineAll(&before, configuration{spec: rest, configured: services.list}, nil, nil)
-	return err
-}
+// The values of Policy.WithoutLeader.
+const (
+	WithoutLeaderFailover WithoutLeader = "failover" // its own answers leave out what it finds down
+	WithoutLeaderKeep     WithoutLeader = "keep"     // only a person changes them
+)

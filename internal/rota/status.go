@@ -2,6 +2,30 @@ package rota
 
 import "time"
 
+// StatusCounts says how many endpoints, or targets, have each status.
+type StatusCounts struct {
+	Up, Down, Draining, Unknown int
+	ExpectedDown                int  // of Down: see Expectation.Down
+	TooFew                      bool // fewer are up than Policy.ExpectUp
+}
+
+// Add counts one endpoint or target.
+func (c *StatusCounts) Add(s Status) {
+	switch s {
+	case Up:
+		c.Up++
+	case Down:
+		c.Down++
+	case Draining:
+		c.Draining++
+	default:
+		c.Unknown++
+	}
+}
+
+// Total returns the sum.
+func (c StatusCounts) Total() int { return c.Up + c.Down + c.Draining + c.Unknown }
+
 // Status is up, down, draining or unknown. The zero value is Unknown and never counts for or against an endpoint.
 type Status uint8
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -136,7 +135,7 @@ func siteVotes(votes []Vote) map[string]Status {
 	type count struct{ up, down, draining, all int }
 	sites := map[string]count{}
 	for _, v := range votes {
-		c := sites[siteOf(v.Site, v.Vantage)]
+		c := sites[SiteOf(v.Site, v.Vantage)]
 		c.all++
 		switch v.Status {
 		case Up:
@@ -146,7 +145,7 @@ func siteVotes(votes []Vote) map[string]Status {
 		case Draining:
 			c.draining++
 		}
-		sites[siteOf(v.Site, v.Vantage)] = c
+		sites[SiteOf(v.Site, v.Vantage)] = c
 	}
 	held := make(map[string]Status, len(sites))
 	for site, c := range sites {
@@ -164,112 +163,8 @@ func siteVotes(votes []Vote) map[string]Status {
 	return held
 }
 
-// siteOf returns the site of a vantage. A vantage without one is a site of its own.
-func siteOf(site, vantage string) string { return cmp.Or(site, "\x00"+vantage) }
-
-// voter is a configured vantage with its report, while votes are counted.
-type voter struct {
-	Vantage
-	opinions []*Opinion
-	why      string // why it has no vote
-	next     int    // position after the opinion that was returned last
-}
-
-// withReports returns the vantages with their reports, sorted by name. local says that other vantages cannot report.
-func (s Spec) withReports(reports []*Report, now time.Time, local bool) []voter {
-	maxAge := cmp.Or(s.Quorum.MaxAge, DefaultMaxAge)
-	of := make(map[string]*Report, len(reports))
-	for _, r := range reports {
-		if r != nil && of[r.Vantage] == nil {
-			of[r.Vantage] = r
-		}
-	}
-	out := make([]voter, 0, len(s.Vantages))
-	for _, v := range s.Vantages {
-		r := of[v.Name]
-		fresh := r != nil && now.Sub(r.At) <= maxAge
-		w := voter{Vantage: v}
-		switch {
-		case local && r == nil, r != nil && r.OutOfContact && (s.Quorum.Dynamic || !fresh):
-			w.why = OutOfContactReason
-		case r == nil:
-			w.why = "silent"
-		case !fresh:
-			w.why = "report is older than " + maxAge.String()
-		case r.Abstain != "":
-			w.why = abstainsPrefix + r.Abstain
-		default:
-			w.opinions = r.Opinions
-		}
-		out = append(out, w)
-	}
-	slices.SortFunc(out, func(a, b voter) int { return cmp.Compare(a.Name, b.Name) })
-	return out
-}
-
-// Ballot counts votes: those of the vantages, and for reported targets that of OwnAgent. It is for one goroutine.
-type Ballot struct {
-	state *State
-	now   time.Time
-
-	quorum   Quorum
-	voices   int
-	vantages []voter
-	agent    voter
-	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
-}
-
-// Ballot returns a counter for the votes in these reports, at most one of each vantage. Those of vantages that are not configured are ignored. now is
-// the time by the receiver's clock.
-func (s *State) Ballot(reports []*Report, now time.Time) *Ballot {
-	spec := s.SpecWithoutServices()
-	b := &Ballot{state: s, now: now, vantages: spec.withReports(reports, now, s.IsLocal())}
-	b.quorum, b.voices = spec.Quorum, spec.Quorum.VotesOf(spec.Vantages)
-	agent := voter{Vantage: Vantage{Name: OwnAgent}, why: "nothing was said"}
-	for _, r := range reports {
-		if r != nil && r.Vantage == OwnAgent {
-			agent.opinions, agent.why = r.Opinions, ""
-		}
-	}
-	b.agent = agent
-	return b
-}
-
-// opinion returns the opinion on a target, or nil. For targets in ascending order, each call costs one comparison.
-func (v *voter) opinion(id TargetID) *Opinion {
-	if v.next >= len(v.opinions) || v.opinions[v.next].Target != id {
-		i, ok := slices.BinarySearchFunc(v.opinions, id, func(o *Opinion, t TargetID) int { return cmp.Compare(o.Target, t) })
-		v.next = i
-		if !ok {
-			return nil
-		}
-	}
-	v.next++
-	return v.opinions[v.next-1]
-}
-
-func (v *voter) vote(id TargetID) Vote {
-	out := Vote{Vantage: v.Name, Site: v.Site, Reason: v.why}
-	if v.why != "" {
-		return out
-	}
-	o := v.opinion(id)
-	if o == nil {
-		if out.Reason = notProbed; v.Name == OwnAgent {
-			out.Reason = "nothing was said"
-		}
-		return out
-	}
-	if o.Status <= Draining {
-		out.Status = o.Status
-	}
-	out.Class, out.Weight = o.Class, o.Weight
-	if plainlyUp(o.Status, o.Class) && o.Reason != "" && v.Name != OwnAgent {
-		return out // of the leader's own report: others are packed, and have neither the reason of a success nor its time
-	}
-	out.Reason, out.Since = o.Reason, timeOf(o.Since.UnixMilli()) // as precise as in a packed report
-	return out
-}
+// SiteOf returns the site of a vantage. A vantage without one is a site of its own.
+func SiteOf(site, vantage string) string { return cmp.Or(site, "\x00"+vantage) }
 
 // VotesOf returns how many votes these vantages have: one for each, or one for each site.
 func (q Quorum) VotesOf(vs []Vantage) int {
@@ -278,152 +173,10 @@ func (q Quorum) VotesOf(vs []Vantage) int {
 	}
 	sites := map[string]bool{}
 	for _, v := range vs {
-		sites[siteOf(v.Site, v.Name)] = true
+		sites[SiteOf(v.Site, v.Name)] = true
 	}
 	return len(sites)
 }
 
-// decide returns the verdict on a target for its votes, and whether it differs from the last one. A verdict changes only if a quorum agrees on the new
-// status. If up and down both have a quorum (with need: any), the last verdict stays. Votes for down and draining together make a target down;
-// if those for draining alone are enough, it is draining.
-func (q Quorum) decide(last Verdict, votes []Vote, voices, format int, now time.Time) (Verdict, bool) {
-	need, err := q.Needed(voices)
-	if err != nil {
-		return last, false
-	}
-	up, down := q.CountVotes(votes, Up) >= need, q.Agreeing(votes, Down) >= need
-	next := last
-	switch {
-	case up && down:
-		return last, false
-	case up:
-		next.Status, next.Weight = Up, q.weight(last.Weight, votes, need)
-	case down && q.CountVotes(votes, Draining) >= need:
-		next.Status = Draining
-	case down:
-		next.Status = Down
-	}
-	next.Unreachable = next.Status == Down && format >= 7 && q.unreachable(last.Unreachable, votes, need)
-	if next.Status == last.Status && next.Weight == last.Weight && next.Unreachable == last.Unreachable {
-		return last, false
-	}
-	if next.Status != last.Status {
-		next.Since = now
-	}
-	next.Need, next.Votes = need, votes
-	return next, true
-}
-
-// unreachable returns Verdict.Unreachable for a target that is down. It changes only if a quorum sees the other kind of failure, and none the last kind.
-func (q Quorum) unreachable(last bool, votes []Vote, need int) bool {
-	agreed := func(unreachable bool) bool {
-		such := slices.Clone(votes)
-		for i := range such {
-			if such[i].Class.Unreachable() != unreachable {
-				such[i].Status = Unknown
-			}
-		}
-		return q.CountVotes(such, Down) >= need
-	}
-	return last != (agreed(!last) && !agreed(last))
-}
-
-// weight returns the weight in a verdict: the lower median of the weights in votes for up, if a quorum reports one; 0 if a quorum reports
-// none; otherwise the last one.
-func (q Quorum) weight(last uint8, votes []Vote, need int) uint8 {
-	if last == 0 && !slices.ContainsFunc(votes, func(v Vote) bool { return v.Weight != 0 }) {
-		return 0
-	}
-	said, silent := weightsSaid(votes)
-	if q.Of == "sites" {
-		sites := map[string][]Vote{}
-		for _, v := range votes {
-			site := siteOf(v.Site, v.Vantage)
-			sites[site] = append(sites[site], v)
-		}
-		var heard []Vote
-		for _, of := range sites {
-			switch w, none := weightsSaid(of); {
-			case 2*len(w) > len(of):
-				heard = append(heard, Vote{Status: Up, Weight: w[(len(w)-1)/2]})
-			case 2*none > len(of):
-				heard = append(heard, Vote{Status: Up})
-			}
-		}
-		said, silent = weightsSaid(heard)
-	}
-	switch {
-	case len(said) >= need:
-		return said[(len(said)-1)/2]
-	case silent >= need:
-		return 0
-	}
-	return last
-}
-
-// weightsSaid returns the weights in votes for up, sorted, and the number of such votes without a weight.
-func weightsSaid(votes []Vote) (said []uint8, silent int) {
-	for _, v := range votes {
-		switch {
-		case v.Status != Up:
-		case v.Weight == 0:
-			silent++
-		default:
-			said = append(said, min(v.Weight, 100))
-		}
-	}
-	slices.Sort(said)
-	return said, silent
-}
-
-// votesOn returns all votes on a target, and those that count. It stores the votes in buffer, which may be nil.
-func (b *Ballot) votesOn(id TargetID, buffer []Vote) ([]Vote, Count) {
-	votes := buffer[:0]
-	if id.isReported() {
-		votes = append(votes, b.agent.vote(id))
-		return votes, Count{byAgent, votes, 1}
-	}
-	for i := range b.vantages {
-		votes = append(votes, b.vantages[i].vote(id))
-	}
-	if len(votes) > 1 {
-		b.discountLoneVote(votes)
-	}
-	return votes, Count{b.quorum, votes, b.voices}.counted(b.state.Catalog().SiteMap())
-}
-
-// Judge returns the verdicts on these targets that change. It is fastest for sorted targets.
-func (b *Ballot) Judge(targets []TargetID) []Verdict {
-	buffer := make([]Vote, len(b.vantages))
-	known := b.state.TargetSet()
-	var changed []Verdict
-	for _, id := range targets {
-		if !known.Has(id) {
-			continue
-		}
-		votes, c := b.votesOn(id, buffer)
-		v, differs := c.decide(b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
-		if from := b.unreachableFrom(&v, votes); differs || !slices.Equal(from, v.UnreachableFrom) {
-			v.Votes, v.UnreachableFrom = votesToStore(votes), from
-			changed = append(changed, v)
-		}
-	}
-	return changed
-}
-
-// votesToStore returns a copy of votes for a verdict. Without the time of a success they are equal for most targets, which can share them.
-func votesToStore(votes []Vote) []Vote {
-	out := slices.Clone(votes)
-	for i := range out {
-		if v := &out[i]; plainlyUp(v.Status, v.Class) && v.Reason == "" {
-			v.Since = time.Time{}
-		}
-	}
-	return out
-}
-
-// Votes returns the vote of each configured vantage on a target, sorted by vantage; for a reported target the one of OwnAgent.
-func (b *Ballot) Votes(id TargetID) []Vote {
-	votes, _ := b.votesOn(id, nil)
-	return votes
-}
+// MinRegionVantages is how many of Site.Vantages must agree at least. One alone may have a broken network.
+const MinRegionVantages = 2

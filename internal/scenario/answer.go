@@ -8,6 +8,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 var answerTypes = [...]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
@@ -106,7 +109,7 @@ func (env *environment) answersQueries(v *vantage) bool {
 }
 
 // stateAt returns the state from which Client.Node answers, or nil if it does not answer.
-func (o *Outage) stateAt(node string) (st *rota.State) {
+func (o *Outage) stateAt(node string) (st *state.State) {
 	for _, v := range o.vantages {
 		if (node == "" || node == v.Name) && o.env.answersQueries(v) && (st == nil || v.state.Index() > st.Index() || v.answered() == st.Committed()) {
 			st = v.answered()
@@ -116,7 +119,7 @@ func (o *Outage) stateAt(node string) (st *rota.State) {
 }
 
 // StateFor returns the state that decides what a client gets.
-func (o *Outage) StateFor(c Client) *rota.State {
+func (o *Outage) StateFor(c Client) *state.State {
 	if c.Publisher == rota.Embedded {
 		return cmp.Or(o.stateAt(c.Node), o.state)
 	}
@@ -245,7 +248,7 @@ func (o *Outage) Why(n rota.Name, c Client) []string {
 		return append(out, n.Short()+" is not in the configuration")
 	}
 	for _, t := range answerTypes[:2] {
-		x, _ := st.ExplainFor(n, t, c.Place)
+		x, _ := explain.AnswerFor(st, n, t, c.Place)
 		if len(x.Endpoints) == 0 {
 			continue
 		}
@@ -306,7 +309,7 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 func (r *Run) Votes() (have, need int) { return r.votesIn(r.state, (*vantage).reachesLeader) }
 
 // votesIn counts the votes on a target that is up for all vantages that are heard.
-func (r *Run) votesIn(st *rota.State, heard func(*vantage) bool) (have, need int) {
+func (r *Run) votesIn(st *state.State, heard func(*vantage) bool) (have, need int) {
 	up := &rota.Opinion{Target: "any", Status: rota.Up}
 	var reports []*rota.Report
 	for _, v := range r.vantages {
@@ -316,7 +319,7 @@ func (r *Run) votesIn(st *rota.State, heard func(*vantage) bool) (have, need int
 			reports = append(reports, &rota.Report{Vantage: v.Name, OutOfContact: true})
 		}
 	}
-	c := st.Ballot(reports, r.Now()).Count(up.Target)
+	c := leader.NewBallot(st, reports, r.Now()).Count(up.Target)
 	need, _ = c.Needed(max(c.Voices, 1)) // the state has accepted the quorum
 	return c.CountVotes(c.Votes, rota.Up), need
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // operator is the person who gives the commands.
@@ -35,14 +36,14 @@ func (o *Outage) command(s Step) error {
 	return nil
 }
 
-func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []rota.Event) {
+func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []state.Event) {
 	switch s.Verb {
 	case Freeze:
-		return []rota.Event{{Kind: rota.EventFreeze}}
+		return []state.Event{{Kind: state.EventFreeze}}
 	case Thaw:
-		return []rota.Event{{Kind: rota.EventThaw}}
+		return []state.Event{{Kind: state.EventThaw}}
 	case Ready:
-		return []rota.Event{{Kind: rota.EventLift, Lift: ids}}
+		return []state.Event{{Kind: state.EventLift, Lift: ids}}
 	case Failback:
 		var names []rota.Name
 		for _, id := range ids {
@@ -53,7 +54,7 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []rota.Event) {
 		if len(names) == 0 {
 			return nil
 		}
-		return []rota.Event{{Kind: rota.EventFailback, Failback: sortedSet(names)}}
+		return []state.Event{{Kind: state.EventFailback, Failback: sortedSet(names)}}
 	case Apply:
 		for _, p := range o.publishers {
 			var names []rota.Name
@@ -62,19 +63,19 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []rota.Event) {
 					names = append(names, h.Change.Key().Name)
 				}
 			}
-			for some := range slices.Chunk(sortedSet(names), rota.MaxInstructionNames) {
-				out = append(out, rota.Event{Kind: rota.EventInstruct, Instruction: &rota.Instruction{Verb: rota.VerbApply, Publisher: p.Name, Names: some}})
+			for some := range slices.Chunk(sortedSet(names), state.MaxInstructionNames) {
+				out = append(out, state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbApply, Publisher: p.Name, Names: some}})
 			}
 		}
 		return out
 	}
-	e := rota.Event{Kind: rota.EventOverride, Author: operator, Guarded: s.Verb != ForceUp && !s.Force}
+	e := state.Event{Kind: state.EventOverride, Author: operator, Guarded: s.Verb != ForceUp && !s.Force}
 	for _, id := range ids {
 		e.Overrides = append(e.Overrides, rota.Override{
 			Endpoint: id, Action: rota.Action(s.Verb), Author: operator, Reason: simulated, Set: o.Now(), Expires: o.Now().Add(cmp.Or(s.For, rota.DefaultOverride)),
 		})
 	}
-	return []rota.Event{e}
+	return []state.Event{e}
 }
 
 // sortedSet sorts a list in place, and returns it without repetitions.

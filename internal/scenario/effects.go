@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Next lets time pass until answers may differ from those at its last call, and returns their names, sorted. After a step that may be at once. It returns
@@ -27,7 +29,7 @@ func (o *Outage) Next(limit time.Duration) (changed []rota.Name, ok bool) {
 func (o *Outage) takeChanged() []rota.Name {
 	names := slices.AppendSeq(o.env.changed, maps.Keys(o.changedAtNodes))
 	if o.seen != o.state {
-		names = slices.AppendSeq(names, rota.ChangedServices(o.seen, o.state))
+		names = slices.AppendSeq(names, state.ChangedServices(o.seen, o.state))
 	}
 	if o.env.allChanged {
 		names = slices.AppendSeq(names, o.state.ServiceList().Names())
@@ -43,9 +45,9 @@ func (o *Outage) takeChanged() []rota.Name {
 
 // Focus narrows what an outage shows. The zero value shows all.
 type Focus struct {
-	Names     []rota.Name                         // sorted: Effects returns only these, also if nothing happens to them
-	Client    netip.Addr                          // rota's own name server has only this client
-	ClientMap func(*rota.SiteMap) *rota.ClientMap // needed with Client
+	Names     []rota.Name                      // sorted: Effects returns only these, also if nothing happens to them
+	Client    netip.Addr                       // rota's own name server has only this client
+	ClientMap func(*rota.SiteMap) *clients.Map // needed with Client
 }
 
 // Effect is what something does to one client. Its times count from that moment, and are without the TTL.
@@ -121,7 +123,7 @@ func (o *Outage) updateEffects(effects []Effect, n rota.Name, before *Outage) []
 }
 
 // samePlace returns the place in the state to that has the sites of a place in the state from. An edit may number the places anew.
-func samePlace(p rota.Place, from, to *rota.State) rota.Place {
+func samePlace(p rota.Place, from, to *state.State) rota.Place {
 	a, b := from.Catalog().SiteMap(), to.Catalog().SiteMap()
 	if a == b || p == rota.DefaultPlace {
 		return p

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // environment knows what really works around a run: endpoints, networks and other DNS servers.
@@ -17,7 +18,7 @@ type environment struct {
 	lease  time.Duration
 
 	// These are never changed, only replaced.
-	first         *rota.State
+	first         *state.State
 	firstReports  map[string]*rota.Report // by vantage: what probes find until a step changes it
 	hasStandbys   bool                    // what is down at first is so because of expect_up
 	endpointIndex *endpointIndex

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
 // DNSLostAfter is how long a DNS must not answer before the leader asks other nodes.
@@ -46,7 +46,7 @@ func (r *Run) planHandover() {
 	}
 	r.after(DNSLostAfter+time.Second, func() { // a node looks once a second
 		lost := r.o.Unreachable(t.node.Name)
-		i := slices.IndexFunc(r.vantages, func(v *vantage) bool { return r.canLead(v) && rota.ReachesMore(r.o.Unreachable(v.Name), lost) })
+		i := slices.IndexFunc(r.vantages, func(v *vantage) bool { return r.canLead(v) && leader.ReachesMore(r.o.Unreachable(v.Name), lost) })
 		if r.term != t || i < 0 {
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -40,7 +41,7 @@ type Installation struct {
 
 // FromConfig describes the installation that runs with a configuration.
 func FromConfig(c *config.Config, f Facts) Installation {
-	in := Installation{Facts: f, Spec: *c.Spec.With(c.Services), Uplink: c.Uplink != nil, Lease: c.Cluster.Lease.Duration}
+	in := Installation{Facts: f, Spec: *state.SpecWith(c.Spec, c.Services), Uplink: c.Uplink != nil, Lease: c.Cluster.Lease.Duration}
 	if len(in.Nodes) == 0 {
 		in.guessNodes(c)
 	}

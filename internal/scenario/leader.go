@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // electionTime is how long nodes are without a leader after they have lost one.
@@ -17,13 +19,13 @@ const agentRetryTime = 10 * time.Second
 // term is what a leader has only while it leads.
 type term struct {
 	node          *vantage
-	leader        rota.Leader
-	confirmations rota.Confirmations
+	leader        leader.Leader
+	confirmations leader.Confirmations
 	reports       map[string]*rota.Report
 	wake          time.Time // when leader is asked again at the latest
 
-	maintained *rota.State // planned maintenance was last compared with this state
-	nextWindow time.Time   // when it begins or ends
+	maintained *state.State // planned maintenance was last compared with this state
+	nextWindow time.Time    // when it begins or ends
 }
 
 // Leader returns the name of the node that leads, or "".
@@ -75,7 +77,7 @@ func (r *Run) watchContact() {
 			continue
 		}
 		last := t.reports[v.Name]
-		r.after(rota.ContactTimeout, func() {
+		r.after(leader.ContactTimeout, func() {
 			if r.term == t && t.reports[v.Name] == last && !v.reachesLeader() {
 				marked := *cmp.Or(last, &rota.Report{Vantage: v.Name})
 				marked.OutOfContact = true
@@ -212,8 +214,8 @@ func (r *Run) beginTerm(node *vantage) {
 	for _, p := range r.publishers {
 		p.endBackoff()
 	}
-	lead := rota.Lead{Node: r.Leader(), Term: r.state.Lead().Term + 1, Format: r.o.Format}
-	_ = r.Order(rota.Event{Kind: rota.EventLead, Lead: &lead}) // a higher term is never refused
+	lead := state.Lead{Node: r.Leader(), Term: r.state.Lead().Term + 1, Format: r.o.Format}
+	_ = r.Order(state.Event{Kind: state.EventLead, Lead: &lead}) // a higher term is never refused
 	r.watchContact()
 	r.askForReports()
 }

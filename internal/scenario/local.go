@@ -6,17 +6,19 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Answered returns the state from which the name server of a node answers, or nil if the node is stopped.
-func (r *Run) Answered(node string) *rota.State {
+func (r *Run) Answered(node string) *state.State {
 	if v := r.vantage(node); v.process != nil {
 		return v.answered()
 	}
 	return nil
 }
 
-func (v *vantage) answered() *rota.State {
+func (v *vantage) answered() *state.State {
 	if v.process == nil {
 		return v.state
 	}
@@ -52,9 +54,9 @@ func (v *vantage) decideLocally() {
 		return
 	}
 	r, before := v.run, v.answered()
-	in := rota.LocalInput{Committed: v.state, Report: v.ownReport(), StalledSince: v.stalledSince, Now: r.Now(), EventTime: r.Now()}
+	in := leader.LocalInput{Committed: v.state, Report: v.ownReport(), StalledSince: v.stalledSince, Now: r.Now(), EventTime: r.Now()}
 	if v.stalledSince.IsZero() && r.term != nil {
-		confirmed := r.state.Ballot(r.reportsAtLeader(), r.Now()).Confirmed()
+		confirmed := leader.NewBallot(r.state, r.reportsAtLeader(), r.Now()).Confirmed()
 		in.Confirmed = !slices.ContainsFunc(v.local.Disputed(), func(id rota.TargetID) bool { return !confirmed(id) })
 	}
 	wake := v.local.Next(in)
@@ -73,8 +75,8 @@ func (v *vantage) decideLocally() {
 }
 
 // noteAnswers remembers for Outage.Next that one node has changed its answers without an event.
-func (r *Run) noteAnswers(before, after *rota.State) {
-	for n := range rota.ChangedServices(before, after) {
+func (r *Run) noteAnswers(before, after *state.State) {
+	for n := range state.ChangedServices(before, after) {
 		if r.changedAtNodes == nil {
 			r.changedAtNodes = map[rota.Name]bool{}
 		}

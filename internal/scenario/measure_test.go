@@ -9,6 +9,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The measure compares what clients get with what somebody would answer who knew the truth. It uses nothing that rota has decided.
@@ -52,7 +54,7 @@ type shares struct {
 }
 
 // stateOf returns the state behind the answers of a DNS.
-func (w *world) stateOf(d *dns) *rota.State {
+func (w *world) stateOf(d *dns) *state.State {
 	if d.node == "" {
 		return w.run.State()
 	}
@@ -298,7 +300,7 @@ func (w *world) failf(format string, args ...any) { w.failAt(w.dns[0], format, a
 func (w *world) failAt(d *dns, format string, args ...any) {
 	if w.failure == "" {
 		w.failure = fmt.Sprintf("%v: ", w.sinceStart()) + fmt.Sprintf(format, args...)
-		x, _ := w.stateOf(d).ExplainFor(w.measured[0].Name, rota.TypeA, rota.DefaultPlace)
+		x, _ := explain.AnswerFor(w.stateOf(d), w.measured[0].Name, rota.TypeA, rota.DefaultPlace)
 		w.failure += "\nrota says: " + x.Summary
 		for _, e := range x.Endpoints[:min(len(x.Endpoints), 15)] {
 			w.failure += fmt.Sprintf("\n\t%v, priority %d: %s", e.Address, w.byAddress[e.Address].Priority, e.Why)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // warmup is how long rota has run when an outage begins.
@@ -18,7 +19,7 @@ type Outage struct {
 	Focus Focus
 
 	env  *environment
-	seen *rota.State // by Next
+	seen *state.State // by Next
 }
 
 // Begin returns an installation in which all works, and is published.
@@ -66,7 +67,7 @@ func newOutage(in Installation, l Live, p Phase, maintenance bool) *Outage {
 }
 
 // Observe sets Options.Ordered.
-func (o *Outage) Observe(ordered func(rota.Event, *rota.State)) { o.o.Ordered = ordered }
+func (o *Outage) Observe(ordered func(state.Event, *state.State)) { o.o.Ordered = ordered }
 
 // Fork returns an outage that continues independently. Several goroutines may call it at once.
 func (o *Outage) Fork() *Outage {
@@ -76,7 +77,7 @@ func (o *Outage) Fork() *Outage {
 
 // Reload changes the configuration. The nodes stay the same, and the DNS of a new publisher is empty.
 func (o *Outage) Reload(in Installation) error {
-	services, err := rota.ListOf(in.Spec.Services)
+	services, err := state.ListOf(in.Spec.Services)
 	if err != nil {
 		return err
 	}
@@ -108,11 +109,11 @@ func (r *Run) resolve(hosts []rota.ResolvedName) error {
 	if len(hosts) == 0 {
 		return nil
 	}
-	return r.Order(rota.Event{Kind: rota.EventResolve, Resolved: hosts})
+	return r.Order(state.Event{Kind: state.EventResolve, Resolved: hosts})
 }
 
 // standbyTargets returns the targets that fail while all is well: those of the endpoints beyond expect_up.
-func standbyTargets(st *rota.State) map[rota.TargetID]Verb {
+func standbyTargets(st *state.State) map[rota.TargetID]Verb {
 	out := map[rota.TargetID]Verb{}
 	for v := range st.ServiceList().Like(func(v *rota.Service) bool { return v.Policy.ExpectUp > 0 }) {
 		inFamily := map[bool]int{}

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const www rota.Name = "www.example.org."
@@ -321,7 +322,7 @@ func TestReloadRemovesUplink(t *testing.T) {
 func TestSkippedTimeChangesNoEvent(t *testing.T) {
 	run := func(wait func(*Outage, time.Duration)) (events []string, actions uint64) {
 		o := begin(t, threeSites, Facts{}, Spread)
-		o.Observe(func(e rota.Event, _ *rota.State) {
+		o.Observe(func(e state.Event, _ *state.State) {
 			events = append(events, fmt.Sprintln(o.elapsed, e.Kind, answers(o)))
 		})
 		for _, step := range []string{"drain site:fra for 20m", "partition node:n3", "down site:ams", "up node:n3", "up site:ams", "down *", "up *"} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -129,12 +130,12 @@ var stories = []struct {
 	}},
 	{"fails during a freeze", func(w *world, f fault, hit, right []*host) {
 		w.start()
-		w.order(rota.Event{Kind: rota.EventFreeze, Actor: "operator", Reason: "work"})
+		w.order(state.Event{Kind: state.EventFreeze, Actor: "operator", Reason: "work"})
 		w.excuse = func() bool { return true }
 		w.set(f, hit...)
 		w.wait(2 * time.Minute)
 		w.expectNoChange()
-		w.order(rota.Event{Kind: rota.EventThaw})
+		w.order(state.Event{Kind: state.EventThaw})
 		w.excuse = nil
 		w.wait(2 * time.Second)
 		w.expectOnly(right)
@@ -524,7 +525,7 @@ func manualFailback(w *world) {
 		}
 	}
 	failOver()
-	w.order(rota.Event{Kind: rota.EventFailback, Failback: []rota.Name{name}})
+	w.order(state.Event{Kind: state.EventFailback, Failback: []rota.Name{name}})
 	w.wait(2 * time.Second)
 	w.expectOnly(main)
 	failOver()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Publisher writes to another DNS.
@@ -46,7 +47,7 @@ type publisher struct {
 	pauses  int           // so far; only the last one counts
 	backoff time.Duration // after the last write, if that failed
 	longest time.Duration // that pause with the most that a node adds at random; 0: its end is decided
-	planned *rota.State   // the last plan was for this state, and left nothing to do; nil: plan again
+	planned *state.State  // the last plan was for this state, and left nothing to do; nil: plan again
 	release time.Time     // a plan is due then, because a limit may allow more
 }
 

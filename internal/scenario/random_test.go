@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -58,7 +59,7 @@ func newRandomOutage(seed uint64, format int) *randomOutage {
 
 // nobodyCouldKnow has the cases that docs/start/decisions.md names, and the freeze. It looks only at the truth. See also limitsOf.
 func (o *randomOutage) nobodyCouldKnow() bool {
-	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-rota.TroubleGap-noticeTime))
+	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-selection.TroubleGap-noticeTime))
 	return o.frozen || hiddenChange || o.looksLikeBrokenCheck()
 }
 
@@ -112,7 +113,7 @@ func (o *randomOutage) step() {
 		o.stop(vantage, !o.stopped[vantage] && r.IntN(2) == 0)
 	case 13:
 		if canOrder {
-			o.order(rota.Event{Kind: map[bool]rota.EventKind{false: rota.EventFreeze, true: rota.EventThaw}[o.frozen], Actor: "operator", Reason: "work"})
+			o.order(state.Event{Kind: map[bool]state.EventKind{false: state.EventFreeze, true: state.EventThaw}[o.frozen], Actor: "operator", Reason: "work"})
 			o.frozen = !o.frozen
 		}
 	case 14, 15:
@@ -158,7 +159,7 @@ func (o *randomOutage) play() {
 	o.set(healthy, slices.DeleteFunc(slices.Clone(o.all), func(h *host) bool { return h.fault == healthy })...)
 	o.wait(5 * time.Second)
 	if o.frozen {
-		o.order(rota.Event{Kind: rota.EventThaw})
+		o.order(state.Event{Kind: state.EventThaw})
 		o.frozen = false
 	}
 	if drained := slices.DeleteFunc(slices.Clone(o.all), func(h *host) bool { return !h.drained }); len(drained) > 0 {

@@ -8,11 +8,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Live is what an installation that runs knows.
 type Live struct {
-	State *rota.State
+	State *state.State
 	Now   time.Time
 
 	Reports []*rota.Report          // a vantage without one agrees with the verdicts

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Start is the time at which a scenario begins by default.
@@ -59,7 +60,7 @@ type Options struct {
 	Unreachable func(node string) []string
 
 	// Ordered is called for each event that was applied, with the state after it. It may be nil.
-	Ordered func(rota.Event, *rota.State)
+	Ordered func(state.Event, *state.State)
 
 	// skipRepeats leaves out the probes that can change no opinion, so that a run costs what changes in it. The caller must then call vantage.wake whenever
 	// the results of Probe change, and vantage.wakeUplink for Uplink.
@@ -71,7 +72,7 @@ type Run struct {
 	o          Options
 	elapsed    time.Duration
 	pending    timeline
-	state      *rota.State
+	state      *state.State
 	vantages   []*vantage // also nodes that do not vote, and rota.OwnAgent
 	publishers []*publisher
 	partitions int // how many were made
@@ -84,7 +85,7 @@ type Run struct {
 
 // New starts all vantages, with a first configuration and an empty state.
 func New(o Options) (*Run, error) {
-	r := newRun(o, &rota.State{})
+	r := newRun(o, &state.State{})
 	for _, p := range o.Publishers {
 		r.addPublisher(p, nil)
 	}
@@ -94,11 +95,11 @@ func New(o Options) (*Run, error) {
 	if r.elect(); r.term == nil {
 		return nil, errors.New("no node is a voter")
 	}
-	return r, r.Order(rota.Event{Kind: rota.EventSpec, Spec: &o.Spec})
+	return r, r.Order(state.Event{Kind: state.EventSpec, Spec: &o.Spec})
 }
 
 // newRun returns a run whose vantages are not started yet.
-func newRun(o Options, st *rota.State) *Run {
+func newRun(o Options, st *state.State) *Run {
 	o.Format, o.Start = cmp.Or(o.Format, rota.NewestFormat), cmp.Or(o.Start, Start)
 	r := &Run{o: o, state: st}
 	for _, n := range o.Nodes {
@@ -134,10 +135,10 @@ func (r *Run) Now() time.Time { return r.o.Start.Add(r.elapsed) }
 func (r *Run) Elapsed() time.Duration { return r.elapsed }
 
 // State returns the newest state.
-func (r *Run) State() *rota.State { return r.state }
+func (r *Run) State() *state.State { return r.state }
 
 // Order applies an event, as a person or a reload orders it. It fails without a leader, and if the state refuses the event.
-func (r *Run) Order(e rota.Event) error {
+func (r *Run) Order(e state.Event) error {
 	if r.term == nil {
 		return ErrNoLeader
 	}
@@ -148,7 +149,7 @@ func (r *Run) Order(e rota.Event) error {
 	return nil
 }
 
-func (r *Run) apply(e rota.Event) error {
+func (r *Run) apply(e state.Event) error {
 	if r.term == nil || !r.canLead(r.term.node) { // a full disk
 		r.term = nil
 		r.checkLeader()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Verb says what happens in a step.
@@ -89,7 +90,7 @@ func (v Verb) syntax() syntax {
 // Step is something that happens at one moment.
 type Step struct {
 	Verb    Verb
-	Targets []string      // patterns of rota.Matcher, node:NAME, agent:NAME or publisher:NAME; with Reload a file
+	Targets []string      // patterns of state.Matcher, node:NAME, agent:NAME or publisher:NAME; with Reload a file
 	From    []string      // only these vantages see the fault; empty: all, and the clients
 	For     time.Duration // of an override; 0: rota.DefaultOverride
 	Force   bool          // an override may take out the last endpoint that serves
@@ -186,7 +187,7 @@ func (s Step) check() error {
 		if kindOf(t)&s.takes() == 0 {
 			return fmt.Errorf("this step cannot have the target %q: want one such as %s", t, d.example)
 		}
-		if err := rota.CheckPattern(t); err != nil && kindOf(t) == takesEndpoints {
+		if err := state.CheckPattern(t); err != nil && kindOf(t) == takesEndpoints {
 			return err
 		}
 	}

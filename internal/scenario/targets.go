@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // endpointIndex finds the endpoints of one catalog. It never changes.
 type endpointIndex struct {
-	catalog   *rota.Catalog
+	catalog   *state.Catalog
 	byID      map[rota.EndpointID]*endpoint // also those of earlier catalogs: a DNS may still have their records
 	byAddress map[netip.Addr][]*endpoint    // likewise
 	byTarget  map[rota.TargetID][]*endpoint

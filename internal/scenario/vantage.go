@@ -8,17 +8,19 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // vantage is a node or an agent. The one with the name rota.OwnAgent stands for all endpoints that report their own status.
 type vantage struct {
 	rota.Vantage
 	run       *Run
-	voter     bool        // in elections
-	partition int         // it reaches the vantages that have the same
-	state     *rota.State // the last one that it got
+	voter     bool         // in elections
+	partition int          // it reaches the vantages that have the same
+	state     *state.State // the last one that it got
 	diskFull  bool
-	stored    rota.LocalDecisions
+	stored    leader.LocalDecisions
 	*process  // nil: it is stopped
 }
 
@@ -33,8 +35,8 @@ type process struct {
 	retryAt   time.Time // it sends no report before
 	uplink    uplink
 
-	local        rota.Local
-	stalledSince time.Time // as in rota.LocalInput
+	local        leader.Local
+	stalledSince time.Time // as in leader.LocalInput
 	localWake    time.Time
 }
 
@@ -60,9 +62,9 @@ func (v *vantage) checks(t rota.Target) bool {
 
 func (v *vantage) start() {
 	v.startWith(nil)
-	v.editTargets(rota.TargetEdit{Set: v.run.state.Targets()})
+	v.editTargets(state.TargetEdit{Set: v.run.state.Targets()})
 	v.wakeUplink()
-	v.local, v.stalledSince = rota.ResumeLocal(v.stored), v.run.Now()
+	v.local, v.stalledSince = leader.ResumeLocal(v.stored), v.run.Now()
 	v.decideLocally()
 }
 
@@ -94,7 +96,7 @@ func (v *vantage) position(id rota.TargetID) (int, bool) {
 	return slices.BinarySearchFunc(v.opinions, id, func(o *rota.Opinion, id rota.TargetID) int { return cmp.Compare(o.Target, id) })
 }
 
-func (v *vantage) editTargets(edit rota.TargetEdit) {
+func (v *vantage) editTargets(edit state.TargetEdit) {
 	if v.process == nil {
 		return
 	}

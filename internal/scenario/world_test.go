@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -245,7 +246,7 @@ func (w *world) oneByOne(f fault, over time.Duration, hosts []*host) {
 	}
 }
 
-func (w *world) order(e rota.Event) {
+func (w *world) order(e state.Event) {
 	w.tell("a person orders %s", e.Kind)
 	if err := w.run.Order(e); err != nil {
 		w.failf("%v", err)
@@ -254,9 +255,9 @@ func (w *world) order(e rota.Event) {
 
 // drain drains hosts under all their names, or ends that.
 func (w *world) drain(on bool, hosts []*host) {
-	e := rota.Event{Kind: rota.EventLift}
+	e := state.Event{Kind: state.EventLift}
 	if on {
-		e.Kind = rota.EventOverride
+		e.Kind = state.EventOverride
 	}
 	for _, s := range w.services {
 		for _, h := range hosts {
@@ -284,7 +285,7 @@ func (w *world) drain(on bool, hosts []*host) {
 func (w *world) edit(do func()) {
 	w.change(func() {
 		do()
-		w.order(rota.Event{Kind: rota.EventSpec, Spec: new(w.spec())})
+		w.order(state.Event{Kind: state.EventSpec, Spec: new(w.spec())})
 	})
 }
 

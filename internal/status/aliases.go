@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // answeredAs returns an endpoint as answerOf has it.
@@ -31,7 +32,7 @@ func (e *EndpointView) RecordData() string {
 }
 
 // recordOf returns the type and the data of the record for a candidate.
-func recordOf(m *rota.Candidate) (rota.Type, string) {
+func recordOf(m *selection.Candidate) (rota.Type, string) {
 	if m.Alias != "" {
 		return rota.TypeCNAME, m.Alias.String()
 	}
@@ -39,6 +40,6 @@ func recordOf(m *rota.Candidate) (rota.Type, string) {
 }
 
 // aliasServes reports whether clients get an alias. They may do so while some of its addresses are down.
-func aliasServes(sel *rota.Selection, alias rota.Name) bool {
-	return alias != "" && slices.ContainsFunc(sel.Candidates(), func(m rota.Candidate) bool { return m.Alias == alias && m.Serves() })
+func aliasServes(sel *selection.Selection, alias rota.Name) bool {
+	return alias != "" && slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return m.Alias == alias && m.Serves() })
 }

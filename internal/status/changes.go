@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Changes returns the changes of answers and of published records in these events, oldest first.
-func Changes(records []rota.Record) []ChangeView {
+func Changes(records []explain.Record) []ChangeView {
 	out := []ChangeView{}
 	for _, r := range records {
 		for i := range r.Transitions {
@@ -32,7 +34,7 @@ func Changes(records []rota.Record) []ChangeView {
 	return out
 }
 
-func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
+func answerChange(e *state.Event, t *explain.Transition) ChangeView {
 	why := t.Why
 	if e.Kind == EventLocal {
 		why = append([]string{e.Reason}, why...)
@@ -45,7 +47,7 @@ func answerChange(e *rota.Event, t *rota.Transition) ChangeView {
 
 // lastAnswerChange returns the last change of one answer, or nil. To make the list of all changes takes seconds with 100,000 services.
 // changed is the event that changed the answer last.
-func lastAnswerChange(records []rota.Record, n rota.Name, typ rota.Type, changed uint64) *ChangeView {
+func lastAnswerChange(records []explain.Record, n rota.Name, typ rota.Type, changed uint64) *ChangeView {
 	for i := range slices.Backward(records) {
 		r := &records[i]
 		for j := range slices.Backward(r.Transitions) {

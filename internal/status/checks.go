@@ -4,13 +4,15 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Check returns a target and the services that use it.
 func (v *View) Check(t rota.Target, traces bool) CheckView {
 	d := v.State.Verdict(t.ID)
 	votes := v.votes(t.ID)
-	count := v.State.Catalog().Count(t.ID, votes)
+	count := leader.Recount(v.State.Catalog(), t.ID, votes)
 	out := CheckView{
 		Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Services: []string{},
 		Interval: t.Check.Interval, Timeout: t.Check.Timeout, Verdict: d.Status, Since: d.Since,
@@ -36,7 +38,7 @@ func (v *View) Check(t rota.Target, traces bool) CheckView {
 func (v *evidence) voteViews(id rota.TargetID, votes []rota.Vote) []VoteView {
 	out := make([]VoteView, len(votes))
 	for i, vote := range votes {
-		vote.Reason = rota.CleanReason("%s", vote.Reason)
+		vote.Reason = text.CleanReason("%s", vote.Reason)
 		out[i].Vote = vote
 		if r := v.reportOf(vote.Vantage); r != nil && vote.Status == rota.Up {
 			_, took := r.Find(id)

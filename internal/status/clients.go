@@ -6,7 +6,10 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // blockedOrder has the values of ServiceView.Blocked, the most important first.
@@ -52,7 +55,7 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 }
 
 // answerOf returns the addresses of a name, and its aliases or its fallback. Only different places get both.
-func answerOf(records rota.Records) []string {
+func answerOf(records selection.Records) []string {
 	out := stringsOf(records.Addresses())
 	for _, rr := range records.Of(rota.TypeCNAME).RRs {
 		out = append(out, rr.Target.Short())
@@ -61,7 +64,7 @@ func answerOf(records rota.Records) []string {
 }
 
 // givenRecords returns the records of a service that some client gets. A DNS that cannot choose has those of one place, and one alias.
-func (v *View) givenRecords(svc *rota.Service) rota.Records {
+func (v *View) givenRecords(svc *rota.Service) selection.Records {
 	all := v.State.Records(svc.Name)
 	if !isPlaced(svc) && !svc.HasAliases() || v.chooses(svc) {
 		return all
@@ -77,7 +80,7 @@ func (v *View) givenRecords(svc *rota.Service) rota.Records {
 	}
 	out := slices.Clone(all)
 	for i := range out {
-		out[i].RRs = where(out[i].RRs, func(rr rota.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
+		out[i].RRs = where(out[i].RRs, func(rr selection.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
 	}
 	return out
 }
@@ -100,20 +103,20 @@ func answersByClient(have []rota.RRset) bool {
 }
 
 // wantsOf returns the addresses and aliases that a publisher should have for the clients of its place.
-func wantsOf(st *rota.State, svc *rota.Service, publisher string) []rota.Want {
-	return slices.DeleteFunc(st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)), func(w rota.Want) bool { return w.Derived })
+func wantsOf(st *state.State, svc *rota.Service, publisher string) []selection.Want {
+	return slices.DeleteFunc(st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)), func(w selection.Want) bool { return w.Derived })
 }
 
 // hasWanted reports whether have, the records of a service at a publisher, are the wanted ones.
-func hasWanted(st *rota.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
+func hasWanted(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
 	if answersByClient(have) {
 		return !hasUnwanted(st, svc, publisher, have)
 	}
-	return !slices.ContainsFunc(wantsOf(st, svc, publisher), func(w rota.Want) bool { return differs(w, have) })
+	return !slices.ContainsFunc(wantsOf(st, svc, publisher), func(w selection.Want) bool { return differs(w, have) })
 }
 
 // hasUnwanted reports whether have has a record that the clients of the publisher should not get.
-func hasUnwanted(st *rota.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
+func hasUnwanted(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
 	records := st.RecordsFor(svc.Name, st.Catalog().SiteMap().OfPublisher(publisher))
 	if answersByClient(have) {
 		records = st.Records(svc.Name)
@@ -125,7 +128,7 @@ func hasUnwanted(st *rota.State, svc *rota.Service, publisher string, have []rot
 }
 
 // wantedPart returns what a publisher should have, or nil if that is the whole answer.
-func wantedPart(st *rota.State, svc *rota.Service, publisher string, have []rota.RRset) (out []string) {
+func wantedPart(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) (out []string) {
 	if !isPlaced(svc) && !svc.HasAliases() || answersByClient(have) {
 		return nil
 	}
@@ -170,11 +173,11 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 // cannotWrite says in a few words why a publisher fails. The list of problems has the whole text.
 func cannotWrite(publisher string, z *PublishedZone) string {
 	why, _, _ := strings.Cut(strings.TrimPrefix(z.Error, shortName(z.Zone)+": "), "; ")
-	return rota.CleanText(fmt.Sprintf("rota cannot write to %s: %s", publisher, why))
+	return text.Clean(fmt.Sprintf("rota cannot write to %s: %s", publisher, why))
 }
 
 // differs reports whether the DNS has other records than wanted. sets has all of the name.
-func differs(w rota.Want, sets []rota.RRset) bool {
+func differs(w selection.Want, sets []rota.RRset) bool {
 	var have []string
 	for _, s := range sets {
 		if s.Type == w.Set.Type {

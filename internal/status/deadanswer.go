@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // One rule finds all cases in which clients get an address that does not work: it compares what they get with what the checks find, and asks for the
@@ -38,7 +41,7 @@ func (v *evidence) failure(e *rota.Endpoint) *failure {
 		id := e.Target(u).ID
 		f := &failure{Endpoint: e, verdict: v.State.Verdict(id), check: u.Check}
 		if v.undecided != "" {
-			f.votes = v.State.Ballot(v.reports, v.Now).Votes(id)
+			f.votes = leader.NewBallot(v.State, v.reports, v.Now).Votes(id)
 		} else {
 			f.votes = v.votes(id)
 		}
@@ -81,7 +84,7 @@ type keeper struct {
 }
 
 // deadAnswer returns what clients of a service get although it fails its checks, or nil.
-func (v *View) deadAnswer(svc *rota.Service, sel *rota.Selection) *deadAnswer {
+func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
 	var others []*rota.Endpoint
@@ -185,7 +188,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 }
 
 // gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
-func (o *outlet) gives(m *rota.Candidate) bool {
+func (o *outlet) gives(m *selection.Candidate) bool {
 	if o.known {
 		_, data := recordOf(m)
 		return o.has[data]
@@ -194,13 +197,13 @@ func (o *outlet) gives(m *rota.Candidate) bool {
 }
 
 // keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
-func (v *View) keeperInSelection(svc *rota.Service, sel *rota.Selection, panicked *placePanic, m *rota.Candidate, f *failure) (k keeper, passing bool) {
+func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, panicked *placePanic, m *selection.Candidate, f *failure) (k keeper, passing bool) {
 	p := panicked.sel.Panic()
 	o := v.State.Override(rota.EndpointID{Service: svc.Name, Address: m.Address})
 	overridden := v.State.IsActive(o, v.Now)
 	switch {
 	case overridden && o.Action == rota.ActionForceUp:
-		k.why, k.advice = o.Author+" forced it up", "`rota ready "+rota.ShellWord(m.Address.String())+" --everyone` ends that override."
+		k.why, k.advice = o.Author+" forced it up", "`rota ready "+text.ShellWord(m.Address.String())+" --everyone` ends that override."
 	case overridden:
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
@@ -214,7 +217,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *rota.Selection, panicke
 	case v.whyWaits(svc, m) != "":
 		k.why = v.whyWaits(svc, m)
 	case p != nil && p.Up == 0 && p.Drained > 0:
-		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+rota.ShellWord(svc.Name.Short())+" --everyone", true
+		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+text.ShellWord(svc.Name.Short())+" --everyone", true
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up" + panicked.forWhom()
 		if panicked.who != "" && svc.Policy.Stay {
@@ -240,13 +243,13 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	if z == nil {
 		return keeper{}, true
 	}
-	place := rota.ShellWord(o.publisher + "/" + z.Zone.Short())
+	place := text.ShellWord(o.publisher + "/" + z.Zone.Short())
 	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
 		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released":
-		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + rota.ShellWord(z.Zone.Short()) + " --publisher " + rota.ShellWord(o.publisher) + " --reason down", ends: true}, false
+		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + text.ShellWord(z.Zone.Short()) + " --publisher " + text.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
 		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
 	case len(held) > 0 && held[0].Forceable:
@@ -260,7 +263,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 
 // chooseRemedy finds out whether a drain ends it. An override counts in a panic, in a freeze, in a disabled service, without a quorum and
 // against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
-func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selection, wanted []netip.Addr, outlets []outlet) {
+func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Selection, wanted []netip.Addr, outlets []outlet) {
 	if v.takesNoOrders {
 		d.next, d.advice = "rota cluster status", "This lasts until the cluster decides again, or an endpoint is repaired."
 		if command := v.remedyHere(svc, sel, wanted); command != "" {
@@ -286,7 +289,7 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *rota.Selectio
 }
 
 // drainable returns the endpoints of a service that fail their checks, and whose clients can get another one.
-func (v *evidence) drainable(svc *rota.Service, all *rota.Selection) []netip.Addr {
+func (v *evidence) drainable(svc *rota.Service, all *selection.Selection) []netip.Addr {
 	out := v.drainableIn(svc, all)
 	for _, p := range panicOf(v.State, svc, all).places {
 		sel := v.State.SelectionFor(svc.Name, p)
@@ -297,16 +300,16 @@ func (v *evidence) drainable(svc *rota.Service, all *rota.Selection) []netip.Add
 }
 
 // drainableIn returns the endpoints in a selection that fail their checks, in the address families that have another one to answer with.
-func (v *evidence) drainableIn(svc *rota.Service, sel *rota.Selection) []netip.Addr {
+func (v *evidence) drainableIn(svc *rota.Service, sel *selection.Selection) []netip.Addr {
 	var out []netip.Addr
 	left := map[bool]bool{} // by whether it is IPv4
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		switch m := sel.Candidate(e.Address); {
-		case m == nil, m.Cause.Origin() == rota.ByPerson, m.Cause == rota.CauseUnpublished:
+		case m == nil, m.Cause.Origin() == selection.ByPerson, m.Cause == selection.CauseUnpublished:
 		case v.failure(e) != nil:
 			out = append(out, e.Address)
-		case m.Health != rota.Down || m.Cause == rota.CauseForcedUp:
+		case m.Health != rota.Down || m.Cause == selection.CauseForcedUp:
 			left[e.Address.Is4()] = true
 		}
 	}
@@ -365,9 +368,9 @@ func (d *deadAnswer) command(service string) string {
 	case d.next != "":
 		return d.next
 	case d.ends:
-		return rota.DrainDead(service)
+		return selection.DrainDead(service)
 	}
-	return "rota explain " + rota.ShellWord(service)
+	return "rota explain " + text.ShellWord(service)
 }
 
 // NextText names a command, and says whether it ends a problem.

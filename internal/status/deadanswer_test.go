@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -32,7 +34,7 @@ func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 // States that are unusual and no panic have their own words.
 func TestUnusualAnswers(t *testing.T) {
 	judge := func(x *statustest.Cluster, status rota.Status, addresses ...string) {
-		e := rota.Event{At: statustest.Start.Add(2 * time.Minute), Kind: rota.EventVerdicts}
+		e := state.Event{At: statustest.Start.Add(2 * time.Minute), Kind: state.EventVerdicts}
 		for _, a := range addresses {
 			v := statustest.Verdict(a, status, "")
 			if v.Since = e.At; status == rota.Down {
@@ -94,8 +96,8 @@ func TestUnusualAnswers(t *testing.T) {
 			if got := x.List(); got != c.problems {
 				t.Errorf("got  %swant %s", got, c.problems)
 			}
-			v4, _ := x.State().Summary(statustest.API+".", rota.TypeA)
-			v6, _ := x.State().Summary(statustest.API+".", rota.TypeAAAA)
+			v4, _ := explain.Summary(x.State(), statustest.API+".", rota.TypeA)
+			v6, _ := explain.Summary(x.State(), statustest.API+".", rota.TypeAAAA)
 			v := x.Sources.View()
 			if s := v.Service(v.State.Service(statustest.API + ".")); !strings.Contains(v4+v6, c.explains) || strings.Contains(v4+v6, "PANIC") || s.Status == "panic" || len(s.Notes) != 1 {
 				t.Errorf("%s\n%s\n%s, %q", v4, v6, s.Status, s.Notes)
@@ -116,7 +118,7 @@ func TestPanicNamesItsKey(t *testing.T) {
 			api.Endpoints = statustest.Service(statustest.API, "192.0.2.20", replicas[0], replicas[1]).Endpoints
 		})
 		x.FailAll(time.Minute, replicas...)
-		if summary, _ := x.State().Summary(statustest.API+".", rota.TypeA); !strings.Contains(summary, key) || !strings.Contains(summary, "`rota drain dead:api.example.org --reason down`") {
+		if summary, _ := explain.Summary(x.State(), statustest.API+".", rota.TypeA); !strings.Contains(summary, key) || !strings.Contains(summary, "`rota drain dead:api.example.org --reason down`") {
 			t.Error(summary)
 		}
 		if got := x.List(); !strings.Contains(got, key) || !strings.Contains(got, "rota drain dead:api.example.org --reason down") {
@@ -129,7 +131,7 @@ func TestPanicNamesItsKey(t *testing.T) {
 func TestVerdictThatWasDownBefore(t *testing.T) {
 	v := statustest.Verdict("192.0.2.20", rota.Down, statustest.Refused)
 	for after, want := range map[time.Duration]string{time.Millisecond: " DOWN", time.Minute: " DOWN since " + statustest.Start.UTC().Format(time.DateTime+"Z")} {
-		if got := status.EventText(rota.Record{Event: rota.Event{At: statustest.Start.Add(after), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}}}); !strings.HasSuffix(got, want) {
+		if got := status.EventText(explain.Record{Event: state.Event{At: statustest.Start.Add(after), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}}}); !strings.HasSuffix(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

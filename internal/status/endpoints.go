@@ -6,6 +6,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Endpoints returns the wanted endpoints of a service.
@@ -43,7 +48,7 @@ func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint) EndpointView {
 	}
 	if m := sel.Candidate(e.Address); m != nil {
 		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
-		out.Expected = out.Verdict == rota.Down && svc.Expectation(sel).Down(m)
+		out.Expected = out.Verdict == rota.Down && selection.ExpectationOf(svc, sel).Down(m)
 		out.Published = v.published(svc, m, sel)
 	}
 	return out
@@ -58,7 +63,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 	out.Trial = trial
 	out.Verdict, out.Since = worst.Status, worst.Since
 	votes := v.votes(worst.Target)
-	c := v.State.Catalog().Count(worst.Target, votes)
+	c := leader.Recount(v.State.Catalog(), worst.Target, votes)
 	out.Votes.For, out.Votes.Of = c.Agreeing(c.Votes, worst.Status), c.Voices
 	out.Votes.Need, _ = c.Needed(c.Voices)
 	for _, vote := range votes {
@@ -97,11 +102,11 @@ func (v *View) passed(e *rota.Endpoint) time.Time {
 }
 
 // published returns for each publisher whether its DNS has the endpoint.
-func (v *View) published(svc *rota.Service, m *rota.Candidate, sel *rota.Selection) []PublishedIn {
+func (v *View) published(svc *rota.Service, m *selection.Candidate, sel *selection.Selection) []PublishedIn {
 	out := []PublishedIn{}
 	t, data := recordOf(m)
 	family := sel.Family(familyOf(m.Address))
-	quiet := family.Mode == rota.ModeWarmup || family.Mode == rota.ModeAbsent
+	quiet := family.Mode == selection.ModeWarmup || family.Mode == selection.ModeAbsent
 	for _, name := range svc.Publish {
 		if name == rota.Embedded {
 			if m.Serves() || aliasServes(sel, m.Alias) {
@@ -135,16 +140,16 @@ func (v *View) published(svc *rota.Service, m *rota.Candidate, sel *rota.Selecti
 }
 
 // wantedAt reports whether a publisher should have a candidate of all, the selection for all clients. z is its zone, or nil.
-func (v *View) wantedAt(publisher string, z *PublishedZone, all *rota.Selection, m *rota.Candidate) bool {
+func (v *View) wantedAt(publisher string, z *PublishedZone, all *selection.Selection, m *selection.Candidate) bool {
 	if answersByClient(z.recordsOf(all.Service)) {
-		return m.Step == rota.StepKept || aliasServes(all, m.Alias)
+		return m.Step == selection.StepKept || aliasServes(all, m.Alias)
 	}
 	sel := v.State.SelectionFor(all.Service, v.State.Catalog().SiteMap().OfPublisher(publisher))
 	if m.Alias != "" {
 		return m.Alias == sel.LastFallback && aliasServes(sel, m.Alias)
 	}
 	own := sel.Candidate(m.Address)
-	return own != nil && own.Step == rota.StepKept
+	return own != nil && own.Step == selection.StepKept
 }
 
 func familyOf(a netip.Addr) rota.Type {
@@ -155,10 +160,10 @@ func familyOf(a netip.Addr) rota.Type {
 }
 
 // setReasons sets the reasons. It explains each address family once for all endpoints.
-func setReasons(st *rota.State, svc *rota.Service, es []EndpointView) {
+func setReasons(st *state.State, svc *rota.Service, es []EndpointView) {
 	why := map[netip.Addr]string{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-		x, ok := st.Explain(svc.Name, t)
+		x, ok := explain.Answer(st, svc.Name, t)
 		if !ok {
 			return
 		}
@@ -173,7 +178,7 @@ func setReasons(st *rota.State, svc *rota.Service, es []EndpointView) {
 
 // withCause appends to the reason why the endpoint cannot be probed.
 func withCause(why, unprobed string) string {
-	why = rota.CleanReason("%s", why)
+	why = text.CleanReason("%s", why)
 	if unprobed != "" {
 		why += "; " + unprobed
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -39,7 +41,7 @@ func ActorText(actor string) string {
 }
 
 // editedParts names what an edit of the configuration changed.
-func editedParts(x *rota.SpecEdit) []string {
+func editedParts(x *state.SpecEdit) []string {
 	var out []string
 	for i := range x.Services {
 		out = append(out, x.Services[i].Name.Short())
@@ -54,7 +56,7 @@ func editedParts(x *rota.SpecEdit) []string {
 }
 
 // zonesText names the zones of which an event has new records.
-func zonesText(file *rota.NodeZones) string {
+func zonesText(file *state.NodeZones) string {
 	var names []string
 	for _, z := range file.Zones {
 		if _, known := slices.BinarySearch(file.Known, z.Name); !known {
@@ -68,11 +70,11 @@ func zonesText(file *rota.NodeZones) string {
 }
 
 // EventText writes in one line what an event did.
-func EventText(r rota.Record) string {
+func EventText(r explain.Record) string {
 	e := r.Event
 	var out []string
 	switch e.Kind {
-	case rota.EventSpec:
+	case state.EventSpec:
 		if e.Zones != nil && e.Spec == nil {
 			out = append(out, zonesText(e.Zones))
 		}
@@ -84,16 +86,16 @@ func EventText(r rota.Record) string {
 				out = append(out, "edited "+humanize.Few(parts, ", "))
 			}
 		}
-	case rota.EventService:
+	case state.EventService:
 		for i := range e.Added {
 			out = append(out, addedText(&e.Added[i]))
 		}
 		out = []string{humanize.Few(out, "; ")}
 	case EventLocal:
 		out = append(out, e.Reason)
-	case rota.EventVantages:
+	case state.EventVantages:
 		out = append(out, humanize.Count(len(e.Vantages), "vantage"))
-	case rota.EventNodes:
+	case state.EventNodes:
 		for _, x := range e.Nodes {
 			switch {
 			case x.Gone:
@@ -104,14 +106,14 @@ func EventText(r rota.Record) string {
 				out = append(out, "node "+x.Name)
 			}
 		}
-	case rota.EventRestore:
+	case state.EventRestore:
 		if e.Spec != nil {
 			out = append(out, "restored the configuration of "+humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service")+" and "+humanize.Count(len(e.Overrides), "override"))
 		}
 		if e.Frozen != nil {
 			out = append(out, "FROZEN")
 		}
-	case rota.EventVerdicts:
+	case state.EventVerdicts:
 		verdicts := make([]string, len(e.Verdicts))
 		for i, v := range e.Verdicts {
 			verdicts[i] = v.Target.Question() + " " + humanize.Emphasized(v.Status.String())
@@ -120,52 +122,52 @@ func EventText(r rota.Record) string {
 			}
 		}
 		out = append(out, humanize.Few(verdicts, "; "))
-	case rota.EventOverride:
+	case state.EventOverride:
 		set := make([]string, len(e.Overrides))
 		for i, o := range e.Overrides {
 			set[i] = humanize.Emphasized(string(o.Action)) + " " + o.Endpoint.String()
 		}
 		out = append(out, humanize.Few(set, "; "))
-	case rota.EventLift:
+	case state.EventLift:
 		lifted := make([]string, len(e.Lift))
 		for i, id := range e.Lift {
 			lifted[i] = "ready " + id.String()
 		}
 		out = append(out, humanize.Few(lifted, "; "))
-	case rota.EventFailback:
+	case state.EventFailback:
 		if len(e.Failback) > 0 { // a filter may have left none
 			out = append(out, "failback "+humanize.Few(ShortNames(e.Failback), ", "))
 		}
-	case rota.EventDNSSEC:
+	case state.EventDNSSEC:
 		zones := make([]string, len(e.Signed))
 		for i, z := range e.Signed {
 			zones[i] = z.String()
 		}
 		out = append(out, humanize.Few(zones, "; "))
-	case rota.EventLoad:
+	case state.EventLoad:
 		for _, b := range e.Balances {
-			out = append(out, b.String())
+			out = append(out, explain.Balance(b))
 		}
 		out = []string{humanize.Few(out, "; ")}
-	case rota.EventTick:
+	case state.EventTick:
 		out = append(out, "an override or a waiting time has ended")
-	case rota.EventFreeze:
+	case state.EventFreeze:
 		out = append(out, "FROZEN: verdicts and time no longer change answers")
-	case rota.EventThaw:
+	case state.EventThaw:
 		out = append(out, "thawed")
-	case rota.EventInstruct:
+	case state.EventInstruct:
 		if x := e.Instruction; x != nil {
 			out = append(out, InstructionText(*x))
 		}
-	case rota.EventRegister, rota.EventDeregister:
+	case state.EventRegister, state.EventDeregister:
 		for _, x := range e.Registrations {
 			out = append(out, strings.TrimSpace(x.Host+" "+strings.Join(humanize.Addresses(x.Addresses), " ")))
 		}
-	case rota.EventUpdate:
+	case state.EventUpdate:
 		if e.Update != nil {
 			out = append(out, humanize.Few(e.Update.Commands(), "; "))
 		}
-	case rota.EventDiscover:
+	case state.EventDiscover:
 		if d := e.Discovered; d != nil {
 			if len(d.Services) > 0 {
 				out = append(out, d.Source+" has "+humanize.Count(len(d.Services), "new or changed service"))
@@ -177,7 +179,7 @@ func EventText(r rota.Record) string {
 				out = append(out, d.Source+" was read, and its services are the same")
 			}
 		}
-	case rota.EventResolve:
+	case state.EventResolve:
 		for _, r := range e.Resolved {
 			switch {
 			case r.Failing:
@@ -189,23 +191,23 @@ func EventText(r rota.Record) string {
 			}
 		}
 		out = []string{humanize.Few(out, "; ")}
-	case rota.EventJoin:
+	case state.EventJoin:
 		if e.Join != nil {
 			out = append(out, "agent "+e.Join.Agent+" joined")
 		}
-	case rota.EventAuthority:
+	case state.EventAuthority:
 		if a := e.Authority; a != nil {
 			out = append(out, authorityText(a))
 		}
-	case rota.EventTold:
+	case state.EventTold:
 		if e.Told != nil {
 			out = append(out, "notified "+e.Told.Receiver+": "+e.Reason)
 		}
-	case rota.EventLead:
+	case state.EventLead:
 		if e.Lead != nil {
 			out = append(out, fmt.Sprintf("%s leads, term %d", e.Lead.Node, e.Lead.Term))
 		}
-	case rota.EventPublished:
+	case state.EventPublished:
 		if p := e.Published; p != nil {
 			for _, c := range p.Changes {
 				text := p.Publisher + " " + c.String()
@@ -238,7 +240,7 @@ func EventText(r rota.Record) string {
 		out = append(out, "REFUSED: "+r.Refused)
 	}
 	switch e.Kind {
-	case rota.EventOverride, rota.EventLift, rota.EventVantages, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventFailback, rota.EventService:
+	case state.EventOverride, state.EventLift, state.EventVantages, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventFailback, state.EventService:
 		if e.Reason != "" {
 			return strings.TrimSpace(strings.Join(out, "; ") + " (" + e.Reason + ")")
 		}
@@ -247,7 +249,7 @@ func EventText(r rota.Record) string {
 }
 
 // addedText says what a request has made of a name.
-func addedText(x *rota.AddedChange) string {
+func addedText(x *state.AddedChange) string {
 	name := x.Service.Name.Short()
 	var endpoints []string
 	for _, e := range x.Endpoints {
@@ -265,7 +267,7 @@ func addedText(x *rota.AddedChange) string {
 }
 
 // authorityText describes a step of a change of the cluster's CA.
-func authorityText(a *rota.Authority) string {
+func authorityText(a *state.Authority) string {
 	switch {
 	case a.Next != "":
 		return "change of the cluster's CA: nodes and agents must trust the new CA"
@@ -276,7 +278,7 @@ func authorityText(a *rota.Authority) string {
 }
 
 // InstructionText describes an instruction to publishers.
-func InstructionText(x rota.Instruction) string {
+func InstructionText(x state.Instruction) string {
 	text := string(x.Verb) + " " + cmp.Or(x.Publisher, "every publisher")
 	if x.Zone != "" {
 		text += " " + x.Zone.Short()

@@ -4,6 +4,9 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestActorText(t *testing.T) {
@@ -16,7 +19,7 @@ func TestActorText(t *testing.T) {
 
 // An event of this kind has no content, and its name alone says nothing.
 func TestTickHasAText(t *testing.T) {
-	if got := EventText(rota.Record{Event: rota.Event{Kind: rota.EventTick}}); got != "an override or a waiting time has ended" {
+	if got := EventText(explain.Record{Event: state.Event{Kind: state.EventTick}}); got != "an override or a waiting time has ended" {
 		t.Errorf("%q", got)
 	}
 }
@@ -24,8 +27,8 @@ func TestTickHasAText(t *testing.T) {
 // The verdicts on former checks are not selected. What is left of their event still has a text.
 func TestEventWithOnlyAnotherMode(t *testing.T) {
 	same := []string{"192.0.2.1"}
-	r := rota.Record{Event: rota.Event{Kind: rota.EventVerdicts}, Transitions: []rota.Transition{
-		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: rota.ModeWarmup, Mode: rota.ModeNormal},
+	r := explain.Record{Event: state.Event{Kind: state.EventVerdicts}, Transitions: []explain.Transition{
+		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: selection.ModeWarmup, Mode: selection.ModeNormal},
 	}}
 	if text := EventText(r); text != "www.example.org A warmup → normal" {
 		t.Errorf("the text is %q", text)

@@ -7,15 +7,19 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ExplainForAll explains what any client of a service gets. x is the explanation of the state.
-func (v *View) ExplainForAll(svc *rota.Service, x rota.Explanation) *Explained {
+func (v *View) ExplainForAll(svc *rota.Service, x explain.Explanation) *Explained {
 	if records := v.givenRecords(svc); records.Alias() != "" || isPlaced(svc) && !v.chooses(svc) {
 		x.Answer = answerOfType(records, x.Type)
 	}
 	if p := panicOf(v.State, svc, v.State.Selection(svc.Name)); p.who != "" && x.Mode.Panic() {
-		own, _ := v.State.ExplainFor(svc.Name, x.Type, p.places[0])
+		own, _ := explain.AnswerFor(v.State, svc.Name, x.Type, p.places[0])
 		x.Summary = strings.Replace(own.Summary, "PANIC", "PANIC"+p.forWhom(), 1)
 	}
 	out := v.explained(svc, x, v.history())
@@ -24,7 +28,7 @@ func (v *View) ExplainForAll(svc *rota.Service, x rota.Explanation) *Explained {
 }
 
 // answerOfType returns what a query for an address type gets.
-func answerOfType(records rota.Records, t rota.Type) []string {
+func answerOfType(records selection.Records, t rota.Type) []string {
 	out := records.Of(t).Data()
 	for _, rr := range records.Of(rota.TypeCNAME).RRs {
 		out = append(out, "CNAME "+rr.Target.Short())
@@ -32,8 +36,8 @@ func answerOfType(records rota.Records, t rota.Type) []string {
 	return out
 }
 
-func derivedRecords(st *rota.State, svc *rota.Service, p rota.Place) []rota.RRset {
-	return svc.Derived(st.RecordsFor(svc.Name, p), st.SelectionFor(svc.Name, p))
+func derivedRecords(st *state.State, svc *rota.Service, p rota.Place) []rota.RRset {
+	return selection.DerivedRecords(svc, st.RecordsFor(svc.Name, p), st.SelectionFor(svc.Name, p))
 }
 
 // DerivedLines writes the first HTTPS and SRV records of each set, one a line. The targets of SRV are left out, because their names have their addresses.
@@ -58,7 +62,7 @@ func DerivedLines(sets []rota.RRset) []string {
 }
 
 // explained returns an explanation with the current votes and the records of each publisher.
-func (v *View) explained(svc *rota.Service, x rota.Explanation, records []rota.Record) Explained {
+func (v *View) explained(svc *rota.Service, x explain.Explanation, records []explain.Record) Explained {
 	endpoints := make(map[netip.Addr]*rota.Endpoint, len(svc.Endpoints))
 	for i := range svc.Endpoints {
 		endpoints[svc.Endpoints[i].Address] = &svc.Endpoints[i]
@@ -98,7 +102,7 @@ func (v *View) explained(svc *rota.Service, x rota.Explanation, records []rota.R
 	return out
 }
 
-func (v *View) publisherAnswer(name string, svc *rota.Service, x rota.Explanation) PublisherAnswer {
+func (v *View) publisherAnswer(name string, svc *rota.Service, x explain.Explanation) PublisherAnswer {
 	if name == rota.Embedded {
 		return PublisherAnswer{Publisher: name, Zone: shortName(svc.Zone), State: "in-step", Records: x.Answer, Read: v.Now}
 	}
@@ -107,7 +111,7 @@ func (v *View) publisherAnswer(name string, svc *rota.Service, x rota.Explanatio
 		return PublisherAnswer{Publisher: name, State: "unread", Records: []string{}}
 	}
 	out := PublisherAnswer{
-		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read, Error: rota.CleanText(z.Error),
+		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read, Error: text.Clean(z.Error),
 	}
 	if sites := v.State.Catalog().SiteMap(); isPlaced(svc) && !answersByClient(z.recordsOf(svc.Name)) {
 		out.Place = sites.Name(sites.OfPublisher(name))
@@ -127,14 +131,14 @@ func (v *View) publisherAnswer(name string, svc *rota.Service, x rota.Explanatio
 
 // ExplainClaim explains a name that hosts registered: the record type in the request, or PTR, for which users do not
 // ask by type.
-func (v *View) ExplainClaim(claims map[rota.Type]*rota.Claim, asked string) *Explained {
+func (v *View) ExplainClaim(claims map[rota.Type]*state.Claim, asked string) *Explained {
 	t, _ := rota.ParseType(asked)
 	c := cmp.Or(claims[t], claims[rota.TypePTR])
 	other := cmp.Or(c, claims[rota.TypeA], claims[rota.TypeAAAA])
-	x := rota.Explanation{Service: other.Set.Name, Type: t, Mode: rota.ModeAbsent, Summary: "no host that registered claims it"}
+	x := explain.Explanation{Service: other.Set.Name, Type: t, Mode: selection.ModeAbsent, Summary: "no host that registered claims it"}
 	svc := &rota.Service{Name: other.Set.Name}
 	if c != nil {
-		x, _ = v.State.Explain(c.Set.Name, c.Set.Type)
+		x, _ = explain.Answer(v.State, c.Set.Name, c.Set.Type)
 		svc.Publish, svc.Zone = c.Publish, c.Zone
 	}
 	out := v.explained(svc, x, nil)

@@ -8,7 +8,12 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ClientView says what one client gets from rota's own name server, and why.
@@ -45,17 +50,17 @@ func ParseClient(text string) (netip.Prefix, error) {
 // clientAnswer follows one client through the steps of the name server.
 type clientAnswer struct {
 	ClientView
-	state   *rota.State
+	state   *state.State
 	service *rota.Service
 	subnet  netip.Prefix
 	place   rota.Place
-	records rota.Records // that the client gets
+	records selection.Records // that the client gets
 }
 
 // ExplainForClient explains what one client of a service gets. clients is only called if the service has places.
-func (v *View) ExplainForClient(svc *rota.Service, t rota.Type, subnet netip.Prefix, clients func() *rota.ClientMap) *Explained {
+func (v *View) ExplainForClient(svc *rota.Service, t rota.Type, subnet netip.Prefix, clients func() *clients.Map) *Explained {
 	c := v.answerClient(svc, subnet, clients)
-	x, _ := v.State.ExplainFor(svc.Name, t, c.place)
+	x, _ := explain.AnswerFor(v.State, svc.Name, t, c.place)
 	x.Answer = answerOfType(c.records, t)
 	if c.Spills {
 		x.Summary += "; this client spills, so it does not get the endpoints that are selected for its site"
@@ -65,7 +70,7 @@ func (v *View) ExplainForClient(svc *rota.Service, t rota.Type, subnet netip.Pre
 	return &out
 }
 
-func (v *View) answerClient(svc *rota.Service, subnet netip.Prefix, clients func() *rota.ClientMap) *clientAnswer {
+func (v *View) answerClient(svc *rota.Service, subnet netip.Prefix, clients func() *clients.Map) *clientAnswer {
 	st := v.State
 	c := &clientAnswer{state: st, service: svc, subnet: subnet, records: st.Records(svc.Name)}
 	if routes := routeViews(st, svc); routes != nil {
@@ -83,11 +88,11 @@ func (v *View) answerClient(svc *rota.Service, subnet netip.Prefix, clients func
 }
 
 func (c *clientAnswer) say(step, format string, args ...any) {
-	c.Steps = append(c.Steps, ClientStep{step, rota.CleanText(fmt.Sprintf(format, args...))})
+	c.Steps = append(c.Steps, ClientStep{step, text.Clean(fmt.Sprintf(format, args...))})
 }
 
 // locate finds the place of the client.
-func (c *clientAnswer) locate(m *rota.ClientMap) {
+func (c *clientAnswer) locate(m *clients.Map) {
 	a := c.subnet.Addr()
 	l := m.Explain(a)
 	c.place, c.Scope, c.Matched = l.Place, l.Scope, l.Matched
@@ -98,7 +103,7 @@ func (c *clientAnswer) locate(m *rota.ClientMap) {
 			areas = append(areas, area.Describe())
 		}
 	}
-	switch _, private := rota.PrivateBlock(a); {
+	switch _, private := clients.PrivateBlock(a); {
 	case len(areas) > 0:
 		c.say("client", "%s is in %s, by the GeoIP database", a, strings.Join(areas, ", "))
 	case private:
@@ -123,9 +128,9 @@ func (c *clientAnswer) locate(m *rota.ClientMap) {
 // follow gives the client the records of its place.
 func (c *clientAnswer) follow(r *RouteView) {
 	c.Route, c.records = r, c.state.RecordsFor(c.service.Name, c.place)
-	x, _ := c.state.ExplainFor(c.service.Name, rota.TypeA, c.place)
+	x, _ := explain.AnswerFor(c.state, c.service.Name, rota.TypeA, c.place)
 	for _, step := range x.Steps {
-		if step.Step == rota.StepPlace {
+		if step.Step == selection.StepPlace {
 			c.say("order", "%s", step.Note)
 		}
 	}
@@ -137,7 +142,7 @@ func (c *clientAnswer) spill() {
 	if percent == 0 {
 		return
 	}
-	if c.Spills = rota.Spills(c.service.Name, c.subnet.Addr(), percent); c.Spills {
+	if c.Spills = selection.Spills(c.service.Name, c.subnet.Addr(), percent); c.Spills {
 		c.records = to
 		c.say("spill", "%s is among these %d %%, so it goes to %s", c.narrowScope(), percent, SitesText(sitesIn(c.service, to)))
 	} else {
@@ -150,14 +155,14 @@ func (c *clientAnswer) stick() {
 	c.records = slices.Clone(c.records)
 	for i := range c.records {
 		if set := &c.records[i]; len(set.RRs) > 1 {
-			set.RRs = []rota.RR{rota.StickyRR(c.service.Name, c.subnet.Addr(), set.RRs)}
+			set.RRs = []selection.RR{selection.StickyRR(c.service.Name, c.subnet.Addr(), set.RRs)}
 		}
 	}
 }
 
 // narrowScope limits the scope to the network by which the client is hashed, and returns that network.
 func (c *clientAnswer) narrowScope() netip.Prefix {
-	network := rota.ClientNetwork(c.subnet.Addr())
+	network := selection.ClientNetwork(c.subnet.Addr())
 	c.Scope = max(c.Scope, network.Bits())
 	return network
 }
@@ -173,7 +178,7 @@ func (c *clientAnswer) sayScope(ns *NameServer) {
 	if c.Scope > c.subnet.Bits() {
 		c.say("note", "%s is larger than that, so this is the answer for its first address", c.subnet)
 	}
-	switch _, private := rota.PrivateBlock(c.subnet.Addr()); {
+	switch _, private := clients.PrivateBlock(c.subnet.Addr()); {
 	case !slices.Contains(c.service.Publish, rota.Embedded):
 		c.say("note", "rota's own name server does not have this service, so the client gets what its publishers have")
 	case ns != nil && !ns.ECS:
@@ -187,7 +192,7 @@ func (c *clientAnswer) sayScope(ns *NameServer) {
 func (c *clientAnswer) derived() []rota.RRset {
 	out := derivedRecords(c.state, c.service, c.place)
 	if len(out) > 0 && out[0].Type == rota.TypeHTTPS {
-		out[0] = c.service.Derived(c.records, nil)[0]
+		out[0] = selection.DerivedRecords(c.service, c.records, nil)[0]
 	}
 	return out
 }

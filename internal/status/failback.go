@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // FailedBack is what a failback does to one service.
@@ -52,7 +55,7 @@ type Failover struct {
 func (s *ServiceView) Failover() Failover { return Failover{s.FailedOverTo, s.FailedOverSites} }
 
 // failoverOf returns where the clients of a service are held. all is its selection, or nil.
-func failoverOf(st *rota.State, svc *rota.Service, all *rota.Selection) Failover {
+func failoverOf(st *state.State, svc *rota.Service, all *selection.Selection) Failover {
 	if all == nil || all.FailedOverTo() == 0 {
 		return Failover{}
 	}
@@ -63,7 +66,7 @@ func failoverOf(st *rota.State, svc *rota.Service, all *rota.Selection) Failover
 	waits := all.AwaitsFailback() // then the texts are about the places that can return
 	for p := range st.Catalog().SiteMap().Places() {
 		if sel := st.SelectionFor(svc.Name, p); sel.FailedOverTo() != 0 && sel.AwaitsFailback() == waits && len(movedFrom(svc, sel)) > 0 {
-			out.Sites = siteNames(append(out.Sites, sitesWith(svc, sel, rota.Candidate.Serves)...))
+			out.Sites = siteNames(append(out.Sites, sitesWith(svc, sel, selection.Candidate.Serves)...))
 		}
 	}
 	return out
@@ -82,7 +85,7 @@ func failbackNote(s *ServiceView) string {
 	if !s.AwaitsFailback && s.FailedOverTo == 0 {
 		return ""
 	}
-	command := "`rota failback " + rota.ShellWord(s.Service) + "`"
+	command := "`rota failback " + text.ShellWord(s.Service) + "`"
 	better, standby := s.Failover().Words()
 	if s.AwaitsFailback {
 		return fmt.Sprintf("%s is up again, and %s serves until %s", better, standby, command)
@@ -96,13 +99,13 @@ func failbackNote(s *ServiceView) string {
 // EndCommand returns the command that ends an override.
 func EndCommand(o *rota.Override) string {
 	if o.Author == rota.FailoverAuthor {
-		return "rota failover " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
+		return "rota failover " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
 	}
-	return "rota ready " + rota.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
+	return "rota ready " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
 }
 
 // failoverDrain returns an override with which a failover keeps clients from an endpoint of a service, or nil.
-func failoverDrain(st *rota.State, n rota.Name) *rota.Override {
+func failoverDrain(st *state.State, n rota.Name) *rota.Override {
 	for _, e := range st.Service(n).Endpoints {
 		for _, o := range st.OverridesOf(rota.EndpointID{Service: n, Address: e.Address}) {
 			if o.Author == rota.FailoverAuthor {

@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // LatestChange is what happened to the answers of some services at one moment, in words for people.
@@ -27,7 +31,7 @@ func (v *View) LatestChanges(service string, most int) []LatestChange {
 	return out
 }
 
-func latestChanges(st *rota.State, records []rota.Record, service string, most int) []LatestChange {
+func latestChanges(st *state.State, records []explain.Record, service string, most int) []LatestChange {
 	var out []LatestChange
 	last := map[[2]string]int{} // by service and address: the row of its next change. An older one stays below it, so that flapping shows.
 	for i := range slices.Backward(records) {
@@ -37,7 +41,7 @@ func latestChanges(st *rota.State, records []rota.Record, service string, most i
 		}
 		var reasons map[rota.Name]string
 		for _, t := range records[i].Transitions {
-			if t.Mode == rota.ModeWarmup || service != "" && t.Service.Short() != service {
+			if t.Mode == selection.ModeWarmup || service != "" && t.Service.Short() != service {
 				continue
 			}
 			if reasons == nil {
@@ -70,13 +74,13 @@ func latestChanges(st *rota.State, records []rota.Record, service string, most i
 }
 
 // transitionText says how an answer changed, or is empty if only its reasons did. moved has the addresses, and "mode" if that changed.
-func transitionText(t *rota.Transition, reason string) (text string, moved []string) {
+func transitionText(t *explain.Transition, reason string) (s string, moved []string) {
 	var parts []string
 	switch {
 	case t.Mode == t.Was:
-	case t.Mode == rota.ModeFallback:
+	case t.Mode == selection.ModeFallback:
 		parts = append(parts, "fallback in use")
-	case t.Was == rota.ModeFallback:
+	case t.Was == selection.ModeFallback:
 		parts = append(parts, "fallback ended")
 	case t.Mode.Panic() && !t.Was.Panic():
 		parts = append(parts, "panic began")
@@ -97,11 +101,11 @@ func transitionText(t *rota.Transition, reason string) (text string, moved []str
 	if len(parts) == 0 {
 		return "", nil
 	}
-	return rota.CleanText(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
+	return text.Clean(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
 }
 
 // verdictReasons returns, by service, what the checks have found that got a verdict in an event. A failure comes before a success.
-func verdictReasons(st *rota.State, e *rota.Event) map[rota.Name]string {
+func verdictReasons(st *state.State, e *state.Event) map[rota.Name]string {
 	out := map[rota.Name]string{}
 	for _, d := range e.Verdicts {
 		reason := cmp.Or(downReason(d.Votes), d.Status.String())
@@ -117,29 +121,29 @@ func verdictReasons(st *rota.State, e *rota.Event) map[rota.Name]string {
 }
 
 // eventCause says in a few words why an event without verdicts changed answers.
-func eventCause(e *rota.Event) string {
+func eventCause(e *state.Event) string {
 	switch {
-	case e.Kind == rota.EventOverride && len(e.Overrides) > 0:
+	case e.Kind == state.EventOverride && len(e.Overrides) > 0:
 		o := &e.Overrides[0]
 		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")
 	case e.Kind == EventLocal:
 		return e.Reason
-	case e.Kind == rota.EventService:
+	case e.Kind == state.EventService:
 		return "changed by " + ActorText(cmp.Or(e.Actor, "the configuration"))
-	case e.Kind == rota.EventLift:
+	case e.Kind == state.EventLift:
 		return "override ended by " + cmp.Or(e.Author, ActorText(e.Actor))
 	}
 	return eventCauses[e.Kind]
 }
 
-var eventCauses = map[rota.EventKind]string{
-	rota.EventSpec:       "configuration changed",
-	rota.EventRestore:    "backup restored",
-	rota.EventTick:       "an override or a waiting time ended",
-	rota.EventThaw:       "freeze ended",
-	rota.EventFailback:   "failback",
-	rota.EventRegister:   "host registered",
-	rota.EventDeregister: "host deregistered",
-	rota.EventDiscover:   "service discovery",
-	rota.EventResolve:    "host name resolved",
+var eventCauses = map[state.EventKind]string{
+	state.EventSpec:       "configuration changed",
+	state.EventRestore:    "backup restored",
+	state.EventTick:       "an override or a waiting time ended",
+	state.EventThaw:       "freeze ended",
+	state.EventFailback:   "failback",
+	state.EventRegister:   "host registered",
+	state.EventDeregister: "host deregistered",
+	state.EventDiscover:   "service discovery",
+	state.EventResolve:    "host name resolved",
 }

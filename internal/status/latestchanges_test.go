@@ -8,21 +8,23 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The same change of several services is one row, but an address that left twice is not.
 func TestLatestChanges(t *testing.T) {
 	at := time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
-	var records []rota.Record
+	var records []explain.Record
 	for _, c := range [][3]string{{"a.", "x y", "y"}, {"a.", "y", "x y"}, {"b.", "x z", "z"}, {"a.", "x y", "y"}} {
-		records = append(records, rota.Record{
-			Event:       rota.Event{At: at},
-			Transitions: []rota.Transition{{Service: rota.Name(c[0]), Before: strings.Fields(c[1]), After: strings.Fields(c[2])}},
+		records = append(records, explain.Record{
+			Event:       state.Event{At: at},
+			Transitions: []explain.Transition{{Service: rota.Name(c[0]), Before: strings.Fields(c[1]), After: strings.Fields(c[2])}},
 		})
 	}
 	want := []LatestChange{{at, "x removed", []string{"a", "b"}}, {at, "x added", []string{"a"}}, {at, "x removed", []string{"a"}}}
 	for most := 1; most <= len(want); most++ {
-		if diff := cmp.Diff(want[:most], latestChanges(&rota.State{}, records, "", most)); diff != "" {
+		if diff := cmp.Diff(want[:most], latestChanges(&state.State{}, records, "", most)); diff != "" {
 			t.Error(diff)
 		}
 	}

@@ -7,11 +7,14 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // EventLocal is the kind of Options.LocalRecords. No log has such an event.
-const EventLocal rota.EventKind = "local"
+const EventLocal state.EventKind = "local"
 
 // aloneProblem says that this node decides alone, and why.
 func aloneProblem(c *ClusterStatus, silent []rota.ClusterMember) *Problem {
@@ -55,8 +58,8 @@ func (v *View) committedOutlet(svc *rota.Service, publisher, why string) outlet 
 }
 
 // isTransferred reports whether secondaries get a service.
-func isTransferred(st *rota.State, svc *rota.Service) bool {
-	var zone rota.SharedZone
+func isTransferred(st *state.State, svc *rota.Service) bool {
+	var zone state.SharedZone
 	for _, z := range st.Revision().Zones() {
 		if svc.Name.In(z.Name) && len(z.Name) > len(zone.Name) {
 			zone = z
@@ -66,7 +69,7 @@ func isTransferred(st *rota.State, svc *rota.Service) bool {
 }
 
 // whyWaits says why a node that cannot commit keeps a dead address in the answer of a service, or is empty.
-func (v *View) whyWaits(svc *rota.Service, m *rota.Candidate) string {
+func (v *View) whyWaits(svc *rota.Service, m *selection.Candidate) string {
 	switch {
 	case !v.State.IsLocal() || m.Health == rota.Down:
 		return ""
@@ -79,7 +82,7 @@ func (v *View) whyWaits(svc *rota.Service, m *rota.Candidate) string {
 }
 
 // remedyHere returns the command with which this node alone stops answering dead addresses, or "".
-func (v *View) remedyHere(svc *rota.Service, sel *rota.Selection, dead []netip.Addr) string {
+func (v *View) remedyHere(svc *rota.Service, sel *selection.Selection, dead []netip.Addr) string {
 	if !v.sources.OrdersHere || v.Removed || v.nodeFreeze != nil || !slices.Contains(svc.Publish, rota.Embedded) {
 		return ""
 	}
@@ -91,7 +94,7 @@ func (v *View) remedyHere(svc *rota.Service, sel *rota.Selection, dead []netip.A
 	if slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool {
 		return e.Priority == best && !slices.Contains(drainable, e.Address) || e.Priority != best && slices.Contains(dead, e.Address)
 	}) {
-		return rota.DrainDead(svc.Name.Short()) + " --here"
+		return selection.DrainDead(svc.Name.Short()) + " --here"
 	}
-	return "rota failover " + rota.ShellWord(svc.Name.Short()) + " --here --reason down"
+	return "rota failover " + text.ShellWord(svc.Name.Short()) + " --here --reason down"
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -30,7 +31,7 @@ func (v *View) Maintenance() []MaintenanceView {
 	return out
 }
 
-func maintenanceViews(st *rota.State, now time.Time) []MaintenanceView {
+func maintenanceViews(st *state.State, now time.Time) []MaintenanceView {
 	windows := st.SpecWithoutServices().Maintenance
 	out := make([]MaintenanceView, len(windows))
 	for i := range windows {
@@ -64,7 +65,7 @@ func maintenanceViews(st *rota.State, now time.Time) []MaintenanceView {
 const maintenanceNotice = 24 * time.Hour
 
 // maintenanceProblems returns the windows that cannot take out everything that they match.
-func maintenanceProblems(st *rota.State, now time.Time) []foundProblem {
+func maintenanceProblems(st *state.State, now time.Time) []foundProblem {
 	var out []foundProblem
 	for _, w := range maintenanceViews(st, now) {
 		if len(w.Held) == 0 || w.From.Sub(now) > maintenanceNotice {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -30,7 +32,7 @@ func SitesText(sites []string) string { return cmp.Or(humanize.Names(sites, maxN
 func isPlaced(svc *rota.Service) bool { return svc.Policy.Place == rota.PlaceNearest }
 
 // routeViews returns the route of each place, at its position; nil if the service has no places. It selects once more for each place, so it is not for lists.
-func routeViews(st *rota.State, svc *rota.Service) []RouteView {
+func routeViews(st *state.State, svc *rota.Service) []RouteView {
 	routes := st.Routes(svc.Name)
 	if routes == nil {
 		return nil
@@ -55,7 +57,7 @@ func routeViews(st *rota.State, svc *rota.Service) []RouteView {
 		if len(x.Unreachable) > 0 {
 			notes = append(notes, "their vantages cannot reach "+SitesText(x.Unreachable))
 		}
-		v4, v6 := sitesIn(svc, rota.Records{records.Of(rota.TypeA)}), sitesIn(svc, rota.Records{records.Of(rota.TypeAAAA)})
+		v4, v6 := sitesIn(svc, selection.Records{records.Of(rota.TypeA)}), sitesIn(svc, selection.Records{records.Of(rota.TypeAAAA)})
 		if len(v4) > 0 && len(v6) > 0 && !slices.Equal(v4, v6) {
 			notes = append(notes, fmt.Sprintf("IPv4 from %s, IPv6 from %s", SitesText(v4), SitesText(v6)))
 		}
@@ -130,7 +132,7 @@ func siteNames(sites []string) []string {
 }
 
 // sitesWith returns the sites that have such a candidate.
-func sitesWith(svc *rota.Service, sel *rota.Selection, such func(rota.Candidate) bool) []string {
+func sitesWith(svc *rota.Service, sel *selection.Selection, such func(selection.Candidate) bool) []string {
 	var out []string
 	for i := range svc.Endpoints {
 		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && such(*m) {
@@ -141,7 +143,7 @@ func sitesWith(svc *rota.Service, sel *rota.Selection, such func(rota.Candidate)
 }
 
 // sitesIn returns the sites of the endpoints in records.
-func sitesIn(svc *rota.Service, records rota.Records) []string {
+func sitesIn(svc *rota.Service, records selection.Records) []string {
 	answer := slices.Sorted(slices.Values(answerOf(records)))
 	var out []string
 	for i := range svc.Endpoints {
@@ -153,20 +155,20 @@ func sitesIn(svc *rota.Service, records rota.Records) []string {
 }
 
 // movedFrom returns the sites of the first rank that do not serve in the selection of a place.
-func movedFrom(svc *rota.Service, place *rota.Selection) []string {
-	first := sitesWith(svc, place, func(m rota.Candidate) bool { return m.Priority == 1 && m.Weight > 0 })
-	serving := sitesWith(svc, place, rota.Candidate.Serves)
+func movedFrom(svc *rota.Service, place *selection.Selection) []string {
+	first := sitesWith(svc, place, func(m selection.Candidate) bool { return m.Priority == 1 && m.Weight > 0 })
+	serving := sitesWith(svc, place, selection.Candidate.Serves)
 	return slices.DeleteFunc(first, func(site string) bool { return slices.Contains(serving, site) })
 }
 
 // placePanic is the panic of a service as its clients have it. The selection for all clients also counts endpoints that those in panic must not use.
 type placePanic struct {
-	sel    *rota.Selection // of the first of places, or else for all clients
-	places []rota.Place    // in panic; nil: all or none are
-	who    string          // their clients
+	sel    *selection.Selection // of the first of places, or else for all clients
+	places []rota.Place         // in panic; nil: all or none are
+	who    string               // their clients
 }
 
-func panicOf(st *rota.State, svc *rota.Service, all *rota.Selection) placePanic {
+func panicOf(st *state.State, svc *rota.Service, all *selection.Selection) placePanic {
 	out := placePanic{sel: all}
 	if !isPlaced(svc) || all == nil || all.Panic() == nil {
 		return out

@@ -9,6 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
@@ -32,15 +34,15 @@ func TestProblemsOfGeoIP(t *testing.T) {
 
 // In any state, a client gets a part of the answer of its service, and the summary has words for all that is wrong.
 func TestRoutesInRandomStates(t *testing.T) {
-	var st *rota.State
-	s := status.Sources{State: func() *rota.State { return st }, Now: func() time.Time { return st.At() }}
+	var st *state.State
+	s := status.Sources{State: func() *state.State { return st }, Now: func() time.Time { return st.At() }}
 	rapid.Check(t, func(t *rapid.T) {
-		randomstate.WalkSteered(t, func(next *rota.State) { st = next })
-		v, clients := s.View(), rota.NewClientMap(st.Catalog().SiteMap(), nil)
+		randomstate.WalkSteered(t, func(next *state.State) { st = next })
+		v, cs := s.View(), clients.NewMap(st.Catalog().SiteMap(), nil)
 		v.Summary(nil)
 		for svc := range st.ServiceList().All() {
 			d := v.Detail(svc)
-			x := v.ExplainForClient(svc, rota.TypeA, netip.MustParsePrefix("10.0.0.1/32"), func() *rota.ClientMap { return clients })
+			x := v.ExplainForClient(svc, rota.TypeA, netip.MustParsePrefix("10.0.0.1/32"), func() *clients.Map { return cs })
 			for _, route := range append(d.Routes, status.RouteView{Answer: x.ForClient.Answer}) {
 				if !x.ForClient.Spills && slices.ContainsFunc(route.Answer, func(a string) bool { return !slices.Contains(d.Service.Answer, a) }) {
 					t.Fatalf("%+v is not within %v", route, d.Service.Answer)

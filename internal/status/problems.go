@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Problem is something that is wrong, in words for people.
@@ -95,7 +98,7 @@ const maxProblems = 200
 
 // situation finds the problems of one moment, and puts them into words.
 type situation struct {
-	state      *rota.State
+	state      *state.State
 	now        time.Time
 	publishers publishers
 	view       *View          // says what vantages see, and what clients get
@@ -103,7 +106,7 @@ type situation struct {
 	freeze     FreezeView
 	vantages   VantageList
 	proof      *Proof // nil: this node does not query the name servers
-	history    func() []rota.Record
+	history    func() []explain.Record
 	overridden func() map[rota.EndpointID]*rota.Override // see lastOverrides
 
 	hasNameServer bool
@@ -126,7 +129,7 @@ func (f *foundProblem) complete() Problem {
 		f.write(&f.Problem)
 	}
 	f.write = nil
-	f.Subject, f.Text, f.By = rota.CleanText(f.Subject), rota.CleanText(humanize.CheckText(f.Text)), rota.CleanText(f.By)
+	f.Subject, f.Text, f.By = text.Clean(f.Subject), text.Clean(humanize.CheckText(f.Text)), text.Clean(f.By)
 	return f.Problem
 }
 
@@ -155,7 +158,7 @@ func (v *View) Findings() []Finding {
 	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
-		out[i] = Finding{Kind: f.Kind, Subject: rota.CleanText(f.Subject), About: f.about, Services: f.Services, LostSite: f.lostSite, Bogus: f.Bogus, Complete: f.complete}
+		out[i] = Finding{Kind: f.Kind, Subject: text.Clean(f.Subject), About: f.about, Services: f.Services, LostSite: f.lostSite, Bogus: f.Bogus, Complete: f.complete}
 		if f.Service != "" {
 			out[i].Services = []string{f.Service}
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -30,7 +32,7 @@ func large(tb testing.TB, troubled int) *statustest.Log {
 		}
 		spec.Services = append(spec.Services, statustest.Service(fmt.Sprintf("s%d.example.org", i), addrs...))
 	}
-	for _, e := range []rota.Event{{Kind: rota.EventSpec, Spec: spec}, {Kind: rota.EventVerdicts, Verdicts: up}, {Kind: rota.EventVerdicts, Verdicts: down}} {
+	for _, e := range []state.Event{{Kind: state.EventSpec, Spec: spec}, {Kind: state.EventVerdicts, Verdicts: up}, {Kind: state.EventVerdicts, Verdicts: down}} {
 		e.At = statustest.Start
 		if _, err := f.Append(tb.Context(), e); err != nil {
 			tb.Fatal(err)
@@ -51,7 +53,7 @@ func largeSources(tb testing.TB, troubled int) *status.Sources {
 		rs = append(rs, r)
 	}
 	return &status.Sources{
-		State: f.State, Records: func() []rota.Record { return f.Records(0, 0) },
+		State: f.State, Records: func() []explain.Record { return f.Records(0, 0) },
 		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return statustest.Start },
 	}
 }

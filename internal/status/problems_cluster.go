@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -179,7 +180,7 @@ func (in *situation) vantageProblems() []Problem {
 // ledSince returns when the present leader began to lead, as far as history reaches back.
 func (in *situation) ledSince() time.Time {
 	for _, r := range slices.Backward(in.history()) {
-		if r.Event.Kind == rota.EventLead {
+		if r.Event.Kind == state.EventLead {
 			return r.Event.At
 		}
 	}

@@ -8,7 +8,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason
@@ -89,7 +93,7 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) fo
 }
 
 // refusedServices returns the services with the names that cannot be written, or nil if more than these fails.
-func refusedServices(st *rota.State, zones []*PublishedZone) []string {
+func refusedServices(st *state.State, zones []*PublishedZone) []string {
 	var out []string
 	for _, z := range zones {
 		if len(z.Names) == 0 {
@@ -106,7 +110,7 @@ func refusedServices(st *rota.State, zones []*PublishedZone) []string {
 }
 
 // staleRecords says which endpoints that are down are still in the DNS of a publisher.
-func staleRecords(st *rota.State, zones []*PublishedZone) string {
+func staleRecords(st *state.State, zones []*PublishedZone) string {
 	var down, of []string
 	for _, z := range zones {
 		for _, s := range z.Records {
@@ -157,7 +161,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProble
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
 		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)
-		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == rota.EventSpec {
+		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == state.EventSpec {
 			p.By = in.person(r.Event.Actor)
 			p.Text += " " + cmp.Or(p.By, "Somebody") + " edited the configuration."
 		}
@@ -173,7 +177,7 @@ func (in *situation) person(actor string) string {
 }
 
 // removedBy returns the newest event in history that removed the data of a change from its service's answer, or nil.
-func (in *situation) removedBy(c rota.Change) *rota.Record {
+func (in *situation) removedBy(c rota.Change) *explain.Record {
 	k, gone := c.Key(), c.Removed()
 	history := in.history()
 	for i := range slices.Backward(history) {
@@ -232,10 +236,10 @@ func (in *situation) nameServerProblems() []foundProblem {
 			p.Next = propagationCommand(in.state, s.publisher, rota.Name(s.zones[0]+"."))
 		}
 		if p.Bogus = s.Code == "wrong-ds"; p.Bogus && in.state.Revision().Signed().Zone(rota.Name(p.Zone+".")) != nil {
-			p.Next = "rota dnssec status " + rota.ShellWord(p.Zone)
+			p.Next = "rota dnssec status " + text.ShellWord(p.Zone)
 		}
 		if s.Name != "" {
-			p.Next = "rota propagation " + rota.ShellWord(s.Name)
+			p.Next = "rota propagation " + text.ShellWord(s.Name)
 			if in.state.Service(rota.Name(s.Name+".")) != nil {
 				p.Subject, p.Service = s.Name, s.Name
 			}
@@ -266,10 +270,10 @@ func (in *situation) nameServerProblems() []foundProblem {
 }
 
 // propagationCommand returns a command that shows the serial of each server of a zone, or "" if the zone has no service.
-func propagationCommand(st *rota.State, publisher string, zone rota.Name) string {
+func propagationCommand(st *state.State, publisher string, zone rota.Name) string {
 	for n := range st.ServiceList().Names() {
 		if n.In(zone) && st.Catalog().Publishes(n, publisher) {
-			return "rota propagation " + rota.ShellWord(n.Short())
+			return "rota propagation " + text.ShellWord(n.Short())
 		}
 	}
 	return ""
@@ -293,7 +297,7 @@ func (in *situation) keepsOld(publisher string, t *serviceTrouble) bool {
 const signatureWarning = 10 * 24 * time.Hour
 
 // signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
-func signatureProblems(signed rota.SignedZones, now time.Time) []foundProblem {
+func signatureProblems(signed dnssec.SignedZones, now time.Time) []foundProblem {
 	var zones []string
 	first := now.Add(signatureWarning)
 	for _, z := range signed {

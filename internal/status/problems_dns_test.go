@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 func TestSignaturesThatAreNotRenewedAreAProblem(t *testing.T) {
 	renewed := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	zones := rota.SignedZones{
-		{Name: "example.org.", Day: rota.DayOf(renewed), Keys: []rota.ZoneKey{{Step: rota.KeyActive}}},
-		{Name: "unsigned.test.", Keys: []rota.ZoneKey{{Step: rota.KeyNew}}},
+	zones := dnssec.SignedZones{
+		{Name: "example.org.", Day: dnssec.DayOf(renewed), Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}},
+		{Name: "unsigned.test.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyNew}}},
 	}
 	if got := signatureProblems(zones, renewed.Add(4*24*time.Hour)); len(got) > 0 {
 		t.Errorf("after 4 days: %+v", got)

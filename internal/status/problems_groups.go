@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // troubleGroup is the services that have the same trouble for the same cause.
@@ -29,10 +32,10 @@ func (t *serviceTrouble) cause(kind string) string {
 	case kind == problemDead:
 		return fmt.Sprint(kind, t.dead.keeper)
 	case kind == problemDegraded && t.onlySitesLost():
-		return "sites " + strings.Join(t.LostSitesOf(t.sel), " ")
+		return "sites " + strings.Join(selection.LostSitesOf(t.Service, t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
-		cause := kind + t.panicked.who + " " + t.PanicKey(t.panicked.sel) + strings.Join(t.seen, ", ")
+		cause := kind + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
 		if t.sel.LostFamily() != "" {
 			cause += lostFamilyText(t.sel)
 		}
@@ -119,8 +122,8 @@ func (in *situation) groupProblem(g *troubleGroup) foundProblem {
 	case g.kind == problemDead:
 		p.Subject, p.Next = many, "rota status "+first.dead.addresses()[0]
 	case g.lostSite:
-		sites := first.LostSitesOf(first.sel)
-		p.Subject, p.Next = sitesText(sites), "rota status "+rota.ShellWord("site:"+sites[0])
+		sites := selection.LostSitesOf(first.Service, first.sel)
+		p.Subject, p.Next = sitesText(sites), "rota status "+text.ShellWord("site:"+sites[0])
 	case len(first.failing) > 0:
 		addresses := first.failingAddresses()
 		p.Subject, p.Next = humanize.Names(addresses, maxNamed)+" in "+many, "rota status "+addresses[0]
@@ -212,7 +215,7 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 }
 
 // answers says what clients of services without a good endpoint get.
-func (g *troubleGroup) answers(st *rota.State) string {
+func (g *troubleGroup) answers(st *state.State) string {
 	empty := 0
 	for i := range g.services {
 		if records := st.Records(g.services[i].Name); records.Alias() == "" && len(records.Addresses()) == 0 {

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Impact is what clients of a service notice. The status of a service does not say it: a degraded one works, unless a DNS keeps its dead address.
@@ -34,7 +36,7 @@ type dnsFaults struct {
 }
 
 // findDNSFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
-func findDNSFaults(st *rota.State, p *Proof) dnsFaults {
+func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 	out := dnsFaults{disputed: map[string]bool{}}
 	if p == nil {
 		return out
@@ -97,7 +99,7 @@ func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
 		return ImpactDead
 	case len(s.Dead) > 0, len(clients) == 0 && s.Status != "warmup" && s.Status != "disabled":
 		return ImpactDown
-	case inSync && !stale && (s.ModeA == rota.ModeFallback || s.ModeAAAA == rota.ModeFallback):
+	case inSync && !stale && (s.ModeA == selection.ModeFallback || s.ModeAAAA == selection.ModeFallback):
 		return ImpactFallback
 	case len(s.Replaced) > 0:
 		return ImpactUnknown

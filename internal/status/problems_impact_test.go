@@ -3,7 +3,7 @@ package status
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 func TestImpact(t *testing.T) {
@@ -20,7 +20,7 @@ func TestImpact(t *testing.T) {
 		"standby not written":    {s: ServiceView{Status: "degraded", Clients: a, Dead: a, Blocked: "failing"}, want: ImpactDown},
 		"the DNS cannot be read": {s: ServiceView{Status: "degraded", Down: 1, Answer: a, Blocked: "failing"}, want: ImpactMaybeDead},
 		"a stuck secondary":      {s: ServiceView{Status: "degraded", Down: 1, Clients: a, Servers: 2, Agreeing: 1}, stale: true, want: ImpactMaybeDead},
-		"fallback":               {s: ServiceView{Status: "down", Clients: a, ModeA: rota.ModeFallback}, want: ImpactFallback},
+		"fallback":               {s: ServiceView{Status: "down", Clients: a, ModeA: selection.ModeFallback}, want: ImpactFallback},
 		"all drained":            {s: ServiceView{Status: "panic", Clients: a}, want: ImpactPanic},
 		"all drained, no answer": {s: ServiceView{Status: "panic"}, want: ImpactDown},
 		"no IPv6":                {s: ServiceView{Status: "degraded", Clients: a, Lost: "IPv6"}, want: ImpactFamilyDown},

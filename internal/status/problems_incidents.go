@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Incident is one cause with all that follows from it. A dead host is several problems if some of its services are down and others only degraded,
@@ -174,20 +175,20 @@ func (in *situation) incident(symptoms []symptom) Incident {
 				byOutcome[key], groups = g, append(groups, g)
 			}
 			g.since, g.services = laterOf(g.since, s.Since), append(g.services, t)
-			sites = append(sites, t.LostSitesOf(t.sel)...)
+			sites = append(sites, selection.LostSitesOf(t.Service, t.sel)...)
 		}
 	}
 	cause := sightsText(groupSights(distinctFaults(seen)))
 	if slices.Sort(sites); len(sites) > 0 {
 		cause = sentence(sitesText(slices.Compact(sites))+" failed") + " " + cause
 	}
-	out := Incident{Cause: rota.CleanText(strings.TrimSpace(cause))}
+	out := Incident{Cause: text.Clean(strings.TrimSpace(cause))}
 	for _, g := range groups {
 		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
 	}
 	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
 		first := &out.Effects[0]
-		out.Cause, first.Text = rota.CleanText(strings.Join(writeErrors, " ")), rota.CleanText(out.Cause+" "+first.Text)
+		out.Cause, first.Text = text.Clean(strings.Join(writeErrors, " ")), text.Clean(out.Cause+" "+first.Text)
 	}
 	at := slices.IndexFunc(out.Effects, func(e Effect) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
 	if at < 0 {
@@ -199,7 +200,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 
 // outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
 func (t *serviceTrouble) outcomeKey(kind string) string {
-	key := fmt.Sprint(kind, t.PanicKey(t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
+	key := fmt.Sprint(kind, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
 	if t.dead != nil {
 		key += fmt.Sprint(t.dead.keeper, len(t.dead.healthy) > 0)
 	}
@@ -231,10 +232,10 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Effect {
 	default:
 		out.Text = in.groupOutcome(g)
 	}
-	if key := t.PanicKey(t.panicked.sel); key != "" {
+	if key := selection.PanicKey(t.Service, t.panicked.sel); key != "" {
 		out.Advice += " " + sentence(key)
 	}
-	out.Text, out.Advice = rota.CleanText(out.Text+in.movedText(g.services...)+in.expiredText(t)), rota.CleanText(strings.TrimSpace(out.Advice))
+	out.Text, out.Advice = text.Clean(out.Text+in.movedText(g.services...)+in.expiredText(t)), text.Clean(strings.TrimSpace(out.Advice))
 	return out
 }
 

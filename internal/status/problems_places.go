@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // maxGeoIPDays is the age from which a GeoIP database is a problem.
@@ -142,7 +144,7 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []foundProbl
 	var out []foundProblem
 	for subject, x := range pairs {
 		b, name := &x.path, x.of.Name.Short()
-		p := Problem{Kind: problemUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + rota.ShellWord(name)}
+		p := Problem{Kind: problemUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + text.ShellWord(name)}
 		for _, vote := range b.verdict.Votes {
 			if vote.Status == rota.Down && slices.Contains(b.from.Vantages, vote.Vantage) {
 				p.Since = laterOf(p.Since, vote.Since)
@@ -208,7 +210,7 @@ func (in *situation) moves(services ...serviceTrouble) string {
 		sel := in.state.SelectionFor(t.Name, p)
 		from := movedFrom(t.Service, sel)
 		if sel.Panic() == nil && slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool { return slices.Contains(from, e.Site) }) {
-			to := SitesText(sitesWith(t.Service, sel, rota.Candidate.Serves))
+			to := SitesText(sitesWith(t.Service, sel, selection.Candidate.Serves))
 			targets, moved[to] = append(targets, to), append(moved[to], p)
 		}
 	}

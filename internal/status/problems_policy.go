@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
@@ -28,10 +31,10 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundPro
 			waiting, since = append(waiting, svc.Name), laterOf(since, waitsSince(in.state, svc))
 		}
 		name := svc.Name.Short()
-		p := Problem{Subject: name, Service: name, Next: "rota explain " + rota.ShellWord(name)}
+		p := Problem{Subject: name, Service: name, Next: "rota explain " + text.ShellWord(name)}
 		switch health, _ := in.state.CountEndpoints(svc, in.now); {
 		case len(sel.Unexpected()) > 0:
-			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, rota.CauseUnexpected)
+			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(clientsGetText(in.view, svc.Name)) + " If only one may take writes, check all of them now."
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
@@ -48,7 +51,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundPro
 }
 
 // upSince returns when the last of the endpoints with this cause came up.
-func upSince(st *rota.State, svc *rota.Service, sel *rota.Selection, cause rota.Cause) (since time.Time) {
+func upSince(st *state.State, svc *rota.Service, sel *selection.Selection, cause selection.Cause) (since time.Time) {
 	for i := range svc.Endpoints {
 		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Cause == cause {
 			d, _, _ := st.DecidingVerdict(svc.Name, &svc.Endpoints[i])
@@ -59,10 +62,10 @@ func upSince(st *rota.State, svc *rota.Service, sel *rota.Selection, cause rota.
 }
 
 // waitsSince returns since when a service waits for a failback. A site that waits for its own clients may serve others meanwhile, so it asks each place.
-func waitsSince(st *rota.State, svc *rota.Service) (since time.Time) {
+func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 	for p := range st.Catalog().SiteMap().Places() {
 		if p == rota.DefaultPlace || isPlaced(svc) {
-			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), rota.CauseAwaitsFailback))
+			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))
 		}
 	}
 	return since
@@ -73,7 +76,7 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) foundProblem
 	st, names := v.State, ShortNames(waiting)
 	words := make([]string, min(len(names), maxNamed))
 	for i := range words {
-		words[i] = rota.ShellWord(names[i])
+		words[i] = text.ShellWord(names[i])
 	}
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
 	better, standby := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0])).Words()
@@ -110,7 +113,7 @@ func ByPlace(p rota.Placement, answer []string) string {
 }
 
 // unexpectedNote says which endpoints are up beyond expect_up, or is empty.
-func unexpectedNote(svc *rota.Service, sel *rota.Selection) string {
+func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
 	extra := stringsOf(sel.Unexpected())
 	if len(extra) == 0 {
 		return ""
@@ -119,7 +122,7 @@ func unexpectedNote(svc *rota.Service, sel *rota.Selection) string {
 }
 
 // setPolicy sets what manual failback and expect_up mean for a service now.
-func setPolicy(st *rota.State, svc *rota.Service, sel *rota.Selection, health rota.StatusCounts, out *ServiceView) {
+func setPolicy(st *state.State, svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
 	if f := failoverOf(st, svc, sel); f.Priority != 0 {
 		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
 	}

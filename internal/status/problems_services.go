@@ -9,13 +9,17 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // serviceTrouble is what is wrong with a service, before it is put into words.
 type serviceTrouble struct {
 	*rota.Service
-	sel      *rota.Selection
+	sel      *selection.Selection
 	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
 	panicked placePanic
 
@@ -71,7 +75,7 @@ func (in *situation) troubleProblem(g *troubleGroup) foundProblem {
 	}
 	t := &g.services[0]
 	name := t.Name.Short()
-	p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + rota.ShellWord(name)}
+	p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + text.ShellWord(name)}
 	if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
 		p.Subject += " over " + t.sel.LostFamily()
 	}
@@ -88,7 +92,7 @@ func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t
 	}
-	expected := svc.Expectation(t.sel)
+	expected := selection.ExpectationOf(svc, t.sel)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := t.sel.Candidate(e.Address)
@@ -197,7 +201,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	case len(t.Endpoints) == 0:
 		p.Text = "It has no endpoint. "
 		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
-			p.Text += "`kubectl get events -n " + rota.ShellWord(namespace) + "` says why. "
+			p.Text += "`kubectl get events -n " + text.ShellWord(namespace) + "` says why. "
 		}
 		if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
 			p.Text = "No address is known yet of " + humanize.Names(ShortNames(names), maxNamed) + ". "
@@ -238,12 +242,12 @@ func (t *serviceTrouble) deadAddresses() []string {
 
 // explainPanic begins the text of a problem with the dead addresses that clients get, and ends it with what helps.
 func (t *serviceTrouble) explainPanic(p *Problem, clientsGet string) {
-	key := t.PanicKey(t.panicked.sel)
+	key := selection.PanicKey(t.Service, t.panicked.sel)
 	switch {
 	case t.dead != nil:
 		p.Text = strings.TrimSpace(clientsGet + ", because " + t.dead.why + ". " + p.Text + " " + t.dead.advice)
 	case key != "":
-		p.Text += " `" + rota.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
+		p.Text += " `" + selection.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
 	}
 	if key != "" {
 		p.Text += " " + sentence(key)
@@ -282,11 +286,11 @@ func replacedText(addresses []string) string {
 }
 
 func useAnywayText(service string) string {
-	return "correct a wrong address or check and reload; to use the new ones anyway: `rota force up " + rota.ShellWord(service) + " --reason anyway`"
+	return "correct a wrong address or check and reload; to use the new ones anyway: `rota force up " + text.ShellWord(service) + " --reason anyway`"
 }
 
 // lostFamilyText says what follows if all endpoints of one address family are down.
-func lostFamilyText(sel *rota.Selection) string {
+func lostFamilyText(sel *selection.Selection) string {
 	if sel.Fallback() {
 		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so clients get the fallback"
 	}
@@ -392,7 +396,7 @@ func (t *serviceTrouble) serves(e *rota.Endpoint) bool {
 }
 
 // answer says what clients get now.
-func (t *serviceTrouble) answer(records rota.Records) string {
+func (t *serviceTrouble) answer(records selection.Records) string {
 	now := answerOf(records)
 	f := t.sel.Panic()
 	switch {
@@ -402,7 +406,7 @@ func (t *serviceTrouble) answer(records rota.Records) string {
 		return "clients get no address"
 	case f != nil && len(now) == len(t.Endpoints) && len(now) > 1:
 		return fmt.Sprintf("clients get all %d", len(now))
-	case f != nil && f.Mode == rota.ModeKeep:
+	case f != nil && f.Mode == selection.ModeKeep:
 		return "the last good answer stays: " + humanize.Names(now, maxNamed)
 	}
 	return "clients get " + humanize.Names(now, maxNamed) + ByPlace(t.Policy.Place, now)
@@ -415,7 +419,7 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 		last := lastTaken(t.taken)
 		p.By, p.Since = last.Author, last.Set
 		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
-		p.Next = "rota ready " + rota.ShellWord(t.Name.Short())
+		p.Next = "rota ready " + text.ShellWord(t.Name.Short())
 	}
 	records := in.state.Records(t.Name)
 	if places := t.panicked.places; places != nil {
@@ -426,7 +430,7 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 		p.Text += " The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + "."
 	}
 	if len(t.alsoDown) == len(t.Endpoints) { // then the end of the overrides brings none back
-		p.Next = "rota explain " + rota.ShellWord(t.Name.Short())
+		p.Next = "rota explain " + text.ShellWord(t.Name.Short())
 	}
 }
 
@@ -450,17 +454,17 @@ func (in *situation) waitingText(t *serviceTrouble) string {
 }
 
 // lastOverrides returns the last override of each endpoint in history that nobody has ended.
-func lastOverrides(history []rota.Record) map[rota.EndpointID]*rota.Override {
+func lastOverrides(history []explain.Record) map[rota.EndpointID]*rota.Override {
 	out := map[rota.EndpointID]*rota.Override{}
 	for i := range history {
 		e := &history[i].Event
 		switch {
 		case history[i].Refused != "":
-		case e.Kind == rota.EventOverride:
+		case e.Kind == state.EventOverride:
 			for j := range e.Overrides {
 				out[e.Overrides[j].Endpoint] = &e.Overrides[j]
 			}
-		case e.Kind == rota.EventLift:
+		case e.Kind == state.EventLift:
 			for _, id := range e.Lift {
 				delete(out, id)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -29,7 +30,7 @@ func TestIncidents(t *testing.T) {
 		"one host with two effects": {func(x *statustest.Cluster) {
 			spec := x.Spec()
 			spec.Services = append(spec.Services, statustest.Service("a.example.org", "192.0.2.20", "192.0.2.21"), statustest.Service("b.example.org", "192.0.2.20"))
-			x.Must(x.T, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: spec})
+			x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec})
 			x.FailAll(time.Minute, "192.0.2.20")
 		}, []string{"down 1, degraded 2"}},
 		"two hosts at once": {func(x *statustest.Cluster) { x.FailAll(time.Minute, "192.0.2.20", "198.51.100.10") }, []string{"degraded 2"}},

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -88,7 +89,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.Fail(2*time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 				spec := x.Spec()
 				spec.Services[2].Publish = []string{"bind"}
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(3 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(3 * time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
 				x.Publisher("bind", status.PublishedZone{
 					Zone: "example.org.", State: "failing", Since: statustest.Start.Add(9 * time.Minute), Error: "old.example.org: a CNAME is in the way", Names: []rota.Name{"old.example.org."},
 					Records: []rota.RRset{statustest.Addresses("www.example.org", "198.51.100.11")},
@@ -102,8 +103,8 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services[1].Endpoints = statustest.Service("cdn.example.net", "203.0.113.25").Endpoints
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(5 * time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(5 * time.Minute), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("203.0.113.25", rota.Up, "")}})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(5 * time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(5 * time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("203.0.113.25", rota.Up, "")}})
 				x.Publisher("bind", status.PublishedZone{Zone: "example.net.", State: "held", Held: []rota.HeldChange{{
 					Since: statustest.Start.Add(5 * time.Minute), Why: "4 of 16 records already left in the last 10m, allowed 30 %: 4; rota apply --force releases it", Forceable: true,
 					Change: rota.Change{Old: statustest.Addresses("cdn.example.net", "203.0.113.24", "203.0.113.25"), New: statustest.Addresses("cdn.example.net", "203.0.113.25")},
@@ -215,7 +216,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 		},
 		"frozen, and an endpoint fails": {
 			func(x *statustest.Cluster) {
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
 				x.Fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 			},
 			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
@@ -226,7 +227,7 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services = append(spec.Services, statustest.Service("new.example.org", "192.0.2.99"))
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventSpec, Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 			},
 			`warmup new.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until then the DNS keeps the records that it has. [rota explain new.example.org]
 `,
@@ -265,7 +266,7 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services = append(spec.Services, statustest.Service("a.example.org", "192.0.2.20", "192.0.2.21"), statustest.Service("b.example.org", "192.0.2.20"), statustest.Service("c.example.org", "192.0.2.20"))
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventSpec, Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 				x.Fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
 			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. Clients get what on_all_down says, by default the last good answers. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
@@ -276,8 +277,8 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services = append(spec.Services, statustest.Service("img.example.net", "203.0.113.24"))
-				x.Must(x.T, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: spec})
-				e := rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventOverride, Author: "mira"}
+				x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec})
+				e := state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventOverride, Author: "mira"}
 				for _, s := range []rota.Name{"cdn.example.net.", "img.example.net."} {
 					e.Overrides = append(e.Overrides, rota.Override{
 						Endpoint: rota.EndpointID{Service: s, Address: netip.MustParseAddr("203.0.113.24")}, Action: rota.ActionDrain, Author: "mira", Reason: "disk", Set: e.At, Expires: e.At.Add(time.Hour),
@@ -292,8 +293,8 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services = append(spec.Services, statustest.Service("img.example.net", "203.0.113.24"))
-				x.Must(x.T, rota.Event{At: statustest.Start, Kind: rota.EventSpec, Spec: spec})
-				e := rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventOverride, Author: "mira"}
+				x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec})
+				e := state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventOverride, Author: "mira"}
 				for _, s := range []rota.Name{"cdn.example.net.", "img.example.net."} {
 					e.Overrides = append(e.Overrides, rota.Override{
 						Endpoint: rota.EndpointID{Service: s, Address: netip.MustParseAddr("203.0.113.24")}, Action: rota.ActionDrain, Author: "mira", Reason: "disk", Set: e.At, Expires: e.At.Add(time.Hour),
@@ -318,7 +319,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
 				spec.Services = append(spec.Services, statustest.Service("*.example.org", "192.0.2.99"))
-				x.Must(x.T, rota.Event{At: statustest.Start.Add(time.Minute), Kind: rota.EventSpec, Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 			},
 			`warmup *.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until then the DNS keeps the records that it has. [rota explain '*.example.org']
 `,

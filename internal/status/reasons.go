@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // checkVotes has the votes on an endpoint by one of its required checks.
@@ -85,10 +88,10 @@ func (v *evidence) undecidedReason(votes []checkVotes) string {
 			continue
 		}
 		d := v.State.Verdict(b.target)
-		c := v.State.Catalog().Count(b.target, b.votes)
+		c := leader.Recount(v.State.Catalog(), b.target, b.votes)
 		need, err := c.Needed(c.Voices)
 		if down := c.Agreeing(c.Votes, rota.Down); err == nil && d.Status != rota.Down && down < need && c.CountVotes(c.Votes, rota.Up) < need {
-			return rota.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", b.votes[i].Vantage, down, need, d.Status, b.votes[i].Reason)
+			return text.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", b.votes[i].Vantage, down, need, d.Status, b.votes[i].Reason)
 		}
 	}
 	return ""
@@ -102,7 +105,7 @@ func (v *evidence) ObservedReason(e *rota.Endpoint) string {
 			continue
 		}
 		if d := v.State.Verdict(e.Target(u).ID); d.Status == rota.Down {
-			return rota.CleanReason("%s, which decides nothing, says down: %s", u.Check.Name, v.voteReason(&d))
+			return text.CleanReason("%s, which decides nothing, says down: %s", u.Check.Name, v.voteReason(&d))
 		}
 	}
 	return ""
@@ -120,9 +123,9 @@ func (v *evidence) notProbedReason(votes []checkVotes) string {
 			switch {
 			case vote.Status != rota.Unknown:
 			case vote.Class.OwnFailure():
-				return rota.CleanReason("%s cannot probe it: %s", who, vote.Reason)
+				return text.CleanReason("%s cannot probe it: %s", who, vote.Reason)
 			case vote.Class == rota.ClassExporter:
-				return rota.CleanReason("%s learns nothing from check %s: %s", who, b.Check.Name, vote.Reason)
+				return text.CleanReason("%s learns nothing from check %s: %s", who, b.Check.Name, vote.Reason)
 			}
 		}
 	}
@@ -185,12 +188,12 @@ func (r *endpointNotes) list() []string {
 }
 
 // NeedsAttention reports whether a service is not wholly up, or a person or a check says something about it.
-func (v *evidence) NeedsAttention(svc *rota.Service, sel *rota.Selection, unreadable map[rota.TargetID]bool) bool {
+func (v *evidence) NeedsAttention(svc *rota.Service, sel *selection.Selection, unreadable map[rota.TargetID]bool) bool {
 	if sel == nil {
 		return false
 	}
 	health, overridden := v.State.CountEndpoints(svc, v.Now)
-	if rota.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.State.Health().Trials(svc.Name)) > 0 {
+	if selection.ServiceStatus(sel, health, overridden) == "degraded" || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.State.Health().Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {
@@ -231,7 +234,7 @@ func (v *evidence) IsSplit(e *rota.Endpoint) bool {
 			continue
 		}
 		up, down := false, false
-		for _, vote := range v.State.Ballot(v.reports, v.Now).Votes(e.Target(u).ID) {
+		for _, vote := range leader.NewBallot(v.State, v.reports, v.Now).Votes(e.Target(u).ID) {
 			up, down = up || vote.Status == rota.Up, down || vote.Status == rota.Down || vote.Status == rota.Draining
 		}
 		if up && down {

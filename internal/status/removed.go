@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // RemovedService is a service that does not exist any more and whose records are still in another DNS.
@@ -42,7 +44,7 @@ func (r LeftRecords) String() string {
 func (v *View) RemovedServices() []RemovedService {
 	st, pubs := v.State, v.Publishers
 	out, places := []RemovedService{}, map[rota.Name]int{}
-	add := func(l rota.Leftover, state string) {
+	add := func(l state.Leftover, state string) {
 		i, known := places[l.Service()]
 		if !known {
 			i = len(out)
@@ -69,7 +71,7 @@ func (v *View) RemovedServices() []RemovedService {
 
 // removedProblems returns the services that were removed from the configuration and whose records stay in another DNS: one problem for each edit.
 func (in *situation) removedProblems() []foundProblem {
-	edits := map[time.Time][]rota.Leftover{}
+	edits := map[time.Time][]state.Leftover{}
 	for _, l := range in.state.Publishing().Unmanaged() {
 		edits[l.Since] = append(edits[l.Since], l)
 	}
@@ -80,7 +82,7 @@ func (in *situation) removedProblems() []foundProblem {
 	return out
 }
 
-func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundProblem {
+func (in *situation) removedProblem(at time.Time, left []state.Leftover) foundProblem {
 	var names, publishers, records []string
 	for _, l := range left {
 		names, publishers = append(names, l.Service().Short()), append(publishers, l.Publisher)
@@ -93,7 +95,7 @@ func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundPro
 	}
 	return foundProblem{Problem: p, about: names, write: func(p *Problem) {
 		for _, r := range in.history() {
-			if r.Event.Kind == rota.EventSpec && r.Event.At.Equal(at) {
+			if r.Event.Kind == state.EventSpec && r.Event.At.Equal(at) {
 				p.By = in.person(r.Event.Actor)
 			}
 		}
@@ -114,11 +116,11 @@ func (in *situation) removedProblem(at time.Time, left []rota.Leftover) foundPro
 		}
 		p.Text = fmt.Sprintf("It was removed from the configuration on %s; its records stay in %s. ", day, strings.Join(records, "; "))
 		if len(gone) == len(publishers) {
-			p.Next = "rota remove " + rota.ShellWord(names[0]) + " --keep"
+			p.Next = "rota remove " + text.ShellWord(names[0]) + " --keep"
 			p.Text += "rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too. Delete them there by hand; the command below ends this notice."
 			return
 		}
-		p.Next = "rota remove " + rota.ShellWord(names[0]) + " --reason TEXT"
+		p.Next = "rota remove " + text.ShellWord(names[0]) + " --reason TEXT"
 		p.Text += "The command below removes them; with --keep it leaves them there and ends this notice."
 	}}
 }

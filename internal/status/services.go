@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -33,14 +36,14 @@ func (v *View) Service(svc *rota.Service) ServiceView {
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
 	health, held := v.State.CountEndpoints(svc, v.Now)
 	out.Held = held
-	waits := func(m rota.Candidate) bool { return m.Cause == rota.CauseHeld } // up again, and not answered until min_hold is over
+	waits := func(m selection.Candidate) bool { return m.Cause == selection.CauseHeld } // up again, and not answered until min_hold is over
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
 	out.Answer = answerOf(v.State.Records(svc.Name))
 	v.setClients(svc, &out)
 	v.setNotes(svc, sel, &out)
 	setPolicy(v.State, svc, sel, health, &out)
-	expected := svc.Expectation(sel)
-	out.Status, out.Disabled, out.Trials = rota.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
+	expected := selection.ExpectationOf(svc, sel)
+	out.Status, out.Disabled, out.Trials = selection.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
 	var unprobed, unsaid, undecided, observed, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
 	for i := range svc.Endpoints {
@@ -53,7 +56,7 @@ func (v *View) Service(svc *rota.Service) ServiceView {
 		switch m := sel.Candidate(e.Address); {
 		case !trouble, expected.Down(m):
 		case m != nil && waits(*m):
-			failing.add(e, v.State.Why(rota.EndpointID{Service: svc.Name, Address: e.Address}))
+			failing.add(e, explain.Why(v.State, rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:
 			failing.add(e, v.downReason(svc.Name, e))
 		}
@@ -63,7 +66,7 @@ func (v *View) Service(svc *rota.Service) ServiceView {
 }
 
 // setNotes sets what is unusual about the answer of a service.
-func (v *View) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView) {
+func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *ServiceView) {
 	note := func(text string) {
 		if text != "" {
 			out.Notes = append(out.Notes, text)
@@ -76,7 +79,7 @@ func (v *View) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 	note(v.aloneNote(svc))
 	panicked := panicOf(v.State, svc, sel)
 	out.PanicFor = panicked.who
-	note(svc.PanicKey(panicked.sel))
+	note(selection.PanicKey(svc, panicked.sel))
 	for _, b := range v.brokenPaths(svc) {
 		if text := b.String(); !slices.Contains(out.Unreachable, text) {
 			out.Unreachable = append(out.Unreachable, text)
@@ -90,12 +93,12 @@ func (v *View) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 	if out.Lost = sel.LostFamily(); out.Lost != "" {
 		note(lostFamilyText(sel))
 	}
-	if sites := svc.LostSitesOf(sel); len(sites) > 0 {
+	if sites := selection.LostSitesOf(svc, sel); len(sites) > 0 {
 		note(sitesText(sites) + " failed")
 	}
 	var standby []string
 	for _, m := range sel.Candidates() {
-		if m.Cause == rota.CauseHandingBack {
+		if m.Cause == selection.CauseHandingBack {
 			standby = append(standby, m.Address.String())
 		}
 	}
@@ -105,7 +108,7 @@ func (v *View) setNotes(svc *rota.Service, sel *rota.Selection, out *ServiceView
 }
 
 // checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
-func checksOnTrial(st *rota.State, svc *rota.Service) []string {
+func checksOnTrial(st *state.State, svc *rota.Service) []string {
 	if len(st.Health().Trials(svc.Name)) == 0 {
 		return nil
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // ServiceView is the current state of a service.
@@ -29,8 +31,8 @@ type ServiceView struct {
 	Lost      string            `json:"lost_family,omitempty" enum:"IPv4,IPv6" doc:"The address family that has left the answer because all its endpoints are down, while the other one has some that are up."`
 	Notes     []string          `json:"notes,omitempty" doc:"What is unusual about the answer, and what ends it, in words for people."`
 	TTL       uint32            `json:"ttl" doc:"Seconds."`
-	ModeA     rota.Mode         `json:"mode_a"`
-	ModeAAAA  rota.Mode         `json:"mode_aaaa"`
+	ModeA     selection.Mode    `json:"mode_a"`
+	ModeAAAA  selection.Mode    `json:"mode_aaaa"`
 	OnAllDown rota.OnAllDown    `json:"on_all_down"`
 	Zone      string            `json:"zone,omitempty"`
 	Publish   []string          `json:"publish" nullable:"false" doc:"Publishers by name; dns is rota's own name server."`
@@ -101,8 +103,8 @@ type EndpointView struct {
 	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
 	Published []PublishedIn     `json:"published" nullable:"false"`
 	State     string            `json:"state" enum:"ready,drain,maintenance,force-up,force-down" doc:"What a person said of it."`
-	Step      rota.Step         `json:"step" doc:"Step of the selection that dropped it, or kept."`
-	Cause     rota.Cause        `json:"cause,omitempty"`
+	Step      selection.Step    `json:"step" doc:"Step of the selection that dropped it, or kept."`
+	Cause     selection.Cause   `json:"cause,omitempty"`
 	Why       string            `json:"why"`
 	Unprobed  string            `json:"unprobed,omitempty" doc:"Why a vantage cannot probe it, or learns nothing of it: the endpoint is not what fails."`
 	Override  *rota.Override    `json:"override,omitempty"`
@@ -257,18 +259,18 @@ type PublishedZone struct {
 
 // ChangeView is a change of an answer or of published records.
 type ChangeView struct {
-	Event     uint64    `json:"event"`
-	At        time.Time `json:"at"`
-	What      string    `json:"what" enum:"answer,published" doc:"answer: what should be said changed; published: a DNS was made to say it."`
-	Service   string    `json:"service" doc:"Domain name."`
-	Type      rota.Type `json:"type"`
-	Publisher string    `json:"publisher,omitempty"`
-	Zone      string    `json:"zone,omitempty"`
-	Before    []string  `json:"before" nullable:"false"`
-	After     []string  `json:"after" nullable:"false"`
-	Mode      rota.Mode `json:"mode,omitempty" doc:"How the family came to its answer."`
-	Was       rota.Mode `json:"was,omitempty" doc:"The mode before."`
-	Why       []string  `json:"why" nullable:"false"`
+	Event     uint64         `json:"event"`
+	At        time.Time      `json:"at"`
+	What      string         `json:"what" enum:"answer,published" doc:"answer: what should be said changed; published: a DNS was made to say it."`
+	Service   string         `json:"service" doc:"Domain name."`
+	Type      rota.Type      `json:"type"`
+	Publisher string         `json:"publisher,omitempty"`
+	Zone      string         `json:"zone,omitempty"`
+	Before    []string       `json:"before" nullable:"false"`
+	After     []string       `json:"after" nullable:"false"`
+	Mode      selection.Mode `json:"mode,omitempty" doc:"How the family came to its answer."`
+	Was       selection.Mode `json:"was,omitempty" doc:"The mode before."`
+	Why       []string       `json:"why" nullable:"false"`
 }
 
 // ClusterStatus is the state of this node and of the cluster.
@@ -301,7 +303,7 @@ func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
 
 // Explained says why a name has its current answer, and what each publisher's DNS has.
 type Explained struct {
-	rota.Explanation
+	explain.Explanation
 	State      uint64            `json:"state_index"`
 	At         time.Time         `json:"state_at"`
 	Client     string            `json:"client,omitempty" doc:"As asked for. The answer, the endpoints and the steps are then those of this client."`

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Vantages returns all vantages, and which of them can vote now. It does not read their opinions.
@@ -13,7 +16,7 @@ func (v *evidence) Vantages(stats []rota.VantageStats) VantageList {
 	out := VantageList{
 		Index: v.State.Index(), At: v.State.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
 	}
-	count := v.State.Ballot(v.reports, v.Now).CountVantages()
+	count := leader.NewBallot(v.State, v.reports, v.Now).CountVantages()
 	out.Need, _ = count.Needed(count.Voices)
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
 	for _, c := range spec.Vantages {
@@ -25,19 +28,19 @@ func (v *evidence) Vantages(stats []rota.VantageStats) VantageList {
 			x.Report, x.Seq, x.Checks, x.State, x.Reason = r.At, r.Seq, len(r.Opinions), "voting", ""
 			switch {
 			case r.OutOfContact && r.At.IsZero():
-				x.State, x.Reason = "silent", rota.OutOfContactReason
+				x.State, x.Reason = "silent", leader.OutOfContactReason
 			case r.OutOfContact:
-				x.State, x.Reason = "stale", rota.OutOfContactReason
+				x.State, x.Reason = "stale", leader.OutOfContactReason
 			case v.Now.Sub(r.At) > maxAge:
 				x.State, x.Reason = "stale", "its report is older than "+maxAge.String()
 			case r.Abstain != "":
-				x.State, x.Reason = "abstaining", rota.CleanReason("%s", r.Abstain)
+				x.State, x.Reason = "abstaining", text.CleanReason("%s", r.Abstain)
 			}
 		}
 		if i := slices.IndexFunc(stats, func(s rota.VantageStats) bool { return s.Vantage == c.Name }); i >= 0 && v.HasAllReports {
 			s := stats[i]
 			x.From, x.Offset, x.Bytes, x.Taken, x.Refused, x.Twice = s.From, s.Offset, s.LastBytes, s.Accepted, s.Refused, s.DuplicateSeen
-			x.LastRefusal = rota.CleanReason("%s", s.LastRefusal)
+			x.LastRefusal = text.CleanReason("%s", s.LastRefusal)
 		}
 		out.Items = append(out.Items, x)
 	}
@@ -51,10 +54,10 @@ func (v *evidence) Vantages(stats []rota.VantageStats) VantageList {
 }
 
 // CountOpinions sets what the vantages hold, and how often they contradict each other. It returns the services on which they do.
-func (v *evidence) CountOpinions(items []VantageView) []rota.ServiceDisagreement {
-	var compared rota.VantageComparison
+func (v *evidence) CountOpinions(items []VantageView) []leader.ServiceDisagreement {
+	var compared leader.VantageComparison
 	if v.HasAllReports && len(items) > 1 {
-		compared = v.State.Ballot(v.reports, v.Now).CompareVantages()
+		compared = leader.NewBallot(v.State, v.reports, v.Now).CompareVantages()
 	}
 	for i, d := range compared.Vantages { // both are sorted by name
 		items[i].Compared, items[i].Against, items[i].Outlier = d.Claims, d.Against, d.Outlier()
@@ -69,7 +72,7 @@ func (v *evidence) CountOpinions(items []VantageView) []rota.ServiceDisagreement
 			}
 		}
 		x.setCounts(held)
-		x.Noisy = rota.NoisyVantage(x.Failing, x.Up)
+		x.Noisy = leader.NoisyVantage(x.Failing, x.Up)
 	}
 	return compared.Services
 }
@@ -88,7 +91,7 @@ func (x *VantageView) setCounts(c rota.StatusCounts) {
 
 // kind returns whether a vantage is a node of the cluster or an agent.
 func (v *evidence) kind(vantage string) string {
-	if vantage == v.node || slices.ContainsFunc(v.State.Members().Nodes(), func(n rota.Node) bool { return n.Name == vantage }) {
+	if vantage == v.node || slices.ContainsFunc(v.State.Members().Nodes(), func(n state.Node) bool { return n.Name == vantage }) {
 		return "node"
 	}
 	return "agent"
@@ -106,7 +109,7 @@ func (v *evidence) CountPastVotes(items []VantageView) {
 			votes[x.Vantage] = &rota.StatusCounts{}
 		}
 	}
-	for _, id := range rota.TargetIDs(v.State) {
+	for _, id := range state.TargetIDs(v.State) {
 		for _, vote := range v.State.Verdict(id).Votes {
 			if c := votes[vote.Vantage]; c != nil {
 				c.Add(vote.Status)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -18,7 +20,7 @@ func TestVotesOfThoseThatCanVote(t *testing.T) {
 		x.Remembers()
 		spec := x.Spec()
 		spec.Quorum.Dynamic = dynamic
-		x.Must(t, rota.Event{At: x.Sources.Now(), Kind: rota.EventSpec, Spec: spec})
+		x.Must(t, state.Event{At: x.Sources.Now(), Kind: state.EventSpec, Spec: spec})
 		reports := x.Sources.Reports()
 		reports[1].Abstain, reports[2] = "no uplink", &rota.Report{Vantage: reports[2].Vantage, OutOfContact: true}
 		x.Sources.Reports = func() []*rota.Report { return reports }
@@ -26,7 +28,7 @@ func TestVotesOfThoseThatCanVote(t *testing.T) {
 		e := v.Detail(x.State().Service(spec.Services[0].Name)).Members[0]
 		all, c := v.Vantages(nil), v.Check(x.State().Targets()[0], false)
 		got := fmt.Sprintf("%d of %d vote, %d needed; endpoint %d/%d; check %d of %d", all.Voting, all.Voices, all.Need, e.Votes.For, e.Votes.Of, c.Need, c.Voices)
-		if got != want || all.Items[2].Reason != rota.OutOfContactReason {
+		if got != want || all.Items[2].Reason != leader.OutOfContactReason {
 			t.Errorf("%s, want %s; %+v", got, want, all.Items[2])
 		}
 	}

@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // evidence is what this node knows of the health of endpoints at one moment: the verdicts, and the votes of the vantages.
 type evidence struct {
-	State   *rota.State
+	State   *state.State
 	Now     time.Time
 	reports []*rota.Report
 	node    string // name of this node
@@ -30,9 +33,9 @@ type Sources struct {
 	Node string // name of this node
 	Now  func() time.Time
 
-	State   func() *rota.State    // the copy of a node that decides alone, or else the committed state
-	Records func() []rota.Record  // the remembered events, oldest first
-	Reports func() []*rota.Report // on the leader, the newest report of each vantage; else only this node's own
+	State   func() *state.State     // the copy of a node that decides alone, or else the committed state
+	Records func() []explain.Record // the remembered events, oldest first
+	Reports func() []*rota.Report   // on the leader, the newest report of each vantage; else only this node's own
 	Cluster func() ClusterStatus
 
 	Publishers func() []PublisherStatus // sorted by name
@@ -42,7 +45,7 @@ type Sources struct {
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
 	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
-	Answered func() *rota.State  // with such a freeze: the state from which its name server answers
+	Answered func() *state.State // with such a freeze: the state from which its name server answers
 
 	OrdersHere bool // this node takes orders with --here
 }
@@ -54,7 +57,7 @@ type View struct {
 	Publishers publishers
 
 	nodeFreeze *rota.Freeze // of this node alone
-	answered   *rota.State  // with nodeFreeze: the state from which its name server answers
+	answered   *state.State // with nodeFreeze: the state from which its name server answers
 }
 
 // View returns the view of this moment.
@@ -74,7 +77,7 @@ func (s *Sources) View() *View {
 }
 
 // WithState returns the view as it would be with another state.
-func (v *View) WithState(st *rota.State) *View {
+func (v *View) WithState(st *state.State) *View {
 	next := *v
 	next.State = st
 	return &next
@@ -87,7 +90,7 @@ func (v *View) probes(id rota.TargetID) (TargetProbes, bool) {
 	return v.sources.Probes(id)
 }
 
-func (v *View) history() []rota.Record {
+func (v *View) history() []explain.Record {
 	if v.sources.Records == nil {
 		return nil
 	}
@@ -156,7 +159,7 @@ func (v *evidence) hearsFrom(vantage string) bool { return v.HasAllReports || va
 // votes returns the vote of each vantage on a target. If this node does not lead, it has only its own report, and
 // returns the other votes as they were at the time of the verdict.
 func (v *evidence) votes(id rota.TargetID) []rota.Vote {
-	out := v.State.Ballot(v.reports, v.Now).Votes(id)
+	out := leader.NewBallot(v.State, v.reports, v.Now).Votes(id)
 	if v.HasAllReports || v.alone {
 		return out
 	}
@@ -174,10 +177,10 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-// Unusual returns the services that may have a problem: rota.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
+// Unusual returns the services that may have a problem: state.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
 // read an exporter. It may also have names of removed services.
 func (v *evidence) Unusual() map[rota.Name]bool {
-	out := rota.UnusualServices(v.State)
+	out := state.UnusualServices(v.State)
 	for _, r := range v.reports {
 		if r == nil {
 			continue
@@ -194,7 +197,7 @@ func (v *evidence) Unusual() map[rota.Name]bool {
 }
 
 // ServicesAmong yields the services with these names, sorted.
-func ServicesAmong(st *rota.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
+func ServicesAmong(st *state.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
 	return func(yield func(*rota.Service) bool) {
 		for _, n := range slices.Sorted(maps.Keys(names)) {
 			if svc := st.Service(n); svc != nil && !yield(svc) {

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -17,8 +18,8 @@ func TestUsualServicesHaveNoProblem(t *testing.T) {
 		if rapid.Bool().Draw(t, "steered") {
 			walk = randomstate.WalkSteered
 		}
-		walk(t, func(st *rota.State) {
-			v := (&Sources{State: func() *rota.State { return st }, Now: st.At}).View()
+		walk(t, func(st *state.State) {
+			v := (&Sources{State: func() *state.State { return st }, Now: st.At}).View()
 			in, unusual := v.situation(), v.Unusual()
 			limited(in.problems(unusual)) // no state may make the texts panic
 			for svc := range st.ServiceList().All() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Zones returns the zones of rota's own name server and of each publisher.
@@ -32,7 +33,7 @@ func (v *View) Zones() []ZoneView {
 		for i, z := range p.Zones {
 			out = append(out, ZoneView{
 				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: z.State, Written: z.Written,
-				Error: rota.CleanText(z.Error),
+				Error: text.Clean(z.Error),
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Each zone is shown with its own serial, which `dig SOA` shows, too.
@@ -18,11 +19,11 @@ func TestZoneSerialsAreShown(t *testing.T) {
 			Endpoints: []rota.Endpoint{{Address: address, Weight: 1}, {Address: address.Next(), Weight: 1}},
 		})
 	}
-	st := &rota.State{}
-	for i, e := range []rota.Event{
-		{Kind: rota.EventLead, Lead: &rota.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}},
-		{Kind: rota.EventSpec, Spec: spec},
-		{Kind: rota.EventOverride, Overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "www.a.test.", Address: address}, Action: rota.ActionForceDown, Set: at, Expires: at.Add(time.Hour)}}},
+	st := &state.State{}
+	for i, e := range []state.Event{
+		{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}},
+		{Kind: state.EventSpec, Spec: spec},
+		{Kind: state.EventOverride, Overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "www.a.test.", Address: address}, Action: rota.ActionForceDown, Set: at, Expires: at.Add(time.Hour)}}},
 	} {
 		var err error
 		e.Index, e.At = uint64(i+1), at.Add(time.Duration(i)*time.Minute)
@@ -31,7 +32,7 @@ func TestZoneSerialsAreShown(t *testing.T) {
 		}
 	}
 	s := Sources{
-		Now: func() time.Time { return at }, State: func() *rota.State { return st },
+		Now: func() time.Time { return at }, State: func() *state.State { return st },
 		NameServer: func() NameServer { return NameServer{Zones: []rota.Name{"a.test.", "b.test."}} },
 	}
 	got := s.View().Zones()

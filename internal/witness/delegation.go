@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Server is one authoritative address of a zone.
@@ -78,7 +79,7 @@ type search struct {
 }
 
 func (s *search) note(format string, args ...any) {
-	s.found.Blind = append(s.found.Blind, rota.CleanReason(format, args...))
+	s.found.Blind = append(s.found.Blind, text.CleanReason(format, args...))
 }
 
 // newSearch returns a search that uses these resolvers, or the system's if there are none.

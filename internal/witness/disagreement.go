@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Holding is the data that one publisher's DNS has for one service, as last read.
@@ -68,7 +69,7 @@ func disagreement(service rota.Name, all []Holding) (rota.Disagreement, bool) {
 		texts = append(texts, fmt.Sprintf("%s has %s", h.Publisher, h.data()))
 		differ = differ || slices.ContainsFunc(all, func(o Holding) bool { return o.View == h.View && o.data() != h.data() })
 	}
-	out.Text = rota.CleanReason("%s", strings.Join(texts, ", "))
+	out.Text = text.CleanReason("%s", strings.Join(texts, ", "))
 	return out, differ
 }
 

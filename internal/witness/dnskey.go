@@ -8,10 +8,11 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // askServing returns the keys of all servers to which any of the parent's servers sends resolvers, and the TTL of the delegation.
-func (s *search) askServing(ctx context.Context, zone rota.Name, parents []Server) (out []rota.ZoneServer, ttl uint32) {
+func (s *search) askServing(ctx context.Context, zone rota.Name, parents []Server) (out []dnssec.ZoneServer, ttl uint32) {
 	var servers []Server
 	known := len(parents) > 0
 	for _, r := range s.askEach(ctx, parents, question(zone, dns.TypeNS)) {
@@ -29,7 +30,7 @@ func (s *search) askServing(ctx context.Context, zone rota.Name, parents []Serve
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(s.found.NS)))
 	if !known || len(names) > maxHosts {
-		out = rota.UnknownDelegation("not all of them were found")
+		out = dnssec.UnknownDelegation("not all of them were found")
 	}
 	for _, n := range names[:min(len(names), maxHosts)] {
 		if glue := s.glue[n]; len(glue) > 0 { // a resolver finds no name in a zone that is bogus
@@ -38,22 +39,22 @@ func (s *search) askServing(ctx context.Context, zone rota.Name, parents []Serve
 		failures := len(s.found.Blind)
 		found := s.servers(ctx, []string{n})
 		if servers = append(servers, found...); len(found) == 0 || len(s.found.Blind) > failures {
-			out = append(out, rota.ZoneServer{Name: rota.Name(n).Short(), Silent: "its addresses were not found"})
+			out = append(out, dnssec.ZoneServer{Name: rota.Name(n).Short(), Silent: "its addresses were not found"})
 		}
 	}
 	return append(out, s.askKeys(ctx, zone, unique(servers))...), ttl
 }
 
 // askSecondaries returns the keys of the secondaries that have the zone. Before the first transfer none has it.
-func (s *search) askSecondaries(ctx context.Context, zone rota.Name, all []netip.AddrPort) []rota.ZoneServer {
+func (s *search) askSecondaries(ctx context.Context, zone rota.Name, all []netip.AddrPort) []dnssec.ZoneServer {
 	var servers []Server
 	for _, at := range all {
 		servers = append(servers, Server{Addr: at})
 	}
-	return slices.DeleteFunc(s.askKeys(ctx, zone, servers), func(z rota.ZoneServer) bool { return z.Silent != "" })
+	return slices.DeleteFunc(s.askKeys(ctx, zone, servers), func(z dnssec.ZoneServer) bool { return z.Silent != "" })
 }
 
-func (s *search) askKeys(ctx context.Context, zone rota.Name, servers []Server) (out []rota.ZoneServer) {
+func (s *search) askKeys(ctx context.Context, zone rota.Name, servers []Server) (out []dnssec.ZoneServer) {
 	m := question(zone, dns.TypeDNSKEY)
 	m.IsEdns0().SetDo()
 	var answering []Server
@@ -64,7 +65,7 @@ func (s *search) askKeys(ctx context.Context, zone rota.Name, servers []Server) 
 		}
 	}
 	for _, r := range s.askEach(ctx, answering, question(zone, dns.TypeNS)) {
-		if i := slices.IndexFunc(out, func(z rota.ZoneServer) bool { return z.Name == r.from.String() }); r.silent == "" {
+		if i := slices.IndexFunc(out, func(z dnssec.ZoneServer) bool { return z.Name == r.from.String() }); r.silent == "" {
 			_, ttl := nsRecords(r.answer, zone)
 			out[i].TTL = max(out[i].TTL, ttl)
 		}
@@ -73,8 +74,8 @@ func (s *search) askKeys(ctx context.Context, zone rota.Name, servers []Server) 
 }
 
 // readKeys reads which keys a server has, and which of them sign these. It does not verify the signatures.
-func readKeys(r serverReply, zone rota.Name) rota.ZoneServer {
-	out := rota.ZoneServer{Name: r.from.String(), Silent: r.silent}
+func readKeys(r serverReply, zone rota.Name) dnssec.ZoneServer {
+	out := dnssec.ZoneServer{Name: r.from.String(), Silent: r.silent}
 	switch {
 	case r.silent != "":
 	case r.answer.Rcode != dns.RcodeSuccess:
@@ -87,7 +88,7 @@ func readKeys(r serverReply, zone rota.Name) rota.ZoneServer {
 			if !ok || canonical(k.Hdr.Name) != zone.String() {
 				continue
 			}
-			key := rota.DNSKEY{PublicKey: rota.PublicKey{Algorithm: k.Algorithm, Key: k.PublicKey}, Flags: k.Flags}
+			key := dnssec.DNSKEY{PublicKey: dnssec.PublicKey{Algorithm: k.Algorithm, Key: k.PublicKey}, Flags: k.Flags}
 			out.Keys, out.TTL = append(out.Keys, key), max(out.TTL, k.Hdr.Ttl)
 			if tag := key.Tag(); slices.ContainsFunc(r.answer.Answer, func(rr dns.RR) bool {
 				sig, ok := rr.(*dns.RRSIG)

@@ -12,7 +12,9 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // DSSource says who is asked for the DS records of a zone. The zero value means all servers of the parent, as the system's resolvers find them.
@@ -20,12 +22,12 @@ type DSSource struct {
 	Servers []string // as host:port; only these are asked
 	OnlyDS  bool     // the servers in the delegation are not asked
 
-	Fixed       *rota.ParentView // the result; no parent is asked
-	Secondaries []netip.AddrPort // asked for their keys beside Fixed
+	Fixed       *dnssec.ParentView // the result; no parent is asked
+	Secondaries []netip.AddrPort   // asked for their keys beside Fixed
 }
 
 // AskDS asks every address of the parent's servers for the DS records of a zone, and every address in the delegation for its keys.
-func (w *Witness) AskDS(ctx context.Context, zone rota.Name, from DSSource) rota.ParentView {
+func (w *Witness) AskDS(ctx context.Context, zone rota.Name, from DSSource) dnssec.ParentView {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	s := w.newSearch(nil)
@@ -35,10 +37,10 @@ func (w *Witness) AskDS(ctx context.Context, zone rota.Name, from DSSource) rota
 		return out
 	}
 	servers := s.allParentServers(ctx, zone, from.Servers)
-	out := rota.ParentView{Complete: len(s.found.Blind) == 0, Unknown: humanize.Few(s.found.Blind, "; ")}
+	out := dnssec.ParentView{Complete: len(s.found.Blind) == 0, Unknown: humanize.Few(s.found.Blind, "; ")}
 	var answering []Server
 	for _, r := range s.askEach(ctx, servers, question(zone, dns.TypeDS)) {
-		server := rota.ParentServer{Name: r.from.String(), Silent: r.silent}
+		server := dnssec.ParentServer{Name: r.from.String(), Silent: r.silent}
 		if r.silent == "" {
 			server = readDS(r.from, r.answer, zone)
 		}
@@ -82,7 +84,7 @@ func (s *search) askEach(ctx context.Context, servers []Server, m *dns.Msg) (out
 			out = append(out, serverReply{from: at, answer: answers[i]})
 		case names[at.Name] && !families[at.Addr.Addr().Is6()]: // this machine lacks IPv6 or IPv4, and the server was seen over the other
 		default:
-			out = append(out, serverReply{from: at, silent: rota.CleanReason("%s", humanize.NetworkError(errs[i]))})
+			out = append(out, serverReply{from: at, silent: text.CleanReason("%s", humanize.NetworkError(errs[i]))})
 		}
 	}
 	return out
@@ -105,8 +107,8 @@ func (s *search) allParentServers(ctx context.Context, zone rota.Name, configure
 }
 
 // readDS reads the answer of a server of the parent. That of a cache does not count, nor that of the zone itself, which never has its DS (RFC 4035 §3.1.4.1).
-func readDS(from Server, answer *dns.Msg, zone rota.Name) rota.ParentServer {
-	out := rota.ParentServer{Name: from.String()}
+func readDS(from Server, answer *dns.Msg, zone rota.Name) dnssec.ParentServer {
+	out := dnssec.ParentServer{Name: from.String()}
 	atApex := func(rr dns.RR) bool { return canonical(rr.Header().Name) == zone.String() }
 	switch {
 	case answer.Rcode != dns.RcodeSuccess && answer.Rcode != dns.RcodeNameError:
@@ -120,19 +122,19 @@ func readDS(from Server, answer *dns.Msg, zone rota.Name) rota.ParentServer {
 }
 
 // DSRecords returns the DS records of a zone in an answer, sorted, and their TTL.
-func DSRecords(answer *dns.Msg, zone rota.Name) (out []rota.DS, ttl uint32) {
+func DSRecords(answer *dns.Msg, zone rota.Name) (out []dnssec.DS, ttl uint32) {
 	for _, rr := range answer.Answer {
 		if ds, ok := rr.(*dns.DS); ok && canonical(ds.Hdr.Name) == zone.String() {
-			out = append(out, rota.DS{Tag: ds.KeyTag, Algorithm: ds.Algorithm, DigestType: ds.DigestType, Digest: strings.ToUpper(ds.Digest)})
+			out = append(out, dnssec.DS{Tag: ds.KeyTag, Algorithm: ds.Algorithm, DigestType: ds.DigestType, Digest: strings.ToUpper(ds.Digest)})
 			ttl = max(ttl, ds.Hdr.Ttl)
 		}
 	}
-	slices.SortFunc(out, func(a, b rota.DS) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(out, func(a, b dnssec.DS) int { return strings.Compare(a.String(), b.String()) })
 	return out, ttl
 }
 
 // addDS adds what the DS records mean for a zone that rota signs.
-func (r *parentResult) addDS(z *rota.SignedZone, p rota.ParentView) {
+func (r *parentResult) addDS(z *dnssec.SignedZone, p dnssec.ParentView) {
 	r.trust = z.Trust(p)
 	for c, d := range r.problems {
 		if c.code == CodeDelegation && (z.Hold != "" || z.ExpectsOtherKey(p)) {
@@ -140,7 +142,7 @@ func (r *parentResult) addDS(z *rota.SignedZone, p rota.ParentView) {
 			r.problems[c] = d
 		}
 	}
-	wrong := slices.IndexFunc(p.Servers, func(s rota.ParentServer) bool { return z.TrustAt(s, p) == rota.TrustWrongDS })
+	wrong := slices.IndexFunc(p.Servers, func(s dnssec.ParentServer) bool { return z.TrustAt(s, p) == dnssec.TrustWrongDS })
 	switch advice := z.Advice(p); {
 	case wrong >= 0:
 		if r.problems == nil {
@@ -152,7 +154,7 @@ func (r *parentResult) addDS(z *rota.SignedZone, p rota.ParentView) {
 			what += " at " + humanize.Few(refused, ", ")
 		}
 		for _, k := range z.Signing() {
-			if !k.In(z.Name, s.DS) && slices.ContainsFunc(s.DS, func(d rota.DS) bool { return d.Tag == k.Tag() && d.Algorithm == k.Algorithm }) {
+			if !k.In(z.Name, s.DS) && slices.ContainsFunc(s.DS, func(d dnssec.DS) bool { return d.Tag == k.Tag() && d.Algorithm == k.Algorithm }) {
 				what = fmt.Sprintf("%d, but its digest differs", k.Tag())
 			}
 		}

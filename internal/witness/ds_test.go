@@ -13,11 +13,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
-var oldKey, newKey = rota.PublicKey{Algorithm: 13, Key: "b2xk"}, rota.PublicKey{Algorithm: 13, Key: "bmV3"}
+var oldKey, newKey = dnssec.PublicKey{Algorithm: 13, Key: "b2xk"}, dnssec.PublicKey{Algorithm: 13, Key: "bmV3"}
 
-func dsOf(k rota.PublicKey) []string {
+func dsOf(k dnssec.PublicKey) []string {
 	return []string{fmt.Sprintf("%s 600 IN DS %s", testZone, k.DS(testZone))}
 }
 
@@ -57,8 +58,8 @@ func TestRolloverNeedsEveryServerOfTheParent(t *testing.T) {
 			}
 			c.change()
 			seen := New(Options{Exchange: w.exchange, System: func() []string { return []string{resolver} }}).AskDS(t.Context(), testZone, DSSource{})
-			z := rota.SignedZone{Name: testZone, Keys: []rota.ZoneKey{{PublicKey: oldKey, Step: rota.KeyRetiring}, {PublicKey: newKey, Step: rota.KeyActive}}}
-			if next, _ := z.Next(rota.KeyFacts{Parent: seen}); next.Wait >= 600*time.Second != c.begins {
+			z := dnssec.SignedZone{Name: testZone, Keys: []dnssec.ZoneKey{{PublicKey: oldKey, Step: dnssec.KeyRetiring}, {PublicKey: newKey, Step: dnssec.KeyActive}}}
+			if next, _ := z.Next(dnssec.KeyFacts{Parent: seen}); next.Wait >= 600*time.Second != c.begins {
 				t.Errorf("%s: the wait is %v after %+v", c.name, next.Wait, seen)
 			}
 		})
@@ -81,7 +82,7 @@ func TestDSWithoutAKeyIsAFinding(t *testing.T) {
 		pair(w, before()...)
 		parent := w.add("192.0.2.1:53", &fakeServer{zone: "test."})
 		s.DS.Servers = []string{"192.0.2.1:53"}
-		s.Signed = &rota.SignedZone{Name: testZone, Policy: rota.DNSSECPolicy{Algorithm: 13}, Keys: []rota.ZoneKey{{PublicKey: newKey, Step: rota.KeyActive}}}
+		s.Signed = &dnssec.SignedZone{Name: testZone, Policy: rota.DNSSECPolicy{Algorithm: 13}, Keys: []dnssec.ZoneKey{{PublicKey: newKey, Step: dnssec.KeyActive}}}
 		wit, _, end := watchIn(t, w, s)
 		defer end()
 		for _, c := range []struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Codes of findings. They are stable: metrics and the API use them.
@@ -344,7 +345,7 @@ func (v *view) checkAnswer(k rota.Key, e *Expect, x, like seenBy) {
 	case !e.Some && x.Serial == like.Serial && !slices.Equal(x.Data, like.Data):
 		v.add(problem{code: CodeSplit, addr: x.serverState.Addr, key: k}, description{
 			transport: x.transport, after: v.within,
-			text: rota.CleanReason("answers %s for %s over %s, and %s over %s answers %s, both at serial %d", says, k, x.transport, like.serverState, like.transport,
+			text: text.CleanReason("answers %s for %s over %s, and %s over %s answers %s, both at serial %d", says, k, x.transport, like.serverState, like.transport,
 				strings.Join(like.Data, " "), x.Serial),
 			advice: "look for views, for an anycast or balanced address with unequal servers behind it, and for a zone that was edited without a new serial, " +
 				"as PowerDNS' API does without SOA-EDIT-API",
@@ -354,7 +355,7 @@ func (v *view) checkAnswer(k rota.Key, e *Expect, x, like seenBy) {
 		if f := e.unexpected(*x.Answer); len(f) > 0 {
 			v.add(problem{code: CodeForeign, addr: x.serverState.Addr, key: k}, description{
 				transport: x.transport,
-				text:      rota.CleanReason("answers %s for %s at serial %d, which rota has never published", strings.Join(f, " "), k, x.Serial),
+				text:      text.CleanReason("answers %s for %s at serial %d, which rota has never published", strings.Join(f, " "), k, x.Serial),
 				advice:    "find out who else writes to the zone; rota corrects the records that its publisher can write",
 			})
 			return
@@ -362,7 +363,7 @@ func (v *view) checkAnswer(k rota.Key, e *Expect, x, like seenBy) {
 		if slices.ContainsFunc(v.pending, func(f *trackedChange) bool { return f.Expect.Key == k }) {
 			v.add(problem{code: CodeStuck, addr: x.serverState.Addr, key: k}, description{
 				transport: x.transport, after: v.within,
-				text:   rota.CleanReason("still answers %s for %s", says, k),
+				text:   text.CleanReason("still answers %s for %s", says, k),
 				advice: "see whether changes reach it: transfers, NOTIFY, or the provider's own propagation",
 			})
 		}
@@ -416,7 +417,7 @@ func (v *view) checkDelegation() {
 			continue
 		}
 		v.add(problem{code: CodeDelegation}, description{
-			text:   rota.CleanReason("the parent names %s, the zone names %s", short(v.delegation.NS), short(own)),
+			text:   text.CleanReason("the parent names %s, the zone names %s", short(v.delegation.NS), short(own)),
 			advice: "make both the same: change the delegation at the registrar, or the NS records in the zone",
 		})
 		return

@@ -13,6 +13,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // For zones that rota's own name server answers, its answers do not show whether clients are sent there. So the parent
@@ -21,9 +23,9 @@ import (
 // parentResult is the last result for the parent of an own zone.
 type parentResult struct {
 	problems map[problem]description
-	notes    []string   // perhaps intended, so no problem
-	unseen   []string   // what could not be checked
-	trust    rota.Trust // empty: rota does not sign the zone
+	notes    []string     // perhaps intended, so no problem
+	unseen   []string     // what could not be checked
+	trust    dnssec.Trust // empty: rota does not sign the zone
 }
 
 // parentSchedule says when the parent of an own zone is asked next.
@@ -205,9 +207,9 @@ func (w *Witness) checkParent(ctx context.Context, subject Subject) parentResult
 // notDelegated returns the result for a zone that is not delegated, with the records to add.
 func (s *search) notDelegated(own *ownZone, subject Subject) parentResult {
 	parent := s.found.Parent.Short()
-	text := fmt.Sprintf("the parent zone %s does not delegate %s: only clients that ask this name server directly can resolve it", parent, subject.Zone.Short())
+	str := fmt.Sprintf("the parent zone %s does not delegate %s: only clients that ask this name server directly can resolve it", parent, subject.Zone.Short())
 	if subject.Private {
-		return parentResult{notes: []string{text}}
+		return parentResult{notes: []string{str}}
 	}
 	var records []string
 	for _, n := range own.ns {
@@ -221,8 +223,8 @@ func (s *search) notDelegated(own *ownZone, subject Subject) parentResult {
 		}
 	}
 	return parentResult{problems: map[problem]description{{code: CodeMissingZone}: {
-		text: rota.CleanReason("%s", text),
-		advice: rota.CleanText(fmt.Sprintf("add to %s: %s; or write delegated: false at the zone in the configuration, if that is intended",
+		text: text.CleanReason("%s", str),
+		advice: text.Clean(fmt.Sprintf("add to %s: %s; or write delegated: false at the zone in the configuration, if that is intended",
 			parent, strings.Join(records, ", "))),
 	}}}
 }
@@ -319,7 +321,7 @@ func compareParent(zone rota.Name, own *ownZone, parent *Delegation, glue map[st
 	add := func(code, host, advice, format string, args ...any) {
 		c := problem{code: code, key: rota.Key{Name: rota.Name(host)}}
 		if _, told := out.problems[c]; !told {
-			out.problems[c] = description{unconfirmed: true, text: rota.CleanReason(format, args...), advice: advice}
+			out.problems[c] = description{unconfirmed: true, text: text.CleanReason(format, args...), advice: advice}
 		}
 	}
 	var here, other, none, quiet []string
@@ -362,14 +364,14 @@ func compareParent(zone rota.Name, own *ownZone, parent *Delegation, glue map[st
 			}
 		}
 		if len(quiet) > 0 {
-			out.unseen = append(out.unseen, rota.CleanReason("%s also sends clients to %s, which does not answer here", above, strings.Join(quiet, ", ")))
+			out.unseen = append(out.unseen, text.CleanReason("%s also sends clients to %s, which does not answer here", above, strings.Join(quiet, ", ")))
 		}
 	case len(other) > 0:
 		add(CodeDelegation, "", advice, "%s delegates it to other servers, which have another version of it: %s", above, strings.Join(slices.Concat(other, none), ", "))
 	case len(none) > 0 && len(quiet) == 0:
 		add(CodeMissingZone, "", advice, "%s delegates it to servers that do not have it: %s", above, strings.Join(none, ", "))
 	case len(none)+len(quiet) > 0:
-		out.notes = append(out.notes, rota.CleanReason("%s delegates it to servers that do not answer for it here: %s; if they do not answer elsewhere either, nobody can resolve the zone",
+		out.notes = append(out.notes, text.CleanReason("%s delegates it to servers that do not answer for it here: %s; if they do not answer elsewhere either, nobody can resolve the zone",
 			above, strings.Join(slices.Concat(none, quiet), ", ")))
 	}
 	if len(parent.NS) > 0 && !slices.Equal(parent.NS, own.ns) && (len(here) > 0 || len(other)+len(none) == 0) { // else this was reported above

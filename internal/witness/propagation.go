@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ErrUnwatched means that no subject has the name.
@@ -277,7 +278,7 @@ func (z *zone) askResolver(ctx context.Context, at netip.AddrPort, keys []rota.K
 		m.RecursionDesired = true
 		reply, rtt, err := z.w.exchange(ctx, UDP, at, m)
 		if err != nil {
-			out = append(out, noAnswer(Server{Addr: at}, UDP, k, troubleOf(err), rota.CleanReason("%v", err)))
+			out = append(out, noAnswer(Server{Addr: at}, UDP, k, troubleOf(err), text.CleanReason("%v", err)))
 			continue
 		}
 		answer := readRRset(reply, k)
@@ -302,7 +303,7 @@ func serverView(s Server, t Transport, k rota.Key, a Answer) rota.ServerView {
 		Server: s.String(), Transport: string(t), Origin: s.Origin, Type: k.Type, Alias: a.Alias, TTL: a.TTL, Rcode: dns.RcodeToString[a.Rcode], Cut: a.Cut, RTT: a.RTT,
 	}
 	for _, d := range a.Data {
-		out.Data = append(out.Data, rota.CleanReason("%s", d))
+		out.Data = append(out.Data, text.CleanReason("%s", d))
 	}
 	return out
 }

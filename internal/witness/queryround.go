@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // askRound asks one server once: for the zone, and for pending changes over UDP. Over TCP it asks only for what UDP
@@ -131,7 +132,7 @@ func (z *zone) askSOA(ctx context.Context, t Transport, s Server) Reply {
 	answer, rtt, err := z.w.exchange(ctx, t, s.Addr, question(z.id.zone, dns.TypeSOA))
 	out := Reply{At: time.Now(), RTT: rtt}
 	if err != nil {
-		out.Trouble, out.Text = troubleOf(err), rota.CleanReason("%v", err)
+		out.Trouble, out.Text = troubleOf(err), text.CleanReason("%v", err)
 		return out
 	}
 	out.Rcode, out.AA, out.Cut = answer.Rcode, answer.Authoritative, answer.Truncated && t == UDP
@@ -209,7 +210,7 @@ func (z *zone) askRRsets(ctx context.Context, t Transport, s *serverState, keys 
 func (z *zone) askRRset(ctx context.Context, t Transport, s Server, k rota.Key) (Answer, Trouble, string) {
 	answer, rtt, err := z.w.exchange(ctx, t, s.Addr, question(k.Name, uint16(k.Type)))
 	if err != nil {
-		return Answer{}, troubleOf(err), rota.CleanReason("%v", err)
+		return Answer{}, troubleOf(err), text.CleanReason("%v", err)
 	}
 	a := readRRset(answer, k)
 	a.At, a.RTT = time.Now(), rtt

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // ZoneStatus is the state of one subject.
@@ -15,7 +16,7 @@ type ZoneStatus struct {
 	Name           rota.Name      // of the zone
 	Denial         uint32         // seconds for which resolvers cache that a name does not exist; 0: unknown
 	Visible        rota.Histogram // time from the decision until all servers showed it
-	Trust          rota.Trust     // empty: rota does not sign it, or has not asked its parent yet
+	Trust          dnssec.Trust   // empty: rota does not sign it, or has not asked its parent yet
 }
 
 // States returns all values of rota.ProofServer.State.

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Wildcard is a wildcard record that answered for a name without records.
@@ -89,14 +90,14 @@ func (w *Wildcard) remark(k rota.Key, e *Expect, t Transport, within time.Durati
 	if len(e.Data) > 0 {
 		return description{
 			transport: t, after: after,
-			text: rota.CleanReason("has no %s for %s, which should be %s: the wildcard %s answers, and clients get %s", k.Type, name, strings.Join(e.Data, " "),
+			text: text.CleanReason("has no %s for %s, which should be %s: the wildcard %s answers, and clients get %s", k.Type, name, strings.Join(e.Data, " "),
 				w.Name.Short(), w.Says),
 			advice: "see whether changes reach the server, and who else removes records there",
 		}
 	}
 	return description{
 		transport: t, after: after,
-		text: rota.CleanReason("answers for %s from the wildcard %s, since the name has no address now: clients get %s", name, w.Name.Short(), w.Says),
+		text: text.CleanReason("answers for %s from the wildcard %s, since the name has no address now: clients get %s", name, w.Name.Short(), w.Says),
 		advice: fmt.Sprintf("let the service keep an answer (on_all_down: keep, all or fallback), or give %s a record of another type that stays, such as TXT: "+
 			"a wildcard answers only for names that do not exist (RFC 4592 §2.2.1)", name),
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // Subject is a zone that a publisher writes, and how it is checked.
@@ -39,7 +40,7 @@ type Subject struct {
 	Own, Private bool
 
 	// Signed has the keys of a zone that rota signs. They are compared with the DS records from DS.
-	Signed *rota.SignedZone
+	Signed *dnssec.SignedZone
 	DS     DSSource
 
 	Within  time.Duration // a server that shows a change later is stuck; 0: DefaultWithin

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // zone checks one subject. One goroutine finds its servers, and each server has a goroutine that asks it, so a dead
@@ -253,7 +254,7 @@ func (z *zone) updateServers(servers []Server, d Delegation, err error) []*serve
 	if err != nil {
 		z.searchError = ""
 		if len(z.servers) == 0 {
-			z.searchError = rota.CleanReason("%v", err)
+			z.searchError = text.CleanReason("%v", err)
 		}
 		d.NS, d.Parent, d.Partial = z.delegation.NS, z.delegation.Parent, true
 		z.delegation = d

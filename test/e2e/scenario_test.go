@@ -9,6 +9,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -62,7 +64,7 @@ type comparedOutage struct {
 // verdictSequences has the verdicts on each target, the oldest first.
 type verdictSequences map[rota.TargetID][]string
 
-func (s verdictSequences) add(e rota.Event) {
+func (s verdictSequences) add(e state.Event) {
 	for _, v := range e.Verdicts {
 		text := v.Status.String()
 		if v.Unreachable {
@@ -77,7 +79,7 @@ func newComparedOutage(c *cluster) *comparedOutage {
 	c.t.Helper()
 	var spec rota.Spec
 	eventually(c.t, "all nodes are vantages", func() bool {
-		state := &rota.State{}
+		state := &state.State{}
 		for _, e := range appliedEvents(c.nodes[0]) {
 			var err error
 			if state, err = state.Apply(e); err != nil {
@@ -92,16 +94,16 @@ func newComparedOutage(c *cluster) *comparedOutage {
 		o.results[e.addr] = rota.ClassOK
 	}
 	var err error
-	o.run, err = scenario.New(scenario.Options{Spec: spec, Probe: o.probe, Ordered: func(e rota.Event, _ *rota.State) { o.ordered.add(e) }})
+	o.run, err = scenario.New(scenario.Options{Spec: spec, Probe: o.probe, Ordered: func(e state.Event, _ *state.State) { o.ordered.add(e) }})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	return o
 }
 
-func appliedEvents(n *node) (out []rota.Event) {
+func appliedEvents(n *node) (out []state.Event) {
 	n.t.Helper()
-	var list struct{ Items []rota.Record }
+	var list struct{ Items []explain.Record }
 	if err := n.get("/api/v1/events?limit=10000", &list); err != nil {
 		n.t.Fatal(err)
 	}

@@ -19,8 +19,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Gate finds out who a caller is, and signs browsers in and out.
@@ -88,8 +88,8 @@ type Token struct {
 
 // NewToken makes a Token from a secret. It refuses a secret of less than 16 bytes, which could be guessed.
 func NewToken(name string, role Role, secret string) (Token, error) {
-	if len(secret) < rota.MinToken {
-		return Token{}, fmt.Errorf("token %q has %d bytes, want at least %d: make one with `openssl rand -base64 24`", name, len(secret), rota.MinToken)
+	if len(secret) < text.MinToken {
+		return Token{}, fmt.Errorf("token %q has %d bytes, want at least %d: make one with `openssl rand -base64 24`", name, len(secret), text.MinToken)
 	}
 	return Token{Name: name, Role: role, hash: sha256.Sum256([]byte(secret))}, nil
 }
@@ -144,7 +144,7 @@ type Caller struct {
 
 // Author returns the author of an override: the claimed name if the caller is trusted, else the caller's own.
 func (c Caller) Author(claimed string) string {
-	claimed = rota.CleanReason("%s", strings.TrimSpace(claimed))
+	claimed = text.CleanReason("%s", strings.TrimSpace(claimed))
 	if c.Unix && claimed != "" {
 		return claimed
 	}
@@ -346,5 +346,5 @@ func (a Access) String() string {
 
 // httpError returns an error for people, with a status code as the API has it.
 func httpError(status int, format string, args ...any) error {
-	return huma.NewError(status, rota.CleanReason(format, args...))
+	return huma.NewError(status, text.CleanReason(format, args...))
 }

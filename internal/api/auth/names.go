@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // NameLimit has the services that a token may read and change. *.DOMAIN stands for all names below the domain. nil allows all.
@@ -29,9 +30,9 @@ func (c Caller) CheckName(n rota.Name) error {
 	return httpError(http.StatusForbidden, "%s: %s is not among them", c.LimitText(), n.Short())
 }
 
-// CheckMatch refuses a pattern of rota.Matcher that may name a service of others. To use only the caller's part of it would be wrong: who has drained an
+// CheckMatch refuses a pattern of state.Matcher that may name a service of others. To use only the caller's part of it would be wrong: who has drained an
 // address believes that no client gets it. The errors name no other service.
-func (c Caller) CheckMatch(st *rota.State, pattern string) error {
+func (c Caller) CheckMatch(st *state.State, pattern string) error {
 	if c.Names == nil {
 		return nil
 	}
@@ -56,7 +57,7 @@ func (c Caller) CheckMatch(st *rota.State, pattern string) error {
 }
 
 // CheckService is checkMatch for the name of one service.
-func (c Caller) CheckService(st *rota.State, name string) error {
+func (c Caller) CheckService(st *state.State, name string) error {
 	if c.Names == nil {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Ready waits until endpoints serve, and reports each step. timeout is that of ctx, for the error.
@@ -60,7 +61,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 		if late == "" {
 			return fmt.Errorf("not ready within %v: rota did not answer", timeout)
 		}
-		return fmt.Errorf("not ready within %v; `rota explain %s` says why", timeout, rota.ShellWord(late))
+		return fmt.Errorf("not ready within %v; `rota explain %s` says why", timeout, text.ShellWord(late))
 	}
 	return err
 }

@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-var trustTexts = map[rota.Trust]string{
-	rota.TrustSecure:   "secure",
-	rota.TrustNoDS:     "no DS at the parent, so resolvers do not validate it",
-	rota.TrustWrongDS:  "BROKEN: the parent has a DS without a key, so validating resolvers answer SERVFAIL",
-	rota.TrustNoParent: "not delegated, so resolvers need its key as a trust anchor",
-	rota.TrustUnknown:  "unknown: no server of the parent was seen",
+var trustTexts = map[dnssec.Trust]string{
+	dnssec.TrustSecure:   "secure",
+	dnssec.TrustNoDS:     "no DS at the parent, so resolvers do not validate it",
+	dnssec.TrustWrongDS:  "BROKEN: the parent has a DS without a key, so validating resolvers answer SERVFAIL",
+	dnssec.TrustNoParent: "not delegated, so resolvers need its key as a trust anchor",
+	dnssec.TrustUnknown:  "unknown: no server of the parent was seen",
 }
 
 // WriteSignedZone writes a zone for `rota dnssec status`.
@@ -72,8 +72,8 @@ func parentAnswer(s api.ParentServerView, keys []api.ZoneKeyView) string {
 	for _, ds := range s.DS {
 		tag, rest, _ := strings.Cut(ds, " ")
 		algorithm, _, _ := strings.Cut(rest, " ")
-		switch i := slices.IndexFunc(keys, func(k api.ZoneKeyView) bool { return fmt.Sprint(k.Tag) == tag && k.Step != rota.KeyNew }); {
-		case i < 0 || s.Trust != rota.TrustWrongDS || keys[i].DS == ds:
+		switch i := slices.IndexFunc(keys, func(k api.ZoneKeyView) bool { return fmt.Sprint(k.Tag) == tag && k.Step != dnssec.KeyNew }); {
+		case i < 0 || s.Trust != dnssec.TrustWrongDS || keys[i].DS == ds:
 		case strings.HasPrefix(keys[i].DS, tag+" "+algorithm+" "):
 			tag += " (its digest differs from the key's)"
 		default:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Table is a text table. Only -o wide shows the columns from number Wide on.
@@ -77,7 +78,7 @@ func (t *Table) Lines() []string {
 }
 
 // Printable makes text from elsewhere safe for a terminal; line breaks stay. Secrets are hidden.
-func Printable(s string) string { return rota.EscapeUnsafe(rota.Hide(s), "\n") }
+func Printable(s string) string { return text.EscapeUnsafe(text.Hide(s), "\n") }
 
 // Age writes how long ago t was, with at most two units. It returns "" for the zero time.
 func Age(t, now time.Time) string {

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Headline is what `status`, `explain` and `plan` begin with if something is wrong: one line says what clients get, and one what is wrong and what
@@ -114,7 +115,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
-		what, next = trialText(s), "rota explain "+rota.ShellWord(s.Service)
+		what, next = trialText(s), "rota explain "+text.ShellWord(s.Service)
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
@@ -128,7 +129,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 			next = "rota apply --force --reason TEXT"
 		}
 	case strings.HasPrefix(next, h.shown) && len(concerned) > 0:
-		next = "rota check " + rota.ShellWord(concerned[0].Service)
+		next = "rota check " + text.ShellWord(concerned[0].Service)
 	}
 	b.WriteString(h.clientsText(concerned, named) + "\n" + what)
 	if next != "" {
@@ -148,7 +149,7 @@ func writeDead(b *strings.Builder, p *status.Problem, shown string, hints Hints)
 	switch next := p.Next; {
 	case next == "":
 	case p.Service != "" && (next == shown || strings.HasPrefix(next, shown+" ")):
-		b.WriteString("; " + status.NextText(hints.Command("rota check "+rota.ShellWord(p.Service)), false))
+		b.WriteString("; " + status.NextText(hints.Command("rota check "+text.ShellWord(p.Service)), false))
 	default:
 		b.WriteString("; " + status.NextText(hints.Command(next), p.Ends))
 	}

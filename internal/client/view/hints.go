@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Hints adds the flag that names the rota to suggested commands, so that they work when they are copied. Its fields are the flags of this command line.
@@ -53,11 +53,11 @@ func (h Hints) Command(command string) string {
 	switch { // in the order in which the client uses them
 	case !ours, needsNoFlag.MatchString(args), placeholder.MatchString(args):
 	case asks && h.Addr != "":
-		return "rota --addr " + rota.ShellWord(h.Addr) + " " + args
+		return "rota --addr " + text.ShellWord(h.Addr) + " " + args
 	case asks && h.DataDir != "":
-		return "rota --data-dir " + rota.ShellWord(h.DataDir) + " " + args
+		return "rota --data-dir " + text.ShellWord(h.DataDir) + " " + args
 	case h.Config != "":
-		return "rota --config " + rota.ShellWord(h.Config) + " " + args
+		return "rota --config " + text.ShellWord(h.Config) + " " + args
 	}
 	return command
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // WriteClient writes the steps from the address of a client to its answer, and a blank line. c may be nil.
@@ -32,7 +33,7 @@ func WriteRoutes(b *strings.Builder, x *status.Explained, hints Hints) {
 		}
 	}
 	t.Write(b, true, true)
-	fmt.Fprintf(b, "for one client: `%s`\n\n", hints.Command("rota explain "+rota.ShellWord(x.Service.Short())+" --client ADDRESS"))
+	fmt.Fprintf(b, "for one client: `%s`\n\n", hints.Command("rota explain "+text.ShellWord(x.Service.Short())+" --client ADDRESS"))
 }
 
 // WriteDerived writes the HTTPS and SRV records of a service, if it has any.

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Selection is what `rota status NAME` shows: the endpoints that NAME matches, with their services and the problems of these.
@@ -92,7 +93,7 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 			b.WriteString(note + "\n")
 		}
 		if failsOnTrial(*x) {
-			fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+rota.ShellWord(x.Service)))
+			fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+text.ShellWord(x.Service)))
 			for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
 				b.WriteString("  " + reason + "\n")
 			}
@@ -106,7 +107,7 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 		b.WriteByte('\n')
 		for i := range s.Problems {
 			if p := &s.Problems[i]; strings.HasPrefix(p.Next, "rota status ") { // which this is
-				p.Next = "rota explain " + rota.ShellWord(s.Services[0].Service)
+				p.Next = "rota explain " + text.ShellWord(s.Services[0].Service)
 			}
 		}
 		var text strings.Builder
@@ -119,7 +120,7 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 	if len(s.Endpoints) > 0 &&
 		!slices.ContainsFunc(s.Services, func(x status.ServiceView) bool { return len(x.Replaced) > 0 }) &&
 		!slices.ContainsFunc(s.Endpoints, func(e status.EndpointView) bool { return !down(e) }) {
-		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `%s`\n", hints.Command("rota drain "+rota.ShellWord(match)+" --reason repair"))
+		fmt.Fprintf(b, "\nto keep it out of the DNS while you repair it: `%s`\n", hints.Command("rota drain "+text.ShellWord(match)+" --reason repair"))
 	}
 }
 

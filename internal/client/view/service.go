@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // IsBad reports whether a service is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
@@ -67,13 +69,13 @@ func panicText(s *status.ServiceView) string {
 		why = "no endpoint is up"
 	}
 	for _, x := range []struct {
-		mode rota.Mode
+		mode selection.Mode
 		text string
 	}{
-		{rota.ModeFallback, "so clients get the fallback"},
-		{rota.ModeNone, "so clients get no address (on_all_down: none)"},
-		{rota.ModeAll, "so clients get all endpoints, also those that are down"},
-		{rota.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
+		{selection.ModeFallback, "so clients get the fallback"},
+		{selection.ModeNone, "so clients get no address (on_all_down: none)"},
+		{selection.ModeAll, "so clients get all endpoints, also those that are down"},
+		{selection.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
 	} {
 		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
 			continue
@@ -98,13 +100,13 @@ func ServiceStatusText(s status.ServiceView) string {
 	switch {
 	case len(s.Replaced) > 0:
 		return text + " (old addresses serve)"
-	case s.Lost != "" && s.ModeA == rota.ModeFallback:
+	case s.Lost != "" && s.ModeA == selection.ModeFallback:
 		return text + " (no " + s.Lost + ", fallback)"
 	case s.Lost != "":
 		return text + " (no " + s.Lost + ")"
 	}
 	var modes []string
-	for _, m := range []rota.Mode{s.ModeA, s.ModeAAAA} {
+	for _, m := range []selection.Mode{s.ModeA, s.ModeAAAA} {
 		if word := strings.TrimPrefix(m.String(), "panic-"); m.Panic() && !slices.Contains(modes, word) {
 			modes = append(modes, word)
 		}
@@ -197,7 +199,7 @@ func MissingProbeNote(v status.CheckView, match string) string {
 	}
 	last := v.Probes.Streak.Last
 	return fmt.Sprintf("last probe: %s %s; with so many targets, rota does not keep the details of each probe; `rota check %s` probes it now",
-		last.At.UTC().Format(time.RFC3339), ResultText(last), rota.ShellWord(match))
+		last.At.UTC().Format(time.RFC3339), ResultText(last), text.ShellWord(match))
 }
 
 // NotProbed is shown instead of a probe for a check of type agent.

@@ -6,16 +6,17 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestStatusWords(t *testing.T) {
 	for want, s := range map[string]status.ServiceView{
-		"up":                     {Status: "up", ModeA: rota.ModeNormal},
-		"DOWN, PANIC (keep)":     {Status: "down", ModeA: rota.ModeKeep},
-		"PANIC (all)":            {Status: "panic", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeAll},
-		"PANIC (keep, all)":      {Status: "panic", ModeA: rota.ModeKeep, ModeAAAA: rota.ModeAll},
-		"DOWN, PANIC (fallback)": {Status: "down", ModeA: rota.ModeFallback},
+		"up":                     {Status: "up", ModeA: selection.ModeNormal},
+		"DOWN, PANIC (keep)":     {Status: "down", ModeA: selection.ModeKeep},
+		"PANIC (all)":            {Status: "panic", ModeA: selection.ModeNormal, ModeAAAA: selection.ModeAll},
+		"PANIC (keep, all)":      {Status: "panic", ModeA: selection.ModeKeep, ModeAAAA: selection.ModeAll},
+		"DOWN, PANIC (fallback)": {Status: "down", ModeA: selection.ModeFallback},
 	} {
 		if got := ServiceStatusText(s); got != want {
 			t.Errorf("%+v reads %q, want %q", s, got, want)
@@ -41,12 +42,12 @@ func TestMissingProbeNote(t *testing.T) {
 
 func TestPanicText(t *testing.T) {
 	for _, x := range []struct {
-		v4, v6 rota.Mode
+		v4, v6 selection.Mode
 		up     int
 		want   string
 	}{
-		{rota.ModeKeep, rota.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
-		{rota.ModeAbsent, rota.ModeAll, 1, "too few endpoints are up (panic mode), so clients get all endpoints"},
+		{selection.ModeKeep, selection.ModeAbsent, 0, "no endpoint is up, so clients still get the last good answer"},
+		{selection.ModeAbsent, selection.ModeAll, 1, "too few endpoints are up (panic mode), so clients get all endpoints"},
 	} {
 		if got := panicText(&status.ServiceView{ModeA: x.v4, ModeAAAA: x.v6, Up: x.up, Answer: []string{"192.0.2.10"}}); !strings.HasPrefix(got, x.want) {
 			t.Errorf("%s and %s: %q, want %q", x.v4, x.v6, got, x.want)
@@ -81,9 +82,9 @@ func TestBadService(t *testing.T) {
 // An address family that has left a name is no panic, and neither are addresses that serve until their replacements are up.
 func TestNoPanic(t *testing.T) {
 	for want, s := range map[string]status.ServiceView{
-		"degraded (no IPv6)":           {Status: "degraded", ModeA: rota.ModeNormal, ModeAAAA: rota.ModeNone, Lost: "IPv6"},
-		"degraded (no IPv4, fallback)": {Status: "degraded", ModeA: rota.ModeFallback, ModeAAAA: rota.ModeFallback, Lost: "IPv4"},
-		"DOWN (old addresses serve)":   {Status: "down", ModeA: rota.ModeKeep, Replaced: []string{"192.0.2.1"}},
+		"degraded (no IPv6)":           {Status: "degraded", ModeA: selection.ModeNormal, ModeAAAA: selection.ModeNone, Lost: "IPv6"},
+		"degraded (no IPv4, fallback)": {Status: "degraded", ModeA: selection.ModeFallback, ModeAAAA: selection.ModeFallback, Lost: "IPv4"},
+		"DOWN (old addresses serve)":   {Status: "down", ModeA: selection.ModeKeep, Replaced: []string{"192.0.2.1"}},
 	} {
 		if got := ServiceStatusText(s) + panicText(&s); got != want {
 			t.Errorf("%q, want %q", got, want)

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/config/source"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Input reads files, and collects the problems that are found in them.
@@ -56,7 +56,7 @@ func (in *Input) sorted(ps []Problem) []Problem {
 	for i := range ps {
 		ps[i].Source, ps[i].Before = strings.Clone(ps[i].Source), strings.Clone(ps[i].Before) // they would keep the text of the file in memory
 		for _, part := range in.secrets {
-			hide := func(s string) string { return strings.ReplaceAll(s, part, rota.Hidden) }
+			hide := func(s string) string { return strings.ReplaceAll(s, part, text.Hidden) }
 			ps[i].Source, ps[i].caret = masked(ps[i].Source, ps[i].caret, hide)
 			for _, t := range []*string{&ps[i].Before, &ps[i].Message, &ps[i].Hint} {
 				*t = hide(*t)

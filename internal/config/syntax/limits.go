@@ -3,7 +3,7 @@ package syntax
 import (
 	"fmt"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of what is parsed. "Limits" in docs/reference/config.md lists them.
@@ -19,10 +19,10 @@ const (
 
 // fits takes the entries of a file from those that may still be parsed, and reports an error if there are too many.
 func (p *Parser) fits(src *File) bool {
-	if p.entries += rota.CountEntries(src.Text); p.entries <= rota.MaxEntries {
+	if p.entries += text.CountEntries(src.Text); p.entries <= text.MaxEntries {
 		return true
 	}
-	p.in.Add(Problem{File: src.Name, Message: fmt.Sprintf("more than %d entries in lists and maps are not read", rota.MaxEntries), Hint: "is this the right file?"})
+	p.in.Add(Problem{File: src.Name, Message: fmt.Sprintf("more than %d entries in lists and maps are not read", text.MaxEntries), Hint: "is this the right file?"})
 	return false
 }
 

@@ -6,7 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Word processors and web pages put characters in the place of blanks, hyphens and quotes that look the same and mean something else.
@@ -31,7 +31,7 @@ func PlainRune(r rune) rune {
 	switch {
 	case IsDash(r):
 		return '-'
-	case IsTypographic(r), rota.FalseBlank(r) != "":
+	case IsTypographic(r), text.FalseBlank(r) != "":
 		return -1
 	}
 	return r
@@ -42,8 +42,8 @@ func Lookalike(s string) string {
 	for _, r := range s {
 		switch {
 		case r < 0x80:
-		case rota.FalseBlank(r) != "":
-			return fmt.Sprintf("a %s, U+%04X", rota.FalseBlank(r), r)
+		case text.FalseBlank(r) != "":
+			return fmt.Sprintf("a %s, U+%04X", text.FalseBlank(r), r)
 		case IsDash(r):
 			return fmt.Sprintf("a dash, U+%04X, where only a hyphen can stand", r)
 		case IsTypographic(r):
@@ -60,7 +60,7 @@ func (f *File) falseBlank(from, to int) string {
 		line, _, _ := strings.Cut(f.Line(n), " #")
 		for _, r := range line {
 			column++
-			if name := rota.FalseBlank(r); name != "" {
+			if name := text.FalseBlank(r); name != "" {
 				return fmt.Sprintf("line %d, column %d holds a %s, U+%04X: write an ordinary space or nothing there", n, column, name, r)
 			}
 		}
@@ -69,13 +69,13 @@ func (f *File) falseBlank(from, to int) string {
 }
 
 // WarnOfLookalikes warns of a key or value that has a character of which nobody sees that it is part of it.
-func (r *Report) WarnOfLookalikes(at Place, text string, quoted bool) {
-	switch i := strings.IndexFunc(text, func(c rune) bool { return rota.FalseBlank(c) != "" }); {
+func (r *Report) WarnOfLookalikes(at Place, s string, quoted bool) {
+	switch i := strings.IndexFunc(s, func(c rune) bool { return text.FalseBlank(c) != "" }); {
 	case i >= 0:
-		c, _ := utf8.DecodeRuneInString(text[i:])
-		r.Warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", rota.FalseBlank(c), c)
-	case !quoted && inQuotes(text):
-		c, _ := utf8.DecodeRuneInString(text)
+		c, _ := utf8.DecodeRuneInString(s[i:])
+		r.Warn(at, "write an ordinary space or nothing there", "a %s, U+%04X, is part of this text", text.FalseBlank(c), c)
+	case !quoted && inQuotes(s):
+		c, _ := utf8.DecodeRuneInString(s)
 		r.Warn(at, `write " or ' around the text`, "a typographic quote, U+%04X, is no quote in YAML, but part of this text", c)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/config/source"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Problem is one thing wrong with a configuration, or one thing that looks wrong.
@@ -73,7 +73,7 @@ func clip(line string, column, width int) (string, int, int) {
 }
 
 // printable keeps what a terminal shows: control and direction characters become '?'.
-func printable(s string) string { return rota.ReplaceUnsafe(s, "") }
+func printable(s string) string { return text.ReplaceUnsafe(s, "") }
 
 // printableLine is printable for a line of a file: a tab is shown as one blank, so that the caret stands below what is meant.
 func printableLine(s string) string { return printable(strings.ReplaceAll(s, "\t", " ")) }
@@ -111,16 +111,16 @@ var masks = []struct {
 	re   *regexp.Regexp
 	with string
 }{
-	{regexp.MustCompile(maskedKey + `:\s*")(?:[^"\\]|\\.)*\\?("?)`), "${1}" + rota.Hidden + "${2}"},
-	{regexp.MustCompile(maskedKey + `:\s*')(?:[^']|'')*('?)`), "${1}" + rota.Hidden + "${2}"},
+	{regexp.MustCompile(maskedKey + `:\s*")(?:[^"\\]|\\.)*\\?("?)`), "${1}" + text.Hidden + "${2}"},
+	{regexp.MustCompile(maskedKey + `:\s*')(?:[^']|'')*('?)`), "${1}" + text.Hidden + "${2}"},
 	// key: value, but not key: {file: …} or an anchor, alias or variable
-	{regexp.MustCompile(maskedKey + `:\s*)[^\s{\[&*|>$"'](?:[^,}]|,\S)*`), "${1}" + rota.Hidden},
+	{regexp.MustCompile(maskedKey + `:\s*)[^\s{\[&*|>$"'](?:[^,}]|,\S)*`), "${1}" + text.Hidden},
 	// key=value, in a URL and elsewhere
-	{regexp.MustCompile(maskedKey + `=\s*)[^\s"'&,}][^"'&,}]*`), "${1}" + rota.Hidden},
+	{regexp.MustCompile(maskedKey + `=\s*)[^\s"'&,}][^"'&,}]*`), "${1}" + text.Hidden},
 	// user:password@ in a URL. A password that is not escaped may hold what ends a name elsewhere, such as / and @.
-	{regexp.MustCompile(`("[\w+.-]+://)(?:[^"\\]|\\.)*@`), "${1}" + rota.Hidden + "@"},
-	{regexp.MustCompile(`('[\w+.-]+://)[^']*@`), "${1}" + rota.Hidden + "@"},
-	{regexp.MustCompile(`(://)(?:[^/\s"'@]+|[^/\s"'@:]*:[^\s"']*)@`), "${1}" + rota.Hidden + "@"},
+	{regexp.MustCompile(`("[\w+.-]+://)(?:[^"\\]|\\.)*@`), "${1}" + text.Hidden + "@"},
+	{regexp.MustCompile(`('[\w+.-]+://)[^']*@`), "${1}" + text.Hidden + "@"},
+	{regexp.MustCompile(`(://)(?:[^/\s"'@]+|[^/\s"'@:]*:[^\s"']*)@`), "${1}" + text.Hidden + "@"},
 }
 
 var (
@@ -150,7 +150,7 @@ func Mask(line string) string {
 		if reference.MatchString(s) {
 			return s
 		}
-		return s[:len("?key=")] + rota.Hidden
+		return s[:len("?key=")] + text.Hidden
 	})
 }
 

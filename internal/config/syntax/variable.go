@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // substitute replaces ${NAME} by the variable's value; $${ stands for ${.
@@ -57,7 +57,7 @@ func (p *Parser) substitute(n *Node) {
 			p.in.Fail(n.At, "", "environment variable %s is larger than %d KiB", name, maxVariable>>10)
 			n.Bad = true
 		}
-		if n.HasVariable = true; rota.SecretName(name) {
+		if n.HasVariable = true; text.SecretName(name) {
 			n.SecretVariable = name
 			p.in.HideSecret(value)
 		}

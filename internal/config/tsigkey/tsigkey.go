@@ -12,8 +12,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Key is what a key file says of a key.
@@ -42,23 +42,23 @@ var keyAlgorithms = map[string]string{
 // Parse returns the key that a text holds: key blocks as in BIND's named.conf, a KEY line, the keys of a configuration of Knot or NSD, a line
 // as for knsupdate or from pdnsutil, or, unless whole is set, a secret alone. Among
 // several keys it takes the one whose name is wanted. No error repeats a secret.
-func Parse(text string, whole bool, wanted func(name string) bool) (Key, error) {
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n") // lines as old Macs ended them: a comment would reach to the end of the text
+func Parse(s string, whole bool, wanted func(name string) bool) (Key, error) {
+	if !strings.Contains(s, "\n") {
+		s = strings.ReplaceAll(s, "\r", "\n") // lines as old Macs ended them: a comment would reach to the end of the text
 	}
-	text = strings.Map(func(r rune) rune {
+	s = strings.Map(func(r rune) rune {
 		switch {
-		case rota.FalseBlank(r) == "":
+		case text.FalseBlank(r) == "":
 			return r
 		case unicode.IsSpace(r):
 			return ' '
 		}
 		return -1
-	}, text)
-	keys, err := keyBlocks(text)
+	}, s)
+	keys, err := keyBlocks(s)
 	if len(keys) == 0 {
 		for _, read := range []func(string) []Key{keyLines, keySections, keyTriples, keySettings, privateKey} {
-			if found := read(text); len(found) > 0 {
+			if found := read(s); len(found) > 0 {
 				keys, err = found, nil
 				break
 			}
@@ -67,14 +67,14 @@ func Parse(text string, whole bool, wanted func(name string) bool) (Key, error) 
 	switch {
 	case err != nil:
 		return Key{}, err
-	case len(keys) == 0 && notTSIG(text) != "":
-		return Key{}, errors.New(notTSIG(text))
-	case len(keys) == 0 && !whole && severalWords(text):
+	case len(keys) == 0 && notTSIG(s) != "":
+		return Key{}, errors.New(notTSIG(s))
+	case len(keys) == 0 && !whole && severalWords(s):
 		return Key{}, errors.New("holds several words, and nothing says which one is the secret: leave only the secret")
 	case len(keys) == 0 && whole:
 		return Key{}, errors.New(`has no TSIG key as BIND, Knot or NSD write it: want key NAME { algorithm hmac-sha256; secret "…"; };`)
 	case len(keys) == 0:
-		return Key{Secret: text}, nil
+		return Key{Secret: s}, nil
 	case len(keys) > 1:
 		var names []string
 		for _, k := range keys {

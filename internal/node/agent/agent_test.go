@@ -37,6 +37,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/logging"
@@ -57,7 +58,7 @@ type agentCluster struct {
 	heard   map[string][]*rota.Report // by agent
 	sites   map[string]string
 	stale   int // reports that were refused because of old targets
-	unpack  map[string]*rota.Unpacker
+	unpack  map[string]*reportwire.Unpacker
 }
 
 // agentNode is one of its nodes.
@@ -76,7 +77,7 @@ func newStation(t *testing.T, targets ...rota.Target) *agentCluster {
 	}
 	return &agentCluster{
 		ca: ca, tokens: link.NewTokens("c1", &link.FileTokens{Path: filepath.Join(t.TempDir(), "tokens.json")}),
-		targets: targets, changed: make(chan struct{}), heard: map[string][]*rota.Report{}, sites: map[string]string{}, unpack: map[string]*rota.Unpacker{},
+		targets: targets, changed: make(chan struct{}), heard: map[string][]*rota.Report{}, sites: map[string]string{}, unpack: map[string]*reportwire.Unpacker{},
 	}
 }
 
@@ -168,12 +169,12 @@ func (s *agentCluster) take(name, site string, body []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unpack[name] == nil {
-		s.unpack[name] = &rota.Unpacker{}
+		s.unpack[name] = &reportwire.Unpacker{}
 	}
-	r, err := s.unpack[name].Unpack(rota.TableOf(s.targets), body, time.Now())
+	r, err := s.unpack[name].Unpack(reportwire.TableOf(s.targets), body, time.Now())
 	if err != nil {
 		s.stale++
-		if errors.Is(err, rota.ErrTable) {
+		if errors.Is(err, reportwire.ErrTable) {
 			return &agent.Refusal{Status: http.StatusConflict, Code: agent.RefusedOtherTargets, Text: err.Error()}
 		}
 		return &agent.Refusal{Status: http.StatusBadRequest, Text: err.Error()}

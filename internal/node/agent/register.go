@@ -16,8 +16,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // registrar keeps an agent's host registered.
@@ -118,5 +118,5 @@ func (a *registrar) registerAt(ctx context.Context, at string, body []byte) (out
 	if json.Unmarshal(b, &f) != nil || f.Text == "" {
 		return out, fmt.Errorf("the answer is %s", resp.Status)
 	}
-	return out, errors.New(rota.CleanText(f.Text))
+	return out, errors.New(text.Clean(f.Text))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // nodeOf answers like a node whose registrations last an hour.
@@ -42,7 +42,7 @@ func (n *nodeOf) RoundTrip(r *http.Request) (*http.Response, error) {
 	if n.fails--; n.fails >= 0 {
 		return reply(http.StatusUnprocessableEntity, membership.RequestError{Kind: "no-leader", Text: "no leader"})
 	}
-	return reply(http.StatusOK, api.RegisterReply{Registered: rota.Registered{Expires: time.Now().Add(time.Hour)}, Renew: 20 * time.Minute})
+	return reply(http.StatusOK, api.RegisterReply{Registered: state.Registered{Expires: time.Now().Add(time.Hour)}, Renew: 20 * time.Minute})
 }
 
 func TestAgentRegistrar(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // WithKinds returns the options for reading a configuration with all kinds of checks and all types of publishers and receivers.
@@ -33,15 +33,15 @@ type Built struct {
 
 // New checks a configuration and makes its backends and Kubernetes sources. The error has all problems. `rota validate`, a start and a reload all use it, so they
 // accept the same configurations.
-func New(cfg *config.Config) (*Built, error) { return After(new(rota.State), cfg, BackendOf) }
+func New(cfg *config.Config) (*Built, error) { return After(new(state.State), cfg, BackendOf) }
 
 // ForReading is New for a command that writes to no DNS.
 func ForReading(cfg *config.Config) (*Built, error) {
-	return After(new(rota.State), cfg, BackendForReading)
+	return After(new(state.State), cfg, BackendForReading)
 }
 
 // After is New for a configuration that replaces the one of a state. What both have costs nothing.
-func After(st *rota.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
+func After(st *state.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
 	b := &Built{Config: cfg}
 	var errs []error
 	err := st.Catalog().Validate(cfg.Spec, cfg.Services)

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A node sends only secrets that its own file names in a check, with their current values.
@@ -124,7 +125,7 @@ func TestExecChecks(t *testing.T) {
 		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
 		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 400ms: deaf"},
 		{"late in another group", "echo waiting; timeout 3 sleep 3", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
-		{"a gigabyte", "head -c 1073741824 /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", rota.MaxReason-len("exit 2: "))},
+		{"a gigabyte", "head -c 1073741824 /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
 		{"a gigabyte of errors", "head -c 1073741824 /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
 		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 400ms: y"},
 	} {

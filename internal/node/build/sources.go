@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Kubernetes are the Kubernetes clusters of a configuration. A node that leads runs them.
@@ -37,7 +38,7 @@ func NewKubernetes(cfg *config.Config) (*Kubernetes, error) {
 			Source:     from,
 			Before:     func() []rota.Service { return k.before(&from) },
 			Apply:      k.apply,
-			State:      func() *rota.State { return k.raft.Load().State() },
+			State:      func() *state.State { return k.raft.Load().State() },
 			ParseCheck: func(text string) (*rota.Check, error) { return parseAnnotatedCheck(text, from.Timing) },
 		})
 		if err != nil {
@@ -86,12 +87,12 @@ func (k *Kubernetes) before(from *rota.KubernetesSource) []rota.Service {
 
 // apply orders the changes of a source.
 func (k *Kubernetes) apply(ctx context.Context, d rota.Discovered) error {
-	_, err := k.raft.Load().Append(ctx, rota.Event{Kind: rota.EventDiscover, Actor: k.node, Discovered: &d})
+	_, err := k.raft.Load().Append(ctx, state.Event{Kind: state.EventDiscover, Actor: k.node, Discovered: &d})
 	return err
 }
 
 // CheckAccess returns an error if a cluster of which the state has no services cannot be read.
-func (k *Kubernetes) CheckAccess(ctx context.Context, st *rota.State) error {
+func (k *Kubernetes) CheckAccess(ctx context.Context, st *state.State) error {
 	for _, s := range k.All() {
 		if name := s.Status().Source; !slices.Contains(st.Catalog().Sources(), name) {
 			if err := s.CheckAccess(ctx); err != nil {
@@ -188,10 +189,10 @@ func reasonOfRequest(source rota.Name, err error) error {
 
 // ChangesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
 // other nodes may have had newer ones.
-func ChangesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, discover.Faults) {
+func ChangesOf(st *state.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, discover.Faults) {
 	before := st.Revision().AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
 	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
-	changes := rota.Differences(from.Name, before, now)
+	changes := state.Differences(from.Name, before, now)
 	for i := range changes {
 		changes[i].Leave = true // whoever removes a service from a configuration keeps its records, too
 	}
@@ -199,7 +200,7 @@ func ChangesOf(st *rota.State, from *rota.FileSource, files []rota.TargetFile, o
 }
 
 // UnusedTargets says which services of files are not in use, since another part of the configuration has the same.
-func UnusedTargets(st *rota.State, files []rota.FileSource) []string {
+func UnusedTargets(st *state.State, files []rota.FileSource) []string {
 	if len(files) == 0 {
 		return nil
 	}
@@ -221,7 +222,7 @@ func UnusedTargets(st *rota.State, files []rota.FileSource) []string {
 
 // WithTargetFiles returns a state with what the files of a configuration name, and what is wrong with them. missing are the patterns that find no file. It is
 // for commands that work without a node. If lookup is nil, no SRV records are asked for.
-func WithTargetFiles(ctx context.Context, cfg *config.Config, st *rota.State, lookup discover.Lookup) (next *rota.State, missing []string, faults discover.Faults, err error) {
+func WithTargetFiles(ctx context.Context, cfg *config.Config, st *state.State, lookup discover.Lookup) (next *state.State, missing []string, faults discover.Faults, err error) {
 	for i := range cfg.TargetFiles {
 		var files []rota.TargetFile
 		var none error
@@ -237,7 +238,7 @@ func WithTargetFiles(ctx context.Context, cfg *config.Config, st *rota.State, lo
 		changes, wrong := ChangesOf(st, &cfg.TargetFiles[i], files, nil)
 		faults.Troubles, faults.LeftOut = append(faults.Troubles, wrong.Troubles...), append(faults.LeftOut, wrong.LeftOut...)
 		for j := range changes {
-			if st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventDiscover, Discovered: &changes[j]}); err != nil {
+			if st, err = st.Apply(state.Event{Index: st.Index() + 1, At: time.Now(), Kind: state.EventDiscover, Discovered: &changes[j]}); err != nil {
 				return nil, nil, faults, fmt.Errorf("discover %q: %w", cfg.TargetFiles[i].Name, err)
 			}
 		}
@@ -247,7 +248,7 @@ func WithTargetFiles(ctx context.Context, cfg *config.Config, st *rota.State, lo
 }
 
 // ServicesOf returns the services that a source has in a state.
-func ServicesOf(st *rota.State, source string) []rota.Service {
+func ServicesOf(st *state.State, source string) []rota.Service {
 	var out []rota.Service
 	for _, d := range st.Catalog().Discovered() {
 		if d.Source == source {

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -38,16 +39,16 @@ func TestReasonOfRequest(t *testing.T) {
 }
 
 // fixedState is a publish.Source whose state does not change.
-type fixedState struct{ state *rota.State }
+type fixedState struct{ state *state.State }
 
-func (s fixedState) State() *rota.State       { return s.state }
+func (s fixedState) State() *state.State      { return s.state }
 func (s fixedState) Changed() <-chan struct{} { return nil }
 
 // upState returns a state in which all endpoints of these services are up.
-func upState(t *testing.T, services ...rota.Service) *rota.State {
+func upState(t *testing.T, services ...rota.Service) *state.State {
 	t.Helper()
 	check := rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
-	up := rota.Event{Index: 2, At: time.Now(), Kind: rota.EventVerdicts}
+	up := state.Event{Index: 2, At: time.Now(), Kind: state.EventVerdicts}
 	for i := range services {
 		services[i].TTL, services[i].Safety = 30, rota.DefaultSafety()
 		for j := range services[i].Endpoints {
@@ -56,8 +57,8 @@ func upState(t *testing.T, services ...rota.Service) *rota.State {
 			up.Verdicts = append(up.Verdicts, rota.Verdict{Target: rota.NewTarget(e.Address, check).ID, Status: rota.Up, Since: up.At, Need: 1})
 		}
 	}
-	st := &rota.State{}
-	for _, e := range []rota.Event{{Index: 1, At: up.At, Kind: rota.EventSpec, Spec: &rota.Spec{Services: services, Vantages: []rota.Vantage{{Name: "v", Site: "s"}}}}, up} {
+	st := &state.State{}
+	for _, e := range []state.Event{{Index: 1, At: up.At, Kind: state.EventSpec, Spec: &rota.Spec{Services: services, Vantages: []rota.Vantage{{Name: "v", Site: "s"}}}}, up} {
 		next, err := st.Apply(e)
 		if err != nil {
 			t.Fatal(err)

@@ -25,7 +25,9 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -47,7 +49,7 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 	out = append(out, firststeps.OpenFiles(probe.DescriptorLimit(), len(targets))...)
 	out = append(out, pingFindings(ctx, targets)...)
 	if err := probe.CheckIOUring(); err != nil {
-		out = append(out, firststeps.Finding{About: "io_uring", Text: "not available (" + rota.CleanReason("%v", err) + "), so checks need more processor time"})
+		out = append(out, firststeps.Finding{About: "io_uring", Text: "not available (" + text.CleanReason("%v", err) + "), so checks need more processor time"})
 	}
 	for _, p := range cfg.Publishers {
 		found := publisherFindings(ctx, cfg, p, resolver, write)
@@ -86,7 +88,7 @@ func dsFindings(ctx context.Context, cfg *config.Config, z config.Zone, resolver
 		return []firststeps.Finding{{About: "zone " + z.Name.Short(), Text: "its DS record was not checked: " + err.Error()}}
 	}
 	if z.DNSSEC != nil {
-		if key, ok := z.DNSSEC.ConfiguredKey(); ok {
+		if key, ok := dnssec.ConfiguredKey(z.DNSSEC.DNSSECPolicy); ok {
 			keys = append(keys, key)
 		}
 	}
@@ -295,7 +297,7 @@ type updater interface {
 // publisherFindings reads the zones of a publisher and tries its rights.
 func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publisher, resolver *ResolverClient, write bool) []firststeps.Finding {
 	fault := func(err error) firststeps.Finding {
-		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: rota.CleanText(err.Error())}
+		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: text.Clean(err.Error())}
 	}
 	provider, err := ProviderFor(cfg, p)
 	if err != nil {
@@ -340,7 +342,7 @@ const maxTriedNames = 50
 func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, derived map[rota.Name][]rota.RRset, write bool) []firststeps.Finding {
 	about := "zone " + z.Zone.Short()
 	fault := func(err error) []firststeps.Finding {
-		return []firststeps.Finding{{Fault: true, About: about, Text: rota.CleanText(err.Error())}}
+		return []firststeps.Finding{{Fault: true, About: about, Text: text.Clean(err.Error())}}
 	}
 	ahead, signed, err := u.ClockDifference(ctx, z.Zone)
 	if err != nil {
@@ -392,7 +394,7 @@ func derivedFindings(ctx context.Context, u updater, z *ProviderZone, derived ma
 			err := u.Swap(ctx, z.Zone, never, []rota.Change{{Old: set, New: rota.RRset{Name: set.Name, Type: set.Type}}})
 			if err != nil && !errors.Is(err, publish.ErrChanged) {
 				out = append(out, firststeps.Finding{
-					Fault: true, About: "zone " + z.Zone.Short(), Text: rota.CleanText(fmt.Sprintf("the key may not change %s %v: %v", set.Name.Short(), set.Type, err)),
+					Fault: true, About: "zone " + z.Zone.Short(), Text: text.Clean(fmt.Sprintf("the key may not change %s %v: %v", set.Name.Short(), set.Type, err)),
 					Cure: "with BIND, add `" + firststeps.DerivedGrant("KEY", n) + "` to update-policy, with the key's name for KEY",
 				})
 				break
@@ -415,18 +417,18 @@ func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststep
 		f.Fault, f.Text = false, "a real change was not possible: the key may change what rota needs, but not "+name.Short()
 		return []firststeps.Finding{f}
 	case !r.InDoubt:
-		f.Text = "a new record was not accepted: " + rota.CleanReason("%v", err)
+		f.Text = "a new record was not accepted: " + text.CleanReason("%v", err)
 		return []firststeps.Finding{f}
 	}
 	// After an interruption the record must go, too.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	if err := u.Swap(ctx, zone, nil, []rota.Change{{Old: scratch, New: none}}); err != nil && !errors.Is(err, publish.ErrChanged) {
-		f.Text, f.Cure = "the record "+name.Short()+" TXT may still exist: "+rota.CleanReason("%v", err), "remove it by hand"
+		f.Text, f.Cure = "the record "+name.Short()+" TXT may still exist: "+text.CleanReason("%v", err), "remove it by hand"
 		return []firststeps.Finding{f}
 	}
 	if err != nil {
-		f.Text = "a new record was not accepted: " + rota.CleanReason("%v", err)
+		f.Text = "a new record was not accepted: " + text.CleanReason("%v", err)
 		return []firststeps.Finding{f}
 	}
 	return nil

@@ -14,10 +14,12 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ProbeOnce runs one probe of a target from this process.
@@ -30,10 +32,10 @@ func ProbeOnce(ctx context.Context, cfg *config.Config, t rota.Target) status.Pr
 
 // WithAddresses returns the state that a configuration makes with its files with targets and the addresses that its host names have now, and the findings about
 // those that cannot be used. It is for commands that work without a node.
-func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firststeps.Finding, error) {
+func WithAddresses(ctx context.Context, cfg *config.Config) (*state.State, []firststeps.Finding, error) {
 	spec := cfg.Spec
 	spec.Services = cfg.Services.Services()
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: &spec})
+	st, err := new(state.State).Apply(state.Event{Index: 1, At: time.Now(), Kind: state.EventSpec, Spec: &spec})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -53,7 +55,7 @@ func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firs
 	for _, n := range st.Catalog().HostNames() {
 		if errs[n] != nil {
 			out = append(out, firststeps.Finding{
-				Fault: true, About: n.Short(), Text: "endpoints have this host name, and its lookup fails: " + rota.CleanReason("%v", errs[n]),
+				Fault: true, About: n.Short(), Text: "endpoints have this host name, and its lookup fails: " + text.CleanReason("%v", errs[n]),
 				Cure: "add the name to your DNS, or write an address",
 			})
 		}
@@ -61,7 +63,7 @@ func WithAddresses(ctx context.Context, cfg *config.Config) (*rota.State, []firs
 	if len(found) == 0 {
 		return st, out, nil
 	}
-	st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventResolve, Resolved: found})
+	st, err = st.Apply(state.Event{Index: st.Index() + 1, At: time.Now(), Kind: state.EventResolve, Resolved: found})
 	return st, out, err
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -168,7 +169,7 @@ func (s *simulation) reload(p Present) error {
 }
 
 // noteFormerPublishers names the services that stay, but leave a publisher. No answer shows that.
-func (s *simulation) noteFormerPublishers(before *rota.State) {
+func (s *simulation) noteFormerPublishers(before *state.State) {
 	var left []string
 	after := s.outage.State()
 	for v := range before.ServiceList().All() {

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -17,7 +18,7 @@ import (
 func TestPresentCounts(t *testing.T) {
 	const services = api.MaxForecastAnswers + 10
 	text := "node: {name: a}\npublish: {bind: {type: rfc2136, servers: 192.0.2.53}}\nsafety: {max_change: {records: 30%}}\nservices:\n"
-	removals := publish.PastWrite{At: scenario.Start, Published: rota.Published{Publisher: "bind", Zone: "example.org."}}
+	removals := publish.PastWrite{At: scenario.Start, Published: state.Published{Publisher: "bind", Zone: "example.org."}}
 	for i := range services {
 		name := fmt.Sprintf("s%d.example.org.", i)
 		text += fmt.Sprintf("  %s: {endpoints: [192.0.2.%d, 198.51.100.1], publish: bind, check: 'http://{}/'}\n", name, i+1)

@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -90,7 +91,7 @@ func (p Present) nodes() (out []scenario.Node) {
 }
 
 // silent returns the nodes that do not answer, and on the leader also the other vantages whose report does not count.
-func (p Present) silent(st *rota.State) (names []string) {
+func (p Present) silent(st *state.State) (names []string) {
 	for _, m := range p.Members {
 		if !m.SilentSince.IsZero() {
 			names = append(names, m.Label())
@@ -137,7 +138,7 @@ func (p Present) zoneNames(x *scenario.Publisher) []rota.Name {
 }
 
 // recordsNotInSync returns what was last read of the zones that may differ from the state. An empty set comes first for each that is wanted: it may be missing.
-func (p Present) recordsNotInSync(st *rota.State, x *scenario.Publisher) []rota.RRset {
+func (p Present) recordsNotInSync(st *state.State, x *scenario.Publisher) []rota.RRset {
 	var empty, read []rota.RRset
 	differs := map[rota.Name]bool{}
 	for _, z := range p.zones(x.Name) {

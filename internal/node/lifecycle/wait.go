@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Signal wakes all waiting goroutines.
@@ -35,7 +35,7 @@ func (b *Signal) Fire() {
 }
 
 // AwaitState waits for such a state. It returns false if ctx has ended.
-func AwaitState(ctx context.Context, raft *cluster.Node, such func(*rota.State) bool) bool {
+func AwaitState(ctx context.Context, raft *cluster.Node, such func(*state.State) bool) bool {
 	for ctx.Err() == nil {
 		changed := raft.Changed()
 		if such(raft.State()) {
@@ -58,7 +58,7 @@ var Ended = func() context.Context {
 
 // FollowState calls do at once and after each change of the state, until ctx ends.
 func FollowState(ctx context.Context, raft *cluster.Node, do func()) {
-	AwaitState(ctx, raft, func(*rota.State) bool {
+	AwaitState(ctx, raft, func(*state.State) bool {
 		do()
 		return false
 	})

@@ -22,7 +22,8 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Requests about the cluster's CA, which the API calls its authority.
@@ -56,7 +57,7 @@ type caState struct {
 	requests     map[string]int              // by requestHash: how many requests this node has open that others may call back about
 	agents       map[string]agentTrustReport // that report to this node
 	followError  error                       // why this node could not follow the last change; nil: it could
-	lags         []rota.AuthorityLag         // whom the last step of a change waited for, while this node leads
+	lags         []state.AuthorityLag        // whom the last step of a change waited for, while this node leads
 	healthagents map[string]time.Time        // by name: when they reported last; their certificates are not signed by the cluster's CA
 }
 
@@ -140,7 +141,7 @@ func (au *Authority) caStatus(context.Context, link.Identity, struct{}) (caStatu
 
 // OneLine returns an error as a text of one line.
 func OneLine(err error) string {
-	return rota.CleanReason("%s", strings.ReplaceAll(err.Error(), "\n", "; "))
+	return text.CleanReason("%s", strings.ReplaceAll(err.Error(), "\n", "; "))
 }
 
 // callBack asks the node itself, at the address that the cluster has for it, whether it sent a request. Somebody with
@@ -333,7 +334,7 @@ func (au *Authority) setFollowError(err error) error {
 	return nil
 }
 
-func rootCertificates(roots []rota.Root) [][]byte {
+func rootCertificates(roots []state.Root) [][]byte {
 	var out [][]byte
 	for _, r := range roots {
 		out = append(out, r.Cert)
@@ -380,12 +381,12 @@ func (au *Authority) ensureCAKey(ctx context.Context, signs string) error {
 }
 
 // ensureNextCAKey gets the key of the CA that will sign next if it is not on this node.
-func (au *Authority) ensureNextCAKey(ctx context.Context, a *rota.Authority) error {
+func (au *Authority) ensureNextCAKey(ctx context.Context, a *state.Authority) error {
 	w := au.net
 	if next, err := link.LoadNextCA(w.Files); err == nil && next.Pin().String() == a.Next {
 		return nil
 	}
-	i := slices.IndexFunc(a.Roots, func(r rota.Root) bool { return r.ID == a.Next })
+	i := slices.IndexFunc(a.Roots, func(r state.Root) bool { return r.ID == a.Next })
 	got, err := au.fetchCA(ctx, a.Next, a.Roots[i].Cert)
 	if err != nil {
 		return err
@@ -458,7 +459,7 @@ func HashTrust(roots []string, proof string) string {
 }
 
 // expectedTrustHash returns the HashTrust of an agent that has followed. It is empty if the CA never changed.
-func expectedTrustHash(a *rota.Authority) string {
+func expectedTrustHash(a *state.Authority) string {
 	if a == nil {
 		return ""
 	}

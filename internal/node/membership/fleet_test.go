@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -169,7 +170,7 @@ func (m *member) lead(ctx context.Context, cfg *config.Config) error {
 			spec.Vantages = append(spec.Vantages, rota.Vantage{Name: a.Name, Site: a.Name, Agent: true})
 		}
 		slices.SortFunc(spec.Vantages, func(a, b rota.Vantage) int { return strings.Compare(a.Name, b.Name) })
-		if _, err := m.raft.Append(ctx, rota.Event{Kind: rota.EventSpec, Spec: &spec}); err != nil {
+		if _, err := m.raft.Append(ctx, state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 			return err
 		}
 	}

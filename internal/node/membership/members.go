@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Node is what this package needs of a running node. Its methods may be called from any goroutine.
@@ -261,14 +262,14 @@ func (ms *Members) findMember(ctx context.Context, c command) (cluster.Member, e
 		}
 	}
 	if c.Op != api.OpAdd {
-		return cluster.Member{}, fmt.Errorf("%w: %s", cluster.ErrNoMember, rota.CleanReason("%s", who))
+		return cluster.Member{}, fmt.Errorf("%w: %s", cluster.ErrNoMember, text.CleanReason("%s", who))
 	}
 	var d description
 	if err := ms.net.Call(ctx, c.Address, http.MethodGet, nodePath, nil, &d); err != nil {
 		return cluster.Member{}, fmt.Errorf("%w: no node answers at %s, so nothing was added: %v", cluster.ErrUnreachable, c.Address, err)
 	}
 	if who != "" && who != d.ID && who != d.Name {
-		return cluster.Member{}, fmt.Errorf("%w: the node at %s is %s (%s), not %s", api.ErrConflict, c.Address, d.Name, d.ID, rota.CleanReason("%s", who))
+		return cluster.Member{}, fmt.Errorf("%w: the node at %s is %s (%s), not %s", api.ErrConflict, c.Address, d.Name, d.ID, text.CleanReason("%s", who))
 	}
 	m := cluster.Member{ID: d.ID, Name: d.Name, Site: d.Site, Address: c.Address}
 	if err := ms.raft.PrepareJoin(ctx, m, max(d.Format, 1)); err != nil {
@@ -284,10 +285,10 @@ func (ms *Members) serveJoin(ctx context.Context, from link.Identity, c command)
 			api.ErrConflict, from.Name, from.Name)
 	}
 	if from.ID != "" && from.ID != c.ID || from.ID == "" && from.Name != c.Name {
-		return commandResult{}, fmt.Errorf("%s may not add another node, %s", from, rota.CleanReason("%s", c.ID))
+		return commandResult{}, fmt.Errorf("%s may not add another node, %s", from, text.CleanReason("%s", c.ID))
 	}
 	if from.ID == "" && slices.ContainsFunc(ms.raft.Members(), func(m cluster.Member) bool { return m.ID == c.ID && m.Name != c.Name }) {
-		return commandResult{}, fmt.Errorf("%s may not add another node, %s (%s)", from, rota.CleanReason("%s", c.Name), rota.CleanReason("%s", c.ID))
+		return commandResult{}, fmt.Errorf("%s may not add another node, %s (%s)", from, text.CleanReason("%s", c.Name), text.CleanReason("%s", c.ID))
 	}
 	if c.ID == "" || c.Name == "" || c.Address == "" {
 		return commandResult{}, errors.New("the request to join has no id, name or address")

@@ -16,7 +16,9 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // requestMembership asks the known nodes to add this one to the cluster, until they have. The node asks to be a voter
@@ -89,7 +91,7 @@ func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status,
 		errs = append(errs, fmt.Errorf("%s: %w", at, err))
 	}
 	ms.log.Warn("this node could not join the cluster yet; it tries again", "err", errors.Join(errs...))
-	return "this node could not join the cluster yet; it tries again: " + rota.CleanText(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))
+	return "this node could not join the cluster yet; it tries again: " + text.Clean(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))
 }
 
 // JoinTrouble returns why this node is not yet a member, or not yet a voter, or "".
@@ -163,13 +165,13 @@ type pendingNewcomers struct {
 }
 
 // WithoutNewcomers removes the nodes that may not be vantages yet.
-func (ms *Members) WithoutNewcomers(want []rota.Vantage, st *rota.State) []rota.Vantage {
+func (ms *Members) WithoutNewcomers(want []rota.Vantage, st *state.State) []rota.Vantage {
 	return ms.newcomers.exclude(want, st, ms.raft.Members(), len(ms.raft.Membership.UnreachableVoters("")) > 0)
 }
 
 // exclude removes the pending newcomers from the vantages, and updates the list. silent says that a voter does not
 // answer.
-func (c *pendingNewcomers) exclude(want []rota.Vantage, st *rota.State, members []cluster.Member, silent bool) []rota.Vantage {
+func (c *pendingNewcomers) exclude(want []rota.Vantage, st *state.State, members []cluster.Member, silent bool) []rota.Vantage {
 	counted, nodesVote := map[string]bool{}, false
 	for _, v := range st.SpecWithoutServices().Vantages {
 		counted[v.Name], nodesVote = true, nodesVote || !v.Agent

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A member starts although the file for joining is damaged.
@@ -29,8 +30,8 @@ func TestDamagedFileOfNewcomer(t *testing.T) {
 // A node that joined beside a dead voter is no vantage, even after a change of leader.
 func TestPendingNewcomerIsNoVantage(t *testing.T) {
 	all := []rota.Vantage{{Name: "a", Site: "a"}, {Name: "b", Site: "b"}, {Name: "c", Site: "c"}}
-	st := &rota.State{}
-	apply := func(e rota.Event) {
+	st := &state.State{}
+	apply := func(e state.Event) {
 		t.Helper()
 		e.Index, e.At = st.Index()+1, time.Unix(1e9, 0)
 		next, err := st.Apply(e)
@@ -39,8 +40,8 @@ func TestPendingNewcomerIsNoVantage(t *testing.T) {
 		}
 		st = next
 	}
-	apply(rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{{ID: "1", Name: "a", Site: "a"}, {ID: "2", Name: "b", Site: "b"}, {ID: "3", Name: "c", Site: "c"}}})
-	apply(rota.Event{Kind: rota.EventVantages, Vantages: all})
+	apply(state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "a", Site: "a"}, {ID: "2", Name: "b", Site: "b"}, {ID: "3", Name: "c", Site: "c"}}})
+	apply(state.Event{Kind: state.EventVantages, Vantages: all})
 	members := []cluster.Member{{ID: "1", Voter: true}, {ID: "2", Voter: true, LastContact: -1}, {ID: "3", LastContact: 1}}
 	want := func(h *pendingNewcomers, silent bool, n int) {
 		t.Helper()
@@ -53,7 +54,7 @@ func TestPendingNewcomerIsNoVantage(t *testing.T) {
 	var first, second pendingNewcomers
 	first.ids.Store("3", true)
 	want(&first, true, 2)
-	apply(rota.Event{Kind: rota.EventVantages, Vantages: all[:2]})
+	apply(state.Event{Kind: state.EventVantages, Vantages: all[:2]})
 	want(&second, true, 2)
 	members[2].LastContact = -1
 	want(&second, false, 2)

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -294,7 +295,7 @@ func (w *Network) Allowed(id link.Identity) error {
 }
 
 // checkRemoved returns an error if a node was removed.
-func (w *Network) checkRemoved(st *rota.State, id link.Identity) error {
+func (w *Network) checkRemoved(st *state.State, id link.Identity) error {
 	if id.ID != "" && st.Members().WasRemoved(id.ID) {
 		return fmt.Errorf("node %s was removed from the cluster: let it join again with an empty data directory", cmp.Or(id.Name, id.ID))
 	}
@@ -304,7 +305,7 @@ func (w *Network) checkRemoved(st *rota.State, id link.Identity) error {
 	return nil
 }
 
-func checkAgentAccepted(st *rota.State, name string) error {
+func checkAgentAccepted(st *state.State, name string) error {
 	if !IsAcceptedAgent(st, name) {
 		return fmt.Errorf("agent %s is not accepted: add it to vantage.agents.accept", name)
 	}
@@ -340,7 +341,7 @@ func (w *Network) Admit(_ context.Context, who link.Newcomer) error {
 }
 
 // memberKeys returns the certificate keys of the members. They are needed where certificates have no node ids.
-func (w *Network) memberKeys() (out []rota.NodeKey) {
+func (w *Network) memberKeys() (out []state.NodeKey) {
 	n := w.node.Load()
 	if w.ownCA || n == nil {
 		return nil
@@ -348,7 +349,7 @@ func (w *Network) memberKeys() (out []rota.NodeKey) {
 	w.certificateKeys.Store(n.Status().NodeID, w.Credentials.Identity().Key)
 	for _, m := range w.members() {
 		if key, ok := w.certificateKeys.Load(m.ID); ok {
-			out = append(out, rota.NodeKey{Node: m.ID, Hash: key.(string)})
+			out = append(out, state.NodeKey{Node: m.ID, Hash: key.(string)})
 		}
 	}
 	return out

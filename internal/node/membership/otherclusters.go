@@ -21,7 +21,9 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Two clusters can have the same id. Without rota's own CA the id is configured, and each node that is started with
@@ -251,14 +253,14 @@ func (w *ClusterWatch) askOtherClusters(ctx context.Context, addresses []string)
 		switch {
 		case w.net.ownCA && of != w.raft.Cluster():
 			if of != "" {
-				found = append(found, otherCluster{Of: rota.CleanReason("%s", of), At: at})
+				found = append(found, otherCluster{Of: text.CleanReason("%s", of), At: at})
 			}
 		case errs[i] == nil:
 			answered[at] = true
 			if !isOtherCluster(me, d, w.raft.State()) {
 				continue
 			}
-			r := otherCluster{At: at, ID: d.ID, Name: rota.CleanReason("%s", d.Name), Recoveries: d.Standing.Recoveries, Yields: yields(me.Standing, d.Standing)}
+			r := otherCluster{At: at, ID: d.ID, Name: text.CleanReason("%s", d.Name), Recoveries: d.Standing.Recoveries, Yields: yields(me.Standing, d.Standing)}
 			if r.Yields && yields(&best, d.Standing) {
 				best = *d.Standing
 				found = slices.Insert(found, 0, r)
@@ -276,7 +278,7 @@ type clusterRank struct {
 	Voters  int       `json:"voters"`
 	Made    time.Time `json:"made,omitzero"` // when the only node of a cluster was made; zero: by a version that did not record it
 
-	Recoveries uint64 `json:"recoveries,omitempty"` // as rota.Members.Recoveries
+	Recoveries uint64 `json:"recoveries,omitempty"` // as state.Members.Recoveries
 }
 
 // ownRank returns the rank of this node's cluster.
@@ -299,7 +301,7 @@ func (w *ClusterWatch) ownRank() description {
 // isOtherCluster reports whether a node with this cluster's id is in another cluster: one was recovered more often, or
 // neither has the other among its members. A node that was removed does not count. A node that was given up counts if
 // it leads its own cluster.
-func isOtherCluster(me, other description, st *rota.State) bool {
+func isOtherCluster(me, other description, st *state.State) bool {
 	s := other.Standing
 	if s == nil || s.Voters == 0 || other.Status.Removed || st.Members().WasRemoved(other.ID) && !st.Members().WasGivenUp(other.ID) {
 		return false

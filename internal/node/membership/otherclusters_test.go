@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Of two clusters exactly one gives way, whichever node decides.
@@ -31,7 +31,7 @@ func TestYields(t *testing.T) {
 // Which nodes belong to another cluster with the same id.
 func TestIsOtherCluster(t *testing.T) {
 	me := description{ID: "me", Standing: &clusterRank{Members: []string{"me", "friend"}, Voters: 2, Recoveries: 1}}
-	st, err := new(rota.State).Apply(rota.Event{Kind: rota.EventNodes, Index: 1, At: time.Unix(1, 0), Nodes: []rota.Node{
+	st, err := new(state.State).Apply(state.Event{Kind: state.EventNodes, Index: 1, At: time.Unix(1, 0), Nodes: []state.Node{
 		{ID: "me", Name: "me"}, {ID: "gone", Name: "gone"}, {ID: "removed", Gone: true},
 	}})
 	if err != nil {

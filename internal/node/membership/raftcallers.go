@@ -14,8 +14,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Only members may send raft messages to this node, since raft itself checks nothing. This node may not know the newest
@@ -79,7 +79,7 @@ func (w *Network) callerAs(who link.Identity, id string) (link.Identity, error) 
 		other = slices.ContainsFunc(w.members(), func(m link.Member) bool { return m.ID == id && m.Name != "" && m.Name != who.Name })
 	}
 	if other {
-		return who, fmt.Errorf("%s uses the id of node %s", who, rota.CleanReason("%s", id))
+		return who, fmt.Errorf("%s uses the id of node %s", who, text.CleanReason("%s", id))
 	}
 	who.ID = id
 	return who, nil

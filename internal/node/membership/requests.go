@@ -19,6 +19,9 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Requests of nodes to each other. For those of agents see agent.TargetsPath and agent.ReportPath, too.
@@ -40,7 +43,7 @@ const (
 
 	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader
 
-	SelfReportPath = "/v1/say"      // POST a rota.EndpointReport to the leader: the report of an endpoint about itself
+	SelfReportPath = "/v1/say"      // POST a state.EndpointReport to the leader: the report of an endpoint about itself
 	RegisterPath   = "/v1/register" // POST an api.RegisterRequest: the host of an agent
 )
 
@@ -68,16 +71,16 @@ var errorKinds = []struct {
 	{"conflict", api.ErrConflict},
 	{"said-before", api.ErrSaidBefore},
 	{"said-often", api.ErrSaidOften},
-	{"no-endpoint", rota.ErrNoEndpoint},
-	{"no-saying", rota.ErrNoAgentCheck},
-	{"not-yours", rota.ErrNotAllowed},
-	{"held", rota.ErrHeld},
-	{"spec-changed", rota.ErrSpecChanged},
-	{"added-changed", rota.ErrAddedChanged},
-	{"added-limit", rota.ErrAddedLimit},
-	{"bad-service", rota.ErrBadService},
-	{"name-taken", rota.ErrNameTaken},
-	{"keys-changed", rota.ErrKeysChanged},
+	{"no-endpoint", state.ErrNoEndpoint},
+	{"no-saying", state.ErrNoAgentCheck},
+	{"not-yours", state.ErrNotAllowed},
+	{"held", state.ErrHeld},
+	{"spec-changed", state.ErrSpecChanged},
+	{"added-changed", state.ErrAddedChanged},
+	{"added-limit", state.ErrAddedLimit},
+	{"bad-service", state.ErrBadService},
+	{"name-taken", state.ErrNameTaken},
+	{"keys-changed", dnssec.ErrKeysChanged},
 	{"format", cluster.ErrOlderNodes},
 	{"not-leader", cluster.ErrNotLeader},
 	{"no-leader", cluster.ErrNoLeader},
@@ -162,7 +165,7 @@ func (w *Network) Call(ctx context.Context, to, method, path string, in, out any
 	if json.Unmarshal(b, &f) != nil || f.Text == "" {
 		return NoAnswerError(fmt.Errorf("the answer of %s is %s", to, resp.Status))
 	}
-	return &remoteError{rota.CleanReason("%s", f.Text), errorOf(f.Kind)}
+	return &remoteError{text.CleanReason("%s", f.Text), errorOf(f.Kind)}
 }
 
 // NoAnswerError returns an error after which it is not known whether the request was carried out. It leaves out the URL,
@@ -180,7 +183,7 @@ type appendResult struct {
 }
 
 // forward sends an event to the leader.
-func (w *Network) forward(ctx context.Context, leader cluster.Member, e rota.Event) (rota.Event, error) {
+func (w *Network) forward(ctx context.Context, leader cluster.Member, e state.Event) (state.Event, error) {
 	var out appendResult
 	err := w.Call(ctx, leader.ID, http.MethodPost, appendPath, e, &out)
 	e.Index = out.Index
@@ -325,15 +328,15 @@ func (ms *Members) Serve(mux *http.ServeMux, certificate *APICertificate) {
 
 // serveAppend orders an event that another node forwards. It refuses events that only the leader may make. A node may
 // only report about itself.
-func (ms *Members) serveAppend(ctx context.Context, from link.Identity, e rota.Event) (appendResult, error) {
+func (ms *Members) serveAppend(ctx context.Context, from link.Identity, e state.Event) (appendResult, error) {
 	if len(e.Keys) > 0 {
 		return appendResult{}, fmt.Errorf("%s may not forward keys of nodes: only the leader stores them", from)
 	}
 	switch e.Kind {
-	case rota.EventVerdicts, rota.EventTick, rota.EventLead, rota.EventPublished, rota.EventVantages, rota.EventAuthority, rota.EventTold, rota.EventLoad:
+	case state.EventVerdicts, state.EventTick, state.EventLead, state.EventPublished, state.EventVantages, state.EventAuthority, state.EventTold, state.EventLoad:
 		return appendResult{}, fmt.Errorf("%s may not forward %s: only the leader makes such events", from, e.Kind)
-	case rota.EventNodes:
-		if slices.ContainsFunc(e.Nodes, func(x rota.Node) bool {
+	case state.EventNodes:
+		if slices.ContainsFunc(e.Nodes, func(x state.Node) bool {
 			return x.Gone || from.ID != "" && x.ID != from.ID || from.ID == "" && x.Name != from.Name
 		}) {
 			return appendResult{}, fmt.Errorf("%s may not change the entries of other nodes", from)
@@ -435,9 +438,9 @@ func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (d
 }
 
 // IsPersonsOrder reports whether an event is an order that is confirmed only after it is stored for the next leader.
-func IsPersonsOrder(k rota.EventKind) bool {
+func IsPersonsOrder(k state.EventKind) bool {
 	switch k {
-	case rota.EventOverride, rota.EventLift, rota.EventFreeze, rota.EventThaw, rota.EventInstruct, rota.EventRestore, rota.EventFailback, rota.EventDNSSEC, rota.EventService:
+	case state.EventOverride, state.EventLift, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventRestore, state.EventFailback, state.EventDNSSEC, state.EventService:
 		return true
 	}
 	return false

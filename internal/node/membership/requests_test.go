@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // An error of another node is recognized here, whatever other errors it wraps.
@@ -54,17 +54,17 @@ func TestNodesReportOnlyThemselves(t *testing.T) {
 	outside := link.Identity{Role: link.Node, Name: "c"} // with a certificate without an id
 	for _, c := range []struct {
 		from link.Identity
-		n    rota.Node
+		n    state.Node
 		ok   bool
 	}{
-		{other, rota.Node{ID: me.ID, Gone: true}, false},
-		{other, rota.Node{ID: me.ID, Name: "x"}, false},
-		{other, rota.Node{ID: "other", Gone: true, Unmet: true}, false},
-		{outside, rota.Node{ID: me.ID, Name: "x"}, false},
-		{other, rota.Node{ID: "other", Name: "b"}, true},
-		{outside, rota.Node{ID: "third", Name: "c"}, true},
+		{other, state.Node{ID: me.ID, Gone: true}, false},
+		{other, state.Node{ID: me.ID, Name: "x"}, false},
+		{other, state.Node{ID: "other", Gone: true, Unmet: true}, false},
+		{outside, state.Node{ID: me.ID, Name: "x"}, false},
+		{other, state.Node{ID: "other", Name: "b"}, true},
+		{outside, state.Node{ID: "third", Name: "c"}, true},
 	} {
-		_, err := a.serveAppend(t.Context(), c.from, rota.Event{Kind: rota.EventNodes, Nodes: []rota.Node{c.n}})
+		_, err := a.serveAppend(t.Context(), c.from, state.Event{Kind: state.EventNodes, Nodes: []state.Node{c.n}})
 		if (err == nil) != c.ok {
 			t.Errorf("%v of %+v: %v", c.from, c.n, err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -28,7 +28,7 @@ const agentAwayAfter = 30 * time.Second
 
 // RunChange moves a change of the CA from step to step, while this node leads.
 func (au *Authority) RunChange(ctx context.Context) {
-	for lifecycle.AwaitState(ctx, au.raft, func(st *rota.State) bool { return au.net != nil && st.Members().Authority().Changing() }) {
+	for lifecycle.AwaitState(ctx, au.raft, func(st *state.State) bool { return au.net != nil && st.Members().Authority().Changing() }) {
 		if err := au.advanceCAChange(ctx); err != nil && ctx.Err() == nil {
 			au.log.Warn("a step of the change of the cluster's CA failed; the node tries again", "err", err)
 		}
@@ -60,15 +60,15 @@ func (au *Authority) advanceCAChange(ctx context.Context) error {
 	return au.appendCAChange(ctx, a.NextStep())
 }
 
-func (au *Authority) appendCAChange(ctx context.Context, a rota.Authority) error {
-	_, err := au.raft.AppendLocal(ctx, rota.Event{Kind: rota.EventAuthority, Actor: cmp.Or(a.Author, au.name), Authority: &a})
+func (au *Authority) appendCAChange(ctx context.Context, a state.Authority) error {
+	_, err := au.raft.AppendLocal(ctx, state.Event{Kind: state.EventAuthority, Actor: cmp.Or(a.Author, au.name), Authority: &a})
 	return err
 }
 
-func rootOf(cert []byte) rota.Root { return rota.Root{ID: link.PinOf(cert).String(), Cert: cert} }
+func rootOf(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
 
 // beginCAChange makes the next CA. Only this node has its key until the other voters have requested it.
-func (au *Authority) beginCAChange(ctx context.Context, old *rota.Authority, withoutAgents bool, author string) error {
+func (au *Authority) beginCAChange(ctx context.Context, old *state.Authority, withoutAgents bool, author string) error {
 	w := au.net
 	if old != nil { // the file for the next key may have the current one
 		if err := au.ensureCAKey(ctx, old.Signs); err != nil && old.Next == "" && old.Changing() {
@@ -82,7 +82,7 @@ func (au *Authority) beginCAChange(ctx context.Context, old *rota.Authority, wit
 	if err := next.SaveNext(w.Files); err != nil {
 		return err
 	}
-	var was []rota.Root
+	var was []state.Root
 	for _, r := range w.Credentials.Roots() {
 		was = append(was, rootOf(r))
 	}
@@ -100,7 +100,7 @@ func (au *Authority) adoptOwnCA(ctx context.Context) error {
 	au.net.caState.changing.Lock()
 	defer au.net.caState.changing.Unlock()
 	root := rootOf(ca.Certificate())
-	return au.appendCAChange(ctx, rota.Authority{Roots: []rota.Root{root}, Signs: root.ID, Begun: au.raft.Now()})
+	return au.appendCAChange(ctx, state.Authority{Roots: []state.Root{root}, Signs: root.ID, Begun: au.raft.Now()})
 }
 
 // rotateCA begins a change of the CA on the leader, or continues the current one.
@@ -109,7 +109,7 @@ func (au *Authority) rotateCA(ctx context.Context, c command) error {
 	w.changing.Lock()
 	defer w.changing.Unlock()
 	a := au.raft.State().Members().Authority()
-	if !a.Changing() || slices.ContainsFunc(au.raft.State().Members().Removed(), func(r rota.Removed) bool { return r.At.After(a.Begun) }) {
+	if !a.Changing() || slices.ContainsFunc(au.raft.State().Members().Removed(), func(r state.Removed) bool { return r.At.After(a.Begun) }) {
 		return au.beginCAChange(ctx, a, c.WithoutAgents, c.Author) // a node that was removed since then may have the new key
 	}
 	if c.WithoutAgents && !a.WithoutAgents {
@@ -121,7 +121,7 @@ func (au *Authority) rotateCA(ctx context.Context, c command) error {
 }
 
 // followers asks all nodes how far they and their agents have followed a change.
-func (au *Authority) followers(ctx context.Context, a *rota.Authority) []rota.AuthorityProgress {
+func (au *Authority) followers(ctx context.Context, a *state.Authority) []state.AuthorityProgress {
 	members := au.raft.Members()
 	said, errs := make([]caStatus, len(members)), make([]error, len(members))
 	ctx, end := context.WithTimeout(ctx, caRequestTimeout)
@@ -137,10 +137,10 @@ func (au *Authority) followers(ctx context.Context, a *rota.Authority) []rota.Au
 		})
 	}
 	wg.Wait()
-	var out []rota.AuthorityProgress
+	var out []state.AuthorityProgress
 	agents, outside := map[string]agentTrustStatus{}, map[string]bool{}
 	for i, m := range members {
-		f := rota.AuthorityProgress{Name: m.Label(), Voter: m.Voter, Trusts: said[i].Trusts, Proof: said[i].Proof, Keys: said[i].Keys, Behind: said[i].Behind}
+		f := state.AuthorityProgress{Name: m.Label(), Voter: m.Voter, Trusts: said[i].Trusts, Proof: said[i].Proof, Keys: said[i].Keys, Behind: said[i].Behind}
 		if errs[i] != nil {
 			f.Away = "it does not answer"
 		}
@@ -159,7 +159,7 @@ func (au *Authority) followers(ctx context.Context, a *rota.Authority) []rota.Au
 			continue
 		}
 		x, ok := agents[v.Name]
-		f := rota.AuthorityProgress{Name: v.Name, Agent: true, Follows: ok && x.Word == expectedTrustHash(a), Unable: ok && x.Word == ""}
+		f := state.AuthorityProgress{Name: v.Name, Agent: true, Follows: ok && x.Word == expectedTrustHash(a), Unable: ok && x.Word == ""}
 		if !ok || x.Ago > agentAwayAfter {
 			f.Away, f.Follows = "it does not report", false
 		}
@@ -255,7 +255,7 @@ func (ms *Members) Authority(ctx context.Context) (api.AuthorityView, error) {
 		v.Step = api.AuthorityTrust
 	case a.Changing():
 		v.Step = api.AuthorityIssue
-	case slices.ContainsFunc(lags, func(l rota.AuthorityLag) bool { return l.Away == "" && !l.Unable }):
+	case slices.ContainsFunc(lags, func(l state.AuthorityLag) bool { return l.Away == "" && !l.Unable }):
 		v.Step = api.AuthorityRetire
 	default:
 		v.Step = api.AuthorityDone
@@ -277,7 +277,7 @@ func (ms *Members) Authority(ctx context.Context) (api.AuthorityView, error) {
 }
 
 // lagAdvice returns what an operator can do about a node or agent that a change waits for, or "".
-func lagAdvice(l rota.AuthorityLag) string {
+func lagAdvice(l state.AuthorityLag) string {
 	const leave = ", or do not wait for it: `rota cluster rotate-ca --without-agents`; then it must join again"
 	switch {
 	case l.Agent && l.Unable:

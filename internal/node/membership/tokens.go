@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // tokenPath is where a node without the CA's key requests a join token.
@@ -140,7 +141,7 @@ func (w *Network) recordAgentJoin(ctx context.Context, who link.Newcomer) error 
 		return nil
 	}
 	n := w.node.Load()
-	e := rota.Event{Kind: rota.EventJoin, Join: &rota.Join{Agent: who.Name, ID: who.Join}}
+	e := state.Event{Kind: state.EventJoin, Join: &state.Join{Agent: who.Name, ID: who.Join}}
 	err := cluster.ErrOlderNodes
 	if e.Format() <= n.State().Format() { // a leader of an older version does not know this event
 		_, err = n.Append(ctx, e)
@@ -158,7 +159,7 @@ func (w *Network) recordAgentJoin(ctx context.Context, who link.Newcomer) error 
 // closeReplacedConnections closes connections whose certificates were replaced by a new join.
 func (ms *Members) closeReplacedConnections(ctx context.Context) error {
 	last := ms.raft.State().Members().LastJoin()
-	for lifecycle.AwaitState(ctx, ms.raft, func(st *rota.State) bool { return st.Members().LastJoin() != last }) {
+	for lifecycle.AwaitState(ctx, ms.raft, func(st *state.State) bool { return st.Members().LastJoin() != last }) {
 		last = ms.raft.State().Members().LastJoin()
 		ms.net.Port.Recheck()
 	}
@@ -173,6 +174,6 @@ const joinedAnew = " joined anew on "
 func IsReplaced(no *link.Refusal) bool { return strings.Contains(no.Text, joinedAnew) }
 
 // IsAcceptedAgent reports whether an agent with this name is a vantage.
-func IsAcceptedAgent(st *rota.State, agent string) bool {
+func IsAcceptedAgent(st *state.State, agent string) bool {
 	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return v.Agent && v.Name == agent })
 }

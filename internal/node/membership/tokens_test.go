@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Agents can join while a node of an older version is in the cluster, although the join cannot be recorded.
@@ -12,7 +12,7 @@ func TestAgentJoinsBesideOldNodes(t *testing.T) {
 	a := startFirstNode(t)
 	lead := a.raft.State().Lead()
 	lead.Format = 1
-	if _, err := a.raft.AppendLocal(t.Context(), rota.Event{Kind: rota.EventLead, Lead: &lead}); err != nil {
+	if _, err := a.raft.AppendLocal(t.Context(), state.Event{Kind: state.EventLead, Lead: &lead}); err != nil {
 		t.Fatal(err)
 	}
 	far := link.Newcomer{Identity: link.Identity{Role: link.Agent, ID: "far", Name: "far", Join: "1"}}

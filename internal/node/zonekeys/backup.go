@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -27,7 +28,7 @@ func Backup(dir string, signing map[rota.Name][]uint16) ([]byte, error) {
 	for _, zone := range slices.Sorted(maps.Keys(signing)) {
 		has := s.has(zone)
 		lacks := func(tag uint16) bool {
-			return !slices.ContainsFunc(has, func(k rota.PublicKey) bool { return k.Tag() == tag })
+			return !slices.ContainsFunc(has, func(k dnssec.PublicKey) bool { return k.Tag() == tag })
 		}
 		if slices.ContainsFunc(signing[zone], lacks) {
 			return nil, fmt.Errorf("%s lacks a key of zone %s: see `rota dnssec status`, or run this on another node", s.path, zone.Short())

@@ -1,4 +1,4 @@
-// Package zonekeys keeps the private keys of signed zones, passes them between nodes, and lets the leader take the steps that rota.SignedZone decides.
+// Package zonekeys keeps the private keys of signed zones, passes them between nodes, and lets the leader take the steps that dnssec.SignedZone decides.
 //
 // # Files
 //

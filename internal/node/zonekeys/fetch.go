@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Path is where members of the cluster POST a Request.
@@ -31,14 +33,14 @@ type Request struct {
 type Reply map[rota.Name]zoneReply
 
 type zoneReply struct {
-	Has     []rota.PublicKey `json:"has"` // as in rota.NodeKeys
-	Signs   []rota.PublicKey `json:"signs"`
-	Private []key            `json:"private,omitempty"`
+	Has     []dnssec.PublicKey `json:"has"` // as in dnssec.NodeKeys
+	Signs   []dnssec.PublicKey `json:"signs"`
+	Private []key              `json:"private,omitempty"`
 }
 
 // Source has the newest state.
 type Source interface {
-	State() *rota.State
+	State() *state.State
 	Changed() <-chan struct{} // closed when State has another result
 }
 
@@ -52,8 +54,8 @@ type Peer struct {
 type Keeper struct {
 	*Store
 	Source  Source
-	Peers   func() []Peer      // all other nodes
-	Answers func() *rota.State // returns the state that the name server answers from, after it has taken over the newest state and keys
+	Peers   func() []Peer       // all other nodes
+	Answers func() *state.State // returns the state that the name server answers from, after it has taken over the newest state and keys
 }
 
 // Reply answers a request. The caller has checked that it comes from a node that is a member.
@@ -71,9 +73,9 @@ func (k *Keeper) Reply(r Request) Reply {
 	return out
 }
 
-func (k *Keeper) signed() rota.SignedZones { return k.Source.State().Revision().Signed() }
+func (k *Keeper) signed() dnssec.SignedZones { return k.Source.State().Revision().Signed() }
 
-func (k *Keeper) lacks(public rota.PublicKey) bool { return !k.knows(public) }
+func (k *Keeper) lacks(public dnssec.PublicKey) bool { return !k.knows(public) }
 
 // Run follows the state until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
@@ -94,7 +96,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // fetch looks for the keys that the node lacks, and reports whether there were any.
-func (k *Keeper) fetch(ctx context.Context, zones rota.SignedZones) bool {
+func (k *Keeper) fetch(ctx context.Context, zones dnssec.SignedZones) bool {
 	var lacking []rota.Name
 	for _, z := range zones {
 		for _, public := range z.PublicKeys() {
@@ -141,7 +143,7 @@ func ask(ctx context.Context, peers []Peer, r Request, got func(peer int, r Repl
 }
 
 // awaitChange waits for other zones than these, for one of the channels, or for the end of ctx.
-func (k *Keeper) awaitChange(ctx context.Context, zones rota.SignedZones, due <-chan time.Time, wake <-chan struct{}) {
+func (k *Keeper) awaitChange(ctx context.Context, zones dnssec.SignedZones, due <-chan time.Time, wake <-chan struct{}) {
 	for {
 		changed := k.Source.Changed()
 		if now := k.signed(); len(now) != len(zones) || len(now) > 0 && &now[0] != &zones[0] {

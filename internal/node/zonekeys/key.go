@@ -16,11 +16,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
 )
 
 // key is a private key. Its public part is always computed from it, so neither a file nor another node can give a wrong one.
 type key struct {
-	public rota.PublicKey
+	public dnssec.PublicKey
 	signer crypto.Signer
 }
 
@@ -29,10 +30,10 @@ func keyOf(private any) (key, error) {
 	switch p := private.(type) {
 	case *ecdsa.PrivateKey:
 		if point, err := p.PublicKey.Bytes(); err == nil && p.Curve == elliptic.P256() {
-			return key{rota.PublicKey{Algorithm: dns.ECDSAP256SHA256, Key: encode(point[1:])}, p}, nil // RFC 6605 §4
+			return key{dnssec.PublicKey{Algorithm: dns.ECDSAP256SHA256, Key: encode(point[1:])}, p}, nil // RFC 6605 §4
 		}
 	case ed25519.PrivateKey:
-		return key{rota.PublicKey{Algorithm: dns.ED25519, Key: encode(p[ed25519.SeedSize:])}, p}, nil
+		return key{dnssec.PublicKey{Algorithm: dns.ED25519, Key: encode(p[ed25519.SeedSize:])}, p}, nil
 	}
 	return key{}, errors.New("a key is neither ECDSA P-256 nor Ed25519")
 }
@@ -75,7 +76,7 @@ func (k *key) UnmarshalText(text []byte) error {
 type File struct{ Name, Text string }
 
 // fileName returns the name of a key's files without ".key" or ".private".
-func fileName(zone rota.Name, ds rota.DS) string {
+func fileName(zone rota.Name, ds dnssec.DS) string {
 	return fmt.Sprintf("K%s+%03d+%05d", url.PathEscape(zone.String()), ds.Algorithm, ds.Tag)
 }
 
@@ -97,7 +98,7 @@ func export(path string, zone rota.Name) (out []File, err error) {
 	for _, k := range s.onDisk()[zone] {
 		name, record := fileName(zone, k.public.DS(zone)), dns.DNSKEY{Algorithm: k.public.Algorithm}
 		out = append(out,
-			File{name + ".key", fmt.Sprintf("%s IN DNSKEY %d 3 %d %s\n", zone, rota.KeyFlags, k.public.Algorithm, k.public.Key)},
+			File{name + ".key", fmt.Sprintf("%s IN DNSKEY %d 3 %d %s\n", zone, dnssec.KeyFlags, k.public.Algorithm, k.public.Key)},
 			File{name + ".private", record.PrivateKeyString(k.signer)})
 	}
 	if out == nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -28,10 +30,10 @@ type Leader struct {
 	*Keeper
 	Name    string // of this node
 	Log     *slog.Logger
-	Append  func(context.Context, rota.Event) (rota.Event, error)
-	Parent  func(context.Context, rota.Name) rota.ParentView // asks now
-	Lagging func(zone rota.Name, serial uint32) []string     // the secondaries that were not seen with this serial or a later one
-	Frozen  func() bool                                      // this node alone
+	Append  func(context.Context, state.Event) (state.Event, error)
+	Parent  func(context.Context, rota.Name) dnssec.ParentView // asks now
+	Lagging func(zone rota.Name, serial uint32) []string       // the secondaries that were not seen with this serial or a later one
+	Frozen  func() bool                                        // this node alone
 
 	asking  sync.WaitGroup
 	turns   chan struct{} // has a value for each parent that is being asked
@@ -39,30 +41,30 @@ type Leader struct {
 
 	// Only Run uses these.
 	watches map[rota.Name]*watch
-	made    map[rota.Name]rota.PublicKey // keys that the state does not have yet
+	made    map[rota.Name]dnssec.PublicKey // keys that the state does not have yet
 }
 
 // watch is what the leader knows about a zone while the same keys sign.
 type watch struct {
-	signing []rota.PublicKey
+	signing []dnssec.PublicKey
 	serial  uint32 // the first that the leader saw with them
 
 	version uint64 // the fields below begin anew with each
 	since   time.Time
-	askAt   time.Time            // when to ask the parent
-	view    chan rota.ParentView // nil: the parent is not being asked
+	askAt   time.Time              // when to ask the parent
+	view    chan dnssec.ParentView // nil: the parent is not being asked
 }
 
 // Run runs until ctx ends.
 func (l *Leader) Run(ctx context.Context) error {
-	l.turns, l.watches, l.made = make(chan struct{}, parentsAtOnce), map[rota.Name]*watch{}, map[rota.Name]rota.PublicKey{}
+	l.turns, l.watches, l.made = make(chan struct{}, parentsAtOnce), map[rota.Name]*watch{}, map[rota.Name]dnssec.PublicKey{}
 	defer l.asking.Wait()
 	for failed := false; ; {
 		st, arrived := l.Source.State(), l.arrived.Wait()
 		var due <-chan time.Time
 		if len(st.Revision().Signed()) > 0 {
 			wait, err := l.step(ctx, st)
-			if err != nil && !failed && ctx.Err() == nil && !errors.Is(err, rota.ErrKeysChanged) {
+			if err != nil && !failed && ctx.Err() == nil && !errors.Is(err, dnssec.ErrKeysChanged) {
 				l.Log.Warn("a change of DNSSEC keys or a renewal could not be stored; trying again", "err", err)
 			}
 			if failed = err != nil; failed {
@@ -78,10 +80,10 @@ func (l *Leader) Run(ctx context.Context) error {
 }
 
 // step appends the changes that are due, and returns when to look again.
-func (l *Leader) step(ctx context.Context, st *rota.State) (wait time.Duration, err error) {
-	zones, ttls := st.Revision().Signed(), rota.LargestTTLs(st)
+func (l *Leader) step(ctx context.Context, st *state.State) (wait time.Duration, err error) {
+	zones, ttls := st.Revision().Signed(), state.LargestTTLs(st)
 	maps.DeleteFunc(l.watches, func(n rota.Name, w *watch) bool { return !slices.Equal(zones.Zone(n).Signing(), w.signing) })
-	maps.DeleteFunc(l.made, func(n rota.Name, k rota.PublicKey) bool {
+	maps.DeleteFunc(l.made, func(n rota.Name, k dnssec.PublicKey) bool {
 		return zones.Zone(n) == nil || slices.Contains(zones.Zone(n).PublicKeys(), k)
 	})
 	changed, err := l.addKeys(zones, st.Format()) // other steps go on without them
@@ -99,7 +101,7 @@ func (l *Leader) step(ctx context.Context, st *rota.State) (wait time.Duration, 
 		if w.version != z.Version {
 			w.version, w.since, w.askAt, w.view = z.Version, time.Now(), time.Time{}, nil
 		}
-		f := rota.KeyFacts{
+		f := dnssec.KeyFacts{
 			Elapsed: time.Since(w.since), Now: time.Now(), Frozen: st.Frozen() != nil || l.Frozen(), TTL: ttls[z.Name], Parent: l.parentView(ctx, &z, w),
 			Format: st.Format(),
 		}
@@ -122,11 +124,11 @@ func (l *Leader) step(ctx context.Context, st *rota.State) (wait time.Duration, 
 	return max(wait, tryAgainAfter), errors.Join(err, l.order(ctx, zones, changed))
 }
 
-func (l *Leader) order(ctx context.Context, zones, changed rota.SignedZones) error {
+func (l *Leader) order(ctx context.Context, zones, changed dnssec.SignedZones) error {
 	if len(changed) == 0 {
 		return nil
 	}
-	if _, err := l.Append(ctx, rota.Event{Kind: rota.EventDNSSEC, Actor: l.Name, Signed: changed}); err != nil {
+	if _, err := l.Append(ctx, state.Event{Kind: state.EventDNSSEC, Actor: l.Name, Signed: changed}); err != nil {
 		clear(l.watches) // what a parent said is lost, so no wait may end by them
 		return err
 	}
@@ -139,13 +141,13 @@ func (l *Leader) order(ctx context.Context, zones, changed rota.SignedZones) err
 }
 
 // addKeys returns the zones that need a key, with it. A key that is made here is on the disk before any event names it.
-func (l *Leader) addKeys(zones rota.SignedZones, format int) (out rota.SignedZones, err error) {
+func (l *Leader) addKeys(zones dnssec.SignedZones, format int) (out dnssec.SignedZones, err error) {
 	for _, z := range zones {
 		if !z.NeedsKey() {
 			continue
 		}
 		made, wasMade := l.made[z.Name]
-		switch configured, isConfigured := z.Policy.ConfiguredKey(); {
+		switch configured, isConfigured := dnssec.ConfiguredKey(z.Policy); {
 		case len(z.Keys) == 0 && !wasMade && len(l.has(z.Name)) > 0:
 			z = z.WithFormerKeys(l.has(z.Name))
 		case isConfigured:
@@ -173,13 +175,13 @@ func (l *Leader) addKeys(zones rota.SignedZones, format int) (out rota.SignedZon
 }
 
 // askNodes returns what all nodes say about the zones that wait for them, or that may have lost a key.
-func (l *Leader) askNodes(ctx context.Context, zones rota.SignedZones) map[rota.Name][]rota.NodeKeys {
+func (l *Leader) askNodes(ctx context.Context, zones dnssec.SignedZones) map[rota.Name][]dnssec.NodeKeys {
 	all := append(l.Peers(), Peer{l.Name, func(_ context.Context, r Request) (Reply, error) { return l.Reply(r), nil }})
-	out := map[rota.Name][]rota.NodeKeys{}
+	out := map[rota.Name][]dnssec.NodeKeys{}
 	for _, z := range zones {
 		for _, p := range all {
 			if z.AwaitsNodes() || slices.ContainsFunc(z.Signing(), l.lacks) {
-				out[z.Name] = append(out[z.Name], rota.NodeKeys{Name: p.Name})
+				out[z.Name] = append(out[z.Name], dnssec.NodeKeys{Name: p.Name})
 			}
 		}
 	}
@@ -195,7 +197,7 @@ func (l *Leader) askNodes(ctx context.Context, zones rota.SignedZones) map[rota.
 
 // parentView returns a view that has just arrived, or an empty one, and asks again when it is time. A settled zone's parent is asked, too: when a DS is
 // removed, its TTL can no longer be seen.
-func (l *Leader) parentView(ctx context.Context, z *rota.SignedZone, w *watch) (view rota.ParentView) {
+func (l *Leader) parentView(ctx context.Context, z *dnssec.SignedZone, w *watch) (view dnssec.ParentView) {
 	select {
 	case view = <-w.view:
 		pause := min(max(time.Since(w.since)/4, parentSoonest), parentLatest)
@@ -209,7 +211,7 @@ func (l *Leader) parentView(ctx context.Context, z *rota.SignedZone, w *watch) (
 	default:
 	}
 	if w.view == nil && !time.Now().Before(w.askAt) && (len(z.Signing()) > 0 || z.Hold != "") {
-		result, zone := make(chan rota.ParentView, 1), z.Name
+		result, zone := make(chan dnssec.ParentView, 1), z.Name
 		w.view = result
 		l.asking.Go(func() {
 			select {

@@ -20,6 +20,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // KeysFile in the data directory has the private keys of all zones.
@@ -31,7 +33,7 @@ const RetiredFile = "dnssec-keys-retired.json"
 // Store has the private keys of a node.
 type Store struct {
 	path       string
-	known      sync.Map                   // key by rota.PublicKey.Key; retired ones stay, since a frozen node still signs with them
+	known      sync.Map                   // key by dnssec.PublicKey.Key; retired ones stay, since a frozen node still signs with them
 	configured atomic.Pointer[config.DNS] // nil: none
 	failed     atomic.Pointer[error]      // of the last write; nil: none
 
@@ -98,7 +100,7 @@ func (s *Store) find(public string) (key, bool) {
 	return k, ok
 }
 
-func (s *Store) knows(public rota.PublicKey) bool {
+func (s *Store) knows(public dnssec.PublicKey) bool {
 	_, ok := s.find(public.Key)
 	return ok
 }
@@ -123,7 +125,7 @@ func (s *Store) Configure(d *config.DNS) {
 }
 
 // readBeside looks for the key of a DS record in the directory of the configured one. A rollover needs two, and replicas under a Lease cannot ask each other.
-func (s *Store) readBeside(zone rota.Name, ds rota.DS) (found []rota.PublicKey) {
+func (s *Store) readBeside(zone rota.Name, ds dnssec.DS) (found []dnssec.PublicKey) {
 	zones := cmp.Or(s.configured.Load(), new(config.DNS)).Zones
 	i := slices.IndexFunc(zones, func(z config.Zone) bool { return z.Name == zone && z.DNSSEC != nil })
 	if i < 0 {
@@ -146,18 +148,18 @@ func (s *Store) readBeside(zone rota.Name, ds rota.DS) (found []rota.PublicKey) 
 }
 
 // namedBy returns the keys on the disk and beside the configured one for which the parent has a DS record.
-func (s *Store) namedBy(zone rota.Name, p rota.ParentView) []rota.PublicKey {
+func (s *Store) namedBy(zone rota.Name, p dnssec.ParentView) []dnssec.PublicKey {
 	keys := s.has(zone)
 	for _, server := range p.Servers {
 		for _, ds := range server.DS {
 			keys = append(keys, s.readBeside(zone, ds)...)
 		}
 	}
-	return slices.DeleteFunc(keys, func(k rota.PublicKey) bool { return !p.Names(zone, k) })
+	return slices.DeleteFunc(keys, func(k dnssec.PublicKey) bool { return !p.Names(zone, k) })
 }
 
 // has returns the keys of a zone that are on the disk, the newest last.
-func (s *Store) has(zone rota.Name) (out []rota.PublicKey) {
+func (s *Store) has(zone rota.Name) (out []dnssec.PublicKey) {
 	for _, k := range s.onDisk()[zone] {
 		out = append(out, k.public)
 	}
@@ -165,8 +167,8 @@ func (s *Store) has(zone rota.Name) (out []rota.PublicKey) {
 }
 
 // Zones returns the zones of a node's file with their stored keys. d may be nil.
-func (s *Store) Zones(node string, d *config.DNS) rota.NodeZones {
-	out := rota.NodeZones{Node: node, Keys: map[rota.Name][]rota.PublicKey{}}
+func (s *Store) Zones(node string, d *config.DNS) state.NodeZones {
+	out := state.NodeZones{Node: node, Keys: map[rota.Name][]dnssec.PublicKey{}}
 	if d != nil {
 		out.Zones = d.Packed
 	}
@@ -178,13 +180,13 @@ func (s *Store) Zones(node string, d *config.DNS) rota.NodeZones {
 	return out
 }
 
-// Answered returns the state for the name server of a node: see rota.SignedByFile.
-func (s *Store) Answered(node string, st *rota.State) *rota.State {
-	return rota.SignedByFile(st, s.Zones(node, s.configured.Load()), time.Now())
+// Answered returns the state for the name server of a node: see state.SignedByFile.
+func (s *Store) Answered(node string, st *state.State) *state.State {
+	return state.SignedByFile(st, s.Zones(node, s.configured.Load()), time.Now())
 }
 
 // save stores the known keys of zones, and moves those that have retired since before to RetiredFile.
-func (s *Store) save(before, zones rota.SignedZones, served rota.SharedZones) error {
+func (s *Store) save(before, zones dnssec.SignedZones, served state.SharedZones) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next, retired := keysByZone{}, keysByZone{}
@@ -198,7 +200,7 @@ func (s *Store) save(before, zones rota.SignedZones, served rota.SharedZones) er
 	}
 	for _, was := range before {
 		z := zones.Zone(was.Name)
-		removed := z == nil && was.Removing && slices.ContainsFunc(served, func(v rota.SharedZone) bool { return v.Name == was.Name })
+		removed := z == nil && was.Removing && slices.ContainsFunc(served, func(v state.SharedZone) bool { return v.Name == was.Name })
 		if len(z.Signing()) == 0 && !removed {
 			continue // the state has lost the whole zone, by a wrong file or a downgrade, and the parent may still have its DS
 		}
@@ -243,7 +245,7 @@ func (s *Store) write(keys, retired keysByZone) error {
 func (k key) equal(o key) bool { return k.public == o.public }
 
 // Missing returns an error if the node lacks a key without which it must not answer.
-func (s *Store) Missing(st *rota.State) error {
+func (s *Store) Missing(st *state.State) error {
 	for _, z := range st.Revision().Signed() {
 		if _, missing := z.OnNode(s.knows); len(missing) > 0 {
 			return fmt.Errorf("zone %s gets SERVFAIL, because this node lacks its DNSSEC key %d: start a node that has it, or write its file at dnssec.key",
@@ -257,7 +259,7 @@ func (s *Store) Missing(st *rota.State) error {
 const usualHold = 10 * time.Second
 
 // Trouble returns what is wrong with the keys for a state.
-func (s *Store) Trouble(st *rota.State) (out []string) {
+func (s *Store) Trouble(st *state.State) (out []string) {
 	if err := s.Missing(st); err != nil {
 		out = append(out, err.Error())
 	}

@@ -17,19 +17,21 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const walkTTL, walkDSTTL = 20, 30 // seconds
 
 // cached are the keys of records, which a resolver may have until a second.
 type cached struct {
-	keys  []rota.PublicKey
+	keys  []dnssec.PublicKey
 	until int
 }
 
 type cache []cached
 
-func (c *cache) add(keys []rota.PublicKey, until int) {
+func (c *cache) add(keys []dnssec.PublicKey, until int) {
 	if i := slices.IndexFunc(*c, func(x cached) bool { return slices.Equal(x.keys, keys) }); i >= 0 {
 		(*c)[i].until = max((*c)[i].until, until)
 	} else {
@@ -52,7 +54,7 @@ func (v *validators) check(now int) error {
 			v.trusted.add(answer.keys, answer.until)
 		}
 		for _, expected := range slices.Concat(v.ds, v.trusted) {
-			if !slices.ContainsFunc(expected.keys, func(k rota.PublicKey) bool { return slices.Contains(answer.keys, k) }) {
+			if !slices.ContainsFunc(expected.keys, func(k dnssec.PublicKey) bool { return slices.Contains(answer.keys, k) }) {
 				return fmt.Errorf("bogus: a resolver expects one of %v, and an answer is signed by %v", expected.keys, answer.keys)
 			}
 		}
@@ -73,12 +75,12 @@ type walk struct {
 
 	files          []key // that dnssec.key may name
 	policy, before *rota.DNSSECPolicy
-	backup         rota.Snapshot
+	backup         state.Snapshot
 	saved          []byte // KeysFile of the last disks
 
 	validators
 	now, dsSince, lagsUntil int
-	secondary               []rota.PublicKey // guarded by mu
+	secondary               []dnssec.PublicKey // guarded by mu
 }
 
 // An operator edits and undoes, rolls, loses disks, restores, replaces nodes and does what rota says. No resolver ever refuses an answer, no node stops
@@ -125,12 +127,12 @@ func (w *walk) act() {
 		w.loseDisks()
 	case 7:
 		w.say("restore the last backup, and keep the present as the next")
-		e := rota.Event{Kind: rota.EventRestore, Backup: new(w.backup)}
+		e := state.Event{Kind: state.EventRestore, Backup: new(w.backup)}
 		w.backup = w.State().Snapshot()
 		must(w.append(w.t.Context(), e))
 	case 8:
 		w.say("the zone leaves the file and comes back")
-		must(w.append(w.t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true}}))
+		must(w.append(w.t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true}}))
 		synctest.Wait()
 		if z.HoldsTransfers() && w.policy == nil {
 			w.policy = p256 // nothing else would say that the zone is signed
@@ -143,9 +145,9 @@ func (w *walk) act() {
 	}
 }
 
-func (w *walk) order(z rota.SignedZone, refused error) {
+func (w *walk) order(z dnssec.SignedZone, refused error) {
 	if refused == nil {
-		must(w.append(w.t.Context(), rota.Event{Kind: rota.EventDNSSEC, Signed: rota.SignedZones{z}}))
+		must(w.append(w.t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}}))
 	}
 }
 
@@ -158,8 +160,8 @@ func (w *walk) edit(p *rota.DNSSECPolicy) {
 func (w *walk) load() {
 	records := make([]byte, 100)
 	end := must(dns.PackRR(must(dns.NewRR(fmt.Sprint(zone, " ", walkTTL, " TXT a"))), records, 0, nil, false))
-	must(w.append(w.t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{
-		Edited: true, Keys: map[rota.Name][]rota.PublicKey{zone: w.keepers[0].has(zone)},
+	must(w.append(w.t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{
+		Edited: true, Keys: map[rota.Name][]dnssec.PublicKey{zone: w.keepers[0].has(zone)},
 		Zones: []rota.StaticZone{{Name: zone, Hash: fmt.Sprint(w.policy), Records: records[:end], DNSSEC: w.policy, Transferred: true}},
 	}}))
 }
@@ -181,7 +183,7 @@ func (w *walk) loseDisks() {
 // install begins on empty machines.
 func (w *walk) install(keys []byte) {
 	w.stop()
-	w.state, w.dirs = new(rota.State), [2]string{w.t.TempDir(), w.t.TempDir()}
+	w.state, w.dirs = new(state.State), [2]string{w.t.TempDir(), w.t.TempDir()}
 	if w.say("new disks; with keys:", keys != nil); keys != nil {
 		must(0, os.WriteFile(filepath.Join(w.dirs[0], KeysFile), keys, 0o600))
 	}
@@ -205,7 +207,7 @@ func (w *walk) restart() {
 	l := &Leader{
 		Keeper: w.keepers[w.IntN(2)], Name: "leader", Log: slog.New(slog.DiscardHandler), Append: w.append, Frozen: func() bool { return false },
 		Lagging: func(rota.Name, uint32) []string { return nil }, // only the delegation shows the secondary
-		Parent:  func(context.Context, rota.Name) rota.ParentView { return w.view() },
+		Parent:  func(context.Context, rota.Name) dnssec.ParentView { return w.view() },
 	}
 	for _, run := range []func(context.Context) error{w.keepers[0].Run, w.keepers[1].Run, l.Run} {
 		running.Go(func() { _ = run(ctx) })
@@ -213,24 +215,24 @@ func (w *walk) restart() {
 	}
 }
 
-func (w *walk) view() rota.ParentView {
+func (w *walk) view() dnssec.ParentView {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	parent, secondary := rota.ParentServer{TTL: walkDSTTL}, rota.ZoneServer{Name: "secondary", TTL: walkTTL}
+	parent, secondary := dnssec.ParentServer{TTL: walkDSTTL}, dnssec.ZoneServer{Name: "secondary", TTL: walkTTL}
 	for _, k := range *w.parent.Load() {
 		parent.DS = append(parent.DS, k.DS(zone))
 	}
 	for _, k := range w.secondary {
 		secondary.Keys, secondary.Signers = append(secondary.Keys, k.Record()), append(secondary.Signers, k.Record())
 	}
-	out := rota.ParentView{Complete: true, Serving: []rota.ZoneServer{secondary}}
+	out := dnssec.ParentView{Complete: true, Serving: []dnssec.ZoneServer{secondary}}
 	if !w.anchored {
 		out.Servers = append(out.Servers, parent)
 	}
 	return out
 }
 
-func (w *walk) trust(keys []rota.PublicKey) {
+func (w *walk) trust(keys []dnssec.PublicKey) {
 	w.setDS(keys)
 	if w.dsSince = w.now; w.anchored { // resolvers are restarted for that
 		w.validators = validators{}

@@ -20,6 +20,9 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const zone rota.Name = "example.test."
@@ -36,10 +39,10 @@ type testCluster struct {
 	t       *testing.T
 	nodes   []*testNode
 	changed lifecycle.Signal
-	parent  atomic.Pointer[[]rota.PublicKey]
+	parent  atomic.Pointer[[]dnssec.PublicKey]
 
 	mu    sync.Mutex // guards state
-	state *rota.State
+	state *state.State
 }
 
 type testNode struct {
@@ -48,7 +51,7 @@ type testNode struct {
 }
 
 func newCluster(t *testing.T, size int) *testCluster {
-	c := &testCluster{t: t, state: new(rota.State)}
+	c := &testCluster{t: t, state: new(state.State)}
 	c.setDS(nil)
 	for range size {
 		n := &testNode{Keeper: Keeper{Store: must(Open(t.TempDir())), Source: c, Answers: c.State}}
@@ -77,17 +80,17 @@ func newCluster(t *testing.T, size int) *testCluster {
 
 var p256 = &rota.DNSSECPolicy{Algorithm: dns.ECDSAP256SHA256}
 
-func (c *testCluster) State() *rota.State {
+func (c *testCluster) State() *state.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state
 }
 
-func (c *testCluster) Changed() <-chan struct{}    { return c.changed.Wait() }
-func (c *testCluster) zone() *rota.SignedZone      { return c.State().Revision().Signed().Zone(zone) }
-func (c *testCluster) setDS(keys []rota.PublicKey) { c.parent.Store(&keys) }
+func (c *testCluster) Changed() <-chan struct{}      { return c.changed.Wait() }
+func (c *testCluster) zone() *dnssec.SignedZone      { return c.State().Revision().Signed().Zone(zone) }
+func (c *testCluster) setDS(keys []dnssec.PublicKey) { c.parent.Store(&keys) }
 
-func (c *testCluster) append(_ context.Context, e rota.Event) (_ rota.Event, err error) {
+func (c *testCluster) append(_ context.Context, e state.Event) (_ state.Event, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.Index, e.At = c.state.Index()+1, time.Now()
@@ -97,7 +100,7 @@ func (c *testCluster) append(_ context.Context, e rota.Event) (_ rota.Event, err
 }
 
 func (c *testCluster) setFormat(format int) {
-	must(c.append(c.t.Context(), rota.Event{Kind: rota.EventLead, Lead: &rota.Lead{Node: "n", Term: 1, Format: format}}))
+	must(c.append(c.t.Context(), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n", Term: 1, Format: format}}))
 }
 
 func (c *testCluster) configure(p *rota.DNSSECPolicy) {
@@ -106,32 +109,32 @@ func (c *testCluster) configure(p *rota.DNSSECPolicy) {
 		end = must(dns.PackRR(must(dns.NewRR(text)), records, end, nil, false))
 	}
 	zones := []rota.StaticZone{{Name: zone, Hash: fmt.Sprint(p), Records: records[:end], DNSSEC: p}}
-	must(c.append(c.t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: zones}}))
+	must(c.append(c.t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: zones}}))
 }
 
 // lead lets a node lead for some time, and checks the steps of the keys afterwards.
-func (c *testCluster) lead(node int, d time.Duration, want ...rota.KeyStep) {
+func (c *testCluster) lead(node int, d time.Duration, want ...dnssec.KeyStep) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), d)
 	defer cancel()
 	l := Leader{
 		Keeper: &c.nodes[node].Keeper, Name: "leader", Log: slog.New(slog.DiscardHandler), Append: c.append,
 		Frozen: func() bool { return false }, Lagging: func(rota.Name, uint32) []string { return nil },
-		Parent: func(context.Context, rota.Name) rota.ParentView {
-			s := rota.ParentServer{TTL: 86400}
+		Parent: func(context.Context, rota.Name) dnssec.ParentView {
+			s := dnssec.ParentServer{TTL: 86400}
 			for _, k := range *c.parent.Load() {
 				s.DS = append(s.DS, k.DS(zone))
 			}
-			return rota.ParentView{Complete: true, Servers: []rota.ParentServer{s}}
+			return dnssec.ParentView{Complete: true, Servers: []dnssec.ParentServer{s}}
 		},
 	}
 	_ = l.Run(ctx)
 	synctest.Wait()
-	var keys []rota.ZoneKey
+	var keys []dnssec.ZoneKey
 	if z := c.zone(); z != nil {
 		keys = z.Keys
 	}
-	if !slices.EqualFunc(keys, want, func(k rota.ZoneKey, s rota.KeyStep) bool { return k.Step == s }) {
+	if !slices.EqualFunc(keys, want, func(k dnssec.ZoneKey, s dnssec.KeyStep) bool { return k.Step == s }) {
 		c.t.Fatalf("%v, want %v", c.zone(), want)
 	}
 }
@@ -149,25 +152,25 @@ func (c *testCluster) checkFiles() {
 func TestLifeOfAZone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		c.lead(0, 59*time.Minute, rota.KeyPublished)
-		c.lead(1, 32*time.Minute, rota.KeyActive)
+		c.lead(0, 59*time.Minute, dnssec.KeyPublished)
+		c.lead(1, 32*time.Minute, dnssec.KeyActive)
 		c.setDS(c.zone().CDS())
 		c.configure(&rota.DNSSECPolicy{Algorithm: dns.ED25519})
-		c.lead(2, 2*time.Hour, rota.KeyRetiring, rota.KeyActive)
+		c.lead(2, 2*time.Hour, dnssec.KeyRetiring, dnssec.KeyActive)
 		index := c.State().Index()
-		c.lead(0, 72*time.Hour, rota.KeyRetiring, rota.KeyActive)
-		if events := c.State().Index() - index; events != 3 || c.zone().Day != rota.DayOf(time.Now()) {
+		c.lead(0, 72*time.Hour, dnssec.KeyRetiring, dnssec.KeyActive)
+		if events := c.State().Index() - index; events != 3 || c.zone().Day != dnssec.DayOf(time.Now()) {
 			t.Errorf("%d events in three days: %v", events, c.zone())
 		}
 		c.checkFiles()
 		c.setDS(c.zone().CDS())
-		c.lead(1, 24*time.Hour, rota.KeyRetiring, rota.KeyActive)
-		c.lead(2, time.Hour, rota.KeyActive)
+		c.lead(1, 24*time.Hour, dnssec.KeyRetiring, dnssec.KeyActive)
+		c.lead(2, time.Hour, dnssec.KeyActive)
 		c.checkFiles()
 		c.configure(nil)
-		c.lead(0, 48*time.Hour, rota.KeyActive)
+		c.lead(0, 48*time.Hour, dnssec.KeyActive)
 		c.setDS(nil)
-		c.lead(1, 25*time.Hour, rota.KeyActive)
+		c.lead(1, 25*time.Hour, dnssec.KeyActive)
 		c.lead(2, time.Hour)
 		c.checkFiles()
 		if kept, err := ExportRetired(filepath.Dir(c.nodes[0].path), zone); len(kept) != 4 {
@@ -180,10 +183,10 @@ func TestLeaderDiesWithTheOnlyCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.nodes[0].silent.Store(true)
-		c.lead(0, time.Minute, rota.KeyNew)
-		c.lead(1, time.Minute, rota.KeyNew)
+		c.lead(0, time.Minute, dnssec.KeyNew)
+		c.lead(1, time.Minute, dnssec.KeyNew)
 		c.nodes[0].removed.Store(true)
-		c.lead(1, time.Minute, rota.KeyPublished)
+		c.lead(1, time.Minute, dnssec.KeyPublished)
 		if err := c.nodes[2].Missing(c.State()); err != nil {
 			t.Error(err)
 		}
@@ -193,7 +196,7 @@ func TestLeaderDiesWithTheOnlyCopy(t *testing.T) {
 func TestSameKeyAfterDowngrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
-		c.lead(0, time.Minute, rota.KeyPublished)
+		c.lead(0, time.Minute, dnssec.KeyPublished)
 		keys := c.zone().Signing()
 		c.setFormat(6)
 		c.lead(0, time.Minute)
@@ -202,7 +205,7 @@ func TestSameKeyAfterDowngrade(t *testing.T) {
 		}
 		c.setFormat(rota.NewestFormat)
 		c.configure(p256)
-		c.lead(1, time.Second, rota.KeyPublished)
+		c.lead(1, time.Second, dnssec.KeyPublished)
 		if !slices.Equal(c.zone().Signing(), keys) {
 			t.Errorf("another key: %v", c.zone())
 		}
@@ -215,12 +218,12 @@ func TestKeyThatIsNotStoredIsNotUsed(t *testing.T) {
 		broken := c.nodes[1]
 		must(0, os.Mkdir(broken.path, 0o700))
 		c.lead(1, 5*time.Second)
-		c.lead(0, 5*time.Second, rota.KeyNew)
+		c.lead(0, 5*time.Second, dnssec.KeyNew)
 		if broken.Trouble(c.State()) == nil {
 			t.Error("no trouble")
 		}
 		must(0, os.Remove(broken.path))
-		c.lead(0, 5*time.Second, rota.KeyPublished)
+		c.lead(0, 5*time.Second, dnssec.KeyPublished)
 	})
 }
 
@@ -230,18 +233,18 @@ func TestExportedKeys(t *testing.T) {
 		dir, k := t.TempDir(), must(generate(algorithm))
 		s := must(Open(dir))
 		s.learn(k)
-		must(0, s.save(nil, rota.SignedZones{rota.SignedZone{Name: zone}.WithKey(k.public)}, nil))
+		must(0, s.save(nil, dnssec.SignedZones{dnssec.SignedZone{Name: zone}.WithKey(k.public)}, nil))
 		exported := must(Export(dir, zone))
 		for _, digest := range []uint8{dns.SHA256, dns.SHA384} {
 			ds := must(dns.NewRR(exported[0].Text)).(*dns.DNSKEY).ToDS(digest)
-			if !k.public.In(zone, []rota.DS{{Tag: ds.KeyTag, Algorithm: ds.Algorithm, DigestType: digest, Digest: ds.Digest}}) {
+			if !k.public.In(zone, []dnssec.DS{{Tag: ds.KeyTag, Algorithm: ds.Algorithm, DigestType: digest, Digest: ds.Digest}}) {
 				t.Errorf("%v is not for %v", ds, k.public)
 			}
 		}
 		must(0, os.WriteFile(filepath.Join(dir, strings.ReplaceAll(exported[1].Name, "+", "_")), []byte(exported[1].Text), 0o600))
 		replica := must(Open(t.TempDir()))
-		replica.Configure(&config.DNS{Zones: []config.Zone{{Name: zone, DNSSEC: &config.DNSSEC{Key: rota.NewSecret("", "file:"+dir+"/other")}}}})
-		if found := replica.namedBy(zone, rota.ParentView{Servers: []rota.ParentServer{{DS: []rota.DS{k.public.DS(zone)}}}}); len(found) != 1 || !replica.knows(k.public) {
+		replica.Configure(&config.DNS{Zones: []config.Zone{{Name: zone, DNSSEC: &config.DNSSEC{Key: text.NewSecret("", "file:"+dir+"/other")}}}})
+		if found := replica.namedBy(zone, dnssec.ParentView{Servers: []dnssec.ParentServer{{DS: []dnssec.DS{k.public.DS(zone)}}}}); len(found) != 1 || !replica.knows(k.public) {
 			t.Errorf("%s was not found", exported[1].Name)
 		}
 		must(0, os.Truncate(s.path, 40))
@@ -253,10 +256,10 @@ func TestExportedKeys(t *testing.T) {
 
 func TestHoldWithoutAnAnswerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := &testCluster{t: t, state: new(rota.State)}, must(Open(t.TempDir()))
+		c, s := &testCluster{t: t, state: new(state.State)}, must(Open(t.TempDir()))
 		c.setFormat(rota.NewestFormat)
 		zones := []rota.StaticZone{{Name: zone, Hash: "1", DNSSEC: p256, Transferred: true}}
-		must(c.append(t.Context(), rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: zones}}))
+		must(c.append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: zones}}))
 		for want := range 2 {
 			if got := s.Trouble(c.State()); len(got) != want {
 				t.Errorf("want %d: %q", want, got)

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Rules are the compiled rules of a check. They do not change, so all its targets share them.
 type Rules struct {
-	rules          []rota.ParsedRule
+	rules          []rule.Parsed
 	names          []string // by rule
 	interfaceIndex []int    // by rule: index into Sample.bytes
 	selector       *metricSelector
@@ -20,8 +21,8 @@ type Rules struct {
 
 // Compile compiles the rules of a node_exporter check.
 func Compile(c *rota.Check) (*Rules, error) {
-	if len(c.Rules) == 0 || len(c.Rules) > rota.MaxRules {
-		return nil, fmt.Errorf("%d rules; want 1 to %d", len(c.Rules), rota.MaxRules)
+	if len(c.Rules) == 0 || len(c.Rules) > rule.MaxRules {
+		return nil, fmt.Errorf("%d rules; want 1 to %d", len(c.Rules), rule.MaxRules)
 	}
 	e := &Rules{maxAge: 2*c.SlowInterval + c.Timeout}
 	var wanted []wantedMetric
@@ -35,26 +36,26 @@ func Compile(c *rota.Check) (*Rules, error) {
 		}})
 	}
 	cpu, memory, nets := false, false, 0
-	for i, rule := range c.Rules {
-		p, err := rota.ParseRule(rule)
+	for i, ru := range c.Rules {
+		p, err := rule.Parse(ru)
 		if err != nil {
 			return nil, err
 		}
 		e.rules, e.names, e.interfaceIndex = append(e.rules, p), append(e.names, p.Rule().Name), append(e.interfaceIndex, nets)
-		cpu = cpu || p.Measure == rota.MeasureCPU || p.NeedsCores()
-		e.needsRates = e.needsRates || p.Measure == rota.MeasureCPU || p.Measure == rota.MeasureNet
+		cpu = cpu || p.Measure == rule.MeasureCPU || p.NeedsCores()
+		e.needsRates = e.needsRates || p.Measure == rule.MeasureCPU || p.Measure == rule.MeasureNet
 		switch p.Measure {
-		case rota.MeasureCPU:
-		case rota.MeasureMemory:
+		case rule.MeasureCPU:
+		case rule.MeasureMemory:
 			memory = true
-		case rota.MeasureLoad:
+		case rule.MeasureLoad:
 			single("node_load1", "", i, indexLoad)
-		case rota.MeasureNet:
+		case rule.MeasureNet:
 			nets++
 			single("node_network_receive_bytes_total", p.Of, i, indexReceived)
 			single("node_network_transmit_bytes_total", p.Of, i, indexSent)
 			single("node_network_speed_bytes", p.Of, i, indexSpeed)
-		case rota.MeasureMetric:
+		case rule.MeasureMetric:
 			wanted = append(wanted, wantedMetric{name: p.Of, handle: func(r *Page, labels []label, v float64) {
 				if p.Fits(func(name string) string { return labelValue(labels, name) }) {
 					r.matched[i].add(labels, v)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Results are the results of the rules, as texts for people. Each text is empty if it applies to no rule.
@@ -18,7 +19,7 @@ type Results struct {
 	Incomplete string // rules that need another sample
 	All        string // the values of all rules
 
-	Loads    [rota.MaxRules]float64 // by rule; of several series, the highest
+	Loads    [rule.MaxRules]float64 // by rule; of several series, the highest
 	Measured rota.RuleSet           // the rules that have one
 }
 
@@ -56,7 +57,7 @@ func (e *Rules) Apply(last *Sample, now *Page) Results {
 			j.Loads[i], j.Measured = p.Load(slices.Max(values), cores), j.Measured|1<<i
 			k := max(0, slices.IndexFunc(values, func(v float64) bool { return !p.Holds(v, cores) }))
 			text := p.Show(values[k], cores)
-			if p.Measure == rota.MeasureNet {
+			if p.Measure == rule.MeasureNet {
 				text += [...]string{" (receiving)", " (sending)"}[k]
 			}
 			appendText(&j.All, "%s", text)
@@ -71,7 +72,7 @@ func (e *Rules) Apply(last *Sample, now *Page) Results {
 // ruleValues returns the values that rule i applies to, at least one. The error says why there are none.
 func (e *Rules) ruleValues(i int, last *Sample, now *Page, gap sampleGap) ([]float64, error) {
 	p, own := e.rules[i], now.singleMetrics[i*metricsPerRule:(i+1)*metricsPerRule]
-	if p.NeedsCores() || p.Measure == rota.MeasureCPU {
+	if p.NeedsCores() || p.Measure == rule.MeasureCPU {
 		switch {
 		case now.cpuProblem != "":
 			return nil, errors.New(now.cpuProblem)
@@ -81,16 +82,16 @@ func (e *Rules) ruleValues(i int, last *Sample, now *Page, gap sampleGap) ([]flo
 	}
 	one := func(v float64, err error) ([]float64, error) { return []float64{v}, err }
 	switch p.Measure {
-	case rota.MeasureCPU:
+	case rule.MeasureCPU:
 		return one(now.cpuPercent(last, gap))
-	case rota.MeasureMemory:
-		if p.Unit == rota.UnitPercent {
+	case rule.MeasureMemory:
+		if p.Unit == rule.UnitPercent {
 			return one(now.freePercent(p.Of == "MemFree"))
 		}
 		return one(now.freeMemory(p.Of == "MemFree"))
-	case rota.MeasureLoad:
+	case rule.MeasureLoad:
 		return one(own[indexLoad].number("node_load1"))
-	case rota.MeasureNet:
+	case rule.MeasureNet:
 		return now.traffic(e.interfaceIndex[i], last, gap, own)
 	}
 	m := now.matched[i]

@@ -7,17 +7,18 @@ import (
 
 	"github.com/rota-dns/rota/internal/probe/exporter/exportertest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
-func rules(namesAndWants ...string) (rs []rota.Rule) {
+func rules(namesAndWants ...string) (rs []rule.Rule) {
 	for i := 0; i < len(namesAndWants); i += 2 {
-		rs = append(rs, rota.Rule{Name: namesAndWants[i], Want: namesAndWants[i+1]})
+		rs = append(rs, rule.Rule{Name: namesAndWants[i], Want: namesAndWants[i+1]})
 	}
 	return rs
 }
 
 // compiled returns the compiled rules of a check with a usual interval.
-func compiled(t testing.TB, rs []rota.Rule) *Rules {
+func compiled(t testing.TB, rs []rule.Rule) *Rules {
 	t.Helper()
 	e, err := Compile(&rota.Check{Rules: rs, Timing: rota.Timing{SlowInterval: 10 * time.Second}})
 	if err != nil {
@@ -40,13 +41,13 @@ func (e *Rules) at(t testing.TB, after time.Duration, page string) *Page {
 
 // A value that equals the limit of a rule.
 func TestExporterBoundaries(t *testing.T) {
-	all, err := rota.DefaultRules("all")
+	all, err := rule.Defaults("all")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
 		name  string
-		rules []rota.Rule
+		rules []rule.Rule
 		set   func(*exportertest.Machine)
 		want  string // of judgement; "" means that the rule holds
 	}{

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // Limits of what is read from a page.
@@ -109,7 +109,7 @@ func (s *matchedSeries) add(labels []label, v float64) {
 // keepCounters copies the counters of interfaces into the sample.
 func (r *Page) keepCounters(e *Rules) {
 	for i, p := range e.rules {
-		if p.Measure == rota.MeasureNet {
+		if p.Measure == rule.MeasureNet {
 			s := r.singleMetrics[i*metricsPerRule:]
 			r.bytes = append(r.bytes, [2]float64{s[indexReceived].counter(), s[indexSent].counter()})
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/rule"
 )
 
 // cpuPage returns processor times: for each core seconds by mode, such as "idle=1 user=2".
@@ -72,7 +72,7 @@ func TestExporterSystems(t *testing.T) {
 		{"a part is missing", "mem_free", memoryPage("size=8 free=1"), "", "mem_free: node_memory_inactive_bytes is missing"},
 	} {
 		t.Run(c.name+" "+c.rule, func(t *testing.T) {
-			defaults, err := rota.DefaultRules(c.rule)
+			defaults, err := rule.Defaults(c.rule)
 			if err != nil {
 				t.Fatal(err)
 			}

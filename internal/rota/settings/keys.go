@@ -6,24 +6,24 @@ package settings
 import (
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Keys declares configuration keys. to is where the value of a key is stored; its value before is the default. doc is
 // one line of documentation.
 type Keys interface {
 	// API declares url, proxy and insecure. Without a default, url is required.
-	API(url *string, proxy *rota.Secret)
+	API(url *string, proxy *text.Secret)
 	// RegionalAPI is like API, but without url the region decides it.
-	RegionalAPI(url *string, proxy *rota.Secret)
+	RegionalAPI(url *string, proxy *text.Secret)
 	// EncryptedAPI is like API, but url is required and must be encrypted, except on this machine. There is no key insecure.
-	EncryptedAPI(url *string, proxy *rota.Secret)
+	EncryptedAPI(url *string, proxy *text.Secret)
 
 	// Token declares the required key token, which is sent in an HTTP header.
-	Token(to *rota.Secret)
-	Secret(to *rota.Secret, key string, need Need, doc string)
+	Token(to *text.Secret)
+	Secret(to *text.Secret, key string, need Need, doc string)
 	// Account is the name of an account. It is treated as a secret, but may be written in the configuration itself without a warning.
-	Account(to *rota.Secret, key string, need Need, doc string)
+	Account(to *text.Secret, key string, need Need, doc string)
 	// Text is one line that is not empty.
 	Text(to *string, key string, need Need, doc string)
 	Pattern(to *string, key string, p Pattern, doc string)

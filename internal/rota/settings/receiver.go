@@ -1,6 +1,6 @@
 package settings
 
-import "github.com/rota-dns/rota/internal/rota"
+import "github.com/rota-dns/rota/internal/util/text"
 
 // ReceiverKind describes one type of receivers of notifications. internal/notify defines them.
 type ReceiverKind struct {
@@ -20,11 +20,11 @@ type ReceiverKeys interface {
 	Keys
 
 	// URL declares the key url, whose value may contain a token. Without a default, it is required.
-	URL(to *rota.Secret, doc string)
+	URL(to *text.Secret, doc string)
 	// AuthToken is like Token, but the key may be optional and has its own documentation.
-	AuthToken(to *rota.Secret, need Need, doc string)
+	AuthToken(to *text.Secret, need Need, doc string)
 	// Header declares the key header: HTTP header fields. Each goes into one of the two maps.
-	Header(texts *map[string]string, secrets *map[string]rota.Secret)
+	Header(texts *map[string]string, secrets *map[string]text.Secret)
 	// CA declares the key ca: the path of a PEM file with trusted authorities.
 	CA(to *string)
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -112,7 +113,7 @@ func newSurvey(c *config.Config, nodes []scenario.Node) (_ *survey, err error) {
 func (s *survey) assume(sentence string) { s.in.Assumed = appendNew(s.in.Assumed, sentence) }
 
 // slowestFailover returns a time that no failover exceeds unless something prevents it.
-func slowestFailover(in scenario.Installation, st *rota.State) time.Duration {
+func slowestFailover(in scenario.Installation, st *state.State) time.Duration {
 	var check, write time.Duration
 	for _, t := range st.Targets() {
 		c := t.Check

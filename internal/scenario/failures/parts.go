@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -48,7 +49,7 @@ type inventory struct {
 	endpoints int       // of all services together
 }
 
-func newInventory(st *rota.State, nodes []scenario.Node) *inventory {
+func newInventory(st *state.State, nodes []scenario.Node) *inventory {
 	x := &inventory{byAddress: map[netip.Addr]*part{}}
 	named := map[string]*part{}
 	find := func(class Class, name string) *part {

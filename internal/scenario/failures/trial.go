@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -39,10 +40,12 @@ func (s *survey) try(ctx context.Context, start *scenario.Outage, f failure) (t 
 	return t, err
 }
 
-func (t *trial) survives(m rota.Candidate) bool { return !t.failure.includes(t.byAddress[m.Address]) }
+func (t *trial) survives(m selection.Candidate) bool {
+	return !t.failure.includes(t.byAddress[m.Address])
+}
 
 // promote returns the steps by which replicas replace the primaries that fail. That is the job of the database, and is taken to work.
-func (t *trial) promote(before *rota.Selection) (steps []scenario.Step) {
+func (t *trial) promote(before *selection.Selection) (steps []scenario.Step) {
 	for _, family := range families {
 		all, missing := before.Family(family).Candidates, 0
 		for _, m := range all {
@@ -136,7 +139,7 @@ func isDead(r scenario.Record) bool { return r.Dead }
 func works(a scenario.Answer) bool { return a.Lost() == 0 }
 
 // lostFamily returns the address family in which an answer loses clients; IPv4 if it does in both.
-func lostFamily(a scenario.Answer, s *rota.Selection) rota.Type {
+func lostFamily(a scenario.Answer, s *selection.Selection) rota.Type {
 	i := slices.IndexFunc(a.Records, isDead)
 	if i >= 0 && !a.NoIPv4 && a.Records[i].Type == rota.TypeAAAA || len(s.V4.Candidates) == 0 {
 		return rota.TypeAAAA

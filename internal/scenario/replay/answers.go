@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
@@ -25,7 +26,7 @@ type change struct {
 
 type records struct {
 	items []string
-	mode  rota.Mode
+	mode  selection.Mode
 }
 
 // answer is what a name had from a time on.
@@ -86,7 +87,7 @@ func (r *replay) changes() map[source][]change {
 }
 
 func recordsOf(data []string) records {
-	return records{each(data, func(s string) string { return strings.TrimSuffix(s, ".") }), rota.ModeNormal}
+	return records{each(data, func(s string) string { return strings.TrimSuffix(s, ".") }), selection.ModeNormal}
 }
 
 // decidedAnswers returns the answers that rota chose. A type that never changed was as it is now.
@@ -117,10 +118,10 @@ func answersAfter(base answer, changes []change) []answer {
 // isDecided reports whether the service exists and has its first verdicts.
 func (a answer) isDecided() (exists bool) {
 	for _, x := range a.byType {
-		if x.mode == rota.ModeWarmup {
+		if x.mode == selection.ModeWarmup {
 			return false
 		}
-		exists = exists || x.mode != rota.ModeAbsent
+		exists = exists || x.mode != selection.ModeAbsent
 	}
 	return exists
 }
@@ -135,7 +136,7 @@ func (a answer) hasUnused(v *service) bool {
 func (a answer) items(v *service) (out []string) {
 	fallback := false
 	for _, x := range a.byType {
-		out, fallback = append(out, x.items...), fallback || x.mode == rota.ModeFallback
+		out, fallback = append(out, x.items...), fallback || x.mode == selection.ModeFallback
 	}
 	if len(out) == 0 && fallback {
 		return []string{v.Safety.Fallback.Short()}

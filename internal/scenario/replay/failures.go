@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -20,7 +21,7 @@ type verdict struct {
 func (r *replay) addFailures() error {
 	byQuestion := map[string][]verdict{}
 	for _, x := range r.Records {
-		if x.Event.Kind == rota.EventFreeze {
+		if x.Event.Kind == state.EventFreeze {
 			r.freezes = append(r.freezes, x.Event.At)
 		}
 		for _, v := range x.Event.Verdicts {

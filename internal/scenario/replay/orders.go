@@ -7,17 +7,19 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
 // orders turns the orders of many people into those of one. It applies them to a state, which knows whose override counts and when it ends.
 type orders struct {
 	*replay
-	state *rota.State
+	state *state.State
 }
 
 func (r *replay) addOrders() error {
-	o := orders{r, &rota.State{}}
+	o := orders{r, &state.State{}}
 	spec := rota.Spec{Vantages: []rota.Vantage{{Name: "node"}}}
 	for _, v := range r.services {
 		spec.Services = append(spec.Services, rota.Service{
@@ -25,9 +27,9 @@ func (r *replay) addOrders() error {
 			Endpoints: each(v.Endpoints, func(e rota.Endpoint) rota.Endpoint { return rota.Endpoint{Address: e.Address, Weight: 1} }),
 		})
 	}
-	events := append([]rota.Event{
-		{Kind: rota.EventLead, At: r.longAgo(), Lead: &rota.Lead{Node: "node", Term: 1, Format: r.State.Format()}},
-		{Kind: rota.EventSpec, At: r.longAgo(), Spec: &spec},
+	events := append([]state.Event{
+		{Kind: state.EventLead, At: r.longAgo(), Lead: &state.Lead{Node: "node", Term: 1, Format: r.State.Format()}},
+		{Kind: state.EventSpec, At: r.longAgo(), Spec: &spec},
 	}, r.ordersBefore()...)
 	for _, e := range events {
 		if err := o.apply(e); err != nil {
@@ -47,11 +49,11 @@ func (r *replay) addOrders() error {
 
 // ordersBefore returns the orders that are older than all events: those that still count, and those that an event ends. An unknown override whose end
 // brought an endpoint back is taken for a drain.
-func (r *replay) ordersBefore() (out []rota.Event) {
+func (r *replay) ordersBefore() (out []state.Event) {
 	oldest, known := r.Records[0].Event.At, map[rota.EndpointID]bool{}
 	add := func(o rota.Override) {
 		o.Set = later(r.longAgo(), o.Set)
-		out = append(out, rota.Event{Kind: rota.EventOverride, At: o.Set, Author: o.Author, Overrides: []rota.Override{o}})
+		out = append(out, state.Event{Kind: state.EventOverride, At: o.Set, Author: o.Author, Overrides: []rota.Override{o}})
 	}
 	for _, o := range r.State.Overrides() {
 		if o.Set.Before(oldest) {
@@ -61,7 +63,7 @@ func (r *replay) ordersBefore() (out []rota.Event) {
 	}
 	frozen := r.State.Frozen() != nil
 	for _, x := range slices.Backward(r.Records) {
-		frozen = x.Event.Kind == rota.EventThaw || frozen && x.Event.Kind != rota.EventFreeze
+		frozen = x.Event.Kind == state.EventThaw || frozen && x.Event.Kind != state.EventFreeze
 	}
 	for _, x := range r.Records {
 		for _, o := range x.Event.Overrides {
@@ -74,34 +76,34 @@ func (r *replay) ordersBefore() (out []rota.Event) {
 			}
 		}
 	}
-	slices.SortStableFunc(out, func(a, b rota.Event) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(out, func(a, b state.Event) int { return a.At.Compare(b.At) })
 	if frozen {
-		out = append(out, rota.Event{Kind: rota.EventFreeze, At: oldest})
+		out = append(out, state.Event{Kind: state.EventFreeze, At: oldest})
 	}
 	return out
 }
 
 // brings reports whether an event added an endpoint to an answer.
-func brings(x rota.Record, id rota.EndpointID) bool {
+func brings(x explain.Record, id rota.EndpointID) bool {
 	a := id.Address.String()
-	return slices.ContainsFunc(x.Transitions, func(t rota.Transition) bool {
+	return slices.ContainsFunc(x.Transitions, func(t explain.Transition) bool {
 		return t.Service == id.Service && slices.Contains(t.After, a) && !slices.Contains(t.Before, a)
 	})
 }
 
 // follow adds the steps for an event.
-func (o *orders) follow(e rota.Event) error {
+func (o *orders) follow(e state.Event) error {
 	switch e.Kind {
-	case rota.EventOverride, rota.EventLift, rota.EventTick, rota.EventFreeze, rota.EventThaw:
+	case state.EventOverride, state.EventLift, state.EventTick, state.EventFreeze, state.EventThaw:
 		return o.apply(e)
-	case rota.EventFailback:
+	case state.EventFailback:
 		for _, n := range e.Failback {
 			if v := o.byName[n]; v != nil {
 				o.addStep(line{at: e.At, service: v}, scenario.Step{Verb: scenario.Failback, Targets: []string{o.names.pattern(n)}})
 			}
 		}
-	case rota.EventInstruct:
-		if e.Instruction.Verb == rota.VerbApply && len(e.Instruction.Names) > 0 {
+	case state.EventInstruct:
+		if e.Instruction.Verb == state.VerbApply && len(e.Instruction.Names) > 0 {
 			o.addStep(line{at: e.At}, scenario.Step{Verb: scenario.Apply})
 		}
 	}
@@ -109,7 +111,7 @@ func (o *orders) follow(e rota.Event) error {
 }
 
 // apply applies the part of an event that concerns the chosen services, and adds steps for what it changes.
-func (o *orders) apply(e rota.Event) (err error) {
+func (o *orders) apply(e state.Event) (err error) {
 	part := e
 	part.Index, part.ID, part.Guarded, part.Overrides, part.Lift = o.state.Index()+1, "", false, nil, nil
 	for _, x := range e.Overrides {

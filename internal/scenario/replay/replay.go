@@ -8,6 +8,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -27,9 +29,9 @@ const (
 // Past is what a node knows.
 type Past struct {
 	Config   *config.Config
-	State    *rota.State   // of now
-	Records  []rota.Record // oldest first
-	Local    []rota.Record // changes of answers that the node has made alone
+	State    *state.State     // of now
+	Records  []explain.Record // oldest first
+	Local    []explain.Record // changes of answers that the node has made alone
 	Nodes    []scenario.Node
 	Contacts []Contact
 
@@ -65,13 +67,13 @@ type replay struct {
 
 // Write returns the files for a time.
 func Write(p Past, o Options) (Files, error) {
-	p.Records = slices.DeleteFunc(slices.Clone(p.Records), func(x rota.Record) bool { return x.Refused != "" || x.Event.Index > p.State.Index() })
+	p.Records = slices.DeleteFunc(slices.Clone(p.Records), func(x explain.Record) bool { return x.Refused != "" || x.Event.Index > p.State.Index() })
 	r := &replay{Past: p, Options: o, names: newNames(o.Anonymize), byName: map[rota.Name]*service{}}
 	if err := r.limitTime(); err != nil {
 		return Files{}, err
 	}
 	r.noteOmitted()
-	if i := slices.IndexFunc(p.Local, func(x rota.Record) bool { return r.covers(x.Event.At) }); i >= 0 {
+	if i := slices.IndexFunc(p.Local, func(x explain.Record) bool { return r.covers(x.Event.At) }); i >= 0 {
 		r.note("At %s the node changed answers alone, because nothing could be committed. The test has only what the cluster decided.", stamp(p.Local[i].Event.At))
 	}
 	if err := r.chooseServices(); err != nil {
@@ -119,7 +121,7 @@ func (r *replay) limitTime() error {
 
 // noteOmitted also counts events after Until: what no event changes is taken to have been as it is now.
 func (r *replay) noteOmitted() {
-	if slices.ContainsFunc(r.Records, func(x rota.Record) bool { return !x.Event.At.Before(r.Since) && x.Omitted != (rota.Omitted{}) }) {
+	if slices.ContainsFunc(r.Records, func(x explain.Record) bool { return !x.Event.At.Before(r.Since) && x.Omitted != (explain.Omitted{}) }) {
 		r.note("The node has kept only a part of very large events, so steps may be missing, and expected answers may be those of another time.")
 	}
 }

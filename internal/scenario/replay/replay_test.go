@@ -14,6 +14,8 @@ import (
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -55,9 +57,9 @@ func newNight(t *testing.T, text string, f scenario.Facts) *night {
 	in := n.load(text)
 	n.outage, n.Nodes = must(scenario.Begin(in, scenario.Spread)), in.Nodes
 	n.State, n.WasDown = n.outage.State(), func(rota.EndpointID, time.Time) bool { return false }
-	n.Records = []rota.Record{{Event: rota.Event{Kind: rota.EventSpec, At: scenario.Start, Spec: &in.Spec}}}
-	n.outage.Observe(func(e rota.Event, st *rota.State) {
-		n.Records, n.State = append(n.Records, rota.Record{Event: e, Transitions: rota.Transitions(n.State, st)}), st
+	n.Records = []explain.Record{{Event: state.Event{Kind: state.EventSpec, At: scenario.Start, Spec: &in.Spec}}}
+	n.outage.Observe(func(e state.Event, st *state.State) {
+		n.Records, n.State = append(n.Records, explain.Record{Event: e, Transitions: explain.Transitions(n.State, st)}), st
 	})
 	n.recordWrites()
 	return n
@@ -75,8 +77,8 @@ func (n *night) recordWrites() {
 				key, set := fmt.Sprint(p.Name, name, t), n.outage.Published(p.Name, rota.Key{Name: name, Type: t})
 				set.Name, set.Type = name, t
 				if old, known := n.published[key]; known && !slices.Equal(old.Data, set.Data) {
-					write := &rota.Published{Publisher: p.Name, Changes: []rota.Change{{Old: old, New: set}}}
-					n.Records = append(n.Records, rota.Record{Event: rota.Event{Kind: rota.EventPublished, At: n.outage.Now(), Published: write}})
+					write := &state.Published{Publisher: p.Name, Changes: []rota.Change{{Old: old, New: set}}}
+					n.Records = append(n.Records, explain.Record{Event: state.Event{Kind: state.EventPublished, At: n.outage.Now(), Published: write}})
 				}
 				n.published[key] = set
 			}
@@ -176,7 +178,7 @@ func TestStories(t *testing.T) {
 
 func TestCausesOlderThanAllEvents(t *testing.T) {
 	n := newNight(t, shop, scenario.Facts{}).play("down 192.0.2.1; drain 192.0.2.2; 1h")
-	n.Records = []rota.Record{{Event: rota.Event{Kind: rota.EventTick, At: n.outage.Now()}}}
+	n.Records = []explain.Record{{Event: state.Event{Kind: state.EventTick, At: n.outage.Now()}}}
 	n.WasDown = func(id rota.EndpointID, _ time.Time) bool { return id.Address.String() == "192.0.2.1" }
 	for _, story := range []string{"5m", "up *; 5m; ready 192.0.2.2; 5m"} {
 		f := n.play(story).write(0, false)
@@ -236,7 +238,7 @@ func TestSharedAddressThatFlaps(t *testing.T) {
 	for i := range events {
 		at = at.Add(time.Minute)
 		v := rota.Verdict{Target: e.Target(e.Checks[0]).ID, Status: []rota.Status{rota.Down, rota.Up}[i%2], Since: at}
-		n.Records = append(n.Records, rota.Record{Event: rota.Event{At: at, Verdicts: []rota.Verdict{v}}})
+		n.Records = append(n.Records, explain.Record{Event: state.Event{At: at, Verdicts: []rota.Verdict{v}}})
 	}
 	_, err := Write(n.Past, Options{Since: scenario.Start, Until: at})
 	wantText(t, fmt.Sprint(err), "name fewer services")

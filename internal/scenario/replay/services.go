@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -74,7 +75,7 @@ func (r *replay) definitions(names []rota.Name) map[rota.Name][]definition {
 		}
 		appeared := map[rota.Name]bool{}
 		for _, t := range x.Transitions {
-			appeared[t.Service] = t.Was == rota.ModeAbsent
+			appeared[t.Service] = t.Was == selection.ModeAbsent
 		}
 		for i, v := range services {
 			if _, wanted := slices.BinarySearch(names, v.Name); wanted && !v.Shared { // an event has only a part of a shared one

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -69,7 +70,7 @@ func (r *replay) contacts() []Contact {
 
 // isAbsent reports whether a vote is unknown because of its vantage, not because of the target.
 func isAbsent(v rota.Vote) bool {
-	return v.Class == rota.ClassNone && (v.Reason == "silent" || v.Reason == rota.OutOfContactReason || strings.HasPrefix(v.Reason, "report is older") || strings.HasPrefix(v.Reason, "abstains"))
+	return v.Class == rota.ClassNone && (v.Reason == "silent" || v.Reason == leader.OutOfContactReason || strings.HasPrefix(v.Reason, "report is older") || strings.HasPrefix(v.Reason, "abstains"))
 }
 
 // causeOf returns a time before the steps that lead to a verdict, but not before a contact that the node has seen itself.

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/geo"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -22,7 +23,7 @@ type configuration struct {
 	services map[rota.Name]*rota.Service
 	hosts    map[string][]netip.Addr // file.hosts
 	sites    *rota.SiteMap
-	clients  func() (*rota.ClientMap, error)
+	clients  func() (*clients.Map, error)
 }
 
 func (f *file) load(path string) *configuration {
@@ -36,7 +37,7 @@ func (f *file) load(path string) *configuration {
 	}
 	c := &configuration{
 		Installation: scenario.FromConfig(cfg, f.facts), sites: sites, services: map[rota.Name]*rota.Service{}, hosts: f.hosts,
-		config: cfg, clients: sync.OnceValues(func() (*rota.ClientMap, error) { return clientMap(cfg, sites) }),
+		config: cfg, clients: sync.OnceValues(func() (*clients.Map, error) { return clientMap(cfg, sites) }),
 	}
 	for i := range c.Spec.Services {
 		c.services[c.Spec.Services[i].Name] = &c.Spec.Services[i]
@@ -57,22 +58,22 @@ func (f *file) isMissing(at config.Written, path string) bool {
 	return true
 }
 
-func clientMap(cfg *config.Config, sites *rota.SiteMap) (*rota.ClientMap, error) {
+func clientMap(cfg *config.Config, sites *rota.SiteMap) (*clients.Map, error) {
 	if cfg.DNS == nil || cfg.DNS.GeoIP == "" {
-		return rota.NewClientMap(sites, nil), nil
+		return clients.NewMap(sites, nil), nil
 	}
 	db, err := geo.Read(cfg.DNS.GeoIP)
 	if err != nil {
 		return nil, fmt.Errorf("an address needs the database of dns.geoip, but a country or site:NAME does not: %w", err)
 	}
-	return rota.NewClientMap(sites, db.Locations), nil
+	return clients.NewMap(sites, db.Locations), nil
 }
 
 // placesOf returns where a client is. A site that shares some clients with other sites has several places.
 func (c *configuration) placesOf(client config.TestClient) (out []rota.Place, err error) {
 	switch {
 	case client.Area != "":
-		return []rota.Place{c.sites.OfClientIn(client.Area)}, nil
+		return []rota.Place{clients.PlaceOf(c.sites, client.Area)}, nil
 	case client.Address.IsValid():
 		m, err := c.clients()
 		if err != nil {

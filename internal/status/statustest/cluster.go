@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -35,18 +37,18 @@ type Cluster struct {
 // NewCluster returns a cluster in which all is up, as its leader ams knows it.
 func NewCluster(t *testing.T) *Cluster {
 	x := &Cluster{T: t, Log: NewLog(), Down: map[string]map[string]string{}}
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1}})
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventSpec, Actor: "ams", Spec: x.Spec()})
+	x.Must(t, state.Event{At: Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1}})
+	x.Must(t, state.Event{At: Start, Kind: state.EventSpec, Actor: "ams", Spec: x.Spec()})
 	var up []rota.Verdict
 	for _, s := range x.State().ServiceList().Services() {
 		for _, e := range s.Endpoints {
 			up = append(up, Verdict(e.Address.String(), rota.Up, ""))
 		}
 	}
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventVerdicts, Verdicts: up})
+	x.Must(t, state.Event{At: Start, Kind: state.EventVerdicts, Verdicts: up})
 	now := Start.Add(ProblemsAt)
 	x.Sources = status.Sources{
-		Node: "ams", Now: func() time.Time { return now }, State: x.State, Records: func() []rota.Record { return x.Records(0, 0) },
+		Node: "ams", Now: func() time.Time { return now }, State: x.State, Records: func() []explain.Record { return x.Records(0, 0) },
 		NameServer: func() status.NameServer {
 			return status.NameServer{Addresses: []string{"127.0.0.1:53"}, Zones: []rota.Name{"lb.example.org."}}
 		},
@@ -64,7 +66,7 @@ func NewCluster(t *testing.T) *Cluster {
 // Newest returns a cluster of this version, whose own name server answers api.example.org.
 func Newest(t *testing.T) *Cluster {
 	x := NewCluster(t)
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+	x.Must(t, state.Event{At: Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	x.Edit(0, func(*rota.Service, *rota.Spec) {})
 	return x
 }
@@ -86,8 +88,8 @@ func WithSites(t *testing.T, change func(*rota.Spec, *rota.Service)) *Cluster {
 	if change != nil {
 		change(spec, &spec.Services[0])
 	}
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventSpec, Spec: spec})
+	x.Must(t, state.Event{At: Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+	x.Must(t, state.Event{At: Start, Kind: state.EventSpec, Spec: spec})
 	return x
 }
 
@@ -99,10 +101,10 @@ func WithPolicy(t *testing.T, p rota.Policy) *Cluster {
 	for i := range svc.Endpoints {
 		svc.Endpoints[i].Priority = uint16(1 + i/2)
 	}
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+	x.Must(t, state.Event{At: Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	spec := x.Spec()
 	spec.Services[0] = svc
-	x.Must(t, rota.Event{At: Start, Kind: rota.EventSpec, Spec: spec})
+	x.Must(t, state.Event{At: Start, Kind: state.EventSpec, Spec: spec})
 	return x
 }
 
@@ -121,13 +123,13 @@ func (x *Cluster) Edit(after time.Duration, change func(api *rota.Service, all *
 	spec := x.Spec()
 	spec.Services[0].Publish = []string{rota.Embedded}
 	change(&spec.Services[0], spec)
-	x.Must(x.T, rota.Event{At: Start.Add(after), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+	x.Must(x.T, state.Event{At: Start.Add(after), Kind: state.EventSpec, Actor: "tom", Spec: spec})
 }
 
 // Remembers lets all nodes have this version, and every service a publisher.
 func (x *Cluster) Remembers() {
 	x.Helper()
-	x.Must(x.T, rota.Event{At: Start, Kind: rota.EventLead, Lead: &rota.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
+	x.Must(x.T, state.Event{At: Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	x.RemoveServices()
 }
 
@@ -139,7 +141,7 @@ func (x *Cluster) RemoveServices(names ...string) {
 	for i := range spec.Services {
 		spec.Services[i].Publish = []string{"bind"}
 	}
-	x.Must(x.T, rota.Event{At: Start.Add(time.Minute), Kind: rota.EventSpec, Actor: "tom", Spec: spec})
+	x.Must(x.T, state.Event{At: Start.Add(time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
 }
 
 // Fail makes an endpoint down for some vantages, and if these are a majority, its verdict too.
@@ -159,7 +161,7 @@ func (x *Cluster) Fail(after time.Duration, address, reason string, by ...string
 			v.Votes[i].Status, v.Votes[i].Reason = rota.Up, ""
 		}
 	}
-	x.Must(x.T, rota.Event{At: Start.Add(after), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
+	x.Must(x.T, state.Event{At: Start.Add(after), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}})
 }
 
 // FailAll makes endpoints down for all vantages.
@@ -174,7 +176,7 @@ func (x *Cluster) Recover(after time.Duration, address string) {
 	delete(x.Down, address)
 	v := Verdict(address, rota.Up, "")
 	v.Since = Start.Add(after)
-	x.Must(x.T, rota.Event{At: v.Since, Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}})
+	x.Must(x.T, state.Event{At: v.Since, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}})
 }
 
 func (x *Cluster) reports(now time.Time) []*rota.Report {
@@ -213,7 +215,7 @@ func (x *Cluster) Silence(after time.Duration, names ...string) {
 // Override sets an override of endpoints for an hour.
 func (x *Cluster) Override(after time.Duration, author, reason string, action rota.Action, service string, addresses ...string) {
 	x.Helper()
-	e := rota.Event{At: Start.Add(after), Kind: rota.EventOverride, Author: author}
+	e := state.Event{At: Start.Add(after), Kind: state.EventOverride, Author: author}
 	for _, a := range addresses {
 		e.Overrides = append(e.Overrides, rota.Override{
 			Endpoint: rota.EndpointID{Service: rota.MustParseName(service), Address: netip.MustParseAddr(a)}, Action: action,

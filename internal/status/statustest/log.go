@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Start is the time of the first event.
@@ -18,17 +20,17 @@ var Start = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 // Log applies events at once, as a single node does.
 type Log struct {
 	mu      sync.Mutex
-	state   *rota.State
+	state   *state.State
 	changed chan struct{}
-	records []rota.Record
+	records []explain.Record
 	Err     error // the error of Append
 }
 
 // NewLog returns a log without events.
-func NewLog() *Log { return &Log{state: &rota.State{}, changed: make(chan struct{})} }
+func NewLog() *Log { return &Log{state: &state.State{}, changed: make(chan struct{})} }
 
 // State returns the state after all events.
-func (f *Log) State() *rota.State {
+func (f *Log) State() *state.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state
@@ -42,7 +44,7 @@ func (f *Log) Changed() <-chan struct{} {
 }
 
 // Append applies an event, and returns it with its index.
-func (f *Log) Append(_ context.Context, e rota.Event) (rota.Event, error) {
+func (f *Log) Append(_ context.Context, e state.Event) (state.Event, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.Err != nil {
@@ -50,7 +52,7 @@ func (f *Log) Append(_ context.Context, e rota.Event) (rota.Event, error) {
 	}
 	e.Index = f.state.Index() + 1
 	next, err := f.state.Apply(e)
-	r := rota.Record{Event: e, Transitions: rota.Transitions(f.state, next)}
+	r := explain.Record{Event: e, Transitions: explain.Transitions(f.state, next)}
 	if err != nil {
 		r.Refused = err.Error()
 	}
@@ -61,7 +63,7 @@ func (f *Log) Append(_ context.Context, e rota.Event) (rota.Event, error) {
 }
 
 // Records returns the events after an index; with a limit above 0, only that many of the newest.
-func (f *Log) Records(after uint64, limit int) []rota.Record {
+func (f *Log) Records(after uint64, limit int) []explain.Record {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	i := 0
@@ -75,7 +77,7 @@ func (f *Log) Records(after uint64, limit int) []rota.Record {
 }
 
 // Must is Append for an event that must not be refused.
-func (f *Log) Must(t *testing.T, e rota.Event) {
+func (f *Log) Must(t *testing.T, e state.Event) {
 	t.Helper()
 	if _, err := f.Append(t.Context(), e); err != nil {
 		t.Fatal(err)
@@ -114,17 +116,17 @@ func Verdict(addr string, s rota.Status, reason string) rota.Verdict {
 func Night(t *testing.T) *Log {
 	t.Helper()
 	f := NewLog()
-	f.Must(t, rota.Event{At: Start, Kind: rota.EventSpec, Spec: &rota.Spec{
+	f.Must(t, state.Event{At: Start, Kind: state.EventSpec, Spec: &rota.Spec{
 		Vantages: Vantages,
 		Services: []rota.Service{
 			Service("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12", "2001:db8::10"), Service("one.example.org", "198.51.100.1"),
 		},
 	}})
-	f.Must(t, rota.Event{At: Start.Add(time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{
+	f.Must(t, state.Event{At: Start.Add(time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{
 		Verdict("192.0.2.10", rota.Up, ""), Verdict("192.0.2.11", rota.Up, ""), Verdict("192.0.2.12", rota.Up, ""),
 		Verdict("2001:db8::10", rota.Up, ""), Verdict("198.51.100.1", rota.Up, ""),
 	}})
-	f.Must(t, rota.Event{At: Start.Add(2 * time.Second), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{Verdict("192.0.2.11", rota.Down, "connect timeout")}})
+	f.Must(t, state.Event{At: Start.Add(2 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{Verdict("192.0.2.11", rota.Down, "connect timeout")}})
 	return f
 }
 

@@ -6,12 +6,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // WalkAll is Walk or WalkSteered with services of a source, static records, planned maintenance and shares by load.
-func WalkAll(t *rapid.T, visit func(*rota.State)) {
-	steered, s := rapid.Bool().Draw(t, "steered"), new(rota.State)
-	walk(t, rota.NewestFormat, func(next *rota.State) { s = next; visit(s) }, func(e *rota.Event) {
+func WalkAll(t *rapid.T, visit func(*state.State)) {
+	steered, s := rapid.Bool().Draw(t, "steered"), new(state.State)
+	walk(t, rota.NewestFormat, func(next *state.State) { s = next; visit(s) }, func(e *state.Event) {
 		if steered {
 			Steer(t, e)
 		}
@@ -25,15 +26,15 @@ func WalkAll(t *rapid.T, visit func(*rota.State)) {
 			for i := range found {
 				found[i].Name = "found-" + found[i].Name
 			}
-			*e = rota.Event{Kind: rota.EventDiscover, Discovered: &rota.Discovered{Source: "targets", Services: found}}
+			*e = state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "targets", Services: found}}
 		case 13:
 			text := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "static records")
-			*e = rota.Event{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: []rota.StaticZone{
+			*e = state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: []rota.StaticZone{
 				{Name: "example.org.", Hash: text, Records: []byte(text), Transferred: text == "a"},
 			}}}
 		case 14:
 			shares := []rota.LoadShare{{Address: rapid.SampledFrom(pool).Draw(t, "busy"), Permille: 500}}
-			*e = rota.Event{Kind: rota.EventLoad, Balances: []rota.Balance{{Service: "s0.example.org.", By: "cpu", Shares: shares}}}
+			*e = state.Event{Kind: state.EventLoad, Balances: []rota.Balance{{Service: "s0.example.org.", By: "cpu", Shares: shares}}}
 		case 15:
 			plan := s.PlannedMaintenance(s.At())
 			for _, planned := range plan.Events("a") {

@@ -16,20 +16,21 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Publisher is the publisher of all services, besides rota's own name server. Their names are in example.org.
 const Publisher = "bind"
 
 // Walk applies random events and calls visit with each state.
-func Walk(t *rapid.T, visit func(*rota.State)) {
-	walk(t, rapid.SampledFrom([]int{rota.NewestFormat, 1}).Draw(t, "format"), visit, func(*rota.Event) {})
+func Walk(t *rapid.T, visit func(*state.State)) {
+	walk(t, rapid.SampledFrom([]int{rota.NewestFormat, 1}).Draw(t, "format"), visit, func(*state.Event) {})
 }
 
-func walk(t *rapid.T, format int, visit func(*rota.State), change func(*rota.Event)) {
+func walk(t *rapid.T, format int, visit func(*state.State), change func(*state.Event)) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	lead := rota.Lead{Node: "a", Term: 1, Format: format}
-	s, _ := new(rota.State).Apply(rota.Event{Index: 1, At: now, Kind: rota.EventLead, Lead: &lead})
+	lead := state.Lead{Node: "a", Term: 1, Format: format}
+	s, _ := new(state.State).Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &lead})
 	for range rapid.IntRange(20, 80).Draw(t, "events") {
 		now = now.Add(rapid.SampledFrom([]time.Duration{time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
 		e := Event(t, s, false)
@@ -117,42 +118,42 @@ func asking(path string) rota.Check {
 }
 
 // drawRegistration returns an event in which a host registers or deregisters.
-func drawRegistration(t *rapid.T) rota.Event {
+func drawRegistration(t *rapid.T) state.Event {
 	r := rota.Registration{Template: "vm", Host: rapid.SampledFrom([]string{"a-s0", "b-s0", "a-new", "b-new", "new-s1"}).Draw(t, "host")}
 	if rapid.IntRange(0, 2).Draw(t, "leaves") == 0 {
-		return rota.Event{Kind: rota.EventDeregister, Registrations: []rota.Registration{r}}
+		return state.Event{Kind: state.EventDeregister, Registrations: []rota.Registration{r}}
 	}
 	r.Addresses = rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:2], pool[3:5], pool[4:5], pool[6:7]}).Draw(t, "addresses")
-	return rota.Event{Kind: rota.EventRegister, Actor: "a", Registrations: []rota.Registration{r}}
+	return state.Event{Kind: state.EventRegister, Actor: "a", Registrations: []rota.Registration{r}}
 }
 
 // drawRequest returns an event that adds, changes or deletes a service, or endpoints of a configured one.
-func drawRequest(t *rapid.T, s *rota.State) rota.Event {
+func drawRequest(t *rapid.T, s *state.State) state.Event {
 	name := rapid.SampledFrom([]rota.Name{"s0.example.org.", "new.example.org.", "added.example.org."}).Draw(t, "requested")
-	a := rota.Added{Service: rota.Service{Name: name}}
+	a := state.Added{Service: rota.Service{Name: name}}
 	addresses := rapid.SampledFrom([][]netip.Addr{nil, pool[:1], pool[1:3], pool[3:5]}).Draw(t, "addresses")
 	if addresses != nil && !s.Catalog().ConfiguredServices().Has(name) {
 		a.Settings, a.Service = "{}", rota.Service{Name: name, TTL: 30, Publish: []string{Publisher, rota.Embedded}, Safety: rota.DefaultSafety()}
 	}
 	for _, address := range addresses {
-		a.Endpoints = append(a.Endpoints, rota.AddedEndpoint{Key: address.String()})
+		a.Endpoints = append(a.Endpoints, state.AddedEndpoint{Key: address.String()})
 		a.Service.Endpoints = append(a.Service.Endpoints, rota.Endpoint{Address: address, Weight: 1, Checks: []rota.Use{{Check: &testCheck}}})
 	}
-	return rota.Event{Kind: rota.EventService, Actor: "deploy", Added: []rota.AddedChange{s.Revision().ChangeTo(&a)}}
+	return state.Event{Kind: state.EventService, Actor: "deploy", Added: []state.AddedChange{s.Revision().ChangeTo(&a)}}
 }
 
-func drawUpdate(t *rapid.T, s *rota.State) rota.Event {
+func drawUpdate(t *rapid.T, s *state.State) state.Event {
 	name := rapid.SampledFrom([]rota.Name{"_acme-challenge.shop.example.org.", "note.example.org."}).Draw(t, "updated")
-	change := rota.UpdateChange{Key: rota.Key{Name: name, Type: rota.TypeTXT}, Delete: rapid.Bool().Draw(t, "delete"), Data: []byte("\x01a")}
-	id := rota.UpdateID{Key: "acme.", Signed: s.At().Unix(), Hash: fmt.Sprint(s.Index())}
-	return rota.Event{Kind: rota.EventUpdate, Update: &rota.Update{UpdateID: id, Zone: "example.org.", Changes: []rota.UpdateChange{change}}}
+	change := state.UpdateChange{Key: rota.Key{Name: name, Type: rota.TypeTXT}, Delete: rapid.Bool().Draw(t, "delete"), Data: []byte("\x01a")}
+	id := state.UpdateID{Key: "acme.", Signed: s.At().Unix(), Hash: fmt.Sprint(s.Index())}
+	return state.Event{Kind: state.EventUpdate, Update: &state.Update{UpdateID: id, Zone: "example.org.", Changes: []state.UpdateChange{change}}}
 }
 
 // Event returns an event that may follow s, without index and time.
-func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
+func Event(t *rapid.T, s *state.State, plain bool) state.Event {
 	if len(s.ServiceList().Services()) == 0 {
 		x := Spec(t, plain)
-		return rota.Event{Kind: rota.EventSpec, Spec: &x}
+		return state.Event{Kind: state.EventSpec, Spec: &x}
 	}
 	id := rota.EndpointID{
 		Service: s.ServiceList().Services()[rapid.IntRange(0, len(s.ServiceList().Services())-1).Draw(t, "service")].Name,
@@ -166,18 +167,18 @@ func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
 	case 21, 22, 23, 24:
 		return drawOutage(t, s)
 	case 25:
-		return rota.Event{Kind: rota.EventFailback, Failback: []rota.Name{id.Service}}
+		return state.Event{Kind: state.EventFailback, Failback: []rota.Name{id.Service}}
 	case 12:
-		return rota.Event{Kind: rota.EventFreeze, Actor: "bob", Reason: "the probes are wrong"}
+		return state.Event{Kind: state.EventFreeze, Actor: "bob", Reason: "the probes are wrong"}
 	case 13:
-		return rota.Event{Kind: rota.EventThaw}
+		return state.Event{Kind: state.EventThaw}
 	case 14:
 		if s.Format() >= 7 && rapid.Bool().Draw(t, "update") {
 			return drawUpdate(t, s)
 		}
 		return drawInstruction(t)
 	case 19, 20:
-		return rota.Event{Kind: rota.EventResolve, Resolved: []rota.ResolvedName{{
+		return state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{{
 			Name: rapid.SampledFrom(hostNames).Draw(t, "of"), Addresses: rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:3], pool[3:5], pool[5:6]}).Draw(t, "has"),
 			Failing: s.Format() >= 8 && rapid.Bool().Draw(t, "failing"),
 		}}}
@@ -188,9 +189,9 @@ func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
 		return drawRegistration(t)
 	case 0:
 		x := Spec(t, plain)
-		return rota.Event{Kind: rota.EventSpec, Spec: &x}
+		return state.Event{Kind: state.EventSpec, Spec: &x}
 	case 1, 2:
-		e := rota.Event{Kind: rota.EventOverride, Overrides: []rota.Override{{
+		e := state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 			Endpoint: id, Author: "alice", Reason: "why not",
 			Action: rapid.SampledFrom([]rota.Action{rota.ActionDrain, rota.ActionMaintenance, rota.ActionForceUp, rota.ActionForceDown}).Draw(t, "action"),
 		}}}
@@ -201,27 +202,27 @@ func Event(t *rapid.T, s *rota.State, plain bool) rota.Event {
 		}
 		return e
 	case 3:
-		e := rota.Event{Kind: rota.EventLift, Lift: []rota.EndpointID{id}}
+		e := state.Event{Kind: state.EventLift, Lift: []rota.EndpointID{id}}
 		if !plain {
 			e.Author = rapid.SampledFrom([]string{"", "alice", "bob"}).Draw(t, "whose are lifted")
 		}
 		return e
 	case 4:
-		return rota.Event{Kind: rota.EventTick}
+		return state.Event{Kind: state.EventTick}
 	}
 	v := rota.Verdict{Status: rapid.SampledFrom([]rota.Status{rota.Up, rota.Up, rota.Down, rota.Draining, rota.Unknown}).Draw(t, "status")}
 	v.Target = rota.NewTarget(id.Address, asking(rapid.SampledFrom([]string{"", "", "/x", "/y"}).Draw(t, "of path"))).ID
 	v.Weight = rapid.SampledFrom([]uint8{0, 0, 5, 50, 100}).Draw(t, "weight of it")
-	return rota.Event{Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}}
+	return state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}}
 }
 
 // drawOutage returns the same verdict for all targets of an address family, or of one address.
-func drawOutage(t *rapid.T, s *rota.State) rota.Event {
+func drawOutage(t *rapid.T, s *state.State) state.Event {
 	one := rapid.SampledFrom(pool).Draw(t, "address")
 	family := rapid.Bool().Draw(t, "its whole family")
 	status := rapid.SampledFrom([]rota.Status{rota.Up, rota.Down}).Draw(t, "status")
 	unreachable := status == rota.Down && s.Format() >= 7 && rapid.Bool().Draw(t, "unreachable")
-	e := rota.Event{Kind: rota.EventVerdicts}
+	e := state.Event{Kind: state.EventVerdicts}
 	for _, target := range s.Targets() {
 		if target.Address == one || family && target.Address.Is4() == one.Is4() {
 			e.Verdicts = append(e.Verdicts, rota.Verdict{Target: target.ID, Status: status, Unreachable: unreachable})
@@ -231,18 +232,18 @@ func drawOutage(t *rapid.T, s *rota.State) rota.Event {
 }
 
 // drawInstruction returns an instruction to publishers, sometimes an invalid one.
-func drawInstruction(t *rapid.T) rota.Event {
-	x := rota.Instruction{
-		Verb:      rapid.SampledFrom([]rota.Verb{rota.VerbApply, rota.VerbRefresh, rota.VerbImport, rota.VerbRelease, rota.VerbRemove, rota.VerbKeep}).Draw(t, "verb"),
+func drawInstruction(t *rapid.T) state.Event {
+	x := state.Instruction{
+		Verb:      rapid.SampledFrom([]state.Verb{state.VerbApply, state.VerbRefresh, state.VerbImport, state.VerbRelease, state.VerbRemove, state.VerbKeep}).Draw(t, "verb"),
 		Publisher: rapid.SampledFrom([]string{"", "bind", "bind", "knot"}).Draw(t, "publisher"),
 		Zone:      rapid.SampledFrom([]rota.Name{"", "example.org.", "example.org.", "example.net."}).Draw(t, "zone"),
 	}
-	if x.Verb == rota.VerbRemove || x.Verb == rota.VerbKeep {
+	if x.Verb == state.VerbRemove || x.Verb == state.VerbKeep {
 		x.Zone, x.Names = "", []rota.Name{rapid.SampledFrom([]rota.Name{"s0.example.org.", "s1.example.org.", "s2.example.org."}).Draw(t, "name")}
-		return rota.Event{Kind: rota.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
+		return state.Event{Kind: state.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
 	}
-	if x.Verb != rota.VerbRelease {
+	if x.Verb != state.VerbRelease {
 		x.Names = rapid.SampledFrom([][]rota.Name{nil, {"s1.example.org.", "s0.example.org."}}).Draw(t, "names")
 	}
-	return rota.Event{Kind: rota.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
+	return state.Event{Kind: state.EventInstruct, Actor: "bob", Reason: "asked for", Instruction: &x}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // member is a node with its vantage and publisher, running or stopped.
@@ -95,7 +97,7 @@ func (m *member) outbox(n *cluster.Node) *cluster.Outbox {
 	return &cluster.Outbox{
 		Vantage: on.name, Report: m.eyes.Report, ReportChanged: m.eyes.Changed, Log: m.w.log.With("on", on.address),
 		Table: n.Table, TableChanged: n.Changed,
-		Format: func() rota.ReportFormat { return n.State().ReportFormat() },
+		Format: func() reportwire.Format { return reportwire.FormatFor(n.State()) },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, ok := n.Leader()
@@ -159,7 +161,7 @@ func (m *member) open(bootstrap bool) {
 			m.wire.ID = raft.ServerID(is.Node)
 			return m.wire, nil
 		},
-		Forward: func(ctx context.Context, leader cluster.Member, e rota.Event) (out rota.Event, err error) {
+		Forward: func(ctx context.Context, leader cluster.Member, e state.Event) (out state.Event, err error) {
 			if w.flaw == newIDAfterLostAnswer {
 				e.ID = ""
 			}
@@ -206,8 +208,8 @@ func (m *member) open(bootstrap bool) {
 	back := &dnsClient{w: w, from: on.address}
 	p := publish.New(publish.Options{
 		Name: "world", Backend: back, Source: n, Owner: func() string { return "night" },
-		Record: func(ctx context.Context, done rota.Published) error {
-			_, err := n.AppendLocal(ctx, rota.Event{Kind: rota.EventPublished, Published: &done})
+		Record: func(ctx context.Context, done state.Published) error {
+			_, err := n.AppendLocal(ctx, state.Event{Kind: state.EventPublished, Published: &done})
 			return err
 		},
 		Confirm: func(ctx context.Context, term uint64) error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The promises of contributing/promises.md.
@@ -28,7 +29,7 @@ type memberView struct {
 	*member
 	on      machine
 	begun   time.Time
-	state   *rota.State
+	state   *state.State
 	healthy bool // it reports that it is healthy
 	well    bool // its disk works
 	fails   bool // its disk is faulty, and the node can know it

@@ -26,6 +26,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -445,7 +446,7 @@ func (w *simulation) startNodes(nodes int) bool {
 	for !a.Status().Leading {
 		time.Sleep(100 * time.Millisecond)
 	}
-	if _, err := a.Append(w.t.Context(), rota.Event{Kind: rota.EventSpec, Spec: spec(nodes, w.flaw)}); err != nil {
+	if _, err := a.Append(w.t.Context(), state.Event{Kind: state.EventSpec, Spec: spec(nodes, w.flaw)}); err != nil {
 		w.violated("the configuration was refused: %v", err)
 		return false
 	}

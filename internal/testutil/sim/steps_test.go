@@ -12,6 +12,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // maxBadVantages returns how many vantages may be wrong or silent at the same time.
@@ -87,15 +89,15 @@ func (w *simulation) runStep(x step) {
 	case "word":
 		w.appendAsOperator(m, x)
 	case "freeze":
-		w.appendUntilCalm(m, rota.Event{Kind: rota.EventFreeze})
+		w.appendUntilCalm(m, state.Event{Kind: state.EventFreeze})
 		w.changeEndpoint(x.n)
 	case "release":
 		to := "" // only one such event in a simulation, so that it is not undone by another
 		if w.seed%3 == 0 {
 			to = "others"
 		}
-		w.appendUntilCalm(m, rota.Event{Kind: rota.EventInstruct, Instruction: &rota.Instruction{
-			Verb: rota.VerbRelease, Publisher: "world", Zone: zoneName, To: to,
+		w.appendUntilCalm(m, state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{
+			Verb: state.VerbRelease, Publisher: "world", Zone: zoneName, To: to,
 		}})
 		w.changeEndpoint(x.n)
 	case "uncommitted": // a disconnected leader appends an event that no other node gets, and stops
@@ -108,7 +110,7 @@ func (w *simulation) runStep(x step) {
 		v := spec(1, noBrokenRule).Services[x.n%services]
 		now := l.Now()
 		ctx, cancel := context.WithTimeout(w.t.Context(), 100*time.Millisecond)
-		_, err := l.AppendLocal(ctx, rota.Event{Kind: rota.EventOverride, Reason: "uncommitted", Overrides: []rota.Override{{
+		_, err := l.AppendLocal(ctx, state.Event{Kind: state.EventOverride, Reason: "uncommitted", Overrides: []rota.Override{{
 			Endpoint: rota.EndpointID{Service: v.Name, Address: v.Endpoints[0].Address}, Action: rota.ActionDrain,
 			Author: "nobody", Set: now, Expires: now.Add(time.Hour),
 		}}})
@@ -213,7 +215,7 @@ func (w *simulation) appendAsOperator(m *member, x step) {
 	now := n.Now()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 8*time.Second)
 	defer cancel()
-	e, err := n.Append(ctx, rota.Event{Kind: rota.EventOverride, Reason: reason, Overrides: []rota.Override{{
+	e, err := n.Append(ctx, state.Event{Kind: state.EventOverride, Reason: reason, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: v.Name, Address: v.Endpoints[x.n%endpoints].Address}, Action: rota.ActionMaintenance,
 		Author: "night", Reason: reason, Set: now, Expires: now.Add(20 * time.Second),
 	}}})
@@ -228,7 +230,7 @@ func (w *simulation) appendAsOperator(m *member, x step) {
 }
 
 // appendUntilCalm repeats an event until it is acknowledged or a calm begins.
-func (w *simulation) appendUntilCalm(m *member, e rota.Event) {
+func (w *simulation) appendUntilCalm(m *member, e state.Event) {
 	n := m.running()
 	if n == nil {
 		return
@@ -252,11 +254,11 @@ func (w *simulation) releaseHolds() {
 	if !kept {
 		return
 	}
-	for _, e := range []rota.Event{
-		{Kind: rota.EventThaw},
-		{Kind: rota.EventInstruct, Instruction: &rota.Instruction{Verb: rota.VerbImport, Publisher: "world", Zone: zoneName}},
+	for _, e := range []state.Event{
+		{Kind: state.EventThaw},
+		{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbImport, Publisher: "world", Zone: zoneName}},
 	} {
-		w.dns.set(func(d *dnsServer) { d.takingBack = e.Kind == rota.EventInstruct })
+		w.dns.set(func(d *dnsServer) { d.takingBack = e.Kind == state.EventInstruct })
 		e.Actor, e.Reason = "night", "it is calm"
 		for try := 0; ; try++ {
 			ctx, cancel := context.WithTimeout(w.t.Context(), 8*time.Second)
@@ -326,7 +328,7 @@ func (w *simulation) settle() {
 	for _, m := range w.nodes {
 		if s := m.running().State(); s.Index() != st.Index() {
 			w.violated("%s is at event %d, the leader at %d", m.machineState().address, s.Index(), st.Index())
-		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(rota.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(selection.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
 			w.violated("%s holds another state at event %d:\n%s", m.machineState().address, s.Index(), d)
 		}
 	}

@@ -27,7 +27,7 @@ import (
 	"github.com/lmittmann/tint"
 	"github.com/mattn/go-isatty"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // New makes the logger of a process. The format is one of
@@ -205,7 +205,7 @@ func cleanTree(v any) any {
 // logSafe escapes control characters and hides secrets.
 func logSafe(s string) string {
 	// With colours, tint replaces the four characters \x1b in a quoted value by a real escape character. So the escape is written in another way.
-	return logEscapes.Replace(rota.EscapeUnsafe(rota.Hide(s), ""))
+	return logEscapes.Replace(text.EscapeUnsafe(text.Hide(s), ""))
 }
 
 var logEscapes = strings.NewReplacer(`\x1b`, `\u001b`, "\ufffd", `\ufffd`)

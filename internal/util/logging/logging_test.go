@@ -21,7 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // token is a secret that redacts itself, as those of the configuration do.
@@ -414,7 +414,7 @@ func FuzzPrintable(f *testing.F) {
 	f.Add("a\nb\x1b[0m\xff\u202e\ufffd")
 	f.Fuzz(func(t *testing.T, s string) {
 		p := logSafe(s)
-		if rota.EscapeUnsafe(p, "") != p {
+		if text.EscapeUnsafe(p, "") != p {
 			t.Errorf("%q became %q", s, p)
 		}
 		if strings.Contains(p, `\x1b`) {

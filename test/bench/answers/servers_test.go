@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/geo"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/util/memory"
 )
@@ -76,7 +77,7 @@ func runRota() {
 		spec.Sites = sites
 	}
 	nameserver.AnswerWhileBusy(os.Getenv) // as the program does
-	st, err := new(rota.State).Apply(rota.Event{Index: 1, At: time.Now(), Kind: rota.EventSpec, Spec: spec})
+	st, err := new(state.State).Apply(state.Event{Index: 1, At: time.Now(), Kind: state.EventSpec, Spec: spec})
 	if err != nil {
 		panic(err)
 	}
@@ -89,7 +90,7 @@ func runRota() {
 	}
 	begun := processorTime()
 	s, err := nameserver.New(nameserver.Options{
-		Listen: []string{fmt.Sprintf("127.0.0.1:%d", c.Port)}, Readers: c.Threads, ECS: byPlace, State: func() *rota.State { return st },
+		Listen: []string{fmt.Sprintf("127.0.0.1:%d", c.Port)}, Readers: c.Threads, ECS: byPlace, State: func() *state.State { return st },
 		Zones: []nameserver.Zone{zone}, PrivateKeys: keys,
 	})
 	if err != nil {
@@ -111,7 +112,7 @@ func runRota() {
 			for i := 0; ; i++ {
 				time.Sleep(time.Second / time.Duration(c.Verdicts))
 				v := rota.Verdict{Target: targets[i/2%len(targets)].ID, Status: []rota.Status{rota.Down, rota.Up}[i%2], Since: time.Now()}
-				if st, err = st.Apply(rota.Event{Index: st.Index() + 1, At: time.Now(), Kind: rota.EventVerdicts, Verdicts: []rota.Verdict{v}}); err != nil {
+				if st, err = st.Apply(state.Event{Index: st.Index() + 1, At: time.Now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}}); err != nil {
 					panic(err)
 				}
 				s.Refresh()

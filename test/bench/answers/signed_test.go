@@ -20,6 +20,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // BenchmarkSigned compares rota's signed answers with its unsigned ones and with Knot's signed ones, and measures what it costs to sign all names.
@@ -116,16 +117,16 @@ func processorTime() time.Duration {
 }
 
 // withKey returns the state in which a new key signs the zone.
-func withKey(st *rota.State, zone nameserver.Zone) (*rota.State, nameserver.PrivateKeys) {
+func withKey(st *state.State, zone nameserver.Zone) (*state.State, nameserver.PrivateKeys) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), nil)
 	if err != nil {
 		panic(err)
 	}
 	point, _ := key.PublicKey.Bytes() // a new key is valid
 	policy := &rota.DNSSECPolicy{Algorithm: dns.ECDSAP256SHA256, PublicKey: base64.StdEncoding.EncodeToString(point[1:])}
-	for _, e := range []rota.Event{
-		{Kind: rota.EventLead, Lead: &rota.Lead{Format: rota.NewestFormat}},
-		{Kind: rota.EventSpec, Zones: &rota.NodeZones{Edited: true, Zones: []rota.StaticZone{{Name: zone.Name, Hash: zone.Hash, DNSSEC: policy}}}},
+	for _, e := range []state.Event{
+		{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}},
+		{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: []rota.StaticZone{{Name: zone.Name, Hash: zone.Hash, DNSSEC: policy}}}},
 	} {
 		e.Index, e.At = st.Index()+1, time.Now()
 		if st, err = st.Apply(e); err != nil {

@@ -1,0 +1,591 @@
+package explain
+
+import (
+	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// Explanation says why a name has its answer, from the votes to the records, with the values that the decision used.
+type Explanation struct {
+	Service   rota.Name             `json:"service"`
+	Type      rota.Type             `json:"type"` // A or AAAA
+	Answer    []string              `json:"answer"`
+	TTL       uint32                `json:"ttl"`
+	Mode      selection.Mode        `json:"mode"`
+	Since     time.Time             `json:"since,omitzero"` // of the mode
+	Changed   time.Time             `json:"changed,omitzero"`
+	Index     uint64                `json:"index"` // of the event that last changed the answer
+	Epoch     uint64                `json:"epoch"`
+	Summary   string                `json:"summary"`           // one sentence
+	Frozen    *rota.Freeze          `json:"frozen,omitempty"`  // the freeze that keeps the answer
+	Disabled  time.Time             `json:"disabled,omitzero"` // when the service was disabled, which keeps the answer
+	Endpoints []EndpointExplanation `json:"endpoints"`
+	Steps     []StepExplanation     `json:"steps"`
+}
+
+// EndpointExplanation says why one endpoint is in the answer or not.
+type EndpointExplanation struct {
+	Address  netip.Addr         `json:"address"`
+	Name     rota.Name          `json:"name,omitempty"` // host name that has the address
+	File     string             `json:"file,omitempty"` // file with targets that names the endpoint
+	Node     string             `json:"node,omitempty"` // of Kubernetes
+	Site     string             `json:"site,omitempty"`
+	Priority uint16             `json:"priority,omitempty"`
+	InAnswer bool               `json:"in_answer"`
+	Health   rota.Status        `json:"health"`
+	Step     selection.Step     `json:"step"`
+	Cause    selection.Cause    `json:"cause,omitempty"`
+	Why      string             `json:"why"`
+	Brief    string             `json:"brief,omitempty"` // Why, with checks and votes only where they matter
+	Weight   uint32             `json:"weight"`          // as configured
+	Share    uint8              `json:"share,omitempty"` // percent of it that counts now, 1 to 99; absent: all of it
+	Override *rota.Override     `json:"override,omitempty"`
+	Checks   []CheckExplanation `json:"checks"`
+}
+
+// CheckExplanation is one check of an endpoint with its verdict.
+type CheckExplanation struct {
+	Check   string        `json:"check"`
+	Target  rota.TargetID `json:"target"`
+	Asks    string        `json:"asks"` // what is asked of which address, for people
+	Observe bool          `json:"observe,omitempty"`
+	Trial   bool          `json:"trial,omitempty"` // no endpoint has passed it yet, so down does not count
+	Verdict rota.Verdict  `json:"verdict"`
+}
+
+// StepExplanation is one step of the selection: which endpoints it kept and which it dropped.
+type StepExplanation struct {
+	Step    selection.Step `json:"step"`
+	Kept    []netip.Addr   `json:"kept"`
+	Dropped []Dropped      `json:"dropped,omitempty"`
+	Note    string         `json:"note,omitempty"`
+}
+
+// Dropped is an endpoint that a step dropped, and why.
+type Dropped struct {
+	Address netip.Addr `json:"address"`
+	Why     string     `json:"why"`
+}
+
+// explainedService is a service with everything that its answer was decided by.
+type explainedService struct {
+	*rota.IndexedService
+	selection *selection.Selection
+	state     *state.State
+	place     *rota.Place // of selection; nil: it is for all clients
+}
+
+// explained returns a service for explanations, or nil if there is none.
+func explained(s *state.State, n rota.Name) *explainedService {
+	v := s.Service(n)
+	if v == nil {
+		return nil
+	}
+	return &explainedService{IndexedService: v.Indexed(), selection: s.Selection(n), state: s}
+}
+
+// Answer explains the answer for type A or AAAA of a service, or of a name of registered hosts. It returns false if there is neither.
+func Answer(s *state.State, n rota.Name, t rota.Type) (Explanation, bool) {
+	v := explained(s, n)
+	if v == nil || v.selection == nil || t != rota.TypeA && t != rota.TypeAAAA {
+		c := s.Hosts().Claim(rota.Key{Name: n, Type: t})
+		if c == nil {
+			return Explanation{}, false
+		}
+		return Explanation{
+			Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: selection.ModeNormal, Changed: c.At, Index: s.Index(), Epoch: s.Lead().Term, Summary: describeClaim(c),
+		}, true
+	}
+	var unpublishable []selection.Candidate
+	if t == rota.TypeAAAA { // only IPv6 addresses have zone ids
+		unpublishable = v.selection.Unpublishable
+	}
+	return v.explain(t, unpublishable), true
+}
+
+// explain explains one family. others are endpoints that its selection does not have.
+func (v *explainedService) explain(t rota.Type, others []selection.Candidate) Explanation {
+	n, p := v.Name, v.selection.Answered(t)
+	if v.PublishesElsewhere() {
+		p = selection.LimitedPick(n, p)
+	}
+	x := Explanation{
+		Service: n, Type: t, TTL: v.TTL, Mode: p.Mode, Since: p.Since, Changed: v.selection.At, Index: v.selection.Index, Epoch: v.state.Lead().Term,
+		Answer: p.ServingTexts(), Summary: v.fullSummary(p), Frozen: v.state.Frozen(), Disabled: v.selection.DisabledSince,
+	}
+	members := slices.Concat(p.Candidates, others)
+	for _, m := range members {
+		x.Endpoints = append(x.Endpoints, v.explainCandidate(m))
+	}
+	x.Steps = v.explainSteps(p, members)
+	return x
+}
+
+// Summary returns Explanation.Summary without the cost of Explain.
+func Summary(s *state.State, n rota.Name, t rota.Type) (string, bool) {
+	v := explained(s, n)
+	if v == nil || v.selection == nil || t != rota.TypeA && t != rota.TypeAAAA {
+		c := s.Hosts().Claim(rota.Key{Name: n, Type: t})
+		if c == nil {
+			return "", false
+		}
+		return describeClaim(c), true
+	}
+	return v.fullSummary(v.selection.Answered(t)), true
+}
+
+// Why returns EndpointExplanation.Why without the cost of Explain, or "" if the service has no such endpoint.
+func Why(s *state.State, e rota.EndpointID) string {
+	v := explained(s, e.Service)
+	if v == nil || v.selection == nil {
+		return ""
+	}
+	m := v.selection.Candidate(e.Address)
+	if t := rota.AddressType(e.Address); m != nil && e.Address.Zone() == "" && v.selection.Family(t).Mode == selection.ModeWarmup {
+		m = v.selection.Answered(t).Candidate(e.Address)
+	}
+	if m == nil {
+		return ""
+	}
+	return v.fullReason(*m)
+}
+
+func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExplanation {
+	x := EndpointExplanation{
+		Address: m.Address, InAnswer: m.Serves(), Health: m.Health, Step: m.Step, Cause: m.Cause, Why: v.fullReason(m), Weight: m.Weight, Share: m.Share,
+		Override: v.state.Override(rota.EndpointID{Service: v.Name, Address: m.Address}),
+	}
+	x.Brief = v.briefReason(m, x.Why)
+	if e := v.ByAddress.Find(m.Address); e != nil {
+		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[rota.FileLabel], e.Labels[rota.NodeLabel], e.Site, e.Priority
+		for _, u := range e.Checks {
+			t := e.Target(u)
+			x.Checks = append(x.Checks, CheckExplanation{
+				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
+			})
+		}
+	}
+	return x
+}
+
+// fullSummary adds to summary how many endpoints take turns, which checks are on trial, and whether a freeze or a disabled service keeps the
+// answer.
+func (v *explainedService) fullSummary(p *selection.FamilyPick) string {
+	text := v.summary(p) + describeLimits(v.IndexedService.Service, p) + v.describeBalance() + v.describeTrials()
+	if sel := v.selection; sel != nil && !sel.DisabledSince.IsZero() {
+		text = fmt.Sprintf("disabled since %s: neither verdicts nor time change the answer; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
+	}
+	if v.state.Frozen() != nil {
+		return v.state.Frozen().String() + "; " + text
+	}
+	return text
+}
+
+// describeTrials lists the checks of a service that are on trial.
+func (v *explainedService) describeTrials() string {
+	var names []string
+	for _, e := range v.Endpoints {
+		for _, u := range e.Checks {
+			if !u.Observe && !slices.Contains(names, u.Check.Name) && v.state.Health().OnTrial(v.Name, u.Check) {
+				names = append(names, u.Check.Name)
+			}
+		}
+		if len(v.state.Health().Trials(v.Name)) == len(names) {
+			break
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; on trial, as no endpoint has passed it yet: " + strings.Join(names, ", ")
+}
+
+// fullReason adds to describeCandidate the newer health that a freeze or a disabled service ignores.
+func (v *explainedService) fullReason(m selection.Candidate) string {
+	switch e := v.ByAddress.Find(m.Address); {
+	case e == nil:
+	case v.state.Frozen() != nil:
+		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count during the freeze")
+	case v.Disabled:
+		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count while the service is disabled")
+	}
+	return v.describeCandidate(m)
+}
+
+// ignoredHealth describes the health of an endpoint now, if it differs from the one that counts.
+func (v *explainedService) ignoredHealth(e *rota.Endpoint, m selection.Candidate, format string) string {
+	now, onTrial, ok := v.state.DecidingVerdict(v.Name, e)
+	if !ok || onTrial || now.Status == rota.Unknown || now.Status == m.Health {
+		return ""
+	}
+	return fmt.Sprintf(format, now.Status)
+}
+
+// asks says what is asked of which address, for people.
+func asks(t rota.Target) string {
+	return strings.Replace(t.Check.Describe(), "{}", urlHost(t.Address), 1)
+}
+
+// urlHost writes an address as the host of a URL.
+func urlHost(a netip.Addr) string {
+	if a.Is6() {
+		return "[" + a.String() + "]"
+	}
+	return a.String()
+}
+
+func (v *explainedService) explainSteps(p *selection.FamilyPick, in []selection.Candidate) []StepExplanation {
+	var out []StepExplanation
+	for step := range selection.Steps() {
+		x := StepExplanation{Step: step, Kept: []netip.Addr{}}
+		rest := in[:0:0]
+		for _, m := range in {
+			if m.Step == step {
+				x.Dropped = append(x.Dropped, Dropped{m.Address, v.describeCandidate(m)})
+				continue
+			}
+			rest = append(rest, m)
+			x.Kept = append(x.Kept, m.Address)
+		}
+		in = rest
+		if note := stepNotes[step]; note != nil {
+			x.Note = note(v, p)
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
+// panicNote says why health is ignored, or returns "".
+func (v *explainedService) panicNote(p *selection.FamilyPick) string {
+	if !p.Mode.Panic() {
+		return ""
+	}
+	return v.summary(p)
+}
+
+// summary says in one sentence why the family has its answer.
+func (v *explainedService) summary(p *selection.FamilyPick) string {
+	c := p.Count()
+	up, down, draining, waiting := c.Up, c.Down, c.Draining, c.Unknown
+	count := fmt.Sprintf("%d of %d up", up, up+down)
+	if waiting > 0 {
+		count += fmt.Sprintf(", %d without a verdict yet", waiting)
+	}
+	out := "every endpoint is taken out by hand"
+	if draining > 0 {
+		count += fmt.Sprintf(", %d draining", draining)
+		if out = "every endpoint is draining"; draining < len(p.Candidates) {
+			out += " or is taken out by hand"
+		}
+	}
+	if p.ServesReplaced() {
+		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up, or `rota force up` says so"
+	}
+	if up+down > 0 && v.selection.Basis(v.Service, p, v.state.Format()) == selection.BasisNeverUp {
+		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
+	}
+	if lost := v.lostFamily(p); lost != "" && p.Mode == selection.ModeFallback {
+		return fmt.Sprintf("%s; no %s endpoint is up and families is together, so the fallback %s answers", count, lost, v.Safety.Fallback.Short())
+	} else if lost != "" {
+		return fmt.Sprintf("%s, so the name has no %s address while the other family serves", count, lost)
+	}
+	switch p.Mode {
+	case selection.ModeAbsent:
+		if names := v.state.Resolved().Unresolved(v.Service); len(names) > 0 {
+			return "no endpoint of this family can be published; no address is known yet of " + shortNames(names)
+		}
+		return "no endpoint of this family can be published"
+	case selection.ModeWarmup:
+		return "warming up: not every endpoint has a verdict yet; rota's own name server answers with the best priority, other name servers keep their records"
+	case selection.ModeWithdrawn:
+		if len(v.ByName) > 0 {
+			return "no address of this family is configured, or known of the host names, any more"
+		}
+		return "the last endpoint of this family was removed from the configuration"
+	case selection.ModeKeep:
+		if up+down == 0 {
+			return "PANIC: " + out + "; the last good answer is kept"
+		}
+		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
+			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
+		}
+		if up == 0 && v.state.Format() >= 7 {
+			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
+		}
+		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + panicAdvice(v.IndexedService.Service, p)
+	case selection.ModeAll:
+		if up+down == 0 {
+			if draining > 0 {
+				return "PANIC: " + out + " and no draining one was in the last good answer; all draining ones are in the answer"
+			}
+			return "PANIC: " + out + " and there is no last good answer; all are in the answer"
+		}
+		return fmt.Sprintf("PANIC: %s, %s; health is ignored and every endpoint is in the answer", count, floor(v.Safety)) + panicAdvice(v.IndexedService.Service, p)
+	case selection.ModeFallback:
+		return fmt.Sprintf("PANIC: no endpoint is up; the fallback %s answers", v.Safety.Fallback.Short())
+	case selection.ModeNone:
+		if v.Safety.OnAllDown == rota.OnAllDownFallback {
+			return fmt.Sprintf("PANIC: %s, so this address family has no address while the other one serves; the fallback %s answers if neither does", count, v.Safety.Fallback.Short())
+		}
+		return "PANIC: no endpoint may serve and on_all_down is none; the answer is empty"
+	}
+	if n := v.Policy.ExpectUp; n > 0 {
+		count += fmt.Sprintf(", %d expected", n)
+	}
+	if sites := selection.LostSites(v.IndexedService.Service, p); len(sites) > 0 {
+		count += "; down, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
+	}
+	if p.FailedOverTo != 0 {
+		count += v.describeFailover(p)
+	}
+	return count
+}
+
+// lostFamily is Selection.LostFamily if that is the reason for the mode of p.
+func (v *explainedService) lostFamily(p *selection.FamilyPick) string {
+	if p.Mode != selection.ModeNone && p.Mode != selection.ModeFallback {
+		return ""
+	}
+	if sel := v.selection; sel != nil {
+		return sel.LostFamily()
+	}
+	return ""
+}
+
+// floor names the limits below which health is ignored.
+func floor(s rota.Safety) string {
+	if s.MinPublished > 1 {
+		return fmt.Sprintf("below %.0f %% or %d endpoints", s.FailOpenBelow*100, s.MinPublished)
+	}
+	return fmt.Sprintf("below %.0f %%", s.FailOpenBelow*100)
+}
+
+// describeCandidate says in one sentence why an endpoint is in the answer or not, and how much of its weight counts.
+func (v *explainedService) describeCandidate(m selection.Candidate) string {
+	text := sentences[m.Cause](v, m)
+	if !m.Until.IsZero() {
+		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", while clients have it in their caches"
+	}
+	if m.Share == 0 || !m.Serves() {
+		return text
+	}
+	var whys []string
+	if m.Asks != 0 {
+		whys = append(whys, fmt.Sprintf("it asks for %d %%", m.Asks))
+	}
+	if !m.Back.IsZero() {
+		whys = append(whys, fmt.Sprintf("slow start until %s", m.Back.Add(v.Policy.SlowStart/10*9).UTC().Format(time.TimeOnly+"Z")))
+	}
+	if x, _ := v.state.Balance(v.Name).Share(m.Address); x.Percent() < 100 {
+		whys = append(whys, "set at a load of "+v.gauge().Show(x.Load))
+	}
+	return fmt.Sprintf("%s; %d %% of its weight counts (%s)", text, m.Share, strings.Join(whys, ", "))
+}
+
+// evidence names the first check whose verdict is the health of the endpoint, with its votes.
+func (v *explainedService) evidence(m selection.Candidate, word string) string {
+	if reason := overruled(v.IndexedService, m); reason != "" {
+		return m.Health.String() + ": " + reason
+	}
+	full, _ := v.describeVotes(m)
+	return word + full
+}
+
+// describeVotes returns the text that follows the health of an endpoint. The brief form names the check only if there are several, and the votes
+// only if they differ.
+func (v *explainedService) describeVotes(m selection.Candidate) (full, brief string) {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
+		if verdict.Status != m.Health || m.Health == rota.Unknown {
+			continue
+		}
+		c := leader.Recount(v.state.Catalog(), verdict.Target, verdict.Votes)
+		agree, all := c.Agreeing(c.Votes, verdict.Status), c.Voices
+		if reasons := agreeing(verdict); reasons != "" {
+			brief = ": " + reasons
+		}
+		full = fmt.Sprintf(" by %d of %d (%s%s)", agree, all, check.Name, brief)
+		if m.Health != rota.Up && len(v.ByAddress.Find(m.Address).Checks) > 1 {
+			brief = ": check " + check.Name + brief
+		}
+		if agree < all {
+			brief += fmt.Sprintf(" (%d of %d votes)", agree, all)
+		}
+		break
+	}
+	return full, brief
+}
+
+// briefReason shortens the result of fullReason. Checks without a name get the address into their URL.
+func (v *explainedService) briefReason(m selection.Candidate, reason string) string {
+	full, brief := v.describeVotes(m)
+	reason = strings.Replace(reason, full, brief, 1)
+	if e := v.ByAddress.Find(m.Address); e != nil {
+		reason = strings.ReplaceAll(reason, "://{}", "://"+urlHost(e.Probed()))
+	}
+	return reason
+}
+
+// overruled returns the condition that has decided the health of an endpoint, or "".
+func overruled(v *rota.IndexedService, m selection.Candidate) string {
+	if e := v.ByAddress.Find(m.Address); e != nil {
+		if health, reason := e.Conditions.Overrule(m.Health); health == m.Health {
+			return reason
+		}
+	}
+	return ""
+}
+
+// requiredVerdicts yields the required checks of an endpoint with their verdicts.
+func (v *explainedService) requiredVerdicts(a netip.Addr) iter.Seq2[*rota.Check, rota.Verdict] {
+	return func(yield func(*rota.Check, rota.Verdict) bool) {
+		i := v.ByAddress.Position(a)
+		if i < 0 {
+			return
+		}
+		ids := v.state.Catalog().RequiredOfEndpoint(v.Name, i, a)
+		for _, u := range v.Endpoints[i].Checks {
+			if u.Observe {
+				continue
+			}
+			if !yield(u.Check, v.state.Health().VerdictInForce(ids[0])) {
+				return
+			}
+			ids = ids[1:]
+		}
+	}
+}
+
+// agreeing lists the reasons of the votes for a verdict of down or draining, each once.
+func agreeing(v rota.Verdict) string {
+	if v.Status != rota.Down && v.Status != rota.Draining {
+		return ""
+	}
+	var reasons []string
+	for _, vote := range v.Votes {
+		if (vote.Status == v.Status || vote.Status == rota.Draining) && vote.Reason != "" && !slices.Contains(reasons, vote.Reason) {
+			reasons = append(reasons, vote.Reason)
+		}
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// describeTrial names the check that says down and is on trial.
+func (v *explainedService) describeTrial(m selection.Candidate) string {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
+		if verdict.Status == rota.Down && v.state.Health().OnTrial(v.Name, check) {
+			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", check.Name)
+		}
+	}
+	return ""
+}
+
+// describeMissing names the check without a verdict.
+func (v *explainedService) describeMissing(m selection.Candidate) string {
+	for check, verdict := range v.requiredVerdicts(m.Address) {
+		if verdict.Status == rota.Unknown {
+			return " (" + check.Name + ")"
+		}
+	}
+	return ""
+}
+
+// describeChanges says for each endpoint that differs between two picks why it was added or removed. v may be nil.
+func (v *explainedService) describeChanges(p, q *selection.FamilyPick) []string {
+	if v == nil {
+		return []string{"the service is no longer configured"}
+	}
+	var out []string
+	if q.Mode != p.Mode && (q.Mode.Panic() || p.Mode.Panic()) {
+		out = append(out, v.summary(q))
+	}
+	fell := func(old, m *selection.Candidate) bool { // it failed and stays because of a panic
+		return q.Mode.Panic() && !p.Mode.Panic() && m.EffectiveHealth() == rota.Down && old.EffectiveHealth() != rota.Down
+	}
+	before, after := p.Index(), q.Index()
+	for _, m := range q.Candidates {
+		old := before.Find(m.Address)
+		if old == nil {
+			old = &selection.Candidate{Step: selection.StepEligible}
+		}
+		if old.Serves() != m.Serves() || (old.Step == selection.StepKept) != (m.Step == selection.StepKept) || fell(old, &m) {
+			out = append(out, m.Address.String()+" "+v.describeCandidate(m))
+		}
+	}
+	for _, m := range p.Candidates {
+		if m.Serves() && after.Find(m.Address) == nil {
+			out = append(out, m.Address.String()+" "+v.whyAbsent())
+		}
+	}
+	return out
+}
+
+// whyAbsent says why an address is no endpoint of a service any more.
+func (v *explainedService) whyAbsent() string {
+	if source := v.state.Catalog().SourceOf(v.Name); source != "" {
+		return "no longer named by " + source
+	}
+	if len(v.ByName) > 0 {
+		return "no longer configured, or no longer an address of the host names"
+	}
+	return "no longer configured"
+}
+
+// shortNames lists some names.
+func shortNames(names []rota.Name) string {
+	const most = 3
+	var out []string
+	for _, n := range names[:min(len(names), most)] {
+		out = append(out, n.Short())
+	}
+	if more := len(names) - most; more > 0 {
+		out = append(out, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(out, ", ")
+}
+
+// describeLimits says how many of the serving addresses are in one answer, unless it holds all.
+func describeLimits(v *rota.Service, p *selection.FamilyPick) string {
+	all := p.Addresses(func(m selection.Candidate) bool { return m.Serves() && !m.IsAlias() })
+	if len(all) == 0 {
+		return ""
+	}
+	text, t := "", rota.TypeA
+	if all[0].Is6() {
+		t = rota.TypeAAAA
+	}
+	switch n := v.Policy.FitInAnswer(t, rota.AnswerOverhead(v.Name)); {
+	case len(all) == 1 || !slices.Contains(v.Publish, rota.Embedded):
+	case v.Policy.Pick == rota.PickSticky:
+		text = fmt.Sprintf("; each network of clients gets one of the %d, the same one while it serves", len(all))
+	case n < len(all):
+		text = fmt.Sprintf("; each answer holds %d of the %d, which take turns", n, len(all))
+	}
+	if n := len(selection.LimitedPick(v.Name, p).Published()); n < len(all) && v.PublishesElsewhere() {
+		text += fmt.Sprintf("; other name servers get %d of %d, the same ones while they serve", n, len(all))
+	}
+	return text
+}
+
+// describeClaim says which hosts registered the claim.
+func describeClaim(c *state.Claim) string {
+	return fmt.Sprintf("registered by %s since %s", strings.Join(c.Hosts, ", "), c.At.UTC().Format(time.DateTime+"Z"))
+}
+
+// panicAdvice says what ends the panic of a family with endpoints that are up, as the end of a sentence; or it returns "".
+func panicAdvice(v *rota.Service, p *selection.FamilyPick) string {
+	key := selection.FamilyPanicKey(v, p)
+	if key == "" {
+		return ""
+	}
+	return fmt.Sprintf("; `%s` ends it; %s", selection.DrainDead(v.Name.Short()), key)
+}

@@ -1,0 +1,144 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+)
+
+// sentence says why an endpoint is in the answer or not.
+type sentence func(*explainedService, selection.Candidate) string
+
+// sentences has a sentence for each cause.
+var sentences = [...]sentence{
+	selection.CauseNone: func(v *explainedService, m selection.Candidate) string {
+		if e := v.ByAddress.Find(m.Address); e != nil && len(e.Checks) == 0 {
+			return "up: it has no check"
+		}
+		return v.evidence(m, "up")
+	},
+	selection.CauseDown: func(v *explainedService, m selection.Candidate) string {
+		if text := v.describeRegion(m); text != "" {
+			return text
+		}
+		switch {
+		case m.SiteLost && m.Unreachable:
+			return v.evidence(m, "down") + "; its site cannot be reached"
+		case m.SiteLost:
+			return v.evidence(m, "down") + "; its site fails a check that another site passes"
+		}
+		return v.evidence(m, "down")
+	},
+	selection.CauseDrained:     describeOverride("drained"),
+	selection.CauseMaintenance: describeOverride("maintenance"),
+	selection.CauseForcedDown:  describeOverride("forced-down"),
+	selection.CauseForcedUp:    describeOverride("forced-up"),
+	selection.CauseWaiting: func(v *explainedService, m selection.Candidate) string {
+		return "has no verdict yet" + v.describeMissing(m) + v.describeTrial(m)
+	},
+	selection.CauseHeld: func(v *explainedService, m selection.Candidate) string {
+		from, length := m.Hold(v.Safety.MinHold)
+		text := fmt.Sprintf("up again, held until %s (min_hold %v", from.Add(length).UTC().Format(time.TimeOnly+"Z"), v.Safety.MinHold)
+		if length > v.Safety.MinHold {
+			text += fmt.Sprintf(", raised to %v because it fails often", length)
+		}
+		return text + ")"
+	},
+	selection.CauseUnpublished: says("probed but never published: clients cannot use an address with a zone id"),
+	selection.CauseNotLastGood: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, m.Health.String()) + "; it was not in the last good answer"
+	},
+	selection.CauseLowerPriority: func(v *explainedService, m selection.Candidate) string {
+		return v.groupOf(m) + " is not used while a better one serves"
+	},
+	selection.CauseNoWeight: says("weight 0, and others have a weight"),
+	selection.CauseOverLimit: func(v *explainedService, m selection.Candidate) string {
+		if !v.PublishesElsewhere() { // in rota's own name server it serves like the others
+			return v.evidence(m, m.Health.String())
+		}
+		text := fmt.Sprintf("over the limit of %d answers", v.Policy.MaxInAnswer())
+		if !slices.Contains(v.Publish, rota.Embedded) {
+			return text + "; it is published when another one is removed"
+		}
+		return text + "; in rota's own name server the endpoints take turns"
+	},
+	selection.CauseFallback: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, m.Health.String()) + "; the fallback answers instead"
+	},
+	selection.CauseRemoved: func(v *explainedService, _ selection.Candidate) string { return v.whyAbsent() },
+	selection.CauseHealthIgnored: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, "down") + ", but health is ignored"
+	},
+	selection.CauseUnproven: func(v *explainedService, m selection.Candidate) string {
+		return "kept without a verdict: no check says down" + v.describeMissing(m) + v.describeTrial(m)
+	},
+	selection.CauseHoldIgnored: says("up again; min_hold does not apply because too few other endpoints can serve"),
+	selection.CausePriorityLost: func(v *explainedService, m selection.Candidate) string {
+		if v.Policy.Families == rota.FamiliesTogether {
+			return fmt.Sprintf("too few endpoints of %s can serve by IPv4 or by IPv6, so both use another %s", v.groupOf(m), groupKind(m))
+		}
+		return fmt.Sprintf("too few endpoints of %s can serve, so another %s serves", v.groupOf(m), groupKind(m))
+	},
+	selection.CauseAnnounced: func(v *explainedService, m selection.Candidate) string {
+		text := v.evidence(m, "draining: the endpoint announced it")
+		if m.Serves() && m.Until.IsZero() {
+			text += "; kept because no other endpoint can serve"
+		}
+		return text
+	},
+	selection.CauseTrial: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, "kept") + v.describeTrial(m)
+	},
+	selection.CauseReplaced: func(v *explainedService, _ selection.Candidate) string {
+		return v.whyAbsent() + ", and not checked; it stays until a configured endpoint is up"
+	},
+	selection.CauseHandingBack: func(v *explainedService, m selection.Candidate) string {
+		return v.groupOf(m) + " keeps a part of the clients during the slow start of a better one"
+	},
+	selection.CauseAwaitsFailback: func(v *explainedService, m selection.Candidate) string {
+		return fmt.Sprintf("%s can serve again, and waits for `rota failback %s`", v.groupOf(m), v.Name.Short())
+	},
+	selection.CauseUnexpected: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and so many already serve", v.Policy.ExpectUp)
+	},
+	selection.CausePending: says("not in the status of its Service yet, so kube-proxy would refuse clients"),
+	selection.CauseFartherSite: func(v *explainedService, m selection.Candidate) string {
+		return v.groupOf(m) + " is not used while a nearer one serves"
+	},
+	selection.CauseNoClients: (*explainedService).whyNoClients,
+	selection.CauseAliasDown: func(v *explainedService, m selection.Candidate) string {
+		return cmp.Or(v.describeRegion(m), "the alias "+m.Alias.Short()+" is down, by the checks of its other addresses")
+	},
+	selection.CauseOtherType: says("not used: a name cannot have a CNAME and addresses at the same time"),
+}
+
+func says(text string) sentence {
+	return func(*explainedService, selection.Candidate) string { return text }
+}
+
+func describeOverride(action string) sentence {
+	return func(v *explainedService, m selection.Candidate) string {
+		o := v.state.Override(rota.EndpointID{Service: v.Name, Address: m.Address})
+		if o == nil {
+			return action
+		}
+		text := fmt.Sprintf("%s by %s until %s: %s", action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason)
+		if m.Health != rota.Unknown {
+			text += "; its checks say " + m.Health.String()
+		}
+		if m.Cause == selection.CauseDrained && m.Serves() && m.Until.IsZero() {
+			text += "; it serves because no other endpoint is up"
+		}
+		return text
+	}
+}
+
+// stepNotes has what an explanation says about a step, beside the endpoints that it dropped.
+var stepNotes = map[selection.Step]func(*explainedService, *selection.FamilyPick) string{
+	selection.StepPanic: (*explainedService).panicNote,
+	selection.StepPlace: (*explainedService).placeNote,
+}

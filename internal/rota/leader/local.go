@@ -1,0 +1,209 @@
+package leader
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// LocalAfter is how long nothing must have been committed before a node decides alone. An election takes less.
+const LocalAfter = 5 * time.Second
+
+// MaxLocalOrders limits the orders that wait for a leader.
+const MaxLocalOrders = 100
+
+// Local decides for the name server of a node that cannot commit: it has no leader, or a log cannot be written. It does what
+// a leader does, with the node's own report and on a private copy of the committed state. The zero value is ready.
+type Local struct {
+	state    *state.State // nil: there is no copy
+	outdated bool         // the copy has an order that was refused
+	leader   Leader
+	input    LocalInput     // the last one
+	orders   []state.Event  // oldest first
+	resumed  []rota.Verdict // for the first copy
+	probedBy time.Time      // the earliest end of the copy; zero: the node does not commit yet
+}
+
+// LocalInput is what a node knows at one moment.
+type LocalInput struct {
+	Committed    *state.State
+	Report       *rota.Report // its own, with Vantage and At
+	StalledSince time.Time    // since when it cannot commit, or gets no commits; zero: it does
+
+	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that
+	// Committed is not older than the state that the leader had then.
+	Confirmed bool
+
+	Now, EventTime time.Time // as for Leader.Next
+}
+
+// LocalDecisions is what a Local needs to give the same answers after a restart.
+type LocalDecisions struct {
+	Verdicts []rota.Verdict `json:"verdicts,omitempty"` // on Local.Disputed
+	Orders   []state.Event  `json:"orders,omitempty"`
+}
+
+// ResumeLocal returns a Local that goes on from stored decisions at its first call of Next.
+func ResumeLocal(d LocalDecisions) Local { return Local{resumed: d.Verdicts, orders: d.Orders} }
+
+// Clone returns a Local that continues independently.
+func (l *Local) Clone() Local {
+	out := *l
+	out.leader, out.orders = l.leader.Clone(), slices.Clone(l.orders)
+	return out
+}
+
+// State returns the local copy, or nil if the name server must answer from the committed state.
+func (l *Local) State() *state.State { return l.state }
+
+// Decisions returns what to store.
+func (l *Local) Decisions() LocalDecisions {
+	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders)}
+	for _, id := range l.Disputed() {
+		d.Verdicts = append(d.Verdicts, l.state.Verdict(id))
+	}
+	return d
+}
+
+// Disputed returns the targets of locally decided services that have another status in the committed state, sorted.
+func (l *Local) Disputed() (out []rota.TargetID) {
+	if l.state == nil {
+		return nil
+	}
+	s, committed := l.state, l.state.Committed()
+	for _, id := range state.ChangedVerdicts(committed, s) {
+		if s.Verdict(id).Status != committed.Verdict(id).Status && slices.ContainsFunc(s.Catalog().ServicesWith(id), s.DecidedLocally) {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// Next begins, continues or ends the local copy. Call it again when its input has changed, and at wake unless that is zero.
+func (l *Local) Next(in LocalInput) (wake time.Time) {
+	stalled := !in.StalledSince.IsZero()
+	if l.state == nil && len(l.resumed)+len(l.orders) == 0 {
+		if !stalled {
+			return time.Time{}
+		}
+		if begin := in.StalledSince.Add(LocalAfter); in.Now.Before(begin) {
+			return begin
+		}
+	}
+	l.follow(in)
+	wake = l.judge(in)
+	if stalled {
+		l.probedBy = time.Time{}
+		return wake
+	}
+	// The votes of the other vantages may be from the time of the fault, so they first get the time for new probes.
+	if l.probedBy.IsZero() {
+		l.probedBy = in.Now.Add(l.state.TimeToProbeAgain())
+	}
+	switch {
+	case in.Now.Before(l.probedBy):
+		return earlier(wake, l.probedBy)
+	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
+		return wake
+	}
+	*l = Local{}
+	return time.Time{}
+}
+
+// follow makes a new copy if the committed state has changed, with the decisions of the old copy.
+func (l *Local) follow(in LocalInput) {
+	if l.input = in; l.state != nil && l.state.Committed() == in.Committed && !l.outdated {
+		return
+	}
+	judge := func(s *state.State) []rota.Verdict {
+		return NewBallot(s, []*rota.Report{in.Report}, in.Now).Judge(rota.ChangedOpinions(nil, in.Report))
+	}
+	l.state = in.Committed.LocalCopy(in.EventTime, l.Decisions().Verdicts, judge, l.state)
+	l.resumed, l.outdated, l.leader = nil, false, Leader{}
+	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
+		_, applied := in.Committed.AppliedAt(e.ID)
+		return applied
+	})
+	for _, e := range l.orders {
+		e.At = in.EventTime
+		l.state, _ = l.state.ApplyLocally(adaptOrder(l.state, e)) // the leader will refuse it too, and that is reported
+	}
+}
+
+func (l *Local) judge(in LocalInput) time.Time {
+	for {
+		events, wake := l.leader.Next(l.state, []*rota.Report{in.Report}, in.Now, in.EventTime)
+		if len(events) == 0 {
+			return wake
+		}
+		for _, e := range events {
+			e.At = in.EventTime
+			l.state, _ = l.state.ApplyLocally(e) // verdicts and ticks are never refused
+		}
+	}
+}
+
+// Order applies a person's override, lift or failback to the local copy, and keeps it for the next leader. The event needs an
+// id and a time. Errors are those of State.Apply.
+func (l *Local) Order(committed *state.State, e state.Event) error {
+	switch {
+	case e.Kind != state.EventOverride && e.Kind != state.EventLift && e.Kind != state.EventFailback:
+		return fmt.Errorf("an event of the kind %s needs a leader", e.Kind)
+	case len(l.orders) >= MaxLocalOrders:
+		return fmt.Errorf("%d orders wait for a leader on this node, which is the limit: start the missing nodes, or see `rota cluster recover`", len(l.orders))
+	}
+	next, in := l.Clone(), l.input
+	in.Committed, in.EventTime = committed, e.At
+	next.follow(in)
+	for _, id := range e.Lift { // a person repeats the order on each node
+		for _, o := range next.state.OverrideRules().Lifts(id, e.Author) {
+			e.Ends = append(e.Ends, *o)
+		}
+	}
+	if len(e.Ends) == 0 {
+		e.Lift = nil
+	}
+	var err error
+	if next.state, err = next.state.ApplyLocally(e); err != nil {
+		return cmp.Or(errors.Unwrap(err), err) // without the number of the event, which no log has
+	}
+	next.orders = append(next.orders, e)
+	*l = next
+	return nil
+}
+
+// Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
+// state has it, or with Forget.
+func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
+	if len(l.orders) == 0 {
+		return state.Event{}, false
+	}
+	e := l.orders[0]
+	e.At, e.Overrides = now, slices.DeleteFunc(slices.Clone(e.Overrides), func(o rota.Override) bool { return !o.ActiveAt(now) })
+	if committed.Format() < 8 {
+		e.Ends = nil
+	}
+	return adaptOrder(committed, e), true
+}
+
+// Forget ends an order that the leader has refused. Call Next before State.
+func (l *Local) Forget(id string) {
+	l.outdated = true
+	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool { return e.ID == id })
+}
+
+// adaptOrder returns an earlier order for this state, without the endpoints and services that were removed since.
+func adaptOrder(s *state.State, e state.Event) state.Event {
+	e.Overrides = slices.DeleteFunc(slices.Clone(e.Overrides), func(o rota.Override) bool { return !s.Catalog().HasEndpoint(o.Endpoint) })
+	e.Failback = slices.DeleteFunc(slices.Clone(e.Failback), func(n rota.Name) bool { return !s.ServiceList().Has(n) })
+	// A leader that was cut off may still think that the remaining endpoints are down. But orders at two nodes must not take out all.
+	if r := s.OverrideRules(); len(r.OnlyDownLeft(e.Overrides, e.Author, e.At)) > 0 && len(r.AllTakenOut(e.Overrides, e.Author, e.At)) == 0 {
+		e.Guarded = false
+	}
+	return e
+}

@@ -1,0 +1,65 @@
+package selection
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// followFailover keeps the hold with its endpoints if an edit has given them another priority. It ends if no priority is better than theirs.
+func (f *family) followFailover() {
+	if f.failedOverTo == 0 {
+		return
+	}
+	var best, held []uint16
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		if old := f.before.FindAt(i, m.Address); old != nil && old.Priority == f.failedOverTo {
+			held = append(held, m.Priority)
+		}
+		best = append(best, m.Priority)
+	}
+	if len(held) > 0 {
+		f.failedOverTo = slices.Min(held)
+	}
+	if len(best) == 0 || slices.Min(best) >= f.failedOverTo {
+		f.failedOverTo = 0
+	}
+}
+
+// noteFailover notes, with FailbackManual, that health has just moved the family to a worse priority. A first start or a drain does not count. If another
+// priority serves for any reason, the earlier failover is over.
+func (f *family) noteFailover() {
+	serving := f.choice.priority
+	if f.policy.Failback != rota.FailbackManual || serving == f.failedOverTo {
+		return
+	}
+	f.failedOverTo = 0
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		failed := !f.takenOut(i) && !f.endpoints[i].Endpoint.Conditions.Draining && !m.New && (m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining)
+		old := f.before.FindAt(i, m.Address)
+		served := old != nil && (old.Serves() && f.prev.Mode != ModeWarmup || f.prev.Mode == ModeFallback || f.prev.Mode == ModeNone) // or none did
+		if failed && served && m.Priority < serving {
+			f.failedOverTo = serving
+		}
+	}
+}
+
+// FailedOverTo returns the priority at which the service stays until EventFailback, or 0.
+func (s *Selection) FailedOverTo() uint16 { return max(s.V4.FailedOverTo, s.V6.FailedOverTo) }
+
+// AwaitsFailback reports whether a better priority would serve at once after EventFailback.
+func (s *Selection) AwaitsFailback() bool {
+	for p := range s.CountPlaces() {
+		if s.OfPlace(p).AwaitsFailback() {
+			return true
+		}
+	}
+	return s.V4.has(CauseAwaitsFailback) || s.V6.has(CauseAwaitsFailback)
+}
+
+// has reports whether an endpoint has this cause.
+func (p *FamilyPick) has(c Cause) bool {
+	return slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return m.Cause == c })
+}

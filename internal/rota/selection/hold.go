@@ -1,0 +1,49 @@
+package selection
+
+import "time"
+
+// The hold of an endpoint doubles each time that it fails again soon, and is halved for each longer time without a failure.
+const (
+	flapWindow   = 20 // times min_hold: a failure within this time after the last one doubles the hold
+	maxFlaps     = 5
+	maxGrownHold = 10 * time.Minute // a longer min_hold does not grow
+)
+
+// countFlaps returns Candidate.Flaps after a new failure. One that was announced, or that happens during an override, does not add to it. Nor does one
+// within min_hold: the vantages see one short outage at different times, so it can change the verdict twice.
+func (f *family) countFlaps(m *Candidate, fell time.Time, planned bool) uint8 {
+	if m.Fell.IsZero() || f.safety.MinHold <= 0 || fell.Before(m.Fell) {
+		return 0
+	}
+	flaps := int64(m.Flaps) - int64(fell.Sub(m.Fell)/f.safety.MinHold/flapWindow)
+	if !planned && fell.Sub(m.Fell) >= f.safety.MinHold {
+		flaps++
+	}
+	return uint8(min(max(flaps, 0), maxFlaps))
+}
+
+// Hold returns from when and how long an endpoint that health took out stays out. A failure during the hold starts it again.
+func (m *Candidate) Hold(minHold time.Duration) (from time.Time, length time.Duration) {
+	if from, length = m.Left, minHold; m.Fell.After(from) {
+		from = m.Fell
+	}
+	if minHold < maxGrownHold {
+		length = min(minHold<<min(m.Flaps, maxFlaps), maxGrownHold)
+	}
+	return from, length
+}
+
+// held reports whether min_hold delays the return of an endpoint. If the clock went back since the endpoint was removed, it does not.
+func (f *family) held(m *Candidate) bool {
+	if m.Cause == CauseForcedUp || m.Left.IsZero() {
+		return false
+	}
+	from, length := m.Hold(f.safety.MinHold)
+	return !f.Now.Before(from) && f.Now.Before(from.Add(length))
+}
+
+func (f *family) hold(m *Candidate) {
+	m.Step, m.Cause = StepEligible, CauseHeld
+	from, length := m.Hold(f.safety.MinHold)
+	f.lookAgainAt(from.Add(length))
+}

@@ -1,0 +1,262 @@
+package selection
+
+import (
+	"cmp"
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A service with PlaceNearest has a selection for each place. It is made by the same steps as any other, from endpoints whose priority is their rank
+// for these clients: by site first, then by the configured priority. So holds, slow start, failback and panic work between sites without rules of their own.
+// A service with aliases and without PlaceNearest has one such selection.
+
+// placeChooser selects the answers of one service for its places.
+type placeChooser struct {
+	Decision
+	service   *rota.Service
+	sites     *rota.SiteMap
+	endpoints []EndpointState // those that can be published; one for each alias
+
+	awaitFailback map[netip.Addr]bool // see findAwaitingFailback
+}
+
+func (in Input) placeChooser() *placeChooser {
+	return &placeChooser{in.Decision, in.Service, in.Sites, withAliasesJoined(in.Service, in.Endpoints, in.Resolved), nil}
+}
+
+// needsPlaces reports whether a service has selections for places. prev is its last selection, or nil.
+func needsPlaces(v *rota.Service, prev *Selection) bool {
+	return rota.IsPlaced(v) || v.HasAliases() || prev != nil && prev.places != nil && len(prev.OfPlace(rota.DefaultPlace).servingAliases()) > 0
+}
+
+// chooseAll returns the selection of each place. prev is the last selection of the service, or nil, and before has its places.
+func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selection {
+	out := make([]*Selection, c.sites.Places())
+	for p := range c.sites.Places() {
+		out[p] = c.choose(c.service, p, c.previous(p, prev, before))
+	}
+	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); len(c.awaitFailback) > 0 {
+		for p := range c.sites.Places() {
+			out[p] = c.choose(c.service, p, c.previous(p, prev, before))
+		}
+	}
+	// Resolvers keep an empty answer for all clients (RFC 7871 §7.4), so no place gets one while another has addresses.
+	keeping := *c.service
+	keeping.Safety.OnAllDown = rota.OnAllDownKeep
+	answered := map[rota.Type]bool{}
+	for _, t := range rota.AddressTypes {
+		answered[t] = slices.ContainsFunc(out, func(s *Selection) bool { return slices.ContainsFunc(s.Family(t).Candidates, Candidate.Serves) })
+	}
+	for p := range c.sites.Places() {
+		for _, t := range rota.AddressTypes {
+			pick := out[p].Family(t) // aliases are its last candidates; if it has no others, it stands for both types
+			if pick.Mode == ModeNone && (answered[t] || pick.Candidates[0].IsAlias() && answered[rota.TypeAAAA]) {
+				*pick = *c.choose(&keeping, p, c.previous(p, prev, before)).Family(t)
+			}
+		}
+	}
+	return out
+}
+
+// lastOrder is the order of an endpoint that waits for a failback, for the clients of other sites.
+const lastOrder = math.MaxInt32
+
+// findAwaitingFailback finds the endpoints to which their own clients return only after EventFailback. They may need work first, so they get new clients of
+// other sites only if nothing else is left.
+func (c *placeChooser) findAwaitingFailback(selectionOf func(rota.Place) *Selection) {
+	if c.service.Policy.Failback != rota.FailbackManual {
+		return
+	}
+	c.awaitFailback = map[netip.Addr]bool{}
+	for p := range c.sites.Places() {
+		for _, t := range rota.AddressTypes {
+			pick := selectionOf(p).Family(t)
+			index := pick.Index()
+			for _, s := range c.endpoints {
+				if m := index.Find(s.Address); m != nil && m.Priority < pick.FailedOverTo && slices.Contains(c.sites.SitesOf(p), s.Endpoint.Site) {
+					c.awaitFailback[s.Address] = true
+				}
+			}
+		}
+	}
+}
+
+// previous returns the selection that the next one of a place follows. A new place begins with what all places know, unless it has a site
+// of a former place that waited for a failback.
+func (c *placeChooser) previous(p rota.Place, prev *Selection, before *rota.SiteMap) *Selection {
+	switch {
+	case prev == nil || prev.places == nil:
+		return prev
+	case before == c.sites:
+		return prev.OfPlace(p)
+	case before.Places() == 1:
+		return prev.OfPlace(rota.DefaultPlace)
+	}
+	if old, ok := before.Named(c.sites.Name(p)); ok {
+		return prev.OfPlace(old)
+	}
+	serves := func(site string) bool { return slices.Contains(c.sites.SitesOf(p), site) }
+	for old := range before.Places() {
+		if slices.ContainsFunc(before.SitesOf(old), serves) && prev.OfPlace(old).FailedOverTo() != 0 {
+			return prev.OfPlace(old)
+		}
+	}
+	all := *prev
+	all.V4.FailedOverTo, all.V6.FailedOverTo = 0, 0
+	return &all
+}
+
+// choose selects the answer for one place. What only its own vantages see counts in the families in which it leaves a site: if they reach none, the
+// fault is probably theirs.
+func (c *placeChooser) choose(v *rota.Service, p rota.Place, prev *Selection) *Selection {
+	endpoints := c.ranked(p, prev)
+	regional, differs := seenFrom(c.sites.SitesOf(p), endpoints, func(rota.Type) bool { return true })
+	next := choose(v, regional, prev, c.Decision)
+	if differs && next.HasPanicMode() {
+		regional, _ = seenFrom(c.sites.SitesOf(p), endpoints, func(t rota.Type) bool { return !next.Family(t).Mode.Panic() })
+		next = choose(v, regional, prev, c.Decision)
+	}
+	for _, t := range rota.AddressTypes {
+		markOtherSites(next.Family(t), t, endpoints)
+	}
+	if aliases := next.servingAliases(); len(aliases) > 0 {
+		next.LastFallback = heaviest(aliases).Alias
+	}
+	return next
+}
+
+// usable returns the endpoints that the clients of a place may use. If that leaves them without any, or with the addresses of only one family, they also get the
+// nearest others: all clients must have the same types of records. A configuration file with such a service is refused, but a source can make one.
+func (c *placeChooser) usable(p rota.Place) []EndpointState {
+	out := slices.Clone(c.endpoints)
+	farthest, nearestAlias := 0, math.MaxInt
+	nearest := map[rota.Type]int{rota.TypeA: math.MaxInt, rota.TypeAAAA: math.MaxInt}
+	for i := range out {
+		s := &out[i]
+		order, allowed := c.sites.Order(p, s.Endpoint.Site, c.service.Policy.Stay)
+		if s.order = order; allowed {
+			farthest = max(farthest, order)
+		}
+		if s.Endpoint.Alias {
+			nearestAlias = min(nearestAlias, order)
+		} else {
+			nearest[s.Family] = min(nearest[s.Family], order)
+		}
+	}
+	nearestAddress := min(nearest[rota.TypeA], nearest[rota.TypeAAAA])
+	farthest = max(farthest, min(nearestAddress, nearestAlias))
+	return slices.DeleteFunc(out, func(s EndpointState) bool {
+		return s.order > farthest && (s.Endpoint.Alias || nearestAddress > farthest || s.order > nearest[s.Family])
+	})
+}
+
+// ranked returns the usable endpoints with their rank as priority.
+func (c *placeChooser) ranked(p rota.Place, prev *Selection) []EndpointState {
+	out := c.usable(p)
+	if len(c.awaitFailback) > 0 && prev != nil {
+		served := (&FamilyPick{Candidates: slices.DeleteFunc(prev.Candidates(), func(m Candidate) bool { return !m.Serves() })}).Index()
+		for i := range out {
+			if s := &out[i]; s.order > 0 && c.awaitFailback[s.Address] && served.Find(s.Address) == nil {
+				s.order = lastOrder
+			}
+		}
+	}
+	compare := func(a, b EndpointState) int {
+		return cmp.Or(a.order-b.order, cmp.Compare(a.Endpoint.Priority, b.Endpoint.Priority), rota.OneIf(a.Endpoint.Alias)-rota.OneIf(b.Endpoint.Alias))
+	}
+	ranks := slices.Clone(out)
+	slices.SortFunc(ranks, compare)
+	ranks = slices.CompactFunc(ranks, func(a, b EndpointState) bool { return compare(a, b) == 0 })
+	for i := range out {
+		rank, _ := slices.BinarySearchFunc(ranks, out[i], compare)
+		out[i].Priority = uint16(rank + 1)
+	}
+	return withAliasesInFamilies(out)
+}
+
+// markOtherSites gives the step StepPlace to the candidates that were dropped for their rank, if their site made the difference.
+func markOtherSites(p *FamilyPick, t rota.Type, endpoints []EndpointState) {
+	if p.Mode != ModeNormal || p.ServesReplaced() {
+		return
+	}
+	orders, serving := make([]int, 0, len(p.Candidates)), -1
+	for i := range endpoints {
+		if s := &endpoints[i]; s.Family == t {
+			if m := &p.Candidates[len(orders)]; m.Serves() && m.Cause != CauseHandingBack && m.Until.IsZero() {
+				serving = s.order
+			}
+			orders = append(orders, s.order)
+		}
+	}
+	for i, order := range orders {
+		if m := &p.Candidates[i]; m.Step == StepPriority && order != serving {
+			if m.Step = StepPlace; order == lastOrder {
+				m.Cause = CauseAwaitsFailback
+			} else if m.Cause == CauseLowerPriority {
+				m.Cause = CauseFartherSite
+			}
+		}
+	}
+}
+
+// failedSites returns the sites that have too few endpoints up, while another site of their rank has enough. Clients leave them as they leave a priority,
+// and they count on neither side of fail_open_below: a panic begins only when no site is left.
+func (f *family) failedSites(health healthView, lost map[siteKey]bool) map[siteKey]bool {
+	if f.policy.Place == "" || !slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Health == rota.Down || !m.Left.IsZero() }) {
+		return nil
+	}
+	sites := map[siteKey]rota.StatusCounts{}
+	for i := range f.candidates {
+		x := sites[f.siteKey(i)]
+		x.Add(f.countsAs(i, health, lost))
+		sites[f.siteKey(i)] = x
+	}
+	works, failed := map[uint16]bool{}, map[siteKey]bool{}
+	for k, x := range sites {
+		works[k.priority] = works[k.priority] || f.safety.EnoughUp(x.Up, x.Down)
+	}
+	for k, x := range sites {
+		failed[k] = works[k.priority] && !f.safety.EnoughUp(x.Up, x.Down)
+	}
+	return failed
+}
+
+// dropFailedSites drops what is left of the failed sites of the rank that serves. A site returns when it can do without the endpoints that
+// min_hold delays.
+func (f *family) dropFailedSites() {
+	if f.policy.Place == "" || !f.priorityKnown {
+		return
+	}
+	health := (*Candidate).EffectiveHealth
+	if findPriority(f.priorities, f.choice.priority).free { // the next step then drops those that are held
+		health = f.healthWithHolds
+	}
+	failed := f.failedSites(health, f.lostSites(health))
+	for i := range f.candidates {
+		if m := &f.candidates[i]; m.Step == StepKept && m.Priority == f.choice.priority && failed[f.siteKey(i)] && health(m) == rota.Up {
+			m.Step, m.Cause = StepPlace, CausePriorityLost
+		}
+	}
+}
+
+// isUnreachableFrom reports whether the endpoint is up, but not for the vantages of one of these sites.
+func (s *EndpointState) isUnreachableFrom(sites []string) bool {
+	return s.Health == rota.Up && slices.ContainsFunc(s.UnreachableFrom, func(site string) bool { return slices.Contains(sites, site) })
+}
+
+// seenFrom returns endpoints with the health that they have for the clients of some sites, in the families that count, and whether any differs.
+func seenFrom(sites []string, endpoints []EndpointState, counts func(rota.Type) bool) (out []EndpointState, differs bool) {
+	out = endpoints
+	for i := range endpoints {
+		if s := &endpoints[i]; s.isUnreachableFrom(sites) && counts(s.Family) {
+			if !differs {
+				out, differs = slices.Clone(endpoints), true
+			}
+			out[i].setLost()
+		}
+	}
+	return out, differs
+}

@@ -1,0 +1,99 @@
+package selection
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// ToStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node
+// that is downgraded.
+func (s *Selection) ToStore() *Selection {
+	if s.places != nil {
+		stored := *s
+		for p := range s.CountPlaces() {
+			stored.Places = append(stored.Places, s.OfPlace(p).asPlace())
+		}
+		s, stored.places = &stored, nil
+	}
+	return s.withCandidates(func(m Candidate) Candidate {
+		if older := m.Cause.beforeFormat7(); older != m.Cause {
+			m.Cause, m.StoredCause = older, m.Cause
+		}
+		return m
+	})
+}
+
+// FromStored undoes toStore.
+func (s *Selection) FromStored() *Selection {
+	return s.withCandidates(func(m Candidate) Candidate {
+		m.Cause, m.StoredCause = cmp.Or(m.StoredCause, m.Cause), CauseNone
+		return m
+	})
+}
+
+// withCandidates returns the selection with changed candidates. It is a copy only if one has changed.
+func (s *Selection) withCandidates(change func(Candidate) Candidate) *Selection {
+	changes := func(m Candidate) bool { return change(m).Cause != m.Cause }
+	if !slices.ContainsFunc(s.V4.Candidates, changes) && !slices.ContainsFunc(s.V6.Candidates, changes) {
+		return s
+	}
+	out := *s
+	out.byAddress = nil
+	for _, p := range []*FamilyPick{&out.V4, &out.V6} {
+		p.Candidates = slices.Clone(p.Candidates)
+		for i, m := range p.Candidates {
+			p.Candidates[i] = change(m)
+		}
+	}
+	return &out
+}
+
+// WithoutFormat7 returns the selection of a service without what nodes before that format do not know.
+func (b *Packer) WithoutFormat7(of rota.Name, p Packed) Packed {
+	sel := p.unpack(of)
+	sel.V4.forgetFormat7()
+	sel.V6.forgetFormat7()
+	return b.Pack(sel, p.addresses)
+}
+
+// forgetFormat7 keeps the answer, which a freeze may need for longer.
+func (p *FamilyPick) forgetFormat7() {
+	p.FailedOverTo = 0
+	for i := range p.Candidates {
+		m := &p.Candidates[i]
+		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
+		m.Cause, m.Until, m.Alias = m.Cause.beforeFormat7(), time.Time{}, ""
+	}
+}
+
+// Restored returns the selection after the event that restores a backup. present is the one before it, or nil.
+func (s *Selection) Restored(at time.Time, index uint64, present *Selection) *Selection {
+	sel := *s.ToStore().FromStored()
+	sel.At, sel.Index, sel.byAddress = at, index, nil
+	if present != nil {
+		if sel.keepWithdrawn(present); sel.SameAnswer(present) {
+			sel.At, sel.Index = present.At, present.Index
+		}
+	}
+	return &sel
+}
+
+// keepWithdrawn takes over what publishers have to remove: the addresses of a family without endpoints, and the last CNAME.
+func (s *Selection) keepWithdrawn(other *Selection) {
+	for _, t := range rota.AddressTypes {
+		if p := s.Family(t); p.hasNoAnswerYet() && other.Family(t).Mode == ModeWithdrawn {
+			*p = *other.Family(t)
+		}
+	}
+	if !s.Fallback() && len(s.servingAliases()) == 0 {
+		s.LastFallback = cmp.Or(other.LastFallback, s.LastFallback)
+	}
+	for i := range s.Places {
+		place := s.Places[i].selection()
+		place.keepWithdrawn(other.OfPlace(rota.Place(i)))
+		s.Places[i] = place.asPlace()
+	}
+}

@@ -1,0 +1,129 @@
+package rota
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/util/addrlist"
+)
+
+// Key returns the host name by which the endpoint is configured, or else its address.
+func (e *Endpoint) Key() string {
+	if e.Name != "" {
+		return e.Name.Short()
+	}
+	return e.Address.String()
+}
+
+// MaxEndpoints is how many endpoints a configuration or files with targets may give to one service. Each verdict selects among all of them again.
+const MaxEndpoints = 20_000
+
+// IndexedService is a service of which many endpoints are looked up.
+type IndexedService struct {
+	*Service
+	ByAddress addrlist.Index[Endpoint]
+}
+
+// Indexed returns the service with an index of its endpoints.
+func (v *Service) Indexed() *IndexedService {
+	return &IndexedService{v, addrlist.NewIndex(v.Endpoints, func(e *Endpoint) netip.Addr { return e.Address })}
+}
+
+// HasAliases reports whether clients may get an endpoint of the service as a CNAME.
+func (v *Service) HasAliases() bool { return slices.ContainsFunc(v.ByName, IsAlias) }
+
+// IsAlias reports whether clients get the endpoint as a CNAME.
+func IsAlias(e Endpoint) bool { return e.Alias }
+
+// PublishesElsewhere reports whether the service is published in other name servers than rota's own.
+func (v *Service) PublishesElsewhere() bool {
+	return slices.ContainsFunc(v.Publish, func(p string) bool { return p != Embedded })
+}
+
+// Endpoint returns the endpoint with an address, or nil.
+func (v *Service) Endpoint(a netip.Addr) *Endpoint {
+	return v.Indexed().ByAddress.Find(a)
+}
+
+// IsBalanced reports whether the weights of the service follow the load.
+func IsBalanced(v *Service) bool { return v.Policy.Balance != "" }
+
+// HasSpill reports whether a full site passes some of its clients to other sites.
+func HasSpill(v *Service) bool { return IsPlaced(v) && v.Policy.SpillAbove > 0 }
+
+// FailsOverLocally reports whether a node that cannot commit may change its answer without a person.
+func (p Policy) FailsOverLocally() bool {
+	return p.WithoutLeader == WithoutLeaderFailover || p.WithoutLeader == "" && p.Failback != FailbackManual
+}
+
+// IsPlaced reports whether the answer depends on the place of the client.
+func IsPlaced(v *Service) bool { return v.Policy.Place == PlaceNearest }
+
+// EnoughUp reports whether so many endpoints that are up reach fail_open_below.
+func (s Safety) EnoughUp(up, down int) bool {
+	// Without the conversion, some machines would combine multiplication and subtraction and round differently.
+	need := float64(s.FailOpenBelow*float64(up+down)) - 1e-9
+	return up > 0 && float64(up) >= need
+}
+
+// HasHostNames reports whether a service has endpoints that are configured by host name.
+func HasHostNames(v *Service) bool { return len(v.ByName) > 0 }
+
+// SharesWith reports whether two services with the same name, which sources have found, become one.
+func (v *Service) SharesWith(o *Service) bool {
+	return v.Shared && o.Shared && v.Namespace == o.Namespace
+}
+
+// Contradictions returns the errors with which no decision is possible.
+func (v *Service) Contradictions() []error {
+	var errs []error
+	bad := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("service %s: "+format, append([]any{v.Name.Short()}, args...)...))
+	}
+	if n, err := ParseName(string(v.Name)); err != nil {
+		errs = append(errs, fmt.Errorf("service: %w", err))
+	} else if n != v.Name {
+		bad("its name is not in canonical form, which is %s", n)
+	}
+	if v.TTL > maxTTL {
+		bad("TTL %d is above %d", v.TTL, maxTTL)
+	}
+	if f := v.Safety.FailOpenBelow; !(f >= 0 && f <= 1) {
+		bad("fail_open_below %v: want a share from 0 to 1", f)
+	}
+	if m := v.Safety.MaxChange; !(m.Share >= 0 && m.Share <= 1) {
+		bad("max_change of %v: want a share from 0 to 1", m.Share)
+	} else if m.Per <= 0 || m.Per > MaxChangePer || m.MinRecords < 0 {
+		bad("max_change per %v from %d records: want a time above 0 and up to %v, and no negative count", m.Per, m.MinRecords, MaxChangePer)
+	}
+	if v.Safety.MaxSites < 0 {
+		bad("max_sites %d is negative", v.Safety.MaxSites)
+	}
+	if d := v.Policy.SlowStart; d != 0 && (d < MinSlowStart || d > MaxSlowStart) {
+		bad("slow_start %v: want 0, or %v to %v", d, MinSlowStart, MaxSlowStart)
+	}
+	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual {
+		bad("failback %q: want manual, or nothing", f)
+	}
+	if w := v.Policy.WithoutLeader; w != "" && w != WithoutLeaderFailover && w != WithoutLeaderKeep {
+		bad("without_leader %q: want failover or keep", w)
+	}
+	if v.Policy.ExpectUp < 0 {
+		bad("expect_up %d is negative", v.Policy.ExpectUp)
+	}
+	switch v.Safety.OnAllDown {
+	case "", OnAllDownKeep, OnAllDownAll, OnAllDownNone:
+	case OnAllDownFallback:
+		// Without a name, the fallback would be an empty answer.
+		if fb := v.Safety.Fallback; fb == "" || fb == v.Name {
+			bad("on_all_down is fallback: want a fallback with another name than the service")
+		}
+	default:
+		bad("on_all_down %q: want keep, all, fallback or none", v.Safety.OnAllDown)
+	}
+	return errs
+}
+
+// Unresolved reports whether the endpoints of a service are configured by host names that were never resolved. v may be nil.
+func (v *Service) Unresolved() bool { return v != nil && len(v.Endpoints) == 0 && len(v.ByName) > 0 }

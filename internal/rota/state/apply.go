@@ -1,0 +1,366 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// ErrStale says that an event's index is not above the state's.
+var ErrStale = errors.New("event is not newer than the state")
+
+// ErrDuplicate says that an event with the same id was applied before.
+var ErrDuplicate = errors.New("event was applied before")
+
+// Apply returns the state after e, and does not change s. If e cannot be applied, it returns an error and a state that differs only in its
+// index, so that all nodes continue alike.
+func (s *State) Apply(e Event) (*State, error) { return s.ApplySharing(e, ServiceList{}) }
+
+// ApplySharing has the same result as Apply. Services of e.Spec that known has, too, take no new memory.
+func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
+	if e.Index <= s.index && s.index != 0 {
+		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
+	}
+	next := new(*s)
+	t := &transaction{state: next, before: s.Catalog(), known: known, byPerson: e.Kind.ByPerson()}
+	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
+	next.index, next.at = e.Index, t.now
+	next.members.dropExpired(t.now)
+	next.publishing.dropExpired(t.now)
+	next.overrides.forgetEnded(t.before.spec.Maintenance, t.now)
+	for id := range next.overrides.weaker.All() { // when the strictest has expired, the next one counts at once, not only after the next tick
+		if !next.overridesLast() && next.overrides.expire(id, t.now) {
+			t.mustDecide(id.Service)
+		}
+	}
+	if err := t.apply(e); err != nil {
+		refused := *s
+		refused.index = e.Index
+		return &refused, fmt.Errorf("event %d (%s): %w", e.Index, e.Kind, err)
+	}
+	if e.Zones != nil || e.Kind == EventRestore {
+		t.followPolicies(s.zones, e.Zones)
+	}
+	followFailovers(t)
+	next.load.follow(t.before, next.Catalog(), t.respecified)
+	if t.now.Before(s.at) {
+		// The clock went back: whatever waits for a time that is now far away is decided again, and so are overrides.
+		for n := range next.waiting.All() {
+			t.mustDecide(n)
+		}
+		for id := range next.overrides.strictest.All() {
+			t.mustDecide(id.Service)
+		}
+	}
+	if s.health.freeze == nil || next.health.freeze == nil || t.byPerson {
+		t.decideServices()
+	}
+	if next.spec != s.spec || next.overrides.strictest != s.overrides.strictest || next.health.freeze != s.health.freeze {
+		immutable.ChangedKeys(s.overrides.strictest, next.overrides.strictest, func(id rota.EndpointID) { t.respecify(id.Service) })
+		for id := range next.overrides.strictest.All() { // some may have expired
+			t.respecify(id.Service)
+		}
+		t.updateLazyTargets(t.respecified)
+	}
+	advanceTransferred(t, s)
+	return next, nil
+}
+
+// transaction makes the next state. It has the rules that concern several parts of it, and knows which services must be decided again.
+type transaction struct {
+	state          *State // nobody else has it yet
+	now            time.Time
+	before         *Catalog
+	known          ServiceList // see State.ApplySharing
+	undecided      map[rota.Name]bool
+	respecified    map[rota.Name]bool // services with another definition than before
+	failingBack    map[rota.Name]bool // services of an EventFailback
+	releasing      map[rota.Name]bool // services whose replaced addresses a VerbApply ends
+	serialAdvanced bool
+	byPerson       bool
+	onlyShares     bool // the event is an EventLoad
+
+	verdictPacker   verdictPacker
+	selectionPacker selection.Packer
+}
+
+func (t *transaction) mustDecide(n rota.Name) {
+	if t.undecided == nil {
+		t.undecided = map[rota.Name]bool{}
+	}
+	t.undecided[n] = true
+}
+
+func (t *transaction) respecify(n rota.Name) {
+	if t.respecified == nil {
+		t.respecified = map[rota.Name]bool{}
+	}
+	t.respecified[n] = true
+}
+
+func (t *transaction) apply(e Event) error {
+	if at, ok := t.state.AppliedAt(e.ID); ok {
+		return fmt.Errorf("%w, as event %d", ErrDuplicate, at)
+	}
+	if e.ID != "" {
+		if len(e.ID) > MaxEventID {
+			return fmt.Errorf("its id takes %d bytes, want at most %d", len(e.ID), MaxEventID)
+		}
+		kept := t.state.seen[max(0, len(t.state.seen)-MaxSeen+1):]
+		t.state.seen = append(kept[:len(kept):len(kept)], AppliedEvent{e.ID, e.Index})
+	}
+	switch e.Kind {
+	case EventSpec:
+		return t.configure(e)
+	case EventVerdicts:
+		t.applyVerdicts(e.Verdicts)
+	case EventOverride:
+		return t.override(e)
+	case EventLift:
+		t.lift(e)
+	case EventTick:
+		t.applyTick()
+	case EventLead:
+		return t.applyLead(e.Lead)
+	case EventPublished:
+		t.state.publishing.dropWrittenLeftovers(e.Published)
+	case EventVantages:
+		if len(e.Vantages) == 0 {
+			return errors.New("names no vantage")
+		}
+		next := t.state.Catalog().configuration
+		next.spec.Vantages = e.Vantages
+		return t.useConfiguration(next)
+	case EventNodes:
+		if err := t.applyNodes(e.Nodes); err != nil {
+			return err
+		}
+		return t.state.members.addKeys(e.Keys)
+	case EventJoin:
+		return t.state.members.applyJoin(e.Join, t.now)
+	case EventRestore:
+		return t.restore(e)
+	case EventFreeze:
+		t.applyFreeze(e.Actor, e.Reason)
+	case EventThaw:
+		t.applyThaw()
+	case EventInstruct:
+		return t.instruct(e)
+	case EventRegister:
+		return t.register(e)
+	case EventDeregister:
+		return t.deregister(e)
+	case EventUpdate:
+		return t.state.updates.apply(t, e.Update)
+	case EventAuthority:
+		return t.state.members.applyAuthority(e.Authority, t.now)
+	case EventDiscover:
+		return t.discover(e.Discovered)
+	case EventService:
+		return changeAdded(t, e)
+	case EventDNSSEC:
+		return t.applyKeys(e.Signed)
+	case EventTold:
+		return t.state.told.tell(e.Told)
+	case EventResolve:
+		return t.resolve(e.Resolved)
+	case EventLoad:
+		return t.applyBalances(e.Balances)
+	case EventFailback:
+		return t.failBack(e.Failback)
+	default:
+		return errors.New("this version does not know this kind of event: upgrade this node")
+	}
+	return nil
+}
+
+// configure applies an EventSpec. Zones and services change together, so a name that moves between them always exists.
+func (t *transaction) configure(e Event) error {
+	if err := t.applyZones(e.Zones); err != nil {
+		return err
+	}
+	switch {
+	case e.Edit != nil:
+		edited, err := t.state.Revision().edited(e.Edit)
+		if err != nil {
+			return err
+		}
+		t.state.lacksMarks = false
+		return t.applyConfiguration(edited)
+	case e.Spec != nil:
+		t.state.lacksMarks = false
+		return t.applySpec(*e.Spec)
+	case e.Zones == nil || !t.state.Revision().KnowsZones(): // older nodes refuse it, too
+		return errors.New("holds no spec")
+	}
+	return nil
+}
+
+func (t *transaction) applySpec(s rota.Spec) error {
+	next, err := t.state.Catalog().pack(s, t.known)
+	if err != nil {
+		return err
+	}
+	return t.applyConfiguration(next)
+}
+
+// applyConfiguration puts a configuration in force in which the nodes of the cluster vote, if nodes vote.
+func (t *transaction) applyConfiguration(next configuration) error {
+	next.spec = t.state.members.withNodesVoting(next.spec)
+	return t.useConfiguration(next)
+}
+
+func (t *transaction) useConfiguration(s configuration) error {
+	s, err := s.edit(rota.HasHostNames, func(v *rota.Service) { *v = t.withAddresses(*v, t.state.resolved) })
+	if err != nil {
+		return err
+	}
+	e, err := t.compile(s, t.state.Catalog().found, resolveClaims(s, t.state.Catalog().found, t.state.hosts.all))
+	if err != nil {
+		return err
+	}
+	if t.state.Catalog().spec.Static != s.spec.Static && len(t.state.zones) == 0 {
+		t.advanceSerial("")
+	}
+	before := *t.state
+	t.carryVerdictsOver(e.next)
+	t.startTrials(e.next)
+	t.useSpec(e)
+	t.rememberRemoved(&before)
+	if t.state.Format() < 5 { // older nodes decide all, and all nodes must have the same state
+		t.decideAll()
+		return nil
+	}
+	t.state.specIndex = t.state.index
+	if before.selections.Len() == 0 && s.added.Len() > 0 { // the state was stored without answers
+		t.decideAll()
+	}
+	for n := range t.respecified {
+		t.mustDecide(n)
+	}
+	if t.before.SiteMap() != e.next.SiteMap() {
+		for p := range servicesLike(e.next.services, rota.IsPlaced) {
+			t.mustDecide(p.name)
+		}
+	}
+	if addsMark := markedQuorum(s.spec.Quorum) && !markedQuorum(t.before.spec.Quorum); !addsMark { // that follows an upgrade, which must change no answer
+		t.decideDue()
+	}
+	return nil
+}
+
+// decideDue decides the services again whose answer may depend on the time.
+func (t *transaction) decideDue() {
+	for n, at := range t.state.waiting.All() {
+		if !at.After(t.now) {
+			t.mustDecide(n)
+		}
+	}
+	for id := range t.state.overrides.strictest.All() {
+		t.mustDecide(id.Service)
+	}
+}
+
+// decideAll decides all services again.
+func (t *transaction) decideAll() {
+	for p := range t.state.Catalog().services.All() {
+		t.mustDecide(p.name)
+	}
+}
+
+// compile makes the next compiled spec, and remembers which services differ. The caller puts it in force with useSpec.
+func (t *transaction) compile(s configuration, found []DiscoveredService, hosts []*registered) (*edit, error) {
+	e, err := compile(t.state.Catalog(), s, found, hosts)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range e.changed {
+		t.respecify(n)
+	}
+	return e, nil
+}
+
+// useSpec puts a compiled configuration with its registered hosts in force. The caller says which services must be decided again (mustDecide).
+func (t *transaction) useSpec(e *edit) {
+	t.leaveDerived(e)
+	health := &t.state.health
+	c := e.next
+	t.state.spec = c
+	if len(t.state.resolved) > 0 {
+		t.state.resolved = slices.DeleteFunc(slices.Clone(t.state.resolved), func(r rota.ResolvedName) bool {
+			_, used := slices.BinarySearch(c.hostNames, r.Name)
+			return !used
+		})
+	}
+	t.setHosts(c.hosts)
+	for _, id := range e.gone {
+		health.verdicts, health.frozenVerdicts, t.state.lazy = health.verdicts.Without(id), health.frozenVerdicts.Without(id), t.state.lazy.Without(id)
+	}
+	for _, n := range e.changed {
+		if _, decided := t.state.selections.Get(n); !decided || serviceNamed(c.services, n) != nil {
+			continue
+		}
+		t.state.selections = t.state.selections.Without(n)
+		t.state.waiting = t.state.waiting.Without(n)
+		health.trials = health.trials.Without(n)
+		t.advanceOf(t.before.service(n))
+	}
+}
+
+func (t *transaction) applyVerdicts(verdicts []rota.Verdict) {
+	var decided []immutable.Entry[rota.TargetID, *rota.Verdict]
+	for i := range verdicts {
+		if i > 0 && verdicts[i].Target <= verdicts[i-1].Target { // one may depend on an earlier one
+			t.state.health.verdicts, decided = t.state.health.verdicts.WithAll(decided), nil
+		}
+		decided = t.applyVerdict(verdicts[i], decided)
+	}
+	t.state.health.verdicts = t.state.health.verdicts.WithAll(decided)
+}
+
+// applyVerdict adds a verdict to those that the event has decided.
+func (t *transaction) applyVerdict(v rota.Verdict, decided []immutable.Entry[rota.TargetID, *rota.Verdict]) []immutable.Entry[rota.TargetID, *rota.Verdict] {
+	health := &t.state.health
+	target := t.state.Catalog().usedTarget(v.Target)
+	if target == nil {
+		return decided // its service was removed from the configuration
+	}
+	last, ok := health.verdicts.Get(v.Target)
+	v.Awaited = ok && v.Status != rota.Up && (last.Awaited || v.Status == rota.Unknown && (last.Status == rota.Down || last.Status == rota.Draining))
+	if ok && v.Status == rota.Unknown {
+		v.Weight = last.Weight
+	}
+	decided = append(decided, immutable.Entry[rota.TargetID, *rota.Verdict]{Key: target.id, Value: t.verdictPacker.pack(&v)}) // the id shares the memory of the target's
+	if v.Status == rota.Up && health.trials.Len() > 0 && health.freeze == nil {                                               // trials do not end during a freeze
+		health.endTrials(target)
+	}
+	for _, n := range target.services() {
+		t.mustDecide(n)
+	}
+	return decided
+}
+
+func (t *transaction) applyTick() {
+	if t.state.health.freeze != nil {
+		return
+	}
+	if !t.state.IsLocal() {
+		for id := range t.state.overrides.strictest.All() {
+			if t.state.overrides.expire(id, t.now) {
+				t.mustDecide(id.Service)
+			}
+		}
+		t.expireLeases()
+		t.state.updates.expire(t)
+	}
+	for n, at := range t.state.waiting.All() {
+		if !at.After(t.now) {
+			t.mustDecide(n)
+		}
+	}
+}

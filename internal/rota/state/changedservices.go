@@ -1,0 +1,117 @@
+package state
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// ChangedServices yields each service whose definition, selection or spill differs between two states, sorted; also new and removed ones.
+func ChangedServices(prev, next *State) iter.Seq[rota.Name] {
+	var changed []rota.Name
+	add := func(n rota.Name) { changed = append(changed, n) }
+	immutable.ChangedKeys(prev.selections, next.selections, add)
+	immutable.ChangedKeys(prev.load.balances, next.load.balances, add)
+	if was, is := prev.Catalog(), next.Catalog(); was != is {
+		was.eachDifferent(is, add)
+	}
+	slices.Sort(changed)
+	return slices.Values(slices.Compact(changed))
+}
+
+// ChangedSelections returns the services whose selection differs between two states, sorted.
+func ChangedSelections(prev, next *State) (changed []rota.Name) {
+	immutable.ChangedKeys(prev.selections, next.selections, func(n rota.Name) { changed = append(changed, n) })
+	slices.Sort(changed)
+	return changed
+}
+
+// ChangedVerdicts returns the targets whose verdict may differ between two states, sorted.
+func ChangedVerdicts(prev, next *State) (changed []rota.TargetID) {
+	immutable.ChangedKeys(prev.health.verdicts, next.health.verdicts, func(id rota.TargetID) { changed = append(changed, id) })
+	slices.Sort(changed)
+	return changed
+}
+
+// eachDifferent calls visit for the services that only one of two configurations has, or that they define otherwise.
+func (c *Catalog) eachDifferent(o *Catalog, visit func(rota.Name)) {
+	immutable.EachDifference(c.services, o.services, func(a, b *packedService) {
+		switch {
+		case a == nil:
+			visit(b.name)
+		case b == nil || *a != *b:
+			visit(a.name)
+		}
+	})
+}
+
+// AffectedServices lists the services of which a verdict, an override, the required checks, their trials or the selection differ between two states, sorted. Also
+// listed are new and removed ones. The cost depends on the number of changes.
+func AffectedServices(prev, next *State) []rota.Name {
+	changed := map[rota.Name]bool{}
+	add := func(n rota.Name) { changed[n] = true }
+	immutable.ChangedKeys(prev.selections, next.selections, add)
+	if prev.health.trials != next.health.trials {
+		for _, x := range [][2]*State{{prev, next}, {next, prev}} {
+			for n, keys := range x[0].health.trials.All() {
+				if !slices.Equal(keys, x[1].health.Trials(n)) {
+					add(n)
+				}
+			}
+		}
+	}
+	immutable.ChangedKeys(prev.overrides.strictest, next.overrides.strictest, func(id rota.EndpointID) { add(id.Service) })
+	states := []*State{prev, next}
+	if prev.Catalog() == next.Catalog() {
+		states = states[1:]
+	}
+	immutable.ChangedKeys(prev.health.verdicts, next.health.verdicts, func(id rota.TargetID) {
+		for _, s := range states {
+			for _, n := range s.Catalog().ServicesWith(id) {
+				add(n)
+			}
+		}
+	})
+	if was := prev.Catalog(); was != next.Catalog() {
+		was.eachDifferent(next.Catalog(), func(n rota.Name) {
+			if serviceNamed(next.Catalog().services, n) != nil && !slices.EqualFunc(next.Catalog().RequiredOf(n), was.RequiredOf(n), slices.Equal[[]rota.TargetID]) {
+				add(n)
+			}
+		})
+	}
+	return slices.Sorted(maps.Keys(changed))
+}
+
+// RequiredTargets are the targets of the required checks of a service.
+type RequiredTargets struct {
+	catalog *Catalog
+	asked   [][]rota.TargetID // for each endpoint
+	trials  []string
+}
+
+// RequiredTargets returns those of a service.
+func (s *State) RequiredTargets(n rota.Name) RequiredTargets {
+	return RequiredTargets{s.Catalog(), s.Catalog().RequiredOf(n), s.health.Trials(n)}
+}
+
+// WorstStatus returns the worst of the statuses that somebody has found in the required checks of an endpoint, in the same order as for verdicts:
+// see DecidingVerdict. endpoint is its position in the service. status returns false for a target of which nothing is known; ok is false if it
+// does so for all of them.
+func (r *RequiredTargets) WorstStatus(endpoint int, status func(rota.TargetID) (rota.Status, bool)) (worst rota.Status, ok bool) {
+	for _, id := range r.asked[endpoint] {
+		x, known := status(id)
+		if !known {
+			continue
+		}
+		if x == rota.Down && len(r.trials) > 0 && r.catalog.isAmong(id, r.trials) {
+			x = rota.Unknown
+		}
+		if !ok || severity(x, false) > severity(worst, false) {
+			worst, ok = x, true
+		}
+	}
+	return worst, ok
+}

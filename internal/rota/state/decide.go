@@ -1,0 +1,150 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// decideServices chooses the answer of every service that must be decided.
+func (t *transaction) decideServices() {
+	var selected []immutable.Entry[rota.Name, selection.Packed]
+	var waiting []immutable.Entry[rota.Name, time.Time]
+	for _, n := range slices.Sorted(maps.Keys(t.undecided)) { // in the order of the catalog, which is faster
+		service := serviceNamed(t.state.Catalog().services, n)
+		if service == nil {
+			continue
+		}
+		v := new(service.kind.like)
+		v.Name = n
+		prev := t.state.Selection(n)
+		was := service
+		if t.before != t.state.Catalog() {
+			was = serviceNamed(t.before.services, n)
+		}
+		endpoints, decides := t.endpointsToDecide(v, service, prev)
+		if !decides {
+			t.state.waiting = t.state.waiting.Without(n)
+			continue
+		}
+		next := t.input(v, endpoints).Select(prev, t.before.sitesOf(&cmp.Or(was, service).kind.like))
+		next.At = t.now
+		lasts := was != nil && t.keepsRecords(&was.kind.like, v)
+		// Shares move all day, and would hide when and why the addresses last changed.
+		if lasts && (next.SameAnswer(prev) || t.onlyShares && next.SameRecords(prev)) {
+			next.At, next.Index = prev.At, prev.Index
+			if next.Equal(prev) {
+				continue
+			}
+		}
+		if !lasts || !next.SameRecords(prev) || v.Records.HasSRV() { // these also have weights and standbys
+			t.advanceOf(v)
+		}
+		if next.Next.IsZero() {
+			t.state.waiting = t.state.waiting.Without(n)
+		} else {
+			waiting = append(waiting, immutable.Entry[rota.Name, time.Time]{Key: service.name, Value: next.Next})
+		}
+		selected = append(selected, immutable.Entry[rota.Name, selection.Packed]{Key: service.name, Value: t.selectionPacker.Pack(next, service.addresses)})
+	}
+	t.state.selections, t.state.waiting = t.state.selections.WithAll(selected), t.state.waiting.WithAll(waiting)
+}
+
+// keepsRecords reports whether clients get the same records from the same selection as before the event.
+func (t *transaction) keepsRecords(was, v *rota.Service) bool {
+	derived := t.respecified[v.Name] && (was.Records != nil || v.Records != nil)
+	return was.TTL == v.TTL && !derived && t.before.sitesOf(was) == t.state.Catalog().sitesOf(v)
+}
+
+// input returns what the answer of a service is selected from now.
+func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState) selection.Input {
+	s := t.state
+	d := selection.Decision{
+		Now: t.now, Index: s.index, Format: s.Format(), Local: s.IsLocal(),
+		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name],
+	}
+	if s.health.freeze != nil {
+		d.Now, d.Frozen = s.health.freeze.At, true
+	}
+	return selection.Input{Decision: d, Service: v, Endpoints: endpoints, Sites: s.Catalog().sitesOf(v), Resolved: s.resolved}
+}
+
+// endpointsToDecide returns the endpoints to choose from, and false if the service keeps its selection.
+func (t *transaction) endpointsToDecide(v *rota.Service, p *packedService, prev *selection.Selection) ([]selection.EndpointState, bool) {
+	if t.state.IsLocal() {
+		return t.decidesLocally(v, p, prev)
+	}
+	return t.endpointStates(p, &t.state.health), true
+}
+
+// endpointStates returns what is known of the endpoints of a service.
+func (t *transaction) endpointStates(p *packedService, health *Health) []selection.EndpointState {
+	v := &p.kind.like
+	out := make([]selection.EndpointState, len(v.Endpoints))
+	balance := t.state.load.balances.Value(p.name)
+	for i, a := range p.endpoints() {
+		out[i] = selection.EndpointState{Endpoint: &v.Endpoints[i], Address: a, Family: rota.AddressType(a), Priority: v.Endpoints[i].Priority}
+		if x, _ := balance.Share(a); x.Percent() < 100 {
+			out[i].LoadShare = x.Percent()
+		}
+		if t.state.overrides.strictest.Len() == 0 {
+			continue
+		}
+		if o := t.state.Override(rota.EndpointID{Service: p.name, Address: a}); t.state.IsActive(o, t.state.at) {
+			out[i].Override = o
+			out[i].ServesAsLast = o.Action == rota.ActionDrain && t.state.Format() > 1
+		}
+	}
+	if v.Disabled { // the last known health stays
+		return out
+	}
+	trial, _ := health.trials.Get(p.name)
+	var asked []askedTarget
+	for i := range out {
+		asked = asked[:0]
+		for c := range p.kind.required(i) {
+			asked = append(asked, askedIn(health.verdictsInForce(), p.kind.target(i, out[i].Address, c)))
+		}
+		setHealth(&out[i], t.state.Catalog(), asked, trial)
+		out[i].ApplyConditions()
+	}
+	return out
+}
+
+// failBack lets services return to their best priority, as soon as that has enough endpoints up.
+func (t *transaction) failBack(services []rota.Name) error {
+	if len(services) == 0 {
+		return errors.New("names no service")
+	}
+	t.failingBack = map[rota.Name]bool{}
+	for _, n := range services {
+		if !t.state.ServiceList().Has(n) {
+			return fmt.Errorf("there is no service %s", n.Short())
+		}
+		for _, n := range t.state.Catalog().NamesOf(n) {
+			if sel := t.state.Selection(n); sel != nil && sel.FailedOverTo() != 0 {
+				t.failingBack[n] = true
+				t.mustDecide(n)
+			}
+		}
+	}
+	return nil
+}
+
+// releaseReplaced ends the replaced addresses of services that a person has released, because their publishers write the new ones now.
+func (t *transaction) releaseReplaced(services []rota.Name) {
+	t.releasing = map[rota.Name]bool{}
+	for _, n := range services {
+		if sel := t.state.Selection(n); sel != nil && (sel.V4.ServesReplaced() || sel.V6.ServesReplaced()) {
+			t.releasing[n] = true
+			t.mustDecide(n)
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package state
+
+import (
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+)
+
+// What the tests in package state_test need to see or to damage.
+
+var (
+	CompareUpdated = compareUpdated
+	HasMarks       = hasMarks
+)
+
+func EqualServices(a, b *rota.Service) bool { return new(definitions).equal(a, b) }
+
+func EqualChecks(a, b *rota.Check) bool { return new(definitions).equalChecks(a, b) }
+
+func (c *Catalog) CheckKeys(n rota.Name) []string { return c.keys(n) }
+
+func (s *State) PackedSelection(n rota.Name) selection.Packed { return s.selections.Value(n) }
+
+func (s *State) PackedVerdict(id rota.TargetID) *rota.Verdict { return s.health.verdicts.Value(id) }
+
+func (s *State) WithoutSelection(n rota.Name) *State {
+	out := *s
+	out.selections = s.selections.Without(n)
+	return &out
+}
+
+// InFormat returns the same state with the rules of another format.
+func (s *State) InFormat(format int) *State {
+	out := *s
+	out.lead.Format = format
+	return &out
+}

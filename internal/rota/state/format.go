@@ -1,0 +1,171 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// Format returns the newest format that events may have now.
+func (s *State) Format() int { return max(s.lead.Format, 1) }
+
+// Format returns the oldest format that has everything in the event.
+func (e *Event) Format() int {
+	switch {
+	case e.needsFormat8():
+		return 8
+	case e.Kind == EventFailback, e.Kind == EventLoad, e.Kind == EventDNSSEC, len(e.Signed) > 0, e.LacksMarks, e.Zones != nil, len(e.SharedZones) > 0,
+		slices.ContainsFunc(e.Verdicts, func(v rota.Verdict) bool { return verdictNeedsFormat7(&v) }),
+		slices.ContainsFunc(e.Overrides, func(o rota.Override) bool { return o.Match != "" }),
+		e.Kind == EventUpdate, len(e.Updated) > 0, e.Kind == EventService, len(e.Added) > 0,
+		e.Published != nil && slices.ContainsFunc(e.Published.Changes, changeNeedsFormat7),
+		e.Spec != nil && specNeedsFormat7(e.Spec), e.Edit != nil && e.Edit.needsFormat7(),
+		e.Discovered != nil && (len(e.Discovered.Inputs) > 0 || slices.ContainsFunc(e.Discovered.Services, needsFormat7)):
+		return 7
+	case e.Edit != nil:
+		return 5
+	case e.Kind == EventTold, e.Kind == EventResolve, e.Planned, e.Instruction != nil && (e.Instruction.Verb == VerbRemove || e.Instruction.Verb == VerbKeep),
+		e.Spec != nil && (len(e.Spec.Maintenance) > 0 || slices.ContainsFunc(e.Spec.Services, needsFormat4) || specHas(e.Spec, checkNeedsFormat4)),
+		e.Spec != nil && slices.ContainsFunc(e.Spec.Registers, func(r rota.RegisterTemplate) bool { return needsFormat4(r.Service) }),
+		e.Discovered != nil && (e.Discovered.Leave || slices.ContainsFunc(e.Discovered.Services, needsFormat4) ||
+			specHas((&rota.Spec{Services: e.Discovered.Services}), checkNeedsFormat4)):
+		return 4
+	case e.Kind == EventDiscover, e.Spec != nil && specHas(e.Spec, func(c *rota.Check) bool { return c.AcceptRefused }):
+		return 3
+	case e.Author != "", e.Guarded, e.Kind == EventRestore && stacked(e.Overrides), e.Spec != nil && (specHas(e.Spec, (*rota.Check).SendsFrom) || namesAgents(e.Spec)),
+		e.Kind == EventJoin, e.Kind == EventAuthority, len(e.Keys) > 0, slices.ContainsFunc(e.Removed, func(r Removed) bool { return r.GivenUp }):
+		return 2
+	}
+	return 1
+}
+
+// needsFormat4 reports whether a service has host names, or uses one priority for both address families.
+func needsFormat4(v rota.Service) bool {
+	return len(v.ByName) > 0 || v.Policy.Families == rota.FamiliesTogether
+}
+
+// checkNeedsFormat4 reports whether vantages of older versions would ignore a part of the check.
+func checkNeedsFormat4(c *rota.Check) bool {
+	return c.BodyNot != "" || c.Greeting != "" || c.ProxyProtocol != ""
+}
+
+// stacked reports whether an endpoint has several overrides.
+func stacked(overrides []rota.Override) bool {
+	seen := map[rota.EndpointID]bool{}
+	for _, o := range overrides {
+		if seen[o.Endpoint] {
+			return true
+		}
+		seen[o.Endpoint] = true
+	}
+	return false
+}
+
+// specHas reports whether there is such a check.
+func specHas(s *rota.Spec, such func(*rota.Check) bool) bool {
+	hasOne := func(e rota.Endpoint) bool {
+		return slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return u.Check != nil && such(u.Check) })
+	}
+	return slices.ContainsFunc(s.Services, func(v rota.Service) bool {
+		return slices.ContainsFunc(v.Endpoints, hasOne) || slices.ContainsFunc(v.ByName, hasOne)
+	}) ||
+		slices.ContainsFunc(s.Registers, func(r rota.RegisterTemplate) bool { return hasOne(r.Endpoint) })
+}
+
+// namesAgents reports whether a template says which hosts may register themselves.
+func namesAgents(s *rota.Spec) bool {
+	return slices.ContainsFunc(s.Registers, func(t rota.RegisterTemplate) bool { return t.Agents != nil })
+}
+
+// applyLead notes a new leader with its format, and removes from the state what nodes with this format do not know.
+func (t *transaction) applyLead(next *Lead) error {
+	s := t.state
+	switch {
+	case next == nil:
+		return errors.New("names no leader")
+	case next.Term < s.lead.Term || next.Term == s.lead.Term && s.lead.Node != "" && next.Node != s.lead.Node:
+		return fmt.Errorf("%s leads in term %d, which is not after %s in term %d", next.Node, next.Term, s.lead.Node, s.lead.Term)
+	}
+	was := s.Format()
+	s.lead, s.hosts.leasesSince = *next, t.now
+	if was >= 8 && s.Format() < 8 {
+		if err := t.forgetFormat8(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case was < 7 && s.Format() >= 7: // no service is decided again, so an upgrade changes no answer
+		s.lacksMarks = s.Catalog().configured.Len()+len(s.Catalog().spec.Registers) > 0
+	case was >= 7 && s.Format() < 7:
+		if err := t.forgetFormat7(); err != nil {
+			return err
+		}
+	}
+	advanceUnreplicated(t)
+	if s.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
+		s.overrides.weaker = immutable.Map[rota.EndpointID, []*rota.Override]{}
+		s.members.forgetFormat2()
+	}
+	if s.Format() < 3 && len(s.Catalog().found) > 0 { // older nodes know no sources
+		if err := t.useServices(s.Catalog().configuration, nil, s.Catalog().discoveredNames()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.Format() < 5: // older nodes do not have it
+		s.specIndex = 0
+	case s.specIndex == 0:
+		s.specIndex = s.index
+	}
+	if s.Format() < 4 {
+		return t.forgetFormat4()
+	}
+	return nil
+}
+
+func (m *Members) forgetFormat2() {
+	m.keys, m.joins, m.authority, m.removed = nil, nil, nil, slices.Clone(m.removed)
+	for i := range m.removed {
+		m.removed[i].GivenUp = false
+	}
+}
+
+// forgetFormat4 leaves in the state what nodes of an older version have there, too. The addresses of host names become configured ones, as these nodes read them.
+func (t *transaction) forgetFormat4() error {
+	t.state.told, t.state.overrides.ended, t.state.resolved, t.state.publishing.unmanaged = nil, nil, nil, nil
+	t.state.serials.unify()
+	needs := func(v *rota.Service) bool { return needsFormat4(*v) }
+	found := slices.ContainsFunc(t.state.Catalog().found, func(x DiscoveredService) bool {
+		return needs(&x.Service) && t.state.Catalog().own(x.Service.Name) != nil
+	})
+	configured := false
+	for p := range t.state.Catalog().configured.All() {
+		configured = configured || needs(&p.kind.like)
+	}
+	if len(t.state.Catalog().spec.Maintenance) == 0 && !found && !configured {
+		return nil
+	}
+	plain := func(v *rota.Service) {
+		if v.Policy.Families != "" {
+			v.Policy.Families = ""
+			t.mustDecide(v.Name)
+		}
+		v.ByName, v.Endpoints = nil, slices.Clone(v.Endpoints)
+		for i := range v.Endpoints {
+			v.Endpoints[i].Name = ""
+		}
+	}
+	s, err := t.state.Catalog().edit(func(v *rota.Service) bool { return needs(v) || v.Policy.Families != "" }, plain)
+	if err != nil {
+		return err
+	}
+	s.spec.Maintenance = nil
+	discovered := slices.Clone(t.state.Catalog().found)
+	for i := range discovered {
+		plain(&discovered[i].Service)
+	}
+	return t.useServices(s, discovered, nil)
+}

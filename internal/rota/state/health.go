@@ -1,0 +1,150 @@
+package state
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// Health has the verdicts, and what keeps them from counting: trials and a freeze.
+type Health struct {
+	verdicts       immutable.Map[rota.TargetID, *rota.Verdict] // without Target, because many share one
+	trials         immutable.Map[rota.Name, []string]          // keys of checks that no endpoint of the service has passed yet, sorted; no empty slices
+	freeze         *rota.Freeze                                // nil: none
+	frozenVerdicts immutable.Map[rota.TargetID, *rota.Verdict] // the verdicts at the beginning of the freeze
+}
+
+// Health returns the verdicts and trials.
+func (s *State) Health() *Health { return &s.health }
+
+// VerdictInForce returns the verdict on a target that decisions use.
+func (h *Health) VerdictInForce(t rota.TargetID) rota.Verdict {
+	return verdictOn(h.verdictsInForce(), t)
+}
+
+func verdictOn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], t rota.TargetID) rota.Verdict {
+	var out rota.Verdict
+	if v, ok := verdicts.Get(t); ok {
+		out = *v
+	}
+	out.Target = t
+	return out
+}
+
+// severity orders the results of an endpoint's required checks: the worst decides. A check on trial that is down counts like one without a
+// result, but explanations prefer to mention it.
+func severity(s rota.Status, trial bool) int {
+	switch {
+	case trial:
+		return 2
+	case s == rota.Down:
+		return 4
+	case s == rota.Draining:
+		return 3
+	case s == rota.Up:
+		return 0
+	}
+	return 1
+}
+
+// decidingVerdict is the verdict that decides the health of an endpoint.
+type decidingVerdict struct {
+	target rota.TargetID // empty: the endpoint has no required check
+	status rota.Status
+	trial  bool // it is down, but no endpoint has passed the check yet, so it does not count
+
+	weight uint8 // percent of its weight that the endpoint asks for, the lowest of all its checks; 0: all
+}
+
+// askedTarget is a target of a required check with what the health needs of the verdict on it. Without a verdict, its status is Unknown.
+type askedTarget struct {
+	id      rota.TargetID
+	status  rota.Status
+	weight  uint8
+	awaited bool
+
+	unreachable     bool
+	since           time.Time
+	unreachableFrom []string
+}
+
+// askedIn returns a target with its verdict among these.
+func askedIn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], id rota.TargetID) askedTarget {
+	v := verdictOn(verdicts, id)
+	return askedTarget{id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited, unreachable: v.Unreachable, since: v.Since, unreachableFrom: v.UnreachableFrom}
+}
+
+// worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
+func (c *Catalog) worst(asked []askedTarget, trial []string) decidingVerdict {
+	worst, weight := decidingVerdict{status: rota.Up}, uint8(0)
+	for _, a := range asked {
+		if a.weight != 0 && a.weight < uint8(selection.Percent(weight)) {
+			weight = a.weight
+		}
+		x := decidingVerdict{target: a.id, status: a.status, trial: a.status == rota.Down && len(trial) > 0 && c.isAmong(a.id, trial)}
+		if worst.target == "" || severity(x.status, x.trial) > severity(worst.status, worst.trial) {
+			worst = x
+		}
+	}
+	worst.weight = weight
+	return worst
+}
+
+// worstOf returns the worst of today's verdicts on an endpoint of the service n.
+func (h *Health) worstOf(c *Catalog, n rota.Name, e *rota.Endpoint) decidingVerdict {
+	var required []askedTarget
+	for _, u := range e.Checks {
+		if !u.Observe {
+			required = append(required, askedIn(h.verdicts, e.Target(u).ID))
+		}
+	}
+	return c.worst(required, h.Trials(n))
+}
+
+// DecidingVerdict returns the verdict that decides the health of an endpoint: the first of the worst of its required checks. During a freeze
+// this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
+// false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
+func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, onTrial, ok bool) {
+	worst := s.health.worstOf(s.Catalog(), n, e)
+	if health, reason := e.Conditions.Overrule(worst.status); reason != "" {
+		v = rota.Verdict{Target: worst.target, Status: health, Votes: []rota.Vote{{Vantage: rota.OwnAgent, Status: health, Reason: reason}}}
+		if sel := s.Selection(n); sel != nil && health == rota.Down {
+			v.Since = cmp.Or(sel.Candidate(e.Address), &selection.Candidate{}).Fell
+		}
+		return v, false, true
+	}
+	return s.Verdict(worst.target), worst.trial, worst.target != ""
+}
+
+// recovered reports whether one of these targets is up and none is awaited. Use it only if none of them is down, except by checks on trial.
+func recovered(asked []askedTarget) bool {
+	some := false
+	for _, a := range asked {
+		if a.awaited {
+			return false
+		}
+		some = some || a.status == rota.Up
+	}
+	return some
+}
+
+// setHealth sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.
+func setHealth(s *selection.EndpointState, c *Catalog, asked []askedTarget, trial []string) {
+	worst := c.worst(asked, trial)
+	if s.Health, s.Trial, s.Weight = worst.status, worst.trial, worst.weight; s.Trial {
+		s.Health = rota.Unknown
+	}
+	s.Recovered = s.Health == rota.Unknown && recovered(asked)
+	for _, a := range asked {
+		if s.Health == rota.Down && a.status == rota.Down {
+			s.Unreachable = s.Unreachable || a.unreachable
+		}
+		s.UnreachableFrom = append(s.UnreachableFrom, a.unreachableFrom...)
+		if a.id == worst.target {
+			s.Since = a.since
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// localCopy marks a state as the private copy of one node: see Local. It is zero in a committed state.
+type localCopy struct {
+	committed *State
+	services  immutable.Map[rota.Name, struct{}] // whose selection is not the committed one
+}
+
+// IsLocal reports whether the state is the private copy of a node that decides alone. It has the index and the serials of
+// the committed state, and must not be stored, published or transferred.
+func (s *State) IsLocal() bool { return s.local.committed != nil }
+
+// Committed returns the state of which s is a local copy, or else s.
+func (s *State) Committed() *State {
+	if s.IsLocal() {
+		return s.local.committed
+	}
+	return s
+}
+
+// DecidedLocally reports whether this node alone has chosen the answer of a service.
+func (s *State) DecidedLocally(n rota.Name) bool {
+	_, ok := s.local.services.Get(n)
+	return ok
+}
+
+// LocalServices returns the services that are DecidedLocally, sorted.
+func (s *State) LocalServices() (out []rota.Name) {
+	for n := range s.local.services.All() {
+		out = append(out, n)
+	}
+	slices.Sort(out)
+	return out
+}
+
+// LocalCopy copies a committed state. The verdicts that judge finds for the copy count first, then the node's earlier
+// ones, then the committed ones. old is the copy that it replaces, or nil.
+func (s *State) LocalCopy(at time.Time, earlier []rota.Verdict, judge func(*State) []rota.Verdict, old *State) *State {
+	local := new(*s)
+	local.local.committed, local.at = s, at.Round(0).UTC()
+	t := &transaction{state: local, before: s.Catalog(), now: local.at}
+	t.applyVerdicts(earlier)
+	t.applyVerdicts(judge(local))
+	if s.health.freeze != nil {
+		clear(t.undecided)
+	}
+	if old != nil {
+		t.continueSelections(old)
+	}
+	t.decideServices()
+	local.serials = s.serials
+	return local
+}
+
+// continueSelections takes over the local selections of an older copy: they have the holds, and the last good answer for a
+// panic. Where the node has found nothing up, the committed selection is the better one.
+func (t *transaction) continueSelections(old *State) {
+	s, isUp := t.state, func(m selection.Candidate) bool { return m.Health == rota.Up }
+	for n := range old.local.services.All() {
+		v, was := s.Service(n), old.Selection(n)
+		if v == nil || s.Catalog().sitesOf(v) != old.Catalog().sitesOf(old.Service(n)) ||
+			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
+			continue
+		}
+		s.selections, s.local.services = s.selections.With(n, old.selections.Value(n)), s.local.services.With(n, struct{}{})
+		if s.waiting = s.waiting.Without(n); !was.Next.IsZero() {
+			s.waiting = s.waiting.With(n, was.Next)
+		}
+		if s.health.freeze != nil { // it keeps what this node answered
+			for _, id := range slices.Concat(s.Catalog().RequiredOf(n)...) {
+				if verdict, ok := old.health.verdictsInForce().Get(id); ok {
+					s.health.frozenVerdicts = s.health.frozenVerdicts.With(id, verdict)
+				}
+			}
+		}
+		t.mustDecide(n)
+	}
+}
+
+// ApplyLocally returns a local copy with an event applied.
+func (s *State) ApplyLocally(e Event) (*State, error) {
+	e.Index = s.index + 1
+	next, err := s.Apply(e)
+	if err != nil {
+		return s, err
+	}
+	next.index, next.serials, next.seen = s.index, s.serials, s.seen
+	return next, nil
+}
+
+// decidesLocally reports whether a local copy decides a service now, and returns the endpoints to choose from.
+func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *selection.Selection) ([]selection.EndpointState, bool) {
+	s, automatic := t.state, v.Policy.FailsOverLocally()
+	health := &s.health
+	if !automatic {
+		health = &s.Committed().health
+	}
+	endpoints := t.endpointStates(p, health)
+	if !t.byPerson && !s.DecidedLocally(v.Name) && !(automatic && prev.CanFailOver(endpoints)) {
+		return nil, false
+	}
+	s.local.services = s.local.services.With(v.Name, struct{}{})
+	return endpoints, true
+}
+
+// AwaitsRecovery reports whether the leader keeps dead addresses of a locally decided service for a moment longer: see
+// family.awaitRecovery. It does so if it found nothing up while it was cut off.
+func (s *State) AwaitsRecovery() bool {
+	for n := range s.Committed().waiting.All() {
+		if !s.DecidedLocally(n) {
+			continue
+		}
+		for _, t := range rota.AddressTypes {
+			if s.Committed().Selection(n).Family(t).Mode == selection.ModeKeep && s.Selection(n).Family(t).Mode == selection.ModeNormal {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// AwaitsThaw reports whether the end of the copy would change an answer during a freeze.
+func (s *State) AwaitsThaw() bool {
+	return s.Frozen() != nil && slices.ContainsFunc(s.LocalServices(), func(n rota.Name) bool {
+		return !slices.Equal(s.Records(n).Addresses(), s.Committed().Records(n).Addresses())
+	})
+}
+
+// TimeToProbeAgain returns how long a vantage may need to notice a change in the services that this node has failed over.
+func (s *State) TimeToProbeAgain() (longest time.Duration) {
+	for n := range s.local.services.All() {
+		v := s.Service(n)
+		if !v.Policy.FailsOverLocally() {
+			continue
+		}
+		for _, e := range v.Endpoints {
+			for _, u := range e.Checks {
+				if t := u.Check.Timing; !u.Observe {
+					longest = max(longest, max(t.Interval, t.SlowInterval)+time.Duration(max(t.Fall, t.Rise))*(t.FastInterval+t.Timeout))
+				}
+			}
+		}
+	}
+	return longest
+}

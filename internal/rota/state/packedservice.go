@@ -1,0 +1,245 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/addrlist"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// packedService is a service in little memory: of 100,000 services, most differ only in their names and addresses. It never changes. Two equal ones are the same
+// service, but different ones may be, too; see definitions.equalPacked.
+type packedService struct {
+	name      rota.Name
+	kind      *serviceKind
+	addresses addrlist.Packed // of the endpoints, in their order
+	whole     *rota.Service   // only with manyEndpoints
+}
+
+// serviceKind is what services have in common. It never changes.
+type serviceKind struct {
+	like   rota.Service    // without a name; its endpoints have only addresses that do not fit into packedAddresses
+	checks [][]*keyedCheck // for each endpoint, also those that only observe
+	keys   []string        // of the required checks, sorted
+}
+
+// keyedCheck is a check with its key. It never changes.
+type keyedCheck struct {
+	*rota.Check
+	key string
+}
+
+func (p packedService) SortKey() string { return string(p.name) }
+
+// serviceNamed returns the service with a name in a list that is sorted by name, or nil.
+func serviceNamed(l immutable.List[packedService], n rota.Name) *packedService {
+	return l.Find(string(n))
+}
+
+// unpack returns a copy of the service, or nil for nil.
+func (p *packedService) unpack() *rota.Service {
+	if p == nil {
+		return nil
+	}
+	v := p.kind.like
+	v.Name, v.Endpoints = p.name, slices.Clone(v.Endpoints)
+	for i, a := range p.endpoints() {
+		v.Endpoints[i].Address = a
+	}
+	return &v
+}
+
+// countEndpoints returns how many endpoints the service has, or 0 for nil.
+func (p *packedService) countEndpoints() int {
+	if p == nil {
+		return 0
+	}
+	return len(p.kind.like.Endpoints)
+}
+
+// endpoints yields the addresses of the endpoints with their positions.
+func (p *packedService) endpoints() iter.Seq2[int, netip.Addr] {
+	return func(yield func(int, netip.Addr) bool) {
+		rest := p.addresses
+		for i := range p.kind.like.Endpoints {
+			var a netip.Addr
+			if a, rest = rest.Next(p.kind.like.Endpoints[i].Address); !yield(i, a) {
+				return
+			}
+		}
+	}
+}
+
+// targets yields each target with its check.
+func (p *packedService) targets(visit func(endpoint int, id rota.TargetID, c *keyedCheck)) {
+	for i, a := range p.endpoints() {
+		for _, c := range p.kind.checks[i] {
+			visit(i, p.kind.target(i, a, c), c)
+		}
+	}
+}
+
+// probed returns the address that is probed for the endpoint at position i, which has the address a.
+func (k *serviceKind) probed(i int, a netip.Addr) netip.Addr {
+	return cmp.Or(k.like.Endpoints[i].Monitor, a)
+}
+
+// target returns the target for a check of the endpoint at position i, which has the address a.
+func (k *serviceKind) target(i int, a netip.Addr, c *keyedCheck) rota.TargetID {
+	return rota.NewTargetWithKey(k.probed(i, a), c.Check, c.key).ID
+}
+
+// required yields the required checks of the endpoint at position i.
+func (k *serviceKind) required(i int) iter.Seq[*keyedCheck] {
+	return func(yield func(*keyedCheck) bool) {
+		for j, c := range k.checks[i] {
+			if !k.like.Endpoints[i].Checks[j].Observe && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// askedOf returns the targets of the required checks of the endpoint at position i, which has the address a.
+func (p *packedService) askedOf(i int, a netip.Addr) (out []rota.TargetID) {
+	for c := range p.kind.required(i) {
+		out = append(out, p.kind.target(i, a, c))
+	}
+	return out
+}
+
+// asked returns for each endpoint the targets of its required checks.
+func (p *packedService) asked() [][]rota.TargetID {
+	if p == nil {
+		return nil
+	}
+	out := make([][]rota.TargetID, len(p.kind.like.Endpoints))
+	for i, a := range p.endpoints() {
+		out[i] = p.askedOf(i, a)
+	}
+	return out
+}
+
+// servicePacker packs services. Those that differ only in names and addresses get the same kind.
+type servicePacker struct {
+	same   definitions
+	checks map[*rota.Check]*keyedCheck
+	kinds  immutable.Alike[kindSummary, serviceKind]
+	packed []byte // reused
+}
+
+// kindSummary is a part of what services of one kind have in common.
+type kindSummary struct {
+	ttl               uint32
+	zone, sameAs      rota.Name
+	endpoints, byName int
+	safety            rota.Safety
+	policy            rota.Policy
+	disabled          bool
+	firstCheck        string // key
+}
+
+// pack packs a service, which is not changed. was is the service that had the name before, or nil: what is the same takes no new memory.
+func (b *servicePacker) pack(v *rota.Service, was *packedService) (packedService, error) {
+	var out packedService
+	b.packed = b.packed[:0]
+	for i := range v.Endpoints {
+		b.packed = addrlist.Append(b.packed, v.Endpoints[i].Address)
+	}
+	fits := func(k *serviceKind) bool { return b.same.alike(&k.like, v) }
+	if was != nil {
+		out = packedService{name: was.name, addresses: was.addresses}
+		if fits(was.kind) {
+			out.kind = was.kind
+		}
+	}
+	if out.name != v.Name {
+		out.name = rota.Name(strings.Clone(string(v.Name))) // it may be a part of a much longer text
+	}
+	if string(b.packed) != string(out.addresses) {
+		out.addresses = addrlist.Packed(b.packed)
+	}
+	if out.kind == nil {
+		if e := emptyCheck(v); e != nil {
+			return out, emptyCheckError(v, e)
+		}
+		summary := func() kindSummary { return b.summarize(v) }
+		if out.kind = b.kinds.Find(summary, fits); out.kind == nil {
+			out.kind = b.kindOf(v)
+			b.kinds.Add(summary(), out.kind)
+		}
+	}
+	switch {
+	case was != nil && out.name == was.name && out.kind == was.kind && out.addresses == was.addresses:
+		out.whole = was.whole
+	case len(v.Endpoints) >= selection.ManyEndpoints:
+		out.whole = out.unpack()
+	}
+	return out, nil
+}
+
+// emptyCheck returns an endpoint with a nil check, or nil.
+func emptyCheck(v *rota.Service) *rota.Endpoint {
+	for _, all := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
+		for i := range all {
+			if slices.ContainsFunc(all[i].Checks, func(u rota.Use) bool { return u.Check == nil }) {
+				return &all[i]
+			}
+		}
+	}
+	return nil
+}
+
+func emptyCheckError(v *rota.Service, e *rota.Endpoint) error {
+	return fmt.Errorf("service %s: a check of endpoint %s is empty", v.Name.Short(), e.Label())
+}
+
+func (b *servicePacker) summarize(v *rota.Service) kindSummary {
+	s := kindSummary{
+		ttl: v.TTL, zone: v.Zone, sameAs: v.SameAs, endpoints: len(v.Endpoints), byName: len(v.ByName), safety: v.Safety, policy: v.Policy, disabled: v.Disabled,
+	}
+	if len(v.Endpoints) > 0 && len(v.Endpoints[0].Checks) > 0 {
+		s.firstCheck = b.keyed(v.Endpoints[0].Checks[0].Check).key
+	}
+	return s
+}
+
+// kindOf returns the kind of a service without nil checks.
+func (b *servicePacker) kindOf(v *rota.Service) *serviceKind {
+	k := &serviceKind{like: *v, checks: make([][]*keyedCheck, len(v.Endpoints))}
+	k.like.Name, k.like.Endpoints = "", slices.Clone(v.Endpoints)
+	for i := range k.like.Endpoints {
+		e := &k.like.Endpoints[i]
+		e.Address = addrlist.Unpackable(e.Address)
+		for _, u := range e.Checks {
+			c := b.keyed(u.Check)
+			k.checks[i] = append(k.checks[i], c)
+			if !u.Observe {
+				k.keys = append(k.keys, c.key)
+			}
+		}
+	}
+	slices.Sort(k.keys)
+	k.keys = slices.Clone(slices.Compact(k.keys))
+	return k
+}
+
+// keyed returns a check with its key, which is computed once for each check, because endpoints share them.
+func (b *servicePacker) keyed(c *rota.Check) *keyedCheck {
+	k, known := b.checks[c]
+	if !known {
+		if b.checks == nil {
+			b.checks = map[*rota.Check]*keyedCheck{}
+		}
+		k = &keyedCheck{c, c.Key()}
+		b.checks[c] = k
+	}
+	return k
+}

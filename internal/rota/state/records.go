@@ -1,0 +1,159 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// Records returns what the name of a service has now, or nil if there is no such service. Everything that answers, publishes or checks records
+// reads them here. If the answer depends on the place, these are the records that any client gets.
+func (s *State) Records(n rota.Name) selection.Records {
+	v, sel := decidedService(s, n)
+	switch {
+	case v == nil:
+		return nil
+	case sel.CountPlaces() > 1:
+		return sel.UnitedRecords(v, s.Format())
+	}
+	return sel.OfPlace(rota.DefaultPlace).RecordsOf(v, s.Format(), false)
+}
+
+// RecordsFor is Records for the clients of one place.
+func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
+	v, sel := decidedService(s, n)
+	if v == nil {
+		return nil
+	}
+	return sel.OfPlace(p).RecordsOf(v, s.Format(), false)
+}
+
+// decidedService returns a service, without its name and addresses, and its selection; or nil if there is no such service.
+func decidedService(s *State, n rota.Name) (*rota.Service, *selection.Selection) {
+	p := serviceNamed(s.Catalog().services, n)
+	if p == nil {
+		return nil, nil
+	}
+	sel := s.Selection(n)
+	if sel == nil { // only a damaged backup has a service without one
+		sel = &selection.Selection{Service: n, V4: selection.FamilyPick{Mode: selection.ModeWarmup}, V6: selection.FamilyPick{Mode: selection.ModeWarmup}}
+		for i, a := range p.endpoints() {
+			if e := &p.kind.like.Endpoints[i]; a.Zone() == "" {
+				family := sel.Family(rota.AddressType(a))
+				family.Candidates = append(family.Candidates, selection.Candidate{Address: a, Weight: e.Weight, Priority: e.Priority})
+			}
+		}
+	}
+	return &p.kind.like, sel
+}
+
+// Wants yields what a publisher has to do, sorted by service. It must not change other RRsets: those of services during warm-up, and of
+// families that never had an endpoint.
+func (s *State) Wants(publisher string) iter.Seq[selection.Want] {
+	return func(yield func(selection.Want) bool) {
+		more := claimed(publisher, s.hosts.claims, immutable.WithoutFunc(s.publishing.leftovers, Leftover.isDerived))
+		for _, l := range s.publishing.leftovers {
+			if l.isDerived() && l.Publisher == publisher {
+				more = append(more, l.derivedWant())
+			}
+		}
+		slices.SortStableFunc(more, func(a, b selection.Want) int { return cmp.Compare(a.Service, b.Service) })
+		for v := range s.ServiceList().Like(func(v *rota.Service) bool { return slices.Contains(v.Publish, publisher) }) {
+			for len(more) > 0 && more[0].Service < v.Name {
+				if !yield(more[0]) {
+					return
+				}
+				more = more[1:]
+			}
+			for _, w := range s.WantsOf(v, s.Catalog().SiteMap().OfPublisher(publisher)) {
+				if !yield(w) {
+					return
+				}
+			}
+		}
+		for _, w := range more {
+			if !yield(w) {
+				return
+			}
+		}
+	}
+}
+
+// WantsOf returns what a publisher of a service has to do for the clients of a place, or nil if there is nothing to do yet.
+func (s *State) WantsOf(v *rota.Service, p rota.Place) []selection.Want {
+	like, sel := decidedService(s, v.Name)
+	if like == nil {
+		return nil
+	}
+	var out []selection.Want
+	records := sel.OfPlace(p).RecordsOf(like, s.Format(), true)
+	for _, set := range records {
+		if set.Basis == selection.BasisWarmup || set.Type == rota.TypeCNAME && len(out) == 0 { // a former fallback stays until there is something to replace it
+			continue
+		}
+		w := selection.Want{
+			Service: v.Name, Zone: v.Zone, Set: rota.RRset{Name: v.Name, Type: set.Type, TTL: set.TTL},
+			Drop: set.Former, Empty: set.Empty, Unproven: set.Basis == selection.BasisNeverUp,
+		}
+		if w.Drop == nil {
+			set.RRs = set.WithinLimit(v.Policy)
+			w.Set.Data = set.Data()
+		}
+		out = append(out, w)
+	}
+	if v.Records != nil && len(out) > 0 {
+		out = append(out, selection.DerivedWants(v, records, s.SelectionFor(v.Name, p))...)
+	}
+	return out
+}
+
+// Routing returns where the clients of each place of a service go with the health of now, or nil if the service has
+// no selection.
+func (s *State) Routing(n rota.Name) *selection.Routing {
+	sel := s.Selection(n)
+	if sel == nil {
+		return nil
+	}
+	t := &transaction{state: s, now: s.at}
+	return t.input(s.Service(n), t.endpointStates(serviceNamed(s.Catalog().services, n), &s.health)).Routing(sel)
+}
+
+// Routes returns a route for each place, or nil if the service has no PlaceNearest.
+func (s *State) Routes(n rota.Name) []selection.Route {
+	if v := s.Service(n); v == nil || !rota.IsPlaced(v) || s.Selection(n).CountPlaces() == 0 {
+		return nil
+	}
+	return s.Routing(n).Routes()
+}
+
+// SpillFor returns how many percent of the client networks of a place get other records than those of RecordsFor, and these. They have the same types.
+func (s *State) SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records) {
+	x, sel := s.SpillInForce(n, p)
+	if sel == nil {
+		return 0, nil
+	}
+	return x.Percent, sel.RecordsOf(s.Service(n), s.Format(), false)
+}
+
+// SpillInForce returns the spill of a place and what its clients get, or nil.
+func (s *State) SpillInForce(n rota.Name, p rota.Place) (rota.Spill, *selection.Selection) {
+	b, sites := s.Balance(n), s.Catalog().SiteMap()
+	if b == nil || p >= sites.Places() || b.Spill(sites.Name(p)).Percent == 0 || s.Selection(n) == nil {
+		return rota.Spill{}, nil
+	}
+	return s.Routing(n).Spilling(p).InForce(b)
+}
+
+// SelectionFor returns the answer of a service for the clients of one place, or nil if there is no such service. With PlaceNearest or aliases it has only
+// the endpoints that they may use, and Candidate.Priority is a rank from 1.
+func (s *State) SelectionFor(n rota.Name, p rota.Place) *selection.Selection {
+	all := s.Selection(n)
+	if all.CountPlaces() == 0 {
+		return all
+	}
+	return all.OfPlace(p).WithAliasAddresses(all)
+}

@@ -1,0 +1,225 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// Resolved returns the addresses of host names. They must not be changed.
+func (s *State) Resolved() rota.ResolvedNames { return s.resolved }
+
+// HostNames returns the host names that endpoints are configured by, sorted. The slice must not be changed.
+func (c *Catalog) HostNames() []rota.Name { return c.hostNames }
+
+func isFailing(r rota.ResolvedName) bool { return r.Failing }
+
+// FailedAddresses returns the addresses that are down in a service with host names. Those with an override are left out: it would end with the endpoint.
+func FailedAddresses(s *State) map[netip.Addr]bool {
+	failed, overridden := map[netip.Addr]bool{}, []netip.Addr{}
+	for p := range s.Catalog().services.All() {
+		if !rota.HasHostNames(&p.kind.like) {
+			continue
+		}
+		for _, m := range cmp.Or(s.Selection(p.name), &selection.Selection{}).Candidates() {
+			if s.Override(rota.EndpointID{Service: p.name, Address: m.Address}) != nil {
+				overridden = append(overridden, m.Address)
+			} else if m.Health == rota.Down && m.Cause != selection.CauseRemoved {
+				failed[m.Address] = true
+			}
+		}
+	}
+	for _, a := range overridden {
+		delete(failed, a)
+	}
+	return failed
+}
+
+// resolve uses new addresses of host names. The services without these names stay as they are.
+func (t *transaction) resolve(found []rota.ResolvedName) error {
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
+	}
+	if len(found) == 0 {
+		return errors.New("names no host")
+	}
+	return t.useResolved(found)
+}
+
+// forgetFailingNames lets the checks alone decide about aliases, as nodes before format 8 do.
+func (t *transaction) forgetFailingNames() error {
+	var found []rota.ResolvedName
+	for _, r := range t.state.resolved {
+		if r.Failing {
+			found = append(found, rota.ResolvedName{Name: r.Name, Addresses: r.Addresses})
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return t.useResolved(found)
+}
+
+func (t *transaction) useResolved(found []rota.ResolvedName) error {
+	next := slices.Clone(t.state.resolved)
+	changed := map[rota.Name]bool{}
+	for _, r := range found {
+		was := t.state.resolved.Of(r.Name)
+		mayBeEmpty := was.Addresses == nil && (r.Failing || was.Failing)
+		switch bad := slices.IndexFunc(r.Addresses, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() || a.Zone() != "" }); {
+		case r.Name == "" || len(r.Addresses) == 0 && !mayBeEmpty || len(r.Addresses) > rota.MaxResolved:
+			return fmt.Errorf("names %d addresses for host %q: want 1 to %d", len(r.Addresses), r.Name, rota.MaxResolved)
+		case bad >= 0:
+			return fmt.Errorf("address %v of %s cannot be used", r.Addresses[bad], r.Name.Short())
+		}
+		changed[r.Name] = true
+		r.Addresses = slices.Compact(slices.SortedFunc(slices.Values(r.Addresses), netip.Addr.Compare))
+		i, known := slices.BinarySearchFunc(next, r.Name, func(r rota.ResolvedName, n rota.Name) int { return cmp.Compare(r.Name, n) })
+		if known {
+			next[i] = r
+		} else {
+			next = slices.Insert(next, i, r)
+		}
+	}
+	before := t.state.resolved
+	t.state.resolved = slices.DeleteFunc(next, func(r rota.ResolvedName) bool { return r.Addresses == nil && !r.Failing })
+	services := map[rota.Name]bool{}
+	names := func(v *rota.Service) bool {
+		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return changed[e.Name] })
+	}
+	s, err := t.state.Catalog().edit(names, func(v *rota.Service) {
+		services[v.Name] = true
+		*v = t.withAddresses(*v, before)
+	})
+	if err != nil {
+		return err
+	}
+	discovered := slices.Clone(t.state.Catalog().found)
+	for i := range discovered {
+		if v := &discovered[i].Service; names(v) {
+			services[v.Name] = true
+			*v = t.withAddresses(*v, before)
+		}
+	}
+	var added []*Added
+	for was := range s.added.All() {
+		if names(&was.Service) {
+			a := &Added{withAddedAddresses(t, was, before), was.Definition}
+			a.Former = was.formerAfter(&a.Service)
+			added, services[a.Service.Name] = append(added, a), true
+		}
+	}
+	s.added = s.added.with(added)
+	if err := t.useServices(s, discovered, services); err != nil {
+		return err
+	}
+	for n := range services {
+		if was, v := t.before.service(n), t.state.Service(n); was != nil && v != nil && v.HasAliases() {
+			t.state.overrides.followAliases(was, v)
+			if slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return before.Of(e.Name).Failing != t.state.resolved.Of(e.Name).Failing }) {
+				t.mustDecide(n) // an alias may have no endpoint of its own
+			}
+		}
+	}
+	return nil
+}
+
+// withAddresses returns a service with an endpoint for each address of its host names. An address that is also configured, or that two names have,
+// is one endpoint: the first counts. Until new names are resolved for the first time, they have the endpoints that the service had before and that are not
+// configured any more. So nobody loses an endpoint by writing its name in place of its address. resolved has the addresses before this event.
+func (t *transaction) withAddresses(v rota.Service, resolved rota.ResolvedNames) rota.Service {
+	if len(v.ByName) == 0 {
+		return v
+	}
+	before := cmp.Or(t.state.Service(v.Name), &rota.Service{})
+	if a := t.before.added.Named(v.Name); a != nil && a.OnlyEndpoints() { // the checks of a new name are not for these
+		before = new(*before)
+		before.Endpoints = immutable.WithoutFunc(before.Endpoints, func(e rota.Endpoint) bool { return a.Endpoint(e.Key()) != nil })
+	}
+	return withAddressesAfter(t, before, v, resolved, v.Namespace != "") // an annotation must not make vantages probe their own machines
+}
+
+func withAddressesAfter(t *transaction, before *rota.Service, v rota.Service, resolved rota.ResolvedNames, onlyGlobal bool) rota.Service {
+	var out, known []rota.Endpoint
+	seen := map[netip.Addr]bool{}
+	for _, e := range v.Endpoints {
+		if e.Name != "" { // of a state, perhaps from a backup
+			known = append(known, e)
+			continue
+		}
+		out, seen[e.Address] = append(out, e), true
+	}
+	for _, e := range before.Endpoints {
+		if !before.Shared || e.Labels[rota.ClusterLabel] == v.ByName[0].Labels[rota.ClusterLabel] { // not those of other clusters
+			known = append(known, e)
+		}
+	}
+	add := func(like rota.Endpoint, a netip.Addr) {
+		if !seen[a] {
+			like.Address, seen[a] = a, true
+			out = append(out, like)
+		}
+	}
+	for _, failing := range []bool{false, true} { // an alias that fails must not take down an address that another name has too
+		for _, e := range v.ByName {
+			e = t.state.resolved.WithLookup(e)
+			for _, a := range t.state.resolved.AddressesOf(e.Name) {
+				if e.Conditions.NameFails == failing && (!onlyGlobal || a.IsGlobalUnicast()) {
+					add(e, a)
+				}
+			}
+		}
+	}
+	for _, e := range v.ByName {
+		if t.state.resolved.AddressesOf(e.Name) != nil {
+			continue
+		}
+		isNew := !slices.ContainsFunc(before.ByName, func(b rota.Endpoint) bool { return b.Name == e.Name })
+		for _, k := range known {
+			if (e.Alias || k.Alias) && k.Name != e.Name { // other addresses prove nothing about an alias
+				continue
+			}
+			if isNew || k.Name != "" && resolved.AddressesOf(k.Name) == nil {
+				add(e, k.Address)
+			}
+		}
+	}
+	v.Endpoints = out
+	return v
+}
+
+// withoutResolved returns a configuration without the endpoints that host names have become.
+func (c *configuration) withoutResolved() (configuration, error) {
+	return c.edit(rota.HasHostNames, dropResolved)
+}
+
+// dropResolved removes the endpoints that host names have become.
+func dropResolved(v *rota.Service) {
+	var own []rota.Endpoint
+	for _, e := range v.Endpoints {
+		if e.Name == "" {
+			own = append(own, e)
+		}
+	}
+	v.Endpoints = own
+}
+
+// ConfiguredSpec returns the spec as it was configured: without the endpoints that host names have become.
+func ConfiguredSpec(s rota.Spec) rota.Spec {
+	if !slices.ContainsFunc(s.Services, func(v rota.Service) bool { return rota.HasHostNames(&v) }) {
+		return s
+	}
+	s.Services = slices.Clone(s.Services)
+	for i := range s.Services {
+		if v := &s.Services[i]; rota.HasHostNames(v) {
+			dropResolved(v)
+		}
+	}
+	return s
+}

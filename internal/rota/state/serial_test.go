@@ -1,0 +1,135 @@
+package state_test
+
+import (
+	"encoding/json"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/statetest"
+)
+
+// A change gives a new serial to the zone of the service alone; one of the static records gives it to all. Older formats have one serial.
+func TestZoneSerials(t *testing.T) {
+	for _, format := range []int{4, 3} {
+		st := &state.State{}
+		step := func(e state.Event) {
+			t.Helper()
+			e.Index, e.At = st.Index()+1, statetest.Epoch.Add(time.Duration(st.Index())*time.Minute)
+			next, err := st.Apply(e)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if st, err = state.Restore(next.Snapshot()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		grown := func(was *state.State) (out string) {
+			for _, zone := range []rota.Name{"a.test.", "b.test.", "c.test."} {
+				switch now := st.ZoneSerial(zone); {
+				case now == was.ZoneSerial(zone):
+				case int32(now-was.ZoneSerial(zone)) > 0 && now == st.Serial():
+					out += string(zone[:1])
+				default:
+					t.Errorf("format %d: serial %d after %d", format, now, was.ZoneSerial(zone))
+				}
+			}
+			return out
+		}
+		spec := func(static string, services ...string) state.Event {
+			s := &rota.Spec{Static: static}
+			for _, n := range services {
+				name := rota.MustParseName(n)
+				s.Services = append(s.Services, rota.Service{Name: name, Zone: name.Parent(), TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}, {Address: netip.MustParseAddr("192.0.2.2"), Weight: 1}}})
+			}
+			return state.Event{Kind: state.EventSpec, Spec: s}
+		}
+		drain := func(n rota.Name) state.Event {
+			return state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: n, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionForceDown, Set: statetest.Epoch, Expires: statetest.Epoch.Add(24 * time.Hour)}}}
+		}
+		step(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: format}})
+		step(spec("1", "www.a.test", "www.b.test"))
+		for _, tt := range []struct {
+			name string
+			e    state.Event
+			want string
+		}{
+			{"an endpoint leaves", drain("www.a.test."), "a"},
+			{"nothing changes", state.Event{Kind: state.EventTick}, ""},
+			{"a service is added", spec("1", "www.a.test", "www.b.test", "mail.b.test"), "b"},
+			{"a service is removed", spec("1", "www.a.test", "www.b.test"), "b"},
+			{"static records", spec("2", "www.a.test", "www.b.test"), "abc"},
+			{"again one alone", drain("www.b.test."), "b"},
+		} {
+			was := st
+			step(tt.e)
+			if format < 4 && tt.want != "" {
+				tt.want = "abc"
+			}
+			if got := grown(was); got != tt.want {
+				t.Errorf("format %d, %s: new serials for %q, want %q", format, tt.name, got, tt.want)
+			}
+		}
+	}
+}
+
+// Services are decided in any order, and all nodes must have the same state, whether or not they started again meanwhile.
+func TestZoneSerialsOfAllNodes(t *testing.T) {
+	spec := &rota.Spec{Vantages: []rota.Vantage{{Name: "v"}}}
+	for _, v := range []rota.Service{
+		{Name: "www.a.test.", Zone: "a.test.", Publish: []string{rota.Embedded}},
+		{Name: "www.b.test.", Publish: []string{rota.Embedded}},
+		{Name: "www.c.test.", Publish: []string{"bind"}},
+		{Name: "mail.a.test.", Zone: "a.test.", Publish: []string{"bind", rota.Embedded}},
+	} {
+		v.TTL, v.Safety = 30, rota.DefaultSafety()
+		for _, a := range []string{"192.0.2.1", "192.0.2.2"} {
+			v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1})
+		}
+		spec.Services = append(spec.Services, v)
+	}
+	down := func(names ...rota.Name) state.Event {
+		e := state.Event{Kind: state.EventOverride}
+		for _, n := range names {
+			e.Overrides = append(e.Overrides, rota.Override{Endpoint: rota.EndpointID{Service: n, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionForceDown, Set: statetest.Epoch, Expires: statetest.Epoch.Add(time.Hour)})
+		}
+		return e
+	}
+	events := []state.Event{
+		{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}},
+		{Kind: state.EventSpec, Spec: spec},
+		down("www.c.test."), down("www.a.test."),
+		down("www.b.test.", "mail.a.test."),
+		{Kind: state.EventLift, Lift: []rota.EndpointID{{Service: "www.a.test.", Address: netip.MustParseAddr("192.0.2.1")}}},
+	}
+	var want string
+	for try := range 50 {
+		st := &state.State{}
+		var text []byte // of all states
+		for i, e := range events {
+			e.Index, e.At = uint64(i+1), statetest.Epoch.Add(time.Duration(i)*time.Minute)
+			next, err := st.Apply(e)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if st = next; try%(i+2) == 1 {
+				if st, err = state.Restore(st.Snapshot()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			one, err := json.Marshal(st.Snapshot())
+			if err != nil {
+				t.Fatal(err)
+			}
+			text = append(append(text, one...), '\n')
+		}
+		if want == "" {
+			want = string(text)
+		}
+		if string(text) != want {
+			t.Fatalf("try %d:\n%s\nwant\n%s", try, text, want)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package state_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// A list that is edited again and again has the services of a map that is edited in the same way, however it is read. It has several blocks.
+func TestServiceListEdits(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	name := func() rota.Name { return rota.Name(fmt.Sprintf("s%d.example.org.", r.IntN(4*256))) }
+	check := &rota.Check{Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}
+	var list state.ServiceList
+	var hash state.ListHash
+	model := map[rota.Name]rota.Service{}
+	for round := range 40 {
+		before, edit, set := maps.Clone(model), list.Edit(), map[rota.Name]bool{}
+		for range 1 + r.IntN([]int{3, 900}[(round+1)%2]) {
+			n := name()
+			switch {
+			case set[n]:
+				edit.Remove(n) // has no effect
+			case r.IntN(3) == 0:
+				edit.Remove(n)
+				delete(model, n)
+			default:
+				v := rota.Service{Name: n, TTL: r.Uint32N(2), Safety: rota.DefaultSafety()}
+				for i := range r.IntN(3) {
+					address := []netip.Addr{netip.AddrFrom4([4]byte{192, 0, byte(i), byte(r.IntN(2))}), netip.MustParseAddr(fmt.Sprintf("fe80::%d%%eth0", i))}[r.IntN(2)]
+					v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: address, Checks: []rota.Use{{Check: check}}})
+				}
+				if err := edit.Set(&v); err != nil {
+					t.Fatal(err)
+				}
+				model[n], set[n] = v, true
+			}
+		}
+		was := list
+		list = edit.List()
+
+		var want, short []rota.Service
+		for i, n := range slices.Sorted(maps.Keys(model)) {
+			if want = append(want, model[n]); model[n].TTL == 0 {
+				short = append(short, model[n])
+			}
+			if at, ok := list.Position(n); at != i || !ok {
+				t.Fatalf("round %d: %s is at %d (%v), want %d", round, n, at, ok, i)
+			}
+		}
+		if n := name(); list.Has(n) != (model[n].Name == n) {
+			t.Fatalf("round %d: has %s: %v", round, n, list.Has(n))
+		}
+		var scanned []rota.Service
+		for v := range list.Like(func(v *rota.Service) bool { return v.TTL == 0 }) {
+			scanned = append(scanned, *v)
+		}
+		if !reflect.DeepEqual(list.Services(), want) || !reflect.DeepEqual(scanned, short) {
+			t.Fatalf("round %d: the list has other services", round)
+		}
+
+		for old, now := range was.Changes(list) {
+			if reflect.DeepEqual(old, now) {
+				t.Fatalf("round %d: %v has not changed", round, now)
+			}
+			if now == nil {
+				delete(before, old.Name)
+			} else {
+				before[now.Name] = *now
+			}
+		}
+		if !reflect.DeepEqual(before, model) {
+			t.Fatalf("round %d: a change is missing", round)
+		}
+
+		anew, err := state.ListOf(want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !anew.Sharing(list).Same(list) || !reflect.DeepEqual(anew.Sharing(was).Services(), want) {
+			t.Fatalf("round %d: sharing changes the services, or does not share", round)
+		}
+		next, err1 := hash.Of(list)
+		whole, err2 := state.ListHash{}.Of(anew)
+		if unchanged := reflect.DeepEqual(was.Services(), want); next.Sum != whole.Sum || (next.Sum == hash.Sum) != unchanged || err1 != nil || err2 != nil {
+			t.Fatalf("round %d: hash %x after %x, want %x (%v, %v)", round, next.Sum, hash.Sum, whole.Sum, err1, err2)
+		}
+		hash = next
+	}
+}
