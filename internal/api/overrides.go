@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -102,7 +103,7 @@ func overrideEvent(st *state.State, c auth.Caller, o rota.Override, ids []rota.E
 	if keepsEachAuthor(st) {
 		e.Author = o.Author
 	}
-	if st.Format() < 7 {
+	if !feature.StackedOverrides.In(st.Format()) {
 		o.Match = ""
 	}
 	for _, o.Endpoint = range ids {

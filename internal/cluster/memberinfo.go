@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -82,7 +83,7 @@ func (m *Membership) rejoinError(removed error) error {
 
 // newKeys returns the keys of members that are not in the state yet.
 func (m *Membership) newKeys(st *state.State) (out []state.NodeKey) {
-	if m.net.MemberKeys == nil || st.Format() < 2 {
+	if m.net.MemberKeys == nil || !feature.MemberKeys.In(st.Format()) {
 		return nil
 	}
 	for _, k := range m.net.MemberKeys() {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -206,7 +207,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 			next.failed, test = true, nil
 			if st := n.State(); n.Abstains != nil && n.Abstains() {
 				next.aliasFails = last.aliasFails
-			} else if !errors.Is(err, errOwnService) && st.Format() >= 8 && isAlias(st, name) {
+			} else if !errors.Is(err, errOwnService) && feature.FailingNames.In(st.Format()) && isAlias(st, name) {
 				if next.aliasFails = othersResolve; !othersResolve && !st.Resolved().Of(name).Failing {
 					n.testResolver()
 				}

@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -244,7 +245,7 @@ func (ds *discovery) targetReader(ctx context.Context, from *rota.FileSource) fu
 func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
 	defer applied()
 	defer ds.fileTroubles.set(from.Name, "")
-	if upgraded := func(st *state.State) bool { return st.Format() >= 7 }; from.SRV && !upgraded(ds.raft.State()) { // an older leader would end the service
+	if upgraded := func(st *state.State) bool { return feature.SourceInputs.In(st.Format()) }; from.SRV && !upgraded(ds.raft.State()) { // an older leader would end the service
 		ds.fileTroubles.set(from.Name, "SRV records are not looked up until all nodes are upgraded")
 		applied()
 		lifecycle.AwaitState(ctx, ds.raft, upgraded)

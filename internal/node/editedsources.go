@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -158,7 +159,7 @@ func (ds *discovery) hasOlderBlock(source string) bool {
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
 func newInputs(st *state.State, own ...rota.SourceInput) []rota.SourceInput {
-	if st.Format() < 7 {
+	if !feature.SourceInputs.In(st.Format()) {
 		return nil
 	}
 	var out []rota.SourceInput

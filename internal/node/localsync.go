@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -112,7 +113,7 @@ func (s *localSync) confirm(ctx context.Context) {
 		c, err = s.ask(ctx, leader, targets)
 	}
 	if err != nil {
-		c = confirmation{Confirmed: s.raft.State().Format() < 8} // an older leader does not know the request, and the copy must end
+		c = confirmation{Confirmed: !feature.LeaderConfirms.In(s.raft.State().Format())} // an older leader does not know the request, and the copy must end
 	}
 	c.targets = targets
 	s.decider.decide(func() { s.decider.confirmation = c })

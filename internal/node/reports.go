@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -322,7 +323,7 @@ const selfReportTimeout = 5 * time.Second
 func (rp *reporting) sendSelfReport(ctx context.Context, x state.EndpointReport) error {
 	ctx, cancel := context.WithTimeout(ctx, selfReportTimeout)
 	defer cancel()
-	if rp.raft.State().Format() < 7 { // an older leader would refuse the whole report
+	if !feature.Load.In(rp.raft.State().Format()) { // an older leader would refuse the whole report
 		x.Load = nil
 	}
 	for unsure := false; ; {

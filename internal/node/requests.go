@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -141,7 +142,7 @@ func (r *requests) awaitConfirmed(ctx context.Context) error {
 }
 
 // beforeRequests reports whether some node is too old for requests.
-func beforeRequests(st *state.State) bool { return st.Format() < 7 }
+func beforeRequests(st *state.State) bool { return !feature.AddedServices.In(st.Format()) }
 
 // serveIndex returns the index of the newest event, if this node leads.
 func (r *requests) serveIndex(ctx context.Context, _ link.Identity, _ struct{}) (uint64, error) {

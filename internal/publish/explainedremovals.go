@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
@@ -14,7 +15,7 @@ import (
 // fewer than min_records sites and pools cause them, or no more than the share of all pools. Those by the configuration are explained if they are all of
 // one address, or if an alias that is up replaces them. No removal is explained that leaves its name without an endpoint that is up.
 func (l *limiter) explainRemovals(planned []rota.Change) {
-	if l.state.Format() < 7 {
+	if !feature.LostSites.In(l.state.Format()) {
 		return
 	}
 	limit := rota.DefaultMaxChange()

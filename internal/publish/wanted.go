@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -75,7 +76,7 @@ func (p *Publisher) Wants(st *state.State) []selection.Want {
 
 // adapt leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
 func (c Capabilities) adapt(st *state.State, wants []selection.Want) []selection.Want {
-	if c.Routes && st.Format() >= 7 { // older nodes cannot read events with variants
+	if c.Routes && feature.RecordVariants.In(st.Format()) { // older nodes cannot read events with variants
 		var routed []selection.Want
 		for some := range byService(wants) {
 			routed = append(routed, withVariants(st, some, c.RouteLimits)...)

@@ -1,6 +1,10 @@
 package dnssec
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota/feature"
+)
 
 // NeedsFormat8 reports whether nodes before that format would ignore a part of the zone.
 func (z SignedZone) NeedsFormat8() bool {
@@ -9,7 +13,7 @@ func (z SignedZone) NeedsFormat8() bool {
 
 // InFormat returns the zone without what nodes of a format do not know.
 func (z SignedZone) InFormat(format int) SignedZone {
-	if format < 8 {
+	if !feature.SigningHolds.In(format) {
 		z.GiveUp, z.Hold, z.Others, z.OthersTTL, z.Keys = false, "", nil, 0, slices.Clone(z.Keys)
 		for i := range z.Keys {
 			z.Keys[i].NoDS = false

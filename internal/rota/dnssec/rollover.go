@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // NodeKeys is what a node said about its keys of one zone.
@@ -194,7 +196,7 @@ func (z *SignedZone) Next(f KeyFacts) (SignedZone, bool) {
 		next.activate(f, waited)
 	default:
 		next.publish(f.Nodes)
-		if f.Format < 8 && next.newest().Step == KeyPublished { // GiveUp cannot be stored, so each new key replaces the lost ones
+		if !feature.SigningHolds.In(f.Format) && next.newest().Step == KeyPublished { // GiveUp cannot be stored, so each new key replaces the lost ones
 			next.GiveUp = true
 			next.dropLost(f.Nodes)
 		}

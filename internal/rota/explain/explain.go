@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -319,7 +320,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
 			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
 		}
-		if up == 0 && v.state.Format() >= 7 {
+		if up == 0 && feature.AnswerBeforeFailures.In(v.state.Format()) {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}
 		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + panicAdvice(v.IndexedService.Service, p)

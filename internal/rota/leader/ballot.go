@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -133,7 +134,7 @@ func decide(q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices, format 
 	case down:
 		next.Status = rota.Down
 	}
-	next.Unreachable = next.Status == rota.Down && format >= 7 && agreedUnreachable(q, last.Unreachable, votes, need)
+	next.Unreachable = next.Status == rota.Down && feature.LostSites.In(format) && agreedUnreachable(q, last.Unreachable, votes, need)
 	if next.Status == last.Status && next.Weight == last.Weight && next.Unreachable == last.Unreachable {
 		return last, false
 	}

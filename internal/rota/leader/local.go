@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -185,7 +186,7 @@ func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bo
 	}
 	e := l.orders[0]
 	e.At, e.Overrides = now, slices.DeleteFunc(slices.Clone(e.Overrides), func(o rota.Override) bool { return !o.ActiveAt(now) })
-	if committed.Format() < 8 {
+	if !feature.OverrideEnds.In(committed.Format()) {
 		e.Ends = nil
 	}
 	return adaptOrder(committed, e), true

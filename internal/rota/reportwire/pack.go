@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -21,7 +22,7 @@ const (
 
 // FormatFor returns the newest format of reports that all nodes read.
 func FormatFor(s *state.State) Format {
-	if s.Format() < 6 {
+	if !feature.CompactReports.In(s.Format()) {
 		return Plain
 	}
 	return Compact

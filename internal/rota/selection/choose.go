@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/addrlist"
 )
 
@@ -49,10 +50,10 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 		}
 	}
 	againstFallback := f4.countAgainstFallback() + f6.countAgainstFallback()
-	if v.Safety.OnAllDown == rota.OnAllDownFallback && d.Format >= 4 && (f4.isDead() && f6.up > 0 || f6.isDead() && f4.up > 0) {
+	if v.Safety.OnAllDown == rota.OnAllDownFallback && feature.FallbackForBothFamilies.In(d.Format) && (f4.isDead() && f6.up > 0 || f6.isDead() && f4.up > 0) {
 		if v.Policy.Families == rota.FamiliesTogether {
 			againstFallback = 0 // one family alone serves no client, so the fallback answers for both
-		} else if d.Format < 7 || !f4.isWarmingUp() && !f6.isWarmingUp() { // during its warm-up a family may answer with endpoints that are not up
+		} else if !feature.ShortWarmUp.In(d.Format) || !f4.isWarmingUp() && !f6.isWarmingUp() { // during its warm-up a family may answer with endpoints that are not up
 			f4.emptied, f6.emptied = f4.isDead(), f6.isDead()
 		}
 	}
@@ -146,7 +147,7 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 		shared: v.Shared, removalDelay: v.RemovalDelay,
 	}
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == rota.Up })
-	if d.Format < 7 {
+	if !feature.ManualFailback.In(d.Format) {
 		f.policy.Failback, f.policy.ExpectUp = rota.FailbackAutomatic, 0
 	}
 	// A node that finds nothing up may have lost its own network, so alone it takes no family out of the answer.
@@ -212,7 +213,7 @@ func (f *family) add(s *EndpointState) {
 	if f.Failback && m.Health == rota.Up { // the person does not wait for min_hold
 		m.Left = time.Time{}
 	}
-	if f.Format >= 7 {
+	if feature.GrowingHold.In(f.Format) {
 		f.noteFailure(&m, old, s)
 	}
 	f.noteConditions(&m, old, s)
@@ -283,7 +284,7 @@ func (f *family) run(againstFallback int) FamilyPick {
 		case m.Cause == CauseAnnounced && f.endpoints[i].Endpoint.Conditions.Draining: // a pod that moves is no failure, so it has no hold
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
 			f.noteRemoval(m)
-		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && f.Format >= 7: // its priority left a moment before it failed
+		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && feature.GrowingHold.In(f.Format): // its priority left a moment before it failed
 			m.Left = m.Fell
 		}
 	}
@@ -452,7 +453,7 @@ func grace(endpoints []rota.Endpoint, format int) time.Duration {
 			}
 			t := u.Check.Timing
 			rest := time.Duration(max(t.Fall, t.Rise)) * (t.Timeout + t.FastInterval)
-			if format >= 7 {
+			if feature.ShortWarmUp.In(format) {
 				rest = min(rest, 3*(t.Timeout+rota.DefaultTiming().FastInterval))
 			}
 			longest = max(longest, t.Interval+rest)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // replacedEndpoints returns the endpoints that serve on although they were removed from the configuration: they were up, no configured endpoint
@@ -11,7 +12,7 @@ import (
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
-	if f.Format < 7 || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
+	if !feature.ReplacedEndpointsServe.In(f.Format) || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
 	awaited := false

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // proven reports whether the endpoint is or was up, or a person forces it up.
@@ -21,10 +22,10 @@ func (s *Selection) Basis(v *rota.Service, p *FamilyPick, format int) Basis {
 		return BasisNeverUp
 	case !p.Mode.Panic():
 		return BasisProven
-	case p.Mode == ModeFallback && format >= 7:
+	case p.Mode == ModeFallback && feature.ProvenFallback.In(format):
 		deciding, onlyServing = [][]Candidate{s.V4.Candidates, s.V6.Candidates}, false
 	case p.Mode == ModeNone:
-		onlyServing = v.Safety.OnAllDown == rota.OnAllDownNone && format < 7
+		onlyServing = v.Safety.OnAllDown == rota.OnAllDownNone && !feature.ProvenFallback.In(format)
 	}
 	anyNew := false
 	for _, all := range deciding {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -232,7 +233,7 @@ func (t *transaction) useConfiguration(s configuration) error {
 	t.startTrials(e.next)
 	t.useSpec(e)
 	t.rememberRemoved(&before)
-	if t.state.Format() < 5 { // older nodes decide all, and all nodes must have the same state
+	if !feature.SpecEdits.In(t.state.Format()) { // older nodes decide all, and all nodes must have the same state
 		t.decideAll()
 		return nil
 	}

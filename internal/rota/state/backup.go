@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -19,10 +20,10 @@ func RestoreEvents(s, backup *State, own bool) ([]Event, error) {
 		return nil, errors.New("it is from a newer version of rota, and a part of it would be lost: upgrade first")
 	}
 	snap := backup.Snapshot()
-	if snap.LacksMarks = backup.Revision().MarksFormat() < 7; !own {
+	if snap.LacksMarks = !feature.WrittenKeys.In(backup.Revision().MarksFormat()); !own {
 		snap.Removed = nil
 	}
-	if s.Format() < 8 {
+	if !feature.WholeBackups.In(s.Format()) {
 		return eventsForParts(s, backup, &snap), nil
 	}
 	return []Event{{Kind: EventRestore, Backup: &snap}}, nil
@@ -33,7 +34,7 @@ func (s *State) IsEmpty() bool { return len(s.Catalog().spec.Vantages)+s.Service
 
 // restore makes the state that of a backup. It names only the exceptions, so a new part of the state is restored without a line here.
 func (t *transaction) restore(e Event) error {
-	if e.Backup == nil || t.state.Format() < 8 {
+	if e.Backup == nil || !feature.WholeBackups.In(t.state.Format()) {
 		return t.restoreParts(e)
 	}
 	present, snap := t.state, *e.Backup

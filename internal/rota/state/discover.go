@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // MaxDiscovered is how many services sources may find, all together.
@@ -76,7 +77,7 @@ func (t *transaction) discover(d *rota.Discovered) error {
 	if err := t.useServices(t.state.Catalog().configuration, next, changed); err != nil {
 		return err
 	}
-	if t.state.Format() >= 7 {
+	if feature.SourceInputs.In(t.state.Format()) {
 		t.state.inputs.note(d, t.state.index)
 	}
 	if d.Ended || d.Leave {

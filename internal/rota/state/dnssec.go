@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Signed returns the zones that are signed, or soon will be.
@@ -41,7 +42,7 @@ func (t *transaction) followPolicies(before SharedZones, file *NodeZones) {
 	var next dnssec.SignedZones
 	for _, view := range t.state.zones {
 		was, policy := t.state.signed.Zone(view.Name), view.DNSSEC
-		arrives := t.state.Format() >= 8 && len(before.named(view.Name)) == 0
+		arrives := feature.SigningHolds.In(t.state.Format()) && len(before.named(view.Name)) == 0
 		wasSigned := was != nil || arrives && file != nil && len(file.Keys[view.Name]) > 0
 		if !wasSigned && policy == nil || next.Zone(view.Name) != nil {
 			continue
@@ -49,7 +50,7 @@ func (t *transaction) followPolicies(before SharedZones, file *NodeZones) {
 		z := *cmp.Or(was, &dnssec.SignedZone{Name: view.Name, Day: dnssec.DayOf(t.now)})
 		if arrives {
 			z.Hold = dnssec.HoldTransfers
-		} else if was == nil && t.state.Format() >= 8 {
+		} else if was == nil && feature.SigningHolds.In(t.state.Format()) {
 			z.Hold = dnssec.HoldKey
 		}
 		z.Policy, z.Removing = *cmp.Or(policy, &z.Policy), policy == nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -109,13 +110,13 @@ func (t *transaction) applyLead(next *Lead) error {
 		s.overrides.weaker = immutable.Map[rota.EndpointID, []*rota.Override]{}
 		s.members.forgetFormat2()
 	}
-	if s.Format() < 3 && len(s.Catalog().found) > 0 { // older nodes know no sources
+	if !feature.Discovery.In(s.Format()) && len(s.Catalog().found) > 0 { // older nodes know no sources
 		if err := t.useServices(s.Catalog().configuration, nil, s.Catalog().discoveredNames()); err != nil {
 			return err
 		}
 	}
 	switch {
-	case s.Format() < 5: // older nodes do not have it
+	case !feature.SpecEdits.In(s.Format()): // older nodes do not have it
 		s.specIndex = 0
 	case s.specIndex == 0:
 		s.specIndex = s.index

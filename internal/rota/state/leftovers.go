@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -18,7 +19,7 @@ func (p *Publishing) Unmanaged() []Leftover { return p.unmanaged }
 
 // rememberRemoved remembers the records of services that are in before and do not exist now, so that people can find and remove them.
 func (t *transaction) rememberRemoved(before *State) {
-	if t.state.Format() < 4 { // older nodes do not remember them, and all nodes must have the same state
+	if !feature.UnmanagedRecords.In(t.state.Format()) { // older nodes do not remember them, and all nodes must have the same state
 		return
 	}
 	var left []Leftover

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -23,7 +24,7 @@ func (l Leftover) derivedWant() selection.Want {
 // leaveDerived makes leftovers of the DerivedRecords that services lose by an edit: nothing would keep them up to date. It is called before the edit is
 // in force. A service that returns to the configuration loses those that it had then.
 func (t *transaction) leaveDerived(e *edit) {
-	if p := &t.state.publishing; t.state.Format() < 7 { // older nodes do not know them, and all nodes must have the same state
+	if p := &t.state.publishing; !feature.DerivedRecords.In(t.state.Format()) { // older nodes do not know them, and all nodes must have the same state
 		p.leftovers, p.unmanaged = immutable.WithoutFunc(p.leftovers, Leftover.isDerived), immutable.WithoutFunc(p.unmanaged, Leftover.isDerived)
 		return
 	}

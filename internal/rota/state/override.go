@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -110,7 +111,7 @@ func (s *State) OverrideRules() OverrideRules {
 
 // stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
 func (r OverrideRules) stacksOverrides(author string) bool {
-	return r.format >= 7 && author != "" && author != rota.PlannedAuthor
+	return feature.StackedOverrides.In(r.format) && author != "" && author != rota.PlannedAuthor
 }
 
 // Replaces reports whether an override that author (as in Event.Author) sets ends an older one. Taking an endpoint out ends nothing stricter: a

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -71,7 +72,7 @@ func (t *transaction) advanceSerial(zone rota.Name) {
 	serials := &t.state.serials
 	t.nextSerial()
 	switch {
-	case zone == "", t.state.Format() < 4: // older nodes have one serial for all, and all nodes must have the same state
+	case zone == "", !feature.SerialPerZone.In(t.state.Format()): // older nodes have one serial for all, and all nodes must have the same state
 		serials.unify()
 	case serials.others != serials.latest: // otherwise the event has changed all, and the order in which it changes them must not matter
 		serials.zones = serials.zones.With(zone, serials.latest)
@@ -80,7 +81,7 @@ func (t *transaction) advanceSerial(zone rota.Name) {
 
 // advanceOf gives a new serial to the zone of a service whose records have changed. If only other name servers have them, no zone of this one changes.
 func (t *transaction) advanceOf(v *rota.Service) {
-	if t.nextSerial(); t.state.Format() < 4 || slices.Contains(v.Publish, rota.Embedded) {
+	if t.nextSerial(); !feature.SerialPerZone.In(t.state.Format()) || slices.Contains(v.Publish, rota.Embedded) {
 		t.advanceSerial(v.Zone)
 	}
 }
@@ -92,7 +93,7 @@ func (s *serials) unify() {
 
 // advanceClaimed gives new serials to the zones in which the records of registered hosts differ.
 func (t *transaction) advanceClaimed(before, next []Claim) {
-	if t.state.Format() < 4 { // older nodes do this even if only the time of a registration differs
+	if !feature.SerialPerZone.In(t.state.Format()) { // older nodes do this even if only the time of a registration differs
 		t.advanceSerial("")
 	}
 	missing := func(of, in []Claim) {
@@ -160,7 +161,7 @@ func (s serials) afterRestore(backup *Snapshot, now time.Time) serials {
 // SerialsAhead returns those serials of zone files that their zones have not passed yet. Secondaries may have them from an earlier primary.
 func SerialsAhead(s *State, files []ZoneSerial) []ZoneSerial {
 	return immutable.WithoutFunc(files, func(z ZoneSerial) bool {
-		return s.Format() < 8 || z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
+		return !feature.ZoneFileSerials.In(s.Format()) || z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -44,7 +45,7 @@ func (r Revision) EventFor(rest rota.Spec, services ServiceList) (*Event, error)
 	switch {
 	case err != nil || x.isEmpty():
 		return nil, err
-	case r.format < 5 || x.changes >= services.Len():
+	case !feature.SpecEdits.In(r.format) || x.changes >= services.Len():
 		return &Event{Kind: EventSpec, Spec: SpecWith(x.rest, x.services)}, nil
 	}
 	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil
@@ -64,7 +65,7 @@ func (r Revision) editTo(rest rota.Spec, services ServiceList, format int) (*spe
 	if err != nil {
 		return nil, err
 	}
-	if rest = withMarksOf(rest, format); format < 7 {
+	if rest = withMarksOf(rest, format); !feature.WrittenKeys.In(format) {
 		if services, err = services.unmarked(); err != nil {
 			return nil, err
 		}
@@ -107,7 +108,7 @@ func SpecWith(s rota.Spec, services ServiceList) *rota.Spec {
 // edited returns the configuration in force with an edit.
 func (r Revision) edited(x *SpecEdit) (configuration, error) {
 	switch {
-	case r.format < 5: // older nodes refuse it, too
+	case !feature.SpecEdits.In(r.format): // older nodes refuse it, too
 		return configuration{}, errors.New("not every node knows edits of a configuration")
 	case x.Of != r.index:
 		return configuration{}, fmt.Errorf("%w: it is of event %d, and the edit changes that of event %d", ErrSpecChanged, r.index, x.Of)

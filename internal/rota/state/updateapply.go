@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // ChallengeLifetime is how long a challenge stays that its client does not delete.
@@ -27,7 +28,7 @@ const (
 
 // apply applies an EventUpdate. An update that fails is no error: its result is kept, or a copy of the message could succeed later.
 func (u *Updates) apply(t *transaction, x *Update) error {
-	if x == nil || t.state.Format() < 7 {
+	if x == nil || !feature.DynamicUpdates.In(t.state.Format()) {
 		return errors.New("holds no update that all nodes know")
 	}
 	if _, known := u.Result(x.UpdateID); known {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Marks say whether a person wrote a key: Safety.FailOpenBelowSet and MaxChangeSet since format 7, Quorum.Dynamic and Written since format 8. Files of
@@ -47,10 +48,10 @@ func UnmarkedSpec(s rota.Spec) rota.Spec { return withMarksOf(s, 1) }
 
 // withMarksOf returns the spec without the marks of later formats.
 func withMarksOf(s rota.Spec, format int) rota.Spec {
-	if format < 8 {
+	if !feature.DynamicQuorum.In(format) {
 		s.Quorum = unmarkedQuorum(s.Quorum)
 	}
-	if format < 7 {
+	if !feature.WrittenKeys.In(format) {
 		s.Services = unmarkedServices(s.Services)
 		s.Registers = unmarked(s.Registers, func(r *rota.RegisterTemplate) *rota.Service { return &r.Service })
 	}
@@ -64,7 +65,7 @@ func (l ServiceList) unmarked() (ServiceList, error) {
 }
 
 // KnowsMarks reports whether all nodes know the marks of services.
-func (r Revision) KnowsMarks() bool { return r.format >= 7 }
+func (r Revision) KnowsMarks() bool { return feature.WrittenKeys.In(r.format) }
 
 // MarksFormat returns the newest format whose marks the configuration in force has.
 func (r Revision) MarksFormat() int {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // SharedZone is a zone with the nodes that answer from it. An edit on one of them counts for all.
@@ -35,7 +36,7 @@ type NodeZones struct {
 }
 
 // KnowsZones reports whether the state can have zones.
-func (r Revision) KnowsZones() bool { return r.format >= 7 }
+func (r Revision) KnowsZones() bool { return feature.StaticZones.In(r.format) }
 
 // Zones returns the zones of all nodes. It is the same slice until an event has zones.
 func (r Revision) Zones() SharedZones { return r.zones }
