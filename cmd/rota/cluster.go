@@ -13,8 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -84,7 +84,7 @@ func writeCluster(b *strings.Builder, s *status.ClusterStatus, wide bool, now ti
 	}
 }
 
-func memberTable(members []rota.ClusterMember) *view.Table {
+func memberTable(members []cluster.Member) *view.Table {
 	t := &view.Table{Head: []string{"NODE", "SITE", "ADDRESS", "ROLE", "CONTACT", "TRAILING", "ID"}, Wide: 6}
 	for _, m := range members {
 		contact, trailing := "", ""
@@ -102,7 +102,7 @@ func memberTable(members []rota.ClusterMember) *view.Table {
 	return t
 }
 
-func memberRole(m rota.ClusterMember) string {
+func memberRole(m cluster.Member) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -209,7 +209,7 @@ func newVerifyCommand(ui *console, g *globals) *cobra.Command {
 func writeVerification(b *strings.Builder, v api.ClusterVerification) {
 	t := &view.Table{Head: []string{"NODE", "ROLE", "ANSWERS", "BEHIND", "STATE", "CLOCK", "CERTIFICATE", "VERSION"}}
 	for _, m := range v.Members {
-		role := memberRole(rota.ClusterMember{Voter: m.Voter})
+		role := memberRole(cluster.Member{Voter: m.Voter})
 		if !m.Answers {
 			t.Add(cmp.Or(m.Name, m.ID), role, "NO", "", "", "", "", "")
 			t.Note(cmp.Or(m.Error, "the node does not answer"))

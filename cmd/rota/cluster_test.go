@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -33,8 +34,8 @@ type crew struct {
 	withoutAgents bool // RotateCA was told so
 }
 
-func (c *crew) members() []rota.ClusterMember {
-	return []rota.ClusterMember{
+func (c *crew) members() []cluster.Member {
+	return []cluster.Member{
 		{ID: "1a", Name: "ams1", Site: "ams", Address: "192.0.2.1:7400", Voter: true, Self: true, Leader: true},
 		{ID: "2b", Name: "fra1", Site: "fra", Address: "192.0.2.2:7400", Voter: true, LastContact: 14 * time.Millisecond, Trailing: 1},
 		{ID: "3c", Address: "192.0.2.3:7400", LastContact: -1},

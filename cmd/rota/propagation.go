@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -38,7 +37,7 @@ func newPropagationCommand(ui *console, g *globals) *cobra.Command {
 		}
 		q := url.Values{"name": {args[0]}}
 		for {
-			var l api.List[rota.Propagation]
+			var l api.List[witness.Propagation]
 			if err := ui.get(cmd.Context(), cl, f, "/api/v1/propagation", q, &l, func(b *strings.Builder) {
 				for _, p := range l.Items {
 					writePropagation(b, p)
@@ -55,7 +54,7 @@ func newPropagationCommand(ui *console, g *globals) *cobra.Command {
 }
 
 // writePropagation writes what name servers and resolvers answer for a name. Times are from the clock of the node that sent the queries.
-func writePropagation(b *strings.Builder, p rota.Propagation) {
+func writePropagation(b *strings.Builder, p witness.Propagation) {
 	fmt.Fprintf(b, "%s in %s by %s: %s\n", p.Name, p.Zone, p.Publisher, witness.Summary(p))
 	for _, x := range p.Want {
 		word := cmp.Or(strings.Join(x.Data, " "), "no records of rota")
@@ -101,7 +100,7 @@ func writePropagation(b *strings.Builder, p rota.Propagation) {
 	b.WriteByte('\n')
 }
 
-func answerOf(v rota.ServerView) string {
+func answerOf(v witness.ServerView) string {
 	switch {
 	case v.Trouble != "":
 		return strings.ToUpper(v.Trouble) + ": " + v.Text
@@ -117,7 +116,7 @@ func answerOf(v rota.ServerView) string {
 	return humanize.Few(v.Data, " ")
 }
 
-func ttlOf(v rota.ServerView) string {
+func ttlOf(v witness.ServerView) string {
 	if len(v.Data) == 0 {
 		return ""
 	}
@@ -131,7 +130,7 @@ func yesNo(b bool) string {
 	return "NO"
 }
 
-func changeLine(c rota.ChangeSeen) string {
+func changeLine(c witness.ChangeSeen) string {
 	text := fmt.Sprintf("event %d, %s: not on all name servers yet", c.Event, c.Type)
 	if !c.Visible.IsZero() {
 		which := "all"
@@ -156,7 +155,7 @@ func changeLine(c rota.ChangeSeen) string {
 	return text
 }
 
-func leavingLine(l rota.LeavingData, now time.Time) string {
+func leavingLine(l witness.LeavingData, now time.Time) string {
 	switch {
 	case !l.Proven:
 		return fmt.Sprintf("caches may have %s: rota could not confirm that these servers removed it: %s", l.Data, humanize.Few(l.Unseen, ", "))

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // commanded runs a command for the node of a data directory, and returns the output and the exit code.
@@ -34,14 +35,14 @@ func clientOf(t *testing.T, dir string) *client.Client {
 }
 
 // seenBy returns what the servers of every publisher answer for www.example.test, and whether all have the wanted records.
-func seenBy(t *testing.T, dir string, query url.Values) (all []rota.Propagation, everywhere bool) {
+func seenBy(t *testing.T, dir string, query url.Values) (all []witness.Propagation, everywhere bool) {
 	t.Helper()
-	var l api.List[rota.Propagation]
+	var l api.List[witness.Propagation]
 	query.Set("name", "www.example.test")
 	if err := clientOf(t, dir).Get(t.Context(), "/api/v1/propagation", query, &l); err != nil {
 		return nil, false
 	}
-	return l.Items, !slices.ContainsFunc(l.Items, func(p rota.Propagation) bool { return !p.Everywhere })
+	return l.Items, !slices.ContainsFunc(l.Items, func(p witness.Propagation) bool { return !p.Everywhere })
 }
 
 // `rota drain --wait` waits until the address is removed from the answer, from BIND, Knot and rota's own name server, and has expired in caches.
@@ -137,15 +138,15 @@ services: {www.example.test: {ttl: 1, endpoints: [192.0.2.1, 192.0.2.2], publish
 // `rota propagation` shows all data, with all problems.
 func TestWritePropagation(t *testing.T) {
 	now := time.Date(2026, 1, 2, 13, 59, 8, 0, time.UTC)
-	p := rota.Propagation{
-		Name: "www.example.test", Publisher: "bind", Zone: "example.test", At: now, Want: []rota.Wanted{{Type: rota.TypeA, Data: []string{"192.0.2.2"}, TTL: 300}},
-		Views: []rota.ServerView{
+	p := witness.Propagation{
+		Name: "www.example.test", Publisher: "bind", Zone: "example.test", At: now, Want: []witness.Wanted{{Type: rota.TypeA, Data: []string{"192.0.2.2"}, TTL: 300}},
+		Views: []witness.ServerView{
 			{Server: "ns1 192.0.2.51:53", Transport: "udp", Serial: 7, Type: rota.TypeA, Data: []string{"192.0.2.2"}, TTL: 300, Rcode: "NOERROR", RTT: 3 * time.Millisecond, Agrees: true},
 			{Server: "ns2 192.0.2.52:53", Transport: "tcp", Type: rota.TypeA, Data: []string{}, Trouble: "silent", Text: "i/o timeout"},
 		},
-		Public:  []rota.ServerView{{Server: "192.0.2.9:53", Transport: "udp", Type: rota.TypeA, Data: []string{"192.0.2.1"}, TTL: 17, Rcode: "NOERROR"}},
-		Changes: []rota.ChangeSeen{{Event: 12, Type: rota.TypeA, First: []rota.FirstSeen{{Server: "ns1", Transport: "udp", After: 80 * time.Millisecond}}, Visible: now, Took: 312 * time.Millisecond}},
-		Leaving: []rota.LeavingData{
+		Public:  []witness.ServerView{{Server: "192.0.2.9:53", Transport: "udp", Type: rota.TypeA, Data: []string{"192.0.2.1"}, TTL: 17, Rcode: "NOERROR"}},
+		Changes: []witness.ChangeSeen{{Event: 12, Type: rota.TypeA, First: []witness.FirstSeen{{Server: "ns1", Transport: "udp", After: 80 * time.Millisecond}}, Visible: now, Took: 312 * time.Millisecond}},
+		Leaving: []witness.LeavingData{
 			{Data: "192.0.2.1", Proven: true, Until: now.Add(4*time.Minute + 12*time.Second)},
 			{Data: "192.0.2.3", Unseen: []string{"ns2 192.0.2.52:53"}},
 		},

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -24,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Source returns the newest state. Its methods never block and are safe for concurrent use. Changed returns a channel
@@ -55,7 +57,7 @@ type Options struct {
 	Records func(after uint64, limit int) []explain.Record
 
 	Reports      func() []*rota.Report                                 // on the leader, the newest report of each vantage; else only this node's own
-	VantageStats func() []rota.VantageStats                            // counters of the vantages that reported to this node
+	VantageStats func() []cluster.VantageStats                         // counters of the vantages that reported to this node
 	Publishers   func() []status.PublisherStatus                       // sorted by name
 	Plan         PlanFunc                                              // what publishers would write now; reads the DNS
 	NameServer   func() status.NameServer                              // rota's own name server; nil: there is none
@@ -81,10 +83,10 @@ type Options struct {
 	// Proof returns what this node sees when it queries the DNS servers; nil: it does not watch them.
 	Proof func() status.Proof
 	// Agreement returns how many name servers have the wanted answer for a name, as far as they were asked; nil: not known.
-	Agreement func(rota.Name) rota.Agreement
+	Agreement func(rota.Name) witness.Agreement
 	// Propagation queries every server for a name. If gone is set, it also checks that this address is no longer
 	// answered. It wraps ErrUnseen.
-	Propagation func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
+	Propagation func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
 	// ParentDS asks the servers of a zone's parent for its DS records.
 	ParentDS func(context.Context, rota.Name) dnssec.ParentView
 
@@ -188,7 +190,7 @@ func newServer(o Options) (*Server, error) {
 		o.LocalRecords = func() []explain.Record { return nil }
 	}
 	if o.VantageStats == nil {
-		o.VantageStats = func() []rota.VantageStats { return nil }
+		o.VantageStats = func() []cluster.VantageStats { return nil }
 	}
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
 	gate, err := auth.NewGate(o.Admission, maxConns, o.Now, o.Log)

@@ -14,7 +14,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -82,11 +82,11 @@ type ClusterChange struct {
 
 // ClusterChanged is the result of a change.
 type ClusterChanged struct {
-	Op      ClusterOp            `json:"op" enum:"add,promote,demote,remove,transfer,leave"`
-	Node    string               `json:"node,omitempty" doc:"Name of the node it was about, or its id."`
-	Leader  string               `json:"leader,omitempty" doc:"Who leads afterwards, as far as this node knows."`
-	Members []rota.ClusterMember `json:"members" nullable:"false" doc:"The members afterwards, as far as this node knows."`
-	Notes   []string             `json:"notes,omitempty" doc:"What is left to do, for people."`
+	Op      ClusterOp        `json:"op" enum:"add,promote,demote,remove,transfer,leave"`
+	Node    string           `json:"node,omitempty" doc:"Name of the node it was about, or its id."`
+	Leader  string           `json:"leader,omitempty" doc:"Who leads afterwards, as far as this node knows."`
+	Members []cluster.Member `json:"members" nullable:"false" doc:"The members afterwards, as far as this node knows."`
+	Notes   []string         `json:"notes,omitempty" doc:"What is left to do, for people."`
 }
 
 // MemberRequest adds a node.

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -365,11 +366,11 @@ func TestVantageDetails(t *testing.T) {
 	f := statustest.Night(t)
 	o := options(t, f)
 	o.Node = "ams"
-	stats := []rota.VantageStats{
+	stats := []cluster.VantageStats{
 		{Vantage: "fra", From: "192.0.2.9:1234", Offset: 120 * time.Millisecond, Accepted: 42, LastBytes: 900, Refused: map[string]uint64{"rate": 3}, LastRefusal: "too \x1bmany"},
 		{Vantage: "mallory", From: "203.0.113.1:1", Accepted: 9},
 	}
-	o.VantageStats = func() []rota.VantageStats { return stats }
+	o.VantageStats = func() []cluster.VantageStats { return stats }
 	voters := slices.Clone(statustest.Vantages)
 	voters[1].Agent = true
 	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventVantages, Vantages: voters})

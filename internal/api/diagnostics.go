@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Diagnostics answers requests that make work for other machines, and limits how many run at once. A function is nil if Options lacks it.
@@ -19,7 +20,7 @@ type Diagnostics struct {
 	view          func() *status.View
 	history       func(after uint64, limit int) []explain.Record
 	makePlans     PlanFunc
-	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error)
+	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
 	askParent     func(context.Context, rota.Name) dnssec.ParentView
 	writeReplay   func(ReplayQuery) (Replay, error)
 	probeOnce     func(context.Context, rota.Target) status.Probe

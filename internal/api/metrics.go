@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -24,7 +25,7 @@ type CollectorOptions struct {
 	Records      func(after uint64, limit int) []explain.Record // as in Options
 	Reports      func() []*rota.Report                          // as in Options
 	Cluster      func() status.ClusterStatus                    // as in Options
-	VantageStats func() []rota.VantageStats                     // as in Options
+	VantageStats func() []cluster.VantageStats                  // as in Options
 	Node         string                                         // this node's name
 	Version      string
 	NoEndpoints  bool             // no metrics with one series per endpoint; also without it above MaxEndpointMetrics
@@ -56,7 +57,7 @@ func NewCollector(o CollectorOptions) *Collector {
 		o.Records = func(uint64, int) []explain.Record { return nil }
 	}
 	if o.VantageStats == nil {
-		o.VantageStats = func() []rota.VantageStats { return nil }
+		o.VantageStats = func() []cluster.VantageStats { return nil }
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 type propagationInput struct {
@@ -31,7 +32,7 @@ func (s *Reader) Proof(context.Context, *noInput) (*status.Proof, error) {
 	return &out, nil
 }
 
-func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*List[rota.Propagation], error) {
+func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*List[witness.Propagation], error) {
 	v := s.view()
 	if err := auth.CallerOf(ctx).CheckService(v.State, in.Name); err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Queries use the canonical name and address. If there is no answer, the error says why.
@@ -21,10 +22,10 @@ func TestPropagation(t *testing.T) {
 	o := options(t, f)
 	asked := ""
 	var fail error
-	o.Proof = func() status.Proof { return status.Proof{Zones: []rota.ProofZone{{Zone: "example.org"}}} }
-	o.Propagation = func(_ context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
+	o.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{{Zone: "example.org"}}} }
+	o.Propagation = func(_ context.Context, name rota.Name, gone string) ([]witness.Propagation, error) {
 		asked = name.String() + " " + gone
-		return []rota.Propagation{{Name: name.Short()}}, fail
+		return []witness.Propagation{{Name: name.Short()}}, fail
 	}
 	s := server(t, o)
 	get := func(path string) (int, string) {
@@ -36,7 +37,7 @@ func TestPropagation(t *testing.T) {
 		t.Errorf("proof: %d %s", code, text)
 	}
 	code, text := get("propagation?name=WWW.example.org&gone=192.0.2.10")
-	var l List[rota.Propagation]
+	var l List[witness.Propagation]
 	if err := json.Unmarshal([]byte(text), &l); err != nil || code != 200 || len(l.Items) != 1 || asked != "www.example.org. 192.0.2.10" {
 		t.Errorf("%d %s, asked %q", code, text, asked)
 	}

@@ -8,12 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
-
-// Member is a node of the cluster.
-type Member = rota.ClusterMember
 
 // Membership changes the members of the cluster, and keeps their names and addresses up to date. All methods may be called at any time from any goroutine.
 type Membership struct {

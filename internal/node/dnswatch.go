@@ -37,7 +37,7 @@ type dnsWatch struct {
 	leads   func() bool
 
 	comparison witness.PublisherComparison
-	differing  atomic.Pointer[[]rota.Disagreement]
+	differing  atomic.Pointer[[]witness.Disagreement]
 }
 
 // How often the witness gets the expected answers, and how often publishers are compared. Changes of answers are passed on at once.
@@ -271,25 +271,25 @@ func (f *dnsExpectations) changes(e state.Event, moved []explain.Transition) []w
 
 // comparePublishers checks whether all publishers of a service have the same records. Only the leader reads them.
 func (w *dnsWatch) comparePublishers() {
-	var found []rota.Disagreement
+	var found []witness.Disagreement
 	if w.leads() {
 		found = w.comparison.Compare(publishedRecords(w.raft.State(), w.current.Load()), time.Now(), equalPatience)
 	}
 	was := w.disagreements()
 	w.differing.Store(&found)
 	for _, d := range found {
-		if !slices.ContainsFunc(was, func(o rota.Disagreement) bool { return o.Service == d.Service && o.Text == d.Text }) {
+		if !slices.ContainsFunc(was, func(o witness.Disagreement) bool { return o.Service == d.Service && o.Text == d.Text }) {
 			w.log.Warn("the publishers of a service have different records", "service", d.Service, "since", d.Since, "what", d.Text)
 		}
 	}
 	for _, o := range was {
-		if !slices.ContainsFunc(found, func(d rota.Disagreement) bool { return o.Service == d.Service }) {
+		if !slices.ContainsFunc(found, func(d witness.Disagreement) bool { return o.Service == d.Service }) {
 			w.log.Info("the publishers of a service have the same records again", "service", o.Service)
 		}
 	}
 }
 
-func (w *dnsWatch) disagreements() []rota.Disagreement {
+func (w *dnsWatch) disagreements() []witness.Disagreement {
 	if d := w.differing.Load(); d != nil {
 		return *d
 	}
@@ -354,7 +354,7 @@ func (w *dnsWatch) proof() status.Proof {
 }
 
 // propagation asks every name server for a name now.
-func (w *dnsWatch) propagation(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
+func (w *dnsWatch) propagation(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error) {
 	out, err := w.Ask(ctx, name, gone)
 	if errors.Is(err, witness.ErrUnwatched) {
 		return nil, fmt.Errorf("%w: %w (it has no publisher with propagation checks, or its zone is not known yet)", api.ErrUnseen, err)
@@ -362,7 +362,7 @@ func (w *dnsWatch) propagation(ctx context.Context, name rota.Name, gone string)
 	return out, err
 }
 
-func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []rota.Disagreement) {
+func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []witness.Disagreement) {
 	for _, z := range zones {
 		labels := []string{"publisher", z.Publisher, "zone", z.Zone}
 		m.Histogram("rota_visible_seconds", "From the decision until every server showed the change.", z.Visible, labels...)

@@ -38,7 +38,7 @@ func (b fullNode) Collect(out chan<- prometheus.Metric) {
 	publisherMetrics(m, publish.Status{Publisher: "bind", Leading: true, Zones: []publish.ZoneStatus{{Zone: "example.org.", RRsets: 1, LastRight: time.Now()}}}, time.Minute)
 	publisherMetrics(m, publish.Status{Publisher: "trial", Leading: true, DryRun: true, Zones: []publish.ZoneStatus{{Zone: "example.org."}}}, time.Minute)
 	nameserverMetrics(m, nameserver.Stats{Queries: []nameserver.QueryCount{{Zone: "example.org.", Proto: "udp", Rcode: "NOERROR"}}, Updates: map[string]uint64{"NOERROR": 1}})
-	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: rota.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: dnssec.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []rota.Disagreement{{Service: "www.example.org"}})
+	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: witness.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: dnssec.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []witness.Disagreement{{Service: "www.example.org"}})
 	clockMetrics(m, []cluster.NodeClock{{Name: "fra", ID: "n1"}, {Name: "fra", ID: "n2"}}) // both nodes have the same name
 	dnssecMetrics(m, dnssec.SignedZones{{Name: "example.org.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}}}, false)
 	notifyMetrics(m, []notify.Status{{Name: "ops"}})
@@ -54,8 +54,8 @@ func leaderCollector(n *Node) *api.Collector {
 		Cluster: func() status.ClusterStatus {
 			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true, GeoIP: &rota.GeoIPStatus{Built: time.Now()}}}
 		},
-		VantageStats: func() []rota.VantageStats {
-			return []rota.VantageStats{{Vantage: "fra", From: "192.0.2.2:1", Accepted: 1}}
+		VantageStats: func() []cluster.VantageStats {
+			return []cluster.VantageStats{{Vantage: "fra", From: "192.0.2.2:1", Accepted: 1}}
 		},
 	})
 }

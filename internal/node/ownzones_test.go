@@ -44,7 +44,7 @@ func TestNegativeTTLWarning(t *testing.T) {
 		{Name: "c.example.org.", TTL: 30, Publish: []string{"other"}, Safety: rota.Safety{OnAllDown: rota.OnAllDownNone}},
 		{Name: "d.example.org.", TTL: 7200, Publish: []string{"bind"}, Safety: rota.Safety{OnAllDown: rota.OnAllDownNone}},
 	}
-	z := witness.ZoneStatus{ProofZone: rota.ProofZone{Publisher: "bind"}, Name: "example.org.", Denial: 3600}
+	z := witness.ZoneStatus{ProofZone: witness.ProofZone{Publisher: "bind"}, Name: "example.org.", Denial: 3600}
 	var emptied []*rota.Service
 	for i := range services {
 		if mayBeEmptied(&services[i]) {

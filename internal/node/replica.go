@@ -393,7 +393,7 @@ func (r *replica) status() status.ClusterStatus {
 		Node: name, Raft: "follower", Leader: r.election.Leader(), Term: st.Lead().Term, Last: st.Index(), Commit: st.Index(), Applied: st.Index(), LastContact: -1,
 		GeoIP: r.geoIP.Status(),
 	}}
-	s.Members = []rota.ClusterMember{}
+	s.Members = []cluster.Member{}
 	if f := r.followed.Load(); f != nil && f.err != nil {
 		s.StaleSince = f.since
 		s.Trouble = append(s.Trouble, "this replica may answer with old addresses: "+f.err.Error())

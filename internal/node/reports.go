@@ -250,7 +250,7 @@ func (rp *reporting) agentName(r *http.Request) (string, error) {
 }
 
 // vantageStats returns the counters of the vantages that report to this node.
-func (rp *reporting) vantageStats() []rota.VantageStats {
+func (rp *reporting) vantageStats() []cluster.VantageStats {
 	stats, _ := rp.inbox.Stats()
 	return stats
 }

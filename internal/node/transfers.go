@@ -28,7 +28,7 @@ func transferMetrics(m api.MetricWriter, t *nameserver.Transfers) {
 }
 
 // Agreement adds the secondaries to the servers that the witness has asked. Their serial stands for all names of the zone.
-func (w *dnsWatch) Agreement(name rota.Name) rota.Agreement {
+func (w *dnsWatch) Agreement(name rota.Name) witness.Agreement {
 	sum, cfg := w.Witness.Agreement(name), w.current.config()
 	if w.dns == nil || cfg.DNS == nil {
 		return sum
@@ -57,11 +57,11 @@ func (w *dnsWatch) Agreement(name rota.Name) rota.Agreement {
 }
 
 // Ask adds the findings about secondaries to the result of the witness.
-func (w *dnsWatch) Ask(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
+func (w *dnsWatch) Ask(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error) {
 	out, err := w.Witness.Ask(ctx, name, gone)
 	for i := range out {
 		if p := &out[i]; p.Publisher == rota.Embedded {
-			var z rota.ProofZone
+			var z witness.ProofZone
 			for _, s := range w.dns.Transfers.Secondaries() {
 				if s.Zone.Short() == p.Zone {
 					addSecondary(&z, s)
@@ -93,8 +93,8 @@ func (w *dnsWatch) Status() []witness.ZoneStatus {
 	return zones
 }
 
-func addSecondary(z *rota.ProofZone, s nameserver.SecondaryStatus) {
-	server := rota.ProofServer{Server: s.Addr.String(), State: "in-step", Serial: s.Serial, Asked: s.Asked}
+func addSecondary(z *witness.ProofZone, s nameserver.SecondaryStatus) {
+	server := witness.ProofServer{Server: s.Addr.String(), State: "in-step", Serial: s.Serial, Asked: s.Asked}
 	switch {
 	case s.Asked.IsZero():
 		server.State = "unasked"
@@ -106,6 +106,6 @@ func addSecondary(z *rota.ProofZone, s nameserver.SecondaryStatus) {
 	}
 	z.Servers = append(z.Servers, server)
 	if s.Problem != "" {
-		z.Findings = append(z.Findings, rota.ProofFinding{Code: witness.CodeStuck, Server: server.Server, Since: s.Since, Text: s.Problem, Advice: s.Advice})
+		z.Findings = append(z.Findings, witness.ProofFinding{Code: witness.CodeStuck, Server: server.Server, Since: s.Since, Text: s.Problem, Advice: s.Advice})
 	}
 }

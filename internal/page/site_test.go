@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // source applies events at once, as a single node does.
@@ -294,7 +295,7 @@ func TestLiveFollowsNameServers(t *testing.T) {
 	for _, state := range []string{"in-step", "behind"} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
 			o.Proof = func() status.Proof {
-				return status.Proof{Zones: []rota.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []rota.ProofServer{{Server: "ns1", State: state}}}}}
+				return status.Proof{Zones: []witness.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: state}}}}}
 			}
 		})
 		m := seen.FindStringSubmatch(ask(h, http.MethodGet, "/", nil).Body.String())

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -17,7 +18,7 @@ import (
 const EventLocal state.EventKind = "local"
 
 // aloneProblem says that this node decides alone, and why.
-func aloneProblem(c *ClusterStatus, silent []rota.ClusterMember) *Problem {
+func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Problem {
 	p := &Problem{Kind: problemUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}
 	var why string
 	switch {

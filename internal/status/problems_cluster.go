@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -48,11 +49,11 @@ func (in *situation) clusterProblems() []foundProblem {
 
 const silentNode = "It does not answer other nodes. If it still runs, its name server may answer with old addresses."
 
-func silentNodes(c *ClusterStatus) []rota.ClusterMember {
-	return slices.DeleteFunc(slices.Clone(c.Members), func(m rota.ClusterMember) bool { return m.SilentSince.IsZero() })
+func silentNodes(c *ClusterStatus) []cluster.Member {
+	return slices.DeleteFunc(slices.Clone(c.Members), func(m cluster.Member) bool { return m.SilentSince.IsZero() })
 }
 
-func labels(members []rota.ClusterMember) []string {
+func labels(members []cluster.Member) []string {
 	var out []string
 	for _, m := range members {
 		out = append(out, m.Label())
@@ -61,7 +62,7 @@ func labels(members []rota.ClusterMember) []string {
 }
 
 // nodeTrouble returns what nodes report of themselves, without what other problems tell.
-func nodeTrouble(c *ClusterStatus, silent []rota.ClusterMember) []Problem {
+func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Problem {
 	var out []Problem
 	next := "rota cluster status"
 	if len(c.Members) < 2 {
@@ -95,7 +96,7 @@ func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text 
 
 // nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
 // noQuorum means that only votes are missing.
-func nodeState(c *ClusterStatus, silent []rota.ClusterMember, now time.Time) (_ *Problem, noQuorum bool) {
+func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Problem, noQuorum bool) {
 	p := Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}
 	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
 	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })

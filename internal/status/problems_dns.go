@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason
@@ -198,7 +199,7 @@ func (in *situation) nameServerProblems() []foundProblem {
 	}
 	type cause struct{ code, server, name string }
 	type seen struct {
-		rota.ProofFinding
+		witness.ProofFinding
 		publisher string
 		zones     []string
 	}

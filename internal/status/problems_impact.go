@@ -6,6 +6,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Impact is what clients of a service notice. The status of a service does not say it: a degraded one works, unless a DNS keeps its dead address.
@@ -46,7 +47,7 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 		if unresolvable(z) {
 			out.unresolvable = append(out.unresolvable, rota.Name(z.Zone+"."))
 		}
-		if slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+		if slices.ContainsFunc(z.Findings, func(f witness.ProofFinding) bool {
 			return f.Code == "stuck-secondary" || st.Service(rota.Name(f.Name+".")) != nil
 		}) {
 			out.stale = append(out.stale, rota.Name(z.Zone+"."))
@@ -59,7 +60,7 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 }
 
 // unresolvable reports whether resolvers may get no answer from a zone. If only some of its servers are lame, they ask the others.
-func unresolvable(z *rota.ProofZone) bool {
+func unresolvable(z *witness.ProofZone) bool {
 	public, lame := 0, 0
 	for _, s := range z.Servers {
 		if s.Origin {
@@ -69,7 +70,7 @@ func unresolvable(z *rota.ProofZone) bool {
 			lame++
 		}
 	}
-	return slices.ContainsFunc(z.Findings, func(f rota.ProofFinding) bool {
+	return slices.ContainsFunc(z.Findings, func(f witness.ProofFinding) bool {
 		return f.Code == "missing-zone" || f.Code == "wrong-ds" || f.Code == "lame" && lame > 0 && lame == public
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 func TestRememberedVerdictIsNoKnowledge(t *testing.T) {
@@ -73,14 +74,14 @@ func TestIncidents(t *testing.T) {
 func TestImpactOfNameServers(t *testing.T) {
 	found := func(code string, states ...string) func(*statustest.Cluster) {
 		return func(x *statustest.Cluster) {
-			z := rota.ProofZone{Publisher: rota.Embedded, Zone: "example.org", Findings: []rota.ProofFinding{{Code: code, Server: "ns2", Text: "fails"}}}
+			z := witness.ProofZone{Publisher: rota.Embedded, Zone: "example.org", Findings: []witness.ProofFinding{{Code: code, Server: "ns2", Text: "fails"}}}
 			for _, state := range states {
-				z.Servers = append(z.Servers, rota.ProofServer{State: state})
+				z.Servers = append(z.Servers, witness.ProofServer{State: state})
 			}
 			other := z
 			other.Zone = "example.net"
-			x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []rota.ProofZone{other, z}} }
-			x.Sources.Agreement = func(rota.Name) rota.Agreement { return rota.Agreement{Servers: 2, Agreeing: 1} }
+			x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{other, z}} }
+			x.Sources.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: 2, Agreeing: 1} }
 			x.FailAll(time.Minute, "192.0.2.20")
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 func TestProblems(t *testing.T) {
@@ -131,9 +132,9 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					status.PublishedZone{Zone: "example.net.", State: "failing", Code: "denied", Error: "example.net: access denied; renew the credentials", Since: statustest.Start.Add(4 * time.Minute)},
 				)
 				x.Sources.Proof = func() status.Proof {
-					return status.Proof{Zones: []rota.ProofZone{{Publisher: "cf", Zone: "example.org", Findings: []rota.ProofFinding{{
+					return status.Proof{Zones: []witness.ProofZone{{Publisher: "cf", Zone: "example.org", Findings: []witness.ProofFinding{{
 						Code: "foreign-data", Server: "ns1 (192.0.2.51:53)", Name: "www.example.org", Type: "A", Text: "answers 198.51.100.10", Advice: "wait",
-					}}}}, Disagreements: []rota.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
+					}}}}, Disagreements: []witness.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
 				}
 			},
 			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota tries again by itself. Until it can write, remove the record there by hand. [rota get publishers]
@@ -142,13 +143,13 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 		},
 		"one name server has stopped": {
 			func(x *statustest.Cluster) {
-				f := rota.ProofFinding{
+				f := witness.ProofFinding{
 					Code: "lame", Server: "ns2.example.org (192.0.2.52:53)", Since: statustest.Start.Add(time.Minute), Text: "does not answer: UDP silent, TCP closed (refused)",
 					Advice: "start it, or open port 53",
 				}
 				x.Sources.Proof = func() status.Proof {
-					return status.Proof{Zones: []rota.ProofZone{
-						{Publisher: "bind", Zone: "example.org", Findings: []rota.ProofFinding{f}}, {Publisher: "bind", Zone: "example.net", Findings: []rota.ProofFinding{f}},
+					return status.Proof{Zones: []witness.ProofZone{
+						{Publisher: "bind", Zone: "example.org", Findings: []witness.ProofFinding{f}}, {Publisher: "bind", Zone: "example.net", Findings: []witness.ProofFinding{f}},
 					}}
 				}
 			},
@@ -354,7 +355,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 func TestWrongDSComesFirst(t *testing.T) {
 	x := statustest.Newest(t)
 	x.Sources.Proof = func() status.Proof {
-		return status.Proof{Zones: []rota.ProofZone{{Zone: "example.org", Findings: []rota.ProofFinding{
+		return status.Proof{Zones: []witness.ProofZone{{Zone: "example.org", Findings: []witness.ProofFinding{
 			{Code: "lame", Text: "newer", Since: statustest.Start.Add(time.Minute)}, {Code: "wrong-ds", Text: "SERVFAIL", Since: statustest.Start},
 		}}}}
 	}

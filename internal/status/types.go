@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // ServiceView is the current state of a service.
@@ -291,7 +293,7 @@ type ClusterHealth struct {
 
 	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone for its own name server; absent: it does not."`
 
-	Members []rota.ClusterMember `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
+	Members []cluster.Member `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
 
 	Troubles []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
 }
@@ -349,10 +351,10 @@ type LastChange struct {
 
 // Proof is what this node sees when it queries the DNS servers of published zones.
 type Proof struct {
-	Index         uint64              `json:"index"`
-	At            time.Time           `json:"at"`
-	Zones         []rota.ProofZone    `json:"zones" nullable:"false"`
-	Disagreements []rota.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; only who leads knows."`
+	Index         uint64                 `json:"index"`
+	At            time.Time              `json:"at"`
+	Zones         []witness.ProofZone    `json:"zones" nullable:"false"`
+	Disagreements []witness.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; only who leads knows."`
 }
 
 // FreezeView says what is frozen.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -11,7 +12,7 @@ import (
 )
 
 // Vantages returns all vantages, and which of them can vote now. It does not read their opinions.
-func (v *evidence) Vantages(stats []rota.VantageStats) VantageList {
+func (v *evidence) Vantages(stats []cluster.VantageStats) VantageList {
 	spec := v.State.SpecWithoutServices()
 	out := VantageList{
 		Index: v.State.Index(), At: v.State.At(), Of: cmp.Or(spec.Quorum.Of, "nodes"), Voices: spec.Quorum.VotesOf(spec.Vantages), Items: []VantageView{},
@@ -37,7 +38,7 @@ func (v *evidence) Vantages(stats []rota.VantageStats) VantageList {
 				x.State, x.Reason = "abstaining", text.CleanReason("%s", r.Abstain)
 			}
 		}
-		if i := slices.IndexFunc(stats, func(s rota.VantageStats) bool { return s.Vantage == c.Name }); i >= 0 && v.HasAllReports {
+		if i := slices.IndexFunc(stats, func(s cluster.VantageStats) bool { return s.Vantage == c.Name }); i >= 0 && v.HasAllReports {
 			s := stats[i]
 			x.From, x.Offset, x.Bytes, x.Taken, x.Refused, x.Twice = s.From, s.Offset, s.LastBytes, s.Accepted, s.Refused, s.DuplicateSeen
 			x.LastRefusal = text.CleanReason("%s", s.LastRefusal)

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // evidence is what this node knows of the health of endpoints at one moment: the verdicts, and the votes of the vantages.
@@ -41,7 +42,7 @@ type Sources struct {
 	Publishers func() []PublisherStatus // sorted by name
 	NameServer func() NameServer
 	Proof      func() Proof
-	Agreement  func(rota.Name) rota.Agreement
+	Agreement  func(rota.Name) witness.Agreement
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
 	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil

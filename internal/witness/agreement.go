@@ -43,7 +43,7 @@ func (s *serverState) noteAgreement(e *Expect, a *Answer) {
 
 // Agreement returns how many servers were asked for a name, and how many of these had the wanted answer last. It is zero if no server was asked
 // yet. A server that does not answer for the zone does not agree.
-func (w *Witness) Agreement(name rota.Name) (sum rota.Agreement) {
+func (w *Witness) Agreement(name rota.Name) (sum Agreement) {
 	w.mu.Lock()
 	var zones []*zone
 	for k, z := range w.zones {
@@ -59,7 +59,7 @@ func (w *Witness) Agreement(name rota.Name) (sum rota.Agreement) {
 	return sum
 }
 
-func (z *zone) agreement(name rota.Name) (sum rota.Agreement) {
+func (z *zone) agreement(name rota.Name) (sum Agreement) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	servers := z.publicServers()

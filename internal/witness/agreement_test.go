@@ -4,8 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 // The servers that have the wanted answer are counted without further queries, also when something else is wanted.
@@ -19,7 +17,7 @@ func TestAgreements(t *testing.T) {
 		look := func(what string, servers, agreeing int) {
 			t.Helper()
 			synctest.Wait()
-			if got, want := wit.Agreement("www.example.test."), (rota.Agreement{Servers: servers, Agreeing: agreeing}); got != want {
+			if got, want := wit.Agreement("www.example.test."), (Agreement{Servers: servers, Agreeing: agreeing}); got != want {
 				t.Errorf("%s: %+v, want %+v", what, got, want)
 			}
 		}
@@ -34,7 +32,7 @@ func TestAgreements(t *testing.T) {
 
 		wit.Set([]Subject{subject(expect(set("new.example.test", 300, "192.0.2.1")))})
 		synctest.Wait()
-		if got := wit.Agreement("new.example.test."); got != (rota.Agreement{}) {
+		if got := wit.Agreement("new.example.test."); got != (Agreement{}) {
 			t.Errorf("of a name that nobody was asked for: %v", got)
 		}
 	})

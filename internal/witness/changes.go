@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 // trackedChange is an RRset that changed, and which servers show the change.
@@ -25,7 +23,7 @@ type trackedChange struct {
 	took      time.Duration
 	unseen    []string
 	removed   []*removedData
-	denial    rota.Denial // if Back
+	denial    Denial // if Back
 }
 
 // removedData is data that was removed from an RRset, or that got another TTL.

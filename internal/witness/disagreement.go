@@ -30,7 +30,7 @@ type PublisherComparison struct {
 
 // Compare returns the disagreements that have lasted for at least patience, sorted by service. TTLs are not compared,
 // since some DNS providers change them.
-func (e *PublisherComparison) Compare(all []Holding, now time.Time, patience time.Duration) []rota.Disagreement {
+func (e *PublisherComparison) Compare(all []Holding, now time.Time, patience time.Duration) []Disagreement {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	byService := map[rota.Name][]Holding{}
@@ -41,7 +41,7 @@ func (e *PublisherComparison) Compare(all []Holding, now time.Time, patience tim
 	}
 	was := e.since
 	e.since = map[rota.Name]time.Time{}
-	var out []rota.Disagreement
+	var out []Disagreement
 	for _, service := range slices.Sorted(maps.Keys(byService)) {
 		d, ok := disagreement(service, byService[service])
 		if !ok {
@@ -59,9 +59,9 @@ func (e *PublisherComparison) Compare(all []Holding, now time.Time, patience tim
 	return out
 }
 
-func disagreement(service rota.Name, all []Holding) (rota.Disagreement, bool) {
+func disagreement(service rota.Name, all []Holding) (Disagreement, bool) {
 	slices.SortFunc(all, func(a, b Holding) int { return cmp.Compare(a.Publisher, b.Publisher) })
-	out := rota.Disagreement{Service: service.Short()}
+	out := Disagreement{Service: service.Short()}
 	var texts []string
 	differ := false
 	for _, h := range all {

@@ -107,7 +107,7 @@ func (z *zone) updateFindings(now time.Time) {
 }
 
 // reported returns the problems that are reported, sorted by code, server and RRset. The caller holds z.mu.
-func (z *zone) reported() []rota.ProofFinding {
+func (z *zone) reported() []ProofFinding {
 	var all []problem
 	for c, h := range z.problems {
 		if h.reported {
@@ -117,10 +117,10 @@ func (z *zone) reported() []rota.ProofFinding {
 	slices.SortFunc(all, func(a, b problem) int {
 		return cmp.Or(cmp.Compare(a.code, b.code), cmp.Compare(z.serverOf(a), z.serverOf(b)), compareKeys(a.key, b.key))
 	})
-	var out []rota.ProofFinding
+	var out []ProofFinding
 	for _, c := range all {
 		h := z.problems[c]
-		f := rota.ProofFinding{Code: c.code, Server: z.serverOf(c), Transport: string(h.transport), Since: h.since, Text: h.text, Advice: h.advice}
+		f := ProofFinding{Code: c.code, Server: z.serverOf(c), Transport: string(h.transport), Since: h.since, Text: h.text, Advice: h.advice}
 		if c.key.Type != 0 {
 			f.Name, f.Type = c.key.Name.Short(), c.key.Type.String()
 		}
@@ -152,9 +152,9 @@ func (z *zone) acceptsOldSerials(now time.Time) bool {
 }
 
 // logChanges logs findings that are new or have ended.
-func (z *zone) logChanges(was []rota.ProofFinding) {
-	same := func(f rota.ProofFinding) func(rota.ProofFinding) bool {
-		return func(o rota.ProofFinding) bool {
+func (z *zone) logChanges(was []ProofFinding) {
+	same := func(f ProofFinding) func(ProofFinding) bool {
+		return func(o ProofFinding) bool {
 			return o.Code == f.Code && o.Server == f.Server && o.Name == f.Name && o.Type == f.Type && o.Since.Equal(f.Since)
 		}
 	}

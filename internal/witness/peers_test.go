@@ -175,7 +175,7 @@ func TestSplitAndRestoredReal(t *testing.T) {
 
 	a.Update("example.test.", nil, []string{"x.example.test. 300 IN A 192.0.2.9"})
 	until(t, "its new serial is seen", func() bool {
-		return slices.ContainsFunc(w.Status()[0].Servers, func(s rota.ProofServer) bool { return s.Server == a.Addr() && s.Serial == a.Serial("example.test.") })
+		return slices.ContainsFunc(w.Status()[0].Servers, func(s ProofServer) bool { return s.Server == a.Addr() && s.Serial == a.Serial("example.test.") })
 	}, w)
 	a.SetZone(peers.Zone{Name: "example.test.", Text: "www 300 IN A 192.0.2.1"})
 	until(t, "the restored zone is found", func() bool { return slices.Contains(codes(w), "serial-back "+a.Addr()) }, w)

@@ -23,8 +23,8 @@ var ErrUnwatched = errors.New("no watched zone has this name")
 // Ask asks all servers for a name now, over UDP and TCP, and the configured public resolvers. If gone is set, such as
 // to an address, it checks that no server answers this data any more. If nobody has watched that data before, it counts
 // as removed now, so the result is never too early for caches. The error is ErrUnwatched or that of ctx.
-func (w *Witness) Ask(ctx context.Context, name rota.Name, gone string) ([]rota.Propagation, error) {
-	var out []rota.Propagation
+func (w *Witness) Ask(ctx context.Context, name rota.Name, gone string) ([]Propagation, error) {
+	var out []Propagation
 	for _, z := range w.watched() {
 		if keys := z.keysOf(name); len(keys) > 0 {
 			out = append(out, z.ask(ctx, name, keys, gone))
@@ -96,33 +96,33 @@ func fitsType(t rota.Type, data string) bool {
 	return err != nil
 }
 
-func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone string) rota.Propagation {
+func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone string) Propagation {
 	z.trackForAsk(keys, gone)
 	z.askParentSoon()
 	z.mu.Lock()
-	out := rota.Propagation{Name: name.Short(), Publisher: z.id.publisher, Zone: z.id.zone.Short(), At: time.Now()}
+	out := Propagation{Name: name.Short(), Publisher: z.id.publisher, Zone: z.id.zone.Short(), At: time.Now()}
 	resolvers, secondaries := z.subject.Resolvers, z.subject.Secondaries
 	servers := slices.SortedFunc(maps.Values(z.servers), func(a, b *serverState) int { return a.Addr.Compare(b.Addr) })
 	for _, k := range keys {
 		if e := z.expected(k); e != nil {
-			out.Want = append(out.Want, rota.Wanted{Type: e.Type, Data: e.Data, TTL: e.TTL, Some: e.Some})
+			out.Want = append(out.Want, Wanted{Type: e.Type, Data: e.Data, TTL: e.TTL, Some: e.Some})
 		}
 	}
 	z.mu.Unlock()
 	var wg sync.WaitGroup
-	views := make([][]rota.ServerView, 2*len(servers))
+	views := make([][]ServerView, 2*len(servers))
 	for i, s := range servers {
 		for j, t := range []Transport{UDP, TCP} {
 			wg.Go(func() { views[2*i+j] = z.askServer(ctx, s, t, keys) })
 		}
 	}
-	public := make([][]rota.ServerView, len(resolvers))
+	public := make([][]ServerView, len(resolvers))
 	for i, r := range resolvers {
 		if at, err := netip.ParseAddrPort(r); err == nil {
 			wg.Go(func() { public[i] = z.askResolver(ctx, at, keys) })
 		}
 	}
-	copies := make([][]rota.ServerView, len(secondaries))
+	copies := make([][]ServerView, len(secondaries))
 	for i, a := range secondaries {
 		wg.Go(func() { copies[i] = z.askSecondary(ctx, Server{Addr: a}, keys) })
 	}
@@ -130,7 +130,7 @@ func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone st
 	out.Views, out.Public = slices.Concat(views...), slices.Concat(public...)
 	status := z.status()
 	out.Findings, out.Blind, out.Notes = status.Findings, status.Blind, status.Notes
-	out.Denials = slices.DeleteFunc(status.Denials, func(d rota.Denial) bool { return d.Name != out.Name })
+	out.Denials = slices.DeleteFunc(status.Denials, func(d Denial) bool { return d.Name != out.Name })
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	out.Blind = append(out.Blind, z.parent.unseen...)
@@ -159,7 +159,7 @@ func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone st
 }
 
 // askSecondary returns the answers of a secondary, and notes which removed data it lacks. The result is nil if it does not answer for the zone.
-func (z *zone) askSecondary(ctx context.Context, s Server, keys []rota.Key) (out []rota.ServerView) {
+func (z *zone) askSecondary(ctx context.Context, s Server, keys []rota.Key) (out []ServerView) {
 	soa := z.askSOA(ctx, UDP, s)
 	if !soa.Zone {
 		return nil
@@ -195,7 +195,7 @@ func (z *zone) askSecondary(ctx context.Context, s Server, keys []rota.Key) (out
 }
 
 // addSecondary adds the result of askSecondary.
-func addSecondary(p *rota.Propagation, at netip.AddrPort, views []rota.ServerView) {
+func addSecondary(p *Propagation, at netip.AddrPort, views []ServerView) {
 	if views == nil { // an address may take NOTIFY but no queries
 		p.Everywhere, p.Blind = false, append(p.Blind, fmt.Sprintf("the secondary %s answers no query for the zone", at))
 	}
@@ -211,15 +211,15 @@ func addSecondary(p *rota.Propagation, at netip.AddrPort, views []rota.ServerVie
 }
 
 // describeChange adds a change and its removed data to out. The caller holds z.mu.
-func (z *zone) describeChange(f *trackedChange, out *rota.Propagation) {
+func (z *zone) describeChange(f *trackedChange, out *Propagation) {
 	if f.Event > 0 {
-		s := rota.ChangeSeen{Type: f.Expect.Type, Event: f.Event, Decided: f.Decided, Visible: f.visible, Took: f.took, Unseen: f.unseen}
+		s := ChangeSeen{Type: f.Expect.Type, Event: f.Event, Decided: f.Decided, Visible: f.visible, Took: f.took, Unseen: f.unseen}
 		for p, at := range f.shownAt {
 			if x := z.servers[p.addr]; x != nil {
-				s.First = append(s.First, rota.FirstSeen{Server: x.String(), Transport: string(p.transport), After: max(0, f.At.Sub(f.Decided)) + max(0, at.Sub(f.heardAt))})
+				s.First = append(s.First, FirstSeen{Server: x.String(), Transport: string(p.transport), After: max(0, f.At.Sub(f.Decided)) + max(0, at.Sub(f.heardAt))})
 			}
 		}
-		slices.SortFunc(s.First, func(a, b rota.FirstSeen) int { return cmp.Compare(a.After, b.After) })
+		slices.SortFunc(s.First, func(a, b FirstSeen) int { return cmp.Compare(a.After, b.After) })
 		out.Changes = append(out.Changes, s)
 	}
 	must := z.publicServers()
@@ -227,7 +227,7 @@ func (z *zone) describeChange(f *trackedChange, out *rota.Propagation) {
 		if l.ttlChanged {
 			continue // not removed; only counts if the data is removed later
 		}
-		x := rota.LeavingData{Type: f.Expect.Type, Data: l.data, TTL: l.ttl}
+		x := LeavingData{Type: f.Expect.Type, Data: l.data, TTL: l.ttl}
 		x.Gone, x.Unseen = z.removedAt(f, l, must)
 		x.Proven = len(x.Unseen) == 0
 		if x.Proven {
@@ -245,12 +245,12 @@ func (z *zone) describeChange(f *trackedChange, out *rota.Propagation) {
 }
 
 // askServer asks one server over one transport for the zone and the keys.
-func (z *zone) askServer(ctx context.Context, s *serverState, t Transport, keys []rota.Key) []rota.ServerView {
+func (z *zone) askServer(ctx context.Context, s *serverState, t Transport, keys []rota.Key) []ServerView {
 	got := z.askSOA(ctx, t, s.Server)
 	if ctx.Err() == nil {
 		z.record(s, t, got, nil)
 	}
-	var out []rota.ServerView
+	var out []ServerView
 	for _, k := range keys {
 		answer, trouble, text := Answer{}, got.Trouble, got.Text
 		if trouble == "" {
@@ -271,8 +271,8 @@ func (z *zone) askServer(ctx context.Context, s *serverState, t Transport, keys 
 }
 
 // askResolver asks a public resolver.
-func (z *zone) askResolver(ctx context.Context, at netip.AddrPort, keys []rota.Key) []rota.ServerView {
-	var out []rota.ServerView
+func (z *zone) askResolver(ctx context.Context, at netip.AddrPort, keys []rota.Key) []ServerView {
+	var out []ServerView
 	for _, k := range keys {
 		m := question(k.Name, uint16(k.Type))
 		m.RecursionDesired = true
@@ -298,8 +298,8 @@ func (z *zone) askResolver(ctx context.Context, at netip.AddrPort, keys []rota.K
 }
 
 // serverView describes an answer.
-func serverView(s Server, t Transport, k rota.Key, a Answer) rota.ServerView {
-	out := rota.ServerView{
+func serverView(s Server, t Transport, k rota.Key, a Answer) ServerView {
+	out := ServerView{
 		Server: s.String(), Transport: string(t), Origin: s.Origin, Type: k.Type, Alias: a.Alias, TTL: a.TTL, Rcode: dns.RcodeToString[a.Rcode], Cut: a.Cut, RTT: a.RTT,
 	}
 	for _, d := range a.Data {
@@ -309,6 +309,89 @@ func serverView(s Server, t Transport, k rota.Key, a Answer) rota.ServerView {
 }
 
 // noAnswer describes why there is no answer.
-func noAnswer(s Server, t Transport, k rota.Key, trouble Trouble, text string) rota.ServerView {
-	return rota.ServerView{Server: s.String(), Transport: string(t), Origin: s.Origin, Type: k.Type, Trouble: string(trouble), Text: text}
+func noAnswer(s Server, t Transport, k rota.Key, trouble Trouble, text string) ServerView {
+	return ServerView{Server: s.String(), Transport: string(t), Origin: s.Origin, Type: k.Type, Trouble: string(trouble), Text: text}
+}
+
+// Propagation is what the name servers of a zone, and resolvers, answer for one name, each asked for it now.
+type Propagation struct {
+	Name       string         `json:"name"`
+	Publisher  string         `json:"publisher"`
+	Zone       string         `json:"zone"`
+	At         time.Time      `json:"at"`
+	Everywhere bool           `json:"everywhere" doc:"Every server says what is wanted, over every transport that it answers."`
+	Want       []Wanted       `json:"want" nullable:"false"`
+	Views      []ServerView   `json:"views" nullable:"false" doc:"A server and transport each, for each type."`
+	Public     []ServerView   `json:"public,omitempty" doc:"What the resolvers that are configured say; the TTL is what remains."`
+	Findings   []ProofFinding `json:"findings" nullable:"false"`
+	Blind      []string       `json:"blind,omitempty"`
+	Notes      []string       `json:"notes,omitempty" doc:"What was seen and may be as it is meant to be."`
+	Denials    []Denial       `json:"denials,omitempty" doc:"What caches may still hold of the time in which the name was empty."`
+	Changes    []ChangeSeen   `json:"changes" nullable:"false"`
+	Leaving    []LeavingData  `json:"leaving" nullable:"false" doc:"What left the name, and until when caches may hold it."`
+}
+
+// Wanted is the answer that servers should give.
+type Wanted struct {
+	Type rota.Type `json:"type"`
+	Data []string  `json:"data" nullable:"false"`
+	TTL  uint32    `json:"ttl"`
+	Some bool      `json:"some,omitempty" doc:"Any part of it is right."`
+}
+
+// ServerView is the answer of one server.
+type ServerView struct {
+	Server    string        `json:"server"`
+	Transport string        `json:"transport" enum:"udp,tcp"`
+	Origin    bool          `json:"origin,omitempty"`
+	Serial    uint32        `json:"serial,omitempty"`
+	Type      rota.Type     `json:"type"`
+	Data      []string      `json:"data" nullable:"false"`
+	Alias     string        `json:"alias,omitempty" doc:"The CNAME that stands there instead."`
+	TTL       uint32        `json:"ttl,omitempty"`
+	Rcode     string        `json:"rcode,omitempty"`
+	Cut       bool          `json:"truncated,omitempty"`
+	RTT       time.Duration `json:"rtt_ns,omitempty"`
+	Agrees    bool          `json:"agrees"`
+	Trouble   string        `json:"trouble,omitempty" enum:"silent,closed,malformed,blind" doc:"Why there is no answer."`
+	Text      string        `json:"text,omitempty"`
+}
+
+// ChangeSeen says which servers already answer with a change.
+type ChangeSeen struct {
+	Event   uint64        `json:"event"`
+	Type    rota.Type     `json:"type"`
+	Decided time.Time     `json:"decided"`
+	First   []FirstSeen   `json:"first" nullable:"false" doc:"In order of time."`
+	Visible time.Time     `json:"visible,omitzero" doc:"Everywhere; absent: not yet."`
+	Took    time.Duration `json:"took_ns,omitempty" doc:"From the decision to visible everywhere."`
+	Unseen  []string      `json:"unseen,omitempty" doc:"Servers that did not answer: they are no part of it."`
+}
+
+// FirstSeen says when a server first answered with a change.
+type FirstSeen struct {
+	Server    string        `json:"server"`
+	Transport string        `json:"transport"`
+	After     time.Duration `json:"after_ns" doc:"From the decision."`
+}
+
+// LeavingData is data that was removed from a name.
+type LeavingData struct {
+	Type   rota.Type `json:"type"`
+	Data   string    `json:"data"`
+	TTL    uint32    `json:"ttl" doc:"The longest it was seen with."`
+	Gone   time.Time `json:"gone,omitzero" doc:"When the last server was first seen without it."`
+	Proven bool      `json:"proven" doc:"Every server was seen without it."`
+	Until  time.Time `json:"until,omitzero" doc:"When it has expired in all caches that respect the TTL; only if all name servers have confirmed the removal."`
+	Unseen []string  `json:"unseen,omitempty" doc:"Servers that still answer it, or of which that cannot be said."`
+}
+
+// Denial is a negative answer that resolvers may have cached while a name had no records of a type.
+type Denial struct {
+	Name  string    `json:"name"`
+	Type  rota.Type `json:"type"`
+	Says  string    `json:"says,omitempty" doc:"What a wildcard answered meanwhile; absent: that the name does not exist."`
+	TTL   uint32    `json:"ttl" doc:"For how many seconds they hold it."`
+	Until time.Time `json:"until" doc:"When no honest cache holds it any more."`
+	Open  bool      `json:"open,omitempty" doc:"Not every server shows the new records yet, so it may last longer."`
 }

@@ -12,14 +12,14 @@ import (
 
 // ZoneStatus is the state of one subject.
 type ZoneStatus struct {
-	rota.ProofZone                // its servers are sorted by address, its denials by name and type
-	Name           rota.Name      // of the zone
-	Denial         uint32         // seconds for which resolvers cache that a name does not exist; 0: unknown
-	Visible        rota.Histogram // time from the decision until all servers showed it
-	Trust          dnssec.Trust   // empty: rota does not sign it, or has not asked its parent yet
+	ProofZone                // its servers are sorted by address, its denials by name and type
+	Name      rota.Name      // of the zone
+	Denial    uint32         // seconds for which resolvers cache that a name does not exist; 0: unknown
+	Visible   rota.Histogram // time from the decision until all servers showed it
+	Trust     dnssec.Trust   // empty: rota does not sign it, or has not asked its parent yet
 }
 
-// States returns all values of rota.ProofServer.State.
+// States returns all values of witness.ProofServer.State.
 func States() []string { return []string{"in-step", "behind", "lame", "silent", "blind", "unasked"} }
 
 func (z *zone) status() ZoneStatus {
@@ -27,7 +27,7 @@ func (z *zone) status() ZoneStatus {
 	defer z.mu.Unlock()
 	out := ZoneStatus{Name: z.id.zone, Denial: z.negativeTTL(), Visible: z.took, Trust: z.parent.trust}
 	out.Visible.Counts = slices.Clone(z.took.Counts)
-	out.ProofZone = rota.ProofZone{
+	out.ProofZone = ProofZone{
 		Publisher: z.id.publisher, Zone: z.id.zone.Short(), Findings: slices.Clone(z.findings), Blind: slices.Clone(z.delegation.Blind),
 		Notes: slices.Clone(z.parent.notes), Pending: len(z.pending),
 	}
@@ -48,7 +48,7 @@ func (z *zone) status() ZoneStatus {
 	_, top := v.newest()
 	for _, s := range v.servers {
 		serial, known := s.lastSerial()
-		x := rota.ProofServer{
+		x := ProofServer{
 			Server: s.String(), Origin: s.Origin, State: "unasked", Serial: serial, Asked: s.replies[UDP].At, RTT: s.replies[UDP].RTT,
 		}
 		udp, tcp := s.replies[UDP], s.replies[TCP]

@@ -11,7 +11,7 @@ import (
 const ShortNegativeTTL = time.Minute
 
 // Summary says whether the name servers have the wanted records of a name, and how certain that is.
-func Summary(p rota.Propagation) string {
+func Summary(p Propagation) string {
 	switch {
 	case p.Everywhere && p.Publisher == rota.Embedded && len(p.Notes)+len(p.Blind) > 0:
 		return "rota's name server has the wanted records; it is not certain that resolvers find this name server"
@@ -26,12 +26,12 @@ func Summary(p rota.Propagation) string {
 }
 
 // Differs reports whether a name server was seen without the wanted records.
-func Differs(p rota.Propagation) bool {
-	agree := len(p.Views) > 0 && !slices.ContainsFunc(p.Views, func(v rota.ServerView) bool { return !v.Agrees })
-	return !p.Everywhere && (!agree || slices.ContainsFunc(p.Findings, func(f rota.ProofFinding) bool { return misleadsClients(f, p) }))
+func Differs(p Propagation) bool {
+	agree := len(p.Views) > 0 && !slices.ContainsFunc(p.Views, func(v ServerView) bool { return !v.Agrees })
+	return !p.Everywhere && (!agree || slices.ContainsFunc(p.Findings, func(f ProofFinding) bool { return misleadsClients(f, p) }))
 }
 
 // misleadsClients reports whether clients get a wrong answer because of a finding, although all servers have the wanted records.
-func misleadsClients(f rota.ProofFinding, p rota.Propagation) bool {
+func misleadsClients(f ProofFinding, p Propagation) bool {
 	return p.Publisher == rota.Embedded || f.Code == CodeMissingZone || f.Code == CodeWildcard && f.Name == p.Name
 }

@@ -8,17 +8,17 @@ import (
 )
 
 func TestSummary(t *testing.T) {
-	agree := []rota.ServerView{{Agrees: true}}
+	agree := []ServerView{{Agrees: true}}
 	for i, c := range []struct {
-		seen rota.Propagation
+		seen Propagation
 		want string
 	}{
-		{rota.Propagation{}, "NOT all"},
-		{rota.Propagation{Everywhere: true}, "all name servers"},
-		{rota.Propagation{Everywhere: true, Publisher: rota.Embedded, Notes: []string{"not delegated"}}, "rota's name server has"},
-		{rota.Propagation{Views: agree}, "the name servers that answered"},
-		{rota.Propagation{Views: agree, Publisher: rota.Embedded}, "this node has"},
-		{rota.Propagation{Views: agree, Findings: []rota.ProofFinding{{Code: CodeMissingZone}}}, "NOT all"},
+		{Propagation{}, "NOT all"},
+		{Propagation{Everywhere: true}, "all name servers"},
+		{Propagation{Everywhere: true, Publisher: rota.Embedded, Notes: []string{"not delegated"}}, "rota's name server has"},
+		{Propagation{Views: agree}, "the name servers that answered"},
+		{Propagation{Views: agree, Publisher: rota.Embedded}, "this node has"},
+		{Propagation{Views: agree, Findings: []ProofFinding{{Code: CodeMissingZone}}}, "NOT all"},
 	} {
 		if got := Summary(c.seen); !strings.HasPrefix(got, c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)

@@ -116,8 +116,8 @@ func (z *zone) negativeTTL() uint32 {
 }
 
 // negativeAnswer returns what servers answered for an RRset without data. The caller holds z.mu.
-func (z *zone) negativeAnswer(k rota.Key) rota.Denial {
-	out := rota.Denial{Name: k.Name.Short(), Type: k.Type, TTL: z.negativeTTL()}
+func (z *zone) negativeAnswer(k rota.Key) Denial {
+	out := Denial{Name: k.Name.Short(), Type: k.Type, TTL: z.negativeTTL()}
 	for _, s := range z.servers {
 		for _, x := range s.replies {
 			if a := x.Sets[k]; a != nil && a.Wildcard != nil && len(a.Data)+len(a.Alias) > 0 {
@@ -129,7 +129,7 @@ func (z *zone) negativeAnswer(k rota.Key) rota.Denial {
 }
 
 // negativeCaching returns the negative answer that caches may still hold.
-func (f *trackedChange) negativeCaching(now time.Time) (rota.Denial, bool) {
+func (f *trackedChange) negativeCaching(now time.Time) (Denial, bool) {
 	out := f.denial
 	from := f.visible
 	if out.Open = from.IsZero(); out.Open {

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 const (
@@ -494,7 +492,7 @@ func TestAskIsBounded(t *testing.T) {
 		wit, _, end := watchIn(t, w, subject(expect(set("www.example.test", 30, "192.0.2.1"))))
 		defer end()
 		wit.Follow([]Change{moved(7, time.Now())})
-		var ps []rota.Propagation
+		var ps []Propagation
 		for i := range 3 * maxRemoved {
 			var err error
 			if ps, err = wit.Ask(t.Context(), "www.example.test.", fmt.Sprintf("198.51.100.%d", i)); err != nil {

@@ -41,7 +41,7 @@ type zone struct {
 	unsampled   map[uint64]map[*trackedChange]bool // by event: changes that wait for its sample
 	pruned      time.Time
 	problems    map[problem]*activeProblem
-	findings    []rota.ProofFinding
+	findings    []ProofFinding
 	took        rota.Histogram // from the decision until a change is visible on all servers
 }
 

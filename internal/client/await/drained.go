@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Drained waits until all endpoints that match are drained, and reports each step once.
@@ -75,7 +76,7 @@ func drainStep(ctx context.Context, c *client.Client, e status.EndpointView) (st
 	if err := c.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
 		return "", "", err
 	}
-	var seen api.List[rota.Propagation]
+	var seen api.List[witness.Propagation]
 	err = c.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.RecordData()}}, &seen)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		var publishers api.List[status.PublisherStatus]
@@ -90,15 +91,15 @@ func drainStep(ctx context.Context, c *client.Client, e status.EndpointView) (st
 }
 
 // propagationStep is drainStep for an endpoint that has left rota's answer, by what the name servers answer.
-func propagationStep(svc status.ServiceView, e status.EndpointView, seen []rota.Propagation) (step, detail string) {
+func propagationStep(svc status.ServiceView, e status.EndpointView, seen []witness.Propagation) (step, detail string) {
 	for _, name := range svc.Publish {
-		if !slices.ContainsFunc(seen, func(p rota.Propagation) bool { return p.Publisher == name }) {
+		if !slices.ContainsFunc(seen, func(p witness.Propagation) bool { return p.Publisher == name }) {
 			return fmt.Sprintf("removed from the answer; rota does not check the name servers of publisher %s (proof: off, or its zone is not known yet)", name), ""
 		}
 	}
 	var until, now time.Time
 	for _, p := range seen {
-		i := slices.IndexFunc(p.Leaving, func(l rota.LeavingData) bool { return l.Data == e.RecordData() })
+		i := slices.IndexFunc(p.Leaving, func(l witness.LeavingData) bool { return l.Data == e.RecordData() })
 		if i < 0 {
 			return fmt.Sprintf("removed from the answer; publisher %s has not removed it yet", p.Publisher), ""
 		}

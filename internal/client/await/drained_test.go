@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // If an endpoint is removed from the configuration during `rota drain --wait`, the command fails.
@@ -45,16 +46,16 @@ func TestPropagationStep(t *testing.T) {
 	now := time.Unix(0, 0)
 	for i, c := range []struct {
 		publisher string
-		leaving   rota.LeavingData
+		leaving   witness.LeavingData
 		want      string
 	}{
-		{"knot", rota.LeavingData{}, "does not check the name servers of publisher bind"},
-		{"bind", rota.LeavingData{Data: "192.0.2.2", Proven: true}, "bind has not removed it yet"},
-		{"bind", rota.LeavingData{Data: "192.0.2.1", Unseen: []string{"ns2"}}, "not confirmed by ns2"},
-		{"bind", rota.LeavingData{Data: "192.0.2.1", Proven: true, Until: now.Add(time.Second)}, "caches may have it until 00:00:01Z"},
-		{"bind", rota.LeavingData{Data: "192.0.2.1", Proven: true, Until: now}, stepDrained},
+		{"knot", witness.LeavingData{}, "does not check the name servers of publisher bind"},
+		{"bind", witness.LeavingData{Data: "192.0.2.2", Proven: true}, "bind has not removed it yet"},
+		{"bind", witness.LeavingData{Data: "192.0.2.1", Unseen: []string{"ns2"}}, "not confirmed by ns2"},
+		{"bind", witness.LeavingData{Data: "192.0.2.1", Proven: true, Until: now.Add(time.Second)}, "caches may have it until 00:00:01Z"},
+		{"bind", witness.LeavingData{Data: "192.0.2.1", Proven: true, Until: now}, stepDrained},
 	} {
-		seen := []rota.Propagation{{Publisher: c.publisher, At: now, Leaving: []rota.LeavingData{c.leaving}}}
+		seen := []witness.Propagation{{Publisher: c.publisher, At: now, Leaving: []witness.LeavingData{c.leaving}}}
 		if got, _ := propagationStep(status.ServiceView{Publish: []string{"bind"}}, e, seen); !strings.Contains(got, c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}

@@ -73,7 +73,7 @@ func WriteServiceProof(b *strings.Builder, p *status.Proof, service string, now 
 }
 
 // FindingLine writes a problem of a name server, with advice.
-func FindingLine(f rota.ProofFinding, now time.Time) string {
+func FindingLine(f witness.ProofFinding, now time.Time) string {
 	where := ""
 	if f.Server != "" {
 		where = f.Server + " "
@@ -81,12 +81,12 @@ func FindingLine(f rota.ProofFinding, now time.Time) string {
 	return fmt.Sprintf("%s: %s%s, for %s; %s", strings.ToUpper(f.Code), where, f.Text, Age(f.Since, now), f.Advice)
 }
 
-func longDenial(d rota.Denial) bool {
+func longDenial(d witness.Denial) bool {
 	return time.Duration(d.TTL)*time.Second > witness.ShortNegativeTTL
 }
 
 // DenialLine writes until when resolvers may answer as if a name had no records.
-func DenialLine(d rota.Denial, now time.Time) string {
+func DenialLine(d witness.Denial, now time.Time) string {
 	answer, until := "that it does not exist", d.Until.UTC().Format("15:04:05Z")
 	if d.Says != "" {
 		answer = d.Says + " from a wildcard record"
@@ -101,8 +101,8 @@ func DenialLine(d rota.Denial, now time.Time) string {
 const maxDenials = 3
 
 // writeDenials writes, for `rota status`, names that have records again but that resolvers may still have cached as nonexistent.
-func writeDenials(b *strings.Builder, z rota.ProofZone, now time.Time) {
-	long := slices.DeleteFunc(slices.Clone(z.Denials), func(d rota.Denial) bool { return !longDenial(d) })
+func writeDenials(b *strings.Builder, z witness.ProofZone, now time.Time) {
+	long := slices.DeleteFunc(slices.Clone(z.Denials), func(d witness.Denial) bool { return !longDenial(d) })
 	for _, d := range long[:min(len(long), maxDenials)] {
 		fmt.Fprintf(b, "propagation: %s\n", DenialLine(d, now))
 	}
@@ -112,6 +112,6 @@ func writeDenials(b *strings.Builder, z rota.ProofZone, now time.Time) {
 }
 
 // OldestFirst sorts findings by their age.
-func OldestFirst(all []rota.ProofFinding) []rota.ProofFinding {
-	return slices.SortedStableFunc(slices.Values(all), func(a, b rota.ProofFinding) int { return a.Since.Compare(b.Since) })
+func OldestFirst(all []witness.ProofFinding) []witness.ProofFinding {
+	return slices.SortedStableFunc(slices.Values(all), func(a, b witness.ProofFinding) int { return a.Since.Compare(b.Since) })
 }

@@ -8,16 +8,17 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // `rota status` shows the problems of name servers, with advice.
 func TestStatusShowsPropagation(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	p := &status.Proof{
-		Zones: []rota.ProofZone{{Zone: "example.test", Publisher: "bind", Pending: 2, Oldest: now.Add(-2 * time.Minute), Findings: []rota.ProofFinding{
+		Zones: []witness.ProofZone{{Zone: "example.test", Publisher: "bind", Pending: 2, Oldest: now.Add(-2 * time.Minute), Findings: []witness.ProofFinding{
 			{Code: "stuck-secondary", Server: "ns2 192.0.2.53:53", Since: now.Add(-time.Hour), Text: "stays at serial 1", Advice: "see its log"},
 		}}},
-		Disagreements: []rota.Disagreement{{Service: "www.example.test", Since: now.Add(-time.Minute), Text: "a has x, b has y"}},
+		Disagreements: []witness.Disagreement{{Service: "www.example.test", Since: now.Add(-time.Minute), Text: "a has x, b has y"}},
 	}
 	var b strings.Builder
 	writeProof(&b, p, now)
@@ -31,10 +32,10 @@ func TestStatusShowsPropagation(t *testing.T) {
 
 	// What may be as it is meant to be is a note; of names that came back together a few stand for all, and short times are left out.
 	b.Reset()
-	back := func(name string, ttl uint32) rota.Denial {
-		return rota.Denial{Name: name, Type: rota.TypeA, TTL: ttl, Until: now.Add(time.Duration(ttl) * time.Second)}
+	back := func(name string, ttl uint32) witness.Denial {
+		return witness.Denial{Name: name, Type: rota.TypeA, TTL: ttl, Until: now.Add(time.Duration(ttl) * time.Second)}
 	}
-	p = &status.Proof{Zones: []rota.ProofZone{{Zone: "example.test", Notes: []string{"test does not delegate it"}, Denials: []rota.Denial{
+	p = &status.Proof{Zones: []witness.ProofZone{{Zone: "example.test", Notes: []string{"test does not delegate it"}, Denials: []witness.Denial{
 		back("a.example.test", 3600), back("b.example.test", 5), back("c.example.test", 3600), back("d.example.test", 3600), back("e.example.test", 3600),
 	}}}}
 	writeProof(&b, p, now)
@@ -48,7 +49,7 @@ func TestStatusShowsPropagation(t *testing.T) {
 	}
 	many := &status.Proof{}
 	for i := range 300 {
-		many.Zones = append(many.Zones, rota.ProofZone{Zone: fmt.Sprintf("z%d.test", i), Notes: []string{"test does not delegate it"}})
+		many.Zones = append(many.Zones, witness.ProofZone{Zone: fmt.Sprintf("z%d.test", i), Notes: []string{"test does not delegate it"}})
 	}
 	var few strings.Builder
 	if writeProof(&few, many, now); strings.Count(few.String(), "\n") != maxNoted+1 || !strings.Contains(few.String(), "propagation: 297 more zones with notes: see") {
@@ -58,7 +59,7 @@ func TestStatusShowsPropagation(t *testing.T) {
 		t.Errorf("five seconds are told:\n%s", b.String())
 	}
 	b.Reset()
-	p.Zones[0].Findings = []rota.ProofFinding{
+	p.Zones[0].Findings = []witness.ProofFinding{
 		{Code: "missing-zone", Since: now, Text: "of the zone"}, {Code: "wildcard", Name: "c.example.test", Since: now, Text: "of c"}, {Code: "wildcard", Name: "d.example.test", Since: now, Text: "of d"},
 	}
 	WriteServiceProof(&b, p, "c.example.test", now)

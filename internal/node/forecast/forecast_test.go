@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
@@ -48,7 +49,7 @@ func TestPresentCounts(t *testing.T) {
 		{"drain 192.0.2.1 for 1m", nil, "Answers would change"},
 		{"down *", nil, "More:10 "},
 	} {
-		p := Present{Now: o.Now(), Config: cfg, Members: []rota.ClusterMember{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}}}
+		p := Present{Now: o.Now(), Config: cfg, Members: []cluster.Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}}}
 		if c.change != nil {
 			c.change(&p)
 		}
@@ -80,7 +81,7 @@ services: {www.example.org: {endpoints: [192.0.2.1], publish: [`+publishers+`]}}
 	}
 	for publishers, leaves := range map[string]bool{"trial": true, "dns, trial": false} {
 		f, err := Make(t.Context(), api.Question{State: o.State(), Reload: true}, Present{
-			Now: o.Now(), Config: with("dns"), Members: []rota.ClusterMember{{Name: "a", Voter: true}},
+			Now: o.Now(), Config: with("dns"), Members: []cluster.Member{{Name: "a", Voter: true}},
 			ReadEdit: func() (Edit, error) {
 				return Edit{Config: with(publishers), Spec: o.State().SpecWithoutServices()}, nil
 			},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -20,7 +21,7 @@ type Present struct {
 	Config     *config.Config
 	Leads      bool // only then it has the reports of others, and has read the DNS of publishers
 	Frozen     bool // this node alone
-	Members    []rota.ClusterMember
+	Members    []cluster.Member
 	Reports    []*rota.Report
 	Publishers []status.PublisherStatus
 	Writes     []publish.PastWrite // of all leaders, the oldest first

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -56,7 +57,7 @@ func NewCluster(t *testing.T) *Cluster {
 	x.Sources.Cluster = func() status.ClusterStatus {
 		return status.ClusterStatus{
 			NodeStatus:    rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true},
-			ClusterHealth: status.ClusterHealth{Healthy: true, Decides: true, Members: []rota.ClusterMember{{Name: "ams", Self: true}, {Name: "fra"}, {Name: "nyc"}}},
+			ClusterHealth: status.ClusterHealth{Healthy: true, Decides: true, Members: []cluster.Member{{Name: "ams", Self: true}, {Name: "fra"}, {Name: "nyc"}}},
 		}
 	}
 	x.Sources.Reports = func() []*rota.Report { return x.reports(now) }

@@ -1,11 +1,14 @@
-package rota
+package cluster
 
 import (
 	"cmp"
 	"time"
 )
 
-// ClusterMember is a node of the cluster.
+// Member is a node of the cluster.
+type Member = ClusterMember
+
+// ClusterMember is the name of Member in openapi.json.
 type ClusterMember struct {
 	ID      string `json:"id" doc:"Made once."`
 	Name    string `json:"name" doc:"Empty until the node, or whoever added it, said it."`
