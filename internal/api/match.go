@@ -96,7 +96,7 @@ func serviceNamed(st *state.State, s string) (*rota.Service, error) {
 // wantedTargets returns the targets of the endpoints that match a request, sorted.
 func wantedTargets(st *state.State, in *FilterInput) ([]rota.TargetID, error) {
 	if in.all() {
-		return state.TargetIDs(st), nil
+		return st.TargetIDs(), nil
 	}
 	services, keep, err := filterServices(st, in)
 	if err != nil {

@@ -73,7 +73,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if refused != nil {
 		r.Refused = refused.Error()
 	} else {
-		r.Transitions, r.Refused = explain.Transitions(v.state, next), state.UpdatesOf(next).Refusal(e.Update)
+		r.Transitions, r.Refused = explain.Transitions(v.state, next), next.Updates().Refusal(e.Update)
 	}
 	r.Compact(next)
 	f.history.add(r, size)

@@ -42,7 +42,7 @@ func (f *fsm) formatLosses(format int) []state.FormatLoss {
 		c.ofIndex, c.byFormat = st.Index(), map[int][]state.FormatLoss{}
 	}
 	if _, ok := c.byFormat[format]; !ok {
-		c.byFormat[format] = state.FormatLosses(st, format)
+		c.byFormat[format] = st.FormatLosses(format)
 	}
 	return c.byFormat[format]
 }

@@ -30,7 +30,7 @@ type found struct {
 func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName {
 	names := st.Catalog().HostNames()
 	noneResolves := !slices.ContainsFunc(names, func(n rota.Name) bool { return all[n] == nil || all[n].fromDNS })
-	failed := sync.OnceValue(func() map[netip.Addr]bool { return state.FailedAddresses(st) })
+	failed := sync.OnceValue(func() map[netip.Addr]bool { return st.FailedAddresses() })
 	var out []rota.ResolvedName
 	for _, name := range names {
 		f, was := all[name], st.Resolved().Of(name)

@@ -88,7 +88,7 @@ func (u *Updates) respond(c *zoneIndex, packet []byte, q query, m *dns.Msg, from
 		return from.sig.sign(p)
 	}
 	run := func(ctx context.Context, _ *Server, send sendFunc) outcome {
-		_, repeated := state.UpdatesOf(u.server.source.Load().state).Result(update.UpdateID)
+		_, repeated := u.server.source.Load().state.Updates().Result(update.UpdateID)
 		if no == nil {
 			no = u.carryOut(ctx, update, may)
 		}
@@ -124,7 +124,7 @@ func (u *Updates) carryOut(ctx context.Context, update state.Update, may permiss
 	defer cancel()
 	for try := 0; ; try++ {
 		now := u.server.source.Load()
-		switch result, known := state.UpdatesOf(now.state).Result(update.UpdateID); {
+		switch result, known := now.state.Updates().Result(update.UpdateID); {
 		case known && result.Why != "":
 			return &refusal{dns.StringToRcode[result.Rcode], result.Why}
 		case known:

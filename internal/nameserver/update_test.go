@@ -194,7 +194,7 @@ func TestUpdateRefusals(t *testing.T) {
 	diff(t, "no zone", u.rcode(elsewhere), "NOTAUTH")
 	u.meanwhile = func() error { return errors.New("no leader") }
 	diff(t, "no leader", u.send("admin", "add y TXT a"), "SERVFAIL")
-	diff(t, "serial and records", []any{u.st.Serial(), len(state.UpdatesOf(u.st).Records)}, []any{serial, 3})
+	diff(t, "serial and records", []any{u.st.Serial(), len(u.st.Updates().Records)}, []any{serial, 3})
 	diff(t, "logged", strings.Contains(u.logged.String(), `rcode=REFUSED why="delete www.example.org A: a service has the name"`), true)
 }
 
@@ -309,7 +309,7 @@ func FuzzUpdate(f *testing.F) {
 		if m := checkReply(t, p, u.exchange(p), ednsSize); m.Rcode != dns.RcodeSuccess && u.st.Serial() != serial || u.Stats().Panics > 0 {
 			t.Fatalf("a change or a panic: %v\n%s", m, &u.logged)
 		}
-		for _, r := range state.UpdatesOf(u.st).Records {
+		for _, r := range u.st.Updates().Records {
 			m := new(dns.Msg)
 			if err := m.Unpack(lookedUp(u.Server, packed(t, r.Name.String(), uint16(r.Type)), 1)); err != nil || len(m.Answer) == 0 && !m.Truncated {
 				t.Fatalf("%v: %v %v", r, m, err)

@@ -45,7 +45,7 @@ func (l liveNames) changedTypes(zone rota.Name, c state.UpdateChange, may permis
 		}
 	}
 	allowed, deletes := len(types) > 0, false
-	for _, r := range state.UpdatesOf(l.state).At(zone, c.Name) {
+	for _, r := range l.state.Updates().At(zone, c.Name) {
 		allowed = allowed && (!concerns(r.Type) || may(r.Key))
 		deletes = deletes || c.Delete && c.Type == r.Type
 	}

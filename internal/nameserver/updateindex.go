@@ -41,7 +41,7 @@ func (c *zoneIndex) serviceName(n rota.Name) rota.Name {
 
 // addUpdates adds the records of updates to an index that has none.
 func (c *zoneIndex) addUpdates(st *state.State) {
-	records := state.UpdatesOf(st).Records
+	records := st.Updates().Records
 	if len(records) == 0 {
 		return
 	}
@@ -142,7 +142,7 @@ func (c *zoneIndex) update(prev, next *state.State) (index *zoneIndex, changed, 
 	index = c.withoutUpdates()
 	changed, selected = index.followServicesAndHosts(prev, next)
 	sameNames := len(changed) == 0 || c.updated.nodes != nil && prev.SameServices(next) && index.above == c.updated.above && index.claims == c.updated.claims
-	if sameNames && sameList(state.UpdatesOf(prev).Records, state.UpdatesOf(next).Records) {
+	if sameNames && sameList(prev.Updates().Records, next.Updates().Records) {
 		index.above, index.claims, index.updated = c.above, c.claims, c.updated
 	} else {
 		index.addUpdates(next)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // reader returns a search without a question, to read what names have.
@@ -189,7 +188,7 @@ func (f fixedNames) Service(n rota.Name) *rota.Service {
 }
 
 func (f fixedNames) Records(n rota.Name) selection.Records {
-	return state.FixedRecords(f.state, n, f.views[n] != nil)
+	return f.state.FixedRecords(n, f.views[n] != nil)
 }
 
 func (f fixedNames) answersOf(s *rota.Service) []selection.Records {

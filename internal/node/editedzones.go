@@ -31,7 +31,7 @@ func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
 			out.Serials = append(out.Serials, state.ZoneSerial{Zone: z.Name, Serial: z.Serial})
 		}
 	}
-	out.Edited, out.Serials = edited, state.SerialsAhead(c.raft.State(), out.Serials)
+	out.Edited, out.Serials = edited, c.raft.State().SerialsAhead(out.Serials)
 	return out
 }
 
@@ -63,12 +63,12 @@ func (c *configFile) hasZonesIn(st *state.State) bool {
 // checkZones returns why the cluster would refuse the zones of a file at a reload.
 func (c *configFile) checkZones(cfg *config.Config) error {
 	st := c.raft.State()
-	return state.CheckZones(st, zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
+	return st.CheckZones(zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
 }
 
 // zonesTrouble says why a zone of the file is not in force, or returns "". whyDiffers does not see dnssec and transfer.
 func zonesTrouble(st *state.State, file state.NodeZones) string {
-	if err := state.CheckZones(st, zonesChange(st, file)); err != nil {
+	if err := st.CheckZones(zonesChange(st, file)); err != nil {
 		return err.Error()
 	}
 	for _, z := range file.Zones {
@@ -100,7 +100,7 @@ func (c *configFile) zonesUntilEvent(old, next *config.DNS) []nameserver.Zone {
 // That is no edit, so no other node gets other records.
 func (n *Node) keepZonesInState(ctx context.Context) {
 	missing := func(st *state.State) *state.NodeZones {
-		if zones := zonesChange(st, n.file.zones(n.current.config(), false)); state.CheckZones(st, zones) == nil {
+		if zones := zonesChange(st, n.file.zones(n.current.config(), false)); st.CheckZones(zones) == nil {
 			return zones
 		}
 		return nil // zonesTrouble reports it

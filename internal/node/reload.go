@@ -273,7 +273,7 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config, edited bool) 
 	e, err := st.Revision().EventFor(rest, services)
 	zones := n.file.zones(cfg, edited)
 	change := zonesChange(st, zones)
-	err = cmp.Or(err, state.CheckZones(st, change)) // otherwise each new try would add a refused event to the log
+	err = cmp.Or(err, st.CheckZones(change)) // otherwise each new try would add a refused event to the log
 	if err != nil || e == nil && change == nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func TestUpdatesInCluster(t *testing.T) {
 	}) {
 		t.Error("no event has the prerequisite that failed")
 	}
-	if took := nsupdate(add, ""); took < spreadTimeout && (state.UpdatesOf(refreshedWith.Load()).Records == nil || !allHave(1)) {
+	if took := nsupdate(add, ""); took < spreadTimeout && (refreshedWith.Load().Updates().Records == nil || !allHave(1)) {
 		t.Error("the update was confirmed before all nodes had it")
 	}
 

@@ -47,10 +47,10 @@ func (v *Service) Endpoint(a netip.Addr) *Endpoint {
 }
 
 // IsBalanced reports whether the weights of the service follow the load.
-func IsBalanced(v *Service) bool { return v.Policy.Balance != "" }
+func (v *Service) IsBalanced() bool { return v.Policy.Balance != "" }
 
 // HasSpill reports whether a full site passes some of its clients to other sites.
-func HasSpill(v *Service) bool { return IsPlaced(v) && v.Policy.SpillAbove > 0 }
+func (v *Service) HasSpill() bool { return v.IsPlaced() && v.Policy.SpillAbove > 0 }
 
 // FailsOverLocally reports whether a node that cannot commit may change its answer without a person.
 func (p Policy) FailsOverLocally() bool {
@@ -58,7 +58,7 @@ func (p Policy) FailsOverLocally() bool {
 }
 
 // IsPlaced reports whether the answer depends on the place of the client.
-func IsPlaced(v *Service) bool { return v.Policy.Place == PlaceNearest }
+func (v *Service) IsPlaced() bool { return v.Policy.Place == PlaceNearest }
 
 // EnoughUp reports whether so many endpoints that are up reach fail_open_below.
 func (s Safety) EnoughUp(up, down int) bool {
@@ -68,7 +68,7 @@ func (s Safety) EnoughUp(up, down int) bool {
 }
 
 // HasHostNames reports whether a service has endpoints that are configured by host name.
-func HasHostNames(v *Service) bool { return len(v.ByName) > 0 }
+func (v *Service) HasHostNames() bool { return len(v.ByName) > 0 }
 
 // SharesWith reports whether two services with the same name, which sources have found, become one.
 func (v *Service) SharesWith(o *Service) bool {

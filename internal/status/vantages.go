@@ -110,7 +110,7 @@ func (v *evidence) CountPastVotes(items []VantageView) {
 			votes[x.Vantage] = &rota.StatusCounts{}
 		}
 	}
-	for _, id := range state.TargetIDs(v.State) {
+	for _, id := range v.State.TargetIDs() {
 		for _, vote := range v.State.Verdict(id).Votes {
 			if c := votes[vote.Vantage]; c != nil {
 				c.Add(vote.Status)

@@ -181,7 +181,7 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 // Unusual returns the services that may have a problem: state.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
 // read an exporter. It may also have names of removed services.
 func (v *evidence) Unusual() map[rota.Name]bool {
-	out := state.UnusualServices(v.State)
+	out := v.State.UnusualServices()
 	for _, r := range v.reports {
 		if r == nil {
 			continue

@@ -81,7 +81,7 @@ func (l *Leader) Run(ctx context.Context) error {
 
 // step appends the changes that are due, and returns when to look again.
 func (l *Leader) step(ctx context.Context, st *state.State) (wait time.Duration, err error) {
-	zones, ttls := st.Revision().Signed(), state.LargestTTLs(st)
+	zones, ttls := st.Revision().Signed(), st.LargestTTLs()
 	maps.DeleteFunc(l.watches, func(n rota.Name, w *watch) bool { return !slices.Equal(zones.Zone(n).Signing(), w.signing) })
 	maps.DeleteFunc(l.made, func(n rota.Name, k dnssec.PublicKey) bool {
 		return zones.Zone(n) == nil || slices.Contains(zones.Zone(n).PublicKeys(), k)

@@ -182,7 +182,7 @@ func (s *Store) Zones(node string, d *config.DNS) state.NodeZones {
 
 // Answered returns the state for the name server of a node: see state.SignedByFile.
 func (s *Store) Answered(node string, st *state.State) *state.State {
-	return state.SignedByFile(st, s.Zones(node, s.configured.Load()), time.Now())
+	return st.SignedByFile(s.Zones(node, s.configured.Load()), time.Now())
 }
 
 // save stores the known keys of zones, and moves those that have retired since before to RetiredFile.

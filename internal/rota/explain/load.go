@@ -54,7 +54,7 @@ func (v *explainedService) gauge() rota.Gauge {
 
 // describeBalance says by which load shares are calculated, and which clients are spilled.
 func (v *explainedService) describeBalance() string {
-	if !rota.IsBalanced(v.Service) {
+	if !v.Service.IsBalanced() {
 		return ""
 	}
 	text := "; weights follow the load (" + v.Policy.Balance + ")"

@@ -13,7 +13,7 @@ import (
 // AnswerFor is Explain for the clients of one place.
 func AnswerFor(s *state.State, n rota.Name, t rota.Type, p rota.Place) (Explanation, bool) {
 	v := explained(s, n)
-	if v == nil || v.selection.CountPlaces() == 0 || !rota.IsPlaced(v.Service) || t != rota.TypeA && t != rota.TypeAAAA {
+	if v == nil || v.selection.CountPlaces() == 0 || !v.Service.IsPlaced() || t != rota.TypeA && t != rota.TypeAAAA {
 		return Answer(s, n, t)
 	}
 	all, own := v.selection, s.SelectionFor(n, p)
@@ -31,7 +31,7 @@ func AnswerFor(s *state.State, n rota.Name, t rota.Type, p rota.Place) (Explanat
 
 // placeNote says in which order the clients use sites.
 func (v *explainedService) placeNote(*selection.FamilyPick) string {
-	if !rota.IsPlaced(v.Service) {
+	if !v.Service.IsPlaced() {
 		return ""
 	}
 	if v.place == nil {
@@ -69,7 +69,7 @@ func (v *explainedService) groupOf(m selection.Candidate) string {
 	switch e := v.ByAddress.Find(m.Address); {
 	case e == nil:
 		return fmt.Sprint("priority ", m.Priority)
-	case !rota.IsPlaced(v.Service):
+	case !v.Service.IsPlaced():
 		return fmt.Sprint("priority ", e.Priority)
 	case m.Step == selection.StepPriority:
 		return fmt.Sprintf("priority %d at site %s", e.Priority, siteText(e.Site))
@@ -100,7 +100,7 @@ func (v *explainedService) whyNoClients(m selection.Candidate) string {
 
 // describeFailover says where a family stays until a person lets it return.
 func (v *explainedService) describeFailover(p *selection.FamilyPick) string {
-	if rota.IsPlaced(v.Service) {
+	if v.Service.IsPlaced() {
 		return fmt.Sprintf("; clients that have failed over stay where they are until `rota failback %s`", v.Name.Short())
 	}
 	return fmt.Sprintf("; stays at priority %d until `rota failback %s`", p.FailedOverTo, v.Name.Short())

@@ -152,7 +152,7 @@ func (v *serviceLoad) balance(s *state.State) (next rota.Balance, moved bool) {
 	}
 	next = rota.Balance{Service: n, By: like.Policy.Balance}
 	endpoints := v.endpoints(sel, last)
-	if rota.HasSpill(like) {
+	if like.HasSpill() {
 		next.Spills, moved = nextSpills(s.Routing(n), s.Catalog().SiteMap(), like.Policy.SpillAbove, last, endpoints)
 	}
 	type tier struct {
@@ -187,7 +187,7 @@ func (v *serviceLoad) endpoints(sel *selection.Selection, last *rota.Balance) (o
 		e := &loadedEndpoint{Candidate: *m, serves: m.Serves()}
 		e.measuredLoad, e.measured = v.loads[v.gauges[i].Target]
 		e.share, e.calculated = last.Share(a)
-		if rota.IsPlaced(like) {
+		if like.IsPlaced() {
 			e.site = like.Endpoints[i].Site
 		}
 		if v.gauges[i].Percent {

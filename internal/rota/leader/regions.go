@@ -23,7 +23,7 @@ func (b *Ballot) unreachableFrom(next *rota.Verdict, votes []rota.Vote) (sites [
 			sites = append(sites, site.Name)
 		}
 	}
-	placed := func(n rota.Name) bool { return rota.IsPlaced(b.state.Service(n)) }
+	placed := func(n rota.Name) bool { return b.state.Service(n).IsPlaced() }
 	if len(sites) == 0 || !slices.ContainsFunc(b.state.Catalog().ServicesWith(next.Target), placed) {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (in Input) placeChooser() *placeChooser {
 
 // needsPlaces reports whether a service has selections for places. prev is its last selection, or nil.
 func needsPlaces(v *rota.Service, prev *Selection) bool {
-	return rota.IsPlaced(v) || v.HasAliases() || prev != nil && prev.places != nil && len(prev.OfPlace(rota.DefaultPlace).servingAliases()) > 0
+	return v.IsPlaced() || v.HasAliases() || prev != nil && prev.places != nil && len(prev.OfPlace(rota.DefaultPlace).servingAliases()) > 0
 }
 
 // chooseAll returns the selection of each place. prev is the last selection of the service, or nil, and before has its places.

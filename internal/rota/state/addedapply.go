@@ -31,7 +31,7 @@ func (r Revision) ChangeTo(a *Added) AddedChange {
 func (r Revision) Index() uint64 { return r.index }
 
 // changeAdded applies an EventService.
-func changeAdded(t *transaction, e Event) error {
+func (t *transaction) changeAdded(e Event) error {
 	if t.state.health.freeze != nil {
 		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
 	}
@@ -45,12 +45,12 @@ func changeAdded(t *transaction, e Event) error {
 		case x.Of != was.VersionOf("") || x.OfSpec != t.state.specIndex:
 			return fmt.Errorf("%s: %w", n.Short(), ErrAddedChanged)
 		case !x.OnlyEndpoints() && !t.before.added.hasService(n):
-			if owner := ownerOf(t, n); owner != "" {
+			if owner := t.ownerOf(n); owner != "" {
 				return fmt.Errorf("%s belongs to %s: %w", n.Short(), owner, ErrNameTaken)
 			}
 		}
 		a := e.Stamped(&x.Added)
-		a.Service = withAddedAddresses(t, a, t.state.resolved)
+		a.Service = t.withAddedAddresses(a, t.state.resolved)
 		a.Former = was.formerAfter(&a.Service)
 		all = append(all, a)
 	}
@@ -60,7 +60,7 @@ func changeAdded(t *transaction, e Event) error {
 			left = append(left, was.leftovers(t)...)
 		}
 	}
-	if err := useAdded(t, t.before.added, all); err != nil {
+	if err := t.useAdded(t.before.added, all); err != nil {
 		return err
 	}
 	t.addLeftovers(left)
@@ -75,7 +75,7 @@ func changeAdded(t *transaction, e Event) error {
 }
 
 // useAdded puts a list in force with these changes.
-func useAdded(t *transaction, list AddedList, changes []*Added) error {
+func (t *transaction) useAdded(list AddedList, changes []*Added) error {
 	s, changed := t.state.Catalog().configuration, map[rota.Name]bool{}
 	if s.added = list.with(changes); s.added.Len() > MaxAdded || s.added.size > MaxAddedTotal {
 		return fmt.Errorf("%w: the API adds to at most %d services, which take at most %d MiB: delete some", ErrAddedLimit, MaxAdded, MaxAddedTotal>>20)
@@ -88,7 +88,7 @@ func useAdded(t *transaction, list AddedList, changes []*Added) error {
 }
 
 // ownerOf says who has a name that a request asks for, or returns "".
-func ownerOf(t *transaction, n rota.Name) string {
+func (t *transaction) ownerOf(n rota.Name) string {
 	switch source := t.before.SourceOf(n); {
 	case t.before.ConfiguredServices().Has(n):
 		return "the configuration file"
@@ -115,9 +115,9 @@ func (e *Event) Stamped(a *Added) *Added {
 }
 
 // withAddedAddresses is withAddresses for what was added. A request must not make vantages probe their own machines.
-func withAddedAddresses(t *transaction, a *Added, resolved rota.ResolvedNames) rota.Service {
+func (t *transaction) withAddedAddresses(a *Added, resolved rota.ResolvedNames) rota.Service {
 	before := cmp.Or(t.before.added.Named(a.Service.Name), &Added{})
-	return withAddressesAfter(t, &before.Service, a.Service, resolved, true)
+	return t.withAddressesAfter(&before.Service, a.Service, resolved, true)
 }
 
 // formerAfter returns Definition.Former for the next version. a may be nil.
@@ -152,21 +152,21 @@ func (a *Added) leftovers(t *transaction) []Leftover {
 }
 
 // restoreAdded replaces all that was added by that of a backup. Versions are new, because those of another cluster could be given again.
-func restoreAdded(t *transaction, e Event) error {
+func (t *transaction) restoreAdded(e Event) error {
 	if len(e.Added)+t.before.added.Len() == 0 {
 		return nil
 	}
 	var all []*Added
 	for _, x := range e.Added {
 		a := e.Stamped(&x.Added)
-		a.Service, a.Version = withAddedAddresses(t, a, t.state.resolved), t.state.index
+		a.Service, a.Version = t.withAddedAddresses(a, t.state.resolved), t.state.index
 		for i := range a.Endpoints {
 			a.Endpoints[i].Version = a.Version
 		}
 		all = append(all, a)
 	}
 	before := *t.state
-	if err := useAdded(t, AddedList{}, all); err != nil {
+	if err := t.useAdded(AddedList{}, all); err != nil {
 		return err
 	}
 	t.rememberRemoved(&before)

@@ -47,7 +47,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	if e.Zones != nil || e.Kind == EventRestore {
 		t.followPolicies(s.zones, e.Zones)
 	}
-	followFailovers(t)
+	t.followFailovers()
 	next.load.follow(t.before, next.Catalog(), t.respecified)
 	if t.now.Before(s.at) {
 		// The clock went back: whatever waits for a time that is now far away is decided again, and so are overrides.
@@ -68,7 +68,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 		}
 		t.updateLazyTargets(t.respecified)
 	}
-	advanceTransferred(t, s)
+	t.advanceTransferred(s)
 	return next, nil
 }
 
@@ -163,7 +163,7 @@ func (t *transaction) apply(e Event) error {
 	case EventDiscover:
 		return t.discover(e.Discovered)
 	case EventService:
-		return changeAdded(t, e)
+		return t.changeAdded(e)
 	case EventDNSSEC:
 		return t.applyKeys(e.Signed)
 	case EventTold:
@@ -217,7 +217,7 @@ func (t *transaction) applyConfiguration(next configuration) error {
 }
 
 func (t *transaction) useConfiguration(s configuration) error {
-	s, err := s.edit(rota.HasHostNames, func(v *rota.Service) { *v = t.withAddresses(*v, t.state.resolved) })
+	s, err := s.edit((*rota.Service).HasHostNames, func(v *rota.Service) { *v = t.withAddresses(*v, t.state.resolved) })
 	if err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (t *transaction) useConfiguration(s configuration) error {
 		t.mustDecide(n)
 	}
 	if t.before.SiteMap() != e.next.SiteMap() {
-		for p := range servicesLike(e.next.services, rota.IsPlaced) {
+		for p := range servicesLike(e.next.services, (*rota.Service).IsPlaced) {
 			t.mustDecide(p.name)
 		}
 	}

@@ -130,7 +130,7 @@ func observe(s, present *State) error {
 		}
 	}
 	t.applyVerdicts(slices.DeleteFunc(collect(sortedVerdicts(present.health.verdicts)), func(v rota.Verdict) bool { return v.Status == rota.Unknown }))
-	followFailovers(t)
+	t.followFailovers()
 	s.load.follow(t.before, s.Catalog(), t.respecified)
 	for _, n := range slices.AppendSeq(AffectedServices(&saved, s), ChangedServices(&saved, s)) {
 		t.mustDecide(n)

@@ -238,7 +238,7 @@ func TestSerialIsAboveThatOfTheZoneFile(t *testing.T) {
 		file := state.NodeZones{Zones: []rota.StaticZone{{Name: zone, Hash: "a"}}, Serials: []state.ZoneSerial{{Zone: zone, Serial: written}}}
 		start := state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "new"}}}, Zones: &file}
 		first := withEvents(t, emptyMachine(t, now, rota.NewestFormat), start)
-		if int32(first.ZoneSerial(zone)-written) <= 0 || len(state.SerialsAhead(first, file.Serials)) > 0 {
+		if int32(first.ZoneSerial(zone)-written) <= 0 || len(first.SerialsAhead(file.Serials)) > 0 {
 			t.Errorf("serial %d with %d in the file", first.ZoneSerial(zone), written)
 		}
 		const changes = 100 // that only secondaries have, when the disk is lost

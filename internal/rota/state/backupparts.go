@@ -45,7 +45,7 @@ func (t *transaction) restoreParts(e Event) error {
 	if err := t.applySpec(*e.Spec); err != nil {
 		return err
 	}
-	if err := restoreAdded(t, e); err != nil {
+	if err := t.restoreAdded(e); err != nil {
 		return err
 	}
 	t.restoreZones(e.SharedZones)

@@ -20,7 +20,7 @@ type BalancedService struct{ packed packedService }
 // Balanced yields the services with Policy.Balance, sorted by name. It copies none.
 func (c *Catalog) Balanced() iter.Seq[BalancedService] {
 	return func(yield func(BalancedService) bool) {
-		for p := range servicesLike(c.services, rota.IsBalanced) {
+		for p := range servicesLike(c.services, (*rota.Service).IsBalanced) {
 			if !yield(BalancedService{*p}) {
 				return
 			}
@@ -47,7 +47,7 @@ type EndpointGauge struct {
 // Gauges returns the gauge of each endpoint, or nil if there is no such service with Policy.Balance.
 func (c *Catalog) Gauges(n rota.Name) []EndpointGauge {
 	p := serviceNamed(c.services, n)
-	if p == nil || !rota.IsBalanced(&p.kind.like) {
+	if p == nil || !p.kind.like.IsBalanced() {
 		return nil
 	}
 	v := &p.kind.like

@@ -422,7 +422,7 @@ func (b *compiler) index() *edit {
 
 // sitesOf returns the sites that count for a service.
 func (c *Catalog) sitesOf(v *rota.Service) *rota.SiteMap {
-	if rota.IsPlaced(v) {
+	if v.IsPlaced() {
 		return c.SiteMap()
 	}
 	return rota.NoSites

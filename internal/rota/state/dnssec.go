@@ -82,7 +82,7 @@ func withKeysOf(z dnssec.SignedZone, file *NodeZones) dnssec.SignedZone {
 
 // SignedByFile returns the state for the name server of a node. While that answers from its file, as beside an older node, it signs with the keys that it has.
 // The result is only for answers: other nodes do not have it.
-func SignedByFile(s *State, file NodeZones, now time.Time) *State {
+func (s *State) SignedByFile(file NodeZones, now time.Time) *State {
 	if s.zones.find(func(z SharedZone) bool { return z.has(file.Node) }) != nil {
 		return s
 	}
@@ -102,7 +102,7 @@ func SignedByFile(s *State, file NodeZones, now time.Time) *State {
 }
 
 // LargestTTLs returns for each signed zone how long its answers can stay in caches. It reads all services and records.
-func LargestTTLs(s *State) map[rota.Name]time.Duration {
+func (s *State) LargestTTLs() map[rota.Name]time.Duration {
 	out := map[rota.Name]time.Duration{}
 	note := func(zone rota.Name, ttl uint32) { out[zone] = max(out[zone], dnssec.CacheTime(ttl)) }
 	for p := range s.Catalog().services.All() {

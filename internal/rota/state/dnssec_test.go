@@ -238,14 +238,14 @@ func TestKeysOutlastOlderNode(t *testing.T) {
 	for _, policy := range []*rota.DNSSECPolicy{{Algorithm: 13}, {Algorithm: 13, PublicKey: "BBBB"}} {
 		file := state.NodeZones{Zones: []rota.StaticZone{{Name: keyedName, Hash: "a", DNSSEC: policy}}, Keys: map[rota.Name][]dnssec.PublicKey{keyedName: keys}}
 		k := newKeyedZone(t, nil)
-		if state.SignedByFile(k.State, file, time.Time{}) != k.State {
+		if k.State.SignedByFile(file, time.Time{}) != k.State {
 			t.Error("a file counts although the state has the zone")
 		}
 		for i, e := range []state.Event{
 			{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 2, Format: 6}}, {Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 3, Format: 7}}, {Kind: state.EventSpec, Zones: &file},
 		} {
 			k.apply(e)
-			if z := state.SignedByFile(k.State, file, time.Time{}).Revision().Signed().Zone(keyedName); !slices.Equal(z.Signing(), keys) {
+			if z := k.State.SignedByFile(file, time.Time{}).Revision().Signed().Zone(keyedName); !slices.Equal(z.Signing(), keys) {
 				t.Errorf("%v, after event %d: %v", policy, i, z)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // followFailovers lets the failovers of changed services count for their new endpoints. Otherwise a deploy at the main site would bring all clients back.
-func followFailovers(t *transaction) {
+func (t *transaction) followFailovers() {
 	if len(t.respecified) == 0 {
 		return
 	}

@@ -105,7 +105,7 @@ func (t *transaction) applyLead(next *Lead) error {
 			return err
 		}
 	}
-	advanceUnreplicated(t)
+	t.advanceUnreplicated()
 	if s.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
 		s.overrides.weaker = immutable.Map[rota.EndpointID, []*rota.Override]{}
 		s.members.forgetFormat2()

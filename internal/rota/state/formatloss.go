@@ -67,7 +67,7 @@ var lossTitles = map[string]string{
 
 // FormatLosses returns what the state would lose if its format fell to an older one, sorted. It applies the fall and compares both states.
 // Verdicts and selections are not compared: they follow from probes and from the rest.
-func FormatLosses(s *State, format int) []FormatLoss {
+func (s *State) FormatLosses(format int) []FormatLoss {
 	if format >= s.Format() {
 		return nil
 	}

@@ -44,7 +44,7 @@ func TestFormatLosses(t *testing.T) {
 		more := x.use(&spec, &spec.Services[0])
 		s := afterEvents(t, new(state.State), append([]state.Event{{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}}, more...)...)
 		for format := 1; format <= rota.NewestFormat; format++ {
-			if got := state.FormatLosses(s, format); (len(got) > 0) != (format < x.needs) || format == x.needs-1 && fmt.Sprint(got) != x.want {
+			if got := s.FormatLosses(format); (len(got) > 0) != (format < x.needs) || format == x.needs-1 && fmt.Sprint(got) != x.want {
 				t.Errorf("format %d loses %v; want %s below %d", format, got, x.want, x.needs)
 			}
 		}

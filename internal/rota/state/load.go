@@ -16,13 +16,13 @@ type loadState struct {
 // set stores as much of a balance as fits the service as it is now.
 func (l *loadState) set(c *Catalog, b rota.Balance) {
 	v := c.service(b.Service)
-	if v == nil || !rota.IsBalanced(v) || v.Policy.Balance != b.By {
+	if v == nil || !v.IsBalanced() || v.Policy.Balance != b.By {
 		l.balances = l.balances.Without(b.Service)
 		return
 	}
 	indexed := v.Indexed()
 	b.Shares = slices.DeleteFunc(slices.Clone(b.Shares), func(x rota.LoadShare) bool { return indexed.ByAddress.Find(x.Address) == nil })
-	if !rota.HasSpill(v) {
+	if !v.HasSpill() {
 		b.Spills = nil
 	}
 	l.balances = l.balances.With(b.Service, &b)
@@ -36,7 +36,7 @@ func (l *loadState) follow(before, c *Catalog, changed map[rota.Name]bool) {
 			l.set(c, *b)
 		}
 		for _, p := range []*packedService{serviceNamed(before.services, n), serviceNamed(c.services, n)} {
-			concerned = concerned || p != nil && rota.IsBalanced(&p.kind.like)
+			concerned = concerned || p != nil && p.kind.like.IsBalanced()
 		}
 	}
 	if concerned {
@@ -47,7 +47,7 @@ func (l *loadState) follow(before, c *Catalog, changed map[rota.Name]bool) {
 // findMeasured sets measured. It stays the same value if nothing has changed.
 func (l *loadState) findMeasured(c *Catalog) {
 	wanted := map[rota.TargetID]rota.RuleSet{}
-	for p := range servicesLike(c.services, rota.IsBalanced) {
+	for p := range servicesLike(c.services, (*rota.Service).IsBalanced) {
 		for _, g := range c.Gauges(p.name) {
 			if g.Target != "" {
 				wanted[g.Target] |= 1 << g.Rule

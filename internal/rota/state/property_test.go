@@ -221,7 +221,7 @@ func checkSerial(t *rapid.T, s, next *state.State) {
 		changed = changed || recordedAnswer(s, n) != recordedAnswer(next, n)
 	}
 	changed = changed || fmt.Sprint(s.Hosts().Claims()) != fmt.Sprint(next.Hosts().Claims())
-	changed = changed || slices.CompareFunc(state.UpdatesOf(s).Records, state.UpdatesOf(next).Records, state.CompareUpdated) != 0
+	changed = changed || slices.CompareFunc(s.Updates().Records, next.Updates().Records, state.CompareUpdated) != 0
 	if grown := int32(next.Serial()-s.Serial()) > 0; s.Serial() != 0 && grown != changed || s.Serial() != next.Serial() && !changed {
 		t.Fatalf("serial %d → %d while records changed: %v", s.Serial(), next.Serial(), changed)
 	}

@@ -13,7 +13,7 @@ import (
 // Records returns what the name of a service has now, or nil if there is no such service. Everything that answers, publishes or checks records
 // reads them here. If the answer depends on the place, these are the records that any client gets.
 func (s *State) Records(n rota.Name) selection.Records {
-	v, sel := decidedService(s, n)
+	v, sel := s.decidedService(n)
 	switch {
 	case v == nil:
 		return nil
@@ -25,7 +25,7 @@ func (s *State) Records(n rota.Name) selection.Records {
 
 // RecordsFor is Records for the clients of one place.
 func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
-	v, sel := decidedService(s, n)
+	v, sel := s.decidedService(n)
 	if v == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 }
 
 // decidedService returns a service, without its name and addresses, and its selection; or nil if there is no such service.
-func decidedService(s *State, n rota.Name) (*rota.Service, *selection.Selection) {
+func (s *State) decidedService(n rota.Name) (*rota.Service, *selection.Selection) {
 	p := serviceNamed(s.Catalog().services, n)
 	if p == nil {
 		return nil, nil
@@ -85,7 +85,7 @@ func (s *State) Wants(publisher string) iter.Seq[selection.Want] {
 
 // WantsOf returns what a publisher of a service has to do for the clients of a place, or nil if there is nothing to do yet.
 func (s *State) WantsOf(v *rota.Service, p rota.Place) []selection.Want {
-	like, sel := decidedService(s, v.Name)
+	like, sel := s.decidedService(v.Name)
 	if like == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (s *State) Routing(n rota.Name) *selection.Routing {
 
 // Routes returns a route for each place, or nil if the service has no PlaceNearest.
 func (s *State) Routes(n rota.Name) []selection.Route {
-	if v := s.Service(n); v == nil || !rota.IsPlaced(v) || s.Selection(n).CountPlaces() == 0 {
+	if v := s.Service(n); v == nil || !v.IsPlaced() || s.Selection(n).CountPlaces() == 0 {
 		return nil
 	}
 	return s.Routing(n).Routes()

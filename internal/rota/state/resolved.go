@@ -21,10 +21,10 @@ func (c *Catalog) HostNames() []rota.Name { return c.hostNames }
 func isFailing(r rota.ResolvedName) bool { return r.Failing }
 
 // FailedAddresses returns the addresses that are down in a service with host names. Those with an override are left out: it would end with the endpoint.
-func FailedAddresses(s *State) map[netip.Addr]bool {
+func (s *State) FailedAddresses() map[netip.Addr]bool {
 	failed, overridden := map[netip.Addr]bool{}, []netip.Addr{}
 	for p := range s.Catalog().services.All() {
-		if !rota.HasHostNames(&p.kind.like) {
+		if !p.kind.like.HasHostNames() {
 			continue
 		}
 		for _, m := range cmp.Or(s.Selection(p.name), &selection.Selection{}).Candidates() {
@@ -110,7 +110,7 @@ func (t *transaction) useResolved(found []rota.ResolvedName) error {
 	var added []*Added
 	for was := range s.added.All() {
 		if names(&was.Service) {
-			a := &Added{withAddedAddresses(t, was, before), was.Definition}
+			a := &Added{t.withAddedAddresses(was, before), was.Definition}
 			a.Former = was.formerAfter(&a.Service)
 			added, services[a.Service.Name] = append(added, a), true
 		}
@@ -142,10 +142,10 @@ func (t *transaction) withAddresses(v rota.Service, resolved rota.ResolvedNames)
 		before = new(*before)
 		before.Endpoints = immutable.WithoutFunc(before.Endpoints, func(e rota.Endpoint) bool { return a.Endpoint(e.Key()) != nil })
 	}
-	return withAddressesAfter(t, before, v, resolved, v.Namespace != "") // an annotation must not make vantages probe their own machines
+	return t.withAddressesAfter(before, v, resolved, v.Namespace != "") // an annotation must not make vantages probe their own machines
 }
 
-func withAddressesAfter(t *transaction, before *rota.Service, v rota.Service, resolved rota.ResolvedNames, onlyGlobal bool) rota.Service {
+func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, resolved rota.ResolvedNames, onlyGlobal bool) rota.Service {
 	var out, known []rota.Endpoint
 	seen := map[netip.Addr]bool{}
 	for _, e := range v.Endpoints {
@@ -196,7 +196,7 @@ func withAddressesAfter(t *transaction, before *rota.Service, v rota.Service, re
 
 // withoutResolved returns a configuration without the endpoints that host names have become.
 func (c *configuration) withoutResolved() (configuration, error) {
-	return c.edit(rota.HasHostNames, dropResolved)
+	return c.edit((*rota.Service).HasHostNames, dropResolved)
 }
 
 // dropResolved removes the endpoints that host names have become.
@@ -212,12 +212,12 @@ func dropResolved(v *rota.Service) {
 
 // ConfiguredSpec returns the spec as it was configured: without the endpoints that host names have become.
 func ConfiguredSpec(s rota.Spec) rota.Spec {
-	if !slices.ContainsFunc(s.Services, func(v rota.Service) bool { return rota.HasHostNames(&v) }) {
+	if !slices.ContainsFunc(s.Services, func(v rota.Service) bool { return v.HasHostNames() }) {
 		return s
 	}
 	s.Services = slices.Clone(s.Services)
 	for i := range s.Services {
-		if v := &s.Services[i]; rota.HasHostNames(v) {
+		if v := &s.Services[i]; v.HasHostNames() {
 			dropResolved(v)
 		}
 	}

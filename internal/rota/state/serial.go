@@ -132,7 +132,7 @@ func (t *transaction) advanceStatic(before, next []rota.StaticZone) {
 
 // advanceUnreplicated gives new serials to the transferred zones of a new leader without a cluster port. Under a Lease it may lack the last changes of the old
 // leader, and a secondary that has them would keep them.
-func advanceUnreplicated(t *transaction) {
+func (t *transaction) advanceUnreplicated() {
 	for _, z := range t.state.zones.Of("") {
 		if z.Transferred {
 			t.advanceSerial(z.Name)
@@ -159,7 +159,7 @@ func (s serials) afterRestore(backup *Snapshot, now time.Time) serials {
 }
 
 // SerialsAhead returns those serials of zone files that their zones have not passed yet. Secondaries may have them from an earlier primary.
-func SerialsAhead(s *State, files []ZoneSerial) []ZoneSerial {
+func (s *State) SerialsAhead(files []ZoneSerial) []ZoneSerial {
 	return immutable.WithoutFunc(files, func(z ZoneSerial) bool {
 		return !feature.ZoneFileSerials.In(s.Format()) || z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
 	})
@@ -175,7 +175,7 @@ const serialEpoch = 1767225600
 // added. So a node that has lost its data still begins above its former serials.
 func (t *transaction) advanceAbove(files []ZoneSerial) {
 	s, clock := &t.state.serials, t.now.Unix()
-	for _, z := range SerialsAhead(t.state, files) {
+	for _, z := range t.state.SerialsAhead(files) {
 		least := int64(z.Serial) + 1
 		if least > clock+dnssec.SecondsPerDay {
 			least += min(max(0, clock-serialEpoch), (highestSerial(t.now)-least)/2)

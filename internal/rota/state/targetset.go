@@ -132,4 +132,4 @@ func (t TargetSet) SortedIDs() []rota.TargetID {
 }
 
 // TargetIDs returns the ids of all targets, sorted.
-func TargetIDs(s *State) []rota.TargetID { return s.TargetSet().SortedIDs() }
+func (s *State) TargetIDs() []rota.TargetID { return s.TargetSet().SortedIDs() }

@@ -15,8 +15,8 @@ const unresolvedTTL = 1
 // rota's own name server, because a transfer cannot leave a name as it is. None is empty. apex says that the name can have no CNAME record.
 //
 // A zone cannot hold SERVFAIL, so an unresolved service is an alias of itself. Resolvers answer SERVFAIL then, and do not cache that it has no addresses.
-func FixedRecords(s *State, n rota.Name, apex bool) (out selection.Records) {
-	v, sel := decidedService(s, n)
+func (s *State) FixedRecords(n rota.Name, apex bool) (out selection.Records) {
+	v, sel := s.decidedService(n)
 	if v == nil {
 		return nil
 	}
@@ -36,7 +36,7 @@ func FixedRecords(s *State, n rota.Name, apex bool) (out selection.Records) {
 }
 
 // advanceTransferred raises the serials that only secondaries need: the other rules compare selections, and older nodes must come to the same result there.
-func advanceTransferred(t *transaction, before *State) {
+func (t *transaction) advanceTransferred(before *State) {
 	next := t.state
 	if !slices.ContainsFunc(next.zones, func(z SharedZone) bool { return z.Transferred }) {
 		return
@@ -55,7 +55,7 @@ func advanceTransferred(t *transaction, before *State) {
 	for n := range ChangedServices(before, next) {
 		advance(n, func(apex bool) bool {
 			was, is := before.Catalog().Publishes(n, rota.Embedded), next.Catalog().Publishes(n, rota.Embedded)
-			return was != is || is && !slices.EqualFunc(fixedRRsets(before, n, apex), fixedRRsets(next, n, apex), rota.RRset.Equal)
+			return was != is || is && !slices.EqualFunc(before.fixedRRsets(n, apex), next.fixedRRsets(n, apex), rota.RRset.Equal)
 		})
 	}
 	for _, z := range next.zones { // the zone above has its NS records and their glue
@@ -79,9 +79,9 @@ func advanceTransferred(t *transaction, before *State) {
 }
 
 // fixedRRsets returns all of a service that a transfer depends on.
-func fixedRRsets(s *State, n rota.Name, apex bool) []rota.RRset {
+func (s *State) fixedRRsets(n rota.Name, apex bool) []rota.RRset {
 	out := selection.DerivedRecords(s.Service(n), s.RecordsFor(n, rota.DefaultPlace), s.SelectionFor(n, rota.DefaultPlace))
-	for _, set := range FixedRecords(s, n, apex) {
+	for _, set := range s.FixedRecords(n, apex) {
 		out = append(out, rota.RRset{Name: n, Type: set.Type, TTL: set.TTL, Data: set.Data()})
 	}
 	return out

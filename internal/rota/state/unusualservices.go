@@ -10,7 +10,7 @@ import (
 
 // UnusualServices returns the services on which there may be more to say than that all their endpoints are up. The others have only verdicts that are
 // up, and no override, trial or expect_up. It copies no service, so it takes milliseconds for 100,000.
-func UnusualServices(s *State) map[rota.Name]bool {
+func (s *State) UnusualServices() map[rota.Name]bool {
 	out, allUp := map[rota.Name]bool{}, selection.AllUpCache{}
 	for n, p := range s.selections.All() {
 		if !allUp.AllUp(p) {

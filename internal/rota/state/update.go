@@ -93,8 +93,8 @@ type Updates struct {
 	Results []UpdateResult  `json:"results,omitempty"` // of the last messages, so that none is applied twice; sorted by UpdateID
 }
 
-// UpdatesOf returns that part of a State.
-func UpdatesOf(s *State) Updates { return s.updates }
+// Updates returns that part of a State.
+func (s *State) Updates() Updates { return s.updates }
 
 // At returns the records of a name.
 func (u Updates) At(zone, n rota.Name) []UpdatedRecord {

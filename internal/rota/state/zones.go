@@ -120,7 +120,7 @@ func (t *transaction) applyZones(file *NodeZones) error {
 		return nil
 	}
 	before := t.state.zones
-	next, err := zonesAfter(t.state, file)
+	next, err := t.state.zonesAfter(file)
 	if err != nil {
 		return err
 	}
@@ -135,14 +135,14 @@ var ErrSeveralViews = errors.New("another node has other records or settings for
 	"copy the zone from that node's file and reload, before you edit it; or remove the zone from one of the files")
 
 // CheckZones returns why an event with the zones of a file would be refused. file may be nil.
-func CheckZones(s *State, file *NodeZones) (err error) {
+func (s *State) CheckZones(file *NodeZones) (err error) {
 	if file != nil {
-		_, err = zonesAfter(s, file)
+		_, err = s.zonesAfter(file)
 	}
 	return err
 }
 
-func zonesAfter(s *State, file *NodeZones) (SharedZones, error) {
+func (s *State) zonesAfter(file *NodeZones) (SharedZones, error) {
 	next, added := slices.Clone(s.zones), SharedZones{}
 	chosen := map[*SharedZone]bool{}
 	for _, z := range file.Zones {

@@ -148,7 +148,7 @@ func TestTransferredZonesHaveOneView(t *testing.T) {
 		{zoneFile("y", true, "a=8 b=2!"), nil},
 	} {
 		_, err := st.Apply(Event{Index: 99, Kind: EventSpec, Zones: &tt.file})
-		if checked := CheckZones(st, &tt.file); !errors.Is(err, tt.want) || !errors.Is(checked, tt.want) {
+		if checked := st.CheckZones(&tt.file); !errors.Is(err, tt.want) || !errors.Is(checked, tt.want) {
 			t.Errorf("%s: %v and %v, want %v", recordsText(tt.file.Zones), err, checked, tt.want)
 		}
 	}
