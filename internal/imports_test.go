@@ -19,8 +19,11 @@ import (
 
 const module = "github.com/rota-dns/rota"
 
-// rotaImports is all that internal/rota may import, with the reason. internal/rota only computes: it has no input, output or clock.
-var rotaImports = map[string]string{
+// pure lists the folders that only compute: they have no input, output, clock or goroutine.
+var pure = []string{"internal/rota", "internal/util/addrlist", "internal/util/immutable", "internal/util/text"}
+
+// pureImports is all that pure packages may import besides each other, with the reason.
+var pureImports = map[string]string{
 	"cmp":             "sorts",
 	"crypto/sha256":   "a hash of targets that cannot be forged",
 	"crypto/sha512":   "digests of DS records",
@@ -43,13 +46,12 @@ var rotaImports = map[string]string{
 	"sort":            "sorts",
 	"strconv":         "text",
 	"strings":         "text",
-	"sync":            "lists that are made when they are first needed",
 	"time":            "time as an argument; see clockFunctions",
 	"unicode":         "text",
 	"unicode/utf8":    "text",
 }
 
-// clockFunctions lists what internal/rota must not use of package time. The time comes from the event, so that a replay gives the same state.
+// clockFunctions lists what pure packages must not use of package time. The time comes from the event, so that a replay gives the same state.
 var clockFunctions = map[string]string{
 	"Now": "reads the clock", "Since": "reads the clock", "Until": "reads the clock", "Sleep": "waits", "After": "waits",
 	"AfterFunc": "waits", "NewTimer": "waits", "NewTicker": "waits", "Tick": "waits",
@@ -67,10 +69,10 @@ var forbidden = map[string]struct {
 	"io/ioutil":                             {"os and io have it", nil},
 	"math/rand":                             {"math/rand/v2 has it", nil},
 	"plugin":                                {"one static binary", nil},
-	"os/exec":                               {"internal/util/process starts processes, with limits; only peers and tests start their own", []string{"internal/util/process", "internal/testutil/peers"}},
+	"os/exec":                               {"internal/util/process starts processes, with limits; only tests start their own", []string{"internal/util/process"}},
 	"github.com/stretchr/testify":           {"standard testing and go-cmp", nil},
-	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/testutil/peers", "internal/testutil/sim", "internal/node", "internal/demo", "internal/util/dnsclient", "cmd/rota"}},
-	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster", "internal/testutil/sim"}},
+	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/publish", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/provider", "internal/node", "internal/demo", "internal/util/dnsclient", "cmd/rota"}},
+	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster"}},
 	"github.com/spf13/cobra":                {"only cmd/rota has a command line", []string{"cmd/rota"}},
 	"go.yaml.in/yaml/v4":                    {"internal/config reads YAML, cmd/rota prints it, internal/migrate reads that of other programs, and a mock publisher has its zones in a YAML file", []string{"internal/config", "internal/migrate", "internal/publish", "cmd/rota"}},
 	"github.com/aws/aws-sdk-go-v2":          {"only internal/publish uses providers", []string{"internal/publish"}},
@@ -81,7 +83,7 @@ var forbidden = map[string]struct {
 	"kernel.org/pub/linux/libs/security":    {"only internal/util/sandbox takes rights from the process", []string{"internal/util/sandbox"}},
 	"github.com/libdns/libdns":              {"only internal/publish uses providers", []string{"internal/publish"}},
 	"github.com/oschwald/maxminddb-golang":  {"only internal/geo reads location databases", []string{"internal/geo"}},
-	"github.com/maxmind/mmdbwriter":         {"only tests write location databases", []string{"internal/testutil/mmdb"}},
+	"github.com/maxmind/mmdbwriter":         {"only tests write location databases", nil},
 	"golang.org/x/crypto/acme":              {"only internal/acme asks certificate authorities", []string{"internal/acme"}},
 	"github.com/a-h/templ":                  {"only internal/page has web pages", []string{"internal/page"}},
 	"k8s.io/api":                            {"only internal/kube knows Kubernetes", []string{"internal/kube"}},
@@ -94,65 +96,24 @@ var forbidden = map[string]struct {
 	"html/template":                         {"it calls methods by name, so the linker would keep all methods of all types", nil},
 }
 
-// shared packages may be imported by all others except internal/rota. They import nothing of this module.
-var shared = map[string]string{
-	module + "/internal/util/clientlimit": "limits for clients are the same for all listeners",
-	module + "/internal/util/dnsclient":   "all queries are repeated and checked alike",
-	module + "/internal/util/exitcode":    "the code that fails knows the exit code",
-	module + "/internal/util/humanize":    "numbers, times and lists for people",
-	module + "/internal/util/files":       "permissions of secrets and faults of disks are the same for all",
-	module + "/internal/util/mmsg":        "system calls",
-	module + "/internal/util/resolve":     "finds the addresses of machines",
-	module + "/internal/util/selfsigned":  "a certificate for servers that have none",
-	module + "/internal/util/signals":     "must be ready before all others",
-}
-
-// withoutModules lists packages that import no module at all, with the reason.
-var withoutModules = map[string]string{
-	"internal/link": "authentication uses only TLS of the standard library",
-}
-
-// testOnly packages are only for tests.
-var testOnly = map[string]string{
-	module + "/internal/status/statustest":    "has a cluster with faults",
-	module + "/internal/testutil/mmdb":        "writes location databases",
-	module + "/internal/testutil/peers":       "starts real name servers and web servers",
-	module + "/internal/testutil/randomstate": "draws random events",
-	module + "/internal/testutil/sim":         "simulates a network and DNS servers",
-	module + "/internal/testutil/testhelp":    "waits and collects for tests",
-}
-
-// apiUsers lists packages that use the API as a client, and what else they may import.
-var apiUsers = map[string][]string{
-	"api":    {"status"},
-	"client": {"api", "status", "clock", "config", "notify", "probe", "publish", "witness"}, // a configuration may contain the address of the API
-	"nagios": {"publish", "status"},
-	"page":   {"api", "status"}, // in the same process
-}
-
-// withFewModules lists packages that import only these modules besides the standard library and internal/rota, with the reason.
+// withFewModules lists folders that import only these other modules, with the reason.
 var withFewModules = map[string]struct {
 	reason  string
 	modules []string
 }{
-	"agent": {
-		"gets its connections from internal/node, so it only needs HTTP",
+	"internal/agent": {
+		"it gets its connections from internal/node, so it only needs HTTP",
 		[]string{"github.com/cenkalti/backoff/v5", "golang.org/x/sync"},
 	},
-	"history": {
-		"only stores what it is told, and computes",
-		nil,
-	},
-	"migrate": {
-		"only turns text into text",
-		[]string{"go.yaml.in/yaml/v4"},
-	},
-	"raftadmin": {
-		"gets the node from internal/node, so it only needs the protocol of raftadmin",
+	"internal/history": {"it only stores what it is told, and computes", nil},
+	"internal/link":    {"authentication uses only TLS of the standard library", nil},
+	"internal/migrate": {"it only turns text into text", []string{"go.yaml.in/yaml/v4"}},
+	"internal/raftadmin": {
+		"it gets the node from internal/node, so it only needs the protocol of raftadmin",
 		[]string{"github.com/Jille/raftadmin/proto", "golang.org/x/net/netutil", "golang.org/x/sync", "google.golang.org/grpc"},
 	},
-	"sandbox": {
-		"is told what the process needs, so it only needs the kernel",
+	"internal/util/sandbox": {
+		"it is told what the process needs, so it only needs the kernel",
 		[]string{"github.com/landlock-lsm/go-landlock/landlock", "golang.org/x/sys/unix", "kernel.org/pub/linux/libs/security/libcap/cap"},
 	},
 }
@@ -174,17 +135,6 @@ func (f file) imports() []string {
 		}
 	}
 	return out
-}
-
-// internalPackage returns the name of the package under internal/, internal/util/ or internal/testutil/ that a directory or an import path belongs to, or "".
-func internalPackage(p string) string {
-	p = strings.TrimPrefix(p, module+"/")
-	rest, ok := strings.CutPrefix(p, "internal/")
-	if !ok {
-		return ""
-	}
-	r, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "util/"), "testutil/"), "/")
-	return r
 }
 
 func source(t *testing.T) ([]file, *token.FileSet) {
@@ -225,7 +175,6 @@ func within(dir string, of []string) bool {
 	return slices.ContainsFunc(of, func(o string) bool { return dir == o || strings.HasPrefix(dir, o+"/") })
 }
 
-// Each package may import internal/rota, but not the others; internal/node connects them.
 func TestImportRules(t *testing.T) {
 	files, _ := source(t)
 	for _, f := range files {
@@ -240,56 +189,29 @@ func TestImportRules(t *testing.T) {
 // violation returns the reason why a file must not import a package, or "".
 func violation(f file, imp string) string {
 	for prefix, rule := range forbidden {
-		if (imp == prefix || strings.Contains(prefix, ".") && strings.HasPrefix(imp, prefix+"/")) && !within(f.dir, rule.but) && !(f.test && prefix != "github.com/stretchr/testify") {
+		matches := imp == prefix || strings.Contains(prefix, ".") && strings.HasPrefix(imp, prefix+"/")
+		if matches && !within(f.dir, rule.but) && (!f.test && !isForTests(f.dir) || prefix == "github.com/stretchr/testify") {
 			return rule.reason
 		}
 	}
-	if strings.HasPrefix(imp, module+"/cmd/") {
-		return "nothing imports a command"
+	dir, ours := strings.CutPrefix(imp, module+"/")
+	if within(f.dir, pure) && !f.test && pureImports[imp] == "" && !(ours && within(dir, pure)) {
+		return f.dir + " only computes; it imports only such packages, and " + strings.Join(slices.Sorted(maps.Keys(pureImports)), ", ")
 	}
-	if reason, ok := testOnly[imp]; ok && !f.test && testOnly[module+"/"+f.dir] == "" {
-		return "only tests may: it " + reason
+	if ours {
+		return layerViolation(f, dir)
 	}
-	if reason, ok := withoutModules[f.dir]; ok && !f.test && strings.Contains(strings.SplitN(imp, "/", 2)[0], ".") && !strings.HasPrefix(imp, module+"/") {
-		return reason
+	host, _, _ := strings.Cut(imp, "/")
+	if few, ok := withFewModules[f.dir]; ok && !f.test && strings.Contains(host, ".") && !within(imp, few.modules) {
+		return few.reason
 	}
-	if f.dir == "internal/rota" && !f.test {
-		if _, ok := rotaImports[imp]; !ok {
-			return "internal/rota only computes; it imports only " + strings.Join(slices.Sorted(maps.Keys(rotaImports)), ", ")
-		}
-	}
-	if shared[module+"/"+f.dir] != "" && !f.test && strings.HasPrefix(imp, module) {
-		return "packages that all may import must import nothing of rota"
-	}
-	if shared[imp] != "" && f.dir != "internal/rota" {
-		return ""
-	}
-	if strings.HasPrefix(f.dir, "internal/node/") && imp == module+"/internal/node" {
-		return "a part of a node declares what it needs, and internal/node passes that in"
-	}
-	mine, theirs := internalPackage(f.dir), internalPackage(imp)
-	if n, ok := withFewModules[mine]; ok && !f.test && theirs == "" && strings.Contains(strings.Split(imp, "/")[0], ".") && !within(imp, n.modules) {
-		return n.reason
-	}
-	switch {
-	case mine == "" || theirs == "" || mine == theirs || theirs == "rota":
-		return ""
-	case slices.Contains(apiUsers[mine], theirs):
-		return ""
-	case mine == "sim" || mine == "scenario" || mine == "node" || mine == "demo":
-		return "" // they connect the packages
-	case testOnly[imp] != "":
-		return ""
-	case f.test && mine == "config" && (theirs == "publish" || theirs == "probe" || theirs == "notify"):
-		return "" // tests need all types of publishers and all kinds of checks
-	}
-	return "a package may import internal/rota but no other one; internal/node connects them"
+	return ""
 }
 
-func TestRotaHasNoClock(t *testing.T) {
+func TestPurePackagesHaveNoClock(t *testing.T) {
 	files, fset := source(t)
 	for _, f := range files {
-		if f.dir != "internal/rota" || f.test {
+		if !within(f.dir, pure) || f.test {
 			continue
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
@@ -300,9 +222,9 @@ func TestRotaHasNoClock(t *testing.T) {
 					t.Errorf("%v: time.%s %s; time is an argument here", fset.Position(n.Pos()), n.Sel.Name, reason)
 				}
 			case *ast.GoStmt:
-				t.Errorf("%v: a goroutine; internal/rota has only pure functions", fset.Position(n.Pos()))
+				t.Errorf("%v: a goroutine; this package only computes", fset.Position(n.Pos()))
 			case *ast.ChanType:
-				t.Errorf("%v: a channel; internal/rota has only pure functions", fset.Position(n.Pos()))
+				t.Errorf("%v: a channel; this package only computes", fset.Position(n.Pos()))
 			case *ast.ImportSpec:
 				if n.Name != nil {
 					t.Errorf("%v: a renamed import, which this test cannot check", fset.Position(n.Pos()))
@@ -459,7 +381,6 @@ var lookupFunctions = map[string]bool{
 
 // allowedLookups lists exceptions that never look up a name.
 var allowedLookups = map[string]string{
-	"internal/node/direct/findname.go dns.Client":      "the address of a resolver, or one that internal/util/resolve found",
 	"internal/node/agent/agent.go http.Client":         "it is replaced by a copy of the client for nodes",
 	"internal/publish/route53.go http.Transport":       "it is told how to connect",
 	"internal/probe/source.go net.Dialer":              "a check asks an address",
@@ -467,14 +388,12 @@ var allowedLookups = map[string]string{
 	"internal/probe/dial.go net.Dialer":                "a check asks an address",
 	"internal/publish/exchange.go net.Dialer":          "the addresses are those that internal/util/resolve found",
 	"internal/publish/rest.go http.DefaultTransport":   "it is copied and gets its own dial function",
-	"internal/witness/query.go net.Dialer":             "the witness finds addresses itself, like a resolver",
+	"internal/util/dnsclient/dnsclient.go net.Dialer":  "its callers give it an address",
 	"internal/api/listen.go net.Dialer":                "a socket of this machine",
 	"internal/client/client.go net.Dialer":             "a socket of this machine",
 	"internal/discover/lookup.go net.Dialer":           "the addresses of name servers in /etc/resolv.conf",
 	"internal/discover/lookup.go net.Resolver":         "it also needs the TTL, and finds endpoints, not machines to connect to",
-	"internal/demo/demo.go dns.Client":                 "the address of the demo's own name server",
 	"internal/publish/libdns.go http.DefaultTransport": "it is told how to connect",
-	"cmd/rota/dig.go dns.Client":                       "the address is one that internal/util/resolve found",
 }
 
 // Only internal/util/resolve looks up the addresses of machines.
@@ -482,7 +401,7 @@ func TestNamesAreLookedUpByResolve(t *testing.T) {
 	files, fset := source(t)
 	used := map[string]bool{}
 	for _, f := range files {
-		if f.test || f.dir == "internal/util/resolve" || testOnly[module+"/"+f.dir] != "" || strings.HasPrefix(f.dir, "test/") {
+		if f.test || f.dir == "internal/util/resolve" || isForTests(f.dir) {
 			continue
 		}
 		told := map[ast.Expr]bool{} // types of literals with their own dial function, and of declarations
@@ -521,21 +440,18 @@ func TestNamesAreLookedUpByResolve(t *testing.T) {
 // The first list breaks the rules, the second one does not.
 func TestImportRulesAreEffective(t *testing.T) {
 	for _, c := range []struct{ file, imports string }{
-		{"internal/rota/state.go", "net"},
-		{"internal/rota/state.go", "log/slog"},
-		{"internal/rota/state.go", "github.com/miekg/dns"},
-		{"internal/rota/state.go", module + "/internal/probe"},
+		{"internal/rota/state/state.go", "net"},
+		{"internal/rota/state/state.go", "log/slog"},
+		{"internal/rota/state/state.go", "github.com/miekg/dns"},
+		{"internal/rota/state/state.go", module + "/internal/probe"},
 		{"internal/probe/http.go", module + "/internal/publish"},
-		{"internal/probe/http_test.go", module + "/internal/publish"},
 		{"internal/config/migrate/gatus.go", module + "/internal/publish"},
-		{"internal/publish/kinds_test.go", module + "/internal/config"},
 		{"internal/api/api.go", module + "/cmd/rota"},
 		{"cmd/rota/main.go", module + "/internal/testutil/peers"},
 		{"internal/publish/publish.go", module + "/internal/testutil/peers"},
 		{"internal/publish/publish.go", "github.com/hashicorp/raft"},
 		{"internal/publish/publish.go", "os/exec"},
 		{"internal/publish/publish_test.go", "github.com/stretchr/testify/assert"},
-		{"internal/publish/exec.go", module + "/internal/util/process"},
 		{"internal/publish/publish.go", "log"},
 		{"internal/link/port.go", "github.com/hashicorp/raft"},
 		{"internal/link/port.go", "golang.org/x/sync/errgroup"},
@@ -548,13 +464,22 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"internal/raftadmin/service.go", "github.com/Jille/raftadmin"},
 		{"internal/raftadmin/service.go", module + "/internal/cluster"},
 		{"internal/cluster/node.go", "google.golang.org/grpc"},
-		{"internal/rota/state.go", module + "/internal/util/resolve"},
+		{"internal/rota/state/state.go", module + "/internal/util/resolve"},
 		{"internal/util/resolve/resolve.go", module + "/internal/rota"},
 		{"internal/util/resolve/resolve.go", "github.com/miekg/dns"},
 		{"internal/client/client.go", module + "/internal/node"},
 		{"internal/node/membership/join.go", module + "/internal/node"},
-		{"internal/util/logging/logging.go", module + "/internal/util/process"},
-		{"internal/api/api.go", module + "/internal/client"},
+		{"internal/status/view.go", module + "/internal/api"},
+		{"internal/publish/plan.go", module + "/internal/status"},
+		{"internal/publish/plan.go", module + "/internal/provider/all"},
+		{"internal/provider/azure/azure.go", module + "/internal/publish"},
+		{"internal/provider/azure/azure.go", module + "/internal/provider/google"},
+		{"internal/provider/azure/azure.go", module + "/internal/provider/providertest"},
+		{"internal/provider/rest/client.go", module + "/internal/provider/azure"},
+		{"internal/rota/selection/steps.go", module + "/internal/rota/state"},
+		{"internal/rota/state/state.go", module + "/internal/rota/explain"},
+		{"internal/rota/state/state.go", module + "/internal/util/clock"},
+		{"internal/util/text/text.go", "os"},
 		{"cmd/rota/run.go", "github.com/Jille/raftadmin/proto"},
 		{"cmd/rota/backends.go", "github.com/aws/aws-sdk-go-v2/config"},
 		{"internal/node/node.go", "k8s.io/client-go/rest"},
@@ -568,7 +493,7 @@ func TestImportRulesAreEffective(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ file, imports string }{
-		{"internal/rota/state_test.go", "testing"},
+		{"internal/rota/state/state_test.go", "testing"},
 		{"internal/probe/http.go", module + "/internal/rota"},
 		{"internal/publish/bind_test.go", module + "/internal/testutil/peers"},
 		{"internal/config/config_test.go", module + "/internal/publish"},
@@ -588,6 +513,9 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"internal/kube/kube.go", "k8s.io/client-go/rest"},
 		{"internal/kube/kube.go", module + "/internal/util/resolve"},
 		{"internal/node/node.go", module + "/internal/kube"},
+		{"internal/provider/azure/azure.go", module + "/internal/provider/rest"},
+		{"internal/provider/all/all.go", module + "/internal/provider/azure"},
+		{"internal/rota/state/state.go", module + "/internal/util/immutable"},
 	} {
 		f := file{name: c.file, dir: path.Dir(c.file), test: strings.HasSuffix(c.file, "_test.go")}
 		if bad := violation(f, c.imports); bad != "" {

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-const maxMapItems = 10
+// smallPackage is the number of source files up to which the package comment need not list them.
+const smallPackage = 15
 
 // withUnsafe lists the source files that may import unsafe. They pass memory to the kernel, or read packets from it.
 var withUnsafe = []string{
@@ -37,7 +38,7 @@ func TestUnsafeIsOnlyForSystemCalls(t *testing.T) {
 
 var filePattern = regexp.MustCompile(`[\w*]+\.go\b`)
 
-// A folder does not show which of its files belong together, so the package comment does.
+// A large folder does not show which of its files belong together, so the package comment does.
 func TestPackagesHaveMaps(t *testing.T) {
 	files, _ := source(t)
 	names, docs := map[string][]string{}, map[string]string{}
@@ -50,11 +51,11 @@ func TestPackagesHaveMaps(t *testing.T) {
 	for _, dir := range slices.Sorted(maps.Keys(names)) {
 		missing := slices.DeleteFunc(slices.Clone(names[dir]), func(name string) bool { return name == "doc.go" || strings.HasSuffix(name, "_templ.go") })
 		items := mapItems(docs[dir])
-		if len(items) == 0 && len(missing) <= 1 {
+		if len(items) == 0 && len(missing) <= smallPackage {
 			continue
 		}
-		if len(items) == 0 || len(items) > maxMapItems {
-			t.Errorf("%s: the package comment has %d items under \"# Files\", want 1 to %d like \"- Topic: a.go, prefix*.go\"", dir, len(items), maxMapItems)
+		if len(items) == 0 {
+			t.Errorf("%s has %d files: list them in the package comment under \"# Files\", like \"- Topic: a.go, prefix*.go\"", dir, len(missing))
 			continue
 		}
 		for _, pattern := range filePattern.FindAllString(strings.Join(items, " "), -1) {

@@ -11,7 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// lossCache has results of state.FormatLosses, which takes seconds for a large state.
+// lossCache has results of State.FormatLosses, which takes seconds for a large state.
 type lossCache struct {
 	lastEdit atomic.Uint64 // index of the last event that may change a result
 

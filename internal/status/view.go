@@ -178,7 +178,7 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-// Unusual returns the services that may have a problem: state.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
+// Unusual returns the services that may have a problem: State.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
 // read an exporter. It may also have names of removed services.
 func (v *evidence) Unusual() map[rota.Name]bool {
 	out := v.State.UnusualServices()

@@ -180,7 +180,7 @@ func (s *Store) Zones(node string, d *config.DNS) state.NodeZones {
 	return out
 }
 
-// Answered returns the state for the name server of a node: see state.SignedByFile.
+// Answered returns the state for the name server of a node: see State.SignedByFile.
 func (s *Store) Answered(node string, st *state.State) *state.State {
 	return st.SignedByFile(s.Zones(node, s.configured.Load()), time.Now())
 }
