@@ -147,7 +147,7 @@ func (s *Forecaster) question(c auth.Caller, in WhatIfRequest) (Question, error)
 	return q, nil
 }
 
-// checkTarget is checkMatch for a simulation that shows only some services. Since it changes nothing, it may also name their sites and addresses.
+// checkTarget is auth.CheckMatch for a simulation that shows only some services. Since it changes nothing, it may also name their sites and addresses.
 func checkTarget(c auth.Caller, st *state.State, shown []rota.Name, target string) error {
 	named := func(e rota.Endpoint) bool { return target == "site:"+e.Site || target == e.Address.String() }
 	if c.Names == nil || slices.ContainsFunc(shown, func(n rota.Name) bool { return slices.ContainsFunc(st.Service(n).Endpoints, named) }) {

@@ -17,7 +17,7 @@ type Balance struct {
 // LoadShare says how much of its weight an endpoint gets because of its load.
 type LoadShare struct {
 	Address  netip.Addr `json:"address"`
-	Permille int        `json:"permille"` // minShare to wholeShare
+	Permille int        `json:"permille"` // MinShare to WholeShare
 	Load     float64    `json:"load"`     // smoothed, when the share was calculated; only for people
 }
 
@@ -26,7 +26,7 @@ type Spill struct {
 	Place   string   `json:"place"`   // as in SiteMap.Name
 	From    []string `json:"from"`    // sorted; it counts only while these sites serve the place
 	To      []string `json:"to"`      // sorted
-	Percent int      `json:"percent"` // of the client networks, 1 to maxSpill
+	Percent int      `json:"percent"` // of the client networks, 1 to MaxSpill
 	Load    float64  `json:"load"`    // of From, as in LoadShare
 }
 

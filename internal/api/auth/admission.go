@@ -124,7 +124,7 @@ func (a *admission) stillAdmits(l *longRequest) bool {
 	case l.plain && a.certificate != nil:
 		return false
 	case c.session != nil:
-		return a.roleOf(c.session) >= c.SessionRole // whileAdmitted ends it with the session
+		return a.roleOf(c.session) >= c.SessionRole // WhileAdmitted ends it with the session
 	case c.token == [sha256.Size]byte{}:
 		return a.anonymous(c.reach) >= c.Role
 	}
@@ -133,7 +133,7 @@ func (a *admission) stillAdmits(l *longRequest) bool {
 	})
 }
 
-// WhileAdmitted returns a context that ends with errNotAdmitted when the caller loses a right that it had, or its session
+// WhileAdmitted returns a context that ends with ErrNotAdmitted when the caller loses a right that it had, or its session
 // is over. The handler calls done at its end.
 func (s *Gate) WhileAdmitted(r *http.Request) (ctx context.Context, done func()) {
 	ctx, end := context.WithCancelCause(r.Context())

@@ -56,7 +56,7 @@ func (c Caller) CheckMatch(st *state.State, pattern string) error {
 	return nil
 }
 
-// CheckService is checkMatch for the name of one service.
+// CheckService is CheckMatch for the name of one service.
 func (c Caller) CheckService(st *state.State, name string) error {
 	if c.Names == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// In the format ReportCompact, each target has only the number of a group of equal opinions. Statuses and weights always fit, because decisions use them:
+// In the format Compact, each target has only the number of a group of equal opinions. Statuses and weights always fit, because decisions use them:
 // weights have 20 steps (RoundWeight), so there are at most 24 groups for them, which need five bits for each target.
 // If the details of all failures do not fit, frequent reasons get groups, too. Their targets then have no time of their own.
 const (
@@ -25,7 +25,7 @@ const (
 	frequentDivisor = 256
 )
 
-// compactLimit returns the largest size of a report in the format ReportCompact: 64 KiB for up to 100,000 targets.
+// compactLimit returns the largest size of a report in the format Compact: 64 KiB for up to 100,000 targets.
 func compactLimit(targets int) int {
 	return int(min(64<<10*int64(max(targets, 100_000))/100_000, MaxPacked))
 }
@@ -52,7 +52,7 @@ type placedOpinion struct {
 	*rota.Opinion
 }
 
-// appendCompact adds the opinions in the format ReportCompact, in at most room bytes. found is the number of targets with an opinion.
+// appendCompact adds the opinions in the format Compact, in at most room bytes. found is the number of targets with an opinion.
 func (t *Table) appendCompact(b []byte, r *rota.Report, room int) (_ []byte, found int) {
 	p := groupPacker{numbers: make([]uint8, len(t.ids))}
 	found = p.groupByStatus(t, r)

@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// assembleCompact makes a report in the format ReportCompact with a valid header and these fields.
+// assembleCompact makes a report in the format Compact with a valid header and these fields.
 func assembleCompact(table *Table, fields ...any) []byte {
 	b := assemble(append([]any{fieldVantage, "x", fieldSeq, 9, fieldTable, table.mark[:]}, fields...)...)
 	b[len(packMagic)] = byte(Compact)

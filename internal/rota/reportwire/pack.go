@@ -11,7 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Format is a format of packed reports. 0 means ReportPlain.
+// Format is a format of packed reports. 0 means Plain.
 type Format int
 
 // Formats of packed reports.
@@ -44,7 +44,7 @@ func FormatFor(s *state.State) Format {
 // time before it in the report (the first: since 1970). fieldWeights has the weights, in percent, of targets that are up, in ascending order:
 // a uvarint, the number of targets skipped, and one byte.
 //
-// ReportCompact has fieldGroups and fieldGroupNumbers instead of fieldStatus. fieldGroups has for each group of equal opinions three
+// Compact has fieldGroups and fieldGroupNumbers instead of fieldStatus. fieldGroups has for each group of equal opinions three
 // uvarints: status, weight and the number of the reason (0: none). fieldGroupNumbers has for each target of the table the number of its group, from 0, in as
 // few bits as the last group needs, beginning with the lowest bits of the first byte. An entry in fieldDetails replaces the reason of the group,
 // and one in fieldWeights its weight.
@@ -130,7 +130,7 @@ func appendField(b []byte, tag byte, payload []byte) []byte {
 	return append(binary.AppendUvarint(append(b, tag), uint64(len(payload))), payload...)
 }
 
-// appendPlain adds the opinions in the format ReportPlain. found is the number of targets with an opinion.
+// appendPlain adds the opinions in the format Plain. found is the number of targets with an opinion.
 func (t *Table) appendPlain(b []byte, r *rota.Report) (_ []byte, found int) {
 	status, weighted := make([]byte, (len(t.ids)+3)/4), false
 	p := detailPacker{room: MaxPacked}

@@ -25,7 +25,7 @@ func timedReport(rng *rand.Rand, table *Table) *rota.Report {
 	return r
 }
 
-// probeTime returns how long probes of a target take.
+// rota.ProbeTime returns how long probes of a target take.
 func probeTimeIn(r *rota.Report, t rota.TargetID) rota.ProbeTime {
 	_, took := r.Find(t)
 	return took

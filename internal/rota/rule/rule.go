@@ -456,7 +456,7 @@ func (p *Parsed) parseWant(s string) error {
 	return nil
 }
 
-// Rule is a condition for one metric of a machine: see ParseRule.
+// Rule is a condition for one metric of a machine: see Parse.
 type Rule struct {
 	Name string `json:"name"` // cpu, mem_free, load1, net(IFACE), or a metric with its labels
 	Want string `json:"want"` // such as "< 90%"

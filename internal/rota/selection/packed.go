@@ -20,7 +20,7 @@ type Packed struct {
 	places    *[]Packed       // nil: the service needs none
 }
 
-// selectionKind is a selection without its service and the addresses that fit into packedAddresses. It never changes.
+// selectionKind is a selection without its service and the addresses that fit into addrlist.Packed. It never changes.
 type selectionKind struct {
 	candidates               packedCandidates // of V4, V6 and Unpublishable
 	counts                   [3]int32         // of these candidates

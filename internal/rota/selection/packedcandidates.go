@@ -19,7 +19,7 @@ const (
 	candidateIsNew = 1 << iota
 	candidateHasLeft
 	candidateHasBack
-	candidateHasAddress // one with a zone id, which does not fit into packedAddresses: four bytes for its length, and its text
+	candidateHasAddress // one with a zone id, which does not fit into addrlist.Packed: four bytes for its length, and its text
 	candidateHasFell    // the time, and a byte for Flaps
 	candidateHasTakes
 	candidateIsUnreachable

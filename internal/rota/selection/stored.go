@@ -26,7 +26,7 @@ func (s *Selection) ToStore() *Selection {
 	})
 }
 
-// FromStored undoes toStore.
+// FromStored undoes ToStore.
 func (s *Selection) FromStored() *Selection {
 	return s.withCandidates(func(m Candidate) Candidate {
 		m.Cause, m.StoredCause = cmp.Or(m.StoredCause, m.Cause), CauseNone

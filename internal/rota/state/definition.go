@@ -47,7 +47,7 @@ func (d *definitions) equalTargets(a, b *packedService) bool {
 	})
 }
 
-// alike reports whether two services differ at most in their names and in addresses that fit into packedAddresses.
+// alike reports whether two services differ at most in their names and in addresses that fit into addrlist.Packed.
 func (d *definitions) alike(a, b *rota.Service) bool {
 	return a.TTL == b.TTL && a.Zone == b.Zone && a.Safety == b.Safety && a.Policy == b.Policy && a.SameAs == b.SameAs &&
 		a.Namespace == b.Namespace && a.Shared == b.Shared && a.RemovalDelay == b.RemovalDelay && (a.Records == b.Records || reflect.DeepEqual(a.Records, b.Records)) &&

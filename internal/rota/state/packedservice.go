@@ -25,7 +25,7 @@ type packedService struct {
 
 // serviceKind is what services have in common. It never changes.
 type serviceKind struct {
-	like   rota.Service    // without a name; its endpoints have only addresses that do not fit into packedAddresses
+	like   rota.Service    // without a name; its endpoints have only addresses that do not fit into addrlist.Packed
 	checks [][]*keyedCheck // for each endpoint, also those that only observe
 	keys   []string        // of the required checks, sorted
 }

@@ -6,10 +6,10 @@ import "net/netip"
 // or is none, takes one byte, 0, and stands elsewhere.
 type Packed string
 
-// fitsPacked reports whether packedAddresses can have an address.
+// fitsPacked reports whether Packed can have an address.
 func fitsPacked(a netip.Addr) bool { return a.IsValid() && a.Zone() == "" }
 
-// Unpackable returns an address that does not fit into packedAddresses, or the zero value for others.
+// Unpackable returns an address that does not fit into Packed, or the zero value for others.
 func Unpackable(a netip.Addr) netip.Addr {
 	if fitsPacked(a) {
 		return netip.Addr{}

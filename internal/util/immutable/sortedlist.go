@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// blockSize is how many items a block of a sortedList has at most.
+// blockSize is how many items a block of a List has at most.
 const blockSize = 256
 
-// Sortable is an item of a sortedList.
+// Sortable is an item of a List.
 type Sortable interface{ SortKey() string }
 
 // Compare orders items by their keys.
@@ -24,7 +24,7 @@ type List[T Sortable] struct {
 	n      int
 }
 
-// listBlock is a part of a sortedList. A search in a large list mostly waits for memory, so it reads first and tags, and only few items.
+// listBlock is a part of a List. A search in a large list mostly waits for memory, so it reads first and tags, and only few items.
 type listBlock[T Sortable] struct {
 	items []T
 	first string // the key of the first item
@@ -43,7 +43,7 @@ func newListBlock[T Sortable](items []T) listBlock[T] {
 
 func tagOfKey(key string) byte { return byte(maphash.String(pseed, key)) }
 
-// Replacement adds an item to a sortedList, in place of the one that has the same place in the order. With removed, it only removes that one.
+// Replacement adds an item to a List, in place of the one that has the same place in the order. With removed, it only removes that one.
 type Replacement[T Sortable] struct {
 	Item    T
 	Removed bool
@@ -129,7 +129,7 @@ func (l List[T]) With(by []Replacement[T]) List[T] {
 	return List[T]{out.blocks, out.n}
 }
 
-// listBuilder makes the blocks of a sortedList.
+// listBuilder makes the blocks of a List.
 type listBuilder[T Sortable] struct {
 	blocks []listBlock[T]
 	n      int
@@ -199,7 +199,7 @@ func EachDifference[T Sortable](a, b List[T], visit func(x, y *T)) {
 	}
 }
 
-// Cursor is a place in a sortedList.
+// Cursor is a place in a List.
 type Cursor[T Sortable] struct {
 	blocks []listBlock[T] // from the present one
 	at     int            // in the present block

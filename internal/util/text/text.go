@@ -87,5 +87,5 @@ func CleanReason(format string, args ...any) string {
 // MaxLength is the largest length, in bytes, of a message that also says what to do.
 const MaxLength = 1000
 
-// Clean is like CleanReason with the limit MaxText.
+// Clean is like CleanReason with the limit MaxLength.
 func Clean(s string) string { return clean(s, "", MaxLength, replace) }
