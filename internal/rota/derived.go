@@ -48,8 +48,8 @@ func (v *Service) HasSRVNames() bool {
 		})
 }
 
-// SrvTargets returns the address records of the targets. They stay while their endpoints are down, because clients have the SRV records in their caches.
-func (v *Service) SrvTargets() []RRset {
+// SRVTargets returns the address records of the targets. They stay while their endpoints are down, because clients have the SRV records in their caches.
+func (v *Service) SRVTargets() []RRset {
 	var out []RRset
 	for _, e := range v.Endpoints {
 		if e.Address.Zone() == "" && !e.Alias {
@@ -68,7 +68,7 @@ func (v *Service) DerivedNames() []Name {
 	for _, r := range v.Records.SRV {
 		out = append(out, r.Owner(v.Name))
 	}
-	for _, set := range v.SrvTargets() {
+	for _, set := range v.SRVTargets() {
 		out = append(out, set.Name)
 	}
 	return out

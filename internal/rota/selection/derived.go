@@ -56,7 +56,7 @@ func DerivedRecords(v *rota.Service, records Records, sel *Selection) []rota.RRs
 		}
 		out = append(out, set.Normalized())
 	}
-	return append(out, v.SrvTargets()...)
+	return append(out, v.SRVTargets()...)
 }
 
 // srvEntry is an SRV record without its port.

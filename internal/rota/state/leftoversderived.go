@@ -80,5 +80,5 @@ func possibleDerived(v *rota.Service) []rota.RRset {
 		}
 		out = append(out, set.Normalized())
 	}
-	return append(out, v.SrvTargets()...)
+	return append(out, v.SRVTargets()...)
 }
