@@ -135,7 +135,7 @@ func (in *DefinitionInput) parse(c auth.Caller) (q state.ServiceRequest, when co
 	if q.Service, err = rota.ParseName(in.Name); err != nil {
 		return q, when, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
-	q.Endpoint = state.EndpointKey(in.request.PathValue("endpoint"))
+	q.Endpoint, q.Allows = state.EndpointKey(in.request.PathValue("endpoint")), c.Names.Allows
 	if q.Endpoint == "" && in.request.PathValue("endpoint") != "" { // it would mean the whole service
 		return q, when, problem(http.StatusUnprocessableEntity, "want an address or a host name after endpoints/")
 	}
@@ -241,7 +241,7 @@ func definitionProblem(st *state.State, q state.ServiceRequest, err error) error
 			return nil
 		}
 	case errors.Is(err, state.ErrNameTaken), errors.Is(err, state.ErrAddedLimit), errors.Is(err, state.ErrFrozen):
-	case errors.Is(err, state.ErrNotOffered):
+	case errors.Is(err, state.ErrNotOffered), errors.Is(err, state.ErrOtherNames):
 		status = http.StatusForbidden
 	case errors.Is(err, state.ErrPrecondition):
 		status = http.StatusPreconditionFailed

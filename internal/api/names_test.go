@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -59,5 +61,41 @@ func TestTokenLimitedToNames(t *testing.T) {
 	}
 	if _, err := s.Auth.SignIn(httptest.NewRecorder(), httptest.NewRequest("POST", "/login", nil), operatorToken); err == nil {
 		t.Error("a browser can sign in")
+	}
+}
+
+func TestDefinitionGetsTheLimitOfItsToken(t *testing.T) {
+	o := options(t, statustest.Night(t))
+	o.Tokens[1].Names = auth.NameLimit{"new.example.org."}
+	o.ChangeService = func(_ context.Context, q state.ServiceRequest) (state.ServiceResult, error) {
+		records := &rota.DerivedRecords{SRV: []rota.SRVRecord{{Name: "_sip._tcp", Port: 5060}}}
+		return state.ServiceResult{}, q.CheckNames(&state.Added{Service: rota.Service{Name: q.Service, Records: records}})
+	}
+	r := httptest.NewRequest("DELETE", DefinitionsPath+"/new.example.org", nil)
+	r.Header.Set("Authorization", "Bearer "+operatorToken)
+	if w := call(server(t, o), r); w.Code != 403 || !strings.Contains(w.Body.String(), "*.new.example.org") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+// A generated client sends its token only to the operations that declare it.
+func TestEveryOperationDeclaresTheToken(t *testing.T) {
+	s := server(t, options(t, statustest.Night(t)))
+	var document struct {
+		Paths map[string]map[string]struct{ Security []map[string][]string }
+	}
+	if err := json.Unmarshal(s.openapi, &document); err != nil || len(document.Paths) == 0 {
+		t.Fatal(len(document.Paths), err)
+	}
+	for path, operations := range document.Paths {
+		for method, op := range operations {
+			want := []map[string][]string{{"token": {}}}
+			if access := s.access[strings.ToUpper(method)+" "+path]; access == auth.AccessPublic || access == auth.AccessRead {
+				want = append(want, map[string][]string{})
+			}
+			if !reflect.DeepEqual(op.Security, want) {
+				t.Errorf("%s %s has security %v, want %v", method, path, op.Security, want)
+			}
+		}
 	}
 }

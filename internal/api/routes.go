@@ -65,8 +65,10 @@ func (s *Server) operation(r route) huma.Operation {
 		s.limited[r.method+" "+r.path] = true
 		op.Description += " Also for a token that is limited to names."
 	}
-	if r.access > auth.AccessRead {
-		op.Security = []map[string][]string{{"token": {}}}
+	// Without this, generated clients send no token. An empty requirement means that a caller may also have none.
+	op.Security = []map[string][]string{{"token": {}}}
+	if r.access.Allows(auth.RoleAnonymous) {
+		op.Security = append(op.Security, map[string][]string{})
 	}
 	return op
 }

@@ -90,6 +90,9 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 	if err != nil || next.Version != 0 {
 		return state.ServiceResult{Added: was, Warnings: warnings}, e, err
 	}
+	if err := q.CheckNames(was, next); err != nil {
+		return out, e, err
+	}
 	if f := r.freeze.current(); f != nil {
 		return out, e, fmt.Errorf("%w: %v", state.ErrFrozen, f)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/rota"
@@ -70,6 +71,32 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 	})
 	f.leader().end()
 	f.await("the next leader has all endpoints", func() bool { return len(f.leader().added().Endpoints) == 4 })
+}
+
+// SRV records have their own names, where records of somebody else may be.
+func TestLimitedRequestWithSRVRecords(t *testing.T) {
+	f, _ := newOfferingFleet(t, 1)
+	const plain, withSRV = "{publish: m}", "{publish: m, records: {srv: {name: _sip._tcp, port: 5060}}}"
+	own, alsoBelow := auth.NameLimit{requested, "_sip._tcp." + requested}, auth.NameLimit{requested, "*." + requested}
+	for _, c := range []struct {
+		what  string
+		names auth.NameLimit
+		q     state.ServiceRequest
+		want  error
+	}{
+		{"an edit without SRV records", own, state.ServiceRequest{Body: []byte(plain)}, nil},
+		{"adding them", own, state.ServiceRequest{Body: []byte(withSRV)}, state.ErrOtherNames},
+		{"adding them with the names below", alsoBelow, state.ServiceRequest{Body: []byte(withSRV)}, nil},
+		{"adding a target", own, state.ServiceRequest{Endpoint: "192.0.2.9"}, state.ErrOtherNames},
+		{"removing them", own, state.ServiceRequest{Body: []byte(plain)}, state.ErrOtherNames},
+		{"deleting the service", own, state.ServiceRequest{Delete: true}, state.ErrOtherNames},
+		{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
+	} {
+		c.q.Service, c.q.Allows = requested, c.names.Allows
+		if out, err := f.leader().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
+			t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
+		}
+	}
 }
 
 func TestAddedServiceFollowsTheFile(t *testing.T) {

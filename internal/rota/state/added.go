@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"net/netip"
 	"slices"
@@ -26,6 +27,7 @@ const AddedSource = "the API"
 // Reasons for which a ServiceRequest is refused, beside ErrFrozen.
 var (
 	ErrNotOffered   = errors.New("the configuration does not allow it")
+	ErrOtherNames   = errors.New("the token is limited to other names")
 	ErrBadService   = errors.New("the definition is not valid")
 	ErrNameTaken    = errors.New("the API cannot change it")
 	ErrNotAdded     = errors.New("it was not added by the API")
@@ -44,7 +46,25 @@ type ServiceRequest struct {
 	// If reports whether the request is meant for this version of the service or endpoint. 0 means that it does not exist. nil accepts all.
 	If func(version uint64) bool
 
+	// Allows reports whether the sender may change the records of a name. nil allows all.
+	Allows func(rota.Name) bool
+
 	Author, Reason string
+}
+
+// CheckNames refuses the request if one of the definitions has records at names that its sender may not change. A definition may be nil.
+func (q ServiceRequest) CheckNames(definitions ...*Added) error {
+	for _, a := range definitions {
+		if a == nil || q.Allows == nil || !a.Service.Records.HasSRV() {
+			continue
+		}
+		// Each address has a target below the service, and those of host names are not known yet. So any name there may be written.
+		if below := "*." + a.Service.Name; !q.Allows(below) {
+			return fmt.Errorf("records.srv writes records at names below %s, but %w: add %q to its names in api.tokens",
+				a.Service.Name.Short(), ErrOtherNames, below.Short())
+		}
+	}
+	return nil
 }
 
 // ServiceResult is what a ServiceRequest has done.
