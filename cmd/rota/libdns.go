@@ -1,6 +1,6 @@
 package main
 
-import "github.com/rota-dns/rota/internal/publish"
+import "github.com/rota-dns/rota/internal/provider"
 
 // libDNSMaker makes a libdns provider of its settings, which are JSON. Files that users put beside libdns_none.go have this name.
-type libDNSMaker = publish.LibDNSMaker
+type libDNSMaker = provider.LibDNSMaker

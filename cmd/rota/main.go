@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/memory"
@@ -85,7 +86,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 
 // parts returns what the commands of one command line share.
 func (a *app) parts() (*console, *globals) {
-	g := &globals{client.Options{Getenv: a.getenv, Now: a.now}}
+	g := &globals{client.Options{Getenv: a.getenv, Now: a.now, Publishers: all.Kinds()}}
 	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, now: a.now}
 	ui.hints = func() view.Hints { return view.Hints{Config: g.Config, Addr: g.Addr, DataDir: g.DataDir} }
 	g.Warn = func(text string) { ui.say("rota: %s", ui.hints().InText(text)) }

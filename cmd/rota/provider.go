@@ -15,7 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -100,7 +100,7 @@ func providerCheck(ctx context.Context, ui *console, p *direct.Provider, f forma
 	checked := struct {
 		Publisher    string                 `json:"publisher"`
 		Type         string                 `json:"type"`
-		Capabilities publish.Capabilities   `json:"capabilities"`
+		Capabilities provider.Capabilities  `json:"capabilities"`
 		Zones        []*direct.ProviderZone `json:"zones"`
 	}{p.Name, p.Type, c, zones}
 	err = ui.show(f, checked, func(b *strings.Builder) {

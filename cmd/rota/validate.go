@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -82,8 +82,8 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			if backend == nil {
 				continue
 			}
-			if z, ok := p.Settings.(*publish.ZoneFileOptions); ok && !noSecrets {
-				if err := publish.CheckZoneFile(z.Path); err != nil {
+			if z, ok := p.Settings.(*zonefile.Options); ok && !noSecrets {
+				if err := zonefile.Check(z.Path); err != nil {
 					return fmt.Errorf("%s: publish.%s: %w", path, p.Name, err)
 				}
 			}

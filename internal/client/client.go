@@ -25,6 +25,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -43,6 +44,8 @@ type Options struct {
 	Warn    func(text string) // shows what the user has to know about the answers
 
 	ServiceDir string // data directory of the service; empty: the usual one
+
+	Publishers []settings.PublisherKind // needed to read the configuration, which may name the data directory
 }
 
 // Client asks the API of a running rota.

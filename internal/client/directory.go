@@ -16,7 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -168,7 +167,7 @@ func (o Options) configuredDataDir() (string, error) {
 	if err := o.CheckConfigOwner(path); err != nil {
 		return "", err
 	}
-	read := config.Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), Receivers: notify.Kinds(), NoSecrets: true}
+	read := config.Options{Checks: probe.Kinds(), Publishers: o.Publishers, Receivers: notify.Kinds(), NoSecrets: true}
 	if dir := config.DataDir(path, read); dir != "" {
 		return dir, nil
 	}

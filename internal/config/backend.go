@@ -23,7 +23,7 @@ type Publisher struct {
 	User       string // who its programs run as; empty: who rota runs as
 	Keys       []Key  // TSIG: the one that signs, and an older one for servers that do not know it yet; empty: unsigned
 
-	Settings settings.Publisher // that only publishers of this type have; internal/publish makes a backend of them
+	Settings settings.Publisher // that only publishers of this type have; internal/provider/all makes a backend of them
 }
 
 // routing returns the settings of a publisher whose DNS answers by area and weight itself, or nil.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 )
 
 // The budget of changes is held against the largest address and site of each publisher.
@@ -38,7 +38,7 @@ func TestBudgetIsBigEnough(t *testing.T) {
 		{"another publisher", written + services(12, three) + "  z.example.org: {publish: q, endpoints: [192.0.2.9]}\n", `publisher "p"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg, err := Parse("rota.yaml", []byte(publishers+c.text), Options{Checks: probe.Kinds(), Publishers: publish.Kinds()})
+			cfg, err := Parse("rota.yaml", []byte(publishers+c.text), Options{Checks: probe.Kinds(), Publishers: all.Kinds()})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -75,7 +76,7 @@ const bindKey = "key \"ddns.\" {\n\talgorithm hmac-sha512;\n\tsecret \"" + secre
 
 // options reads from files and knows nothing of the machine.
 func options(files tree) Options {
-	return Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), Receivers: notify.Kinds(), Env: environment("CREDENTIALS_DIRECTORY", "/run/credentials"), HostName: "ams1", filesystem: files}
+	return Options{Checks: probe.Kinds(), Publishers: all.Kinds(), Receivers: notify.Kinds(), Env: environment("CREDENTIALS_DIRECTORY", "/run/credentials"), HostName: "ams1", filesystem: files}
 }
 
 // wholeSpec returns the spec of a configuration with its services.
@@ -181,7 +182,7 @@ func TestMinimalExamplesLoad(t *testing.T) {
 
 	c = parse(t, example(t, "min-rfc2136.yaml"), tree{"/etc/rota/tsig.key": bindKey})
 	p := c.Publishers[0]
-	if len(c.Publishers) != 1 || p.Name != "ns1.example.org/example.org" || !slices.Equal(p.Settings.(*publish.RFC2136Options).Servers, []string{"ns1.example.org:53"}) ||
+	if len(c.Publishers) != 1 || p.Name != "ns1.example.org/example.org" || !slices.Equal(p.Settings.(*rfc2136.Options).Servers, []string{"ns1.example.org:53"}) ||
 		!slices.Equal(p.Zones, []rota.Name{"example.org."}) || len(p.Keys) != 1 || p.Keys[0].Name != "ddns." ||
 		p.Keys[0].Algorithm != "hmac-sha512." || p.Keys[0].Secret.Reveal() != secret64 {
 		t.Errorf("publisher: %+v", p)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 )
 
 // BenchmarkParse100k reads 100,000 endpoints: half are addresses, half say more, and some have checks of their own.
@@ -22,7 +22,7 @@ func BenchmarkParse100k(b *testing.B) {
 		fmt.Fprintf(&text, "      - {address: 203.0.113.1, check: {use: web, port: %d}}\n", 1+i)
 	}
 	for b.Loop() {
-		c, err := Parse("/etc/rota/rota.yaml", []byte(text.String()), Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), HostName: "ams1"})
+		c, err := Parse("/etc/rota/rota.yaml", []byte(text.String()), Options{Checks: probe.Kinds(), Publishers: all.Kinds(), HostName: "ams1"})
 		if err != nil || c.Services.Len() != 10_000 {
 			b.Fatal(err)
 		}

@@ -13,7 +13,19 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/autodns"
+	"github.com/rota-dns/rota/internal/provider/cloudflare"
+	"github.com/rota-dns/rota/internal/provider/desec"
+	"github.com/rota-dns/rota/internal/provider/digitalocean"
+	"github.com/rota-dns/rota/internal/provider/dynu"
+	"github.com/rota-dns/rota/internal/provider/externaldns"
+	"github.com/rota-dns/rota/internal/provider/libdns"
+	"github.com/rota-dns/rota/internal/provider/mock"
+	"github.com/rota-dns/rota/internal/provider/powerdns"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
+	"github.com/rota-dns/rota/internal/provider/route53"
+	"github.com/rota-dns/rota/internal/provider/script"
+	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -32,46 +44,46 @@ func TestPublishersHaveDefaults(t *testing.T) {
 	ddns := []Key{{Name: "ddns.", Algorithm: "hmac-sha512.", Secret: text.NewSecret(secret64, "file:/etc/rota/tsig.key")}}
 	for in, want := range map[string]Publisher{
 		"type: rfc2136, servers: 192.0.2.53, key: old": {
-			Settings: &publish.RFC2136Options{Servers: []string{"192.0.2.53:53"}, Transport: "auto"}, Keys: ddns, MaxRecords: 100, ReadEvery: time.Minute,
+			Settings: &rfc2136.Options{Servers: []string{"192.0.2.53:53"}, Transport: "auto"}, Keys: ddns, MaxRecords: 100, ReadEvery: time.Minute,
 		},
-		"type: nsupdate, servers: a.b, key: old": {Settings: &publish.NSUpdateOptions{
-			Command: []string{"nsupdate"}, Servers: publish.RFC2136Options{Servers: []string{"a.b:53"}}, Timeout: 10 * time.Second,
+		"type: nsupdate, servers: a.b, key: old": {Settings: &rfc2136.NSUpdateOptions{
+			Command: []string{"nsupdate"}, Servers: rfc2136.Options{Servers: []string{"a.b:53"}}, Timeout: 10 * time.Second,
 		}, Keys: ddns, MaxRecords: 100, ReadEvery: time.Minute},
 		"type: powerdns, url: \"http://127.0.0.1:8081/\", token: {file: t}": {
-			Settings: &publish.PowerDNSOptions{URL: "http://127.0.0.1:8081", Key: token, Server: "localhost"}, ReadEvery: time.Minute,
+			Settings: &powerdns.Options{URL: "http://127.0.0.1:8081", Key: token, Server: "localhost"}, ReadEvery: time.Minute,
 		},
-		"type: autodns, user: me, password: {file: t}": {Settings: &publish.AutoDNSOptions{
+		"type: autodns, user: me, password: {file: t}": {Settings: &autodns.Options{
 			URL: "https://api.autodns.com/v1", User: text.NewSecret("me", ""), Password: token, Context: 4,
 		}, MinTTL: 1},
-		"type: dynu, token: {file: t}": {Settings: &publish.DynuOptions{URL: "https://api.dynu.com/v2", Token: token}, MinTTL: 30},
+		"type: dynu, token: {file: t}": {Settings: &dynu.Options{URL: "https://api.dynu.com/v2", Token: token}, MinTTL: 30},
 		"type: dynu, token: {file: t}, proxy: \"http://p.b:3128\"": {
-			Settings: &publish.DynuOptions{URL: "https://api.dynu.com/v2", Token: token, Proxy: text.NewSecret("http://p.b:3128", "")}, MinTTL: 30,
+			Settings: &dynu.Options{URL: "https://api.dynu.com/v2", Token: token, Proxy: text.NewSecret("http://p.b:3128", "")}, MinTTL: 30,
 		},
-		"type: digitalocean, token: {file: t}": {Settings: &publish.DigitalOceanOptions{URL: "https://api.digitalocean.com/v2", Token: token}, MinTTL: 30},
+		"type: digitalocean, token: {file: t}": {Settings: &digitalocean.Options{URL: "https://api.digitalocean.com/v2", Token: token}, MinTTL: 30},
 		"type: cloudflare, token: {file: t}": {
-			Settings: &publish.CloudflareOptions{URL: "https://api.cloudflare.com/client/v4", Token: token, Proxied: "keep", MinTTL: 60}, MinTTL: 60,
+			Settings: &cloudflare.Options{URL: "https://api.cloudflare.com/client/v4", Token: token, Proxied: "keep", MinTTL: 60}, MinTTL: 60,
 		},
 		"type: cloudflare, proxied: on, min_ttl: 30, token: {file: t}": {
-			Settings: &publish.CloudflareOptions{URL: "https://api.cloudflare.com/client/v4", Token: token, Proxied: "on", MinTTL: 30}, MinTTL: 30, Proof: Proof{Off: true},
+			Settings: &cloudflare.Options{URL: "https://api.cloudflare.com/client/v4", Token: token, Proxied: "on", MinTTL: 30}, MinTTL: 30, Proof: Proof{Off: true},
 		},
-		"type: route53": {Settings: &publish.Route53Options{Watch: true}, MaxRecords: 400},
+		"type: route53": {Settings: &route53.Options{Watch: true}, MaxRecords: 400},
 		"type: desec, token: {file: t}": {
-			Settings: &publish.DeSECOptions{URL: "https://desec.io/api/v1", Token: token, MinTTL: 3600}, MinGap: 5 * time.Second, ReadEvery: 15 * time.Minute, MinTTL: 3600,
+			Settings: &desec.Options{URL: "https://desec.io/api/v1", Token: token, MinTTL: 3600}, MinGap: 5 * time.Second, ReadEvery: 15 * time.Minute, MinTTL: 3600,
 		},
-		"type: webhook, url: \"https://a.b/c\", secret: {file: base}": {Settings: &publish.WebhookOptions{
+		"type: webhook, url: \"https://a.b/c\", secret: {file: base}": {Settings: &script.WebhookOptions{
 			URL: "https://a.b/c", Secret: text.NewSecret(secret64, "file:/etc/rota/base"), Timeout: 10 * time.Second,
 		}, ReadEvery: time.Minute},
-		"type: exec, command: [update]": {Settings: &publish.ExecOptions{Command: []string{"update"}, Mode: "json", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
+		"type: exec, command: [update]": {Settings: &script.ExecOptions{Command: []string{"update"}, Mode: "json", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
 		"type: external-dns-webhook, url: \"http://[::1]:8888\"": {
-			Settings: &publish.ExternalDNSOptions{URL: "http://[::1]:8888", Timeout: 10 * time.Second}, ReadEvery: time.Minute,
+			Settings: &externaldns.Options{URL: "http://[::1]:8888", Timeout: 10 * time.Second}, ReadEvery: time.Minute,
 		},
 		"type: libdns, provider: x, settings: {file: json}, min_ttl: 60": {
-			Settings: &publish.LibDNSOptions{Name: "x", Settings: text.NewSecret(`{"token": "opensesame"}`, "file:/etc/rota/json"), MinTTL: 60}, MinTTL: 60,
+			Settings: &libdns.Options{Name: "x", Settings: text.NewSecret(`{"token": "opensesame"}`, "file:/etc/rota/json"), MinTTL: 60}, MinTTL: 60,
 		},
-		"type: zonefile, path: a.zone": {Settings: &publish.ZoneFileOptions{Path: "/etc/rota/a.zone", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
-		"type: mock, zones: z":         {Settings: &publish.MockOptions{Zones: "/etc/rota/z"}, ReadEvery: time.Minute, Proof: Proof{Off: true}},
+		"type: zonefile, path: a.zone": {Settings: &zonefile.Options{Path: "/etc/rota/a.zone", Timeout: 10 * time.Second}, ReadEvery: time.Minute},
+		"type: mock, zones: z":         {Settings: &mock.Options{Zones: "/etc/rota/z"}, ReadEvery: time.Minute, Proof: Proof{Off: true}},
 		"type: mockjson, zones: z, state: s": {
-			Settings: &publish.MockJSONOptions{MockOptions: publish.MockOptions{Zones: "/etc/rota/z", State: "/etc/rota/s"}}, ReadEvery: time.Minute, Proof: Proof{Off: true},
+			Settings: &mock.JSONOptions{Options: mock.Options{Zones: "/etc/rota/z", State: "/etc/rota/s"}}, ReadEvery: time.Minute, Proof: Proof{Off: true},
 		},
 	} {
 		c := parse(t, using(in, twoKeys), publisherFiles)
@@ -122,7 +134,7 @@ func TestKeysOfAPublisherForAChange(t *testing.T) {
 
 func TestPublisherThatNothingUses(t *testing.T) {
 	c := parse(t, "publish: {b: {type: dynu, token: {file: t}}, a: {type: rfc2136, servers: a}}\n"+with("endpoints: [192.0.2.1]\ncheck: http://{}/"), publisherFiles)
-	if len(c.Publishers) != 0 || len(c.Idle) != 2 || c.Idle[0].Name != "a" || c.Idle[1].Settings.(*publish.DynuOptions).Token.Reveal() != "opensesame" || len(c.Warnings) != 0 {
+	if len(c.Publishers) != 0 || len(c.Idle) != 2 || c.Idle[0].Name != "a" || c.Idle[1].Settings.(*dynu.Options).Token.Reveal() != "opensesame" || len(c.Warnings) != 0 {
 		t.Errorf("%+v %+v %s", c.Publishers, c.Idle, said(c.Warnings))
 	}
 }

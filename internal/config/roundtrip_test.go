@@ -84,7 +84,7 @@ var sameMeaning = cmp.Options{
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),
 }
 
-// ownSettings has those of publishers compared whole, the fields that only internal/publish knows included.
+// ownSettings has those of publishers compared whole, the fields that only their provider knows included.
 var ownSettings = cmp.Exporter(func(t reflect.Type) bool { return strings.HasSuffix(t.PkgPath(), "/publish") })
 
 var secrets = cmp.Comparer(func(a, b Secret) bool { return a == b })

@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -69,7 +70,7 @@ func (s *Statuses) Zone() rota.Name { return zone(&s.source.options.Source) }
 
 // Read returns the status of those Services that exist. It uses what the Source has seen, and sends a request only for a Service that is not
 // there, or whose last write was refused or got no answer.
-func (s *Statuses) Read(ctx context.Context, services []rota.Name) ([]rota.KubernetesStatus, error) {
+func (s *Statuses) Read(ctx context.Context, services []rota.Name) ([]provider.KubernetesStatus, error) {
 	found := make(map[rota.Name]*corev1.Service, len(services))
 	missing := map[string][]rota.Name{} // by the namespace that is watched
 	for _, n := range services {
@@ -82,13 +83,13 @@ func (s *Statuses) Read(ctx context.Context, services []rota.Name) ([]rota.Kuber
 			missing[namespace] = append(missing[namespace], n)
 		}
 	}
-	out := make([]rota.KubernetesStatus, 0, len(services))
+	out := make([]provider.KubernetesStatus, 0, len(services))
 	for namespace, names := range missing {
 		err := s.ask(ctx, namespace, names, found)
 		if e, ok := errors.AsType[*RequestError](err); ok && e.Status == http.StatusForbidden && namespace != metav1.NamespaceAll {
 			for _, n := range names {
 				delete(found, n)
-				out = append(out, rota.KubernetesStatus{Service: n, Foreign: e.Text, Advice: e.Advice})
+				out = append(out, provider.KubernetesStatus{Service: n, Foreign: e.Text, Advice: e.Advice})
 			}
 		} else if err != nil {
 			return nil, err
@@ -186,8 +187,8 @@ func trimService(o *corev1.Service) *corev1.Service {
 	return trimmed.(*corev1.Service)
 }
 
-func (s *Statuses) statusOf(n rota.Name, o *corev1.Service) rota.KubernetesStatus {
-	out := rota.KubernetesStatus{Service: n, Version: o.ResourceVersion, Writer: o.Annotations[AnnotationStatusBy]}
+func (s *Statuses) statusOf(n rota.Name, o *corev1.Service) provider.KubernetesStatus {
+	out := provider.KubernetesStatus{Service: n, Version: o.ResourceVersion, Writer: o.Annotations[AnnotationStatusBy]}
 	for _, x := range o.Status.LoadBalancer.Ingress {
 		if a, err := netip.ParseAddr(x.IP); err == nil {
 			out.Addresses = append(out.Addresses, a.String())
@@ -246,7 +247,7 @@ type statusPatch struct {
 }
 
 // Write replaces the status old by next. It returns ErrChanged if the Service has another version than old, or does not exist any more.
-func (s *Statuses) Write(ctx context.Context, old, next rota.KubernetesStatus) error {
+func (s *Statuses) Write(ctx context.Context, old, next provider.KubernetesStatus) error {
 	if !old.Irregular && old.Writer == next.Writer && slices.Equal(old.Addresses, next.Addresses) {
 		return nil
 	}

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -78,26 +79,26 @@ func (a *responses) statuses(t *testing.T, source rota.KubernetesSource) *Status
 }
 
 func TestStatusPatch(t *testing.T) {
-	old := rota.KubernetesStatus{Service: webName, Version: "7", Addresses: []string{"192.0.2.1"}, Writer: "a"}
+	old := provider.KubernetesStatus{Service: webName, Version: "7", Addresses: []string{"192.0.2.1"}, Writer: "a"}
 	for name, c := range map[string]struct {
 		mode   rota.IPMode
-		change func(old, next *rota.KubernetesStatus)
+		change func(old, next *provider.KubernetesStatus)
 		want   string
 	}{
-		"addresses": {change: func(_, next *rota.KubernetesStatus) {
+		"addresses": {change: func(_, next *provider.KubernetesStatus) {
 			next.Addresses, next.Writer = []string{"192.0.2.1", "2001:db8::1"}, "b"
 		}, want: `{
 			"metadata": {"resourceVersion": "7", "annotations": {"rota-dns.org/status-by": "b"}},
 			"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}, {"ip": "2001:db8::1"}]}}}`},
-		"Proxy": {mode: rota.IPModeProxy, change: func(_, next *rota.KubernetesStatus) { next.Writer = "b" }, want: `{
+		"Proxy": {mode: rota.IPModeProxy, change: func(_, next *provider.KubernetesStatus) { next.Writer = "b" }, want: `{
 			"metadata": {"resourceVersion": "7", "annotations": {"rota-dns.org/status-by": "b"}},
 			"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1", "ipMode": "Proxy"}]}}}`},
-		"none": {change: func(_, next *rota.KubernetesStatus) { next.Addresses = nil }, want: `{
+		"none": {change: func(_, next *provider.KubernetesStatus) { next.Addresses = nil }, want: `{
 			"metadata": {"resourceVersion": "7", "annotations": {"rota-dns.org/status-by": "a"}}, "status": {"loadBalancer": {"ingress": []}}}`},
-		"irregular": {change: func(old, _ *rota.KubernetesStatus) { old.Irregular = true }, want: `{
+		"irregular": {change: func(old, _ *provider.KubernetesStatus) { old.Irregular = true }, want: `{
 			"metadata": {"resourceVersion": "7", "annotations": {"rota-dns.org/status-by": "a"}},
 			"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}`},
-		"nothing new": {change: func(_, _ *rota.KubernetesStatus) {}},
+		"nothing new": {change: func(_, _ *provider.KubernetesStatus) {}},
 	} {
 		a := &responses{code: 200, answer: corev1.Service{}}
 		from, to := old, old
@@ -145,7 +146,7 @@ func TestStatusErrors(t *testing.T) {
 		"no answer":  {server: &responses{failed: io.ErrUnexpectedEOF}, want: &RequestError{Transient: true, InDoubt: true}, advice: "can be reached"},
 		"time is up": {server: &responses{failed: context.DeadlineExceeded}, want: &RequestError{Transient: true, InDoubt: true}, advice: "can be reached"},
 	} {
-		err := c.server.statuses(t, rota.KubernetesSource{}).Write(t.Context(), rota.KubernetesStatus{Service: webName, Version: "7"}, rota.KubernetesStatus{Writer: "b"})
+		err := c.server.statuses(t, rota.KubernetesSource{}).Write(t.Context(), provider.KubernetesStatus{Service: webName, Version: "7"}, provider.KubernetesStatus{Writer: "b"})
 		if c.want == nil {
 			if !errors.Is(err, ErrChanged) {
 				t.Errorf("%s: %v, want ErrChanged", name, err)
@@ -189,18 +190,18 @@ func TestStatusesWithAPIServer(t *testing.T) {
 	t.Run("source", func(t *testing.T) { sourceWithAPIServer(t, k, config) })
 	k.Kubectl(twoServices, "apply", "-f", "-")
 	st := newTestStatuses(t, Options{Source: rota.KubernetesSource{Kubeconfig: config}})
-	read := func(n rota.Name) rota.KubernetesStatus {
+	read := func(n rota.Name) provider.KubernetesStatus {
 		t.Helper()
 		all, err := st.Read(t.Context(), []rota.Name{n})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(all) == 0 {
-			return rota.KubernetesStatus{}
+			return provider.KubernetesStatus{}
 		}
 		return all[0]
 	}
-	write := func(old rota.KubernetesStatus, writer string, addresses ...string) error {
+	write := func(old provider.KubernetesStatus, writer string, addresses ...string) error {
 		next := old
 		next.Writer, next.Addresses = writer, addresses
 		return st.Write(t.Context(), old, next)
@@ -339,7 +340,7 @@ func TestDroppedIPMode(t *testing.T) {
 		answer.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "192.0.2.1", IPMode: mode}}
 		a := &responses{code: 200, answer: answer}
 		err := a.statuses(t, rota.KubernetesSource{IPMode: rota.IPModeProxy}).Write(t.Context(),
-			rota.KubernetesStatus{Service: webName}, rota.KubernetesStatus{Addresses: []string{"192.0.2.1"}})
+			provider.KubernetesStatus{Service: webName}, provider.KubernetesStatus{Addresses: []string{"192.0.2.1"}})
 		if kept := mode != nil; a.dryRun == kept || (err == nil) != kept {
 			t.Errorf("ipMode is kept: %v; the last request was a dry run: %v; %v", kept, a.dryRun, err)
 		}

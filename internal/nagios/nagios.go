@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -201,7 +201,7 @@ func judgePublisher(s *status.ServiceDetail, p status.PublisherStatus, found fun
 		return
 	}
 	switch {
-	case zone.State == "failing" || zone.Code == string(publish.CodeConflict):
+	case zone.State == "failing" || zone.Code == string(provider.CodeConflict):
 		code := Warning
 		if onlyDown(s, p.Publisher) {
 			code = Critical

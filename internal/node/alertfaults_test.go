@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -131,7 +131,7 @@ func faults() []fault {
 			c.edit("safety: {max_change: {records: 1%, min_records: 1}}\n", "")
 		}, "RotaChangeHeld", "RotaEndpointDown", "RotaPublishersDisagree"),
 		of("another installation takes a zone", 10*time.Minute, func(c *quickCluster) {
-			c.changeRecord("bind", publish.FenceKey("example.test."), fmt.Sprintf("%q", publish.Fence{Owner: "others", ID: "others", Epoch: 1000, Seq: 1, By: "x"}))
+			c.changeRecord("bind", provider.FenceKey("example.test."), fmt.Sprintf("%q", provider.Fence{Owner: "others", ID: "others", Epoch: 1000, Seq: 1, By: "x"}))
 		}, func(c *quickCluster) {
 			c.appendEvent(0, state.Event{Kind: state.EventInstruct, Reason: "it is ours", Instruction: &state.Instruction{Verb: state.VerbImport, Publisher: "bind", Zone: "example.test.", From: "others"}})
 		}, "RotaPublishFailing", "RotaZoneOwnedByAnother"),

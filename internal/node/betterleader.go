@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/scenario"
@@ -62,8 +63,8 @@ func reachesNoZone(s publish.Status) bool {
 	return len(s.Zones) > 0 || isUnreachable(s.Lost)
 }
 
-func isUnreachable(rs []*publish.Reason) bool {
-	return slices.ContainsFunc(rs, func(r *publish.Reason) bool { return r.Code == publish.CodeUnreachable })
+func isUnreachable(rs []*provider.Reason) bool {
+	return slices.ContainsFunc(rs, func(r *provider.Reason) bool { return r.Code == provider.CodeUnreachable })
 }
 
 // watchDNSReach returns cluster.ErrUnfit if this leader cannot reach a DNS for a while, another voter reaches more than

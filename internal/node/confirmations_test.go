@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -154,7 +155,7 @@ func TestSlowLogPublishesNothingUnconfirmed(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Test(t, func(t *testing.T) {
-				dns, err := publish.NewMock(publish.MockOptions{Zones: zones})
+				dns, err := mock.New(mock.Options{Zones: zones})
 				if err != nil {
 					t.Fatal(err)
 				}

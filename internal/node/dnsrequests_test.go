@@ -16,27 +16,27 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // countedDNS records when it is read and written.
 type countedDNS struct {
-	publish.Backend
+	provider.Backend
 	mu     sync.Mutex // guards the fields below
 	reads  map[rota.Name][]time.Time
 	writes int
 }
 
-func (c *countedDNS) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (publish.Reading, error) {
+func (c *countedDNS) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	c.mu.Lock()
 	c.reads[zone] = append(c.reads[zone], time.Now())
 	c.mu.Unlock()
 	return c.Backend.Read(ctx, zone, keys)
 }
 
-func (c *countedDNS) Write(ctx context.Context, b publish.Batch) (int, error) {
+func (c *countedDNS) Write(ctx context.Context, b provider.Batch) (int, error) {
 	c.mu.Lock()
 	c.writes++
 	c.mu.Unlock()
@@ -77,7 +77,7 @@ func TestNodeAtRest(t *testing.T) {
 				}
 				dns := &countedDNS{reads: map[rota.Name][]time.Time{}}
 				now := *n.current.Load()
-				built, err := build.After(new(state.State), cfg, func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
+				built, err := build.After(new(state.State), cfg, func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
 					dns.Backend, err = build.BackendOf(p, nil)
 					return dns, err
 				})

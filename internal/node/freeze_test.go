@@ -14,6 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -148,8 +149,8 @@ func TestFrozenNode(t *testing.T) {
 	if f := n.freeze.current(); f.At.IsZero() || f.Actor != "alice" {
 		t.Errorf("frozen: %v", f)
 	}
-	if v := publishedZone(publish.Status{Leading: true}, publish.ZoneStatus{Reasons: []*publish.Reason{
-		{Code: publish.CodeFrozen, Text: n.publishing.whyFrozen()}, {Code: publish.CodeUnreachable, Text: "no way there"},
+	if v := publishedZone(publish.Status{Leading: true}, publish.ZoneStatus{Reasons: []*provider.Reason{
+		{Code: provider.CodeFrozen, Text: n.publishing.whyFrozen()}, {Code: provider.CodeUnreachable, Text: "no way there"},
 	}}); v.State != "failing" || v.Error != "no way there" {
 		t.Errorf("what fails is hidden by a freeze: %+v", v)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -108,7 +109,7 @@ func publisherMetrics(m api.MetricWriter, s publish.Status, readEvery time.Durat
 		m.Counter("rota_publish_repairs_total", "Writes that put right what somebody else had changed.", z.Repairs, labels...)
 		m.Gauge("rota_publish_consecutive_failures", "Rounds in a row that did not make the zone true; what a person or a safety limit holds is none.", now(z.Failures), labels...)
 		m.Gauge("rota_publish_drift_records", "RRsets that are not as they should be.", now(z.Drift), labels...)
-		conflict := slices.ContainsFunc(z.Reasons, func(r *publish.Reason) bool { return r.Code == publish.CodeConflict })
+		conflict := slices.ContainsFunc(z.Reasons, func(r *provider.Reason) bool { return r.Code == provider.CodeConflict })
 		m.Bool("rota_publish_conflict", "1 while another installation owns the zone, so that this one writes nothing there.", s.Leading && conflict, labels...)
 		held := 0
 		for _, h := range z.Held {
@@ -137,7 +138,7 @@ func whyStopped(s publish.Status, z publish.ZoneStatus) []string {
 		return out
 	}
 	if s.DryRun {
-		out = append(out, string(publish.CodeDryRun))
+		out = append(out, string(provider.CodeDryRun))
 	}
 	for _, r := range z.Reasons {
 		if why := reasonState(r); why != "failing" && !slices.Contains(out, why) {

@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -185,21 +186,21 @@ func TestAlertsAreComplete(t *testing.T) {
 func TestPublisherMetrics(t *testing.T) {
 	now := time.Now()
 	seconds := func(t time.Time) float64 { return float64(t.UnixNano()) / float64(time.Second) }
-	failing, frozen := &publish.Reason{Code: publish.CodeServfail}, &publish.Reason{Code: publish.CodeFrozen}
+	failing, frozen := &provider.Reason{Code: provider.CodeServfail}, &provider.Reason{Code: provider.CodeFrozen}
 	bad := publish.ZoneStatus{
-		Zone: "example.org.", RRsets: 2, Failures: 9, Drift: 2, Reasons: []*publish.Reason{failing}, LastRight: now.Add(-time.Hour), LastTry: now, Writes: 5,
+		Zone: "example.org.", RRsets: 2, Failures: 9, Drift: 2, Reasons: []*provider.Reason{failing}, LastRight: now.Add(-time.Hour), LastTry: now, Writes: 5,
 		Held: []rota.HeldChange{{Change: rota.Change{Old: rota.RRset{Data: []string{"192.0.2.1"}}}}},
 	}
-	waits := publish.ZoneStatus{Zone: "example.org.", RRsets: 2, Drift: 2, Reasons: []*publish.Reason{frozen}, LastRight: now.Add(-time.Hour), LastTry: now}
+	waits := publish.ZoneStatus{Zone: "example.org.", RRsets: 2, Drift: 2, Reasons: []*provider.Reason{frozen}, LastRight: now.Add(-time.Hour), LastTry: now}
 	for name, c := range map[string]struct {
 		status publish.Status
 		want   map[string]float64 // -1: the metric must be absent
 	}{
-		"the leader fails": {publish.Status{Leading: true, Zones: []publish.ZoneStatus{bad}, Lost: []*publish.Reason{failing}}, map[string]float64{
+		"the leader fails": {publish.Status{Leading: true, Zones: []publish.ZoneStatus{bad}, Lost: []*provider.Reason{failing}}, map[string]float64{
 			"rota_publish_consecutive_failures": 9, "rota_publish_drift_records": 2, "rota_publish_held_records": 1, "rota_publish_lost_names": 1,
 			"rota_publish_writes_total": 5, "rota_reconcile_last_success_timestamp_seconds": seconds(bad.LastRight), "rota_publish_stopped": -1,
 		}},
-		"it led and failed": {publish.Status{Zones: []publish.ZoneStatus{bad}, Lost: []*publish.Reason{failing}}, map[string]float64{
+		"it led and failed": {publish.Status{Zones: []publish.ZoneStatus{bad}, Lost: []*provider.Reason{failing}}, map[string]float64{
 			"rota_publish_consecutive_failures": 0, "rota_publish_drift_records": 0, "rota_publish_held_records": 0, "rota_publish_lost_names": 0,
 			"rota_publish_writes_total": 5, "rota_reconcile_last_success_timestamp_seconds": -1, "rota_publish_stopped": -1,
 		}},

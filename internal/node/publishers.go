@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
@@ -124,7 +125,7 @@ func publisherNamed(cfg *config.Config, name string) config.Publisher {
 }
 
 // failingNames returns the names that cannot be written, or nil if the whole zone cannot.
-func failingNames(reasons []*publish.Reason) []rota.Name {
+func failingNames(reasons []*provider.Reason) []rota.Name {
 	var out []rota.Name
 	for _, r := range reasons {
 		switch {
@@ -147,7 +148,7 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged
 		view.Notes = append([]string{view.Damage}, view.Notes...)
 	}
-	state, why := "", (*publish.Reason)(nil)
+	state, why := "", (*provider.Reason)(nil)
 	for _, r := range z.Reasons {
 		if s := reasonState(r); state == "" || s == "failing" && state != s {
 			state, why = s, r
@@ -172,9 +173,9 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 }
 
 // reasonState returns the state that the API shows for a reason. What a person decided is not "failing".
-func reasonState(r *publish.Reason) string {
+func reasonState(r *provider.Reason) string {
 	switch r.Code {
-	case publish.CodeHeld, publish.CodeFrozen, publish.CodeDryRun, publish.CodeReleased:
+	case provider.CodeHeld, provider.CodeFrozen, provider.CodeDryRun, provider.CodeReleased:
 		return string(r.Code)
 	}
 	return "failing"
@@ -229,7 +230,7 @@ func (pb *publishing) run(ctx context.Context, term uint64) error {
 	})
 }
 
-// runPublisher runs one publisher, and starts it again after an error. Only publish.ErrFenced ends the leader's other
+// runPublisher runs one publisher, and starts it again after an error. Only provider.ErrFenced ends the leader's other
 // tasks: then another node may lead.
 func (pb *publishing) runPublisher(ctx context.Context, p *publish.Publisher, term uint64) error {
 	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
@@ -237,7 +238,7 @@ func (pb *publishing) runPublisher(ctx context.Context, p *publish.Publisher, te
 		if ctx.Err() != nil {
 			return nil
 		}
-		if errors.Is(err, publish.ErrFenced) {
+		if errors.Is(err, provider.ErrFenced) {
 			return err
 		}
 		pb.log.Error("a publisher stopped with an error and is started again", "publisher", p.Name(), "again_in", wait, "err", err)

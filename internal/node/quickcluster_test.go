@@ -28,7 +28,8 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -77,7 +78,7 @@ func (r madeUpReceiver) Send(_ context.Context, x notify.Message) (string, error
 // madeUpServer has the zones of one publisher. The keys of its maps of faults are names of nodes: "" is for all nodes,
 // "world" for clients that ask as the witness does.
 type madeUpServer struct {
-	publish.Backend
+	provider.Backend
 
 	mu       sync.Mutex            // guards the fields below
 	unread   map[string]error      // errors of reads
@@ -104,22 +105,22 @@ type madeUpBackend struct {
 	from string
 }
 
-func (w madeUpBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (publish.Reading, error) {
+func (w madeUpBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	w.mu.Lock()
 	err := errors.Join(w.unread[""], w.unread[w.from])
 	w.mu.Unlock()
 	if err != nil {
-		return publish.Reading{}, &publish.Reason{Code: publish.CodeServfail, Transient: true, Zone: zone, Text: err.Error()}
+		return provider.Reading{}, &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: zone, Text: err.Error()}
 	}
 	return w.Backend.Read(ctx, zone, keys)
 }
 
-func (w madeUpBackend) Write(ctx context.Context, b publish.Batch) (int, error) {
+func (w madeUpBackend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	w.mu.Lock()
 	err := errors.Join(w.refuses[""], w.refuses[w.from])
 	w.mu.Unlock()
 	if err != nil {
-		return 0, &publish.Reason{Code: publish.CodeServfail, Transient: true, Zone: b.Zone, Text: err.Error()}
+		return 0, &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: b.Zone, Text: err.Error()}
 	}
 	return w.Backend.Write(ctx, b)
 }
@@ -150,7 +151,7 @@ func newQuickCluster(t *testing.T, dir, text string, more func() prometheus.Coll
 		t.Fatal(err)
 	}
 	for _, p := range []string{"bind", "slow", "trial"} {
-		mock, err := publish.NewMock(publish.MockOptions{Zones: zones})
+		mock, err := mock.New(mock.Options{Zones: zones})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -271,7 +272,7 @@ func (m *quickNode) surroundings() environment {
 			}
 			return o
 		},
-		backend: func(p config.Publisher, _ publish.ServiceStatuses) (publish.Backend, error) {
+		backend: func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
 			return madeUpBackend{m.c.servers[p.Name], m.name}, nil
 		},
 		disk:     func(s cluster.Store) cluster.Store { return smallDisk{s, &m.room} },
@@ -313,7 +314,7 @@ func (c *quickCluster) exchange(ctx context.Context, _ string, server netip.Addr
 	a := new(dns.Msg).SetReply(q)
 	a.Authoritative = true
 	asked := q.Question[0]
-	serial := uint32(s.Backend.(*publish.Mock).Counter() + 1)
+	serial := uint32(s.Backend.(*mock.Backend).Counter() + 1)
 	soa := &dns.SOA{Hdr: dns.RR_Header{Name: quickZone + ".", Rrtype: dns.TypeSOA, Class: dns.ClassINET, Ttl: 300}, Ns: "ns1." + quickZone + ".", Mbox: "hostmaster." + quickZone + ".", Serial: serial, Minttl: 30}
 	name := rota.MustParseName(asked.Name)
 	switch {
@@ -515,12 +516,12 @@ func (c *quickCluster) appendEvent(at int, e state.Event) {
 // changeRecord changes a record at a publisher's name server, as somebody outside rota would.
 func (c *quickCluster) changeRecord(publisher string, key rota.Key, data ...string) {
 	c.t.Helper()
-	back, fence := c.servers[publisher].Backend, publish.FenceKey(quickZone+".")
+	back, fence := c.servers[publisher].Backend, provider.FenceKey(quickZone+".")
 	have, err := back.Read(c.t.Context(), quickZone+".", []rota.Key{key, fence})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	b := publish.Batch{Zone: quickZone + "."}
+	b := provider.Batch{Zone: quickZone + "."}
 	for _, set := range have.Sets {
 		change := rota.Change{Old: set, New: set}
 		if set.Key() == key {

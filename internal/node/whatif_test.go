@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -111,12 +111,12 @@ func TestForecastInACluster(t *testing.T) {
 		foretell := func(m *quickNode, step, want, why string) {
 			t.Helper()
 			n := m.running.Load()
-			q, active, writes := question(n, step), n.current.Load(), bind.Backend.(*publish.Mock).Counter()
+			q, active, writes := question(n, step), n.current.Load(), bind.Backend.(*mock.Backend).Counter()
 			out, err := n.whatIf(t.Context(), q)
 			if err != nil || dataOf(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
 				t.Fatalf("%s: %+v, %v; want %s", step, out, err, want)
 			}
-			if time.Sleep(10 * time.Second); n.raft.State() != q.State || n.current.Load() != active || bind.Backend.(*publish.Mock).Counter() != writes {
+			if time.Sleep(10 * time.Second); n.raft.State() != q.State || n.current.Load() != active || bind.Backend.(*mock.Backend).Counter() != writes {
 				t.Fatalf("%s: the question caused an event, a reload or a write", step)
 			}
 		}

@@ -8,22 +8,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // many is a zone of many services on two shared addresses: one verdict changes all of them.
-func many(b *testing.B, n int) *testState {
+func many(b *testing.B, n int) *publishtest.Source {
 	var services []rota.Service
 	for i := range n {
-		services = append(services, service(fmt.Sprintf("s%05d.example.test", i), "192.0.2.1", "192.0.2.2"))
+		services = append(services, publishtest.Service(fmt.Sprintf("s%05d.example.test", i), "192.0.2.1", "192.0.2.2"))
 	}
-	return newTestState(b, services...).up("192.0.2.1", "192.0.2.2")
+	return publishtest.NewSource(b, services...).Up("192.0.2.1", "192.0.2.2")
 }
 
 // benchmarkChange measures from a verdict that changes n RRsets to their being written and read back.
-func benchmarkChange(b *testing.B, n int, backend Backend) {
+func benchmarkChange(b *testing.B, n int, backend provider.Backend) {
 	w := many(b, n)
 	o := fastOptions(w, backend)
 	o.Record = nil
@@ -41,9 +44,9 @@ func benchmarkChange(b *testing.B, n int, backend Backend) {
 	up := true
 	for b.Loop() {
 		if up = !up; up {
-			w.up("192.0.2.1")
+			w.Up("192.0.2.1")
 		} else {
-			w.down("192.0.2.1")
+			w.Down("192.0.2.1")
 		}
 		wait()
 	}
@@ -84,10 +87,10 @@ func startServer(b *testing.B, kind peers.Kind) string {
 }
 
 // updating returns a backend that sends dynamic updates to a server.
-func updating(b *testing.B, server string) Backend {
+func updating(b *testing.B, server string) provider.Backend {
 	k := peers.DefaultKey()
-	backend, err := NewRFC2136(RFC2136Options{
-		Servers: []string{server}, Key: &Key{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: 10 * time.Second,
+	backend, err := rfc2136.New(rfc2136.Options{
+		Servers: []string{server}, Key: &provider.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: 10 * time.Second,
 	})
 	if err != nil {
 		b.Fatal(err)
@@ -108,7 +111,7 @@ func BenchmarkOnWire(b *testing.B) {
 	for _, kind := range peers.Kinds() {
 		b.Run(string(kind), func(b *testing.B) {
 			proxy := peers.NewProxy(b, startServer(b, kind))
-			w := newTestState(b, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+			w := publishtest.NewSource(b, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 			p := run(b, fastOptions(w, updating(b, proxy.Addr())), 1)
 			arrived := make(chan time.Time, 1)
 			proxy.Set(func(p peers.Packet) [][]byte {
@@ -131,9 +134,9 @@ func BenchmarkOnWire(b *testing.B) {
 				}
 				start := time.Now()
 				if up = !up; up {
-					w.up("192.0.2.1")
+					w.Up("192.0.2.1")
 				} else {
-					w.down("192.0.2.1")
+					w.Down("192.0.2.1")
 				}
 				total += (<-arrived).Sub(start)
 			}
@@ -152,8 +155,8 @@ func BenchmarkPlan1000(b *testing.B) {
 	w := many(b, 1000)
 	st := w.State()
 	d := desire{state: st}
-	var have Reading
-	for x := range st.Wants(testPublisher) {
+	var have provider.Reading
+	for x := range st.Wants(publishtest.Publisher) {
 		d.wants = append(d.wants, x)
 		have.Sets = append(have.Sets, x.Set)
 	}

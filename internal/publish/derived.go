@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
@@ -43,7 +44,7 @@ func partition[T any](all []T, test func(T) bool) (no, yes []T) {
 }
 
 // derive adds the changes of derived records to a plan.
-func (d desire) derive(p ZonePlan, have Reading) ZonePlan {
+func (d desire) derive(p ZonePlan, have provider.Reading) ZonePlan {
 	if !slices.ContainsFunc(d.wants, func(w selection.Want) bool { return w.Derived }) {
 		return p
 	}
@@ -79,7 +80,7 @@ func writeOrder(c rota.Change) int {
 type deriver struct {
 	desire
 	plan          *ZonePlan
-	blocked       map[rota.Name]*Reason
+	blocked       map[rota.Name]*provider.Reason
 	anyTTL        map[rota.Key]bool
 	before, after index // the zone without and with the planned changes
 }

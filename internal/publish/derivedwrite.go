@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -40,8 +41,8 @@ func (g registry) byUnit(all []rota.Change) iter.Seq2[unit, []rota.Change] {
 }
 
 // mayBeAboutType reports whether the same write might work without some types of records. Credentials can be limited to types.
-func (r *Reason) mayBeAboutType() bool {
-	return r.single() || r.Code == CodeDenied || r.Code == CodeNotimp
+func mayBeAboutType(r *provider.Reason) bool {
+	return r.MayBeAboutNames() || r.Code == provider.CodeDenied || r.Code == provider.CodeNotimp
 }
 
 // derivedSearchLimit is searchLimit for derived records. It is lower, because a DNS usually refuses a type for all names.
@@ -49,14 +50,14 @@ const derivedSearchLimit = 8
 
 // writeDerived writes the derived records that write has left, each type apart. names has the services whose addresses were refused; their derived
 // records wait, too. A refusal is added to names and is never one of the whole zone, which would delay the next failover.
-func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change, names []*Reason, start time.Time) (whole *Reason, _ []*Reason, _ error) {
+func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change, names []*provider.Reason, start time.Time) (whole *provider.Reason, _ []*provider.Reason, _ error) {
 	g, limit := d.registry, d.caps.Batch
 	changes = slices.DeleteFunc(changes, func(c rota.Change) bool {
-		return slices.ContainsFunc(names, func(r *Reason) bool { return r.Name == c.DerivedFrom })
+		return slices.ContainsFunc(names, func(r *provider.Reason) bool { return r.Name == c.DerivedFrom })
 	})
 	https, srv := partition(changes, func(c rota.Change) bool { return g.unitOf(c).derived == rota.TypeSRV })
 	todo := slices.Concat(g.portions(https, limit), g.portions(srv, limit))
-	var partial *Reason // the last refusal of a write that may be applied in part
+	var partial *provider.Reason // the last refusal of a write that may be applied in part
 	for budget := derivedSearchLimit; len(todo) > 0; {
 		part := todo[0]
 		if todo = todo[1:]; len(part) == 0 {
@@ -69,14 +70,14 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 		if err == nil {
 			todo = slices.Insert(todo, 0, part[n:])
 			continue
-		} else if errors.Is(err, ErrChanged) && partial != nil { // by that write; the next round plans the rest
+		} else if errors.Is(err, provider.ErrChanged) && partial != nil { // by that write; the next round plans the rest
 			names = append(names, derivedRefusal(g.unitOf(part[0]), *partial))
 			continue
-		} else if errors.Is(err, ErrChanged) {
+		} else if errors.Is(err, provider.ErrChanged) {
 			return nil, names, err
 		}
 		r := z.reasonOf(err)
-		if !r.mayBeAboutType() {
+		if !mayBeAboutType(r) {
 			return r, names, nil
 		}
 		if !d.caps.Atomic {
@@ -96,7 +97,7 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 }
 
 // derivedRefusal returns the error of a write as the reason of one unit.
-func derivedRefusal(u unit, r Reason) *Reason {
+func derivedRefusal(u unit, r provider.Reason) *provider.Reason {
 	r.Name, r.InDoubt = u.service, false
 	r.Text = fmt.Sprintf("its %s records were refused: %s", u.derived, r.Text)
 	r.Advice = "let rota write this type, for SRV also the names below the service; or remove it from the key records"

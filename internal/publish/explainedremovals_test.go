@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -12,22 +13,22 @@ import (
 func TestLimitCountsCauses(t *testing.T) {
 	shared := func(int) []string { return []string{"192.0.2.1", "198.51.100.1"} }
 	own := func(i int) []string { return []string{fmt.Sprint("192.0.2.", i+1), fmt.Sprint("198.51.100.", i+1)} }
-	fail := func(unreachable bool, endpoints ...int) func(*testState) {
-		return func(w *testState) {
+	fail := func(unreachable bool, endpoints ...int) func(*publishtest.Source) {
+		return func(w *publishtest.Source) {
 			e := state.Event{Kind: state.EventVerdicts}
 			for _, v := range w.State().ServiceList().Services() {
 				for _, i := range endpoints {
-					x := verdict(rota.Down, v.Endpoints[i].Address.String())
+					x := publishtest.Verdict(rota.Down, v.Endpoints[i].Address.String())
 					x.Unreachable = unreachable
 					e.Verdicts = append(e.Verdicts, x)
 				}
 			}
-			w.apply(e)
+			w.Apply(e)
 		}
 	}
-	keep := func(n int) func(*testState) {
-		return func(w *testState) {
-			w.changeSpec(func(s *rota.Spec) {
+	keep := func(n int) func(*publishtest.Source) {
+		return func(w *publishtest.Source) {
+			w.ChangeSpec(func(s *rota.Spec) {
 				for i := range s.Services {
 					s.Services[i].Endpoints = s.Services[i].Endpoints[:n]
 				}
@@ -38,7 +39,7 @@ func TestLimitCountsCauses(t *testing.T) {
 		name          string
 		addresses     func(int) []string
 		safety        func(*rota.Safety)
-		happens       func(*testState)
+		happens       func(*publishtest.Source)
 		removed, held int
 	}{
 		{"one host", shared, nil, fail(false, 0), 50, 0},
@@ -55,7 +56,7 @@ func TestLimitCountsCauses(t *testing.T) {
 			var services []rota.Service
 			var all []string
 			for i := range 50 {
-				v := service(fmt.Sprintf("s%02d.example.test", i), c.addresses(i)...)
+				v := publishtest.Service(fmt.Sprintf("s%02d.example.test", i), c.addresses(i)...)
 				if v.Safety = rota.DefaultSafety(); c.safety != nil {
 					c.safety(&v.Safety)
 				}
@@ -64,9 +65,9 @@ func TestLimitCountsCauses(t *testing.T) {
 				}
 				services, all = append(services, v), append(all, c.addresses(i)...)
 			}
-			w := newTestState(t, services...)
-			w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
-			have := wanted(w.up(all...))
+			w := publishtest.NewSource(t, services...)
+			w.Apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+			have := publishtest.Wanted(w.Up(all...))
 			c.happens(w)
 			if p := planned(w, have, removals{}); gone(p.Changes) != c.removed || heldOf(p) != c.held {
 				t.Errorf("%d removed and %d held, want %d and %d", gone(p.Changes), heldOf(p), c.removed, c.held)

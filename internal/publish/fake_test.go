@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // fault is a fault in the next write of a fake.
@@ -36,20 +37,20 @@ type fake struct {
 	dark    bool    // nothing is answered
 	poison  rota.Name
 	blind   int // reads that fail
-	delayed []Batch
+	delayed []provider.Batch
 	reads   int
-	writes  []Batch // that were carried out and changed more than the fence
+	writes  []provider.Batch // that were carried out and changed more than the fence
 	tries   []time.Time
-	capture []Batch
+	capture []provider.Batch
 	allowed func(rota.Change) error
 	limit   int // changes in one transaction; 0: any
-	caps    Capabilities
-	anyTTL  uint32  // that this DNS gives every RRset; 0: what was asked for
-	patient *Reason // said to every write
+	caps    provider.Capabilities
+	anyTTL  uint32           // that this DNS gives every RRset; 0: what was asked for
+	patient *provider.Reason // said to every write
 }
 
 func newFake(t testing.TB, sets ...rota.RRset) *fake {
-	f := &fake{t: t, zone: map[rota.Key]rota.RRset{}, caps: Capabilities{Fence: FenceServer, Atomic: true}}
+	f := &fake{t: t, zone: map[rota.Key]rota.RRset{}, caps: provider.Capabilities{Fence: provider.FenceServer, Atomic: true}}
 	for _, s := range sets {
 		f.zone[s.Key()] = s
 	}
@@ -58,26 +59,22 @@ func newFake(t testing.TB, sets ...rota.RRset) *fake {
 
 func (f *fake) Zone(_ context.Context, n rota.Name) (rota.Name, error) {
 	if !n.In("example.test.") {
-		return "", &Reason{Code: CodeNoZone, Name: n, Text: "no such zone"}
+		return "", &provider.Reason{Code: provider.CodeNoZone, Name: n, Text: "no such zone"}
 	}
 	return "example.test.", nil
 }
 
-func (f *fake) Capabilities() Capabilities { return f.caps }
+func (f *fake) Capabilities() provider.Capabilities { return f.caps }
 
-func silence(write bool) error {
-	return &Reason{Code: CodeUnreachable, Transient: true, InDoubt: write, Text: "no answer"}
-}
-
-func (f *fake) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (Reading, error) {
+func (f *fake) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (provider.Reading, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
 	if f.dark || f.blind > 0 {
 		f.blind = max(0, f.blind-1)
-		return Reading{}, silence(false)
+		return provider.Reading{}, publishtest.Silence(false)
 	}
-	out := Reading{AnyTTL: map[rota.Key]bool{}}
+	out := provider.Reading{AnyTTL: map[rota.Key]bool{}}
 	for _, k := range keys {
 		if s, ok := f.zone[k]; ok {
 			s.Data = slices.Clone(s.Data)
@@ -91,7 +88,7 @@ func (f *fake) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (Reading,
 	return out, ctx.Err()
 }
 
-func (f *fake) Write(_ context.Context, b Batch) (int, error) {
+func (f *fake) Write(_ context.Context, b provider.Batch) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.tries = append(f.tries, time.Now())
@@ -108,10 +105,10 @@ func (f *fake) Write(_ context.Context, b Batch) (int, error) {
 	b.Changes = b.Changes[:n]
 	f.check(b)
 	if f.dark {
-		return n, silence(true)
+		return n, publishtest.Silence(true)
 	}
 	if f.poison != "" && slices.ContainsFunc(b.Changes, func(c rota.Change) bool { return c.Key().Name == f.poison }) {
-		return n, &Reason{Code: CodeServfail, Transient: true, Text: "SERVFAIL"}
+		return n, &provider.Reason{Code: provider.CodeServfail, Transient: true, Text: "SERVFAIL"}
 	}
 	next := fine
 	if len(f.faults) > 0 {
@@ -119,12 +116,12 @@ func (f *fake) Write(_ context.Context, b Batch) (int, error) {
 	}
 	switch next {
 	case failed:
-		return n, silence(true)
+		return n, publishtest.Silence(true)
 	case late:
 		f.delayed = append(f.delayed, b)
-		return n, silence(true)
+		return n, publishtest.Silence(true)
 	case refusing:
-		return n, &Reason{Code: CodeRefused, Text: "REFUSED"}
+		return n, &provider.Reason{Code: provider.CodeRefused, Text: "REFUSED"}
 	}
 	if next == lying {
 		b.Changes = nil
@@ -134,7 +131,7 @@ func (f *fake) Write(_ context.Context, b Batch) (int, error) {
 		f.capture = append(f.capture, b)
 	}
 	if next == doneLost {
-		return n, silence(true)
+		return n, publishtest.Silence(true)
 	}
 	if next == unreadable {
 		f.blind = 1
@@ -143,9 +140,9 @@ func (f *fake) Write(_ context.Context, b Batch) (int, error) {
 }
 
 // check checks a write against the rules of Backend.Write, whatever its result.
-func (f *fake) check(b Batch) {
+func (f *fake) check(b provider.Batch) {
 	given := len(b.Fence.New.Data) == 0 && len(b.Fence.Old.Data) == 1 && len(b.Changes) == 0 // the zone is given up
-	if b.Fence.Key() != FenceKey(b.Zone) || len(b.Fence.New.Data) != 1 && !given || slices.Equal(b.Fence.Old.Data, b.Fence.New.Data) {
+	if b.Fence.Key() != provider.FenceKey(b.Zone) || len(b.Fence.New.Data) != 1 && !given || slices.Equal(b.Fence.Old.Data, b.Fence.New.Data) {
 		f.t.Errorf("a write without a fence that moves: %+v", b.Fence)
 	}
 	seen := map[rota.Key]bool{}
@@ -168,10 +165,10 @@ func (f *fake) check(b Batch) {
 	}
 }
 
-func (f *fake) apply(b Batch) error {
+func (f *fake) apply(b provider.Batch) error {
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
 		if !slices.Equal(f.zone[c.Key()].Data, c.Old.Data) {
-			return ErrChanged
+			return provider.ErrChanged
 		}
 	}
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
@@ -228,6 +225,3 @@ func (f *fake) dump() string {
 	slices.Sort(out)
 	return fmt.Sprint(out)
 }
-
-// hide returns a text as a text.Secret.
-func hide(s string) text.Secret { return text.NewSecret(s, "") }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -12,7 +13,7 @@ import (
 // an accepted one has replaced shows that the DNS ignores writes. It is not sent until pause is over: it would use up
 // the provider's limits. Only one goroutine uses an ignoredWrites.
 type ignoredWrites struct {
-	Backend
+	provider.Backend
 	pause time.Duration
 
 	replaced []string  // the fence before the last accepted write
@@ -20,33 +21,24 @@ type ignoredWrites struct {
 }
 
 // Read ends the pause if the fence has changed. The old one may come back with a backup, which is no ignored write.
-func (w *ignoredWrites) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
+func (w *ignoredWrites) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	have, err := w.Backend.Read(ctx, zone, keys)
-	if err == nil && slices.Contains(keys, FenceKey(zone)) && !slices.Equal(find(have.Sets, FenceKey(zone)).Data, w.replaced) {
+	if err == nil && slices.Contains(keys, provider.FenceKey(zone)) && !slices.Equal(provider.FindRRset(have.Sets, provider.FenceKey(zone)).Data, w.replaced) {
 		w.endPause()
 	}
 	return have, err
 }
 
 // Write writes, unless the last write was ignored a short time ago.
-func (w *ignoredWrites) Write(ctx context.Context, b Batch) (int, error) {
+func (w *ignoredWrites) Write(ctx context.Context, b provider.Batch) (int, error) {
 	if time.Now().Before(w.until) && slices.Equal(b.Fence.Old.Data, w.replaced) {
-		return 0, fenceNotApplied(b.Zone)
+		return 0, provider.FenceNotApplied(b.Zone)
 	}
 	n, err := w.Backend.Write(ctx, b)
-	if err == nil || ReasonOf(err).Code == CodeNotApplied {
+	if err == nil || provider.ReasonOf(err).Code == provider.CodeNotApplied {
 		w.replaced, w.until = b.Fence.Old.Data, time.Now().Add(w.pause)
 	}
 	return n, err
 }
 
 func (w *ignoredWrites) endPause() { w.until = time.Time{} }
-
-// fenceNotApplied is the reason for a zone whose DNS has ignored a write of the fence. It is transient, because the
-// fence may only be late.
-func fenceNotApplied(zone rota.Name) *Reason {
-	return &Reason{
-		Code: CodeNotApplied, Transient: true, Zone: zone, Text: "the server accepted the fence record, but does not have it",
-		Advice: "see its log; check that it is the primary, and that its policy lets rota change " + FenceKey(zone).String(),
-	}
-}

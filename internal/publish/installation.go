@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -24,7 +25,7 @@ type WrittenFences struct {
 }
 
 // sign marks a fence as written by this process.
-func (p *WrittenFences) sign(publisher string, zone rota.Name, f Fence) Fence {
+func (p *WrittenFences) sign(publisher string, zone rota.Name, f provider.Fence) provider.Fence {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mark == "" {
@@ -38,7 +39,7 @@ func (p *WrittenFences) sign(publisher string, zone rota.Name, f Fence) Fence {
 }
 
 // takenByOther reports whether another process wrote f after this one had taken the zone.
-func (p *WrittenFences) takenByOther(publisher string, zone rota.Name, f Fence) bool {
+func (p *WrittenFences) takenByOther(publisher string, zone rota.Name, f provider.Fence) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	epoch, taken := p.taken[[2]string{publisher, string(zone)}]
@@ -61,7 +62,7 @@ func (o *Options) formerOwners() []string {
 }
 
 // sign adds the id of the installation to a new fence, and the time when it took over the zone.
-func (o *Options) sign(zone rota.Name, mine, old Fence) Fence {
+func (o *Options) sign(zone rota.Name, mine, old provider.Fence) provider.Fence {
 	if id := o.id(); id != mine.Owner {
 		mine.ID = id
 	}
@@ -73,7 +74,7 @@ func (o *Options) sign(zone rota.Name, mine, old Fence) Fence {
 
 // isOwn reports whether this installation wrote a fence, perhaps under a former name. A fence without an id is from a
 // cluster, or from an old release without ids.
-func (o *Options) isOwn(f Fence) bool {
+func (o *Options) isOwn(f provider.Fence) bool {
 	who := f.ID
 	if who == "" {
 		who = f.Owner
@@ -85,21 +86,21 @@ func (o *Options) isOwn(f Fence) bool {
 }
 
 // hasSameName reports whether the owner of a fence has the name, or a former name, of this installation.
-func (o *Options) hasSameName(f Fence) bool {
+func (o *Options) hasSameName(f provider.Fence) bool {
 	return f.Owner == o.Owner() || slices.Contains(o.formerOwners(), f.Owner)
 }
 
 // heldBy returns the fence of the zone, or the zero Fence if there is none. It also returns a reason if this
 // installation may not write the zone. It may if the owner is in from, which lists owners that an operator has named.
-func heldBy(zone rota.Name, o *Options, from []string, sets []rota.RRset) (Fence, *Reason) {
-	set := find(sets, FenceKey(zone))
+func heldBy(zone rota.Name, o *Options, from []string, sets []rota.RRset) (provider.Fence, *provider.Reason) {
+	set := provider.FindRRset(sets, provider.FenceKey(zone))
 	if len(set.Data) == 0 {
-		return Fence{}, nil
+		return provider.Fence{}, nil
 	}
-	f, err := parseFences(set, slices.Concat(o.formerOwners(), []string{o.Owner(), o.id()}, from))
+	f, err := provider.ParseFenceTakingOver(set, slices.Concat(o.formerOwners(), []string{o.Owner(), o.id()}, from))
 	if err != nil {
-		return Fence{}, &Reason{
-			Code: CodeConflict, Zone: zone, Text: err.Error(), Advice: "nothing is written; remove that record if nobody needs it",
+		return provider.Fence{}, &provider.Reason{
+			Code: provider.CodeConflict, Zone: zone, Text: err.Error(), Advice: "nothing is written; remove that record if nobody needs it",
 		}
 	}
 	if slices.Contains(from, f.Owner) || f.ID != "" && slices.Contains(from, f.ID) {
@@ -113,8 +114,8 @@ func heldBy(zone rota.Name, o *Options, from []string, sets []rota.RRset) (Fence
 }
 
 // conflict returns the reason for a zone that belongs to another installation, with an advice how to take it over.
-func (o *Options) conflict(zone rota.Name, f Fence, own bool) *Reason {
-	r := &Reason{Code: CodeConflict, Zone: zone}
+func (o *Options) conflict(zone rota.Name, f provider.Fence, own bool) *provider.Reason {
+	r := &provider.Reason{Code: provider.CodeConflict, Zone: zone}
 	name, since := text.CleanReason("%s", f.Owner), ""
 	if !f.Since.IsZero() {
 		since = " since " + f.Since.Format("2006-01-02 15:04:05 MST")
@@ -148,9 +149,9 @@ func (o *Options) conflict(zone rota.Name, f Fence, own bool) *Reason {
 // ownerQuestion is the state of a question to the owner of a zone, which has the name of this installation and
 // another id: does it still run?
 type ownerQuestion struct {
-	fence    Fence     // with the question; zero: no question is open
-	since    time.Time // when the question was first seen
-	answered time.Time // when the owner last answered
+	fence    provider.Fence // with the question; zero: no question is open
+	since    time.Time      // when the question was first seen
+	answered time.Time      // when the owner last answered
 	answers  int
 }
 
@@ -169,14 +170,14 @@ func (z *zone) answerWithin() time.Duration { return 2*z.o.ReadEvery + z.o.MaxBa
 //
 // An owner that does not answer may still run. This does no harm: after the fence was taken, the DNS refuses its
 // writes, and then it asks in the same way.
-func (z *zone) askOwner(ctx context.Context, sets []rota.RRset, f Fence, conflict *Reason) *Reason {
+func (z *zone) askOwner(ctx context.Context, sets []rota.RRset, f provider.Fence, conflict *provider.Reason) *provider.Reason {
 	if f.ID == "" || !z.o.hasSameName(f) && !z.o.isOwn(f) || f.Offer != "" {
 		return conflict // another installation, or an old release that does not answer
 	}
 	q := &z.question
 	if f.Ask == "" {
 		if q.fence.Ask != "" {
-			q.fence, q.answered = Fence{}, time.Now()
+			q.fence, q.answered = provider.Fence{}, time.Now()
 			q.answers++
 			z.o.Log.Warn("the owner of the zone still runs, so it keeps the zone", "publisher", z.o.Name, "zone", z.name.Short(), "fence", f.String())
 		}
@@ -185,7 +186,7 @@ func (z *zone) askOwner(ctx context.Context, sets []rota.RRset, f Fence, conflic
 			return conflict
 		}
 		f.Ask = z.o.id()
-		if _, err := z.send(ctx, Batch{Zone: z.name, Fence: rota.Change{Old: find(sets, FenceKey(z.name)), New: z.fenceRecord(f)}}); err != nil {
+		if _, err := z.send(ctx, provider.Batch{Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(sets, provider.FenceKey(z.name)), New: z.fenceRecord(f)}}); err != nil {
 			return conflict // the next round reads the fence again
 		}
 	}
@@ -211,7 +212,7 @@ func (z *zone) answerQuestion(ctx context.Context, sets []rota.RRset) {
 	next := f.Next()
 	err := z.o.Confirm(ctx, z.term)
 	if err == nil {
-		_, err = z.o.Backend.Write(ctx, Batch{Zone: z.name, Fence: rota.Change{Old: find(sets, FenceKey(z.name)), New: z.fenceRecord(next)}})
+		_, err = z.o.Backend.Write(ctx, provider.Batch{Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(sets, provider.FenceKey(z.name)), New: z.fenceRecord(next)}})
 	}
 	switch {
 	case err != nil: // the next round tries again

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -17,14 +19,14 @@ import (
 // addresses, so the zone shows which one has written.
 type copies struct {
 	f      *fake
-	wa, wb *testState
+	wa, wb *publishtest.Source
 	oa, ob Options
 }
 
 func twoCopies(t *testing.T, f *fake) copies {
 	c := copies{
-		f: f, wa: newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1"),
-		wb: newTestState(t, service("www.example.test", "192.0.2.2")).up("192.0.2.2"),
+		f: f, wa: publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1"),
+		wb: publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.2")).Up("192.0.2.2"),
 	}
 	alone := func() bool { return true }
 	c.oa, c.ob = defaultOptions(c.wa, f), defaultOptions(c.wb, f)
@@ -36,9 +38,9 @@ func twoCopies(t *testing.T, f *fake) copies {
 // writer is the address that the zone has: .1 of the first copy, .2 of the second.
 func (c copies) writer() string { return strings.Join(c.f.data("www.example.test.", rota.TypeA), " ") }
 
-func (c copies) fence(t *testing.T) Fence {
+func (c copies) fence(t *testing.T) provider.Fence {
 	t.Helper()
-	f, err := ParseFence(rota.RRset{Name: "_rota.example.test.", Type: rota.TypeTXT, Data: c.f.data("_rota.example.test.", rota.TypeTXT)})
+	f, err := provider.ParseFence(rota.RRset{Name: "_rota.example.test.", Type: rota.TypeTXT, Data: c.f.data("_rota.example.test.", rota.TypeTXT)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +60,7 @@ func (c copies) stays(t *testing.T, writer string) {
 
 func failing(t *testing.T, p *running, want ...string) {
 	t.Helper()
-	if reasonCode(p.Publisher) != CodeConflict {
+	if reasonCode(p.Publisher) != provider.CodeConflict {
 		t.Fatalf("no conflict: %+v", p.Status())
 	}
 	for _, w := range want {
@@ -73,7 +75,7 @@ func failing(t *testing.T, p *running, want ...string) {
 // that starts after that takes the zones.
 func TestCopiesOfOneConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := twoCopies(t, newFake(t, Fence{Owner: "lab", Epoch: 7, Seq: 3, By: "0011223344556677"}.RRset("example.test.")))
+		c := twoCopies(t, newFake(t, provider.Fence{Owner: "lab", Epoch: 7, Seq: 3, By: "0011223344556677"}.RRset("example.test.")))
 		a := run(t, c.oa, 1)
 		time.Sleep(time.Minute)
 		since := c.fence(t).Since
@@ -128,7 +130,7 @@ func TestTakeOverByID(t *testing.T) {
 		time.Sleep(time.Minute)
 		run(t, c.ob, 1)
 		time.Sleep(time.Minute)
-		c.wb.order(state.Instruction{Verb: state.VerbImport, From: "id-a"})
+		c.wb.Order(state.Instruction{Verb: state.VerbImport, From: "id-a"})
 		time.Sleep(time.Minute)
 		c.stays(t, "192.0.2.2")
 		failing(t, a, "id-b")
@@ -188,8 +190,8 @@ func TestBesideAnOlderRelease(t *testing.T) {
 		c := twoCopies(t, newFake(t))
 		a := run(t, c.oa, 1)
 		time.Sleep(time.Minute)
-		old := Fence{Owner: "lab", Epoch: c.fence(t).Epoch + 1, By: "0011223344556677"}
-		c.f.set(func() { c.f.zone[FenceKey("example.test.")] = old.RRset("example.test.") })
+		old := provider.Fence{Owner: "lab", Epoch: c.fence(t).Epoch + 1, By: "0011223344556677"}
+		c.f.set(func() { c.f.zone[provider.FenceKey("example.test.")] = old.RRset("example.test.") })
 		c.stays(t, "192.0.2.1")
 		if f := c.fence(t); f != old {
 			t.Errorf("the fence is %+v", f)
@@ -206,7 +208,7 @@ func TestTwoPublishersOfOneProcess(t *testing.T) {
 		c.oa.WrittenFences = c.ob.WrittenFences
 		a, b := run(t, c.oa, 1), run(t, c.ob, 1)
 		time.Sleep(5 * time.Minute)
-		if codes := []Code{reasonCode(a.Publisher), reasonCode(b.Publisher)}; slices.Contains(codes, CodeConflict) {
+		if codes := []provider.Code{reasonCode(a.Publisher), reasonCode(b.Publisher)}; slices.Contains(codes, provider.CodeConflict) {
 			t.Errorf("they say %v", codes)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -13,19 +14,19 @@ import (
 // They are never the basis of a write, because somebody may have changed the zone since. Only one goroutine uses a
 // lastRead.
 type lastRead struct {
-	Backend
+	provider.Backend
 	routine bool       // the reads are routine; a write ends this
 	after   []rota.Key // keys to read after the next write instead of the requested ones; saves a request
 	wider   []rota.Key // after, once that write was made
 
 	keys []rota.Key // that were read; none: nothing is known
-	have Reading
+	have provider.Reading
 }
 
 // Read reads the keys and stores the result. After an error it forgets all records.
-func (l *lastRead) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
+func (l *lastRead) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	if l.routine {
-		ctx = withRoutine(ctx)
+		ctx = provider.WithRoutine(ctx)
 	}
 	if l.wider != nil {
 		keys, l.wider = l.wider, nil
@@ -43,7 +44,7 @@ func (l *lastRead) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (R
 }
 
 // Write writes. The stored records are right again after the next Read.
-func (l *lastRead) Write(ctx context.Context, b Batch) (int, error) {
+func (l *lastRead) Write(ctx context.Context, b provider.Batch) (int, error) {
 	l.routine = false
 	l.wider, l.after = l.after, nil
 	n, err := l.Backend.Write(ctx, b)
@@ -54,16 +55,16 @@ func (l *lastRead) Write(ctx context.Context, b Batch) (int, error) {
 }
 
 // forget deletes all stored records.
-func (l *lastRead) forget() { l.keys, l.have = nil, Reading{} }
+func (l *lastRead) forget() { l.keys, l.have = nil, provider.Reading{} }
 
 // add replaces the stored records of these keys.
-func (l *lastRead) add(keys []rota.Key, r Reading) {
+func (l *lastRead) add(keys []rota.Key, r provider.Reading) {
 	asked, names := make(map[rota.Key]bool, len(keys)), make(map[rota.Name]bool, len(keys))
 	for _, k := range keys {
 		asked[k], names[k.Name] = true, true
 	}
 	l.keys = append(slices.DeleteFunc(l.keys, func(k rota.Key) bool { return asked[k] }), keys...)
-	next := Reading{Blocked: map[rota.Name]*Reason{}, AnyTTL: map[rota.Key]bool{}, Listed: r.Listed, Pending: r.Pending, Failed: cmp.Or(r.Failed, l.have.Failed)}
+	next := provider.Reading{Blocked: map[rota.Name]*provider.Reason{}, AnyTTL: map[rota.Key]bool{}, Listed: r.Listed, Pending: r.Pending, Failed: cmp.Or(r.Failed, l.have.Failed)}
 	for _, s := range l.have.Sets {
 		// A read of any type of a name also returns its CNAME.
 		if !asked[s.Key()] && (s.Type != rota.TypeCNAME || !names[s.Name]) {
@@ -72,7 +73,7 @@ func (l *lastRead) add(keys []rota.Key, r Reading) {
 	}
 	next.Sets = append(next.Sets, r.Sets...)
 	maps.Copy(next.Blocked, l.have.Blocked)
-	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *Reason) bool { return names[n] })
+	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *provider.Reason) bool { return names[n] })
 	maps.Copy(next.Blocked, r.Blocked)
 	maps.Copy(next.AnyTTL, l.have.AnyTTL)
 	maps.Copy(next.AnyTTL, r.AnyTTL)

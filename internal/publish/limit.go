@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
@@ -35,7 +36,7 @@ func (d desire) limit(p ZonePlan, have index, left removals, now time.Time) Zone
 		}
 	}
 	var units [][]rota.Change
-	for changes := range byName(p.Changes) {
+	for changes := range provider.ByName(p.Changes) {
 		units = append(units, changes)
 	}
 	l.rankSites(units)
@@ -259,7 +260,7 @@ func (l *limiter) leastAddresses(k rota.Key) int {
 }
 
 // reason returns one reason for all delayed changes.
-func (l *limiter) reason(held []HeldChange) *Reason {
+func (l *limiter) reason(held []HeldChange) *provider.Reason {
 	if len(held) == 0 {
 		return nil
 	}
@@ -271,7 +272,7 @@ func (l *limiter) reason(held []HeldChange) *Reason {
 			names = append(names, n)
 		}
 	}
-	r := &Reason{Code: CodeHeld, Advice: "see rota plan for what is held"}
+	r := &provider.Reason{Code: provider.CodeHeld, Advice: "see rota plan for what is held"}
 	if len(names) == 1 {
 		r.Name = names[0]
 		r.Text = fmt.Sprintf("%d records are held: %s", records, held[0].Why)

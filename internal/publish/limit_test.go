@@ -13,6 +13,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -25,7 +27,7 @@ var third = rota.MaxChange{Share: 0.3, Per: 10 * time.Minute, MinRecords: 10}
 func fleet(n int, safety func(*rota.Safety), addrs ...string) []rota.Service {
 	var out []rota.Service
 	for i := range n {
-		v := service(fmt.Sprintf("s%02d.example.test", i), addrs...)
+		v := publishtest.Service(fmt.Sprintf("s%02d.example.test", i), addrs...)
 		v.Safety.MaxChange = third
 		if safety != nil {
 			safety(&v.Safety)
@@ -39,24 +41,13 @@ func fleet(n int, safety func(*rota.Safety), addrs ...string) []rota.Service {
 }
 
 // planned returns the plan for a zone with these records.
-func planned(w *testState, have []rota.RRset, left removals) ZonePlan {
-	d := desire{state: w.State(), instructions: instructionsOf(w.State().Publishing().Instructions(testPublisher, "example.test."), time.Now())}
-	for x := range w.State().Wants(testPublisher) {
+func planned(w *publishtest.Source, have []rota.RRset, left removals) ZonePlan {
+	d := desire{state: w.State(), instructions: instructionsOf(w.State().Publishing().Instructions(publishtest.Publisher, "example.test."), time.Now())}
+	for x := range w.State().Wants(publishtest.Publisher) {
 		d.wants = append(d.wants, x)
 	}
-	r := Reading{Sets: have}
+	r := provider.Reading{Sets: have}
 	return d.limit(d.plan("example.test.", r), indexOf(r.Sets), left, time.Now())
-}
-
-// wanted returns all wanted records.
-func wanted(w *testState) []rota.RRset {
-	var out []rota.RRset
-	for x := range w.State().Wants(testPublisher) {
-		if len(x.Set.Data) > 0 {
-			out = append(out, x.Set)
-		}
-	}
-	return out
 }
 
 func gone(changes []rota.Change) (n int) {
@@ -73,21 +64,6 @@ func heldOf(p ZonePlan) (n int) {
 	return n
 }
 
-func (w *testState) say(id rota.EndpointID, a rota.Action) {
-	w.t.Helper()
-	w.apply(state.Event{Kind: state.EventOverride, Actor: "ann", Reason: "test", Overrides: []rota.Override{{
-		Endpoint: id, Action: a, Author: "ann", Reason: "test", Set: time.Now(), Expires: time.Now().Add(time.Hour),
-	}}})
-}
-
-func (w *testState) order(x state.Instruction) {
-	w.t.Helper()
-	if x.Publisher == "" {
-		x.Publisher, x.Zone = testPublisher, "example.test."
-	}
-	w.apply(state.Event{Kind: state.EventInstruct, Actor: "ann", Reason: "test", Instruction: &x})
-}
-
 func TestLimit(t *testing.T) {
 	const a, b, c = "192.0.2.1", "192.0.2.2", "192.0.2.3"
 	all := []string{a, b, c}
@@ -96,67 +72,67 @@ func TestLimit(t *testing.T) {
 		name     string
 		services []rota.Service
 		left     int // records that left a minute ago
-		then     func(*testState)
+		then     func(*publishtest.Source)
 		out      int // records that leave
 		held     int
 		why      string
 	}{
-		{"nothing leaves", fleet(6, nil, all...), 0, func(*testState) {}, 0, 0, ""},
-		{"a site dies", fleet(6, nil, all...), 0, func(w *testState) { w.down(a) }, 5, 1, "5 of 18 records already left in the last 10m, allowed 30 %: 5; rota apply --force releases it"},
-		{"some left before", fleet(6, nil, all...), 3, func(w *testState) { w.down(a) }, 3, 3, "6 of 21 records already left"},
-		{"more left before than may", fleet(6, nil, all...), 9, func(w *testState) { w.down(a) }, 0, 6, "9 of 27"},
-		{"a small zone has no limit", fleet(3, nil, all...), 0, func(w *testState) { w.down(a) }, 3, 0, ""},
-		{"a zone that was not small a minute ago has", fleet(3, nil, all...), 2, func(w *testState) { w.down(a) }, 1, 2, "3 of 11"},
-		{"a share of nothing", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 0 }, all...), 0, func(w *testState) { w.down(a) }, 0, 6, "allowed 0 %: 0"},
-		{"a tiny share is one record", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 0.01 }, all...), 0, func(w *testState) { w.down(a) }, 1, 5, "allowed 1 %: 1"},
-		{"no limit", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 1 }, all...), 0, func(w *testState) { w.down(a) }, 6, 0, ""},
-		{"a person drains", fleet(6, nil, all...), 0, func(w *testState) {
+		{"nothing leaves", fleet(6, nil, all...), 0, func(*publishtest.Source) {}, 0, 0, ""},
+		{"a site dies", fleet(6, nil, all...), 0, func(w *publishtest.Source) { w.Down(a) }, 5, 1, "5 of 18 records already left in the last 10m, allowed 30 %: 5; rota apply --force releases it"},
+		{"some left before", fleet(6, nil, all...), 3, func(w *publishtest.Source) { w.Down(a) }, 3, 3, "6 of 21 records already left"},
+		{"more left before than may", fleet(6, nil, all...), 9, func(w *publishtest.Source) { w.Down(a) }, 0, 6, "9 of 27"},
+		{"a small zone has no limit", fleet(3, nil, all...), 0, func(w *publishtest.Source) { w.Down(a) }, 3, 0, ""},
+		{"a zone that was not small a minute ago has", fleet(3, nil, all...), 2, func(w *publishtest.Source) { w.Down(a) }, 1, 2, "3 of 11"},
+		{"a share of nothing", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 0 }, all...), 0, func(w *publishtest.Source) { w.Down(a) }, 0, 6, "allowed 0 %: 0"},
+		{"a tiny share is one record", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 0.01 }, all...), 0, func(w *publishtest.Source) { w.Down(a) }, 1, 5, "allowed 1 %: 1"},
+		{"no limit", fleet(6, func(s *rota.Safety) { s.MaxChange.Share = 1 }, all...), 0, func(w *publishtest.Source) { w.Down(a) }, 6, 0, ""},
+		{"a person drains", fleet(6, nil, all...), 0, func(w *publishtest.Source) {
 			for i := range 6 {
-				w.say(rota.EndpointID{Service: rota.Name(fmt.Sprintf("s%02d.example.test.", i)), Address: netip.MustParseAddr(a)}, rota.ActionDrain)
+				w.Say(rota.EndpointID{Service: rota.Name(fmt.Sprintf("s%02d.example.test.", i)), Address: netip.MustParseAddr(a)}, rota.ActionDrain)
 			}
 		}, 6, 0, ""},
-		{"a person drains and others die", fleet(6, nil, all...), 0, func(w *testState) {
+		{"a person drains and others die", fleet(6, nil, all...), 0, func(w *publishtest.Source) {
 			for i := range 6 {
-				w.say(rota.EndpointID{Service: rota.Name(fmt.Sprintf("s%02d.example.test.", i)), Address: netip.MustParseAddr(a)}, rota.ActionDrain)
+				w.Say(rota.EndpointID{Service: rota.Name(fmt.Sprintf("s%02d.example.test.", i)), Address: netip.MustParseAddr(a)}, rota.ActionDrain)
 			}
-			w.down(b)
+			w.Down(b)
 		}, 11, 1, "5 of 18"},
-		{"an edit", fleet(6, nil, all...), 0, func(w *testState) {
-			w.changeSpec(func(s *rota.Spec) {
+		{"an edit", fleet(6, nil, all...), 0, func(w *publishtest.Source) {
+			w.ChangeSpec(func(s *rota.Spec) {
 				for i := range s.Services {
 					s.Services[i].Endpoints = s.Services[i].Endpoints[1:]
 				}
 			})
 		}, 5, 1, "5 of 18"},
-		{"released", fleet(6, nil, all...), 0, func(w *testState) {
-			w.down(a)
-			w.order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{"s00.example.test.", "s05.example.test."}})
+		{"released", fleet(6, nil, all...), 0, func(w *publishtest.Source) {
+			w.Down(a)
+			w.Order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{"s00.example.test.", "s05.example.test."}})
 		}, 5, 1, "5 of 18"},
-		{"all released", fleet(6, nil, all...), 9, func(w *testState) {
-			w.down(a)
+		{"all released", fleet(6, nil, all...), 9, func(w *publishtest.Source) {
+			w.Down(a)
 			var names []rota.Name
 			for i := range 6 {
 				names = append(names, rota.Name(fmt.Sprintf("s%02d.example.test.", i)))
 			}
-			w.order(state.Instruction{Verb: state.VerbApply, Names: names})
+			w.Order(state.Instruction{Verb: state.VerbApply, Names: names})
 		}, 6, 0, ""},
-		{"fallbacks come whole", fleet(6, fallback, all...), 0, func(w *testState) { w.down(all...) }, 3, 15, "3 of 18"},
-		{"all of a site say that they drain", fleet(6, nil, all...), 0, func(w *testState) { w.setVerdicts(rota.Draining, a) }, 5, 1, "5 of 18"},
-		{"one site says that it drains", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *testState) {
-			w.setVerdicts(rota.Draining, a)
-			w.down(b)
+		{"fallbacks come whole", fleet(6, fallback, all...), 0, func(w *publishtest.Source) { w.Down(all...) }, 3, 15, "3 of 18"},
+		{"all of a site say that they drain", fleet(6, nil, all...), 0, func(w *publishtest.Source) { w.SetVerdicts(rota.Draining, a) }, 5, 1, "5 of 18"},
+		{"one site says that it drains", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *publishtest.Source) {
+			w.SetVerdicts(rota.Draining, a)
+			w.Down(b)
 		}, 3, 3, "endpoints at a are removed because of their health;"}, // their checks have not failed
-		{"one site", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *testState) { w.down(a, b) }, 3, 3, "max_sites is 1, and endpoints at a are removed because of their health;"},
-		{"two sites", fleet(3, func(s *rota.Safety) { s.MaxSites = 2 }, all...), 0, func(w *testState) { w.down(a, b) }, 6, 0, ""},
-		{"sites and people", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *testState) {
-			w.say(rota.EndpointID{Service: "s00.example.test.", Address: netip.MustParseAddr(b)}, rota.ActionForceDown)
-			w.down(a)
+		{"one site", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *publishtest.Source) { w.Down(a, b) }, 3, 3, "max_sites is 1, and endpoints at a are removed because of their health;"},
+		{"two sites", fleet(3, func(s *rota.Safety) { s.MaxSites = 2 }, all...), 0, func(w *publishtest.Source) { w.Down(a, b) }, 6, 0, ""},
+		{"sites and people", fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, all...), 0, func(w *publishtest.Source) {
+			w.Say(rota.EndpointID{Service: "s00.example.test.", Address: netip.MustParseAddr(b)}, rota.ActionForceDown)
+			w.Down(a)
 		}, 4, 0, ""},
 	}
 	for _, x := range cases {
 		t.Run(x.name, func(t *testing.T) {
-			w := newTestState(t, x.services...).up(all...)
-			have := wanted(w)
+			w := publishtest.NewSource(t, x.services...).Up(all...)
+			have := publishtest.Wanted(w)
 			left := removals{}
 			for i := range x.left {
 				left[record{rota.Key{Name: "s00.example.test.", Type: rota.TypeA}, fmt.Sprintf("198.51.100.%d", i)}] = time.Now().Add(-time.Minute)
@@ -170,7 +146,7 @@ func TestLimit(t *testing.T) {
 			if gone(p.Changes) != x.out || heldOf(p) != x.held || !strings.Contains(why, x.why) {
 				t.Errorf("%d records leave and %d are held (%q), want %d and %d (%q)\n%v\n%v", gone(p.Changes), heldOf(p), why, x.out, x.held, x.why, p.Changes, p.Held)
 			}
-			if held := len(p.Reasons) > 0 && p.Reasons[0].Code == CodeHeld; held != (x.held > 0) {
+			if held := len(p.Reasons) > 0 && p.Reasons[0].Code == provider.CodeHeld; held != (x.held > 0) {
 				t.Errorf("reasons %v", p.Reasons)
 			}
 		})
@@ -179,15 +155,15 @@ func TestLimit(t *testing.T) {
 
 // Services that requests delete one by one have the limit that they had before.
 func TestLimitOfDeletedServices(t *testing.T) {
-	w := newTestState(t)
+	w := publishtest.NewSource(t)
 	order := func(a state.Added) {
-		w.apply(state.Event{Kind: state.EventService, Added: []state.AddedChange{w.State().Revision().ChangeTo(&a)}})
+		w.Apply(state.Event{Kind: state.EventService, Added: []state.AddedChange{w.State().Revision().ChangeTo(&a)}})
 	}
 	services := fleet(20, func(s *rota.Safety) { s.MaxChange.Share = 0.1 }, "192.0.2.1")
 	for _, v := range services {
 		order(state.Added{Service: v, Definition: state.Definition{Settings: "{}", Endpoints: []state.AddedEndpoint{{Key: "192.0.2.1"}}}})
 	}
-	have := wanted(w.up("192.0.2.1"))
+	have := publishtest.Wanted(w.Up("192.0.2.1"))
 	for _, v := range services {
 		order(state.Added{Service: rota.Service{Name: v.Name}})
 	}
@@ -198,14 +174,14 @@ func TestLimitOfDeletedServices(t *testing.T) {
 
 // Delayed records stay beside the new ones. Endpoints that are down are removed first.
 func TestHeldKeepsTheLiving(t *testing.T) {
-	old := service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
+	old := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
 	old.Safety.MaxChange = rota.MaxChange{Share: 0.3, Per: time.Minute}
-	w := newTestState(t, old).up("192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
-	have := wanted(w)
-	w.changeSpec(func(s *rota.Spec) {
-		s.Services[0].Endpoints = append(s.Services[0].Endpoints[2:], service("x.test", "192.0.2.9").Endpoints...)
+	w := publishtest.NewSource(t, old).Up("192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
+	have := publishtest.Wanted(w)
+	w.ChangeSpec(func(s *rota.Spec) {
+		s.Services[0].Endpoints = append(s.Services[0].Endpoints[2:], publishtest.Service("x.test", "192.0.2.9").Endpoints...)
 	})
-	w.up("192.0.2.9").down("192.0.2.4")
+	w.Up("192.0.2.9").Down("192.0.2.4")
 	p := planned(w, have, removals{})
 	if got := fmt.Sprint(p.Changes); got != "[www.example.test A -192.0.2.4 +192.0.2.9]" {
 		t.Errorf("changes %s", got)
@@ -222,11 +198,11 @@ func TestHeldTakesRoom(t *testing.T) {
 	for i := range 160 {
 		addrs = append(addrs, fmt.Sprint("192.0.2.", i+1))
 	}
-	v := service("www.example.test", addrs...)
+	v := publishtest.Service("www.example.test", addrs...)
 	v.Safety.MaxChange = third
-	w := newTestState(t, v).up(addrs...)
-	have := wanted(w)
-	w.down(have[0].Data[:50]...)
+	w := publishtest.NewSource(t, v).Up(addrs...)
+	have := publishtest.Wanted(w)
+	w.Down(have[0].Data[:50]...)
 	p := planned(w, have, removals{})
 	if len(p.Changes) != 1 || gone(p.Changes) != 30 || heldOf(p) != 20 || len(p.Changes[0].Added()) != 30 || len(p.Changes[0].New.Data) != 100 {
 		t.Errorf("%d leave and %d are held: %v", gone(p.Changes), heldOf(p), p.Changes)
@@ -239,10 +215,10 @@ func TestCrowdedOutIsFree(t *testing.T) {
 	for i := range 150 {
 		addrs = append(addrs, fmt.Sprint("192.0.2.", i+1))
 	}
-	v := service("www.example.test", addrs...)
+	v := publishtest.Service("www.example.test", addrs...)
 	v.Safety.MaxChange = third
-	w := newTestState(t, v).up(addrs...)
-	have := wanted(w)
+	w := publishtest.NewSource(t, v).Up(addrs...)
+	have := publishtest.Wanted(w)
 	have[0].Data = slices.Sorted(slices.Values(addrs))
 	if p := planned(w, have, removals{}); gone(p.Changes) != 50 || heldOf(p) != 0 {
 		t.Errorf("%d leave and %d are held, want 50 and none", gone(p.Changes), heldOf(p))
@@ -251,14 +227,14 @@ func TestCrowdedOutIsFree(t *testing.T) {
 
 // min_published also applies if internal/rota ignores it.
 func TestMinPublished(t *testing.T) {
-	v := service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3")
-	w := newTestState(t, v).up("192.0.2.1", "192.0.2.2", "192.0.2.3")
-	have := wanted(w)
-	w.down("192.0.2.1", "192.0.2.2")
-	d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher))}
-	r := Reading{Sets: have}
+	v := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3")
+	w := publishtest.NewSource(t, v).Up("192.0.2.1", "192.0.2.2", "192.0.2.3")
+	have := publishtest.Wanted(w)
+	w.Down("192.0.2.1", "192.0.2.2")
+	d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(publishtest.Publisher))}
+	r := provider.Reading{Sets: have}
 	plan := d.plan("example.test.", r)
-	w.changeSpec(func(s *rota.Spec) { s.Services[0].Safety.MinPublished = 2 })
+	w.ChangeSpec(func(s *rota.Spec) { s.Services[0].Safety.MinPublished = 2 })
 	for _, x := range []struct {
 		name   string
 		change func(*rota.Service)
@@ -269,13 +245,13 @@ func TestMinPublished(t *testing.T) {
 		{"fewer answers", func(v *rota.Service) { v.Policy.Answers = 1 }, 2},
 		{"a tier of one", func(v *rota.Service) { v.Endpoints[2].Priority = 7 }, 2},
 	} {
-		w.changeSpec(func(s *rota.Spec) { x.change(&s.Services[0]) })
+		w.ChangeSpec(func(s *rota.Spec) { x.change(&s.Services[0]) })
 		d.state = w.State()
 		p := d.limit(plan, indexOf(r.Sets), removals{}, time.Now())
 		if gone(p.Changes) != x.out || heldOf(p) != 2-x.out {
 			t.Errorf("%s: %v leave and %v are held, want %d to leave", x.name, p.Changes, p.Held, x.out)
 		}
-		w.changeSpec(func(s *rota.Spec) {
+		w.ChangeSpec(func(s *rota.Spec) {
 			s.Services[0] = v
 			s.Services[0].Safety.MinPublished = 2
 		})
@@ -286,16 +262,16 @@ func TestMinPublished(t *testing.T) {
 func TestBudgetInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
-		w := newTestState(t, fleet(10, nil, addrs...)...).up(addrs...)
+		w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
 		f := newFake(t)
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Minute)
-		w.down(addrs[0])
+		w.Down(addrs[0])
 		time.Sleep(10 * time.Second)
 		f.set(func() { f.faults = []fault{failed} })
-		w.up(addrs[0])
+		w.Up(addrs[0])
 		time.Sleep(50 * time.Millisecond)
-		w.down(addrs[0], addrs[1])
+		w.Down(addrs[0], addrs[1])
 		time.Sleep(time.Minute)
 		if n := strings.Count(f.dump(), "192.0.2."); n < 21 {
 			t.Errorf("%d records are left, want at least 21 of 30", n)
@@ -308,7 +284,7 @@ func TestBudgetInDoubt(t *testing.T) {
 func TestBudgetSurvivesLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
-		w := newTestState(t, fleet(10, nil, addrs...)...).up(addrs...)
+		w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
 		f := newFake(t)
 		o := defaultOptions(w, f)
 		var past []PastWrite
@@ -320,13 +296,13 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 		records := func() int { return strings.Count(f.dump(), "192.0.2.") }
 		a := run(t, o, 1)
 		time.Sleep(time.Minute)
-		w.down(addrs[0])
+		w.Down(addrs[0])
 		time.Sleep(time.Minute)
 		if n := records(); n != 21 {
 			t.Fatalf("%d records, want 21 of 30", n)
 		}
 		s := a.Status().Zones[0]
-		if len(s.Held) != 1 || s.Reasons[0].Code != CodeHeld || s.Drift != 1 {
+		if len(s.Held) != 1 || s.Reasons[0].Code != provider.CodeHeld || s.Drift != 1 {
 			t.Errorf("status %+v", s)
 		}
 		for leading := range 2 {
@@ -343,12 +319,12 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 		if n := records(); n != 21 {
 			t.Errorf("a new leader leaves %d records", n)
 		}
-		w.order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{s.Held[0].Change.Key().Name}})
+		w.Order(state.Instruction{Verb: state.VerbApply, Names: []rota.Name{s.Held[0].Change.Key().Name}})
 		time.Sleep(2 * time.Second)
 		if n := records(); n != 20 {
 			t.Errorf("after apply there are %d records", n)
 		}
-		w.down(addrs[1])
+		w.Down(addrs[1])
 		time.Sleep(time.Minute)
 		if n := records(); n != 19 {
 			t.Errorf("with nothing left to spend there are %d records, want only those of the released name to go", n)
@@ -357,7 +333,7 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 		if n := records(); n != 14 {
 			t.Errorf("ten minutes later there are %d records, want 30 %% less than 19 and rounded up", n)
 		}
-		w.up(addrs[0])
+		w.Up(addrs[0])
 		time.Sleep(time.Minute)
 		if n := records(); n != 21 {
 			t.Errorf("what came back is not spent: %d records, want 30 - 9", n)
@@ -385,12 +361,12 @@ func TestBudgetOracle(t *testing.T) {
 					addrs = append(addrs, addr(i, j))
 				}
 				pool = append(pool, addrs...)
-				v := service(fmt.Sprintf("s%d.example.test", i), addrs...)
+				v := publishtest.Service(fmt.Sprintf("s%d.example.test", i), addrs...)
 				v.Safety.MaxChange = rota.MaxChange{Share: share, Per: 10 * time.Minute, MinRecords: 10}
 				all = append(all, v)
 			}
 			f := newFake(t)
-			w := newTestState(t, all...).up(pool...)
+			w := publishtest.NewSource(t, all...).Up(pool...)
 			down := map[string]bool{}
 			left := map[string]time.Time{}
 			f.allowed = func(c rota.Change) error {
@@ -445,9 +421,9 @@ func TestBudgetOracle(t *testing.T) {
 				switch s[0] {
 				case 0, 1, 2:
 					f.set(func() { down[a] = true })
-					w.down(a)
+					w.Down(a)
 				case 3:
-					w.up(a)
+					w.Up(a)
 					synctest.Wait()
 					f.set(func() { delete(down, a) })
 				}
@@ -479,9 +455,9 @@ func TestBudgetOracle(t *testing.T) {
 
 // Records of registered hosts belong to no service. They count, and the default limits apply to them.
 func TestLimitWithoutService(t *testing.T) {
-	w := newTestState(t, fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, "192.0.2.1", "192.0.2.2")...).up("192.0.2.1", "192.0.2.2")
-	d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher))}
-	r := Reading{Sets: wanted(w)}
+	w := publishtest.NewSource(t, fleet(3, func(s *rota.Safety) { s.MaxSites = 1 }, "192.0.2.1", "192.0.2.2")...).Up("192.0.2.1", "192.0.2.2")
+	d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(publishtest.Publisher))}
+	r := provider.Reading{Sets: publishtest.Wanted(w)}
 	for i := range 8 {
 		name := rota.Name(fmt.Sprintf("t%d.example.test.", i))
 		for typ, data := range map[rota.Type]string{rota.TypeA: "198.51.100.1", rota.TypePTR: "x.example.test."} {

@@ -10,6 +10,7 @@ import (
 type loopSteps struct{ n atomic.Uint64 } // odd while it works
 
 func (s *loopSteps) works() { s.n.Store(s.n.Load()/2*2 + 3) }
+
 func (s *loopSteps) waits() { s.n.Store(s.n.Load()/2*2 + 2) }
 
 // Loop is the present step of a loop. Steps is odd while the loop works itself and waits for no name server, disk or other node. So the loop is stuck if

@@ -6,16 +6,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // hangingBackend answers no read until its context ends.
-type hangingBackend struct{ Backend }
+type hangingBackend struct{ provider.Backend }
 
-func (hangingBackend) Read(ctx context.Context, _ rota.Name, _ []rota.Key) (Reading, error) {
+func (hangingBackend) Read(ctx context.Context, _ rota.Name, _ []rota.Key) (provider.Reading, error) {
 	<-ctx.Done()
-	return Reading{}, ctx.Err()
+	return provider.Reading{}, ctx.Err()
 }
 
 // stuckSource gives no state after a change, as if a lock were never released.
@@ -44,16 +46,16 @@ func TestLoopSteps(t *testing.T) {
 		}
 		return out
 	}
-	const main, zone = "publisher " + testPublisher, "publisher " + testPublisher + " example.test"
+	const main, zone = "publisher " + publishtest.Publisher, "publisher " + publishtest.Publisher + " example.test"
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
 		p := run(t, defaultOptions(w, hangingBackend{newFake(t)}), 3)
 		if got := working(p.Publisher); len(got) != 2 || got[main] || got[zone] {
 			t.Errorf("while the server does not answer: %v", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		s := stuckSource{w, make(chan struct{}), make(chan struct{})}
 		o := defaultOptions(w, newFake(t))
 		o.Source = s
@@ -62,7 +64,7 @@ func TestLoopSteps(t *testing.T) {
 			t.Errorf("while all is well: %v", got)
 		}
 		close(s.stuck)
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		if got := working(p.Publisher); !got[main] {
 			t.Errorf("while the state cannot be read: %v", got)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -22,13 +23,13 @@ type Plan struct {
 
 // ZonePlan is what a publisher would write to one zone now.
 type ZonePlan struct {
-	Zone      rota.Name     `json:"zone,omitempty"`
-	Changes   []rota.Change `json:"changes"`         // sorted by service, its addresses first; a registry's records around what they speak of
-	Held      []HeldChange  `json:"held"`            // what safety limits keep from being written, sorted likewise
-	Unchanged []rota.RRset  `json:"unchanged"`       // that are as they should be
-	Reasons   []*Reason     `json:"reasons"`         // why the zone, or single names in it, cannot be made true
-	Owner     string        `json:"owner,omitempty"` // whose the zone is, by its fence record; empty: nobody's, or it could not be read
-	Offer     string        `json:"offer,omitempty"` // to whom the owner offers it
+	Zone      rota.Name          `json:"zone,omitempty"`
+	Changes   []rota.Change      `json:"changes"`         // sorted by service, its addresses first; a registry's records around what they speak of
+	Held      []HeldChange       `json:"held"`            // what safety limits keep from being written, sorted likewise
+	Unchanged []rota.RRset       `json:"unchanged"`       // that are as they should be
+	Reasons   []*provider.Reason `json:"reasons"`         // why the zone, or single names in it, cannot be made true
+	Owner     string             `json:"owner,omitempty"` // whose the zone is, by its fence record; empty: nobody's, or it could not be read
+	Offer     string             `json:"offer,omitempty"` // to whom the owner offers it
 
 	freed     time.Time        // when more of what is held may go by itself; zero: never
 	strangers []foreignPointer // sorted by name
@@ -39,7 +40,7 @@ type desire struct {
 	state        *state.State
 	place        rota.Place       // whose answers the publisher gets, unless caps.Routes
 	wants        []selection.Want // sorted by service; TTLs fit caps
-	caps         Capabilities
+	caps         provider.Capabilities
 	instructions instructions
 	registry     registry
 
@@ -48,7 +49,7 @@ type desire struct {
 }
 
 // decide returns the changes that may be written now.
-func (d desire) decide(zone rota.Name, have Reading, left removals, now time.Time) ZonePlan {
+func (d desire) decide(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
 	p := d.limit(d.plan(zone, have), indexOf(have.Sets), left, now)
 	return d.register(d.derive(d.route(p), have), have)
 }
@@ -78,7 +79,7 @@ func (p ZonePlan) same(o ZonePlan) bool {
 	change := func(a, b rota.Change) bool { return a.Old.Equal(b.Old) && a.New.Equal(b.New) }
 	return slices.EqualFunc(p.Changes, o.Changes, change) &&
 		slices.EqualFunc(p.Held, o.Held, func(a, b HeldChange) bool { return change(a.Change, b.Change) }) &&
-		slices.EqualFunc(p.Reasons, o.Reasons, func(a, b *Reason) bool { return a.Code == b.Code && a.Name == b.Name })
+		slices.EqualFunc(p.Reasons, o.Reasons, func(a, b *provider.Reason) bool { return a.Code == b.Code && a.Name == b.Name })
 }
 
 // keysToRead returns the keys that a plan needs, without the fence.
@@ -141,8 +142,8 @@ func (d desire) want(k rota.Key) (selection.Want, bool) {
 }
 
 // plan compares the records in the DNS with the wanted ones, except for derived records.
-func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
-	p := ZonePlan{Zone: zone, Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}, Reasons: []*Reason{}}
+func (d desire) plan(zone rota.Name, have provider.Reading) ZonePlan {
+	p := ZonePlan{Zone: zone, Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}, Reasons: []*provider.Reason{}}
 	index := indexOf(have.Sets)
 	var sets, held []rota.RRset
 	permitted := permission{data: map[string]bool{}, empty: map[rota.Type]bool{}}
@@ -184,7 +185,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 				if !s.Equal(w.Set) {
 					why := "no configured endpoint was ever up, so the records stay: are the addresses and the check right? rota apply --force releases it"
 					p.Held = append(p.Held, HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why, Forceable: true})
-					p.Reasons = append(p.Reasons, &Reason{Code: CodeHeld, Name: name, Text: why})
+					p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: why})
 				}
 				w.Set = s
 			}
@@ -198,7 +199,7 @@ func (d desire) plan(zone rota.Name, have Reading) ZonePlan {
 		sets, last := keepLastRecords(wants, index, held, sets)
 		if waits = append(waits, last...); len(waits) > 0 {
 			p.Held = append(p.Held, waits...)
-			p.Reasons = append(p.Reasons, &Reason{Code: CodeHeld, Name: name, Text: waits[0].Why})
+			p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: waits[0].Why})
 		}
 		changes := rota.Diff(held, sets)
 		for i := range changes {
@@ -236,11 +237,11 @@ func keepLastRecords(wants []selection.Want, have index, held, sets []rota.RRset
 func isReplaced(w selection.Want) bool { return w.Empty == selection.EmptyReplaced }
 
 // unsupportedType returns a reason if the DNS does not accept the type of a wanted record.
-func (d desire) unsupportedType(wants []selection.Want) *Reason {
+func (d desire) unsupportedType(wants []selection.Want) *provider.Reason {
 	for _, w := range wants {
 		if len(w.Set.Data) > 0 && !d.caps.Takes(w.Set.Type) {
-			return &Reason{
-				Code: CodeUnsupported, Name: w.Service, Text: fmt.Sprintf("this DNS does not take %s records", w.Set.Type),
+			return &provider.Reason{
+				Code: provider.CodeUnsupported, Name: w.Service, Text: fmt.Sprintf("this DNS does not take %s records", w.Set.Type),
 				Advice: "remove them from the service, or use another publisher",
 			}
 		}
@@ -274,7 +275,7 @@ func dropped(s rota.RRset, w selection.Want) rota.RRset {
 
 // strayCNAME returns a reason if the name should get addresses, but has a CNAME that this plan does not remove.
 // Servers accept such addresses and silently ignore them (RFC 2136 §3.4.2.2).
-func strayCNAME(name rota.Name, index index, sets []rota.RRset) *Reason {
+func strayCNAME(name rota.Name, index index, sets []rota.RRset) *provider.Reason {
 	c := index[rota.Key{Name: name, Type: rota.TypeCNAME}]
 	for _, s := range sets {
 		if s.Type == rota.TypeCNAME {
@@ -284,8 +285,8 @@ func strayCNAME(name rota.Name, index index, sets []rota.RRset) *Reason {
 	if len(c.Data) == 0 || !hasAddresses(sets) {
 		return nil
 	}
-	return &Reason{
-		Code: CodeCNAME, Name: name, Text: fmt.Sprintf("is a CNAME to %s, which rota did not write", strings.Join(c.Data, " ")),
+	return &provider.Reason{
+		Code: provider.CodeCNAME, Name: name, Text: fmt.Sprintf("is a CNAME to %s, which rota did not write", strings.Join(c.Data, " ")),
 		Advice: "remove the CNAME by hand, or take the service out of rota",
 	}
 }
@@ -360,10 +361,10 @@ func CNAMETargets(v *rota.Service) []string {
 // guard checks the changes of one name again before they are written, in case of a bug in the decisions. Each type
 // keeps a record, unless permission allows otherwise. Only permitted data is added. A CNAME does not get other records
 // beside it.
-func guard(changes []rota.Change, p permission) *Reason {
-	refuse := func(c rota.Change, format string, args ...any) *Reason {
-		return &Reason{
-			Code: CodeGuard, Name: c.Key().Name, Text: fmt.Sprintf(format, args...) + ", so nothing is written",
+func guard(changes []rota.Change, p permission) *provider.Reason {
+	refuse := func(c rota.Change, format string, args ...any) *provider.Reason {
+		return &provider.Reason{
+			Code: provider.CodeGuard, Name: c.Key().Name, Text: fmt.Sprintf(format, args...) + ", so nothing is written",
 			Advice: "this is a bug in rota: please report it with the output of rota explain",
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -124,7 +125,7 @@ func (p *Planner) byZone(wants []selection.Want) map[rota.Name][]selection.Want 
 	return out
 }
 
-func (p *Planner) read(wants []selection.Want) (out Reading) {
+func (p *Planner) read(wants []selection.Want) (out provider.Reading) {
 	for some := range byService(wants) {
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, some[0].Set.Type} {
 			if s := p.records[rota.Key{Name: some[0].Service, Type: t}]; len(s.Data) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
@@ -29,7 +30,7 @@ func TestPlannerAgreesWithWholePlans(t *testing.T) {
 				if i := slices.IndexFunc(plans, func(z ZonePlan) bool { return z.Zone == zone }); i >= 0 {
 					got = plans[i]
 				}
-				want := d.limit(d.plan(zone, Reading{Sets: slices.Collect(maps.Values(p.records))}), p.records, p.recent[zone], st.At())
+				want := d.limit(d.plan(zone, provider.Reading{Sets: slices.Collect(maps.Values(p.records))}), p.records, p.recent[zone], st.At())
 				if !got.same(want) {
 					t.Fatalf("writes %v and holds %v, want %v and %v", got.Changes, got.Held, want.Changes, want.Held)
 				}

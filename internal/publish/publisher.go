@@ -17,6 +17,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -33,7 +34,7 @@ type Source interface {
 // Options configure a Publisher. Name, Backend, Source and Owner are required.
 type Options struct {
 	Name    string // as in the publish list of a service
-	Backend Backend
+	Backend provider.Backend
 	Source  Source
 
 	// Owner returns the name of the installation for fence records. All its nodes return the same one, of at most 128 bytes when
@@ -96,8 +97,8 @@ type Publisher struct {
 	byZone   *wantedByZone // of wanted; nil: a zone was found or the term began since
 	zoneOf   map[rota.Name]rota.Name
 	zones    map[rota.Name]*zone
-	zoneless map[rota.Name]*Reason // names whose zone was not found
-	retryNow bool                  // somebody gave an instruction, so look for these zones at once
+	zoneless map[rota.Name]*provider.Reason // names whose zone was not found
+	retryNow bool                           // somebody gave an instruction, so look for these zones at once
 	leading  bool
 	term     uint64
 }
@@ -142,7 +143,7 @@ func New(o Options) *Publisher {
 		o.Confirm = func(ctx context.Context, _ uint64) error { return ctx.Err() }
 	}
 	return &Publisher{
-		o: o, zoneOf: map[rota.Name]rota.Name{}, zones: map[rota.Name]*zone{}, zoneless: map[rota.Name]*Reason{},
+		o: o, zoneOf: map[rota.Name]rota.Name{}, zones: map[rota.Name]*zone{}, zoneless: map[rota.Name]*provider.Reason{},
 	}
 }
 
@@ -153,8 +154,8 @@ func (p *Publisher) Name() string { return p.o.Name }
 // twice at the same time. If another leader has taken a zone and Confirm fails, Run returns an error that is
 // ErrFenced. After Run has returned, nothing more is written.
 func (p *Publisher) Run(ctx context.Context, term uint64) error {
-	if n := len(Fence{Owner: p.o.Owner()}.String()) - len(Fence{}.String()); n == 0 || n > maxOwner {
-		return fmt.Errorf("publisher %s: the owner %q takes %d bytes, want 1 to %d", p.o.Name, p.o.Owner(), n, maxOwner)
+	if n := len(provider.Fence{Owner: p.o.Owner()}.String()) - len(provider.Fence{}.String()); n == 0 || n > provider.MaxOwner {
+		return fmt.Errorf("publisher %s: the owner %q takes %d bytes, want 1 to %d", p.o.Name, p.o.Owner(), n, provider.MaxOwner)
 	}
 	p.mu.Lock()
 	p.leading, p.term = true, term
@@ -205,7 +206,7 @@ func (p *Publisher) Run(ctx context.Context, term uint64) error {
 		p.steps.waits()
 		select {
 		case <-ctx.Done():
-			if err := context.Cause(ctx); errors.Is(err, ErrFenced) {
+			if err := context.Cause(ctx); errors.Is(err, provider.ErrFenced) {
 				return fmt.Errorf("publisher %s: %w", p.o.Name, err)
 			}
 			return nil
@@ -296,7 +297,7 @@ func (p *Publisher) assignZones(wants []selection.Want, minTTL uint32) *wantedBy
 			z.wants = wants // the same, so keep only one
 		}
 	}
-	maps.DeleteFunc(p.zoneless, func(n rota.Name, _ *Reason) bool { return !missing[n] })
+	maps.DeleteFunc(p.zoneless, func(n rota.Name, _ *provider.Reason) bool { return !missing[n] })
 	maps.DeleteFunc(p.zoneOf, func(n, _ rota.Name) bool { return !homeless[n] })
 	return out
 }
@@ -387,9 +388,9 @@ func (p *Publisher) findZonesOnce(ctx context.Context, names []rota.Name, pace, 
 			pace.Reset()
 			continue
 		}
-		r := ReasonOf(err)
+		r := provider.ReasonOf(err)
 		p.mu.Lock()
-		if old := p.zoneless[n]; old == nil || !old.same(r) {
+		if old := p.zoneless[n]; old == nil || !sameReason(old, r) {
 			p.o.Log.Warn("cannot find the zone of a name", "publisher", p.o.Name, "name", n.Short(), "reason", r.Error())
 		}
 		p.zoneless[n] = r
@@ -401,10 +402,10 @@ func (p *Publisher) findZonesOnce(ctx context.Context, names []rota.Name, pace, 
 		}
 		p.mu.Unlock()
 		if r.Transient {
-			return got, max(spread(pace.NextBackOff(), 0.5), after(r))
+			return got, max(spread(pace.NextBackOff(), 0.5), longestAfter(r))
 		}
 		absent = true
-		wait = max(wait, after(r))
+		wait = max(wait, longestAfter(r))
 	}
 	if absent {
 		wait = max(wait, spread(slow.NextBackOff(), 0.1))
@@ -447,7 +448,7 @@ func (p *Publisher) Plan(ctx context.Context) (Plan, error) {
 	for _, n := range lost {
 		z, err := p.o.Backend.Zone(ctx, n)
 		if err != nil {
-			r := *ReasonOf(err)
+			r := *provider.ReasonOf(err)
 			r.Name = n
 			homeless.Reasons = append(homeless.Reasons, &r)
 			if r.Transient {
@@ -473,15 +474,15 @@ func (p *Publisher) Plan(ctx context.Context) (Plan, error) {
 }
 
 func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) ZonePlan {
-	nothing := func(r *Reason) ZonePlan {
-		return ZonePlan{Zone: name, Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}, Reasons: []*Reason{r}}
+	nothing := func(r *provider.Reason) ZonePlan {
+		return ZonePlan{Zone: name, Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}, Reasons: []*provider.Reason{r}}
 	}
-	have, err := p.o.Backend.Read(ctx, name, append(d.keysToRead(), FenceKey(name)))
+	have, err := p.o.Backend.Read(ctx, name, append(d.keysToRead(), provider.FenceKey(name)))
 	switch {
 	case err != nil && d.instructions.release != nil:
 		return nothing(releasedBy(name, d.instructions.release))
 	case err != nil:
-		return nothing(ReasonOf(err))
+		return nothing(provider.ReasonOf(err))
 	}
 	plan := d.decide(name, have, p.removals(name), p.o.Now())
 	f, r := d.fenceOwner(name, &p.o, have.Sets, 0)
@@ -510,7 +511,7 @@ func (o *Options) registry(zone rota.Name) registry {
 	}
 	return registry{
 		on: true, prefix: cmp.Or(o.Registry.Prefix, DefaultPrefix), zone: zone, owner: o.Owner(), formerOwners: o.formerOwners(),
-		ttl: max(fenceTTL, o.Backend.Capabilities().MinTTL),
+		ttl: max(provider.FenceTTL, o.Backend.Capabilities().MinTTL),
 	}
 }
 
@@ -534,38 +535,38 @@ func (p *Publisher) removals(zone rota.Name) removals {
 
 // Status is how a publisher stands.
 type Status struct {
-	Publisher    string       `json:"publisher"`
-	Leading      bool         `json:"leading"` // false: the zones have only the counts of the term in which this node last led
-	Term         uint64       `json:"term,omitempty"`
-	DryRun       bool         `json:"dry_run,omitempty"` // it never writes
-	Frozen       string       `json:"frozen,omitempty"`  // why it writes nothing now
-	Capabilities Capabilities `json:"capabilities"`
-	Zones        []ZoneStatus `json:"zones"` // sorted
-	Lost         []*Reason    `json:"lost"`  // names whose zone was not found, sorted
+	Publisher    string                `json:"publisher"`
+	Leading      bool                  `json:"leading"` // false: the zones have only the counts of the term in which this node last led
+	Term         uint64                `json:"term,omitempty"`
+	DryRun       bool                  `json:"dry_run,omitempty"` // it never writes
+	Frozen       string                `json:"frozen,omitempty"`  // why it writes nothing now
+	Capabilities provider.Capabilities `json:"capabilities"`
+	Zones        []ZoneStatus          `json:"zones"` // sorted
+	Lost         []*provider.Reason    `json:"lost"`  // names whose zone was not found, sorted
 }
 
 // ZoneStatus describes one zone. A time is zero if the event has not happened in this term.
 type ZoneStatus struct {
-	Zone         rota.Name     `json:"zone"`
-	RRsets       int           `json:"rrsets"` // number of RRsets that rota writes in the zone
-	Fence        string        `json:"fence,omitempty"`
-	LastTry      time.Time     `json:"last_try,omitzero"`
-	LastSuccess  time.Time     `json:"last_success,omitzero"` // last read in which all records were as wanted
-	LastRight    time.Time     `json:"last_right,omitzero"`   // last time when the records that were read last were as wanted; the wanted ones may have changed after the read
-	LastWrite    time.Time     `json:"last_write,omitzero"`
-	Failures     int           `json:"failures"`               // number of failed rounds since the last success
-	FailingSince time.Time     `json:"failing_since,omitzero"` // while the DNS has a fault: since when
-	Reasons      []*Reason     `json:"reasons"`                // of the last round; those of the whole zone come first
-	Records      []rota.RRset  `json:"records"`                // the records that rota writes, as last read, sorted; do not change them
-	Held         []HeldChange  `json:"held"`                   // changes that a safety limit delayed in the last round, sorted by name; do not change them
-	Drift        int           `json:"drift"`                  // number of RRsets that were not as wanted in the last read
-	Repairs      uint64        `json:"repairs"`                // writes that undid changes of somebody else
-	Damage       *Reason       `json:"damage,omitempty"`       // the last write that has damaged a name, for some minutes; the name may be right again
-	Damaged      time.Time     `json:"damaged,omitzero"`       // the time of that write
-	Writes       uint64        `json:"writes"`
-	Changes      uint64        `json:"changes"`
-	Notes        []string      `json:"notes,omitempty"` // further notes for the operator
-	Lag          time.Duration `json:"lag_ns"`          // time from the last decision until its change was read again
+	Zone         rota.Name          `json:"zone"`
+	RRsets       int                `json:"rrsets"` // number of RRsets that rota writes in the zone
+	Fence        string             `json:"fence,omitempty"`
+	LastTry      time.Time          `json:"last_try,omitzero"`
+	LastSuccess  time.Time          `json:"last_success,omitzero"` // last read in which all records were as wanted
+	LastRight    time.Time          `json:"last_right,omitzero"`   // last time when the records that were read last were as wanted; the wanted ones may have changed after the read
+	LastWrite    time.Time          `json:"last_write,omitzero"`
+	Failures     int                `json:"failures"`               // number of failed rounds since the last success
+	FailingSince time.Time          `json:"failing_since,omitzero"` // while the DNS has a fault: since when
+	Reasons      []*provider.Reason `json:"reasons"`                // of the last round; those of the whole zone come first
+	Records      []rota.RRset       `json:"records"`                // the records that rota writes, as last read, sorted; do not change them
+	Held         []HeldChange       `json:"held"`                   // changes that a safety limit delayed in the last round, sorted by name; do not change them
+	Drift        int                `json:"drift"`                  // number of RRsets that were not as wanted in the last read
+	Repairs      uint64             `json:"repairs"`                // writes that undid changes of somebody else
+	Damage       *provider.Reason   `json:"damage,omitempty"`       // the last write that has damaged a name, for some minutes; the name may be right again
+	Damaged      time.Time          `json:"damaged,omitzero"`       // the time of that write
+	Writes       uint64             `json:"writes"`
+	Changes      uint64             `json:"changes"`
+	Notes        []string           `json:"notes,omitempty"` // further notes for the operator
+	Lag          time.Duration      `json:"lag_ns"`          // time from the last decision until its change was read again
 }
 
 // Status returns the present status. After its term it says nothing about the DNS: another leader may have changed that since.
@@ -574,14 +575,14 @@ func (p *Publisher) Status() Status {
 	defer p.mu.Unlock()
 	out := Status{
 		Publisher: p.o.Name, Leading: p.leading, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
-		Capabilities: p.o.Backend.Capabilities(), Zones: []ZoneStatus{}, Lost: []*Reason{},
+		Capabilities: p.o.Backend.Capabilities(), Zones: []ZoneStatus{}, Lost: []*provider.Reason{},
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zones)) {
 		z := p.zones[n].Status()
 		if !p.leading {
-			z = ZoneStatus{Zone: n, Reasons: []*Reason{}, Held: []HeldChange{}, Repairs: z.Repairs, Writes: z.Writes, Changes: z.Changes}
+			z = ZoneStatus{Zone: n, Reasons: []*provider.Reason{}, Held: []HeldChange{}, Repairs: z.Repairs, Writes: z.Writes, Changes: z.Changes}
 		}
-		z.Notes = slices.Concat(NotesOf(p.o.Backend, n), z.Notes)
+		z.Notes = slices.Concat(provider.NotesOf(p.o.Backend, n), z.Notes)
 		out.Zones = append(out.Zones, z)
 	}
 	if !p.leading {

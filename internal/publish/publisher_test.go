@@ -14,14 +14,11 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
-
-// defaultOptions are the options of a publisher in virtual time.
-func defaultOptions(w *testState, b Backend) Options {
-	return Options{Name: testPublisher, Backend: b, Source: w, Owner: named("test"), Record: w.record}
-}
 
 func TestFaultsOfOneWrite(t *testing.T) {
 	cases := []struct {
@@ -43,13 +40,13 @@ func TestFaultsOfOneWrite(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake(t)
-				w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+				w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 				p := run(t, defaultOptions(w, f), 3)
 				time.Sleep(2 * time.Second)
 				synctest.Wait()
 				before := f.written()
 				f.set(func() { f.faults = c.faults })
-				w.down("192.0.2.1")
+				w.Down("192.0.2.1")
 				time.Sleep(100 * time.Millisecond)
 				if done := settled(p.Publisher, w.State().At()); done != c.soon {
 					t.Errorf("settled at once: %v, want %v", done, c.soon)
@@ -67,8 +64,8 @@ func TestFaultsOfOneWrite(t *testing.T) {
 				if got := p.Status().Zones[0]; got.Failures != 0 || len(got.Reasons) != 0 || got.Drift != 0 {
 					t.Errorf("status %+v", got)
 				}
-				if n := len(w.recorded()); n != 2 {
-					t.Errorf("%d events, want 2: %v", n, w.recorded())
+				if n := len(w.Recorded()); n != 2 {
+					t.Errorf("%d events, want 2: %v", n, w.Recorded())
 				}
 			})
 		})
@@ -79,17 +76,17 @@ func TestFaultsOfOneWrite(t *testing.T) {
 func TestCoalescing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		run(t, defaultOptions(w, f), 1)
 		for i := range 1000 {
 			time.Sleep(60 * time.Millisecond)
 			if i%2 == 0 {
-				w.down("192.0.2.1")
+				w.Down("192.0.2.1")
 			} else {
-				w.up("192.0.2.1")
+				w.Up("192.0.2.1")
 			}
 		}
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		time.Sleep(2 * time.Second)
 		if n := f.written(); n > 63 {
 			t.Errorf("%d writes in a minute, want at most one a second", n)
@@ -104,25 +101,25 @@ func TestCoalescing(t *testing.T) {
 func TestBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		p := run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Second)
 		f.set(func() { f.dark, f.reads = true, 0 })
 		before := f.written()
 		for range 600 { // ten minutes
-			w.down("192.0.2.1")
+			w.Down("192.0.2.1")
 			time.Sleep(500 * time.Millisecond)
-			w.up("192.0.2.1")
+			w.Up("192.0.2.1")
 			time.Sleep(500 * time.Millisecond)
 		}
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		f.set(func() {
 			if f.reads < 12 || f.reads > 60 {
 				t.Errorf("%d attempts in ten dark minutes, want about 25", f.reads)
 			}
 			f.dark = false
 		})
-		if s := p.Status().Zones[0]; s.Failures < 10 || s.Reasons[0].Code != CodeUnreachable {
+		if s := p.Status().Zones[0]; s.Failures < 10 || s.Reasons[0].Code != provider.CodeUnreachable {
 			t.Errorf("status %+v", s)
 		}
 		time.Sleep(46 * time.Second)
@@ -139,7 +136,7 @@ func TestBackoff(t *testing.T) {
 func TestReadEvery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
 		p := run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Hour)
 		f.set(func() {
@@ -165,11 +162,11 @@ func TestRefusedName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var services []rota.Service
 		for i := range 1000 {
-			services = append(services, service(fmt.Sprintf("s%04d.example.test", i), "192.0.2.1"))
+			services = append(services, publishtest.Service(fmt.Sprintf("s%04d.example.test", i), "192.0.2.1"))
 		}
 		f := newFake(t)
 		f.poison = "s0613.example.test."
-		p := run(t, defaultOptions(newTestState(t, services...).up("192.0.2.1"), f), 1)
+		p := run(t, defaultOptions(publishtest.NewSource(t, services...).Up("192.0.2.1"), f), 1)
 		time.Sleep(time.Second)
 		synctest.Wait()
 		f.set(func() {
@@ -193,7 +190,7 @@ func TestRefusedName(t *testing.T) {
 func TestFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		o := defaultOptions(w, f)
 		deposed := errors.New("not the leader")
 		var over atomic.Bool
@@ -208,10 +205,10 @@ func TestFenced(t *testing.T) {
 		over.Store(true)
 		b := run(t, defaultOptions(w, f), 4)
 		time.Sleep(time.Second)
-		w.down("192.0.2.2")
+		w.Down("192.0.2.2")
 		time.Sleep(3 * time.Second)
 		<-a.done
-		if !errors.Is(a.err, ErrFenced) || !errors.Is(a.err, deposed) {
+		if !errors.Is(a.err, provider.ErrFenced) || !errors.Is(a.err, deposed) {
 			t.Errorf("A ended with %v", a.err)
 		}
 		if s := b.Status(); len(s.Zones[0].Reasons) > 0 || !strings.Contains(s.Zones[0].Fence, "epoch=5 ") {
@@ -223,7 +220,7 @@ func TestFenced(t *testing.T) {
 		// What A sent is worth nothing, even where the records are as they were then.
 		f.set(func() {
 			for _, old := range f.capture[:len(f.capture)-1] {
-				if err := f.apply(old); !errors.Is(err, ErrChanged) {
+				if err := f.apply(old); !errors.Is(err, provider.ErrChanged) {
 					t.Errorf("replay of %v: %v", old.Changes, err)
 				}
 			}
@@ -235,7 +232,7 @@ func TestFenced(t *testing.T) {
 func TestP20_LeadershipAfterAStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		o := defaultOptions(w, f)
 		deposed := errors.New("not the leader")
 		var lapses, asked atomic.Uint64
@@ -249,7 +246,7 @@ func TestP20_LeadershipAfterAStop(t *testing.T) {
 			return nil
 		}
 		p := run(t, o, 4)
-		changes := func(what string, change func(...string) *testState, addr string, times uint64) {
+		changes := func(what string, change func(...string) *publishtest.Source, addr string, times uint64) {
 			t.Helper()
 			before := asked.Load()
 			n := f.written()
@@ -263,20 +260,20 @@ func TestP20_LeadershipAfterAStop(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		changes("nothing happened", w.down, "192.0.2.2", 0)
+		changes("nothing happened", w.Down, "192.0.2.2", 0)
 		lapses.Add(3)
-		changes("after a stop", w.up, "192.0.2.2", 1)
-		changes("and no more", w.down, "192.0.2.2", 0)
+		changes("after a stop", w.Up, "192.0.2.2", 1)
+		changes("and no more", w.Down, "192.0.2.2", 0)
 		lapses.Add(1)
 		over.Store(true)
 		n := f.written()
-		w.up("192.0.2.2")
+		w.Up("192.0.2.2")
 		select {
 		case <-p.done:
 		case <-time.After(time.Minute):
 			t.Fatal("it goes on")
 		}
-		if f.written() != n || !errors.Is(p.err, ErrFenced) || !errors.Is(p.err, deposed) {
+		if f.written() != n || !errors.Is(p.err, provider.ErrFenced) || !errors.Is(p.err, deposed) {
 			t.Errorf("who was deposed meanwhile wrote %d times and ended with %v", f.written()-n, p.err)
 		}
 	})
@@ -286,17 +283,17 @@ func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var services []rota.Service
 		for i := range 50 {
-			services = append(services, service(fmt.Sprintf("s%02d.example.test", i), "192.0.2.1", "2001:db8::1"))
+			services = append(services, publishtest.Service(fmt.Sprintf("s%02d.example.test", i), "192.0.2.1", "2001:db8::1"))
 		}
 		f := newFake(t)
 		f.limit = 7
-		w := newTestState(t, services...).up("192.0.2.1", "2001:db8::1")
+		w := publishtest.NewSource(t, services...).Up("192.0.2.1", "2001:db8::1")
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Second)
 		if got := f.written(); got < 12 || got > 15 {
 			t.Errorf("%d writes", got)
 		}
-		if e := w.recorded(); len(e) != 1 || len(e[0].Changes) != 100 {
+		if e := w.Recorded(); len(e) != 1 || len(e[0].Changes) != 100 {
 			t.Errorf("%d events", len(e))
 		}
 	})
@@ -341,9 +338,9 @@ func TestGuard(t *testing.T) {
 
 // A plan that would empty a configured name is never written.
 func TestPlanIsGuarded(t *testing.T) {
-	w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+	w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 	st := w.State()
-	have := Reading{Sets: []rota.RRset{{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.2"}}}}
+	have := provider.Reading{Sets: []rota.RRset{{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.2"}}}}
 	for name, want := range map[string]selection.Want{
 		"a want of nothing":    {Service: "www.example.test.", Set: rota.RRset{Name: "www.example.test.", Type: rota.TypeA}},
 		"a drop of everything": {Service: "www.example.test.", Set: rota.RRset{Name: "www.example.test.", Type: rota.TypeA}, Drop: have.Sets[0].Data},
@@ -352,7 +349,7 @@ func TestPlanIsGuarded(t *testing.T) {
 		}},
 	} {
 		p := desire{state: st, wants: []selection.Want{want}}.plan("example.test.", have)
-		if len(p.Changes) != 0 || len(p.Reasons) != 1 || p.Reasons[0].Code != CodeGuard {
+		if len(p.Changes) != 0 || len(p.Reasons) != 1 || p.Reasons[0].Code != provider.CodeGuard {
 			t.Errorf("%s: plan %+v", name, p)
 		}
 	}
@@ -362,7 +359,7 @@ func TestPlanIsGuarded(t *testing.T) {
 func TestWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "2001:db8::1")).up("192.0.2.1", "2001:db8::1")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "2001:db8::1")).Up("192.0.2.1", "2001:db8::1")
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Second)
 		f.set(func() {
@@ -370,7 +367,7 @@ func TestWithdrawn(t *testing.T) {
 				Name: "www.example.test.", Type: rota.TypeAAAA, TTL: 30, Data: []string{"2001:db8::1", "2001:db8::99"},
 			}
 		})
-		w.changeSpec(func(s *rota.Spec) { s.Services[0].Endpoints = s.Services[0].Endpoints[:1] })
+		w.ChangeSpec(func(s *rota.Spec) { s.Services[0].Endpoints = s.Services[0].Endpoints[:1] })
 		time.Sleep(2 * time.Second)
 		if got := f.dump(); got != "[www.example.test 30 A 192.0.2.1 www.example.test 30 AAAA 2001:db8::99]" {
 			t.Errorf("the zone is %s", got)
@@ -404,7 +401,7 @@ func TestOracle(t *testing.T) {
 				}
 				return nil
 			}
-			w := newTestState(t, service("www.example.test", pool...)).up(pool...)
+			w := publishtest.NewSource(t, publishtest.Service("www.example.test", pool...)).Up(pool...)
 			p := run(t, defaultOptions(w, f), 1)
 			time.Sleep(2 * time.Second)
 			stored := map[string]bool{}
@@ -415,10 +412,10 @@ func TestOracle(t *testing.T) {
 				a := pool[s[1]%len(pool)]
 				switch s[0] {
 				case 0, 1:
-					w.down(a)
+					w.Down(a)
 					stored[a] = false
 				case 2, 3:
-					w.up(a)
+					w.Up(a)
 					stored[a] = true
 				case 4:
 					f.set(func() { f.faults = append(f.faults, fault(s[1]%7)) })
@@ -473,18 +470,18 @@ type lossyBackend struct {
 	stage int // 1: the next write; 2: the next read
 }
 
-func (m *lossyBackend) Write(ctx context.Context, b Batch) (int, error) {
+func (m *lossyBackend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	if m.stage == 1 && len(b.Changes) > 0 {
 		m.stage = 2
-		return len(b.Changes), silence(true)
+		return len(b.Changes), publishtest.Silence(true)
 	}
 	return m.fake.Write(ctx, b)
 }
 
-func (m *lossyBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
+func (m *lossyBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	if m.stage == 2 {
 		m.stage = 3
-		return Reading{}, &Reason{Code: CodeServfail, Transient: true, Text: "SERVFAIL"}
+		return provider.Reading{}, &provider.Reason{Code: provider.CodeServfail, Transient: true, Text: "SERVFAIL"}
 	}
 	return m.fake.Read(ctx, zone, keys)
 }
@@ -492,7 +489,7 @@ func (m *lossyBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key
 // After a lost answer and a failed read, the name is written as soon as the server answers again.
 func TestReadFailsAfterLostAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
 		m := &lossyBackend{fake: newFake(t), stage: 1}
 		p := run(t, defaultOptions(w, m), 1)
 		time.Sleep(3 * time.Second)
@@ -509,7 +506,7 @@ type slowBackend struct {
 	takes time.Duration
 }
 
-func (s slowBackend) Write(ctx context.Context, b Batch) (int, error) {
+func (s slowBackend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	time.Sleep(s.takes)
 	return s.fake.Write(ctx, b)
 }
@@ -519,10 +516,10 @@ func TestNewestWinsInALongWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var services []rota.Service
 		for i := range 200 {
-			services = append(services, service(fmt.Sprintf("s%03d.example.test", i), "192.0.2.1", "192.0.2.2"))
+			services = append(services, publishtest.Service(fmt.Sprintf("s%03d.example.test", i), "192.0.2.1", "192.0.2.2"))
 		}
 		f := newFake(t)
-		w := newTestState(t, services...).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, services...).Up("192.0.2.1", "192.0.2.2")
 		f.caps.Batch = 1
 		p := run(t, defaultOptions(w, slowBackend{f, 5 * time.Second}), 1)
 		time.Sleep(time.Hour)
@@ -530,9 +527,9 @@ func TestNewestWinsInALongWrite(t *testing.T) {
 		if n := holding("192.0.2.1"); n != 200 {
 			t.Fatalf("%d names, want 200", n)
 		}
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		time.Sleep(time.Minute)
-		w.up("192.0.2.1").down("192.0.2.2")
+		w.Up("192.0.2.1").Down("192.0.2.2")
 		time.Sleep(40 * time.Second)
 		if n, m := holding("192.0.2.1"), holding("192.0.2.2"); n < 180 || m == 200 {
 			t.Errorf("%d names have what lives again and %d what died since", n, m)
@@ -555,12 +552,12 @@ func TestOneTroubleIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		var lines strings.Builder
-		v := service("www.example.test", "192.0.2.1")
-		o := defaultOptions(newTestState(t, v).up("192.0.2.1"), f)
+		v := publishtest.Service("www.example.test", "192.0.2.1")
+		o := defaultOptions(publishtest.NewSource(t, v).Up("192.0.2.1"), f)
 		o.Log = slog.New(slog.NewTextHandler(&lines, nil))
 		end := time.Now().Add(20 * time.Minute)
 		patient := func() error {
-			return &Reason{Code: CodeRateLimited, Transient: true, After: time.Until(end), Text: "429"}
+			return &provider.Reason{Code: provider.CodeRateLimited, Transient: true, After: time.Until(end), Text: "429"}
 		}
 		o.Backend = failingBackend{f, patient}
 		p := run(t, o, 1)
@@ -571,7 +568,7 @@ func TestOneTroubleIsLoggedOnce(t *testing.T) {
 		}
 		lines.Reset()
 		v.Zone = ""
-		o.Source = newTestState(t, v).up("192.0.2.1")
+		o.Source = publishtest.NewSource(t, v).Up("192.0.2.1")
 		end = time.Now().Add(20 * time.Minute)
 		p = run(t, o, 2)
 		time.Sleep(19 * time.Minute)
@@ -590,25 +587,25 @@ type failingBackend struct {
 
 func (r failingBackend) Zone(context.Context, rota.Name) (rota.Name, error) { return "", r.why() }
 
-func (r failingBackend) Read(context.Context, rota.Name, []rota.Key) (Reading, error) {
-	return Reading{}, r.why()
+func (r failingBackend) Read(context.Context, rota.Name, []rota.Key) (provider.Reading, error) {
+	return provider.Reading{}, r.why()
 }
 
 // Names that were removed use no memory.
 func TestForgetsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		v := service("www.example.test", "192.0.2.1")
+		v := publishtest.Service("www.example.test", "192.0.2.1")
 		v.Zone = ""
-		w := newTestState(t, v).up("192.0.2.1")
+		w := publishtest.NewSource(t, v).Up("192.0.2.1")
 		p := run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Minute)
 		for i := range 50 {
-			w.changeSpec(func(s *rota.Spec) { s.Services[0].Name = rota.MustParseName(fmt.Sprintf("s%d.example.test", i)) })
+			w.ChangeSpec(func(s *rota.Spec) { s.Services[0].Name = rota.MustParseName(fmt.Sprintf("s%d.example.test", i)) })
 			f.set(func() { f.poison = rota.Name(fmt.Sprintf("s%d.example.test.", i)) })
 			time.Sleep(time.Minute)
 		}
-		w.changeSpec(func(s *rota.Spec) { s.Services[0].Name = v.Name })
+		w.ChangeSpec(func(s *rota.Spec) { s.Services[0].Name = v.Name })
 		time.Sleep(5 * time.Minute)
 		p.stop()
 		if n, m := len(p.zoneOf), len(p.zones["example.test."].refused); n != 1 || m != 0 {

@@ -6,16 +6,15 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/testutil/peers"
-	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // counted is a DNS with several zones that counts its requests.
@@ -37,23 +36,23 @@ func (c *counted) Zone(ctx context.Context, n rota.Name) (rota.Name, error) {
 	return c.fake.Zone(ctx, n)
 }
 
-func (c *counted) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
+func (c *counted) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	var full error
 	c.set(func() {
 		c.reads[zone] = append(c.reads[zone], time.Now())
-		if !isRoutine(ctx) {
+		if !provider.IsRoutine(ctx) {
 			c.urgent++
 		} else {
 			full = c.full
 		}
 	})
 	if full != nil {
-		return Reading{}, full
+		return provider.Reading{}, full
 	}
 	return c.fake.Read(ctx, zone, keys)
 }
 
-func (c *counted) Write(ctx context.Context, b Batch) (int, error) {
+func (c *counted) Write(ctx context.Context, b provider.Batch) (int, error) {
 	c.set(func() { c.changes[b.Zone]++ })
 	return c.fake.Write(ctx, b)
 }
@@ -68,61 +67,20 @@ func (c *counted) count(zone rota.Name) (n [2]int) {
 	return n
 }
 
-// news wakes the publisher although the state is the same, as the report of a vantage does.
-func (w *testState) news() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	close(w.changed)
-	w.changed = make(chan struct{})
-}
-
-// reported wakes the publisher every ten seconds for each of so many nodes, until the test ends.
-func (w *testState) reported(nodes int) {
-	var all sync.WaitGroup
-	w.t.Cleanup(all.Wait)
-	for i := range nodes {
-		all.Go(func() {
-			wait := time.Duration(i) * time.Second
-			for {
-				select {
-				case <-w.t.Context().Done():
-					return
-				case <-time.After(wait):
-				}
-				w.news()
-				wait = 10 * time.Second
-			}
-		})
-	}
-}
-
-const inZones = 10
-
-// zoned is a service in each of ten zones.
-func zoned(addrs ...string) []rota.Service {
-	var out []rota.Service
-	for i := range inZones {
-		v := service(fmt.Sprintf("www.z%d.test", i), addrs...)
-		v.Zone = rota.Name(fmt.Sprintf("z%d.test.", i))
-		out = append(out, v)
-	}
-	return out
-}
-
 // The DNS is read after changes and once per read_every, however often vantages report.
 func TestRequests(t *testing.T) {
 	const every = 5 * time.Minute
 	for _, nodes := range []int{0, 1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCounted(t)
-			w := newTestState(t, zoned("192.0.2.1", "192.0.2.2")...).up("192.0.2.1", "192.0.2.2")
+			w := publishtest.NewSource(t, publishtest.InTenZones("192.0.2.1", "192.0.2.2")...).Up("192.0.2.1", "192.0.2.2")
 			o := defaultOptions(w, c)
 			o.ReadEvery = every
-			w.reported(nodes)
+			w.Reported(nodes)
 			p := run(t, o, 1)
 			each := func(when string, want [2]int) {
 				t.Helper()
-				for _, v := range w.spec.Services {
+				for _, v := range w.Spec.Services {
 					if got := c.count(v.Zone); got != want {
 						t.Errorf("%d nodes, %s: %v reads and writes of %s, want %v", nodes, when, got, v.Zone, want)
 					}
@@ -145,54 +103,24 @@ func TestRequests(t *testing.T) {
 						}
 					}
 				}
-				if len(c.reads) != inZones || len(c.changes) > 0 || c.urgent > 0 {
+				if len(c.reads) != publishtest.InZones || len(c.changes) > 0 || c.urgent > 0 {
 					t.Errorf("%d nodes: %d zones are read and %d written at rest, %d times as if it could not wait", nodes, len(c.reads), len(c.changes), c.urgent)
 				}
 				clear(c.reads)
 			})
 
-			w.down("192.0.2.1")
+			w.Down("192.0.2.1")
 			time.Sleep(2 * time.Second)
-			for _, v := range w.spec.Services {
+			for _, v := range w.Spec.Services {
 				if got := c.data(string(v.Name), rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 					t.Errorf("%d nodes: two seconds after the death %s is %v", nodes, v.Name, got)
 				}
 			}
 			each("a death", [2]int{2, 1})
-			w.up("192.0.2.1")
+			w.Up("192.0.2.1")
 			time.Sleep(2 * time.Second)
 			each("its return", [2]int{2, 1})
 		})
-	}
-}
-
-// The same at BIND, counted on the wire: a hundred reports cost nothing.
-func TestRequestsOnWire(t *testing.T) {
-	t.Parallel()
-	x := newTestServer(t, peers.BIND)
-	var sent atomic.Int32
-	x.proxy.Set(func(p peers.Packet) [][]byte {
-		if p.Query {
-			sent.Add(1)
-		}
-		return [][]byte{p.Wire}
-	})
-	w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
-	p := run(t, fastOptions(w, x.backend()), 1)
-	testhelp.Until(t, "the first write", func() bool { return settled(p.Publisher, w.State().At()) })
-	look := func() int32 {
-		w.order(state.Instruction{Verb: state.VerbApply})
-		testhelp.Until(t, "a look", func() bool { return settled(p.Publisher, w.State().At()) })
-		return sent.Swap(0)
-	}
-	sent.Store(0)
-	one := look()
-	for range 100 {
-		w.news()
-		w.apply(state.Event{Kind: state.EventTick})
-	}
-	if got := look(); one == 0 || got != one {
-		t.Errorf("%d messages for a hundred reports and a look, want %d as for a look alone", got, one)
 	}
 }
 
@@ -204,37 +132,37 @@ func TestRequestsWhileWaiting(t *testing.T) {
 		name   string
 		change func(*rota.Service)
 		set    func(*Options, *counted)
-		code   Code
+		code   provider.Code
 	}{
-		{"held by a limit", never, nil, CodeHeld},
-		{"frozen", nil, func(o *Options, _ *counted) { o.Frozen = named("a test") }, CodeFrozen},
-		{"a dry run", nil, func(o *Options, _ *counted) { o.DryRun = true }, CodeDryRun},
+		{"held by a limit", never, nil, provider.CodeHeld},
+		{"frozen", nil, func(o *Options, _ *counted) { o.Frozen = named("a test") }, provider.CodeFrozen},
+		{"a dry run", nil, func(o *Options, _ *counted) { o.DryRun = true }, provider.CodeDryRun},
 		{"another owner", nil, func(_ *Options, c *counted) {
-			c.zone[FenceKey("example.test.")] = Fence{Owner: "other", Epoch: 1}.RRset("example.test.")
-		}, CodeConflict},
+			c.zone[provider.FenceKey("example.test.")] = provider.Fence{Owner: "other", Epoch: 1}.RRset("example.test.")
+		}, provider.CodeConflict},
 		{"records of somebody else", nil, func(o *Options, c *counted) {
 			o.Registry = &Registry{}
 			c.put("www.example.test.", rota.TypeA, "192.0.2.9")
-		}, CodeNotOwned},
-		{"no zone", func(v *rota.Service) { v.Name, v.Zone = "www.elsewhere.test.", "" }, nil, CodeNoZone},
+		}, provider.CodeNotOwned},
+		{"no zone", func(v *rota.Service) { v.Name, v.Zone = "www.elsewhere.test.", "" }, nil, provider.CodeNoZone},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCounted(t)
-				v := service("www.example.test", "192.0.2.1", "192.0.2.2")
+				v := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")
 				if x.change != nil {
 					x.change(&v)
 				}
-				w := newTestState(t, v).up("192.0.2.1", "192.0.2.2")
+				w := publishtest.NewSource(t, v).Up("192.0.2.1", "192.0.2.2")
 				o := defaultOptions(w, c)
 				o.ReadEvery = every
 				if x.set != nil {
 					x.set(&o, c)
 				}
-				w.reported(3)
+				w.Reported(3)
 				p := run(t, o, 1)
 				time.Sleep(time.Minute)
-				w.down("192.0.2.1")
+				w.Down("192.0.2.1")
 				time.Sleep(time.Hour)
 				if got := reasonCode(p.Publisher); got != x.code {
 					t.Fatalf("it says %q, want %q", got, x.code)
@@ -254,23 +182,23 @@ func TestRequestsWhileWaiting(t *testing.T) {
 func TestHeldGoesInTime(t *testing.T) {
 	addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
 	for name, x := range map[string]struct {
-		then func(*testState)
+		then func(*publishtest.Source)
 		wait time.Duration
 	}{
-		"time": {func(*testState) {}, 10*time.Minute - 32*time.Second},
-		"a drain": {func(w *testState) {
-			w.say(rota.EndpointID{Service: "s09.example.test.", Address: netip.MustParseAddr(addrs[0])}, rota.ActionDrain)
+		"time": {func(*publishtest.Source) {}, 10*time.Minute - 32*time.Second},
+		"a drain": {func(w *publishtest.Source) {
+			w.Say(rota.EndpointID{Service: "s09.example.test.", Address: netip.MustParseAddr(addrs[0])}, rota.ActionDrain)
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCounted(t)
-				w := newTestState(t, fleet(10, nil, addrs...)...).up(addrs...)
+				w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
 				o := defaultOptions(w, c)
 				o.ReadEvery = time.Hour
 				run(t, o, 1)
 				time.Sleep(time.Minute)
-				w.down(addrs[0])
+				w.Down(addrs[0])
 				time.Sleep(30 * time.Second)
 				if n := strings.Count(c.dump(), addrs[0]); n != 1 {
 					t.Fatalf("%d records are held, want 1", n)
@@ -294,14 +222,14 @@ func TestHeldGoesInTime(t *testing.T) {
 func TestRoutineKeepsNobodyWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCounted(t)
-		c.full = &Reason{Code: CodeRateLimited, Transient: true, After: MaxAfter, Text: "the rest is kept for changes"}
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		c.full = &provider.Reason{Code: provider.CodeRateLimited, Transient: true, After: provider.MaxAfter, Text: "the rest is kept for changes"}
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		p := run(t, defaultOptions(w, c), 1)
 		time.Sleep(time.Hour)
-		if got := reasonCode(p.Publisher); got != CodeRateLimited {
+		if got := reasonCode(p.Publisher); got != provider.CodeRateLimited {
 			t.Fatalf("it says %q", got)
 		}
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		time.Sleep(2 * time.Second)
 		if got := c.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Errorf("www is %v", got)
@@ -326,7 +254,7 @@ func TestBudgetAfterRestart(t *testing.T) {
 						v.Zone = zone
 						services, all = append(services, v), append(all, addrs...)
 					}
-					w := newTestState(t, services...).up(all...)
+					w := publishtest.NewSource(t, services...).Up(all...)
 					f := newFake(t)
 					o := defaultOptions(w, f)
 					var past []PastWrite
@@ -338,7 +266,7 @@ func TestBudgetAfterRestart(t *testing.T) {
 					p := run(t, o, 1)
 					time.Sleep(time.Minute)
 					for i := range 4 {
-						w.down(all[3*(3-i)])
+						w.Down(all[3*(3-i)])
 						time.Sleep(10 * time.Second)
 					}
 					p.stop()
@@ -356,7 +284,7 @@ func TestBudgetAfterRestart(t *testing.T) {
 						return out
 					}
 					o.Backend = slowFinder{f}
-					w.reported(1)
+					w.Reported(1)
 					run(t, o, 2)
 					for range 2 {
 						time.Sleep(2 * time.Minute)

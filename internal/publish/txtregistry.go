@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -76,7 +77,7 @@ func (g registry) subject(k rota.Key) rota.Name {
 
 // bySubject yields the changes of each name together with those of its derived records and registry records.
 func (g registry) bySubject(changes []rota.Change) func(func([]rota.Change) bool) {
-	return groupNeighbors(changes, func(c rota.Change) rota.Name { return cmp.Or(c.DerivedFrom, g.subject(c.Key())) })
+	return provider.GroupNeighbors(changes, func(c rota.Change) rota.Name { return cmp.Or(c.DerivedFrom, g.subject(c.Key())) })
 }
 
 // heritage is the first field of a registry record.
@@ -96,7 +97,7 @@ func labelsOf(set rota.RRset) (l labels, ok bool) {
 	if len(set.Data) != 1 {
 		return nil, false
 	}
-	text, err := plainTXT(set.Data[0])
+	text, err := provider.PlainTXT(set.Data[0])
 	if err != nil {
 		return nil, false
 	}
@@ -119,7 +120,7 @@ func (l labels) text() string {
 	for _, k := range slices.Sorted(maps.Keys(l)) {
 		out = append(out, k+"="+l[k])
 	}
-	return quoteTXT(strings.Join(out, ","))
+	return provider.QuoteTXT(strings.Join(out, ","))
 }
 
 func (l labels) hasOwner(owner string) bool {
@@ -164,8 +165,8 @@ func (c ownershipRecord) hasText(data []string) bool {
 	if len(c.set.Data) != 1 || len(data) != 1 {
 		return false
 	}
-	now, err := plainTXT(c.set.Data[0])
-	next, nerr := plainTXT(data[0])
+	now, err := provider.PlainTXT(c.set.Data[0])
+	next, nerr := provider.PlainTXT(data[0])
 	return err == nil && nerr == nil && now == next
 }
 
@@ -182,7 +183,7 @@ func (c ownershipRecord) ownerText() string {
 
 // ownedWants returns the wants of a name that the registry allows rota to write, and a reason if some are left out.
 // If a CNAME is to replace other records, all of them must belong to rota.
-func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection.Want, reason *Reason) {
+func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection.Want, reason *provider.Reason) {
 	if !d.registry.on {
 		return wants, nil
 	}
@@ -191,8 +192,8 @@ func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection
 		takeover = takeover || w.Set.Type == rota.TypeCNAME && len(w.Set.Data) > 0
 		c, err := d.ownershipRecord(w.Set.Key(), have)
 		if err != nil {
-			return nil, &Reason{
-				Code: CodeUnsupported, Name: w.Service, Text: text.CleanReason("the registry has no name for it: %v", err),
+			return nil, &provider.Reason{
+				Code: provider.CodeUnsupported, Name: w.Service, Text: text.CleanReason("the registry has no name for it: %v", err),
 				Advice: "shorten the name or ownership.prefix, or switch the registry off",
 			}
 		}
@@ -200,8 +201,8 @@ func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection
 		case c.ours:
 			kept = append(kept, w)
 		case reason == nil && (len(w.Set.Data) > 0 || len(affectedData(w, have[w.Set.Key()])) > 0):
-			reason = &Reason{
-				Code: CodeNotOwned, Name: w.Service, Text: fmt.Sprintf("%s is not touched: %s", w.Set.Key(), c.ownerText()),
+			reason = &provider.Reason{
+				Code: provider.CodeNotOwned, Name: w.Service, Text: fmt.Sprintf("%s is not touched: %s", w.Set.Key(), c.ownerText()),
 				Advice: "if nobody else needs it, use rota import to take it over",
 			}
 		}
@@ -214,7 +215,7 @@ func (d desire) ownedWants(wants []selection.Want, have index) (kept []selection
 
 // register adds the changes of registry records to a plan. A registry record is written before its RRset and removed
 // after it. Fields that rota does not know stay.
-func (d desire) register(p ZonePlan, have Reading) ZonePlan {
+func (d desire) register(p ZonePlan, have provider.Reading) ZonePlan {
 	if !d.registry.on {
 		return p
 	}
@@ -264,7 +265,7 @@ func (d desire) register(p ZonePlan, have Reading) ZonePlan {
 }
 
 // registryRemovals returns the changes that remove all registry records of rota in the zone.
-func (d desire) registryRemovals(have Reading) []rota.Change {
+func (d desire) registryRemovals(have provider.Reading) []rota.Change {
 	var out []rota.Change
 	index := indexOf(have.Sets)
 	for _, w := range d.wants {

@@ -5,19 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/miekg/dns"
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/testutil/peers"
-	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestRegistryKey(t *testing.T) {
@@ -43,7 +40,7 @@ func TestRegistryKey(t *testing.T) {
 		if err == nil && (!got.Name.In(c.zone) || g.subject(got) != c.name) {
 			t.Errorf("%v speaks of %v, want %v", got, g.subject(got), c.name)
 		}
-		if g.subject(k) != c.name || g.subject(FenceKey(c.zone)) != "_rota."+c.zone {
+		if g.subject(k) != c.name || g.subject(provider.FenceKey(c.zone)) != "_rota."+c.zone {
 			t.Errorf("%v is taken for a registry record", k)
 		}
 	}
@@ -103,7 +100,7 @@ func (f *fake) put(name string, t rota.Type, data ...string) {
 	})
 }
 
-func registered(w *testState, b Backend) Options {
+func registered(w *publishtest.Source, b provider.Backend) Options {
 	o := defaultOptions(w, b)
 	o.Registry = &Registry{}
 	return o
@@ -116,10 +113,10 @@ func TestRegistry(t *testing.T) {
 		f.put("mail.example.test.", rota.TypeA, "198.51.100.1")
 		f.put("app.example.test.", rota.TypeA, "198.51.100.2")
 		f.put("_rota.a-app.example.test.", rota.TypeTXT, `"heritage=external-dns,external-dns/owner=k8s,external-dns/resource=ingress/x,external-dns/team=blue"`)
-		www := service("www.example.test", "192.0.2.1", "192.0.2.2", "2001:db8::1")
+		www := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2", "2001:db8::1")
 		www.Safety.OnAllDown, www.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
-		w := newTestState(t, www, service("mail.example.test", "192.0.2.1"), service("app.example.test", "192.0.2.1"))
-		w.up("192.0.2.1", "192.0.2.2", "2001:db8::1")
+		w := publishtest.NewSource(t, www, publishtest.Service("mail.example.test", "192.0.2.1"), publishtest.Service("app.example.test", "192.0.2.1"))
+		w.Up("192.0.2.1", "192.0.2.2", "2001:db8::1")
 		p := run(t, registered(w, f), 1)
 		time.Sleep(time.Minute)
 		want := func(when string, ours ...string) {
@@ -167,7 +164,7 @@ func TestRegistry(t *testing.T) {
 		}
 		f.put("_rota.a-www.example.test.", rota.TypeTXT, ourText)
 
-		w.down("192.0.2.1", "192.0.2.2", "2001:db8::1")
+		w.Down("192.0.2.1", "192.0.2.2", "2001:db8::1")
 		time.Sleep(2 * time.Second)
 		want("fallback", "www.example.test CNAME sorry.example.test.", txt("cname"))
 		f.set(func() {
@@ -176,11 +173,11 @@ func TestRegistry(t *testing.T) {
 				t.Errorf("written in the order %v", last)
 			}
 		})
-		w.up("192.0.2.1", "192.0.2.2", "2001:db8::1")
+		w.Up("192.0.2.1", "192.0.2.2", "2001:db8::1")
 		time.Sleep(time.Minute)
 
 		// A person gives rota what nobody owns, then what the other one has.
-		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test."})
+		w.Order(state.Instruction{Verb: state.VerbImport, Publisher: publishtest.Publisher, Zone: "example.test."})
 		time.Sleep(2 * time.Second)
 		if got := f.data("mail.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.1"}) {
 			t.Errorf("after the import mail is %v", got)
@@ -188,7 +185,7 @@ func TestRegistry(t *testing.T) {
 		if got := f.data("app.example.test.", rota.TypeA); !slices.Equal(got, []string{"198.51.100.2"}) {
 			t.Errorf("an import that does not name the owner took app: %v", got)
 		}
-		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "k8s", Names: []rota.Name{"app.example.test."}})
+		w.Order(state.Instruction{Verb: state.VerbImport, Publisher: publishtest.Publisher, Zone: "example.test.", From: "k8s", Names: []rota.Name{"app.example.test."}})
 		time.Sleep(2 * time.Second)
 		if got := f.data("_rota.a-app.example.test.", rota.TypeTXT); len(got) != 1 || !strings.Contains(got[0], "owner=test,external-dns/resource=rota/app.example.test,external-dns/team=blue") {
 			t.Errorf("after the import the registry says %v", got)
@@ -198,7 +195,7 @@ func TestRegistry(t *testing.T) {
 		}
 
 		// Released: the addresses stay, what says that they are ours goes.
-		w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+		w.Order(state.Instruction{Verb: state.VerbRelease, Publisher: publishtest.Publisher, Zone: "example.test."})
 		time.Sleep(time.Minute)
 		want("released", "www.example.test A 192.0.2.1 192.0.2.2", "www.example.test AAAA 2001:db8::1")
 		f.set(func() {
@@ -208,7 +205,7 @@ func TestRegistry(t *testing.T) {
 				}
 			}
 		})
-		if c := reasonCode(p.Publisher); c != CodeReleased {
+		if c := reasonCode(p.Publisher); c != provider.CodeReleased {
 			t.Errorf("it says %q", c)
 		}
 	})
@@ -222,9 +219,9 @@ func TestRegistryRefused(t *testing.T) {
 		f.caps.Batch = 3
 		var services []rota.Service
 		for i := range 9 {
-			services = append(services, service(fmt.Sprintf("s%d.example.test", i), "192.0.2.1"))
+			services = append(services, publishtest.Service(fmt.Sprintf("s%d.example.test", i), "192.0.2.1"))
 		}
-		p := run(t, registered(newTestState(t, services...).up("192.0.2.1"), f), 1)
+		p := run(t, registered(publishtest.NewSource(t, services...).Up("192.0.2.1"), f), 1)
 		time.Sleep(time.Minute)
 		f.set(func() {
 			if len(f.zone) != 8*2+1 {
@@ -245,8 +242,8 @@ func TestHandOver(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				pool := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
 				f := newFake(t)
-				wa := newTestState(t, service("www.example.test", pool...), service("app.example.test", pool...)).up(pool...)
-				wb := newTestState(t, service("www.example.test", pool...), service("app.example.test", pool...)).up(pool...)
+				wa := publishtest.NewSource(t, publishtest.Service("www.example.test", pool...), publishtest.Service("app.example.test", pool...)).Up(pool...)
+				wb := publishtest.NewSource(t, publishtest.Service("www.example.test", pool...), publishtest.Service("app.example.test", pool...)).Up(pool...)
 				f.allowed = func(c rota.Change) error {
 					if len(c.New.Data) == 0 {
 						return fmt.Errorf("%v is emptied", c)
@@ -259,32 +256,32 @@ func TestHandOver(t *testing.T) {
 				time.Sleep(time.Second)
 				b := run(t, ob, 1)
 				time.Sleep(time.Minute)
-				if c := reasonCode(b.Publisher); c != CodeConflict {
+				if c := reasonCode(b.Publisher); c != provider.CodeConflict {
 					t.Fatalf("the second installation says %q", c)
 				}
 				up := true
 				load := func(d time.Duration) {
 					for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(700 * time.Millisecond) {
 						if up = !up; up {
-							wa.up(pool[0])
-							wb.up(pool[0])
+							wa.Up(pool[0])
+							wb.Up(pool[0])
 						} else {
-							wa.down(pool[0])
-							wb.down(pool[0])
+							wa.Down(pool[0])
+							wb.Down(pool[0])
 						}
 					}
 				}
 				load(10 * time.Second)
 				if named {
-					wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "somebody"})
+					wb.Order(state.Instruction{Verb: state.VerbImport, Publisher: publishtest.Publisher, Zone: "example.test.", From: "somebody"})
 					load(10 * time.Second)
-					if c := reasonCode(b.Publisher); c != CodeConflict {
+					if c := reasonCode(b.Publisher); c != provider.CodeConflict {
 						t.Errorf("who names another takes over: %q", c)
 					}
 				} else {
-					wa.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "other"})
+					wa.Order(state.Instruction{Verb: state.VerbRelease, Publisher: publishtest.Publisher, Zone: "example.test.", To: "other"})
 					load(10 * time.Second)
-					if c := reasonCode(a.Publisher); c != CodeReleased {
+					if c := reasonCode(a.Publisher); c != provider.CodeReleased {
 						t.Errorf("who released says %q", c)
 					}
 					writes := f.written()
@@ -303,18 +300,18 @@ func TestHandOver(t *testing.T) {
 						t.Error("a new leader writes to a released zone")
 					}
 				}
-				wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test"})
+				wb.Order(state.Instruction{Verb: state.VerbImport, Publisher: publishtest.Publisher, Zone: "example.test.", From: "test"})
 				load(20 * time.Second)
 				if f := b.Status().Zones[0]; !strings.HasPrefix(f.Fence, "owner=other ") || len(f.Reasons) > 0 {
 					t.Errorf("after the import: %+v", f)
 				}
-				if c := reasonCode(a.Publisher); named && c != CodeConflict || !named && c != CodeReleased {
+				if c := reasonCode(a.Publisher); named && c != provider.CodeConflict || !named && c != provider.CodeReleased {
 					t.Errorf("the first installation says %q", c)
 				}
 				f.set(func() {
 					owner := ""
 					for _, b := range f.writes {
-						fence, err := ParseFence(b.Fence.New)
+						fence, err := provider.ParseFence(b.Fence.New)
 						if err != nil || owner == "other" && fence.Owner != "other" {
 							t.Errorf("%v wrote after the hand-over: %v", fence, err)
 						}
@@ -326,51 +323,13 @@ func TestHandOver(t *testing.T) {
 						}
 					}
 				})
-				wb.down(pool[1])
+				wb.Down(pool[1])
 				time.Sleep(3 * time.Second)
 				if slices.Contains(f.data("www.example.test.", rota.TypeA), pool[1]) {
 					t.Error("the new owner does not keep the zone")
 				}
 			})
 		})
-	}
-}
-
-// If an interrupted writer has left two fences, only an installation that may take the zone replaces them.
-func TestFencesOfTwo(t *testing.T) {
-	a, b := Fence{Owner: "a", Epoch: 3, Seq: 7, By: "00"}, Fence{Owner: "b", Epoch: 4, By: "01"}
-	offer := a.Next()
-	offer.Offer = "b"
-	later := Fence{Owner: "a", Epoch: 5, By: "02"}
-	for _, x := range []struct {
-		name   string
-		fences []Fence
-		one    []string // taken together
-		want   Fence    // zero: nobody can say
-	}{
-		{"one", []Fence{a}, nil, a},
-		{"two of one", []Fence{a, later}, nil, later},
-		{"two", []Fence{a, b}, nil, Fence{}},
-		{"an offer that was taken up", []Fence{offer, b}, nil, b},
-		{"and what stood beside it", []Fence{offer, b, a}, nil, b},
-		{"an offer to another", []Fence{offer, {Owner: "c", Epoch: 9, By: "03"}}, nil, Fence{}},
-		{"an offer that was taken back", []Fence{offer, later, b}, nil, Fence{}},
-		{"a claim from before the offer", []Fence{offer, {Owner: "b", Epoch: 2, By: "04"}}, nil, Fence{}},
-		{"an offer to itself", []Fence{{Owner: "a", Epoch: 3, By: "05", Offer: "a"}, later}, nil, later},
-		{"a former name", []Fence{a, b}, []string{"a", "b"}, b},
-		{"two former names", []Fence{later, b}, []string{"a", "b", "c"}, later},
-		{"a former name and a stranger", []Fence{a, b, {Owner: "d", Epoch: 1, By: "06"}}, []string{"a", "b"}, Fence{}},
-	} {
-		for range 2 {
-			slices.Reverse(x.fences)
-			set := rota.RRset{Name: "_rota.example.test.", Type: rota.TypeTXT}
-			for _, f := range x.fences {
-				set.Data = append(set.Data, quoteTXT(f.String()))
-			}
-			if got, err := parseFences(set, x.one); got != x.want || (err != nil) != (x.want == Fence{}) {
-				t.Errorf("%s: %v, %v, want %v", x.name, got, err, x.want)
-			}
-		}
 	}
 }
 
@@ -391,14 +350,14 @@ func TestHandOverIsCutOff(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				old := Fence{Owner: "a", Epoch: 3, By: "00", Offer: x.offer}
+				old := provider.Fence{Owner: "a", Epoch: 3, By: "00", Offer: x.offer}
 				both := old.RRset(zone)
-				both.Data = append(both.Data, old.take("b", 1).RRset(zone).Data...)
+				both.Data = append(both.Data, old.Take("b", 1).RRset(zone).Data...)
 				slices.Sort(both.Data)
 				f := newFake(t, both)
-				w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+				w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
 				if x.from != "" {
-					w.order(state.Instruction{Verb: state.VerbImport, From: x.from})
+					w.Order(state.Instruction{Verb: state.VerbImport, From: x.from})
 				}
 				o := defaultOptions(w, f)
 				o.Owner, o.FormerOwners = named("b"), func() []string { return x.formerly }
@@ -408,7 +367,7 @@ func TestHandOverIsCutOff(t *testing.T) {
 				if healed := len(got) == 1 && strings.Contains(got[0], "owner=b ") && len(f.dump()) > 2; healed != x.heals {
 					t.Errorf("%v, zone %v", got, f.dump())
 				}
-				if c := reasonCode(p.Publisher); x.heals == (c == CodeConflict) {
+				if c := reasonCode(p.Publisher); x.heals == (c == provider.CodeConflict) {
 					t.Errorf("it says %q", c)
 				}
 			})
@@ -420,19 +379,19 @@ func TestHandOverIsCutOff(t *testing.T) {
 func TestHandOverThereAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		wa := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
-		wb := newTestState(t, service("www.example.test", "192.0.2.2")).up("192.0.2.2")
+		wa := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
+		wb := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.2")).Up("192.0.2.2")
 		oa, ob := defaultOptions(wa, f), defaultOptions(wb, f)
 		oa.Owner, ob.Owner = named("a"), named("b")
 		run(t, oa, 1)
 		time.Sleep(time.Minute)
 		b := run(t, ob, 1)
-		wb.order(state.Instruction{Verb: state.VerbImport, From: "a"})
+		wb.Order(state.Instruction{Verb: state.VerbImport, From: "a"})
 		time.Sleep(time.Minute)
 		if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Fatalf("after the import www is %v", got)
 		}
-		wa.order(state.Instruction{Verb: state.VerbImport, From: "b"})
+		wa.Order(state.Instruction{Verb: state.VerbImport, From: "b"})
 		time.Sleep(10 * time.Second)
 		for range 8 {
 			if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.1"}) {
@@ -440,7 +399,7 @@ func TestHandOverThereAndBack(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		if c := reasonCode(b.Publisher); c != CodeConflict {
+		if c := reasonCode(b.Publisher); c != provider.CodeConflict {
 			t.Errorf("who lost the zone says %q", c)
 		}
 	})
@@ -449,10 +408,10 @@ func TestHandOverThereAndBack(t *testing.T) {
 // watched is a fake that checks the zone between two writes.
 type watched struct {
 	*fake
-	look func(b Batch)
+	look func(b provider.Batch)
 }
 
-func (w watched) Write(ctx context.Context, b Batch) (int, error) {
+func (w watched) Write(ctx context.Context, b provider.Batch) (int, error) {
 	n, err := w.fake.Write(ctx, b)
 	w.set(func() { w.look(b) })
 	return n, err
@@ -471,20 +430,20 @@ func TestOracleOfInstructions(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var services []rota.Service
 			for _, n := range names {
-				v := service(n.Short(), pool...)
+				v := publishtest.Service(n.Short(), pool...)
 				v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
 				v.Safety.MaxChange = rota.MaxChange{Share: 0.5, Per: 20 * time.Second, MinRecords: 1}
 				services = append(services, v)
 			}
-			w := newTestState(t, services...).up(pool...)
+			w := publishtest.NewSource(t, services...).Up(pool...)
 			var asked, given bool // the zone is to be given up, and is
 			struck := false       // records of the registry may be gone for that
 			f := newFake(t)
-			back := watched{f, func(b Batch) {
+			back := watched{f, func(b provider.Batch) {
 				if given {
 					t.Errorf("a write to a zone that was given up: %v", b)
 				}
-				given = asked && len(f.zone[FenceKey(b.Zone)].Data) == 0
+				given = asked && len(f.zone[provider.FenceKey(b.Zone)].Data) == 0
 				bare := false
 				for _, n := range names {
 					answers := 0
@@ -518,11 +477,11 @@ func TestOracleOfInstructions(t *testing.T) {
 			for _, s := range steps {
 				switch a := pool[s[1]%len(pool)]; s[0] {
 				case 0, 1:
-					w.down(a)
+					w.Down(a)
 				case 2:
-					w.up(a)
+					w.Up(a)
 				case 3:
-					w.down(pool...)
+					w.Down(pool...)
 				case 4:
 					f.set(func() { f.faults = append(f.faults, fault(s[1]%7)) })
 				case 5:
@@ -532,19 +491,19 @@ func TestOracleOfInstructions(t *testing.T) {
 					term++
 					p = run(t, o, term)
 				case 7:
-					w.order(state.Instruction{Verb: state.VerbRefresh, Names: names[s[1]%2:][:1]})
+					w.Order(state.Instruction{Verb: state.VerbRefresh, Names: names[s[1]%2:][:1]})
 				case 8:
 					f.set(func() { asked, struck = true, true })
-					w.order(state.Instruction{Verb: state.VerbRelease})
+					w.Order(state.Instruction{Verb: state.VerbRelease})
 				case 9:
 					f.set(func() { asked, given = false, false })
-					w.order(state.Instruction{Verb: state.VerbImport})
+					w.Order(state.Instruction{Verb: state.VerbImport})
 				}
 				time.Sleep(time.Duration(s[2]) * time.Millisecond)
 			}
 			f.set(func() { f.faults, asked, given = nil, false, false })
-			w.order(state.Instruction{Verb: state.VerbImport})
-			w.up(pool...)
+			w.Order(state.Instruction{Verb: state.VerbImport})
+			w.Up(pool...)
 			time.Sleep(5 * time.Minute)
 			f.release()
 			time.Sleep(2 * time.Minute)
@@ -568,26 +527,28 @@ func TestOracleOfInstructions(t *testing.T) {
 func TestRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 		p := run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Minute)
-		w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
+		w.Order(state.Instruction{Verb: state.VerbRelease, Publisher: publishtest.Publisher, Zone: "example.test."})
 		time.Sleep(time.Second)
 		f.set(func() { f.tries = nil })
-		w.down("192.0.2.1")
-		w.changeSpec(func(s *rota.Spec) { s.Services = nil })
+		w.Down("192.0.2.1")
+		w.ChangeSpec(func(s *rota.Spec) { s.Services = nil })
 		time.Sleep(time.Hour)
 		f.set(func() {
 			if len(f.tries) > 0 || len(f.zone) != 1 {
 				t.Errorf("%d writes to a released zone, which holds %v", len(f.tries), f.zone)
 			}
 		})
-		if plan, err := p.Plan(t.Context()); err != nil || len(plan.Zones) != 1 || plan.Zones[0].Reasons[0].Code != CodeReleased || len(plan.Zones[0].Changes) > 0 {
+		if plan, err := p.Plan(t.Context()); err != nil || len(plan.Zones) != 1 || plan.Zones[0].Reasons[0].Code != provider.CodeReleased || len(plan.Zones[0].Changes) > 0 {
 			t.Errorf("plan %+v, %v", plan, err)
 		}
-		w.changeSpec(func(s *rota.Spec) { s.Services = []rota.Service{service("www.example.test", "192.0.2.1", "192.0.2.2")} })
-		w.up("192.0.2.1", "192.0.2.2").down("192.0.2.1")
-		w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test."})
+		w.ChangeSpec(func(s *rota.Spec) {
+			s.Services = []rota.Service{publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")}
+		})
+		w.Up("192.0.2.1", "192.0.2.2").Down("192.0.2.1")
+		w.Order(state.Instruction{Verb: state.VerbImport, Publisher: publishtest.Publisher, Zone: "example.test."})
 		time.Sleep(2 * time.Second)
 		if got := f.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 			t.Errorf("after the import it has %v", got)
@@ -600,13 +561,13 @@ func TestRelease(t *testing.T) {
 func TestRefresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2"), service("app.example.test", "192.0.2.1")).up("192.0.2.1", "192.0.2.2")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2"), publishtest.Service("app.example.test", "192.0.2.1")).Up("192.0.2.1", "192.0.2.2")
 		p := run(t, registered(w, f), 1)
 		time.Sleep(time.Minute)
 		f.put("www.example.test.", rota.TypeA, "203.0.113.1")
 		f.put("app.example.test.", rota.TypeA, "203.0.113.1")
 		f.set(func() { f.writes = nil })
-		w.order(state.Instruction{Verb: state.VerbRefresh, Names: []rota.Name{"www.example.test."}})
+		w.Order(state.Instruction{Verb: state.VerbRefresh, Names: []rota.Name{"www.example.test."}})
 		time.Sleep(time.Second)
 		f.set(func() {
 			var got []string
@@ -621,7 +582,7 @@ func TestRefresh(t *testing.T) {
 				t.Errorf("writes %q, want %q", got, want)
 			}
 		})
-		w.down("192.0.2.1")
+		w.Down("192.0.2.1")
 		time.Sleep(2 * time.Second)
 		if n := f.written(); n != 3 {
 			t.Errorf("%d writes, want the order to count once", n)
@@ -639,12 +600,12 @@ func TestRefresh(t *testing.T) {
 func TestApplyLooksAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		w := newTestState(t, service("www.example.test", "192.0.2.1")).up("192.0.2.1")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1")).Up("192.0.2.1")
 		f.dark = true
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(10 * time.Minute)
 		f.set(func() { f.dark, f.reads = false, 0 })
-		w.order(state.Instruction{Verb: state.VerbApply})
+		w.Order(state.Instruction{Verb: state.VerbApply})
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		if got := f.data("www.example.test.", rota.TypeA); len(got) != 1 {
@@ -653,88 +614,16 @@ func TestApplyLooksAtOnce(t *testing.T) {
 	})
 }
 
-// dryRunOnWire counts the messages of a publisher in a dry run.
-func dryRunOnWire(t *testing.T, x *testServer) {
-	var updates atomic.Int32
-	x.proxy.Set(func(p peers.Packet) [][]byte {
-		if p.Query && p.Update() {
-			updates.Add(1)
-		}
-		return [][]byte{p.Wire}
-	})
-	before := x.others()
-	w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
-	o := fastOptions(w, x.backend())
-	o.DryRun, o.Registry = true, &Registry{}
-	p := run(t, o, 1)
-	testhelp.Until(t, "says what it would write", func() bool { return reasonCode(p.Publisher) == CodeDryRun })
-	w.down("192.0.2.1")
-	w.order(state.Instruction{Verb: state.VerbRefresh, Names: []rota.Name{"www.example.test."}})
-	w.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "x"})
-	w.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "x"})
-	testhelp.Until(t, "is released", func() bool { return reasonCode(p.Publisher) == CodeReleased })
-	if _, err := p.Plan(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if n := updates.Load(); n > 0 {
-		t.Errorf("%d updates in a dry run", n)
-	}
-	if after := x.others(); !slices.Equal(before, after) {
-		t.Errorf("the zone was\n%v\nand is\n%v", before, after)
-	}
-}
-
-// ownership tests the registry and a hand-over with a real server. Records of others stay.
-func ownership(t *testing.T, x *testServer) {
-	before := x.others()
-	pool := []string{"192.0.2.1", "192.0.2.2"}
-	services := []rota.Service{service("new.example.test", pool...), service("example.test", pool...), service("mail.example.test", pool...)}
-	wa, wb := newTestState(t, services...).up(pool...), newTestState(t, services...).up(pool...)
-	oa, ob := fastOptions(wa, x.backend()), fastOptions(wb, x.backend())
-	oa.Registry, ob.Registry = &Registry{}, &Registry{}
-	ob.Owner = named("second one")
-	a := run(t, oa, 1)
-	testhelp.Until(t, "new", x.holds("new.example.test.", dns.TypeA, pool...))
-	testhelp.Until(t, "the apex", x.holds("example.test.", dns.TypeA, pool...))
-	testhelp.Until(t, "the registry", func() bool {
-		return len(x.server.Lookup("_rota.a-new.example.test.", dns.TypeTXT)) == 1 && len(x.server.Lookup("_rota.a-_apex.example.test.", dns.TypeTXT)) == 1
-	})
-	testhelp.Until(t, "mail is not ours", func() bool { return reasonCode(a.Publisher) == CodeNotOwned })
-	b := run(t, ob, 1)
-	testhelp.Until(t, "conflict", func() bool { return reasonCode(b.Publisher) == CodeConflict })
-	wa.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test.", To: "second one"})
-	testhelp.Until(t, "released", func() bool { return reasonCode(a.Publisher) == CodeReleased })
-	if f := x.fence(); f.Owner != "test" || f.Offer != "second one" {
-		t.Errorf("the fence says %v", f)
-	}
-	wb.order(state.Instruction{Verb: state.VerbImport, Publisher: testPublisher, Zone: "example.test.", From: "test", Names: []rota.Name{"new.example.test.", "example.test."}})
-	wb.down(pool[0])
-	testhelp.Until(t, "handed over", x.holds("new.example.test.", dns.TypeA, pool[1]))
-	testhelp.Until(t, "the registry names the new owner", func() bool {
-		return strings.Contains(fmt.Sprint(x.server.Lookup("_rota.a-new.example.test.", dns.TypeTXT)), "owner=second+one,")
-	})
-	if f := x.fence(); f.Owner != "second one" || f.Offer != "" {
-		t.Errorf("the fence says %v", f)
-	}
-	wb.order(state.Instruction{Verb: state.VerbRelease, Publisher: testPublisher, Zone: "example.test."})
-	testhelp.Until(t, "released for good", func() bool {
-		return len(x.server.Lookup("_rota.example.test.", dns.TypeTXT)) == 0 && len(x.server.Lookup("_rota.a-new.example.test.", dns.TypeTXT)) == 0
-	})
-	if diff := cmp.Diff(before, x.others("new.example.test. 30 IN A", "example.test. 30 IN A")); diff != "" {
-		t.Errorf("foreign records changed:\n%s", diff)
-	}
-}
-
 // A CNAME replaces the records of a name only if all of them belong to rota.
 func TestTakeoverNeedsAll(t *testing.T) {
-	v := service("www.example.test", "192.0.2.1", "2001:db8::1")
+	v := publishtest.Service("www.example.test", "192.0.2.1", "2001:db8::1")
 	v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
-	w := newTestState(t, v).up("192.0.2.1", "2001:db8::1").down("192.0.2.1", "2001:db8::1")
+	w := publishtest.NewSource(t, v).Up("192.0.2.1", "2001:db8::1").Down("192.0.2.1", "2001:db8::1")
 	d := desire{
-		state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher)),
+		state: w.State(), wants: slices.Collect(w.State().Wants(publishtest.Publisher)),
 		registry: registry{on: true, prefix: DefaultPrefix, zone: "example.test.", owner: "test", ttl: 60},
 	}
-	have := Reading{Sets: []rota.RRset{
+	have := provider.Reading{Sets: []rota.RRset{
 		{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.1"}},
 		{Name: "www.example.test.", Type: rota.TypeAAAA, TTL: 30, Data: []string{"2001:db8::1"}},
 	}}
@@ -745,7 +634,7 @@ func TestTakeoverNeedsAll(t *testing.T) {
 		have.Sets = append(have.Sets, ours)
 		p := d.decide("example.test.", have, removals{}, time.Now())
 		last := owned == "aaaa" // then all are
-		if takes := len(p.Changes) > 0; takes != last || last == (len(p.Reasons) > 0) || !last && p.Reasons[0].Code != CodeNotOwned {
+		if takes := len(p.Changes) > 0; takes != last || last == (len(p.Reasons) > 0) || !last && p.Reasons[0].Code != provider.CodeNotOwned {
 			t.Errorf("with the record of %s: %v, %v", owned, p.Changes, p.Reasons)
 		}
 	}

@@ -5,10 +5,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -45,14 +48,14 @@ func TestUnconfirmed(t *testing.T) {
 				}
 				return out
 			}
-			v := service(name, addresses("1 2 3 9")...)
+			v := publishtest.Service(name, addresses("1 2 3 9")...)
 			v.Endpoints[3].Priority = 2
 			v.Safety.OnAllDown, v.Safety.Fallback, v.Safety.FailOpenBelow = rota.OnAllDownFallback, "sorry.example.net.", 0.1
 			if c.keep {
 				v.Safety.OnAllDown = rota.OnAllDownKeep
 			}
-			w := newTestState(t, v).up(addresses("1 2 3 9")...).down(addresses(c.down)...)
-			d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(testPublisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
+			w := publishtest.NewSource(t, v).Up(addresses("1 2 3 9")...).Down(addresses(c.down)...)
+			d := desire{state: w.State(), wants: slices.Collect(w.State().Wants(publishtest.Publisher)), unconfirmed: map[rota.Name][]netip.Addr{}}
 			for _, a := range addresses(c.unconfirmed) {
 				d.unconfirmed[name] = append(d.unconfirmed[name], netip.MustParseAddr(a))
 			}
@@ -64,7 +67,7 @@ func TestUnconfirmed(t *testing.T) {
 			}
 			after := func(d desire) (index, ZonePlan) {
 				there := indexOf([]rota.RRset{set(c.dns)})
-				p := d.plan("example.test.", Reading{Sets: []rota.RRset{set(c.dns)}})
+				p := d.plan("example.test.", provider.Reading{Sets: []rota.RRset{set(c.dns)}})
 				for _, x := range p.Changes {
 					if there[x.Key()] = x.New; len(x.New.Data) == 0 {
 						delete(there, x.Key())
@@ -88,14 +91,15 @@ func TestUnconfirmed(t *testing.T) {
 // An old verdict is never written, however long the wait. A new one is written at once.
 func TestUnconfirmedForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2"), service("free.example.test", "192.0.2.3")).up("192.0.2.1", "192.0.2.2", "192.0.2.3")
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2"), publishtest.Service("free.example.test", "192.0.2.3")).Up("192.0.2.1", "192.0.2.2", "192.0.2.3")
 		f := newFake(t)
 		f.put("www.example.test.", rota.TypeA, "192.0.2.1")
+		var mu sync.Mutex // guards open
 		open := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
 		o := defaultOptions(w, f)
 		o.UnconfirmedEndpoints = func(n rota.Name) []netip.Addr {
-			w.mu.Lock()
-			defer w.mu.Unlock()
+			mu.Lock()
+			defer mu.Unlock()
 			if n == "www.example.test." {
 				return open
 			}
@@ -110,11 +114,10 @@ func TestUnconfirmedForLong(t *testing.T) {
 		if got := f.data("free.example.test.", rota.TypeA); len(got) != 1 {
 			t.Errorf("the other service has %v, want its address", got)
 		}
-		w.mu.Lock()
+		mu.Lock()
 		open = open[:1]
-		close(w.changed)
-		w.changed = make(chan struct{})
-		w.mu.Unlock()
+		mu.Unlock()
+		w.News()
 		time.Sleep(2 * time.Second)
 		if got := f.data("www.example.test.", rota.TypeA); len(got) != 2 {
 			t.Errorf("after somebody looked it has %v, want both addresses", got)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -31,14 +32,14 @@ func TestUnprovenReplacesNothing(t *testing.T) {
 				if c.dns != nil {
 					f.put("www.example.test.", rota.TypeA, c.dns...)
 				}
-				w := newTestState(t, service("www.example.test", slices.Concat(c.up, c.down)...))
+				w := publishtest.NewSource(t, publishtest.Service("www.example.test", slices.Concat(c.up, c.down)...))
 				e := state.Event{Kind: state.EventVerdicts}
 				for status, addresses := range map[rota.Status][]string{rota.Up: c.up, rota.Down: c.down} {
 					for _, a := range addresses {
-						e.Verdicts = append(e.Verdicts, verdict(status, a))
+						e.Verdicts = append(e.Verdicts, publishtest.Verdict(status, a))
 					}
 				}
-				w.apply(e)
+				w.Apply(e)
 				r := run(t, defaultOptions(w, f), 1)
 				defer r.stop()
 				time.Sleep(time.Hour)
@@ -48,7 +49,7 @@ func TestUnprovenReplacesNothing(t *testing.T) {
 				if len(c.down) == 0 {
 					return
 				}
-				w.up(c.down...)
+				w.Up(c.down...)
 				time.Sleep(2 * time.Second)
 				now := slices.Sorted(slices.Values(slices.Concat(f.data("www.example.test.", rota.TypeA), f.data("www.example.test.", rota.TypeAAAA))))
 				if want := slices.Sorted(slices.Values(slices.Concat(c.up, c.down))); !slices.Equal(now, want) {

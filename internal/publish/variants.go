@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -16,7 +17,7 @@ import (
 // no area has it any more. route then makes the variants fit what they have allowed.
 
 // withVariants returns the wants of one service with a variant for each area, or else for each weight. wants are those of the default place.
-func withVariants(st *state.State, wants []selection.Want, limits *RouteLimits) []selection.Want {
+func withVariants(st *state.State, wants []selection.Want, limits *provider.RouteLimits) []selection.Want {
 	v := st.Service(wants[0].Service)
 	if v == nil {
 		return wants
@@ -48,7 +49,7 @@ func withVariants(st *state.State, wants []selection.Want, limits *RouteLimits) 
 
 // wantsByArea returns what the clients of each area get, with AreaDefault; nil for a service without place. A name has CNAMEs or addresses for all
 // areas, so those that would get the other kind get the default answer.
-func wantsByArea(st *state.State, v *rota.Service, limits *RouteLimits) map[rota.Area][]selection.Want {
+func wantsByArea(st *state.State, v *rota.Service, limits *provider.RouteLimits) map[rota.Area][]selection.Want {
 	if v.Policy.Place == "" {
 		return nil
 	}
@@ -97,7 +98,7 @@ func unprovenSets(st *state.State, n rota.Name, p rota.Place) []rota.RRset {
 }
 
 // withAreas gives a want a variant for each area.
-func withAreas(w selection.Want, areas map[rota.Area][]selection.Want, limits *RouteLimits) selection.Want {
+func withAreas(w selection.Want, areas map[rota.Area][]selection.Want, limits *provider.RouteLimits) selection.Want {
 	var variants []rota.Variant
 	records := 0
 	for a, wants := range areas {
@@ -140,7 +141,7 @@ func srvRank(data string) int {
 }
 
 // withWeights gives an RRset a variant for each record, if a client is to get one of them by weight.
-func withWeights(set rota.RRset, policy rota.Policy, rrs []selection.RR, limits *RouteLimits) rota.RRset {
+func withWeights(set rota.RRset, policy rota.Policy, rrs []selection.RR, limits *provider.RouteLimits) rota.RRset {
 	if len(rrs) > limits.Variants {
 		_, rrs = partition(rrs, func(rr selection.RR) bool { return slices.Contains(set.Data, rr.String()) })
 	}

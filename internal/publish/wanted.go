@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -13,7 +14,7 @@ import (
 
 // wantedInState has what a publisher wants in one state. For the next state it only looks at the services that have changed.
 type wantedInState struct {
-	caps  Capabilities
+	caps  provider.Capabilities
 	state *state.State       // nil: none yet
 	wants []selection.Want   // sorted by service; never changed, only replaced
 	left  map[rota.Name]bool // names with leftovers
@@ -31,7 +32,7 @@ func (w *wantedInState) update(st *state.State, publisher string) []selection.Wa
 		for _, l := range st.Publishing().Leftovers() {
 			w.left[l.Service()] = true
 		}
-		w.wants = w.caps.adapt(st, slices.Collect(st.Wants(publisher)))
+		w.wants = adaptWants(w.caps, st, slices.Collect(st.Wants(publisher)))
 		return w.wants
 	}
 	var changed []rota.Name
@@ -40,7 +41,7 @@ func (w *wantedInState) update(st *state.State, publisher string) []selection.Wa
 			continue
 		}
 		if isClaimed(st, name) || w.left[name] { // these records are among the wants, too
-			w.wants = w.caps.adapt(st, slices.Collect(st.Wants(publisher)))
+			w.wants = adaptWants(w.caps, st, slices.Collect(st.Wants(publisher)))
 			return w.wants
 		}
 		changed = append(changed, name)
@@ -57,7 +58,7 @@ func (w *wantedInState) update(st *state.State, publisher string) []selection.Wa
 			rest = rest[1:]
 		}
 		if publishes(st, name, publisher) {
-			next = append(next, w.caps.adapt(st, st.WantsOf(st.Service(name), st.Catalog().SiteMap().OfPublisher(publisher)))...)
+			next = append(next, adaptWants(w.caps, st, st.WantsOf(st.Service(name), st.Catalog().SiteMap().OfPublisher(publisher)))...)
 		}
 	}
 	w.wants = append(next, rest...)
@@ -71,11 +72,11 @@ func sameOutsideServices(a, b *state.State) bool {
 
 // Wants returns State.Wants as the DNS of the publisher can have them.
 func (p *Publisher) Wants(st *state.State) []selection.Want {
-	return p.o.Backend.Capabilities().adapt(st, slices.Collect(st.Wants(p.o.Name)))
+	return adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name)))
 }
 
-// adapt leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
-func (c Capabilities) adapt(st *state.State, wants []selection.Want) []selection.Want {
+// adaptWants leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
+func adaptWants(c provider.Capabilities, st *state.State, wants []selection.Want) []selection.Want {
 	if c.Routes && feature.RecordVariants.In(st.Format()) { // older nodes cannot read events with variants
 		var routed []selection.Want
 		for some := range byService(wants) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -31,7 +32,7 @@ type zone struct {
 	lastTried       desire         // desire of the last round, without its state
 	leftover        ZonePlan       // changes that the last round did not make
 	wasStopped      bool           // the last round was not allowed to write
-	fence           Fence
+	fence           provider.Fence
 	ownsFence       bool      // fence was in the zone when it was last read or written
 	inDoubt         bool      // one of our messages may still arrive, so the fence must be changed before the records can be trusted
 	staleReads      int       // reads in a row that returned an older fence than the one written
@@ -56,7 +57,7 @@ func newZone(o Options, name rota.Name, term uint64) *zone {
 	o.Backend = dns
 	return &zone{
 		o: o, name: name, term: term, newDesire: make(chan struct{}, 1), newInstruction: make(chan struct{}, 1), refused: map[unit]*refusal{}, created: o.Now(),
-		dns: dns, ignored: ignored, repairs: map[rota.Key]rota.RRset{}, status: ZoneStatus{Zone: name, Reasons: []*Reason{}, Held: []HeldChange{}},
+		dns: dns, ignored: ignored, repairs: map[rota.Key]rota.RRset{}, status: ZoneStatus{Zone: name, Reasons: []*provider.Reason{}, Held: []HeldChange{}},
 	}
 }
 
@@ -120,9 +121,9 @@ func (z *zone) run(ctx context.Context) error {
 			}
 			reasons := z.noteOutcome(d, whole, names)
 			next = z.pauseAfter(&w, start, whole, reasons)
-			transient := slices.ContainsFunc(reasons, func(r *Reason) bool { return r.Transient })
+			transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })
 			due = !transient || z.dns.routine
-			z.wasStopped = z.writeStop() != nil || slices.ContainsFunc(reasons, func(r *Reason) bool { return r.Code == CodeFrozen })
+			z.wasStopped = z.writeStop() != nil || slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Code == provider.CodeFrozen })
 			if z.updateLeftover(d, reasons) && !transient {
 				next.max, due = z.o.MinGap, false
 			}
@@ -143,13 +144,13 @@ const replans = 3
 
 // round writes d to the zone once, and tries again if somebody else changes the records meanwhile. whole is a reason
 // for the whole zone, names has reasons for single names. After err this node must stop leading.
-func (z *zone) round(ctx context.Context, d desire) (whole *Reason, names []*Reason, err error) {
+func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, names []*provider.Reason, err error) {
 	for range replans {
 		whole, names, err = z.attempt(ctx, d)
-		if errors.Is(err, ErrChanged) {
+		if errors.Is(err, provider.ErrChanged) {
 			continue
 		}
-		if whole != nil && whole.Code == CodeFenced {
+		if whole != nil && whole.Code == provider.CodeFenced {
 			// takeFence first confirms that this node leads.
 			if z.fenceLosses++; z.fenceLosses < replans {
 				continue
@@ -159,21 +160,21 @@ func (z *zone) round(ctx context.Context, d desire) (whole *Reason, names []*Rea
 		z.fenceLosses = 0
 		return whole, names, err
 	}
-	return &Reason{
-		Code: CodeMoving, Transient: true, Zone: z.name, Text: "records change between reading and writing them",
+	return &provider.Reason{
+		Code: provider.CodeMoving, Transient: true, Zone: z.name, Text: "records change between reading and writing them",
 		Advice: "find out who else changes these names",
 	}, nil, nil
 }
 
 // attempt reads the zone, plans the changes, writes them and reads them again.
-func (z *zone) attempt(ctx context.Context, d desire) (*Reason, []*Reason, error) {
+func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*provider.Reason, error) {
 	start := time.Now()
 	if d.instructions.release != nil {
 		return z.release(ctx, d)
 	}
 	stopped := z.writeStop()
 	z.dns.forget()
-	keys := append(d.keysToRead(), FenceKey(z.name))
+	keys := append(d.keysToRead(), provider.FenceKey(z.name))
 	if stopped == nil && !z.ownsFence {
 		z.dns.after = keys // read all keys together with the fence, which saves a request
 		if whole, err := z.takeFence(ctx, d); whole != nil || err != nil {
@@ -192,8 +193,8 @@ func (z *zone) attempt(ctx context.Context, d desire) (*Reason, []*Reason, error
 	z.updateRecords(nil, d.keys(), have.Sets)
 	if z.ownsFence {
 		if whole := z.checkFence(have.Sets); whole != nil {
-			if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); whole.Code == CodeConflict && conflict == nil {
-				return nil, nil, ErrChanged // another owner has the zone, and an operator told this one to take it over
+			if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); whole.Code == provider.CodeConflict && conflict == nil {
+				return nil, nil, provider.ErrChanged // another owner has the zone, and an operator told this one to take it over
 			}
 			return whole, nil, nil
 		}
@@ -207,7 +208,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*Reason, []*Reason, error
 		if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); conflict != nil {
 			return conflict, plan.Reasons, nil
 		}
-		return stopped.would(plan.Changes), plan.Reasons, nil
+		return withUnwritten(stopped, plan.Changes), plan.Reasons, nil
 	}
 	todo, names := z.withoutRefused(plan, d.registry)
 	if z.inDoubt {
@@ -223,7 +224,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*Reason, []*Reason, error
 		}
 		z.refreshed = newest
 		if len(add) > 0 {
-			return nil, nil, ErrChanged // plan the removals from the records as they are now
+			return nil, nil, provider.ErrChanged // plan the removals from the records as they are now
 		}
 	}
 	whole, bad, err := z.writeAndReadBack(ctx, d, todo, start)
@@ -235,8 +236,8 @@ func (z *zone) attempt(ctx context.Context, d desire) (*Reason, []*Reason, error
 }
 
 // reasonOf returns the Reason of an error, with the name of the zone.
-func (z *zone) reasonOf(err error) *Reason {
-	r := *ReasonOf(err)
+func (z *zone) reasonOf(err error) *provider.Reason {
+	r := *provider.ReasonOf(err)
 	r.Zone = z.name
 	return &r
 }

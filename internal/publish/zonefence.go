@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // releasedBy returns the reason for a released zone.
-func releasedBy(zone rota.Name, x *state.Instructed) *Reason {
-	r := &Reason{
-		Code: CodeReleased, Zone: zone, Text: fmt.Sprintf("%s released the zone at %s: %s", x.Actor, x.At.UTC().Format(time.RFC3339), x.Reason),
+func releasedBy(zone rota.Name, x *state.Instructed) *provider.Reason {
+	r := &provider.Reason{
+		Code: provider.CodeReleased, Zone: zone, Text: fmt.Sprintf("%s released the zone at %s: %s", x.Actor, x.At.UTC().Format(time.RFC3339), x.Reason),
 		Advice: "use rota import to take it back",
 	}
 	if x.To != "" {
@@ -24,10 +25,10 @@ func releasedBy(zone rota.Name, x *state.Instructed) *Reason {
 
 // release releases the zone once. If the zone is offered to another installation, the fence says so. Otherwise
 // release removes the registry records and then the fence. After that nothing is written.
-func (z *zone) release(ctx context.Context, d desire) (*Reason, []*Reason, error) {
+func (z *zone) release(ctx context.Context, d desire) (*provider.Reason, []*provider.Reason, error) {
 	done := releasedBy(z.name, d.instructions.release)
 	to := d.instructions.release.To
-	have, err := z.o.Backend.Read(ctx, z.name, []rota.Key{FenceKey(z.name)}) // after the release only the fence matters
+	have, err := z.o.Backend.Read(ctx, z.name, []rota.Key{provider.FenceKey(z.name)}) // after the release only the fence matters
 	if err != nil {
 		return z.reasonOf(err), nil, nil
 	}
@@ -45,7 +46,7 @@ func (z *zone) release(ctx context.Context, d desire) (*Reason, []*Reason, error
 			return whole, nil, err
 		}
 	}
-	if have, err = z.o.Backend.Read(ctx, z.name, append(d.keysToRead(), FenceKey(z.name))); err != nil {
+	if have, err = z.o.Backend.Read(ctx, z.name, append(d.keysToRead(), provider.FenceKey(z.name))); err != nil {
 		return z.reasonOf(err), nil, nil
 	}
 	if whole := z.checkFence(have.Sets); whole != nil {
@@ -59,21 +60,21 @@ func (z *zone) release(ctx context.Context, d desire) (*Reason, []*Reason, error
 		if whole, names, err := z.writeAndReadBack(ctx, d, d.registryRemovals(have), time.Now()); whole != nil || err != nil || len(names) > 0 {
 			return whole, names, err
 		}
-		last = rota.Change{Old: z.fenceRecord(z.fence), New: rota.RRset{Name: FenceKey(z.name).Name, Type: rota.TypeTXT}}
+		last = rota.Change{Old: z.fenceRecord(z.fence), New: rota.RRset{Name: provider.FenceKey(z.name).Name, Type: rota.TypeTXT}}
 	}
-	_, err = z.send(ctx, Batch{Zone: z.name, Fence: last})
+	_, err = z.send(ctx, provider.Batch{Zone: z.name, Fence: last})
 	z.ownsFence = false
-	if err != nil && !errors.Is(err, ErrChanged) && !ReasonOf(err).InDoubt {
+	if err != nil && !errors.Is(err, provider.ErrChanged) && !provider.ReasonOf(err).InDoubt {
 		return z.reasonOf(err), nil, nil
 	}
 	z.o.Log.Info("released the zone", "publisher", z.o.Name, "zone", z.name.Short(), "to", to, "actor", d.instructions.release.Actor)
-	return nil, nil, ErrChanged // the next attempt reads the fence again
+	return nil, nil, provider.ErrChanged // the next attempt reads the fence again
 }
 
 // takeFence writes a new fence for this leader, once in each term. It replaces the fence of a former leader, of a
 // former name of this installation, or of another owner if an operator has said so.
-func (z *zone) takeFence(ctx context.Context, d desire) (*Reason, error) {
-	have, err := z.o.Backend.Read(ctx, z.name, []rota.Key{FenceKey(z.name)})
+func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error) {
+	have, err := z.o.Backend.Read(ctx, z.name, []rota.Key{provider.FenceKey(z.name)})
 	if err != nil {
 		return z.reasonOf(err), nil
 	}
@@ -85,25 +86,25 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*Reason, error) {
 	}
 	lapses := z.o.CountLongStops()
 	if err := z.o.Confirm(ctx, z.term); err != nil {
-		r := &Reason{Code: CodeFenced, Zone: z.name, Text: "this node cannot confirm that it still leads, so it does not take the zone"}
+		r := &provider.Reason{Code: provider.CodeFenced, Zone: z.name, Text: "this node cannot confirm that it still leads, so it does not take the zone"}
 		return nil, fmt.Errorf("%w: %w", r, err)
 	}
 	z.longStops = lapses
 	mine := old
-	if z.unseenFence.Owner == "" || !old.same(z.unseenFence) { // otherwise our earlier fence has become visible
-		mine = z.o.sign(z.name, old.take(z.o.Owner(), z.term), old)
-		_, err = z.send(ctx, Batch{
-			Zone: z.name, Fence: rota.Change{Old: find(have.Sets, FenceKey(z.name)), New: z.fenceRecord(mine)},
+	if z.unseenFence.Owner == "" || !old.SameWriter(z.unseenFence) { // otherwise our earlier fence has become visible
+		mine = z.o.sign(z.name, old.Take(z.o.Owner(), z.term), old)
+		_, err = z.send(ctx, provider.Batch{
+			Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(have.Sets, provider.FenceKey(z.name)), New: z.fenceRecord(mine)},
 		})
 	}
-	if err == nil || errors.Is(err, ErrChanged) || ReasonOf(err).InDoubt {
+	if err == nil || errors.Is(err, provider.ErrChanged) || provider.ReasonOf(err).InDoubt {
 		agreed := err == nil
 		if agreed {
 			z.agreed, z.unseenFence = time.Now(), mine
 		}
 		// Read the fence to find out who has the zone: the answer may be lost, or another writer may have been faster.
-		have, rerr := z.readUntil(ctx, []rota.Key{FenceKey(z.name)}, func(have Reading) time.Duration {
-			if now, _ := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); !agreed || now.same(mine) {
+		have, rerr := z.readUntil(ctx, []rota.Key{provider.FenceKey(z.name)}, func(have provider.Reading) time.Duration {
+			if now, _ := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); !agreed || now.SameWriter(mine) {
 				return 0
 			}
 			return fenceWithin
@@ -115,9 +116,9 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*Reason, error) {
 		switch {
 		case conflict != nil:
 			return conflict, nil
-		case now.same(mine):
-			z.fence, z.ownsFence, z.inDoubt, z.unseenFence = now, true, false, Fence{}
-			if len(find(have.Sets, FenceKey(z.name)).Data) == 1 {
+		case now.SameWriter(mine):
+			z.fence, z.ownsFence, z.inDoubt, z.unseenFence = now, true, false, provider.Fence{}
+			if len(provider.FindRRset(have.Sets, provider.FenceKey(z.name)).Data) == 1 {
 				z.imported = d.instructions.index
 			}
 			if old.Owner != "" {
@@ -126,41 +127,41 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*Reason, error) {
 			z.o.Log.Info("took the zone", "publisher", z.o.Name, "zone", z.name.Short(), "fence", now.String())
 			return nil, nil
 		case err == nil:
-			return fenceNotApplied(z.name), nil
-		case errors.Is(err, ErrChanged):
-			return nil, ErrChanged
+			return provider.FenceNotApplied(z.name), nil
+		case errors.Is(err, provider.ErrChanged):
+			return nil, provider.ErrChanged
 		}
 	}
 	r := z.reasonOf(err)
-	if r.disallowed() { // the key may read the fence, but perhaps not change it
-		r.Advice += "; the key must be allowed to change " + FenceKey(z.name).String()
+	if r.Disallowed() { // the key may read the fence, but perhaps not change it
+		r.Advice += "; the key must be allowed to change " + provider.FenceKey(z.name).String()
 	}
 	return r, nil
 }
 
 // checkFence returns a reason if the fence in sets is not the one of this writer. If one of our late writes has
 // changed it, checkFence accepts the new one.
-func (z *zone) checkFence(sets []rota.RRset) *Reason {
+func (z *zone) checkFence(sets []rota.RRset) *provider.Reason {
 	now, conflict := heldBy(z.name, &z.o, nil, sets)
 	switch {
 	case conflict != nil:
 		z.ownsFence = false
 		return conflict
-	case !now.same(z.fence) || len(find(sets, FenceKey(z.name)).Data) > 1:
+	case !now.SameWriter(z.fence) || len(provider.FindRRset(sets, provider.FenceKey(z.name)).Data) > 1:
 		z.ownsFence = false
 		text := "somebody removed the fence record"
-		if now.same(z.fence) {
+		if now.SameWriter(z.fence) {
 			text = "there is an older fence record besides the one of this node"
 		} else if now.Owner != "" {
 			text = fmt.Sprintf("the fence has epoch %d, but this node wrote epoch %d", now.Epoch, z.fence.Epoch)
 		}
-		return &Reason{Code: CodeFenced, Transient: true, Zone: z.name, Text: text}
+		return &provider.Reason{Code: provider.CodeFenced, Transient: true, Zone: z.name, Text: text}
 	case now.Seq < z.fence.Seq && z.staleReads < maxStaleReads:
 		// The server shows an older fence of ours. If it is only late, the new one appears soon. If it was restored from a backup, the old
 		// one stays, and is accepted after some reads.
 		z.staleReads++
-		return &Reason{
-			Code: CodeMoving, Transient: true, Zone: z.name,
+		return &provider.Reason{
+			Code: provider.CodeMoving, Transient: true, Zone: z.name,
 			Text:   fmt.Sprintf("the server still shows write %d of this node, but the last one was %d", now.Seq, z.fence.Seq),
 			Advice: "configure only the primary server, or wait until the other servers have the changes",
 		}
@@ -176,20 +177,20 @@ func (z *zone) checkFence(sets []rota.RRset) *Reason {
 const maxStaleReads = 3
 
 // moveFence changes only the fence. After that the server refuses all messages that were sent before.
-func (z *zone) moveFence(ctx context.Context) (*Reason, error) {
+func (z *zone) moveFence(ctx context.Context) (*provider.Reason, error) {
 	_, err := z.transact(ctx, nil, time.Now())
 	switch {
 	case err == nil:
 		z.inDoubt = false
 		return nil, nil
-	case errors.Is(err, ErrChanged):
+	case errors.Is(err, provider.ErrChanged):
 		return nil, err
 	}
 	return z.reasonOf(err), nil
 }
 
 // fenceRecord returns the record of the fence with a TTL that the DNS accepts.
-func (z *zone) fenceRecord(f Fence) rota.RRset {
+func (z *zone) fenceRecord(f provider.Fence) rota.RRset {
 	s := f.RRset(z.name)
 	s.TTL = max(s.TTL, z.o.Backend.Capabilities().MinTTL)
 	return s
@@ -197,7 +198,7 @@ func (z *zone) fenceRecord(f Fence) rota.RRset {
 
 // fenceOwner is heldBy, but accepts a zone that an operator told this installation to take over. done is the index of
 // the newest such instruction that was carried out.
-func (d desire) fenceOwner(zone rota.Name, o *Options, sets []rota.RRset, done uint64) (Fence, *Reason) {
+func (d desire) fenceOwner(zone rota.Name, o *Options, sets []rota.RRset, done uint64) (provider.Fence, *provider.Reason) {
 	open := d.instructions.withoutImportsUpTo(done)
 	f, r := heldBy(zone, o, open.importOwners(), sets)
 	if r != nil && len(open.imports) > 0 && f.Offer != "" && (f.Offer == o.Owner() || f.Offer == o.id()) {

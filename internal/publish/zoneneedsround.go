@@ -3,11 +3,13 @@ package publish
 import (
 	"errors"
 	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
 )
 
 // updateLeftover plans again after a round and stores the changes that are left. It returns true if a safety limit
 // now allows more changes than before the round, because removed records have come back.
-func (z *zone) updateLeftover(d desire, reasons []*Reason) bool {
+func (z *zone) updateLeftover(d desire, reasons []*provider.Reason) bool {
 	if len(reasons) == 0 || d.instructions.release != nil || !z.dns.knows(d.keysToRead()) {
 		return false
 	}

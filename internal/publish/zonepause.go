@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"github.com/rota-dns/rota/internal/provider"
 )
 
 // zoneBackoff has the pauses of a zone after failed rounds.
@@ -22,9 +24,9 @@ type pause struct {
 
 // pauseAfter returns the pause after a round that started at start and ended with these reasons. whole is the reason
 // for the whole zone.
-func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *Reason, reasons []*Reason) pause {
-	transient := slices.ContainsFunc(reasons, func(r *Reason) bool { return r.Transient })
-	asked := after(reasons...)
+func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *provider.Reason, reasons []*provider.Reason) pause {
+	transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })
+	asked := longestAfter(reasons...)
 	p := pause{max: spread(z.readEvery(), 0.1)}
 	if listed := z.dns.have.Listed; !listed.IsZero() { // zones that share a list become due together
 		p.max = max(0, z.readEvery()-time.Since(listed))
@@ -33,7 +35,7 @@ func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *Reason, reason
 	case transient:
 		p.max = spread(w.soon.NextBackOff(), 0.5)
 		w.failed = time.Now()
-	case slices.ContainsFunc(reasons, func(r *Reason) bool { return !r.ours() }):
+	case slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return !isIntended(r) }):
 		p.max = spread(w.late.NextBackOff(), 0.1)
 	case len(reasons) > 0:
 	default:
@@ -46,7 +48,7 @@ func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *Reason, reason
 	p.max = max(p.max, asked)
 	switch {
 	case z.dns.routine: // the failure of a routine read does not delay new desires
-	case whole == nil || whole.ours():
+	case whole == nil || isIntended(whole):
 		p.min = min(asked, p.max)
 	case transient:
 		p.min = p.max
@@ -70,8 +72,8 @@ const lateWriteReadEvery = 15 * time.Second
 // of a former leader or one that timed out. While such a request may still arrive, the zone is read more often, so
 // that its changes are undone soon. So it is while a recent write may still fail.
 func (z *zone) readEvery() time.Duration {
-	recently := time.Now().Add(-2 * writeWithin)
-	if z.o.Backend.Capabilities().Fence == FenceCompare && z.lateWritesSince.After(recently) || z.dns.have.Pending && z.wrote(recently) {
+	recently := time.Now().Add(-2 * provider.WriteWithin)
+	if z.o.Backend.Capabilities().Fence == provider.FenceCompare && z.lateWritesSince.After(recently) || z.dns.have.Pending && z.wrote(recently) {
 		return min(z.o.ReadEvery, lateWriteReadEvery)
 	}
 	return z.o.ReadEvery
@@ -120,4 +122,31 @@ func (z *zone) sleep(ctx context.Context, p pause) (due, ok bool) {
 	case <-time.After(gap):
 		return false, true
 	}
+}
+
+// isIntended reports whether the DNS has no fault, and rota does not write because of its own configuration or an operator.
+func isIntended(r *provider.Reason) bool {
+	switch r.Code {
+	case provider.CodeHeld, provider.CodeFrozen, provider.CodeDryRun, provider.CodeReleased:
+		return true
+	}
+	return false
+}
+
+// sameReason reports whether two reasons are equal except for After.
+func sameReason(r *provider.Reason, o *provider.Reason) bool {
+	x, y := *r, *o
+	x.After, y.After = 0, 0
+	return x == y
+}
+
+// longestAfter returns the longest After of the reasons.
+func longestAfter(reasons ...*provider.Reason) time.Duration {
+	var wait time.Duration
+	for _, r := range reasons {
+		if r != nil {
+			wait = max(wait, min(r.After, provider.MaxAfter))
+		}
+	}
+	return wait
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -20,15 +21,15 @@ const (
 // writeBehavior has what a zone has learned about the way in which its DNS applies writes.
 type writeBehavior struct {
 	agreed      time.Time         // time of the last write that the DNS accepted
-	unseenFence Fence             // accepted by the DNS, but not visible in time
+	unseenFence provider.Fence    // accepted by the DNS, but not visible in time
 	ttls        map[uint32]uint32 // TTLs that the DNS changes, with the new values
 }
 
 // readBack reads the keys, with the fence, until they show the last write or it is too late.
-func (z *zone) readBack(ctx context.Context, keys []rota.Key) (Reading, error) {
-	return z.readUntil(ctx, keys, func(have Reading) time.Duration {
+func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading, error) {
+	return z.readUntil(ctx, keys, func(have provider.Reading) time.Duration {
 		now, conflict := heldBy(z.name, &z.o, nil, have.Sets)
-		if conflict != nil || !now.same(z.fence) {
+		if conflict != nil || !now.SameWriter(z.fence) {
 			return 0
 		}
 		if now.Seq < z.fence.Seq {
@@ -36,7 +37,7 @@ func (z *zone) readBack(ctx context.Context, keys []rota.Key) (Reading, error) {
 		}
 		index := indexOf(have.Sets)
 		for _, e := range z.effects(index) {
-			if e >= effectDamaged {
+			if e >= provider.EffectDamaged {
 				return 0 // no delay explains this
 			}
 		}
@@ -52,10 +53,10 @@ func (z *zone) readBack(ctx context.Context, keys []rota.Key) (Reading, error) {
 
 // readUntil reads the keys again and again. missing returns how long after the last write a missing change may still
 // appear, or 0 if nothing is missing.
-func (z *zone) readUntil(ctx context.Context, keys []rota.Key, missing func(Reading) time.Duration) (Reading, error) {
+func (z *zone) readUntil(ctx context.Context, keys []rota.Key, missing func(provider.Reading) time.Duration) (provider.Reading, error) {
 	for pause := lookAgain; ; pause = min(2*pause, lookSeldom) {
 		have, err := z.o.Backend.Read(ctx, z.name, keys)
-		if err != nil || z.o.Backend.Capabilities().Fence != FenceServer {
+		if err != nil || z.o.Backend.Capabilities().Fence != provider.FenceServer {
 			return have, err
 		}
 		within := missing(have)
@@ -64,14 +65,14 @@ func (z *zone) readUntil(ctx context.Context, keys []rota.Key, missing func(Read
 		}
 		select {
 		case <-ctx.Done():
-			return Reading{}, context.Cause(ctx)
+			return provider.Reading{}, context.Cause(ctx)
 		case <-time.After(pause):
 		}
 	}
 }
 
 // sameTTL reports whether the TTL in the DNS is the wanted one, or the one that this DNS makes of it.
-func (z *zone) sameTTL(have Reading, asked rota.RRset, shown uint32) bool {
+func (z *zone) sameTTL(have provider.Reading, asked rota.RRset, shown uint32) bool {
 	if shown == asked.TTL || have.AnyTTL[asked.Key()] {
 		return true
 	}
@@ -98,7 +99,7 @@ func (z *zone) learnTTL(asked rota.RRset, made uint32) {
 }
 
 // changedTTLs returns the TTLs of RRsets for which the DNS has changed the wanted TTL.
-func (z *zone) changedTTLs(d desire, have Reading) map[rota.Key]uint32 {
+func (z *zone) changedTTLs(d desire, have provider.Reading) map[rota.Key]uint32 {
 	out := map[rota.Key]uint32{}
 	if len(z.ttls) == 0 {
 		return out

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -29,7 +31,7 @@ type version struct {
 	zone  map[rota.Key]rota.RRset
 }
 
-func (l *lagging) Write(ctx context.Context, b Batch) (int, error) {
+func (l *lagging) Write(ctx context.Context, b provider.Batch) (int, error) {
 	var was map[rota.Key]rota.RRset
 	l.set(func() { was = maps.Clone(l.zone) })
 	n, err := l.fake.Write(ctx, b)
@@ -41,14 +43,14 @@ func (l *lagging) Write(ctx context.Context, b Batch) (int, error) {
 	return n, err
 }
 
-func (l *lagging) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error) {
+func (l *lagging) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.was = slices.DeleteFunc(l.was, func(v version) bool { return !time.Now().Before(v.until) })
 	if len(l.was) == 0 {
 		return l.fake.Read(ctx, zone, keys)
 	}
-	out := Reading{}
+	out := provider.Reading{}
 	for _, k := range keys {
 		if s, ok := l.was[0].zone[k]; ok {
 			out.Sets = append(out.Sets, s)
@@ -63,7 +65,7 @@ func TestLaggingDNS(t *testing.T) {
 	for _, lag := range []time.Duration{0, 5 * time.Millisecond, 400 * time.Millisecond, 4 * time.Second, 30 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &lagging{fake: newFake(t), lag: lag}
-			w := newTestState(t, service("www.example.test", "192.0.2.1", "192.0.2.2")).up("192.0.2.1", "192.0.2.2")
+			w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 			var said strings.Builder
 			o := defaultOptions(w, l)
 			o.Log = slog.New(slog.NewTextHandler(&said, nil))
@@ -74,7 +76,7 @@ func TestLaggingDNS(t *testing.T) {
 				t.Errorf("a lag of %v: it has %v", lag, got)
 			}
 			time.Sleep(4 * patient)
-			w.down("192.0.2.1")
+			w.Down("192.0.2.1")
 			time.Sleep(patient)
 			if got := l.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
 				t.Errorf("a lag of %v: a removal is not followed: %v", lag, got)
@@ -86,7 +88,7 @@ func TestLaggingDNS(t *testing.T) {
 			if lag > fenceWithin {
 				return
 			}
-			if n := len(w.recorded()); n != 2 || l.written() != 2 || strings.Contains(said.String(), "WARN") {
+			if n := len(w.Recorded()); n != 2 || l.written() != 2 || strings.Contains(said.String(), "WARN") {
 				t.Errorf("a lag of %v: %d writes, %d recorded, and the log says\n%s", lag, l.written(), n, said.String())
 			}
 		})

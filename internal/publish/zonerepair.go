@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,7 +19,7 @@ func (o *Options) ignoredPause() time.Duration { return 2 * o.MaxBackoff }
 
 // effects returns what the writes that are not verified yet have made of their names, without those that are right.
 // A write in doubt counts only if it was begun: otherwise somebody else has changed the records.
-func (z *zone) effects(have index) map[rota.Name]effect {
+func (z *zone) effects(have index) map[rota.Name]provider.Effect {
 	changes := make([]rota.Change, 0, len(z.unverified))
 	for _, p := range z.unverified {
 		if !p.doubt || p.begun {
@@ -27,9 +28,9 @@ func (z *zone) effects(have index) map[rota.Name]effect {
 			changes = append(changes, c)
 		}
 	}
-	out := map[rota.Name]effect{}
-	for c := range byName(changes) {
-		if e := effectOf(c, func(k rota.Key) []string { return partsOf(have[k]) }); e != effectNew {
+	out := map[rota.Name]provider.Effect{}
+	for c := range provider.ByName(changes) {
+		if e := provider.EffectOf(c, func(k rota.Key) []string { return partsOf(have[k]) }); e != provider.EffectNew {
 			out[c[0].Key().Name] = e
 		}
 	}
@@ -48,25 +49,25 @@ func partsOf(s rota.RRset) []string {
 // repairOrPause decides about the changes of one name that were not applied. Their Old has the present records. A
 // name with neither its old nor its new records is written again at once, and the result is nil. This happens once
 // for the same new records, unless the name is emptied again. Otherwise the name waits, with the returned reason.
-func (z *zone) repairOrPause(u unit, missed []rota.Change, e effect) *Reason {
+func (z *zone) repairOrPause(u unit, missed []rota.Change, e provider.Effect) *provider.Reason {
 	name := u.service
 	var records []string
 	for _, c := range missed {
 		records = append(records, fmt.Sprintf("%s records %q instead of %q", c.Key().Type, partsOf(c.Old), partsOf(c.New)))
 	}
 	has := strings.Join(records, " and ")
-	if e >= effectDamaged {
+	if e >= provider.EffectDamaged {
 		z.noteDamage(name, has)
 	}
 	untried := slices.ContainsFunc(missed, func(c rota.Change) bool { return !z.repairs[c.Key()].Equal(c.New) })
-	if e == effectEmptied || e >= effectPartial && untried {
+	if e == provider.EffectEmptied || e >= provider.EffectPartial && untried {
 		for _, c := range missed {
 			z.repairs[c.Key()] = c.New
 		}
 		return nil
 	}
-	r := &Reason{
-		Code: CodeNotApplied, Zone: z.name, Name: name, Text: "the server accepted the change, but the name has the " + has,
+	r := &provider.Reason{
+		Code: provider.CodeNotApplied, Zone: z.name, Name: name, Text: "the server accepted the change, but the name has the " + has,
 		Advice: "check whether the name has other records, whether the server has a policy for it, or whether somebody else changes it",
 	}
 	z.refuse(u, missed, r, z.o.ignoredPause())
@@ -75,14 +76,14 @@ func (z *zone) repairOrPause(u unit, missed []rota.Change, e effect) *Reason {
 
 // noteDamage tells people that a write has damaged a name, because the next one may do so again.
 func (z *zone) noteDamage(name rota.Name, has string) {
-	z.showDamage("a write has damaged a name", &Reason{
-		Code: CodeDamaged, Zone: z.name, Name: name, Text: "a write left the name with the " + has + ", so rota wrote it again",
+	z.showDamage("a write has damaged a name", &provider.Reason{
+		Code: provider.CodeDamaged, Zone: z.name, Name: name, Text: "a write left the name with the " + has + ", so rota wrote it again",
 		Advice: "see the log of the server or provider: it may lose records at each change",
 	})
 }
 
 // showDamage logs a reason, and keeps it in the status for damageShownFor.
-func (z *zone) showDamage(message string, r *Reason) {
+func (z *zone) showDamage(message string, r *provider.Reason) {
 	z.o.Log.Error(message, "publisher", z.o.Name, "zone", z.name.Short(), "code", string(r.Code), "reason", r.Error())
 	z.mu.Lock()
 	defer z.mu.Unlock()

@@ -3,6 +3,8 @@ package publish
 import (
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
 )
 
 func (z *zone) Status() ZoneStatus {
@@ -21,7 +23,7 @@ func (z *zone) Status() ZoneStatus {
 func (z *zone) updateHeldReasons(p ZonePlan) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	held := func(r *Reason) bool { return r.Code == CodeHeld }
+	held := func(r *provider.Reason) bool { return r.Code == provider.CodeHeld }
 	if !slices.ContainsFunc(z.status.Reasons, held) {
 		return
 	}
@@ -40,14 +42,14 @@ func (z *zone) clearStatus() {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.status.RRsets, z.status.Drift, z.status.Failures, z.status.FailingSince = 0, 0, 0, time.Time{}
-	z.status.Reasons, z.status.Held, z.status.Notes = []*Reason{}, []HeldChange{}, nil
+	z.status.Reasons, z.status.Held, z.status.Notes = []*provider.Reason{}, []HeldChange{}, nil
 }
 
 // noteOutcome stores the result of a round in the status, and returns all reasons. It logs only new reasons.
-func (z *zone) noteOutcome(d desire, whole *Reason, names []*Reason) []*Reason {
+func (z *zone) noteOutcome(d desire, whole *provider.Reason, names []*provider.Reason) []*provider.Reason {
 	reasons := names
 	if whole != nil {
-		reasons = slices.Concat([]*Reason{whole}, names)
+		reasons = slices.Concat([]*provider.Reason{whole}, names)
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -60,11 +62,11 @@ func (z *zone) noteOutcome(d desire, whole *Reason, names []*Reason) []*Reason {
 	}
 	z.status.Reasons = reasons
 	for _, r := range reasons {
-		if !slices.ContainsFunc(was, r.same) {
+		if !slices.ContainsFunc(was, func(o *provider.Reason) bool { return sameReason(r, o) }) {
 			z.o.Log.Warn("the DNS is not as it should be", "publisher", z.o.Name, "zone", z.name.Short(), "code", string(r.Code), "reason", r.Error())
 		}
 	}
-	if !slices.ContainsFunc(reasons, func(r *Reason) bool { return !r.ours() }) {
+	if !slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return !isIntended(r) }) {
 		z.status.FailingSince = time.Time{}
 	} else if z.status.FailingSince.IsZero() {
 		z.status.FailingSince = z.o.Now()
@@ -78,7 +80,7 @@ func (z *zone) noteOutcome(d desire, whole *Reason, names []*Reason) []*Reason {
 	if len(was) > 0 {
 		z.o.Log.Info("the DNS is as it should be again", "publisher", z.o.Name, "zone", z.name.Short(), "failures", z.status.Failures)
 	}
-	z.status.Reasons = []*Reason{}
+	z.status.Reasons = []*provider.Reason{}
 	z.status.Failures, z.status.LastSuccess, z.status.LastRight = 0, z.status.LastTry, z.status.LastTry
 	z.lastDone = desire{wants: d.wants}
 	clear(z.repairs)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -25,7 +26,7 @@ type unverifiedChange struct {
 // refusal is a name that the server refuses to change. It is left out for some time, so that the others can be
 // written.
 type refusal struct {
-	reason  *Reason
+	reason  *provider.Reason
 	changes string
 	until   time.Time
 }
@@ -63,7 +64,7 @@ func (d desire) refreshAdditions(todo []rota.Change, done uint64) (add []rota.Ch
 	return add, newest
 }
 
-func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *Reason, names []*Reason, err error) {
+func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
 	if len(changes) == 0 {
 		return nil, nil, nil
 	}
@@ -73,7 +74,7 @@ func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Ch
 	if err != nil && !cut || len(z.unverified) == 0 {
 		return whole, names, err
 	}
-	keys := []rota.Key{FenceKey(z.name)}
+	keys := []rota.Key{provider.FenceKey(z.name)}
 	for _, p := range z.unverified {
 		keys = append(keys, p.change.Key())
 	}
@@ -90,19 +91,19 @@ func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Ch
 	z.mu.Lock()
 	before := z.status.Records
 	z.mu.Unlock()
-	z.updateRecords(before, slices.DeleteFunc(keys, func(k rota.Key) bool { return k == FenceKey(z.name) || d.registry.subject(k) != k.Name }), back.Sets)
+	z.updateRecords(before, slices.DeleteFunc(keys, func(k rota.Key) bool { return k == provider.FenceKey(z.name) || d.registry.subject(k) != k.Name }), back.Sets)
 	missed, repair := z.verifyChanges(ctx, d, back)
 	switch {
 	case cut:
 		return nil, nil, errNewerDesire
 	case repair:
-		return nil, nil, ErrChanged // plan again at once
+		return nil, nil, provider.ErrChanged // plan again at once
 	}
 	return whole, append(names, missed...), nil
 }
 
 // plan returns the changes to write now, and updates the status.
-func (z *zone) plan(d desire, have Reading) ZonePlan {
+func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 	now := z.o.Now()
 	d.lastDone = z.lastDone.wants
 	z.mu.Lock()
@@ -172,7 +173,7 @@ func (z *zone) updateRecords(before []rota.RRset, keys []rota.Key, sets []rota.R
 }
 
 // withoutRefused leaves out names whose changes the server has refused recently, if the changes are still the same.
-func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, names []*Reason) {
+func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, names []*provider.Reason) {
 	if len(z.refused) == 0 {
 		return plan.Changes, plan.Reasons
 	}
@@ -194,27 +195,6 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, na
 		}
 	}
 	return todo, names
-}
-
-// byName yields the changes of each name together.
-func byName(changes []rota.Change) func(func([]rota.Change) bool) {
-	return groupNeighbors(changes, func(c rota.Change) rota.Name { return c.Key().Name })
-}
-
-// groupNeighbors yields neighboring changes with the same name together.
-func groupNeighbors(changes []rota.Change, name func(rota.Change) rota.Name) func(func([]rota.Change) bool) {
-	return func(yield func([]rota.Change) bool) {
-		for len(changes) > 0 {
-			n := 1
-			for n < len(changes) && name(changes[n]) == name(changes[0]) {
-				n++
-			}
-			if !yield(changes[:n:n]) {
-				return
-			}
-			changes = changes[n:]
-		}
-	}
 }
 
 // halve divides changes into two halves of about the same size. The changes of a name stay together; if there is only
@@ -254,7 +234,7 @@ const searchLimit = 40
 // errNewerDesire if other records are wanted now. If the server refuses a transaction, but accepts a change of the
 // fence alone, the fault is in single names. write finds them by halving the changes, and writes the others. Derived
 // records are written last after a refusal or without transactions, so that they cannot delay addresses.
-func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *Reason, names []*Reason, err error) {
+func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
 	g := d.registry
 	caps := z.o.Backend.Capabilities()
 	var later []rota.Change
@@ -283,19 +263,19 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 				todo = slices.Insert(todo, 0, part[n:])
 			}
 			continue
-		case errors.Is(err, ErrChanged):
+		case errors.Is(err, provider.ErrChanged):
 			return nil, names, err
-		case errors.Is(err, ErrFenced):
-			return ReasonOf(err), names, nil
+		case errors.Is(err, provider.ErrFenced):
+			return provider.ReasonOf(err), names, nil
 		}
 		r := z.reasonOf(err)
-		if own, derived := partition(part, isDerived); len(derived) > 0 && r.mayBeAboutType() {
+		if own, derived := partition(part, isDerived); len(derived) > 0 && mayBeAboutType(r) {
 			if later = append(later, derived...); len(own) > 0 {
 				todo = slices.Insert(todo, 0, own)
 			}
 			continue
 		}
-		if r.InDoubt && !r.disallowed() || !r.single() {
+		if r.InDoubt && !r.Disallowed() || !r.MayBeAboutNames() {
 			return r, names, nil
 		}
 		if !searching {
@@ -309,8 +289,8 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		}
 		a, b := g.halve(part)
 		if len(b) == 0 {
-			if r.disallowed() {
-				r.only()
+			if r.Disallowed() {
+				refuseOnlyName(r)
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
@@ -331,30 +311,15 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	return whole, names, err
 }
 
-// disallowed reports whether the server does not permit the change. BIND answers REFUSED. Knot answers NOTAUTH with
-// BADKEY, unsigned, if its ACL does not let the key change a name.
-func (r *Reason) disallowed() bool {
-	return r.Code == CodeRefused || r.Code == CodeNotAuth || r.Code == CodeBadKey
-}
-
-// only changes the text of a refusal for the case that the server refuses only this name.
-func (r *Reason) only() {
-	r.Code, r.InDoubt = CodeRefused, false
+// refuseOnlyName changes the text of a refusal for the case that the server refuses only this name.
+func refuseOnlyName(r *provider.Reason) {
+	r.Code, r.InDoubt = provider.CodeRefused, false
 	r.Text = "the server refuses to change this name, but accepts other changes in the zone"
 	r.Advice = "let the key change the name and records of this type (BIND: update-policy; Knot: update-owner and update-type of the acl), " +
 		"or see the server's log: it may not allow such a name (BIND: check-names)"
 }
 
-// single reports whether the fault may be in single names and not in the whole zone.
-func (r *Reason) single() bool {
-	switch r.Code {
-	case CodeServfail, CodeRefused, CodeNotAuth, CodeBadKey, CodeFormerr, CodeRcode, CodeTooLarge, CodeOther, CodeNotZone, CodeUnsupported, CodeQuota, CodeScript:
-		return true
-	}
-	return false
-}
-
-func (z *zone) refuse(u unit, changes []rota.Change, r *Reason, pause time.Duration) {
+func (z *zone) refuse(u unit, changes []rota.Change, r *provider.Reason, pause time.Duration) {
 	z.refused[u] = &refusal{reason: r, changes: fmt.Sprint(changes), until: time.Now().Add(pause)}
 }
 
@@ -362,22 +327,22 @@ func (z *zone) refuse(u unit, changes []rota.Change, r *Reason, pause time.Durat
 // RRset, ErrFenced if somebody took the fence, or another *Reason. If the result is unknown, it sets z.inDoubt.
 func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.Time) (int, error) {
 	next := z.fence.Next()
-	n, err := z.send(ctx, Batch{
+	n, err := z.send(ctx, provider.Batch{
 		Zone: z.name, Fence: rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)}, Changes: changes,
 	})
 	if err == nil {
 		z.markWritten(changes[:n], next, start)
 		return n, nil
 	}
-	moved := errors.Is(err, ErrChanged)
-	if !moved && !ReasonOf(err).InDoubt {
+	moved := errors.Is(err, provider.ErrChanged)
+	if !moved && !provider.ReasonOf(err).InDoubt {
 		return n, err
 	}
 	// The transaction may have been applied although the answer was lost, or although a repeated message was refused. The fence shows it.
-	have, rerr := z.o.Backend.Read(ctx, z.name, []rota.Key{FenceKey(z.name)})
+	have, rerr := z.o.Backend.Read(ctx, z.name, []rota.Key{provider.FenceKey(z.name)})
 	if rerr != nil {
 		z.markInDoubt(changes[:n], start)
-		r := *ReasonOf(rerr)
+		r := *provider.ReasonOf(rerr)
 		r.InDoubt = true // this is the error of the read; the result of the write is still unknown
 		return n, &r
 	}
@@ -393,8 +358,8 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 			z.unverified[i].begun = true
 		}
 		z.lateWritesSince = time.Now()
-		z.inDoubt = z.inDoubt || z.o.Backend.Capabilities().Fence == FenceServer // then the next change of the fence ends the later steps
-		r := *ReasonOf(err)
+		z.inDoubt = z.inDoubt || z.o.Backend.Capabilities().Fence == provider.FenceServer // then the next change of the fence ends the later steps
+		r := *provider.ReasonOf(err)
 		r.InDoubt = false
 		return n, &r
 	case z.fence.Seq == next.Seq:
@@ -404,14 +369,14 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		if z.fence.Seq == was.Seq { // it may have been applied, and not be visible yet
 			z.remember(changes[:n], start, true)
 		}
-		return n, ErrChanged
+		return n, provider.ErrChanged
 	}
 	z.markInDoubt(changes[:n], start)
 	return n, err
 }
 
 // markWritten stores changes that the server has accepted.
-func (z *zone) markWritten(changes []rota.Change, next Fence, start time.Time) {
+func (z *zone) markWritten(changes []rota.Change, next provider.Fence, start time.Time) {
 	z.fence, z.agreed = next, time.Now()
 	z.inDoubt = false // older messages require an older fence, so they are refused
 	z.remember(changes, start, false)
@@ -447,7 +412,7 @@ func (z *zone) remember(changes []rota.Change, start time.Time, doubt bool) {
 // verifyChanges looks for the written changes in the records that were read, and records those that it finds. A
 // change that the server accepted and did not apply becomes a reason, or sets repair if it has to be written again at
 // once. A change in doubt that was not applied is dropped, because the next plan has it again.
-func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names []*Reason, repair bool) {
+func (z *zone) verifyChanges(ctx context.Context, d desire, have provider.Reading) (names []*provider.Reason, repair bool) {
 	if len(z.unverified) == 0 {
 		return nil, false
 	}
@@ -482,7 +447,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 			start = minTime(start, p.start)
 			continue
 		}
-		if p.doubt && effects[c.Key().Name] < effectDamaged {
+		if p.doubt && effects[c.Key().Name] < provider.EffectDamaged {
 			if z.inDoubt {
 				open = append(open, p)
 			}
@@ -498,7 +463,7 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 	}
 	z.unverified = open
 	for u, changes := range d.registry.byUnit(missed) {
-		worst := effectOld
+		worst := provider.EffectOld
 		for _, c := range changes {
 			worst = max(worst, effects[c.Key().Name])
 		}
@@ -522,13 +487,13 @@ func (z *zone) verifyChanges(ctx context.Context, d desire, have Reading) (names
 
 // reportGone reports leftovers that were not in the DNS when the round began, so that nobody waits for their removal, and the same records stay
 // if a person adds them later. names has the reasons of this round.
-func (z *zone) reportGone(ctx context.Context, d desire, have Reading, names []*Reason) {
+func (z *zone) reportGone(ctx context.Context, d desire, have provider.Reading, names []*provider.Reason) {
 	index := indexOf(have.Sets)
 	out := state.Published{Publisher: z.o.Name, Zone: z.name, Epoch: z.fence.Epoch}
 	for _, l := range d.state.Publishing().Leftovers() {
 		w, ok := d.want(l.Key)
 		if l.Publisher != z.o.Name || !ok || have.Blocked[l.Key.Name] != nil || len(affectedData(w, index[l.Key])) > 0 ||
-			slices.ContainsFunc(names, func(r *Reason) bool { return r.Name == l.Key.Name }) {
+			slices.ContainsFunc(names, func(r *provider.Reason) bool { return r.Name == l.Key.Name }) {
 			continue
 		}
 		s := index[l.Key]

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -37,7 +37,7 @@ services:
 
 func installationOf(t *testing.T, text string, f Facts) Installation {
 	t.Helper()
-	c, err := config.Parse("rota.yaml", []byte(text), config.Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), NoSecrets: true, HostName: "n1"})
+	c, err := config.Parse("rota.yaml", []byte(text), config.Options{Checks: probe.Kinds(), Publishers: all.Kinds(), NoSecrets: true, HostName: "n1"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -232,7 +232,7 @@ func checkObjects(t *testing.T, all []object) {
 func checkConfiguration(t *testing.T, o object, text string) {
 	t.Helper()
 	_, err := config.Parse("/etc/rota/rota.yaml", []byte(text), config.Options{
-		Publishers: publish.Kinds(), Receivers: notify.Kinds(), NoSecrets: true, HostName: "rota-0",
+		Publishers: all.Kinds(), Receivers: notify.Kinds(), NoSecrets: true, HostName: "rota-0",
 		Env: func(name string) (string, bool) { return "rota-0", name == "POD_NAME" },
 	})
 	if err != nil {

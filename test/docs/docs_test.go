@@ -347,7 +347,7 @@ func TestPagesNamedInSource(t *testing.T) {
 var (
 	promised = regexp.MustCompile("`(?:([a-z]+)\\.)?((?:Test|Fuzz|Benchmark)\\w*)(?:/(\\w+))?`")
 	function = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w*)\(`)
-	bracket  = regexp.MustCompile("`publish\\.TestConformance` \\(([^)]+)\\)")
+	bracket  = regexp.MustCompile("`rfc2136\\.TestConformance` \\(([^)]+)\\)")
 	scenario = regexp.MustCompile(`(?m)^-- (\w+) --$`)
 )
 
@@ -367,11 +367,11 @@ func TestPromisesHaveTests(t *testing.T) {
 			t.Errorf("contributing/promises.md names %s, which is nowhere", name)
 		}
 	}
-	scenarios := read(t, "internal/publish/conform_test.go")
+	scenarios := read(t, "internal/provider/rfc2136/conform_test.go")
 	for _, m := range bracket.FindAllStringSubmatch(read(t, "contributing/promises.md"), -1) {
 		for begin := range strings.SplitSeq(m[1], ", ") {
 			if !regexp.MustCompile(`\t\{"` + regexp.QuoteMeta(begin) + `[ "]`).MatchString(scenarios) {
-				t.Errorf("contributing/promises.md: no scenario of publish.TestConformance begins with %q", begin)
+				t.Errorf("contributing/promises.md: no scenario of rfc2136.TestConformance begins with %q", begin)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -261,7 +261,7 @@ func WriteWarnings(b *strings.Builder, s *status.ClusterStatus) {
 func (o *Overview) Bad() bool {
 	bad := slices.ContainsFunc(o.Services.Items, IsBad)
 	for _, p := range o.Publishers.Items {
-		bad = bad || slices.ContainsFunc(p.Zones, func(z status.PublishedZone) bool { return z.Code == string(publish.CodeConflict) })
+		bad = bad || slices.ContainsFunc(p.Zones, func(z status.PublishedZone) bool { return z.Code == string(provider.CodeConflict) })
 	}
 	return bad
 }

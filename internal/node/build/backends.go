@@ -14,6 +14,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/all"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -21,29 +24,29 @@ import (
 )
 
 // BackendOf returns the backend of a publisher. It sends nothing yet.
-func BackendOf(p config.Publisher, services publish.ServiceStatuses) (publish.Backend, error) {
-	return publish.Open(p.Settings, commonOf(p, services))
+func BackendOf(p config.Publisher, services provider.ServiceStatuses) (provider.Backend, error) {
+	return all.Open(p.Settings, commonOf(p, services))
 }
 
 // BackendForReading returns a backend that only reads.
-func BackendForReading(p config.Publisher, services publish.ServiceStatuses) (publish.Backend, error) {
+func BackendForReading(p config.Publisher, services provider.ServiceStatuses) (provider.Backend, error) {
 	c := commonOf(p, services)
 	c.OnlyReads = true
-	return publish.Open(p.Settings, c)
+	return all.Open(p.Settings, c)
 }
 
 // LibDNSProviders are the providers of the libdns project that are compiled in. main sets them before anything runs.
-var LibDNSProviders map[string]publish.LibDNSMaker
+var LibDNSProviders map[string]provider.LibDNSMaker
 
 // commonOf returns the options that all types of backends have.
-func commonOf(p config.Publisher, services publish.ServiceStatuses) publish.Common {
-	c := publish.Common{
+func commonOf(p config.Publisher, services provider.ServiceStatuses) provider.Common {
+	c := provider.Common{
 		Kubernetes: services,
 		Publisher:  p.Name, Zones: p.Zones, Run: commandRunner(p.User), Find: commandOf, LibDNS: LibDNSProviders,
 	}
 	for _, k := range p.Keys {
 		// The configuration refuses weak algorithms, unless they are chosen explicitly.
-		c.Keys = append(c.Keys, publish.Key{Name: k.Name.String(), Algorithm: k.Algorithm, Secret: k.Secret.Reveal(), Weak: true})
+		c.Keys = append(c.Keys, provider.TSIGKey{Name: k.Name.String(), Algorithm: k.Algorithm, Secret: k.Secret.Reveal(), Weak: true})
 	}
 	return c
 }
@@ -55,7 +58,7 @@ const (
 )
 
 // commandRunner runs the commands of one publisher as a user. Each publisher has its own limits, so that hanging commands do not delay those of others.
-func commandRunner(user string) publish.Run {
+func commandRunner(user string) provider.Run {
 	r := process.New(commandsAtOnce, commandGrace)
 	return func(ctx context.Context, c process.Command) (process.Output, error) {
 		c.User = user
@@ -109,12 +112,12 @@ func UserExists(name string) error {
 }
 
 // DescribeCapabilities describes the guarantees and limits of a DNS.
-func DescribeCapabilities(c publish.Capabilities) string {
+func DescribeCapabilities(c provider.Capabilities) string {
 	var out []string
 	switch c.Fence {
-	case publish.FenceServer:
+	case provider.FenceServer:
 		out = append(out, "the DNS refuses outdated writes")
-	case publish.FenceCompare:
+	case provider.FenceCompare:
 		out = append(out, "rota reads before it writes, and corrects outdated writes afterwards")
 	}
 	switch {
@@ -184,9 +187,9 @@ func notifyRunner(user string) notify.Run {
 // Origins returns the name servers that a publisher writes to by DNS.
 func Origins(p config.Publisher) []string {
 	switch s := p.Settings.(type) {
-	case *publish.RFC2136Options:
+	case *rfc2136.Options:
 		return s.Servers
-	case *publish.NSUpdateOptions:
+	case *rfc2136.NSUpdateOptions:
 		return s.Servers.Servers
 	}
 	return nil

@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/script"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -50,8 +51,8 @@ func publisherTypes(t *testing.T) []string {
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
 // guarantees returns the cells of a backend in the table of the page.
-func guarantees(c publish.Capabilities) string {
-	outdated := map[bool]string{true: "refused", false: "corrected"}[c.Fence == publish.FenceServer]
+func guarantees(c provider.Capabilities) string {
+	outdated := map[bool]string{true: "refused", false: "corrected"}[c.Fence == provider.FenceServer]
 	write := "adds first"
 	if c.Atomic {
 		write = "atomic"
@@ -111,7 +112,7 @@ func TestBackendsPage(t *testing.T) {
 				t.Errorf("%s: the configuration warns below a TTL of %d, and the backend publishes at least %d", p.Type, p.MinTTL, c.MinTTL)
 			}
 			row := fmt.Sprintf("| `%s` | %s |", p.Type, guarantees(c))
-			if x, ok := p.Settings.(*publish.ExecOptions); ok && x.Mode == publish.ExecSimple {
+			if x, ok := p.Settings.(*script.ExecOptions); ok && x.Mode == script.ExecSimple {
 				row = fmt.Sprintf("| `%s`, `mode: simple` | %s |", p.Type, guarantees(c))
 			}
 			if seen[p.Type] == "" {
@@ -140,11 +141,11 @@ func TestBackendsPage(t *testing.T) {
 func TestHangingCommandsOfOnePublisher(t *testing.T) {
 	dir := t.TempDir()
 	begun := filepath.Join(dir, "begun")
-	of := func(script string) publish.Backend {
+	of := func(theScript string) provider.Backend {
 		t.Helper()
 		b, err := BackendOf(config.Publisher{
 			Name: "script", Type: "exec", Zones: []rota.Name{"example.test."},
-			Settings: &publish.ExecOptions{Command: []string{"/bin/sh", "-c", script}, Timeout: time.Minute},
+			Settings: &script.ExecOptions{Command: []string{"/bin/sh", "-c", theScript}, Timeout: time.Minute},
 		}, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -190,7 +191,7 @@ func TestPrograms(t *testing.T) {
 }
 
 func TestPromises(t *testing.T) {
-	got := DescribeCapabilities(publish.Capabilities{Fence: publish.FenceCompare, Batch: 1, MinTTL: 60, Types: []rota.Type{rota.TypeA, rota.TypeTXT}})
+	got := DescribeCapabilities(provider.Capabilities{Fence: provider.FenceCompare, Batch: 1, MinTTL: 60, Types: []rota.Type{rota.TypeA, rota.TypeTXT}})
 	want := "rota reads before it writes, and corrects outdated writes afterwards; records are added before others are removed; at most 1 change in one write; no TTL below 60s; only A, TXT"
 	if got != want {
 		t.Errorf("%s", got)

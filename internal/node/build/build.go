@@ -12,13 +12,14 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // WithKinds returns the options for reading a configuration with all kinds of checks and all types of publishers and receivers.
 func WithKinds(o config.Options) config.Options {
-	o.Checks, o.Publishers, o.Selector = probe.Kinds(), publish.Kinds(), kube.CheckSelector
+	o.Checks, o.Publishers, o.Selector = probe.Kinds(), all.Kinds(), kube.CheckSelector
 	o.Receivers = notify.Kinds()
 	return o
 }
@@ -26,7 +27,7 @@ func WithKinds(o config.Options) config.Options {
 // Built has the backends and Kubernetes sources of a configuration. They are made without sockets, network or data directory.
 type Built struct {
 	Config   *config.Config
-	Backends []publish.Backend // in the order of Config.Publishers; nil: an error
+	Backends []provider.Backend // in the order of Config.Publishers; nil: an error
 
 	Kubernetes *Kubernetes // nil: none
 }
@@ -41,7 +42,7 @@ func ForReading(cfg *config.Config) (*Built, error) {
 }
 
 // After is New for a configuration that replaces the one of a state. What both have costs nothing.
-func After(st *state.State, cfg *config.Config, backendOf func(config.Publisher, publish.ServiceStatuses) (publish.Backend, error)) (*Built, error) {
+func After(st *state.State, cfg *config.Config, backendOf func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error)) (*Built, error) {
 	b := &Built{Config: cfg}
 	var errs []error
 	err := st.Catalog().Validate(cfg.Spec, cfg.Services)

@@ -12,7 +12,8 @@ import (
 	"github.com/libdns/libdns"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -38,12 +39,12 @@ func (a *leakyProvider) DeleteRecords(context.Context, string, []libdns.Record) 
 }
 
 func TestLibDNS(t *testing.T) {
-	open := func(p config.Publisher, makers map[string]publish.LibDNSMaker) (publish.Backend, error) {
+	open := func(p config.Publisher, makers map[string]provider.LibDNSMaker) (provider.Backend, error) {
 		c := commonOf(p, nil)
 		c.LibDNS = makers
-		return publish.Open(p.Settings, c)
+		return all.Open(p.Settings, c)
 	}
-	makers := map[string]publish.LibDNSMaker{"angry": func(settings []byte) (any, error) {
+	makers := map[string]provider.LibDNSMaker{"angry": func(settings []byte) (any, error) {
 		a := &leakyProvider{}
 		return a, json.Unmarshal(settings, a)
 	}}

@@ -10,7 +10,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/libdns"
+	"github.com/rota-dns/rota/internal/provider/mock"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
+	"github.com/rota-dns/rota/internal/provider/route53"
+	"github.com/rota-dns/rota/internal/provider/script"
+	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/util/sandbox"
 )
 
@@ -45,9 +50,9 @@ func needsOf(cfg *config.Config) sandbox.Needs {
 			n.Programs = append(n.Programs, "publish."+p.Name)
 		}
 		switch s := p.Settings.(type) {
-		case *publish.ZoneFileOptions:
+		case *zonefile.Options:
 			n.Files = append(n.Files, s.Path)
-		case *publish.MockJSONOptions:
+		case *mock.JSONOptions:
 			n.Files = append(n.Files, s.State)
 		}
 	}
@@ -67,11 +72,11 @@ func needsOf(cfg *config.Config) sandbox.Needs {
 // publisherMayRunPrograms reports whether a publisher runs programs, or uses a library that may run some.
 func publisherMayRunPrograms(p config.Publisher) bool {
 	switch s := p.Settings.(type) {
-	case *publish.ExecOptions, *publish.NSUpdateOptions, *publish.LibDNSOptions:
+	case *script.ExecOptions, *rfc2136.NSUpdateOptions, *libdns.Options:
 		return true
-	case *publish.ZoneFileOptions:
+	case *zonefile.Options:
 		return len(s.Reload) > 0
-	case *publish.Route53Options:
+	case *route53.Options:
 		return s.AccessKey.Reveal() == "" // the shared files of AWS may name a program that fetches credentials
 	}
 	return false

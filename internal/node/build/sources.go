@@ -15,7 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/kube"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -107,7 +107,7 @@ func (k *Kubernetes) CheckAccess(ctx context.Context, st *state.State) error {
 type serviceStatuses map[rota.Name]*kube.Statuses
 
 // Statuses returns what publishers write the status of Services through, or nil if the configuration has no cluster.
-func (k *Kubernetes) Statuses(namespace string) publish.ServiceStatuses {
+func (k *Kubernetes) Statuses(namespace string) provider.ServiceStatuses {
 	if k == nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (s serviceStatuses) Sources() []rota.Name {
 	return slices.Collect(maps.Keys(s))
 }
 
-func (s serviceStatuses) Read(ctx context.Context, source rota.Name, services []rota.Name) ([]rota.KubernetesStatus, error) {
+func (s serviceStatuses) Read(ctx context.Context, source rota.Name, services []rota.Name) ([]provider.KubernetesStatus, error) {
 	of, err := s.of(source)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (s serviceStatuses) Read(ctx context.Context, source rota.Name, services []
 	return out, reasonOfRequest(source, err)
 }
 
-func (s serviceStatuses) Write(ctx context.Context, source rota.Name, old, next rota.KubernetesStatus) error {
+func (s serviceStatuses) Write(ctx context.Context, source rota.Name, old, next provider.KubernetesStatus) error {
 	of, err := s.of(source)
 	if err != nil {
 		return err
@@ -161,30 +161,30 @@ func (s serviceStatuses) of(source rota.Name) (*kube.Statuses, error) {
 	if x := s[source]; x != nil {
 		return x, nil
 	}
-	return nil, &publish.Reason{Code: publish.CodeNoZone, Zone: source, Text: "is no Kubernetes cluster of the configuration", Advice: "see discover in the configuration"}
+	return nil, &provider.Reason{Code: provider.CodeNoZone, Zone: source, Text: "is no Kubernetes cluster of the configuration", Advice: "see discover in the configuration"}
 }
 
 // reasonOfRequest returns the error of a request to an API server as publishers know it.
 func reasonOfRequest(source rota.Name, err error) error {
 	if errors.Is(err, kube.ErrChanged) {
-		return publish.ErrChanged
+		return provider.ErrChanged
 	}
 	e, ok := errors.AsType[*kube.RequestError](err)
 	if !ok {
 		return err
 	}
-	code := publish.CodeRefused
+	code := provider.CodeRefused
 	switch {
 	case e.Denied:
-		code = publish.CodeDenied
+		code = provider.CodeDenied
 	case e.Status == http.StatusTooManyRequests:
-		code = publish.CodeRateLimited
+		code = provider.CodeRateLimited
 	case e.Status == 0 && e.Transient:
-		code = publish.CodeUnreachable
+		code = provider.CodeUnreachable
 	case e.Status >= 500:
-		code = publish.CodeServfail
+		code = provider.CodeServfail
 	}
-	return &publish.Reason{Code: code, Transient: e.Transient, InDoubt: e.InDoubt, After: e.After, Zone: source, Server: "the API server", Text: e.Text, Advice: e.Advice}
+	return &provider.Reason{Code: code, Transient: e.Transient, InDoubt: e.InDoubt, After: e.After, Zone: source, Server: "the API server", Text: e.Text, Advice: e.Advice}
 }
 
 // ChangesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -23,15 +24,15 @@ func TestReasonOfRequest(t *testing.T) {
 	if err := reasonOfRequest("kubernetes.", nil); err != nil {
 		t.Error(err)
 	}
-	if err := reasonOfRequest("kubernetes.", kube.ErrChanged); err != publish.ErrChanged {
+	if err := reasonOfRequest("kubernetes.", kube.ErrChanged); err != provider.ErrChanged {
 		t.Error(err)
 	}
-	for want, e := range map[publish.Code]*kube.RequestError{
-		publish.CodeDenied: {Status: 403, Denied: true, Transient: true}, publish.CodeRefused: {Status: 422},
-		publish.CodeRateLimited: {Status: 429, Transient: true}, publish.CodeServfail: {Status: 500, Transient: true, InDoubt: true},
-		publish.CodeUnreachable: {Transient: true, InDoubt: true},
+	for want, e := range map[provider.Code]*kube.RequestError{
+		provider.CodeDenied: {Status: 403, Denied: true, Transient: true}, provider.CodeRefused: {Status: 422},
+		provider.CodeRateLimited: {Status: 429, Transient: true}, provider.CodeServfail: {Status: 500, Transient: true, InDoubt: true},
+		provider.CodeUnreachable: {Transient: true, InDoubt: true},
 	} {
-		got := publish.ReasonOf(reasonOfRequest("kubernetes.", e))
+		got := provider.ReasonOf(reasonOfRequest("kubernetes.", e))
 		if got.Code != want || got.Transient != e.Transient || got.InDoubt != e.InDoubt {
 			t.Errorf("%+v is %+v, want %s", e, got, want)
 		}

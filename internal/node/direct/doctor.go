@@ -23,6 +23,8 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -227,7 +229,7 @@ func unitFindings(cfg *config.Config) []firststeps.Finding {
 		written = append(written, cfg.Log.File)
 	}
 	for _, p := range cfg.Publishers {
-		if z, ok := p.Settings.(*publish.ZoneFileOptions); ok && !p.DryRun {
+		if z, ok := p.Settings.(*zonefile.Options); ok && !p.DryRun {
 			written = append(written, z.Path)
 		}
 	}
@@ -352,7 +354,7 @@ func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *pu
 	if signed {
 		out = firststeps.Clock(z.Zone.Short(), ahead)
 	}
-	keys := []rota.Key{publish.FenceKey(z.Zone)}
+	keys := []rota.Key{provider.FenceKey(z.Zone)}
 	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
 		keys = append(keys, keysToTry(n, registry.Names(z.Zone, n))...)
 	}
@@ -392,7 +394,7 @@ func derivedFindings(ctx context.Context, u updater, z *ProviderZone, derived ma
 	for _, n := range names[:min(len(names), maxTriedNames)] {
 		for _, set := range derived[n] {
 			err := u.Swap(ctx, z.Zone, never, []rota.Change{{Old: set, New: rota.RRset{Name: set.Name, Type: set.Type}}})
-			if err != nil && !errors.Is(err, publish.ErrChanged) {
+			if err != nil && !errors.Is(err, provider.ErrChanged) {
 				out = append(out, firststeps.Finding{
 					Fault: true, About: "zone " + z.Zone.Short(), Text: text.Clean(fmt.Sprintf("the key may not change %s %v: %v", set.Name.Short(), set.Type, err)),
 					Cure: "with BIND, add `" + firststeps.DerivedGrant("KEY", n) + "` to update-policy, with the key's name for KEY",
@@ -406,14 +408,14 @@ func derivedFindings(ctx context.Context, u updater, z *ProviderZone, derived ma
 
 // scratchFindings adds a TXT record below the name of the fence record, and removes it at once.
 func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststeps.Finding {
-	name := rota.Name("doctor-"+strings.ToLower(rand.Text()[:8])+".") + publish.FenceKey(zone).Name
+	name := rota.Name("doctor-"+strings.ToLower(rand.Text()[:8])+".") + provider.FenceKey(zone).Name
 	none := rota.RRset{Name: name, Type: rota.TypeTXT}
 	scratch := rota.RRset{Name: name, Type: rota.TypeTXT, TTL: 1, Data: []string{`"written by rota doctor"`}}
 	f := firststeps.Finding{Fault: true, About: "zone " + zone.Short()}
 	err := u.Swap(ctx, zone, nil, []rota.Change{{Old: none, New: scratch}})
-	switch r := publish.ReasonOf(err); {
+	switch r := provider.ReasonOf(err); {
 	case err == nil:
-	case r.Code == publish.CodeRefused, r.Code == publish.CodeBadKey, r.Code == publish.CodeNotAuth:
+	case r.Code == provider.CodeRefused, r.Code == provider.CodeBadKey, r.Code == provider.CodeNotAuth:
 		f.Fault, f.Text = false, "a real change was not possible: the key may change what rota needs, but not "+name.Short()
 		return []firststeps.Finding{f}
 	case !r.InDoubt:
@@ -423,7 +425,7 @@ func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststep
 	// After an interruption the record must go, too.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
-	if err := u.Swap(ctx, zone, nil, []rota.Change{{Old: scratch, New: none}}); err != nil && !errors.Is(err, publish.ErrChanged) {
+	if err := u.Swap(ctx, zone, nil, []rota.Change{{Old: scratch, New: none}}); err != nil && !errors.Is(err, provider.ErrChanged) {
 		f.Text, f.Cure = "the record "+name.Short()+" TXT may still exist: "+text.CleanReason("%v", err), "remove it by hand"
 		return []firststeps.Finding{f}
 	}

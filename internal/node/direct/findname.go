@@ -19,7 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/dnsclient"
@@ -184,24 +185,24 @@ const (
 // CheckUpdateRight asks a name server whether it accepts updates of the addresses of a name and of the fence record. It changes nothing. key may be nil. The
 // error explains every answer but UpdatesAllowed.
 func CheckUpdateRight(ctx context.Context, server string, key *config.Key, zone, name rota.Name, registry ...rota.Name) (UpdateRight, error) {
-	o := publish.RFC2136Options{Servers: []string{server}, Zones: []rota.Name{zone}}
+	o := rfc2136.Options{Servers: []string{server}, Zones: []rota.Name{zone}}
 	if key != nil {
-		o.Key = &publish.Key{Name: key.Name.String(), Algorithm: key.Algorithm, Secret: key.Secret.Reveal()}
+		o.Key = &provider.TSIGKey{Name: key.Name.String(), Algorithm: key.Algorithm, Secret: key.Secret.Reveal()}
 	}
-	b, err := publish.NewRFC2136(o)
+	b, err := rfc2136.New(o)
 	if err != nil {
 		return UpdatesUnsupported, err
 	}
-	for _, k := range append(keysToTry(name, registry), publish.FenceKey(zone)) {
+	for _, k := range append(keysToTry(name, registry), provider.FenceKey(zone)) {
 		err := b.CheckRight(ctx, zone, k)
 		if err == nil {
 			continue
 		}
 		err = fmt.Errorf("%s %v: %w", k.Name.Short(), k.Type, err)
-		switch publish.ReasonOf(err).Code {
-		case publish.CodeBadTime:
+		switch provider.ReasonOf(err).Code {
+		case provider.CodeBadTime:
 			return UpdatesBadTime, err
-		case publish.CodeRefused, publish.CodeNotAuth, publish.CodeBadKey, publish.CodeBadSig, publish.CodeForged:
+		case provider.CodeRefused, provider.CodeNotAuth, provider.CodeBadKey, provider.CodeBadSig, provider.CodeForged:
 			if key == nil {
 				return UpdatesNeedKey, err
 			}
@@ -257,7 +258,7 @@ func redirectIn(head string) string {
 // ServerSteps says how to make the name servers of some services accept updates with a key.
 func ServerSteps(ctx context.Context, services []firststeps.Service, key firststeps.Key) string {
 	var b strings.Builder
-	for _, s := range firststeps.ServerSetups(services, key, func(zone rota.Name) rota.Name { return publish.FenceKey(zone).Name }) {
+	for _, s := range firststeps.ServerSetups(services, key, func(zone rota.Name) rota.Name { return provider.FenceKey(zone).Name }) {
 		s.Version = serverVersion(ctx, s.Server)
 		b.WriteString(s.Steps())
 	}
@@ -292,7 +293,7 @@ func serverVersion(ctx context.Context, server string) string {
 
 // updatedServices returns the names that a publisher changes by DNS UPDATE, if its server has their zones. It asks without the key, which may be the fault.
 func updatedServices(ctx context.Context, cfg *config.Config, p config.Publisher) []firststeps.Service {
-	o, ok := p.Settings.(*publish.RFC2136Options)
+	o, ok := p.Settings.(*rfc2136.Options)
 	if !ok {
 		return nil
 	}

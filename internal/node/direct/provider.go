@@ -10,14 +10,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // Provider reads a publisher's DNS for commands.
 type Provider struct {
 	config.Publisher
-	Backend publish.Backend
+	Backend provider.Backend
 	names   []rota.Name // of services, sorted
 }
 
@@ -93,7 +93,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 	if z.Zone == "" {
 		return
 	}
-	fence := publish.FenceKey(z.Zone)
+	fence := provider.FenceKey(z.Zone)
 	keys := []rota.Key{fence}
 	for _, n := range z.Names {
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
@@ -101,7 +101,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 		}
 	}
 	have, err := p.Backend.Read(ctx, z.Zone, keys)
-	z.Notes = publish.NotesOf(p.Backend, z.Zone)
+	z.Notes = provider.NotesOf(p.Backend, z.Zone)
 	if err != nil {
 		z.Error = err.Error()
 		return
@@ -114,7 +114,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 		if s.Key() != fence {
 			continue
 		}
-		f, err := publish.ParseFence(s)
+		f, err := provider.ParseFence(s)
 		if err != nil {
 			z.Error = err.Error()
 		}

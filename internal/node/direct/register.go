@@ -14,7 +14,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/register"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -23,14 +24,14 @@ import (
 )
 
 // registerDNS writes to an authoritative server for a host that registers itself.
-type registerDNS struct{ *publish.RFC2136 }
+type registerDNS struct{ *rfc2136.Backend }
 
 var _ register.DNS = registerDNS{}
 
 // Zone returns the zone that holds a name.
 func (d registerDNS) Zone(ctx context.Context, name rota.Name) (rota.Name, error) {
-	zone, err := d.RFC2136.Zone(ctx, name)
-	if err != nil && publish.ReasonOf(err).Code == publish.CodeNoZone {
+	zone, err := d.Backend.Zone(ctx, name)
+	if err != nil && provider.ReasonOf(err).Code == provider.CodeNoZone {
 		return "", fmt.Errorf("%w: %w", register.ErrNoZone, err)
 	}
 	return zone, markTransient(err)
@@ -38,7 +39,7 @@ func (d registerDNS) Zone(ctx context.Context, name rota.Name) (rota.Name, error
 
 // Read returns the records with these keys.
 func (d registerDNS) Read(ctx context.Context, zone rota.Name, keys []rota.Key) ([]rota.RRset, error) {
-	have, err := d.RFC2136.Read(ctx, zone, keys)
+	have, err := d.Backend.Read(ctx, zone, keys)
 	if err != nil {
 		return nil, markTransient(err)
 	}
@@ -52,8 +53,8 @@ func (d registerDNS) Read(ctx context.Context, zone rota.Name, keys []rota.Key) 
 
 // Swap writes the changes if the records are still as they were read.
 func (d registerDNS) Swap(ctx context.Context, zone rota.Name, require []rota.RRset, changes []rota.Change) error {
-	err := d.RFC2136.Swap(ctx, zone, require, changes)
-	if errors.Is(err, publish.ErrChanged) {
+	err := d.Backend.Swap(ctx, zone, require, changes)
+	if errors.Is(err, provider.ErrChanged) {
 		return register.ErrChanged
 	}
 	return markTransient(err)
@@ -64,7 +65,7 @@ func markTransient(err error) error {
 	if err == nil {
 		return nil
 	}
-	if r := publish.ReasonOf(err); r.Transient || r.InDoubt {
+	if r := provider.ReasonOf(err); r.Transient || r.InDoubt {
 		return fmt.Errorf("%w: %w", register.ErrAgain, err)
 	}
 	return err
@@ -74,7 +75,7 @@ func markTransient(err error) error {
 type directTarget struct {
 	template rota.RegisterTemplate
 	servers  []string
-	backend  *publish.RFC2136
+	backend  *rfc2136.Backend
 }
 
 // target makes a directTarget from the flags, or from a block of the configuration.
@@ -113,15 +114,15 @@ func (o *RegisterOptions) target(load func() (*config.Config, error)) (directTar
 		return directTarget{}, err
 	}
 	out := directTarget{template: t, servers: o.Servers}
-	options := publish.RFC2136Options{Servers: o.Servers, Zones: zones, Transport: publish.TransportTCP, PlainReads: o.PlainReads}
+	options := rfc2136.Options{Servers: o.Servers, Zones: zones, Transport: rfc2136.TransportTCP, PlainReads: o.PlainReads}
 	if o.Key != "" {
 		k, err := config.ReadKey(o.Key, config.Options{})
 		if err != nil {
 			return directTarget{}, err
 		}
-		options.Key = &publish.Key{Name: k.Name.String(), Algorithm: k.Algorithm, Secret: k.Secret.Reveal()}
+		options.Key = &provider.TSIGKey{Name: k.Name.String(), Algorithm: k.Algorithm, Secret: k.Secret.Reveal()}
 	}
-	out.backend, err = publish.NewRFC2136(options)
+	out.backend, err = rfc2136.New(options)
 	return out, err
 }
 
@@ -168,7 +169,7 @@ func (o *RegisterOptions) configured(load func() (*config.Config, error)) (direc
 			cmp.Or(strings.Join(publishers, ", "), "none"))
 	}
 	for _, p := range cfg.Publishers {
-		settings, ok := p.Settings.(*publish.RFC2136Options)
+		settings, ok := p.Settings.(*rfc2136.Options)
 		if p.Name != publishers[0] || !ok {
 			continue
 		}
@@ -176,7 +177,7 @@ func (o *RegisterOptions) configured(load func() (*config.Config, error)) (direc
 		if err != nil {
 			return directTarget{}, err
 		}
-		backend, ok := b.(*publish.RFC2136)
+		backend, ok := b.(*rfc2136.Backend)
 		if !ok {
 			return directTarget{}, fmt.Errorf("publisher %s does not use only DNS UPDATE", p.Name)
 		}
@@ -199,7 +200,7 @@ func Register(ctx context.Context, load func() (*config.Config, error), o *Regis
 		return register.Result{}, err
 	}
 	j := register.Job{
-		DNS: registerDNS{target.backend}, Template: &target.template, Host: host, Fence: publish.FenceKey, Beside: o.Beside, DryRun: o.DryRun,
+		DNS: registerDNS{target.backend}, Template: &target.template, Host: host, Fence: provider.FenceKey, Beside: o.Beside, DryRun: o.DryRun,
 		Patience: o.Patience,
 	}
 	// The addresses of another host are not known here: they are read from its record.

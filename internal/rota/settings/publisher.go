@@ -6,7 +6,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// PublisherKind describes one type of publishers. internal/publish defines them; internal/config uses them to read, check and document the
+// PublisherKind describes one type of publishers. The folders of internal/provider define them; internal/config uses them to read, check and document the
 // configuration.
 type PublisherKind struct {
 	Type string           // value of the key type

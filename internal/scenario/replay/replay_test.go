@@ -12,14 +12,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
-var kinds = config.Options{Checks: probe.Kinds(), Publishers: publish.Kinds(), NoSecrets: true, HostName: "n1"}
+var kinds = config.Options{Checks: probe.Kinds(), Publishers: all.Kinds(), NoSecrets: true, HostName: "n1"}
 
 // shop ends in a service, so that a test can add keys to it.
 const shop = `

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider/all"
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 )
 
@@ -55,7 +55,7 @@ func runSteps(t *testing.T, steps string) (*Result, error) {
 		t.Fatal(err)
 	}
 	return Run(t.Context(), f, Options{Load: func(path string) (*config.Config, error) {
-		return config.Load(path, config.Options{NoSecrets: true, Checks: probe.Kinds(), Publishers: publish.Kinds()})
+		return config.Load(path, config.Options{NoSecrets: true, Checks: probe.Kinds(), Publishers: all.Kinds()})
 	}})
 }
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -41,10 +41,10 @@ type dnsClient struct {
 func (e *dnsClient) Zone(context.Context, rota.Name) (rota.Name, error) { return zoneName, nil }
 
 func timeoutError(write bool) error {
-	return &publish.Reason{Code: publish.CodeUnreachable, Transient: true, InDoubt: write, Text: "no answer"}
+	return &provider.Reason{Code: provider.CodeUnreachable, Transient: true, InDoubt: write, Text: "no answer"}
 }
 
-func (e *dnsClient) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (out publish.Reading, err error) {
+func (e *dnsClient) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (out provider.Reading, err error) {
 	d := e.w.dns
 	err = e.w.net.Call(ctx, e.from, "dns", func(context.Context) error {
 		d.mu.Lock()
@@ -61,17 +61,17 @@ func (e *dnsClient) Read(ctx context.Context, _ rota.Name, keys []rota.Key) (out
 		return nil
 	})
 	if err != nil {
-		return publish.Reading{}, timeoutError(false)
+		return provider.Reading{}, timeoutError(false)
 	}
 	return out, nil
 }
 
 // Capabilities returns those of a server that checks each message.
-func (e *dnsClient) Capabilities() publish.Capabilities {
-	return publish.Capabilities{Fence: publish.FenceServer, Atomic: true}
+func (e *dnsClient) Capabilities() provider.Capabilities {
+	return provider.Capabilities{Fence: provider.FenceServer, Atomic: true}
 }
 
-func (e *dnsClient) Write(ctx context.Context, b publish.Batch) (int, error) {
+func (e *dnsClient) Write(ctx context.Context, b provider.Batch) (int, error) {
 	d := e.w.dns
 	term, _ := ctx.Value(termKey{}).(uint64)
 	var moved bool
@@ -97,12 +97,12 @@ func (e *dnsClient) Write(ctx context.Context, b publish.Batch) (int, error) {
 			d.lostAnswers--
 			return errSilence
 		}
-		moved = errors.Is(err, publish.ErrChanged)
+		moved = errors.Is(err, provider.ErrChanged)
 		return err
 	})
 	switch {
 	case moved:
-		return len(b.Changes), publish.ErrChanged
+		return len(b.Changes), provider.ErrChanged
 	case err != nil:
 		return len(b.Changes), timeoutError(true)
 	}
@@ -110,18 +110,18 @@ func (e *dnsClient) Write(ctx context.Context, b publish.Batch) (int, error) {
 }
 
 // apply applies a write completely or refuses it, and records violated rules. d.mu is held.
-func (d *dnsServer) apply(from string, term uint64, b publish.Batch) error {
+func (d *dnsServer) apply(from string, term uint64, b provider.Batch) error {
 	changes := append([]rota.Change{b.Fence}, b.Changes...)
 	if d.w.flaw != noFence {
 		for _, c := range changes {
 			if !slices.Equal(d.zone[c.Key()].Data, c.Old.Data) {
 				d.w.record("%s is refused in term %d: %v", from, term, changes)
-				return publish.ErrChanged
+				return provider.ErrChanged
 			}
 		}
 	}
-	was, _ := publish.ParseFence(d.zone[publish.FenceKey(zoneName)])
-	is, err := publish.ParseFence(b.Fence.New)
+	was, _ := provider.ParseFence(d.zone[provider.FenceKey(zoneName)])
+	is, err := provider.ParseFence(b.Fence.New)
 	gives := len(b.Fence.New.Data) == 0 && len(b.Changes) == 0
 	if err != nil && !gives {
 		d.w.violated("%s wrote a fence that cannot be read: %v", from, err)
@@ -144,7 +144,7 @@ func (d *dnsServer) apply(from string, term uint64, b publish.Batch) error {
 		} else {
 			d.zone[c.Key()] = c.New
 		}
-		if c.Key() == publish.FenceKey(zoneName) {
+		if c.Key() == provider.FenceKey(zoneName) {
 			continue
 		}
 		if len(c.New.Data) == 0 {

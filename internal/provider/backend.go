@@ -1,0 +1,128 @@
+package provider
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// NotesOf returns notes of a backend about a zone, for the operator. It sends no request.
+func NotesOf(b any, zone rota.Name) []string {
+	if n, ok := b.(interface{ Notes(rota.Name) []string }); ok {
+		return n.Notes(zone)
+	}
+	return nil
+}
+
+// Backend reads from and writes to one DNS. Its methods may be called at the same time for different zones; for one
+// zone the Publisher calls Read and Write one after the other.
+//
+// No method tries again by itself, except to send a packet again: the Publisher decides when to try again. Each
+// method has a time limit of its own. When ctx ends it returns at once, unless a name would then be left without
+// records. Errors are a *Reason if the cause is known; Write can also return ErrChanged.
+type Backend interface {
+	// Zone returns the zone of a name, which is the longest one that matches label by label.
+	Zone(ctx context.Context, name rota.Name) (rota.Name, error)
+
+	// Read returns the present RRsets of the keys. A Read that starts after a Write has returned sees that write. If one RRset cannot be
+	// read, Read returns an error: an RRset that was not read is unknown, not empty.
+	Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error)
+
+	// Write applies b.Fence and the first n of b.Changes in one transaction, and returns n. If n is less than len(b.Changes), the others
+	// did not fit; the changes of one name always stay together. The transaction is applied only if the zone still has every Old, also
+	// that of the fence; TTLs are not compared. Otherwise nothing is applied and the error is ErrChanged. Each transaction replaces the
+	// fence that it requires, so it is applied at most once, even if its message arrives several times.
+	//
+	// A nil error means that the DNS accepted the transaction. The caller still has to read the records again. A *Reason with InDoubt
+	// means that the transaction may have been applied, or may still be applied later.
+	Write(ctx context.Context, b Batch) (n int, err error)
+
+	// Capabilities say what the backend can promise. They never change.
+	Capabilities() Capabilities
+}
+
+// The usual time limits of a Backend.
+const (
+	WriteWithin = time.Minute      // of a Write
+	ReadWithin  = 30 * time.Second // of a Read with all its requests
+)
+
+// Capabilities describe what one kind of DNS can do. The API shows them.
+type Capabilities struct {
+	Fence  FenceKind   `json:"fence"`             // who refuses a writer that is no longer the leader
+	Atomic bool        `json:"atomic"`            // one Write applies all its changes or none; otherwise it adds records before it removes others, unless Unordered
+	Batch  int         `json:"batch,omitempty"`   // maximum number of changes in one Write, except for one name that has more; 0: no limit
+	MinTTL uint32      `json:"min_ttl,omitempty"` // seconds; lower TTLs are raised to this
+	Types  []rota.Type `json:"types,omitempty"`   // record types that can be written; nil: all
+
+	// Unordered means that a write is one request to a program that may remove records before it adds others.
+	Unordered bool `json:"unordered,omitempty"`
+
+	// Routes means that the DNS is to answer by area and by weight: its RRsets may have rota.RRset.Variants.
+	Routes bool `json:"routes,omitempty"`
+	// RouteLimits is needed with Routes.
+	RouteLimits *RouteLimits `json:"-"`
+}
+
+// RouteLimits says which variants of one RRset a DNS can have, and can change in one Write.
+type RouteLimits struct {
+	HasArea    func(rota.Area) bool  // whether the DNS can tell the clients of an area from others
+	Variants   int                   // most areas or weights
+	Records    int                   // most records in all areas together
+	SRVRecords func(longest int) int // the same for SRV records whose longest data has so many characters
+}
+
+// FenceKind says who refuses a writer that is no longer the leader.
+type FenceKind string
+
+// The kinds of fences, strongest first.
+const (
+	FenceServer  FenceKind = "server"  // the DNS server, when it gets the write
+	FenceCompare FenceKind = "compare" // only rota: it compares before each write and reads again after it, so a delayed request can do harm for a short time
+)
+
+// Takes reports whether records of a type can be written.
+func (c Capabilities) Takes(t rota.Type) bool { return c.Types == nil || slices.Contains(c.Types, t) }
+
+// Reading is the result of a Read. Sets has no entry for an RRset that does not exist. If a name has a CNAME, Sets
+// has it, whatever type was asked for.
+type Reading struct {
+	Sets    []rota.RRset
+	Blocked map[rota.Name]*Reason // names that cannot be written, such as names below a delegation
+	AnyTTL  map[rota.Key]bool     // RRsets for which the DNS chooses the TTL
+	Listed  time.Time             // when the records were listed, if zones share their lists (rest.SharedList); otherwise zero
+	Pending bool                  // Sets may show a write that the DNS undoes later
+	Failed  *Reason               // why an accepted write has failed; only one Read returns it
+}
+
+// Batch has the changes for one zone. Each key occurs once, and the changes of one name follow each other. A DNS
+// without transactions applies them in this order.
+type Batch struct {
+	Zone    rota.Name
+	Fence   rota.Change // of FenceKey(Zone); New has no data if the zone is released
+	Changes []rota.Change
+}
+
+// ErrChanged means that the fence or an RRset has changed since it was read. Nothing was written.
+var ErrChanged = errors.New("the records have changed since they were read")
+
+// ErrFenced means that another node of the same installation has taken the fence. This node must confirm that it
+// still leads before it writes again.
+var ErrFenced = errors.New("another leader has taken the zone's fence")
+
+// Refusal returns a reason if a change has a record type that the DNS does not take.
+func (c Capabilities) Refusal(zone rota.Name, changes []rota.Change) *Reason {
+	for _, one := range changes {
+		if t := one.Key().Type; !c.Takes(t) {
+			return &Reason{
+				Code: CodeUnsupported, Zone: zone, Name: one.Key().Name, Text: fmt.Sprintf("records of the type %s cannot be written there", Mnemonic(t)),
+				Advice: "publish the service to a DNS that takes them",
+			}
+		}
+	}
+	return nil
+}

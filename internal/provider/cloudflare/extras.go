@@ -1,0 +1,110 @@
+package cloudflare
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/provider/rest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// cloudflareExtras are settings of a record at Cloudflare besides its data. They are lost when the record is removed. So
+// a record that returns gets those that it had, if this process has removed it, and any other new record those of the
+// other records of its name.
+type cloudflareExtras struct {
+	Proxied bool     `json:"proxied,omitempty"`
+	Comment string   `json:"comment,omitempty"`
+	Tags    []string `json:"tags,omitempty"`
+	AutoTTL bool     `json:"-"` // Cloudflare chooses the TTL; only of a record that returns
+	Direct  bool     `json:"-"` // never proxied: the proxy does not forward the port of an SRV target
+}
+
+// removedRecord is the key of a record that was removed.
+type removedRecord struct {
+	rota.Key
+	data string
+}
+
+// maxRemoved limits how many removed records are remembered.
+const maxRemoved = 10_000
+
+// remember keeps the extras of a record that is about to be removed.
+func (d *driver) remember(e rest.Record) {
+	var m cloudflareExtras
+	if e.Key.Type == rota.TypeTXT || e.Tag != "" && json.Unmarshal([]byte(e.Tag), &m) != nil {
+		return
+	}
+	m.AutoTTL = e.TTL == cloudflareAuto
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.removed) >= maxRemoved {
+		clear(d.removed)
+	}
+	d.removed[removedRecord{e.Key, e.Data}] = m
+}
+
+// extrasOf returns the extras of a new record: those that it had, or else like, which is for the records that name has now. Cloudflare proxies all addresses of
+// a name if one is proxied. So those that are there decide about that: somebody may have switched it off since the record was removed.
+func (d *driver) extrasOf(k rota.Key, data string, like cloudflareExtras, name []rest.Record) cloudflareExtras {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m, ok := d.removed[removedRecord{k, data}]
+	if !ok {
+		return like
+	}
+	if m.Proxied != like.Proxied && slices.ContainsFunc(name, func(e rest.Record) bool { return isAddressOrAlias(e.Key.Type) }) {
+		m.Proxied, m.AutoTTL = like.Proxied, false // a proxied record always has an automatic TTL
+	}
+	return m
+}
+
+func isAddressOrAlias(t rota.Type) bool {
+	return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME
+}
+
+func (r *cloudflareRecord) extras() cloudflareExtras {
+	return cloudflareExtras{Proxied: r.Proxied != nil && *r.Proxied, Comment: r.Comment, Tags: r.Tags}
+}
+
+// tag is the extras as an entry keeps it: empty for most records.
+func (m cloudflareExtras) tag() (string, error) {
+	if !m.Proxied && m.Comment == "" && len(m.Tags) == 0 {
+		return "", nil
+	}
+	b, err := json.Marshal(m)
+	return string(b), err
+}
+
+// cloudflareExtrasLike is the extras of a new record: proxied when another one of its name is; and the comment and the tags that all have which it
+// joins or replaces. What only some of them have is about those.
+func cloudflareExtrasLike(k rota.Key, name []rest.Record) cloudflareExtras {
+	var like cloudflareExtras
+	var same, others []cloudflareExtras
+	for _, e := range name {
+		var m cloudflareExtras
+		if e.Tag != "" && json.Unmarshal([]byte(e.Tag), &m) != nil {
+			continue
+		}
+		like.Proxied = like.Proxied || m.Proxied
+		switch t := e.Key.Type; {
+		case t == k.Type:
+			same = append(same, m)
+		case isAddressOrAlias(t):
+			others = append(others, m)
+		}
+	}
+	if len(same) == 0 {
+		same = others
+	}
+	for i, m := range same {
+		if i == 0 {
+			like.Comment, like.Tags = m.Comment, slices.Clone(m.Tags)
+			continue
+		}
+		if m.Comment != like.Comment {
+			like.Comment = ""
+		}
+		like.Tags = slices.DeleteFunc(like.Tags, func(t string) bool { return !slices.Contains(m.Tags, t) })
+	}
+	return like
+}

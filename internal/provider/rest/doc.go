@@ -1,0 +1,9 @@
+// Package rest has what the APIs of providers share. Backend makes a provider.Backend of a Driver, which only lists and
+// writes records. Client sends the HTTP requests, counts them, and turns failures into reasons.
+//
+// # Files
+//
+//   - From a driver to a backend: backend.go, record.go, listlag.go, sharedlist.go
+//   - Fences for APIs without conditions: stepwise.go, versionbits.go
+//   - HTTP: client.go, pages.go, proxy.go, requestlimit.go, accesstoken.go
+package rest

@@ -1,0 +1,347 @@
+package rest
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// RecordEditor changes one record with each request.
+type RecordEditor interface {
+	// List is the same as in Driver.
+	List(ctx context.Context, zone rota.Name, names []rota.Name) ([]Record, error)
+	// Create adds a record. It succeeds if the record already exists.
+	Create(ctx context.Context, zone rota.Name, e Record) error
+	// Retime changes the TTL of a record.
+	Retime(ctx context.Context, zone rota.Name, e Record, ttl uint32) error
+	// Remove removes a record. It succeeds if the record does not exist.
+	Remove(ctx context.Context, zone rota.Name, e Record) error
+}
+
+// Stepwise writes a batch record by record: first the fence, then name by name. For each name it adds the new records
+// before it removes the old ones, so the name always has records. A CNAME cannot be beside addresses, so there it
+// removes first (see replaceCNAME). An error after the fence was written is in doubt. settle is how long a list may lag
+// behind a request.
+func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provider.Batch, held []Record) error {
+	s := steps{ctx: ctx, d: d, settle: settle, zone: b.Zone, held: map[rota.Key][]Record{}}
+	for _, e := range held {
+		s.held[e.Key] = append(s.held[e.Key], e)
+	}
+	if err := s.fence(b.Fence); err != nil {
+		return err
+	}
+	var replaced, emptied [][]rota.Change
+	for changes := range provider.ByName(b.Changes) {
+		err := s.checkFences(b.Fence)
+		switch {
+		case err != nil:
+		case slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }):
+			if err = s.replaceCNAME(b.Fence, changes); replacesAll(changes) {
+				emptied = append(emptied, changes)
+			}
+		case replacesAll(changes):
+			replaced, err = append(replaced, changes), DoEach(changes, s.add)
+		default:
+			err = DoEach(changes, s.add, s.drop)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.dropReplaced(b.Fence, replaced); err != nil {
+		return err
+	}
+	s.awaitLastStep(b)
+	s.restoreEmptied(b.Fence, emptied)
+	return nil
+}
+
+// restoreEmptied restores the names that replaceCNAME has left without records, because the provider reported success after an error.
+func (s *steps) restoreEmptied(fence rota.Change, emptied [][]rota.Change) {
+	if len(emptied) == 0 {
+		return
+	}
+	now, err := s.d.List(s.ctx, s.zone, namesOf(emptied))
+	for _, changes := range emptied {
+		if err == nil && !hasNewRecord(now, changes) {
+			s.restore(fence, changes)
+		}
+	}
+}
+
+func namesOf(byName [][]rota.Change) []rota.Name {
+	names := make([]rota.Name, len(byName))
+	for i, changes := range byName {
+		names[i] = changes[0].Key().Name
+	}
+	return names
+}
+
+// awaitLastStep lets a list that showed the fence late catch up with the whole write. Otherwise the publisher would
+// read one of its steps, and take two fences for another writer, or a name between two requests for a damaged one.
+// Errors are ignored, because the publisher reads the zone next.
+func (s *steps) awaitLastStep(b provider.Batch) {
+	if s.lag == 0 {
+		return
+	}
+	changes := append([]rota.Change{b.Fence}, b.Changes...)
+	names := namesOf(slices.Collect(provider.ByName(changes)))
+	_, _ = WaitForList(s.ctx, min(2*s.lag, s.settle), func() (bool, error) {
+		now, err := s.d.List(s.ctx, s.zone, names)
+		return provider.EffectOf(changes, func(k rota.Key) []string {
+			return SortedData(slices.DeleteFunc(slices.Clone(now), func(e Record) bool { return e.Key != k }))
+		}) == provider.EffectNew, err
+	})
+}
+
+// DoEach calls each step for all changes of a name, one step after the other. Its error is in doubt.
+func DoEach(changes []rota.Change, steps ...func(rota.Change) error) error {
+	for _, step := range steps {
+		for _, c := range changes {
+			if err := step(c); err != nil {
+				r := provider.InDoubt(err)
+				r.Name = c.Key().Name
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// steps is the state of one batch that is being written.
+type steps struct {
+	ctx    context.Context
+	d      RecordEditor
+	settle time.Duration
+	lag    time.Duration // until a list showed the new fence; 0: the first one did
+	zone   rota.Name
+	held   map[rota.Key][]Record
+	looked time.Time // when the zone last had no fence of another writer
+}
+
+// checkFencesEvery limits how long a former leader continues to write after another writer has taken the zone.
+const checkFencesEvery = 5 * time.Second
+
+// fence adds the new fence beside the old one and then lists all fences. If there is a third one, another writer is
+// active: fence removes its own and returns ErrChanged. So of two writers at most one continues. Only when a list has
+// shown the new fence does it remove the old one: a DNS that ignores additions must not get removals.
+func (s *steps) fence(c rota.Change) error {
+	if err := s.add(c); err != nil {
+		return err
+	}
+	var third bool
+	var mine []Record
+	added := time.Now()
+	shown, err := WaitForList(s.ctx, s.settle, func() (_ bool, err error) {
+		if !s.looked.IsZero() {
+			s.lag = time.Since(added)
+		}
+		third, mine, err = s.readFences(c)
+		return third || len(mine) > 0 || len(c.New.Data) == 0, err
+	})
+	if err != nil {
+		return provider.InDoubt(err)
+	}
+	if !shown {
+		return provider.InDoubt(provider.FenceNotApplied(s.zone))
+	}
+	if !third {
+		if err := s.drop(c); err != nil {
+			return provider.InDoubt(err)
+		}
+		return nil
+	}
+	for _, e := range mine {
+		if err := s.d.Remove(s.ctx, s.zone, e); err != nil {
+			return provider.InDoubt(err)
+		}
+	}
+	return provider.ErrChanged
+}
+
+// readFences reports whether there is a third fence besides the old and the new one of c, and returns the records of
+// the new one.
+func (s *steps) readFences(c rota.Change) (third bool, mine []Record, _ error) {
+	now, err := s.d.List(s.ctx, s.zone, []rota.Name{c.Key().Name})
+	for _, e := range now {
+		switch {
+		case e.Key != c.Key():
+		case slices.Contains(c.New.Data, e.Data):
+			mine = append(mine, e)
+		case !slices.Contains(c.Old.Data, e.Data):
+			third = true
+		}
+	}
+	s.looked = time.Now()
+	return third, mine, err
+}
+
+// checkFences returns an error if another writer has taken the zone. It sends a request only every few seconds.
+func (s *steps) checkFences(c rota.Change) error {
+	if time.Since(s.looked) < checkFencesEvery {
+		return nil
+	}
+	third, _, err := s.readFences(c)
+	if err == nil && third {
+		err = &provider.Reason{Code: provider.CodeMoving, Transient: true, Zone: s.zone, Text: "another writer took the zone while records were written"}
+	}
+	if err != nil {
+		return provider.InDoubt(err)
+	}
+	return nil
+}
+
+// dropReplaced removes the old records of names that keep none of them. A list has to show a new record of the name
+// first, because some providers report success after an error. Otherwise the name stays as it is, and the publisher
+// reports it. All names wait together, so that a late list delays a write only once.
+func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
+	if len(waiting) == 0 {
+		return nil
+	}
+	_, err := WaitForList(s.ctx, s.settle, func() (bool, error) {
+		now, err := s.d.List(s.ctx, s.zone, namesOf(waiting))
+		if err != nil {
+			return false, err
+		}
+		var late [][]rota.Change
+		for _, changes := range waiting {
+			if !hasNewRecord(now, changes) {
+				late = append(late, changes)
+				continue
+			}
+			if err := s.checkFences(fence); err != nil {
+				return false, err
+			}
+			if err := DoEach(changes, s.drop); err != nil {
+				return false, err
+			}
+		}
+		waiting = late
+		return len(waiting) == 0, nil
+	})
+	if err != nil {
+		return provider.InDoubt(err)
+	}
+	return nil
+}
+
+// splitHTTPS separates the change of the HTTPS record from the others of a name, if there are others. Clients cannot use a name that has only
+// this record, so it does not count where a name must not be empty.
+func splitHTTPS(changes []rota.Change) (https, others []rota.Change) {
+	i := slices.IndexFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeHTTPS })
+	if i < 0 || len(changes) == 1 {
+		return nil, changes
+	}
+	return changes[i : i+1], slices.Concat(changes[:i], changes[i+1:])
+}
+
+// hasNewRecord reports whether a list has one of the new records of the changes.
+func hasNewRecord(list []Record, changes []rota.Change) bool {
+	_, changes = splitHTTPS(changes)
+	return slices.ContainsFunc(list, func(e Record) bool {
+		return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key() == e.Key && slices.Contains(c.New.Data, e.Data) })
+	})
+}
+
+// ReplaceCNAMEWithin is the time limit of replaceCNAME, and again of restore after it has failed.
+const ReplaceCNAMEWithin = 15 * time.Second
+
+// replaceCNAME replaces the addresses of a name by a CNAME, or a CNAME by addresses. Between the two steps the name
+// has no records. So it continues even if the context of the batch ends, and restores the old records if the new ones
+// cannot be added.
+func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
+	if s.ctx.Err() != nil {
+		return provider.InDoubt(s.ctx.Err())
+	}
+	if d, ok := s.d.(LimitedDriver); ok { // do not remove the records if the limit leaves no requests to add the new ones
+		n := 1 + len(changes)
+		for _, c := range changes {
+			n += 2*len(s.held[c.Key()]) + len(c.New.Data)
+		}
+		if err := d.CheckLimit(s.ctx, s.zone, n); err != nil {
+			return provider.InDoubt(err)
+		}
+	}
+	https, others := splitHTTPS(changes)
+	if err := DoEach(https, s.drop); err != nil { // while the name still has its addresses
+		return err
+	}
+	now := *s
+	var cancel context.CancelFunc
+	now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
+	err := DoEach(others, now.drop, now.add)
+	cancel()
+	if err != nil {
+		now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
+		defer cancel()
+		now.restore(fence, changes)
+		return err
+	}
+	return DoEach(https, s.add)
+}
+
+// restore adds the old records again after replaceCNAME has failed, but only if the name has no records and the fence
+// is still ours. Its errors are ignored, because the publisher reads the zone again anyway.
+func (s *steps) restore(fence rota.Change, changes []rota.Change) {
+	there, err := s.d.List(s.ctx, s.zone, []rota.Name{changes[0].Key().Name, fence.Key().Name})
+	if err != nil {
+		return
+	}
+	https, others := splitHTTPS(changes)
+	for _, e := range there {
+		foreign := e.Key == fence.Key() && !slices.Contains(fence.New.Data, e.Data)
+		if foreign || slices.ContainsFunc(others, func(c rota.Change) bool { return c.Key() == e.Key }) {
+			return
+		}
+	}
+	for _, e := range there { // an old CNAME cannot be beside the new HTTPS record
+		if len(https) > 0 && e.Key == https[0].Key() && s.d.Remove(s.ctx, s.zone, e) != nil {
+			return
+		}
+	}
+	for _, c := range changes {
+		for _, e := range s.held[c.Key()] {
+			if s.d.Create(s.ctx, s.zone, e) != nil {
+				return
+			}
+		}
+	}
+}
+
+func (s *steps) add(c rota.Change) error {
+	for _, data := range c.Added() {
+		if err := s.d.Create(s.ctx, s.zone, Record{Key: c.Key(), TTL: c.New.TTL, Data: data}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *steps) drop(c rota.Change) error {
+	for _, e := range s.held[c.Key()] {
+		switch {
+		case !slices.Contains(c.New.Data, e.Data):
+			if err := s.d.Remove(s.ctx, s.zone, e); err != nil {
+				return err
+			}
+		case e.TTL != c.New.TTL && !e.AnyTTL:
+			if err := s.d.Retime(s.ctx, s.zone, e, c.New.TTL); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replacesAll reports whether the changes give a name new records in place of all that it has.
+func replacesAll(changes []rota.Change) bool {
+	_, changes = splitHTTPS(changes)
+	var added, removed, had int
+	for _, c := range changes {
+		added, removed, had = added+len(c.Added()), removed+len(c.Removed()), had+len(c.Old.Data)
+	}
+	return added > 0 && had > 0 && removed == had
+}

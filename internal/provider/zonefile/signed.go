@@ -1,0 +1,81 @@
+package zonefile
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// Check returns an error if rota can never write to a zone file, for example because it is signed. It returns
+// nil if the file cannot be read now, since that may change.
+func Check(path string) error {
+	if r := checkFileName(path); r != nil {
+		return r
+	}
+	if text, err := files.ReadRegular(path, maxZoneFile); err == nil {
+		if r := checkZoneEntries(splitZone(string(text))); r != nil {
+			return r
+		}
+	}
+	return nil
+}
+
+// signedZone returns the reason for a signed zone file. New records would have no signature, and NSEC records would
+// still list removed ones. Validating resolvers reject such answers (RFC 4035 §5).
+func signedZone(why, source string) *provider.Reason {
+	return &provider.Reason{
+		Code: provider.CodeUnsupported, Text: text.CleanReason("the zone file is signed (%s), and records that rota writes would have no signature", why),
+		Advice: "configure " + source + ", and let the publisher's reload command sign it; if the name server itself signs the zone, it may accept updates: type rfc2136",
+	}
+}
+
+// checkFileName refuses a file with the suffix .signed, which signing programs use. Its format may be binary.
+func checkFileName(path string) *provider.Reason {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		target = path
+	}
+	for _, p := range []string{path, target} {
+		if source, ok := strings.CutSuffix(p, ".signed"); ok {
+			return signedZone("its name is "+filepath.Base(p), "the file that it is made from, such as "+source)
+		}
+	}
+	return nil
+}
+
+// checkZoneEntries refuses a zone file that is signed or includes other files, which may have signatures or records
+// of the same names.
+func checkZoneEntries(entries []string) *provider.Reason {
+	for _, e := range entries {
+		words := strings.Fields(e)
+		if len(words) > 1 && strings.EqualFold(words[0], "$INCLUDE") {
+			return &provider.Reason{
+				Code: provider.CodeUnsupported, Text: text.CleanReason("the zone file has $INCLUDE %s, which rota does not follow", words[1]),
+				Advice: "configure a zone file without $INCLUDE and signatures",
+			}
+		}
+		if t := typeOf(e, words); t == "RRSIG" || t == "NSEC" || t == "NSEC3" {
+			return signedZone("it has "+t+" records", "the unsigned file that it is made from")
+		}
+	}
+	return nil
+}
+
+// typeOf returns the type of the record in an entry, in capitals. Owner, TTL and class before it may be missing (RFC
+// 1035 §5.1). It returns an empty text if the entry is not a record.
+func typeOf(entry string, words []string) string {
+	for i, w := range words {
+		switch w = strings.ToUpper(w); {
+		case w[0] == ';', i == 0 && w[0] == '$':
+			return ""
+		case i == 0 && !strings.ContainsAny(entry[:1], " \t"): // the owner, which may look like a type
+		case w == "IN", w == "(", w[0] >= '0' && w[0] <= '9':
+		default:
+			return w
+		}
+	}
+	return ""
+}
