@@ -4,13 +4,15 @@ import (
 	"context"
 	"reflect"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // A configuration never changes, so a Sender that has state or a runner must not be its settings.
 func TestEveryKindHasASender(t *testing.T) {
 	for _, k := range Kinds() {
 		s := k.New()
-		sender := NewSender(s, func(context.Context, Command) (int, []byte, error) { return 0, nil, nil })
+		sender := NewSender(s, func(context.Context, process.Command) (process.Output, error) { return process.Output{}, nil })
 		if !reflect.DeepEqual(s, k.New()) {
 			t.Errorf("%s: NewSender changed the settings", k.Type)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // Limits of a command: its words, and the bytes of all of them.
@@ -74,8 +75,8 @@ func probeExec(_ context.Context, r *run) finding {
 	ctx, cancel := context.WithTimeout(r.parent, 2*c.Timeout)
 	defer cancel()
 	asked := time.Now()
-	result, err := r.p.exec(ctx, ExecCommand{
-		Check: c.Command, Argv: argv, Limit: c.Timeout,
+	result, err := r.p.exec(ctx, c.Command, process.Command{
+		Argv: argv, Timeout: c.Timeout,
 		// There is no variable for the check's name: equal checks with different names share this probe.
 		Env: []string{"ROTA_ADDRESS=" + addr, "ROTA_FAMILY=" + family, "ROTA_TIMEOUT=" + strconv.FormatFloat(c.Timeout.Seconds(), 'f', -1, 64)},
 	})
@@ -139,7 +140,7 @@ var forkErrors = []string{
 }
 
 // forkError returns the line of the output that says that the command could not start a process or a thread, or "".
-func forkError(result ExecResult) string {
+func forkError(result process.Output) string {
 	for _, out := range [][]byte{result.Stderr, result.Stdout} {
 		for line := range strings.Lines(string(out)) {
 			lower := strings.ToLower(line)
@@ -154,7 +155,7 @@ func forkError(result ExecResult) string {
 
 // firstLine returns the first line of stdout without the performance data after "|", or that of stderr if stdout is
 // empty.
-func firstLine(result ExecResult) string {
+func firstLine(result process.Output) string {
 	for _, out := range [][]byte{result.Stdout, result.Stderr} {
 		line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 		line, _, _ = strings.Cut(line, "|")

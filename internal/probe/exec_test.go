@@ -13,22 +13,23 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 func TestExec(t *testing.T) {
-	ended := func(code int, stdout string) func(context.Context, ExecCommand) (ExecResult, error) {
-		return func(context.Context, ExecCommand) (ExecResult, error) {
-			return ExecResult{Started: true, Code: code, Stdout: []byte(stdout)}, nil
+	ended := func(code int, stdout string) Exec {
+		return func(context.Context, []string, process.Command) (process.Output, error) {
+			return process.Output{Started: true, Code: code, Stdout: []byte(stdout)}, nil
 		}
 	}
-	failed := func(r ExecResult, err error) func(context.Context, ExecCommand) (ExecResult, error) {
-		return func(context.Context, ExecCommand) (ExecResult, error) { return r, err }
+	failed := func(r process.Output, err error) Exec {
+		return func(context.Context, []string, process.Command) (process.Output, error) { return r, err }
 	}
 	timing := rota.Timing{Timeout: 3 * time.Second}
 	late := fmt.Errorf("/bin/x was ended: %w", context.DeadlineExceeded)
 	for _, c := range []struct {
 		name  string
-		exec  func(context.Context, ExecCommand) (ExecResult, error)
+		exec  Exec
 		check rota.Check
 		want  string
 	}{
@@ -41,19 +42,19 @@ func TestExec(t *testing.T) {
 		{"only numbers", ended(0, "| a=1"), rota.Check{}, "up ok: exit 0"},
 		{"not found by env", ended(127, ""), rota.Check{}, "unknown exporter: exit 127; want 0, 1, 2 or 3"},
 		{"not executable", ended(126, "x: not found"), rota.Check{}, "unknown exporter: exit 126: x: not found; want 0, 1, 2 or 3"},
-		{"stderr", failed(ExecResult{Started: true, Code: 2, Stderr: []byte("Traceback\nline 2\n")}, nil), rota.Check{}, "down exit: exit 2: Traceback"},
-		{"killed", failed(ExecResult{Started: true, Code: -1}, errors.New("/bin/x: signal: segmentation fault")), rota.Check{}, "unknown exporter: command: /bin/x: signal: segmentation fault"},
-		{"late", failed(ExecResult{Started: true, Code: -1, Stdout: []byte("waiting\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "down timeout: command: not done within 3s: waiting"},
-		{"late because it began late", failed(ExecResult{Started: true, Code: -1, Took: 1_234_567_890}, late), rota.Check{Timing: timing}, "unknown resource: command: it had to wait for other commands, and ran for 1.235s of its 3s"},
-		{"never began", failed(ExecResult{Code: -1}, late), rota.Check{Timing: timing}, "unknown resource: command: not started within 3s: too many others are running"},
-		{"refused", failed(ExecResult{Code: -1}, errors.New("/bin/x is not run here: name it")), rota.Check{OnError: rota.Down}, "unknown permission: command: /bin/x is not run here: name it"},
-		{"no room for it", failed(ExecResult{Code: -1}, fmt.Errorf("cannot start /bin/x: %w", syscall.EAGAIN)), rota.Check{OnError: rota.Down}, "unknown resource: command: cannot start /bin/x: resource temporarily unavailable"},
-		{"no room for what it starts", failed(ExecResult{Started: true, Code: 2, Stderr: []byte("/opt/x: 3: Cannot fork\n")}, nil), rota.Check{OnError: rota.Down}, "unknown resource: command: it could not start a process on this machine: /opt/x: 3: Cannot fork"},
-		{"waits for room", failed(ExecResult{Started: true, Code: -1, Stderr: []byte("x: fork: retry: Resource temporarily unavailable\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "unknown resource: command: it could not start a process on this machine: x: fork: retry: Resource temporarily unavailable"},
-		{"no room, and a code that means up", failed(ExecResult{Started: true, Code: 1, Stderr: []byte("Traceback\n    self.pid = _fork_exec(\nBlockingIOError: [Errno 11]\n")}, nil), rota.Check{}, "unknown resource: command: it could not start a process on this machine: self.pid = _fork_exec("},
-		{"no room for something, and silent", failed(ExecResult{Started: true, Code: 2, HitProcessLimit: true}, nil), rota.Check{}, "unknown resource: command: this machine reached its limit of processes meanwhile, so the result is not used"},
-		{"no room for something else", failed(ExecResult{Started: true, HitProcessLimit: true}, nil), rota.Check{}, "up ok: exit 0"},
-		{"went on without what it could not start", failed(ExecResult{Started: true, Code: 0, Stdout: []byte("fine"), Stderr: []byte("Cannot fork\n")}, nil), rota.Check{}, "up ok: exit 0: fine"},
+		{"stderr", failed(process.Output{Started: true, Code: 2, Stderr: []byte("Traceback\nline 2\n")}, nil), rota.Check{}, "down exit: exit 2: Traceback"},
+		{"killed", failed(process.Output{Started: true, Code: -1}, errors.New("/bin/x: signal: segmentation fault")), rota.Check{}, "unknown exporter: command: /bin/x: signal: segmentation fault"},
+		{"late", failed(process.Output{Started: true, Code: -1, Stdout: []byte("waiting\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "down timeout: command: not done within 3s: waiting"},
+		{"late because it began late", failed(process.Output{Started: true, Code: -1, Took: 1_234_567_890}, late), rota.Check{Timing: timing}, "unknown resource: command: it had to wait for other commands, and ran for 1.235s of its 3s"},
+		{"never began", failed(process.Output{Code: -1}, late), rota.Check{Timing: timing}, "unknown resource: command: not started within 3s: too many others are running"},
+		{"refused", failed(process.Output{Code: -1}, errors.New("/bin/x is not run here: name it")), rota.Check{OnError: rota.Down}, "unknown permission: command: /bin/x is not run here: name it"},
+		{"no room for it", failed(process.Output{Code: -1}, fmt.Errorf("cannot start /bin/x: %w", syscall.EAGAIN)), rota.Check{OnError: rota.Down}, "unknown resource: command: cannot start /bin/x: resource temporarily unavailable"},
+		{"no room for what it starts", failed(process.Output{Started: true, Code: 2, Stderr: []byte("/opt/x: 3: Cannot fork\n")}, nil), rota.Check{OnError: rota.Down}, "unknown resource: command: it could not start a process on this machine: /opt/x: 3: Cannot fork"},
+		{"waits for room", failed(process.Output{Started: true, Code: -1, Stderr: []byte("x: fork: retry: Resource temporarily unavailable\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "unknown resource: command: it could not start a process on this machine: x: fork: retry: Resource temporarily unavailable"},
+		{"no room, and a code that means up", failed(process.Output{Started: true, Code: 1, Stderr: []byte("Traceback\n    self.pid = _fork_exec(\nBlockingIOError: [Errno 11]\n")}, nil), rota.Check{}, "unknown resource: command: it could not start a process on this machine: self.pid = _fork_exec("},
+		{"no room for something, and silent", failed(process.Output{Started: true, Code: 2, HitProcessLimit: true}, nil), rota.Check{}, "unknown resource: command: this machine reached its limit of processes meanwhile, so the result is not used"},
+		{"no room for something else", failed(process.Output{Started: true, HitProcessLimit: true}, nil), rota.Check{}, "up ok: exit 0"},
+		{"went on without what it could not start", failed(process.Output{Started: true, Code: 0, Stdout: []byte("fine"), Stderr: []byte("Cannot fork\n")}, nil), rota.Check{}, "up ok: exit 0: fine"},
 		{"a server without room", ended(2, "recv: Resource temporarily unavailable"), rota.Check{}, "down exit: exit 2: recv: Resource temporarily unavailable"},
 		{"none", nil, rota.Check{}, "unknown permission: command: this process runs no commands"},
 		{"relative", ended(0, ""), rota.Check{Command: []string{"./x"}}, "unknown : the check cannot run: command: name the program by its absolute path, or without a slash"},
@@ -61,7 +62,7 @@ func TestExec(t *testing.T) {
 		{"NUL", ended(0, ""), rota.Check{Command: []string{"/x", "\x00"}}, "unknown : the check cannot run: command: a word has a NUL byte"},
 		{"too long", ended(0, ""), rota.Check{Command: []string{"/x", strings.Repeat("y", maxCommand)}}, "unknown : the check cannot run: command: more than 64 words or 8192 bytes"},
 		{"too many", ended(0, ""), rota.Check{Command: slices.Repeat([]string{"/x"}, maxWords+1)}, "unknown : the check cannot run: command: more than 64 words or 8192 bytes"},
-		{"a bug", func(context.Context, ExecCommand) (ExecResult, error) { panic("oops") }, rota.Check{}, "unknown resource: the probe ended by a bug in rota: oops"},
+		{"a bug", func(context.Context, []string, process.Command) (process.Output, error) { panic("oops") }, rota.Check{}, "unknown resource: the probe ended by a bug in rota: oops"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -84,13 +85,13 @@ func TestExec(t *testing.T) {
 // commands hang too.
 func TestExecWaitIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		exec := func(ctx context.Context, c ExecCommand) (ExecResult, error) {
+		exec := func(ctx context.Context, _ []string, c process.Command) (process.Output, error) {
 			time.Sleep(2 * time.Second) // until a command may start
 			began := time.Now()
-			ctx, cancel := context.WithTimeout(ctx, c.Limit)
+			ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 			defer cancel()
 			<-ctx.Done()
-			return ExecResult{Started: true, Code: -1, Took: time.Since(began)}, fmt.Errorf("ended: %w", ctx.Err())
+			return process.Output{Started: true, Code: -1, Took: time.Since(began)}, fmt.Errorf("ended: %w", ctx.Err())
 		}
 		check := rota.Check{Kind: rota.KindExec, Command: []string{"/bin/x"}, Timing: rota.Timing{Timeout: 3 * time.Second}}
 		tr := New(Options{Exec: exec}).Once(t.Context(), rota.NewTarget(netip.MustParseAddr("192.0.2.1"), check))
@@ -102,12 +103,13 @@ func TestExecWaitIsNotCounted(t *testing.T) {
 
 // A command gets the address in its arguments and its environment, never in the name of the program.
 func TestExecCommand(t *testing.T) {
-	var got ExecCommand
+	var got process.Command
+	var written []string
 	var by time.Time
-	exec := func(ctx context.Context, c ExecCommand) (ExecResult, error) {
-		got = c
+	exec := func(ctx context.Context, check []string, c process.Command) (process.Output, error) {
+		written, got = check, c
 		by, _ = ctx.Deadline()
-		return ExecResult{Started: true}, nil
+		return process.Output{Started: true}, nil
 	}
 	check := rota.Check{Kind: rota.KindExec, Command: []string{"/opt/{}/check", "-H", "{}", "--url=http://[{}]/{}"}, Timing: rota.Timing{Timeout: 2500 * time.Millisecond}}
 	for addr, family := range map[string]string{"2001:db8::1": "6", "192.0.2.1": "4"} {
@@ -119,14 +121,14 @@ func TestExecCommand(t *testing.T) {
 		if want := []string{"ROTA_ADDRESS=" + addr, "ROTA_FAMILY=" + family, "ROTA_TIMEOUT=2.5"}; !slices.Equal(got.Env, want) {
 			t.Errorf("environment %q, want %q", got.Env, want)
 		}
-		if !slices.Equal(got.Check, check.Command) || got.Limit != check.Timeout || by.Before(begin) {
+		if !slices.Equal(written, check.Command) || got.Timeout != check.Timeout || by.Before(begin) {
 			t.Errorf("command %+v until %v", got, by)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	p := New(Options{Exec: func(context.Context, ExecCommand) (ExecResult, error) {
+	p := New(Options{Exec: func(context.Context, []string, process.Command) (process.Output, error) {
 		cancel()
-		return ExecResult{Started: true, Code: -1}, fmt.Errorf("ended: %w", context.Canceled)
+		return process.Output{Started: true, Code: -1}, fmt.Errorf("ended: %w", context.Canceled)
 	}})
 	if tr := p.Once(ctx, rota.NewTarget(netip.MustParseAddr("192.0.2.1"), check)); verdict(tr) != "unknown cancelled: cancelled" {
 		t.Error(verdict(tr))

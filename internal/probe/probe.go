@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/process"
 )
 
 // Options configure a Prober. The zero value works.
@@ -30,28 +31,13 @@ type Options struct {
 	// Secret reads the secret at a place. It must refuse places that the configuration of this machine does not name.
 	// Nil: no secrets are read.
 	Secret func(rota.SecretSource) ([]byte, error)
-	// Exec runs a command without a shell. It returns when the command and all its children have ended: by themselves,
-	// at the limit or when ctx ends. It must refuse commands that the configuration of this machine does not name. Nil:
-	// no commands are run.
-	Exec func(context.Context, ExecCommand) (ExecResult, error)
+	Exec   Exec // nil: no commands are run
 }
 
-// ExecCommand is the command of a check.
-type ExecCommand struct {
-	Check []string      // as written in the check, to compare with the configuration
-	Argv  []string      // the program and its arguments
-	Env   []string      // NAME=value
-	Limit time.Duration // from its start
-}
-
-// ExecResult is the result of a command. With context.DeadlineExceeded it was ended at its limit.
-type ExecResult struct {
-	Started         bool          // false: the command did not run
-	Code            int           // exit code; -1: it did not end by itself
-	Stdout, Stderr  []byte        // the first kilobytes of each
-	Took            time.Duration // from its start to its end
-	HitProcessLimit bool          // while it ran, this machine could not start some process
-}
+// Exec runs the command c of a check without a shell. It returns when the command and all its children have ended: by
+// themselves, at c.Timeout with context.DeadlineExceeded, or when ctx ends. check is the command as the check has it.
+// Exec must refuse those that the configuration of this machine does not name.
+type Exec func(ctx context.Context, check []string, c process.Command) (process.Output, error)
 
 // Defaults of Options.
 const (
@@ -73,7 +59,7 @@ type Prober struct {
 	seenFile    string
 	uplink      bool
 	secret      func(rota.SecretSource) ([]byte, error)
-	exec        func(context.Context, ExecCommand) (ExecResult, error)
+	exec        Exec
 	probe       func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
 	oneByOne    bool                                       // in tests: use no io_uring
 

@@ -174,13 +174,13 @@ func ReceiversOf(cfg *config.Config, newSender func(settings.Receiver, notify.Ru
 // notifyRunner runs the commands of receivers as a user.
 func notifyRunner(user string) notify.Run {
 	r := process.New(notifyCommandsAtOnce, commandGrace)
-	return func(ctx context.Context, c notify.Command) (int, []byte, error) {
+	return func(ctx context.Context, c process.Command) (process.Output, error) {
 		argv, err := commandOf(c.Argv)
 		if err != nil {
-			return -1, nil, err
+			return process.Output{Code: -1}, err
 		}
-		out, err := r.Run(ctx, process.Command{Argv: argv, Env: c.Env, User: user, Stdin: c.Stdin, Timeout: notifyCommandTimeout})
-		return out.Code, out.Stderr, err
+		c.Argv, c.User, c.Timeout = argv, user, notifyCommandTimeout
+		return r.Run(ctx, c)
 	}
 }
 

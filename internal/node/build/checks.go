@@ -52,18 +52,18 @@ const (
 
 // ExecRunner runs the programs of exec checks. find returns the path of a program, or why it may not run; user returns
 // who runs it.
-func ExecRunner(find func(argv []string) (string, error), user func() string) func(context.Context, probe.ExecCommand) (probe.ExecResult, error) {
+func ExecRunner(find func(argv []string) (string, error), user func() string) probe.Exec {
 	r := process.New(execsAtOnce, execGrace)
-	return func(ctx context.Context, c probe.ExecCommand) (probe.ExecResult, error) {
-		program, err := find(c.Check)
+	return func(ctx context.Context, check []string, c process.Command) (process.Output, error) {
+		program, err := find(check)
 		if err != nil {
-			return probe.ExecResult{Code: -1}, err
+			return process.Output{Code: -1}, err
 		}
-		argv := append([]string{program}, c.Argv[1:]...)
-		out, err := r.Run(ctx, process.Command{Argv: argv, Env: c.Env, User: user(), Keep: execKeep, Timeout: c.Limit, QueueTimeout: c.Limit})
-		return probe.ExecResult{
-			Started: out.Started, Code: out.Code, Stdout: out.Stdout, Stderr: out.Stderr[:min(len(out.Stderr), execKeep)], Took: out.Took, HitProcessLimit: out.HitProcessLimit,
-		}, err
+		c.Argv = append([]string{program}, c.Argv[1:]...)
+		c.User, c.Keep, c.QueueTimeout = user(), execKeep, c.Timeout
+		out, err := r.Run(ctx, c)
+		out.Stderr = out.Stderr[:min(len(out.Stderr), execKeep)]
+		return out, err
 	}
 }
 

@@ -92,7 +92,7 @@ func anyCommand(argv []string) (string, error) { return argv[0], nil }
 func sameUser() string { return "" }
 
 // execOnce runs one probe with a command.
-func execOnce(t *testing.T, exec func(context.Context, probe.ExecCommand) (probe.ExecResult, error), timeout time.Duration, argv ...string) probe.Trace {
+func execOnce(t *testing.T, exec probe.Exec, timeout time.Duration, argv ...string) probe.Trace {
 	t.Helper()
 	check := rota.Check{Kind: rota.KindExec, Command: argv, Timing: rota.Timing{Timeout: timeout}}
 	return probe.New(probe.Options{Exec: exec}).Once(t.Context(), rota.NewTarget(netip.MustParseAddr("192.0.2.7"), check))
@@ -196,7 +196,7 @@ func TestExecWaits(t *testing.T) {
 		started := make(chan struct{})
 		held.Go(func() {
 			close(started)
-			_, _ = exec(ctx, probe.ExecCommand{Check: []string{path}, Argv: []string{path}, Limit: time.Minute})
+			_, _ = exec(ctx, []string{path}, process.Command{Argv: []string{path}, Timeout: time.Minute})
 		})
 		<-started
 	}
