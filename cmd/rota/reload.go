@@ -62,17 +62,16 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 // replacedWarning says which services still answer with addresses that are no longer configured. It asks only for the first ones that wait for verdicts or
 // are held, and says nothing if it gets no answer: the reload is as good.
 func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) string {
-	problems, err := cl.Problems(ctx, "")
+	problems, err := cl.Problems(ctx, "", nil)
 	if err != nil || problems == nil {
 		return ""
 	}
 	var waiting, names []string
 	for _, p := range problems.Items {
 		if p.Kind == "warmup" || p.Kind == "held" {
-			waiting = append(append(waiting, p.Services...), p.Service)
+			waiting = append(waiting, p.Named()...)
 		}
 	}
-	waiting = slices.DeleteFunc(waiting, func(name string) bool { return name == "" })
 	for _, name := range waiting[:min(len(waiting), view.MaxListed)] {
 		var one status.ServiceDetail
 		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) == nil && len(one.Service.Replaced) > 0 {

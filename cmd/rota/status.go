@@ -5,19 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/nagios"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -33,9 +30,9 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 			return cobra.NoArgs(c, args)
 		},
 		Long: "Show what is wrong, the worst first, and the status of the node and its services.\n\n" +
-			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up, if a\n" +
-			"failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios it is 0\n" +
-			"OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +
+			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up or has an\n" +
+			"outage, if a failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios\n" +
+			"it is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +
 			"If the node does not know its services yet, the command waits up to three seconds, and then says why. With MATCH or\n" +
 			"--detailed-exitcode the exit code is then 1, and with --nagios it is 3." + matchHelp,
 		Example: "  rota status\n  rota status www.example.org\n  rota status 192.0.2.11\n  rota status --nagios www.example.org",
@@ -123,65 +120,17 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 	if err := await.FirstState(ctx, cl, ui.now); err != nil {
 		return err
 	}
-	var services []status.ServiceDetail
-	if name != "" {
-		services = make([]status.ServiceDetail, 1)
-		err = cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &services[0])
-	} else {
-		services, err = serviceDetails(ctx, cl)
-	}
+	services, problems, err := cl.Status(ctx, name)
 	if err != nil {
 		return err
-	}
-	var w nagios.Situation
-	var publishers api.List[status.PublisherStatus]
-	for _, x := range []struct {
-		path string
-		into any
-	}{{"vantages", &w.Vantages}, {"publishers", &publishers}, {"freeze", &w.Freeze}} {
-		if err := cl.Get(ctx, "/api/v1/"+x.path, nil, x.into); err != nil {
-			return err
-		}
-	}
-	w.Publishers = publishers.Items
-	if w.Cluster, err = cl.Cluster(ctx); err != nil {
-		return err
-	}
-	problems, err := cl.Problems(ctx, name)
-	if err != nil {
-		return err
-	}
-	if problems != nil {
-		w.Problems = problems.Items
 	}
 	if name != "" {
 		s := &services[0]
-		code, text := nagios.Judge(s, &w)
-		return &exitcode.Error{Code: plugin(ui, code, s.Service.Service+": "+text, fmt.Sprintf("up=%d;;;0;%d answered=%d;;;0", s.Service.Up, s.Service.Endpoints, len(s.Service.Answer)))}
+		code, text := nagios.Service(s, problems)
+		return &exitcode.Error{Code: plugin(ui, code, s.Service+": "+text, fmt.Sprintf("up=%d;;;0;%d answered=%d;;;0", s.Up, s.Endpoints, len(s.Answer)))}
 	}
-	code, text, good := nagios.JudgeAll(services, &w)
+	code, text, good := nagios.All(services, problems)
 	return &exitcode.Error{Code: plugin(ui, code, text, fmt.Sprintf("ok=%d;;;0;%d", good, len(services)))}
-}
-
-// serviceDetails returns every service with its endpoints.
-func serviceDetails(ctx context.Context, c *client.Client) ([]status.ServiceDetail, error) {
-	var services api.List[status.ServiceView]
-	var endpoints api.List[status.EndpointView]
-	if err := c.Get(ctx, "/api/v1/services", nil, &services); err != nil {
-		return nil, err
-	}
-	if err := c.Get(ctx, "/api/v1/endpoints", nil, &endpoints); err != nil {
-		return nil, err
-	}
-	of := map[string][]status.EndpointView{}
-	for _, e := range endpoints.Items {
-		of[e.Service] = append(of[e.Service], e)
-	}
-	out := make([]status.ServiceDetail, len(services.Items))
-	for i, s := range services.Items {
-		out[i] = status.ServiceDetail{Service: s, Members: of[s.Service]}
-	}
-	return out, nil
 }
 
 // duringOutage adds to the error that no rota runs here what clients get meanwhile.

@@ -215,7 +215,7 @@ func (s *screen) serviceLines(now time.Time) []string {
 		if s.byName {
 			return cmp.Compare(x.Service, y.Service)
 		}
-		return cmp.Compare(x.Severity(), y.Severity())
+		return status.CompareServices(x, y)
 	})
 	t := &view.Table{Head: []string{"SERVICE", "STATUS", "UP", "CHANGED", "ANSWER"}}
 	for _, x := range services {

@@ -125,7 +125,7 @@ func TestDeadAnswers(t *testing.T) {
 				t.Fatal("no problem")
 			}
 			p := found[0]
-			if first, _, _ := strings.Cut(p.Text, ". "); !slices.Contains(p.Dead, "192.0.2.20") || !strings.HasSuffix(first, "checks, because "+c.why) || p.Next != c.next || p.Ends != c.ends {
+			if !slices.Contains(p.Dead, "192.0.2.20") || !strings.HasPrefix(p.Text, p.Effect) || !strings.HasSuffix(p.Effect, "checks, because "+c.why+".") || p.Next != c.next || p.Ends != c.ends {
 				t.Fatalf("%+v", p)
 			}
 			if v := x.Sources.View(); !slices.Equal(v.Service(v.State.Service(statustest.API+".")).Dead, p.Dead) {
@@ -138,7 +138,7 @@ func TestDeadAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if slices.Contains(x.State().Records(statustest.API+".").Addresses(), netip.MustParseAddr("192.0.2.20")) ||
-				slices.ContainsFunc(x.Sources.View().Problems(), func(p status.Problem) bool { return p.Concerns(statustest.API) }) {
+				slices.ContainsFunc(x.Sources.View().Problems(), func(p status.Problem) bool { return slices.Contains(p.Named(), statustest.API) }) {
 				t.Errorf("after the drain: %s", x.List())
 			}
 		})

@@ -200,7 +200,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	if reduced {
 		left := maxServiceMetrics
 		for svc := range status.ServicesAmong(s, v.Unusual()) {
-			if disputed[svc.Name] || v.NeedsAttention(svc, s.Selection(svc.Name), silent) {
+			if disputed[svc.Name] || v.NeedsAllMetrics(svc, s.Selection(svc.Name), silent) {
 				c.service(v, svc, disputed[svc.Name], silent, false, w)
 				if left--; left == 0 {
 					break

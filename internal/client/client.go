@@ -505,12 +505,6 @@ func Optional[T any](ctx context.Context, c *Client, path string, query url.Valu
 	return &out, err
 }
 
-// Problems returns what is wrong, or nil if the node is of a version that cannot tell. If service is not empty, problems that only concern other services
-// may be left out.
-func (c *Client) Problems(ctx context.Context, service string) (*api.List[status.Problem], error) {
-	return Optional[api.List[status.Problem]](ctx, c, "/api/v1/problems", Query(map[string]string{"service": service}))
-}
-
 // Proof reads what name servers answer as seen from outside; nil: they are not asked.
 func (c *Client) Proof(ctx context.Context) (*status.Proof, error) {
 	return Optional[status.Proof](ctx, c, "/api/v1/proof", nil)

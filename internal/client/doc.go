@@ -5,5 +5,6 @@
 //
 //   - Requests and their errors: client.go, tls.go
 //   - Finding the node: directory.go
+//   - Services and their problems: status.go
 //   - Plans and instructions: publishers.go
 package client

@@ -22,33 +22,31 @@ type Receiver struct {
 	Settings settings.Receiver // the keys of its type
 }
 
-// notifyOn has the words of notify.on with the kinds of problems that they stand for, as in the API. No word stands for removed: whoever removed a service from
-// the configuration knows it.
+// notifyOn has the words of notify.on. The table of kinds in internal/status says which problems they select.
 var notifyOn = []struct {
 	word      string
-	kinds     []string
 	byDefault bool
 }{
-	{"service_down", []string{"down", "unreachable"}, true},
-	{"service_panic", []string{"panic", "dead"}, true},
-	{"service_degraded", []string{"degraded", "dead", "unreachable"}, false},
-	{"too_many_up", []string{"unexpected"}, true},
-	{"failback_waits", []string{"failback"}, true},
-	{"publish_failed", []string{"failing"}, true},
-	{"change_held", []string{"held"}, true},
-	{"dns_differs", []string{"differs"}, true},
-	{"undecided", []string{"undecided", "outdated"}, true},
-	{"frozen", []string{"frozen"}, true},
-	{"vantage_silent", []string{"silent"}, true},
-	{"node_trouble", []string{"node"}, true},
+	{"service_down", true},
+	{"service_panic", true},
+	{"service_degraded", false},
+	{"too_many_up", true},
+	{"failback_waits", true},
+	{"publish_failed", true},
+	{"change_held", true},
+	{"dns_differs", true},
+	{"undecided", true},
+	{"frozen", true},
+	{"vantage_silent", true},
+	{"node_trouble", true},
 }
 
-// Kinds returns the kinds of problems that the receiver is notified of, as in the API.
-func (r *Receiver) Kinds() []string {
+// Words returns the words of notify.on that apply to the receiver, also those that "all" stands for.
+func (r *Receiver) Words() []string {
 	var out []string
 	for _, o := range notifyOn {
 		if slices.Contains(r.On, o.word) || slices.Contains(r.On, onAll) {
-			out = append(out, o.kinds...)
+			out = append(out, o.word)
 		}
 	}
 	return out

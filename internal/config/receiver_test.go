@@ -40,7 +40,7 @@ notify:
 	if got := c.Receivers[0].Settings.(*notify.Webhook).URL.Reveal(); got != "https://hooks.example.org/T0/token" {
 		t.Errorf("the URL is %s", got)
 	}
-	if got := c.Receivers[1].Kinds(); !slices.Equal(got, []string{"degraded", "dead", "unreachable", "undecided", "outdated"}) {
+	if got := c.Receivers[1].Words(); !slices.Equal(got, []string{"service_degraded", "undecided"}) {
 		t.Errorf("it is told %q", got)
 	}
 	if text := string(c.Effective()); strings.Contains(text, "token") || !strings.Contains(text, "url: https://hooks.example.org/***") {
@@ -82,7 +82,7 @@ func TestBadReceivers(t *testing.T) {
 
 func TestSlackOnAll(t *testing.T) {
 	c := parse(t, "services: {}\nnotify: [{type: slack, on: all, url: 'https://hooks.example.org/T0/token'}]")
-	if r := c.Receivers[0]; r.Name != "slack" || r.Settings.(*notify.Slack).Format != "slack" || !slices.Contains(r.Kinds(), "degraded") || !slices.Contains(r.Kinds(), "node") {
+	if r := c.Receivers[0]; r.Name != "slack" || r.Settings.(*notify.Slack).Format != "slack" || !slices.Contains(r.Words(), "service_degraded") || !slices.Contains(r.Words(), "node_trouble") {
 		t.Errorf("got %+v", r)
 	}
 	if text := string(c.Effective()); strings.Contains(text, "token") || !strings.Contains(text, "type: slack") {

@@ -1,5 +1,5 @@
 // Package nagios describes the status of services in the format of a plugin for Nagios and Icinga: one line and an
-// exit code. The rules are in a table in docs/guides/monitoring.md.
+// exit code. The code is the level that internal/status gives; docs/guides/monitoring.md has the cases.
 package nagios
 
 import (
@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/provider"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -29,32 +27,26 @@ func (c Code) String() string {
 	return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[c]
 }
 
-// rank orders codes from good to bad: OK, unknown, warning, critical.
-func (c Code) rank() int { return [...]int{0, 2, 3, 1}[c] }
-
-// Situation has the other data that Judge needs.
-type Situation struct {
-	Cluster    *status.ClusterStatus // nil: no cluster
-	Vantages   status.VantageList
-	Publishers []status.PublisherStatus
-	Freeze     status.FreezeView
-	Problems   []status.Problem
+var codes = map[status.Level]Code{
+	status.LevelOutage: Critical, status.LevelWarning: Warning, status.LevelUnknown: Unknown,
+	status.LevelNote: OK, status.LevelOK: OK,
 }
 
-// JudgeAll returns the status of all services, with the worst ones first, and the number of those that are OK.
-func JudgeAll(services []status.ServiceDetail, w *Situation) (code Code, text string, good int) {
+// All returns the status of the whole installation with the worst services first, and the number of those that are OK.
+func All(services []status.ServiceView, problems []status.Problem) (code Code, line string, good int) {
 	if len(services) == 0 {
 		return Warning, "no service is configured", 0
 	}
+	describe := describer(problems)
 	texts, names := map[Code][]string{}, map[Code][]string{}
 	for i := range services {
-		c, text := Judge(&services[i], w)
-		texts[c], names[c] = append(texts[c], text), append(names[c], services[i].Service.Service)
-		if c.rank() > code.rank() {
-			code = c
+		s := &services[i]
+		if c := codes[s.Level]; c == OK {
+			good++
+		} else {
+			texts[c], names[c] = append(texts[c], describe(s)), append(names[c], s.Service)
 		}
 	}
-	good = len(texts[OK])
 	out := []string{fmt.Sprintf("%d of %s OK", good, humanize.Count(len(services), "service"))}
 	for _, c := range []Code{Critical, Warning, Unknown} {
 		for _, same := range humanize.ByCause(len(texts[c]), func(i int) string { return texts[c][i] }) {
@@ -64,182 +56,75 @@ func JudgeAll(services []status.ServiceDetail, w *Situation) (code Code, text st
 			}
 			out = append(out, fmt.Sprintf("%v for %s: %s", c, who, texts[c][same[0]]))
 		}
+		for _, p := range problems {
+			if codes[p.Level] == c && !affectsAny(&p, services) {
+				out = append(out, fmt.Sprintf("%v for %s: %s", c, p.Subject, p.Brief()))
+			}
+		}
 	}
-	return code, strings.Join(out, "; "), good
+	return codes[status.WorstLevel(services, problems)], strings.Join(out, "; "), good
 }
 
-// Judge returns the status of a service. Endpoints that an operator has taken out cause no alarm. A fault that
-// prevents changes of the DNS does, even if clients do not notice it yet.
-func Judge(s *status.ServiceDetail, w *Situation) (Code, string) {
-	v := &s.Service
-	code, why := OK, []string{}
-	found := func(c Code, format string, args ...any) {
-		text := fmt.Sprintf(format, args...)
-		if c.rank() > code.rank() { // the worst is told first
-			code = c
-			why = append([]string{text}, why...)
-			return
-		}
-		why = append(why, text)
-	}
-	ready, down, unknown, taken := 0, 0, 0, 0 // endpoints
-	for _, e := range s.Members {
-		switch {
-		case e.State != "ready" && e.State != string(rota.ActionForceUp):
-			taken++
-		case e.Verdict == rota.Up || e.Trial || e.State == string(rota.ActionForceUp):
-			ready++
-		case e.Expected:
-		case e.Verdict == rota.Down:
-			down++
-		case e.Verdict == rota.Unknown:
-			unknown++
-		}
-	}
-	failing := strings.Join(v.Failing, ", ")
-	if len(v.Dead) > 0 && len(v.Notes) > 0 {
-		found(Critical, "%s", v.Notes[0])
-	}
-	switch {
-	case len(v.Replaced) > 0:
-		found(Warning, "no new endpoint is up, so clients still get %s, no longer configured", humanize.Few(v.Replaced, " "))
-	case len(s.Members) == 0 && len(v.Answer) == 0:
-		found(Critical, "it has no endpoint, and nothing is answered")
-	case len(s.Members) == 0:
-		found(Warning, "it has no endpoint, and %s is answered instead", humanize.Few(v.Answer, " "))
-	case v.Status == "disabled":
-		found(OK, "it is disabled in the configuration")
-	case ready == 0 && taken == len(s.Members):
-		found(Warning, "all endpoints are taken out by hand")
-	case ready == 0 && down > 0:
-		found(Critical, "no endpoint is up (%s)", failing)
-	case v.Lost != "":
-		found(Critical, "no %s endpoint is up (%s)", v.Lost, failing)
-	case v.PanicFor != "":
-		found(Critical, "no site is left for %s (%s)", v.PanicFor, failing)
-	case v.Status == "panic":
-		found(Critical, "too few endpoints are up, so the answer also has some that are down (%s)", failing)
-	case unknown > 0 && ready == 0:
-		found(Unknown, "no endpoint has a verdict yet")
-	case ready == 0:
-		found(Critical, "no endpoint accepts clients (%s)", failing)
-	case down > 0 && failing != "": // a service that waits for a person has only a dead address
-		found(Warning, "%s", failing)
-	}
-	if unknown > 0 && ready > 0 && v.Status != "disabled" {
-		found(Warning, "%s without a verdict", humanize.Count(unknown, "endpoint"))
-	}
-	switch {
-	case len(v.Unexpected) > 0:
-		found(Critical, "more endpoints are up than expect_up: %d, and %s is not answered", v.ExpectUp, humanize.Few(v.Unexpected, " "))
-	case v.ExpectUp > v.Endpoints && v.Endpoints > 0:
-		found(Warning, "expect_up is %d", v.ExpectUp)
-	case v.ExpectedDown > 0:
-		found(OK, "%d down, as expected", v.ExpectedDown)
-	}
-	if v.AwaitsFailback {
-		better, _ := v.Failover().Words()
-		found(Warning, "%s is up again, and waits for `rota failback %s`", better, text.ShellWord(v.Service))
-	}
-	for _, text := range v.Unreachable {
-		found(Warning, "%s", text)
-	}
-	if len(v.Trials) > 0 {
-		found(Warning, "no endpoint has passed %s yet, so this check is not used", strings.Join(v.Trials, ", "))
-	}
-	if taken > 0 && taken < len(s.Members) {
-		found(OK, "%d taken out by hand", taken)
-	}
-	if len(v.Publish) == 0 {
-		found(Warning, "it is published nowhere")
-	}
-	for _, p := range w.Publishers {
-		if slices.Contains(v.Publish, p.Publisher) {
-			judgePublisher(s, p, found)
-		}
-	}
-	if c := w.Cluster; c != nil && !c.Leading && c.Leader != "" && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
-		found(OK, "only the leader %s knows the status of its publishers", c.Leader)
-	}
-	for _, f := range []*rota.Freeze{w.Freeze.Node, w.Freeze.Cluster} {
-		if f != nil {
-			found(Warning, "FROZEN: %s", f)
-		}
-	}
-	for _, p := range w.Problems {
-		if p.ClientsFail() && p.Node != "" && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {
-			found(Warning, "%s: %s", p.Subject, strings.TrimSuffix(p.Text, "."))
-		}
-	}
-	stops := slices.IndexFunc(w.Problems, func(p status.Problem) bool { return p.StopsVerdicts() && !p.Alone })
-	switch c := w.Cluster; {
-	case c != nil && !c.AloneSince.IsZero():
-		found(Warning, "%s", strings.Join(append([]string{"this node decides alone, only for its own name server"}, c.Trouble...), "; "))
-	case c != nil && c.Leader == "":
-		found(Warning, "no node leads, so that nothing changes")
-	case c != nil && !c.StaleSince.IsZero():
-		found(Warning, "this node has no contact with the leader since %s", c.StaleSince.UTC().Format("15:04:05Z"))
-	case c != nil && len(c.Trouble) > 0:
-		found(Warning, "%s", strings.Join(c.Trouble, "; "))
-	case w.Vantages.Voting >= 0 && w.Vantages.Voting < w.Vantages.Need:
-		found(Warning, "too few vantages report for a verdict, %d of %d needed", w.Vantages.Voting, w.Vantages.Need)
-	case stops >= 0:
-		found(Warning, "%s", strings.TrimSuffix(w.Problems[stops].Text, "."))
-	}
-	count := fmt.Sprintf("%d of %s up", v.Up, humanize.Count(v.Endpoints, "endpoint"))
-	if stops >= 0 || len(v.Dead) > v.Down { // the verdicts are old, or do not count
-		return code, strings.Join(append(why, "last known: "+count), "; ")
-	}
-	return code, strings.Join(append([]string{count}, why...), "; ")
+func affectsAny(p *status.Problem, services []status.ServiceView) bool {
+	affects := p.Affects()
+	return slices.ContainsFunc(services, func(s status.ServiceView) bool { return affects(&s) })
 }
 
-// judgePublisher adds the faults of a publisher that affect a service.
-func judgePublisher(s *status.ServiceDetail, p status.PublisherStatus, found func(Code, string, ...any)) {
-	name := rota.Name(s.Service.Service + ".")
-	zone := zoneWith(p, name)
-	if zone == nil {
-		return
+// Service returns the status of one service.
+func Service(s *status.ServiceView, problems []status.Problem) (Code, string) {
+	return codes[s.Level], describer(problems)(s)
+}
+
+// describer returns a function that says how many endpoints of a service are up, and which problems affect it.
+func describer(problems []status.Problem) func(*status.ServiceView) string {
+	affects := make([]func(*status.ServiceView) bool, len(problems))
+	for i := range problems {
+		affects[i] = problems[i].Affects()
 	}
-	switch {
-	case zone.State == "failing" || zone.Code == string(provider.CodeConflict):
-		code := Warning
-		if onlyDown(s, p.Publisher) {
-			code = Critical
+	return func(s *status.ServiceView) string {
+		var why []string
+		if len(s.Dead) > 0 && len(s.Notes) > 0 {
+			why = append(why, s.Notes[0])
 		}
-		found(code, "publisher %s: %s", p.Publisher, zone.Error)
-	case len(zone.HeldOf(name)) > 0:
-		found(Warning, "publisher %s: a safety limit holds a change, see `rota plan`", p.Publisher)
-	case zone.State == "dry-run" || zone.State == "released":
-		found(OK, "publisher %s: %s, so that nothing is written", p.Publisher, zone.State)
+		remembered := len(s.Dead) > s.Down
+		for i := range problems {
+			p := &problems[i]
+			if !affects[i](s) {
+				continue
+			}
+			remembered = remembered || p.StopsVerdicts() && !p.Alone
+			ofEndpoints := p.Scope == status.ScopeServices && status.KindOf(p.Kind).Rank > 0
+			if !ofEndpoints || len(s.Failing) == 0 { // Failing says more, and the API lists only the worst problems
+				why = append(why, p.Brief())
+			}
+		}
+		why = append(why, remarks(s)...)
+		count := fmt.Sprintf("%d of %s up", s.Up, humanize.Count(s.Endpoints, "endpoint"))
+		if remembered { // the verdicts are old, or do not count
+			return strings.Join(append(why, "last known: "+count), "; ")
+		}
+		return strings.Join(append([]string{count}, why...), "; ")
 	}
 }
 
-// zoneWith returns the zone of a publisher that has the name, or nil.
-func zoneWith(p status.PublisherStatus, name rota.Name) *status.PublishedZone {
-	var zone *status.PublishedZone
-	for i, z := range p.Zones {
-		if z.Zone == "" && zone == nil || name.In(z.Zone) && (zone == nil || z.Zone.Labels() > zone.Zone.Labels()) {
-			zone = &p.Zones[i]
+// remarks returns what a service itself says of its state.
+func remarks(s *status.ServiceView) []string {
+	var out []string
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			out = append(out, fmt.Sprintf(format, args...))
 		}
 	}
-	return zone
-}
-
-// onlyDown reports whether the DNS of a publisher has only endpoints of the service that are down.
-func onlyDown(s *status.ServiceDetail, publisher string) bool {
-	n := 0
-	for _, e := range s.Members {
-		there := slices.ContainsFunc(e.Published, func(p status.PublishedIn) bool {
-			return p.Publisher == publisher && (p.State == "in" || p.State == "leaving")
-		})
-		if there && e.Verdict != rota.Down {
-			return false
-		}
-		if there {
-			n++
-		}
-	}
-	return n > 0
+	add(s.Lost != "", "no %s endpoint is up", s.Lost)
+	add(len(s.Failing) > 0, "%s", strings.Join(s.Failing, ", "))
+	add(s.AwaitsFailback, "to end the failover: `rota failback %s`", text.ShellWord(s.Service))
+	add(len(s.Trials) > 0, "no endpoint has passed %s yet, so this check is not used", strings.Join(s.Trials, ", "))
+	add(len(s.Publish) == 0, "it is published nowhere")
+	add(s.Status == "disabled", "it is disabled in the configuration")
+	add(s.ExpectedDown > 0, "%d down, as expected", s.ExpectedDown)
+	add(s.Held > 0, "%d with an override", s.Held)
+	add(slices.Contains([]string{"standby", "dry-run", "released"}, s.Blocked), "%s", s.Obstacle)
+	return out
 }
 
 // maxText limits the text in characters, because NRPE before version 3 accepts only 1 KiB.

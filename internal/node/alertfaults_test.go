@@ -102,7 +102,7 @@ func faults() []fault {
 			s.set(func() {
 				s.outdated["www.example.test"] = rota.RRset{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"198.51.100.1"}}
 			})
-		}, heal, "RotaZoneBroken"),
+		}, heal, "RotaNameServerFinding"),
 		// The alert waits 30 minutes, and a server that answers is next asked after up to 5.5.
 		of("nothing is seen from outside", 38*time.Minute, func(c *quickCluster) {
 			for _, s := range c.servers {

@@ -70,30 +70,28 @@ func (n *notifications) view() notify.View {
 	v.Own = notify.Topic{
 		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
 		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin,
-		Problems: func() []notify.Problem { return ownProblems(all(), n.local.State()) },
+		Problems: func() []notify.Notice { return ownProblems(all(), n.local.State()) },
 	}
 	return v
 }
 
 // ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.
-func ownProblems(all []notify.Problem, st *state.State) (out []notify.Problem) {
+func ownProblems(all []notify.Notice, st *state.State) (out []notify.Notice) {
 	alone := func(service string) bool { return st.DecidedLocally(rota.Name(service + ".")) }
 	for _, p := range all {
-		if p.Services != nil || p.Kind == "undecided" || p.Kind == "outdated" {
-			p.Muted = p.Services != nil && p.Kind != "dead" && !slices.ContainsFunc(p.Services, alone)
+		if services := p.Named(); services != nil || p.StopsVerdicts() {
+			p.Muted = services != nil && p.Kind != "dead" && !slices.ContainsFunc(services, alone)
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-func (n *notifications) problemsToTell() []notify.Problem {
-	var out []notify.Problem
-	for _, f := range n.findings() {
-		out = append(out, notify.Problem{
-			Kind: f.Kind, Subject: f.Subject, About: f.About, Services: f.Services, LostSite: f.LostSite, Bogus: f.Bogus,
-			Detail: func() notify.Detail { return notify.Detail(f.Complete()) },
-		})
+func (n *notifications) problemsToTell() []notify.Notice {
+	found := n.findings()
+	out := make([]notify.Notice, len(found))
+	for i := range found {
+		out[i].Finding = &found[i]
 	}
 	return out
 }

@@ -82,7 +82,12 @@ func TestEveryKindCanBeTold(t *testing.T) {
 services: {}
 notify: [{type: command, command: [cat], on: [service_down, service_panic, service_degraded, too_many_up, failback_waits, publish_failed, change_held, dns_differs, undecided, frozen, vantage_silent, node_trouble]}]
 `, t.TempDir())
-	told := (&config.Receiver{On: c.Receivers[0].On}).Kinds()
+	told := status.KindsOn(c.Receivers[0].Words())
+	for _, word := range (&config.Receiver{On: []string{"all"}}).Words() {
+		if len(status.KindsOn([]string{word})) == 0 {
+			t.Errorf("%s stands for no kind", word)
+		}
+	}
 	for _, kind := range strings.Split(field.Tag.Get("enum"), ",") {
 		if kind != "warmup" && kind != "removed" && !slices.Contains(told, kind) {
 			t.Errorf("no word of notify.on stands for %s", kind)

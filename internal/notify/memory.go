@@ -6,29 +6,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// Problem is something that is wrong now, without its text.
-type Problem struct {
-	Kind     string // as in the API
-	Subject  string
-	About    []string      // each thing that it is about
-	Services []string      // that it is about
-	Detail   func() Detail // with its text, which costs more
-	LostSite bool          // a receiver of the kind down is told of it, too
-	Bogus    bool          // DNSSEC fails for a zone: receivers of "down" get it too, after Timing.Wait alone
-	Muted    bool          // the receiver is not told of it. But what it was told before is not over while this lasts
+// Notice is a problem as one receiver is to hear of it.
+type Notice struct {
+	*status.Finding
+	Muted bool // the receiver is not told of it. But what it was told before is not over while this lasts
 }
 
-// ranks compares the kinds of problems that one service can have. All other problems have rank 1.
-var ranks = map[string]int{"": 0, "degraded": 1, "dead": 2, "panic": 2, "down": 3}
-
+// rank compares the kinds that one Entry can have. The empty kind has the lowest.
 func rank(kind string) int {
-	if r, ok := ranks[kind]; ok {
-		return r
+	if kind == "" {
+		return 0
 	}
-	return 1
+	return max(status.KindOf(kind).Rank, 1)
 }
 
 // warmup is the kind of a service without verdicts. That proves neither that it is up nor that it is down.
@@ -64,16 +57,17 @@ type Memory struct {
 
 // Entry is a problem that a receiver was told, or that it may be told soon.
 type Entry struct {
-	ID      string    `json:"id"` // the same as long as it is the same problem
-	Name    string    `json:"name"`
-	Told    string    `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
-	Tried   string    `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
-	Since   time.Time `json:"since,omitzero"`   // when the problem began
-	Times   int       `json:"times,omitempty"`  // how often the receiver was told that it began
-	Now     string    `json:"-"`                // present kind; empty: it is away
-	Changed time.Time `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
-	held    bool      // the service has no verdicts, or the problem is muted, so Now is as it was before
-	ended   string    // kind whose end this node has told
+	ID      string       `json:"id"` // the same as long as it is the same problem
+	Name    string       `json:"name"`
+	Told    string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
+	Tried   string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
+	Since   time.Time    `json:"since,omitzero"`   // when the problem began
+	Times   int          `json:"times,omitempty"`  // how often the receiver was told that it began
+	Now     string       `json:"-"`                // present kind; empty: it is away
+	Changed time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
+	held    bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
+	level   status.Level // when it was last seen; empty: not by this node
+	ended   string       // kind whose end this node has told
 }
 
 // open returns the kind of problem that the receiver may believe to last, or "".
@@ -105,7 +99,7 @@ func (m Memory) Resume(now time.Time) Memory {
 }
 
 // IDs returns an id for each thing that the problem is about. All problems of one service have the same id.
-func (p *Problem) IDs() []string {
+func (p *Notice) IDs() []string {
 	out := make([]string, len(p.About))
 	for i, name := range p.About {
 		switch {
@@ -122,11 +116,14 @@ func (p *Problem) IDs() []string {
 	return out
 }
 
-func isOfService(kind string) bool { return kind == warmup || kind != "" && ranks[kind] > 0 }
+func isOfService(kind string) bool { return kind == warmup || status.KindOf(kind).Rank > 0 }
 
 // Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
-func (m Memory) Look(now time.Time, found []Problem) Memory {
-	type state struct{ name, kind, muted string }
+func (m Memory) Look(now time.Time, found []Notice) Memory {
+	type state struct {
+		name, kind, muted string
+		level             status.Level
+	}
 	seen := map[string]state{}
 	var order []string
 	anyOpen := m.anyOpen()
@@ -144,7 +141,7 @@ func (m Memory) Look(now time.Time, found []Problem) Memory {
 				order = append(order, id)
 				fallthrough
 			case rank(p.Kind) > rank(x.kind):
-				x.name, x.kind = cut(p.About[j], maxName), p.Kind
+				x.name, x.kind, x.level = cut(p.About[j], maxName), p.Kind, p.Level
 			}
 			seen[id] = x
 		}
@@ -156,6 +153,7 @@ func (m Memory) Look(now time.Time, found []Problem) Memory {
 		if e.held = x.kind == "" && (x.muted == warmup || open != "" && rank(x.muted) >= rank(open)); e.held {
 			x.kind = cmp.Or(e.Now, open)
 		}
+		e.level = cmp.Or(x.level, e.level)
 		if x.kind != e.Now {
 			if e.Now == "" && open == "" {
 				e.Since = now
@@ -175,7 +173,7 @@ func (m Memory) Look(now time.Time, found []Problem) Memory {
 	}
 	for _, id := range order {
 		if x := seen[id]; len(entries) < maxEntries+reserve*weight(x.kind) {
-			entries = append(entries, Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now})
+			entries = append(entries, Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now, level: x.level})
 		}
 	}
 	m.Entries = entries
@@ -220,8 +218,9 @@ type Open struct {
 	Kind  string    `json:"kind"`
 	Since time.Time `json:"since,omitzero"`
 
-	away    bool // it is not seen now
-	changed bool // the receiver may not know it as it is
+	level   status.Level // empty: not known
+	away    bool         // it is not seen now
+	changed bool         // the receiver may not know it as it is
 }
 
 // Past is a problem that is over.
@@ -237,7 +236,7 @@ type Past struct {
 type Timing struct{ Wait, Repeat time.Duration }
 
 // Next returns what to tell the receiver now, or nil. found is the same as in the last Look.
-func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
+func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 	pause := minPause // an all-clear must not stay the last message for long while something is wrong
 	if m.anyOpen() {
 		pause = doubled(minPause, m.Burst, maxPause)
@@ -246,9 +245,9 @@ func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
 		return nil
 	}
 	out := &News{told: map[string]string{}, Better: true}
-	urgent := map[string]bool{}
-	for i := range found {
-		if p := &found[i]; p.Bogus {
+	urgent := map[string]bool{} // the patience of their kind is for harmless problems
+	for _, p := range found {
+		if p.Escalated() {
 			for _, id := range p.IDs() {
 				urgent[id] = true
 			}
@@ -277,13 +276,13 @@ func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
 				}
 				out.Times, out.Better = max(out.Times, times), out.Better && rank(e.Now) < rank(e.Told)
 			}
-			out.Open = append(out.Open, Open{e.ID, e.Name, e.Now, e.Since, false, isNew[e.ID]})
+			out.Open = append(out.Open, Open{e.ID, e.Name, e.Now, e.Since, e.level, false, isNew[e.ID]})
 		case open == "":
 		case !e.held && age >= e.quiet() && !now.Before(m.noEnds):
 			out.Over = append(out.Over, Past{e.ID, e.Name, open, e.Since, e.Changed})
 			due = due || age >= e.quiet()+timing.Wait
 		default:
-			out.Open = append(out.Open, Open{e.ID, e.Name, open, e.Since, true, e.Tried != ""})
+			out.Open = append(out.Open, Open{e.ID, e.Name, open, e.Since, e.level, true, e.Tried != ""})
 		}
 	}
 	if !due {
@@ -305,7 +304,7 @@ func (m Memory) Next(now time.Time, found []Problem, timing Timing) *News {
 	}
 	if out.More > 0 && len(out.Open) == 0 { // one end is left for a later message, which can say that nothing is wrong any more
 		p := out.Over[0]
-		out.Open, out.Over = []Open{{p.ID, p.Name, p.Kind, p.Since, true, true}}, out.Over[1:]
+		out.Open, out.Over = []Open{{p.ID, p.Name, p.Kind, p.Since, "", true, true}}, out.Over[1:]
 	}
 	for _, p := range out.Open {
 		out.told[p.ID] = p.Kind

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
@@ -18,16 +19,17 @@ var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 var timing = Timing{Wait: 15 * time.Second, Repeat: 4 * time.Hour}
 
 // problem returns a problem from "KIND SUBJECT".
-func problem(text string) Problem {
+func problem(text string) Notice {
 	kind, subject, _ := strings.Cut(text, " ")
-	p := Problem{Kind: kind, Subject: subject, About: []string{subject}, Services: []string{subject}}
+	f := &status.Finding{
+		Problem: status.Problem{Kind: kind, Subject: subject, Text: "It is so.", Next: "rota explain " + subject, Service: subject},
+		About:   []string{subject},
+	}
 	if kind == "node" {
-		p.Subject, _, _ = strings.Cut(subject, ":")
+		f.Subject, _, _ = strings.Cut(subject, ":")
 	}
-	p.Detail = func() Detail {
-		return Detail{Kind: kind, Subject: p.Subject, Text: "It is so.", Next: "rota explain " + subject, Service: subject}
-	}
-	return p
+	f.SetDefaults()
+	return Notice{Finding: f}
 }
 
 // situation is a sequence of problems: each is there from a time until another one.
@@ -36,8 +38,8 @@ type situation []struct {
 	problem  string
 }
 
-func (s situation) at(now time.Duration) []Problem {
-	var out []Problem
+func (s situation) at(now time.Duration) []Notice {
+	var out []Notice
 	for _, x := range s {
 		if x.from <= now && now < x.to {
 			out = append(out, problem(x.problem))
@@ -197,7 +199,7 @@ func TestToldAndOver(t *testing.T) {
 
 // A receiver remembers a limited number of problems, and its memory fits into an event.
 func TestManyProblems(t *testing.T) {
-	var found []Problem
+	var found []Notice
 	for i := range 10000 {
 		found = append(found, problem(fmt.Sprintf("down %s%d", strings.Repeat("x", 400), i)))
 		found[i].About[0] = fmt.Sprint(i, found[i].Subject)
@@ -263,7 +265,7 @@ func TestStoredForm(t *testing.T) {
 	if err := json.Unmarshal([]byte(released), &m); err != nil || string(encode(m)) != released {
 		t.Fatalf("%v: %s", err, encode(m))
 	}
-	now, found := t0.Add(time.Hour), []Problem{problem("down b")}
+	now, found := t0.Add(time.Hour), []Notice{problem("down b")}
 	m = m.Resume(now).Look(now, found)
 	n := m.Next(now.Add(settling), found, timing)
 	if n == nil || len(n.Over) != 1 || len(n.New) != 1 {
@@ -278,9 +280,11 @@ func TestStoredForm(t *testing.T) {
 
 // By default a receiver is not told of single hosts. A whole site is as important as a service.
 func TestLostSiteIsToldAsDown(t *testing.T) {
-	topic := Topic{Problems: func() []Problem { return []Problem{{Kind: "degraded"}, {Kind: "degraded", LostSite: true}} }}
+	found := []Notice{problem("degraded a"), problem("degraded b")}
+	found[1].LostSite = true
+	topic := Topic{Problems: func() []Notice { return found }}
 	for kind, told := range map[string]bool{"down": true, "frozen": false} {
-		if got := (&Receiver{Kinds: []string{kind}}).judge(&View{}, &topic); !got[0].Muted || got[1].Muted == told {
+		if got := (&Receiver{Kinds: []string{kind}}).notices(&View{}, &topic); !got[0].Muted || got[1].Muted == told {
 			t.Errorf("a receiver of %s: %+v", kind, got)
 		}
 	}
@@ -288,8 +292,10 @@ func TestLostSiteIsToldAsDown(t *testing.T) {
 
 func TestBogusZoneIsToldAtOnce(t *testing.T) {
 	for _, bogus := range []bool{false, true} {
-		found := []Problem{problem("differs example.org")}
-		found[0].Bogus = bogus
+		found := []Notice{problem("differs example.org")}
+		if bogus {
+			found[0].Level = status.LevelOutage
+		}
 		if n := (Memory{}).Look(t0, found).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
 			t.Errorf("bogus %v: %+v", bogus, n)
 		}

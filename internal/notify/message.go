@@ -6,36 +6,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Detail is a problem with its text, as in the API.
-type Detail struct {
-	Kind      string    `json:"kind"`
-	Subject   string    `json:"subject"`
-	Text      string    `json:"text"`
-	Next      string    `json:"next,omitempty"`
-	Ends      bool      `json:"ends,omitempty"`
-	Dead      []string  `json:"dead,omitempty"`
-	Since     time.Time `json:"since,omitzero"`
-	By        string    `json:"by,omitempty"`
-	Service   string    `json:"service,omitempty"`
-	Services  []string  `json:"services,omitempty"`
-	Publisher string    `json:"publisher,omitempty"`
-	Zone      string    `json:"zone,omitempty"`
-	Vantage   string    `json:"vantage,omitempty"`
-	Node      string    `json:"node,omitempty"`
-	OnlyPlace bool      `json:"only_place,omitempty"`
-	Bogus     bool      `json:"bogus,omitempty"`
-	Alone     bool      `json:"alone,omitempty"`
-}
-
 // Listed is a problem in a message.
 type Listed struct {
-	Detail
+	status.Problem
 	IDs []string `json:"ids"` // as in Past
 	New bool     `json:"new"` // the receiver may not know it as it is now
+}
+
+// newListed returns a problem with the fields that version 1 of a message has.
+func newListed(f *status.Finding, ids []string, isNew bool) Listed {
+	p := f.Complete()
+	p.Level, p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", "", nil, "", "", ""
+	return Listed{p, ids, isNew}
 }
 
 // The values of Message.Event.
@@ -74,51 +61,32 @@ const (
 	maxDetail  = 700 // bytes of the text of one problem in Text
 )
 
-// phrases say what is wrong with a subject, and what was.
-var phrases = map[string][2]string{
-	"outdated":    {"may be outdated", "may have been outdated"},
-	"undecided":   {"cannot decide", "could not decide"},
-	"down":        {"is DOWN", "was down"},
-	"panic":       {"is in PANIC", "was in panic"},
-	"dead":        {"has a dead address in its answer", "had a dead address in its answer"},
-	"failing":     {"cannot be written", "could not be written"},
-	"differs":     {"is answered wrongly", "was answered wrongly"},
-	"unreachable": {"is unreachable", "was unreachable"},
-	"degraded":    {"is degraded", "was degraded"},
-	"held":        {"has a change that waits", "had a change that waited"},
-	"failback":    {"must wait for a failback", "had to wait for a failback"},
-	"unexpected":  {"has too many endpoints up", "had too many endpoints up"},
-	"silent":      {"is silent", "was silent"},
-	"node":        {"has a problem", "had a problem"},
+// phrase says what is wrong with a subject.
+func phrase(subject, kind string) string { return phraseOr(subject, status.KindOf(kind).Is, kind) }
+
+func phraseOr(subject, words, kind string) string {
+	if words == "" {
+		return subject + ": " + kind
+	}
+	return subject + " " + words
 }
 
-func phrase(subject, kind string) string {
-	if p, ok := phrases[kind]; ok {
-		return subject + " " + p[0]
+func (p *Listed) phrase() string {
+	if p.Alone {
+		return p.Subject + " decides alone"
 	}
-	return subject + ": " + kind
-}
-
-func (d *Detail) phrase() string {
-	if d.Alone {
-		return d.Subject + " decides alone"
-	}
-	return phrase(d.Subject, d.Kind)
+	return phrase(p.Subject, p.Kind)
 }
 
 func (p *Past) phrase() string {
-	words, ok := phrases[p.Kind]
-	switch {
-	case p.Kind == "node":
+	if p.Kind == "node" {
 		return p.Name // with the problem
-	case !ok:
-		return p.Name + ": " + p.Kind
 	}
-	return p.Name + " " + words[1]
+	return phraseOr(p.Name, status.KindOf(p.Kind).Was, p.Kind)
 }
 
 // compose returns the message for what Memory.Next decided. own is as in Message.
-func compose(now time.Time, n *News, found []Problem, own bool) Message {
+func compose(now time.Time, n *News, found []Notice, own bool) Message {
 	m := Message{
 		Version: 1, At: now, Problems: []Listed{}, More: n.More, Open: append([]Open{}, n.Open...), Over: append([]Past{}, n.Over...),
 		AllClear: len(n.Open) == 0 && !own, own: own, untracked: n.More,
@@ -130,7 +98,7 @@ func compose(now time.Time, n *News, found []Problem, own bool) Message {
 				continue
 			}
 			ids := slices.DeleteFunc(found[i].IDs(), func(id string) bool { return n.told[id] == "" }) // no end would be told for them
-			m.Problems = append(m.Problems, Listed{found[i].Detail(), ids, k == 0})
+			m.Problems = append(m.Problems, newListed(found[i].Finding, ids, k == 0))
 		}
 	}
 	m.More += len(m.away())

@@ -46,7 +46,7 @@ type Topic struct {
 	// Keeper says who tells it and keeps its memories, such as a term of the leader; empty: another node. When it changes, they are read again.
 	Keeper string
 	// Problems returns the problems, the worst first.
-	Problems func() []Problem
+	Problems func() []Notice
 	// Muted is true if all its problems are: only their ends are told.
 	Muted bool
 	// Memory returns what was stored for a receiver.
@@ -232,9 +232,9 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	if t == nil {
 		return nil
 	}
-	var found []Problem
+	var found []Notice
 	if !topic.Muted || t.memory.anyOpen() {
-		found = to.judge(v, topic)
+		found = to.notices(v, topic)
 	}
 	t.memory = t.memory.Look(v.Now, found)
 	if r.busy {
@@ -272,8 +272,8 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	return nil
 }
 
-// judge returns the problems of a topic. Those that the receiver does not want to know are muted.
-func (to *Receiver) judge(v *View, topic *Topic) []Problem {
+// notices returns the problems of a topic. Those that the receiver does not want to know are muted.
+func (to *Receiver) notices(v *View, topic *Topic) []Notice {
 	var services map[string]bool
 	if to.Match != nil {
 		services = v.Match(to.Match)
@@ -281,8 +281,8 @@ func (to *Receiver) judge(v *View, topic *Topic) []Problem {
 	out := slices.Clone(topic.Problems())
 	for i := range out {
 		p := &out[i]
-		matches := services == nil || slices.ContainsFunc(p.Services, func(s string) bool { return services[s] })
-		wanted := slices.Contains(to.Kinds, p.Kind) || (p.LostSite || p.Bogus) && slices.Contains(to.Kinds, "down")
+		matches := services == nil || slices.ContainsFunc(p.Named(), func(s string) bool { return services[s] })
+		wanted := slices.Contains(to.Kinds, p.Kind) || (p.LostSite || p.Escalated()) && slices.Contains(to.Kinds, "down")
 		p.Muted = p.Muted || topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out
@@ -386,7 +386,7 @@ func (n *Notifier) Trouble() []string {
 }
 
 // isAboutReceiver reports whether the problem is that a receiver cannot be told. When it can, that is over, so it is told nothing about it.
-func (p *Problem) isAboutReceiver(name string) bool {
+func (p *Notice) isAboutReceiver(name string) bool {
 	return p.Kind == "node" && slices.ContainsFunc(p.About, func(s string) bool { return strings.Contains(s, troubleBegins(name)[1:]) })
 }
 

@@ -38,7 +38,7 @@ func (w *world) set(do func()) {
 func (w *world) view() View {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var found []Problem
+	var found []Notice
 	for _, p := range w.problems {
 		found = append(found, problem(p))
 	}
@@ -46,7 +46,7 @@ func (w *world) view() View {
 	v := View{
 		Now: time.Now(), Node: "ams", Edited: w.edited, Receivers: []Receiver{{Name: "ops", Kinds: []string{"down", "node"}, Timing: timing, Sender: cmp.Or[Sender](w.sender, w)}},
 		All: Topic{
-			Keeper: w.keeper, Problems: func() []Problem { return found }, Memory: func(string) string { return stored },
+			Keeper: w.keeper, Problems: func() []Notice { return found }, Memory: func(string) string { return stored },
 			Store: func(_ context.Context, _, memory, _ string) error {
 				w.mu.Lock()
 				defer w.mu.Unlock()
@@ -263,7 +263,7 @@ func TestMutedProblems(t *testing.T) {
 		{"panic a", Receiver{Kinds: []string{"panic"}, Match: []string{"b"}}, false},
 	} {
 		v := View{Match: func(p []string) map[string]bool { return map[string]bool{p[0]: true} }}
-		found := c.to.judge(&v, &Topic{Problems: func() []Problem { return []Problem{problem(c.is), problem("panic b")} }})
+		found := c.to.notices(&v, &Topic{Problems: func() []Notice { return []Notice{problem(c.is), problem("panic b")} }})
 		m := Memory{Told: t0, Entries: []Entry{{ID: "service a", Name: "a", Told: "panic"}}}.Resume(t0).Look(t0, found)
 		n := m.Next(t0.Add(time.Hour), found, timing)
 		if over := n != nil && len(n.Over) > 0; over != c.over {

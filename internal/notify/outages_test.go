@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // The times that docs/guides/notify.md states, with the default wait. They count from the last change of the problem or of the leader, and from the time at which a
@@ -203,7 +205,7 @@ func (o *outages) groupOf(subject string) string {
 func (o *outages) view(own bool) View {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var found []Problem
+	var found []Notice
 	for _, subject := range []string{"a", "b", "c", "bind", "fra", lonely} {
 		if kind := o.wrong[subject]; kind != "" && own == (subject == lonely) {
 			found = append(found, problem(kind+" "+subject))
@@ -211,7 +213,7 @@ func (o *outages) view(own bool) View {
 	}
 	term, stored := o.term, o.stored[own]
 	topic := Topic{
-		Keeper: fmt.Sprint(term), Problems: func() []Problem { return found }, Memory: func(string) string { return stored },
+		Keeper: fmt.Sprint(term), Problems: func() []Notice { return found }, Memory: func(string) string { return stored },
 		Store: func(_ context.Context, _, memory, _ string) (err error) {
 			o.locked(func() {
 				if own || term == o.term {
@@ -305,8 +307,8 @@ func (o *outages) read(m Message) {
 		default:
 			for _, line := range chatLine.FindAllStringSubmatch(text, -1) {
 				kind := ""
-				for k, words := range phrases {
-					if words[0] == line[2] {
+				for _, k := range []string{"down", "panic", "failing", "silent", "outdated"} {
+					if status.KindOf(k).Is == line[2] {
 						kind = k
 					}
 				}

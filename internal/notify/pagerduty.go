@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -81,6 +83,10 @@ func judgePagerDuty(status int, _ []byte) (refused bool, pause time.Duration) {
 	return false, pause
 }
 
+var pagerSeverities = map[status.Level]string{
+	status.LevelOutage: "critical", status.LevelWarning: "error", status.LevelUnknown: "warning", status.LevelNote: "info",
+}
+
 // pagerEvents returns what has changed, the new problems first. Only a reminder repeats the others, because a trigger calls somebody again if they have
 // resolved the alert by hand.
 func pagerEvents(m Message) (out []pagerEvent) {
@@ -93,10 +99,8 @@ func pagerEvents(m Message) (out []pagerEvent) {
 		add("resolve", "test", m.At, nil)
 	}
 	for i, a := range firingAlerts(m) {
-		o, severity := m.Open[i], "error"
-		if rank(o.Kind) > 1 {
-			severity = "critical"
-		}
+		o := m.Open[i]
+		severity := pagerSeverities[cmp.Or(o.level, status.KindOf(o.Kind).Level)]
 		if o.changed || m.Event == EventReminder && !o.away {
 			add("trigger", o.ID, o.Since, &pagerPayload{cut(phrase(o.Name, o.Kind), maxSummary), m.Node, severity, a.Annotations})
 		}

@@ -77,7 +77,7 @@ func requestOf(t *testing.T, kind string, m Message, out any) (*http.Request, st
 // The text is within the limit of each chat, and in a place where the chat reads no markup.
 func TestTextStaysText(t *testing.T) {
 	const markup = `*.a_b_[x](y)<b>@all&😀{{{TIME(1)}}`
-	var found []Problem
+	var found []Notice
 	for i := range 60 {
 		found = append(found, problem(fmt.Sprint("down ", markup, strings.Repeat(`"`, 100), i)))
 	}
@@ -154,7 +154,7 @@ func TestPagerDuty(t *testing.T) {
 	s, now := x.sender("pagerduty"), t0
 	var memory Memory
 	for _, names := range []string{"a b c", "b c d", "a"} {
-		var found []Problem
+		var found []Notice
 		for name := range strings.FieldsSeq(names) {
 			found = append(found, problem("down "+name))
 		}

@@ -15,7 +15,7 @@ type renewer interface {
 const renewEndsFor = 5 * time.Minute
 
 // renewal returns a message with what the receiver was told, and nothing new. found is the same as in the last Look.
-func (m Memory) renewal(now time.Time, found []Problem) Message {
+func (m Memory) renewal(now time.Time, found []Notice) Message {
 	out := Message{Version: 1, Event: EventReminder, At: now.UTC().Round(0)}
 	told := map[string]string{}
 	for _, e := range m.Entries {
@@ -29,7 +29,7 @@ func (m Memory) renewal(now time.Time, found []Problem) Message {
 	for i := 0; i < len(found) && len(out.Problems) < min(maxListed, len(told)); i++ {
 		p := &found[i]
 		if ids := slices.DeleteFunc(p.IDs(), func(id string) bool { return told[id] != p.Kind }); len(ids) > 0 {
-			out.Problems = append(out.Problems, Listed{Detail: p.Detail(), IDs: ids})
+			out.Problems = append(out.Problems, newListed(p.Finding, ids, false))
 		}
 	}
 	return out

@@ -5,18 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // sample returns a message with everything in it.
 func sample() Message {
-	found := []Problem{problem("down *.example.org"), problem("failing bind <!channel> `x`")}
+	found := []Notice{problem("down *.example.org"), problem("failing bind <!channel> `x`")}
 	m := Memory{}.Look(t0, found)
 	m.Entries = append(m.Entries, Entry{ID: "service old", Name: "old", Told: "down", Since: t0, Changed: t0})
 	now := t0.Add(2 * time.Hour)
@@ -85,13 +89,11 @@ func TestWebhookFormats(t *testing.T) {
 // Chats refuse or split longer texts. Each part of the message is still there.
 func TestLongTextInChat(t *testing.T) {
 	for _, name := range []string{"checkout-%d.payments-production.eu-central-1.lb.example.org", "%d" + strings.Repeat("<ü", 100)} {
-		var found []Problem
+		var found []Notice
 		var m Memory
 		for i := range 60 {
 			p := problem("down " + fmt.Sprintf(name, i))
-			detail := p.Detail()
-			detail.Text = strings.Repeat("It is so. ", 100)
-			p.Detail = func() Detail { return detail }
+			p.Text = strings.Repeat("It is so. ", 100)
 			found = append(found, p)
 		}
 		m.Entries = []Entry{{ID: "service old", Name: "old", Told: "down"}, {ID: "service recent", Name: "recent", Told: "down", Changed: t0.Add(time.Hour)}}
@@ -172,5 +174,30 @@ func TestWebhookErrors(t *testing.T) {
 	_, err := (&Webhook{HTTP: HTTP{URL: text.NewSecret("http://127.0.0.1:1/hidden", "")}, Format: FormatJSON}).Send(t.Context(), sample())
 	if err == nil || err.Error() != "127.0.0.1:1: nothing listens there" {
 		t.Errorf("%v", err)
+	}
+}
+
+// Programs read these bodies, so a new field of a problem does not appear in them by itself.
+func TestProblemsInBodiesKeepTheirFields(t *testing.T) {
+	var f status.Finding
+	for _, v := range reflect.ValueOf(&f.Problem).Elem().Fields() {
+		switch v.Kind() {
+		case reflect.String:
+			v.SetString("x")
+		case reflect.Bool:
+			v.SetBool(true)
+		case reflect.Slice:
+			v.Set(reflect.ValueOf([]string{"x"}))
+		default:
+			v.Set(reflect.ValueOf(t0))
+		}
+	}
+	var fields map[string]any
+	if err := json.Unmarshal(encode(newListed(&f, nil, true)), &fields); err != nil {
+		t.Fatal(err)
+	}
+	const want = "alone bogus by dead ends ids kind new next node only_place publisher service services since subject text vantage zone"
+	if got := strings.Join(slices.Sorted(maps.Keys(fields)), " "); got != want {
+		t.Errorf("the fields are %s", got)
 	}
 }

@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -120,11 +119,15 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 	for _, x := range found {
 		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback", "removed"}, x.Kind) {
 			h = problemHeading(&x)
+			if x.Kind != "failing" && (x.Kind != "held" || x.Publisher == "") { // else a section of the page has the details
+				h.Text = x.Subject + ": " + x.Text
+			}
 			break
 		}
 	}
-	if slices.ContainsFunc(found, func(x status.Problem) bool { return x.Kind == "dead" }) { // what keeps it there is on this page
-		h.Look, h.Tone, h.Title = lookDown, toneAlarm, deadAddressTitle
+	if i := slices.IndexFunc(found, func(x status.Problem) bool { return x.Kind == "dead" }); i >= 0 { // what keeps it there is on this page
+		dead := problemHeading(&found[i])
+		h.Look, h.Tone, h.Title = dead.Look, dead.Tone, dead.Title
 	}
 	fine := 0
 	for _, z := range p.Zones {
@@ -137,19 +140,6 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 	}
 	if len(p.Zones) > 0 && !p.Standby {
 		h.Sums = append(h.Sums, sum{"zones in sync", of(fine, len(p.Zones))})
-	}
-	return h
-}
-
-// problemHeading names a problem. It leaves the details to the sections of the page, if one has them.
-func problemHeading(x *status.Problem) heading {
-	h, ok := systemHeadings[x.Kind]
-	if !ok {
-		note := cmp.Or(sideNotes[x.Kind], x.Word())
-		h = warning(strings.ToUpper(note[:1]) + note[1:])
-	}
-	if x.Kind != "failing" && (x.Kind != "held" || x.Publisher == "") {
-		h.Text = x.Subject + ": " + x.Text
 	}
 	return h
 }

@@ -3,6 +3,7 @@ package page
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -13,52 +14,42 @@ type tone string
 
 const (
 	toneCalm   tone = ""
-	toneAlarm  tone = "bad"    // red: requests of clients fail
-	toneWarn   tone = "warn"   // amber: something is broken, and no client is known to fail
+	toneAlarm  tone = "bad"    // red: an outage
+	toneWarn   tone = "warn"   // amber: a warning
 	toneUnsure tone = "unsure" // gray: rota does not know
 )
 
-func alarm(title string) heading   { return heading{Look: lookDown, Tone: toneAlarm, Title: title} }
-func warning(title string) heading { return heading{Look: lookPart, Tone: toneWarn, Title: title} }
-func unsure(title string) heading  { return heading{Look: lookUnknown, Tone: toneUnsure, Title: title} }
+// levelHeading returns a headline about something that is not in order. Without an outage or a warning, it is gray.
+func levelHeading(l status.Level, title string) heading {
+	switch l {
+	case status.LevelOutage:
+		return heading{Look: lookDown, Tone: toneAlarm, Title: title}
+	case status.LevelWarning:
+		return heading{Look: lookPart, Tone: toneWarn, Title: title}
+	}
+	return heading{Look: lookUnknown, Tone: toneUnsure, Title: title}
+}
 
-const deadAddressTitle = "Some clients get a dead address"
+// problemHeading names the kind of a problem.
+func problemHeading(p *status.Problem) heading {
+	title := cmp.Or(status.KindOf(p.Kind).Title, p.Word())
+	if p.Alone {
+		title = "this node decides alone"
+	}
+	return levelHeading(p.Level, strings.ToUpper(title[:1])+title[1:])
+}
 
 // impactPhrases follow the name of one service, or the number of several.
-var impactPhrases = [...]struct {
-	heading   func(string) heading
-	one, many string
-}{
-	status.ImpactDown:       {alarm, "is down", "are down"},
-	status.ImpactDead:       {alarm, "fails for some clients", "fail for some clients"},
-	status.ImpactFamilyDown: {alarm, "is down over ", "are down over "},
-	status.ImpactMaybeDead:  {alarm, "may fail for some clients", "may fail for some clients"},
-	status.ImpactFallback:   {warning, "uses its fallback", "use their fallback"},
-	status.ImpactPanic:      {warning, "is in panic", "are in panic"},
-	status.ImpactNotInSync:  {warning, "is not in sync in the DNS", "are not in sync in the DNS"},
-	status.ImpactUnknown:    {unsure, "is not known to work", "are not known to work"},
-	status.ImpactUpdating:   {unsure, "is being updated in the DNS", "are being updated in the DNS"},
-}
-
-// systemHeadings are for the kinds of problems during which nobody can say that names work, or will after the next failure.
-var systemHeadings = map[string]heading{
-	"outdated":  unsure("State unknown: this node is out of sync"),
-	"undecided": unsure("State unknown: failover has stopped"),
-	"frozen":    warning("Failover is frozen"),
-	"failing":   warning("DNS updates fail"),
-	"differs":   warning("Name servers have a problem"),
-}
-
-// sideNotes follow "All names work" for the other kinds of problems.
-var sideNotes = map[string]string{
-	"unexpected":  "too many endpoints are up",
-	"degraded":    "too few endpoints are up",
-	"unreachable": "a region cannot reach a site",
-	"held":        "a change is held",
-	"failback":    "a failback is waiting",
-	"silent":      "a vantage does not vote",
-	"node":        "a node has a problem",
-	"warmup":      "an endpoint has no verdict yet",
+var impactPhrases = [...]struct{ one, many string }{
+	status.ImpactDown:       {"is down", "are down"},
+	status.ImpactDead:       {"fails for some clients", "fail for some clients"},
+	status.ImpactFamilyDown: {"is down over ", "are down over "},
+	status.ImpactMaybeDead:  {"may fail for some clients", "may fail for some clients"},
+	status.ImpactFallback:   {"uses its fallback", "use their fallback"},
+	status.ImpactPanic:      {"is in panic", "are in panic"},
+	status.ImpactNotInSync:  {"is not in sync in the DNS", "are not in sync in the DNS"},
+	status.ImpactUnknown:    {"is not known to work", "are not known to work"},
+	status.ImpactUpdating:   {"is being updated in the DNS", "are being updated in the DNS"},
 }
 
 // summaryHeading says in a few words what clients notice: the worst as the title, and the next worst below it. The reasons are in the list of problems.
@@ -67,8 +58,9 @@ func summaryHeading(s *status.Summary) heading {
 	if len(all) == 0 {
 		return workingHeading(s)
 	}
-	h := all[0]
-	if len(all) > 1 && (all[1].Tone != toneUnsure || h.Tone != toneUnsure) {
+	h := levelHeading(s.Level, all[0].Title)
+	h.Named = all[0].Named
+	if len(all) > 1 && (all[1].Tone != toneUnsure || all[0].Tone != toneUnsure) {
 		h.Text = all[1].Title + "."
 	}
 	return h
@@ -82,29 +74,29 @@ func troubleHeadings(s *status.Summary) []heading {
 			hit[impact] = append(hit[impact], &s.Services[i])
 		}
 	}
-	var harm, system, rest []heading
+	var outages, harm, doubt, rest []heading
 	for i, services := range hit {
-		switch impact := status.Impact(i); {
-		case len(services) == 0:
-		case impact.Harms():
-			harm = append(harm, impactHeading(impact, services))
+		if len(services) == 0 {
+			continue
+		}
+		switch h := impactHeading(status.Impact(i), services); {
+		case h.Tone == toneAlarm && status.Impact(i) <= status.ImpactPanic:
+			outages = append(outages, h)
+		case status.Impact(i).Harms():
+			harm = append(harm, h)
 		default:
-			rest = append(rest, impactHeading(impact, services))
+			rest = append(rest, h)
 		}
 	}
 	for i := range s.Problems {
-		p := &s.Problems[i]
-		if p.ClientsFail() && len(harm) == 0 { // the leader says so
-			harm = append(harm, alarm(deadAddressTitle))
-		}
-		if h, ok := systemHeadings[p.Kind]; ok && len(system) == 0 {
-			if p.Alone {
-				h = warning("This node decides alone")
-			}
-			system = append(system, h)
+		switch p := &s.Problems[i]; {
+		case p.Level == status.LevelOutage && len(outages) == 0: // no impact says it
+			outages = append(outages, problemHeading(p))
+		case p.Level != status.LevelOutage && status.KindOf(p.Kind).Doubt && len(doubt) == 0:
+			doubt = append(doubt, problemHeading(p))
 		}
 	}
-	return slices.Concat(harm, system, rest)
+	return slices.Concat(outages, harm, doubt, rest)
 }
 
 func impactHeading(impact status.Impact, services []*status.ServiceView) heading {
@@ -119,18 +111,25 @@ func impactHeading(impact status.Impact, services []*status.ServiceView) heading
 		}
 		title += family
 	}
-	h := p.heading(title)
+	level := status.LevelOK
+	for _, x := range services {
+		level = level.Worse(x.Level)
+	}
+	h := levelHeading(level, title)
 	h.Named = len(services) == 1
 	return h
 }
 
 // workingHeading is the headline while no client is affected. It claims no more than this node knows.
 func workingHeading(s *status.Summary) heading {
-	unchecked, overridden, draining, follows := 0, 0, 0, false
+	unchecked, unpublished, overridden, draining, follows := 0, 0, 0, 0, false
 	for i := range s.Services {
 		x := &s.Services[i]
 		if s.Impacts[x.Service] == status.ImpactUnchecked {
 			unchecked++
+		}
+		if len(x.Publish) == 0 {
+			unpublished++
 		}
 		overridden, draining, follows = overridden+x.Held, draining+x.Draining, follows || x.Blocked == "standby"
 	}
@@ -152,16 +151,23 @@ func workingHeading(s *status.Summary) heading {
 		if kind := s.Problems[i].Kind; kind == "degraded" && s.HostsDown > 0 {
 			note = cmp.Or(note, counted(s.HostsDown, "host", "is", "are")+" out")
 		} else {
-			note = cmp.Or(note, sideNotes[kind])
+			note = cmp.Or(note, status.KindOf(kind).Title)
 		}
+	}
+	if unpublished > 0 {
+		note = cmp.Or(note, counted(unpublished, "name", "is", "are")+" published nowhere")
 	}
 	switch {
 	case note != "":
-		h.Look, h.Tone, h.Title = lookPart, toneWarn, h.Title+"; "+note
+		h.Title += "; " + note
 	case overridden > 0: // a person wants it
 		h.Look, h.Title = lookDraining, h.Title+"; "+counted(overridden, "endpoint", "has", "have")+" an override"
 	case draining > 0:
 		h.Look, h.Title = lookDraining, h.Title+"; "+counted(draining, "endpoint", "is", "are")+" draining"
+	}
+	if s.Level.Compare(status.LevelNote) < 0 {
+		colored := levelHeading(s.Level, "")
+		h.Look, h.Tone = colored.Look, colored.Tone
 	}
 	return h
 }

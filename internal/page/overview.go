@@ -111,7 +111,7 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 	}
 	rank := func(x *status.ServiceView) status.Impact { return min(impacts[x.Service], status.ImpactUpdating) } // the others need no attention
 	slices.SortStableFunc(rows, func(a, b *status.ServiceView) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Severity(), b.Severity()), cmp.Compare(a.Service, b.Service))
+		return cmp.Or(a.Level.Compare(b.Level), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Severity(), b.Severity()), cmp.Compare(a.Service, b.Service))
 	})
 	total := len(rows)
 	if after >= total { // there were more when the address was made
@@ -153,9 +153,6 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 
 func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	r := serviceRow{Look: serviceLook(x.Status), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
-	if !impact.Harms() {
-		r.Look = r.Look.harmless()
-	}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")
@@ -165,6 +162,11 @@ func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRo
 		r.Note = lookDown.as("not in sync")
 	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
 		r.Note = lookDown.as("dead address")
+	case x.Level == status.LevelOutage && r.Look.Class != lookDown.Class && r.Look != lookPanic:
+		r.Note = levelLook(x.Level)
+	}
+	if x.Level != status.LevelOutage {
+		r.Look, r.Note = r.Look.harmless(), r.Note.harmless()
 	}
 	clients := x.Clients
 	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == "standby") {

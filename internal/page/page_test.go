@@ -58,6 +58,16 @@ func TestFilter(t *testing.T) {
 	}
 }
 
+// summaryOf returns a summary with a problem of each kind.
+func summaryOf(kinds ...string) *status.Summary {
+	s := &status.Summary{}
+	for _, kind := range kinds {
+		s.Problems = append(s.Problems, status.Problem{Kind: kind, Level: status.KindOf(kind).Level})
+	}
+	s.Level = status.WorstLevel(nil, s.Problems)
+	return s
+}
+
 func TestHeadline(t *testing.T) {
 	const fine = status.ImpactNone
 	for _, c := range []struct {
@@ -72,16 +82,17 @@ func TestHeadline(t *testing.T) {
 		{fine, fine, "degraded silent", "", toneWarn, "All names work; 1 host is out"},
 		{fine, fine, "failing", "", toneWarn, "DNS updates fail"},
 		{fine, fine, "frozen", "", toneWarn, "Failover is frozen"},
-		{status.ImpactFallback, fine, "down", "", toneWarn, "a uses its fallback"},
-		{fine, fine, "undecided degraded", "", toneUnsure, "State unknown: failover has stopped"},
+		{status.ImpactFallback, fine, "down", "", toneAlarm, "a uses its fallback"},
+		{fine, fine, "undecided degraded", "", toneWarn, "State unknown: failover has stopped"},
 		{fine, status.ImpactUnknown, "", "", toneUnsure, "b is not known to work"},
 		{status.ImpactDead, status.ImpactDown, "down panic", "", toneAlarm, "b is down / a fails for some clients."},
 		{status.ImpactDead, status.ImpactDead, "dead failing", "", toneAlarm, "2 names fail for some clients / DNS updates fail."},
 		{fine, fine, "dead", "standby", toneAlarm, "Some clients get a dead address"},
 	} {
-		s := &status.Summary{Services: []status.ServiceView{{Service: "a", Blocked: c.blocked}, {Service: "b"}}, Impacts: map[string]status.Impact{"a": c.a, "b": c.b}, HostsDown: 1}
-		for kind := range strings.FieldsSeq(c.kinds) {
-			s.Problems = append(s.Problems, status.Problem{Kind: kind})
+		s := summaryOf(strings.Fields(c.kinds)...)
+		s.Impacts, s.HostsDown = map[string]status.Impact{"a": c.a, "b": c.b}, 1
+		for _, name := range []string{"a", "b"} {
+			s.Services = append(s.Services, status.ServiceView{Service: name, Level: s.Level, Blocked: c.blocked, Publish: []string{"bind"}})
 		}
 		if h := summaryHeading(s); h.Tone != c.tone || strings.TrimSuffix(h.Title+" / "+h.Text, " / ") != c.want {
 			t.Errorf("%+v, want %q %q", h, c.tone, c.want)
@@ -93,8 +104,8 @@ func TestHeadline(t *testing.T) {
 func TestHeadlineKnowsAllKinds(t *testing.T) {
 	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
 	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
-		h := summaryHeading(&status.Summary{Problems: []status.Problem{{Kind: kind}}})
-		if h.Tone == toneCalm && kind != "removed" && kind != "down" && kind != "panic" { // a notice, and two that show by their impact
+		h := summaryHeading(summaryOf(kind))
+		if h.Tone == toneCalm && kind != "removed" { // a note
 			t.Errorf("%s: %+v", kind, h)
 		}
 	}

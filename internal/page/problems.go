@@ -20,7 +20,7 @@ type problemRow struct {
 }
 
 type effectRow struct {
-	status.Effect
+	status.Problem
 	Look           look
 	Names          []string // of the first services, which stand for the subject
 	More           string
@@ -43,7 +43,7 @@ func newProblemList(s *status.Summary) problemList {
 			if slices.ContainsFunc(row.Effects, func(r effectRow) bool { return r.Next == e.Next }) {
 				e.Next, e.Ends = "", false
 			}
-			row.Effects = append(row.Effects, newEffectRow(s, e, x.Cause != ""))
+			row.Effects = append(row.Effects, newEffectRow(e, x.Cause != ""))
 		}
 		out.Rows = append(out.Rows, row)
 	}
@@ -53,15 +53,12 @@ func newProblemList(s *status.Summary) problemList {
 	return out
 }
 
-func newEffectRow(s *status.Summary, e status.Effect, hasCause bool) effectRow {
-	r := effectRow{Effect: e, Look: problemLook(&e.Problem)}
-	services := e.Services
-	if e.Service != "" {
-		services = []string{e.Service}
+func newEffectRow(e status.Problem, hasCause bool) effectRow {
+	r := effectRow{Problem: e, Look: levelLook(e.Level).as(e.Word())}
+	if e.Level == status.LevelNote { // no problem is green
+		r.Look = lookUnknown.as(e.Word())
 	}
-	if !e.ClientsFail() && !slices.ContainsFunc(services, func(n string) bool { i, ok := s.Impacts[n]; return ok && i.Harms() }) {
-		r.Look = r.Look.harmless()
-	}
+	services := e.Named()
 	if hasCause || e.Service != "" {
 		r.Names = services[:min(len(services), namesInRow)]
 		if n := len(services) - namesInRow; n > 0 {

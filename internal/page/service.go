@@ -299,7 +299,7 @@ func (d *serviceData) chain(p *service) []link {
 		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" not in sync"), "They have another answer."
 		answer.Cut = true
 	}
-	if !d.summary.Impacts[x.Service].Harms() {
+	if x.Level != status.LevelOutage {
 		for _, l := range []*link{&checks, &verdict, &answer, &servers} {
 			l.Look = l.Look.harmless()
 		}

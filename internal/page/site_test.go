@@ -72,7 +72,7 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	spec := &rota.Spec{Vantages: []rota.Vantage{{Name: "ams", Site: "ams"}}}
 	verdicts := map[string]rota.Verdict{}
 	for i := range services {
-		v := rota.Service{Name: rota.MustParseName(fmt.Sprintf("s%05d.example.org", i)), TTL: 30, Safety: rota.DefaultSafety()}
+		v := rota.Service{Name: rota.MustParseName(fmt.Sprintf("s%05d.example.org", i)), TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{rota.Embedded}}
 		for j := range 2 {
 			address := fmt.Sprintf("192.0.2.%d", 2*(i%100)+j+1)
 			c := check()

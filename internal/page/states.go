@@ -73,22 +73,17 @@ func healthLook(s rota.Status) look {
 	return lookUnknown
 }
 
-// problemLook returns the look of a problem.
-func problemLook(p *status.Problem) look {
-	l := lookFailing
-	switch p.Kind {
-	case "panic":
-		l = lookPanic
-	case "down", "dead":
-		l = lookDown
-	case "degraded", "unreachable":
-		l = lookPart
-	case "held", "frozen", "failback":
-		l = lookHeld
-	case "silent", "warmup", "removed":
-		l = lookUnknown
+// levelLook returns the look of a level.
+func levelLook(l status.Level) look {
+	switch l {
+	case status.LevelOutage:
+		return lookDown.as(string(l))
+	case status.LevelWarning:
+		return lookPart.as(string(l))
+	case status.LevelUnknown:
+		return lookUnknown
 	}
-	return l.as(p.Word())
+	return lookUp
 }
 
 // actionLook returns the look of what a person said of an endpoint.

@@ -17,12 +17,11 @@ func (v *View) BriefServices() []ServiceView {
 	named := map[string]bool{}
 	var zones []rota.Name
 	for _, p := range problems {
-		named[p.Service] = true
-		for _, name := range p.Services {
+		for _, name := range p.Named() {
 			named[name] = true
 		}
-		if p.Zone != "" {
-			zones = append(zones, rota.Name(p.Zone+"."))
+		for _, z := range p.Zones {
+			zones = append(zones, rota.Name(z+"."))
 		}
 	}
 	slices.SortFunc(zones, func(a, b rota.Name) int { return len(b) - len(a) }) // the closest one first

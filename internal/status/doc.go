@@ -8,6 +8,6 @@
 //   - Services: services.go, brief.go, endpoints.go, checks.go, reasons.go, aliases.go, places.go, failback.go
 //   - What clients get: clients.go, deadanswer.go, explain*.go
 //   - The rest of the cluster: vantages.go, zones.go, maintenance.go, removed.go
-//   - Problems: problems*.go
+//   - Problems: problems*.go; their kinds and how bad they are: kinds.go, levels.go
 //   - Past events: eventtext.go, changes.go, latestchanges.go
 package status

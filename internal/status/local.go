@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -23,7 +21,8 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Problem {
 	var why string
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
-		p.Kind, p.Text = problemNode, c.Node+" still decides alone for its own name server, until the leader has its orders and current votes."
+		p.Kind, p.Scope = problemNode, ScopeAll
+		p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
 		return p
 	case c.Voters == 1 && c.Voter, c.Leader != "" && !c.Decides:
 		why = "new events cannot be stored"
@@ -32,10 +31,10 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Problem {
 	default:
 		why = "it reaches no leader"
 	}
-	p.Text = fmt.Sprintf("%s decides alone for its own name server, because %s. No other DNS and no secondary gets these changes. Commands need --here.", c.Node, why)
-	if len(silent) > 0 {
-		p.Text += " These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + "."
-	}
+	p.addCause(c.Node + " decides alone for its own name server, because " + why + ".")
+	p.addEffect("No other DNS and no secondary gets these changes.")
+	p.addAdvice("Commands need --here.")
+	p.addSilent(silent)
 	return p
 }
 

@@ -65,8 +65,8 @@ func maintenanceViews(st *state.State, now time.Time) []MaintenanceView {
 const maintenanceNotice = 24 * time.Hour
 
 // maintenanceProblems returns the windows that cannot take out everything that they match.
-func maintenanceProblems(st *state.State, now time.Time) []foundProblem {
-	var out []foundProblem
+func maintenanceProblems(st *state.State, now time.Time) []Finding {
+	var out []Finding
 	for _, w := range maintenanceViews(st, now) {
 		if len(w.Held) == 0 || w.From.Sub(now) > maintenanceNotice {
 			continue
@@ -75,11 +75,12 @@ func maintenanceProblems(st *state.State, now time.Time) []foundProblem {
 		why := humanize.Names(w.Held, maxNamed) + ", because no address that serves would be left there"
 		if w.State == "running" {
 			p.Since = w.From
-			p.Text = "It takes no endpoint out of " + why + ". It does when another endpoint can serve."
+			p.addCause("It takes no endpoint out of " + why + ".")
+			p.addText("It does when another endpoint can serve.")
 		} else {
-			p.Text = "It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + "."
+			p.addCause("It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + ".")
 		}
-		out = append(out, foundProblem{Problem: p})
+		out = append(out, Finding{Problem: p})
 	}
 	return out
 }

@@ -3,7 +3,9 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +23,7 @@ type Problem struct {
 	Text      string    `json:"text" doc:"What happens, who sees it and what clients get meanwhile, in a few short sentences."`
 	Next      string    `json:"next,omitempty" doc:"A command that says more, or helps."`
 	Ends      bool      `json:"ends,omitempty" doc:"That command ends the problem."`
-	Dead      []string  `json:"dead,omitempty" doc:"Addresses that clients get although they fail their checks, at most 100. The first sentence of the text says why. Such problems come first."`
+	Dead      []string  `json:"dead,omitempty" doc:"Addresses that clients get although they fail their checks, at most 100. The effect says why. Such problems come first."`
 	Since     time.Time `json:"since,omitzero" doc:"Since when it is as the text says; absent: not known."`
 	By        string    `json:"by,omitempty" doc:"Who caused it, if a person did."`
 	Service   string    `json:"service,omitempty" doc:"The service, if it is about one."`
@@ -33,48 +35,51 @@ type Problem struct {
 	OnlyPlace bool      `json:"only_place,omitempty" doc:"Failover works, but clients may not get the best site."`
 	Bogus     bool      `json:"bogus,omitempty" doc:"Resolvers that validate DNSSEC answer SERVFAIL for the whole zone. Such problems come first, too."`
 	Alone     bool      `json:"alone,omitempty" doc:"The node decides alone for its own name server, so the verdicts are its own."`
+
+	Level  Level    `json:"level,omitempty" enum:"outage,warning,unknown,note" doc:"How bad it is. outage: clients fail, or their answer does not follow the checks; warning: something is broken or waits for a person; unknown: there is no verdict yet; note: failover works, and nothing is urgent."`
+	Scope  Scope    `json:"scope,omitempty" enum:"services,zones,publisher,all,cluster" doc:"The services that it affects. services: those in service or services; zones: those in zones; publisher: those of the publisher, or of any if none is named, and with zones only in these; cluster: none."`
+	Zones  []string `json:"zones,omitempty" doc:"The zones of the scope."`
+	Cause  string   `json:"cause,omitempty" doc:"The part of the text that says what is broken."`
+	Effect string   `json:"effect,omitempty" doc:"The part of the text that says what follows from that."`
+	Advice string   `json:"advice,omitempty" doc:"The part of the text that says what helps."`
 }
 
-// The kinds of problems.
-const (
-	problemOutdated  = "outdated"
-	problemUndecided = "undecided"
-	problemFrozen    = "frozen"
-	problemPanic     = "panic"
-	problemDown      = "down"
-	problemDead      = "dead"
-	problemFailing   = "failing"
-	problemDiffers   = "differs"
-	problemDegraded  = "degraded"
-	problemHeld      = "held"
-	problemSilent    = "silent"
-	problemNode      = "node"
-	problemWarmup    = "warmup"
-	problemRemoved   = "removed"
+// SetDefaults sets the level and the scope from the kind, unless they are set.
+func (p *Problem) SetDefaults() {
+	k := KindOf(p.Kind)
+	if len(p.Named()) > 0 {
+		k.Scope = ScopeServices
+	}
+	p.Level, p.Scope = cmp.Or(p.Level, k.Level), cmp.Or(p.Scope, k.Scope)
+}
 
-	problemUnexpected  = "unexpected"
-	problemFailback    = "failback"
-	problemUnreachable = "unreachable"
-)
-
-// problemKinds has all kinds, the worst first. Those of services have the order of ServiceView.Severity.
-var problemKinds = []string{
-	problemOutdated, problemUndecided, problemFrozen, problemDown, problemPanic, problemDead, problemUnexpected, problemFailing, problemDiffers, problemUnreachable,
-	problemDegraded, problemHeld, problemFailback, problemSilent, problemNode, problemWarmup, problemRemoved,
+// Named returns the services that the problem names.
+func (p *Problem) Named() []string {
+	if p.Service != "" {
+		return []string{p.Service}
+	}
+	return p.Services
 }
 
 // Word returns the kind in a word or two for people.
 func (p *Problem) Word() string {
-	switch p.Kind {
-	case problemUnexpected:
-		return "too many up"
-	case problemUndecided:
-		if p.Alone {
-			return "alone"
-		}
-		return "no decision"
+	if p.Alone && p.StopsVerdicts() {
+		return "alone"
 	}
-	return p.Kind
+	return cmp.Or(KindOf(p.Kind).Word, p.Kind)
+}
+
+// Brief returns the problem in one line, without a full stop.
+func (p *Problem) Brief() string {
+	what := strings.TrimSuffix(cmp.Or(p.Cause, p.Effect, p.Subject), ".")
+	if rest, ok := strings.CutPrefix(what, "It "); ok {
+		what = p.Subject + " " + rest
+	}
+	word := p.Word()
+	if p.By != "" {
+		word += " by " + p.By
+	}
+	return word + ": " + what
 }
 
 // StopsVerdicts reports whether the problem means that verdicts are only remembered, whatever the checks find now; or with Alone, that they are only those of this node.
@@ -85,13 +90,36 @@ func (p *Problem) StopsVerdicts() bool {
 // ClientsFail reports whether clients get an address that fails its checks.
 func (p *Problem) ClientsFail() bool { return len(p.Dead) > 0 || p.Kind == problemDead }
 
-// IsOutage reports whether clients get a dead address, or none because of DNSSEC.
-func (p *Problem) IsOutage() bool { return p.ClientsFail() || p.Bogus }
+// ZonesFail reports whether resolvers get no answer for any name in Zones.
+func (p *Problem) ZonesFail() bool { return p.Level == LevelOutage && p.Scope == ScopeZones }
 
-// Concerns reports whether the problem is about a service.
-func (p *Problem) Concerns(service string) bool {
-	return p.Service == service || slices.Contains(p.Services, service)
+// Escalated reports whether the problem is an outage, although most of its kind are none.
+func (p *Problem) Escalated() bool {
+	return p.Level == LevelOutage && KindOf(p.Kind).Level != LevelOutage
 }
+
+// addText adds whole sentences to the text.
+func (p *Problem) addText(s string) { p.Text = joinSentences(p.Text, s) }
+
+// addCause is addText for what is broken. The first cause is the main one.
+func (p *Problem) addCause(s string) {
+	p.addText(s)
+	p.Cause = cmp.Or(p.Cause, strings.TrimSpace(s))
+}
+
+// addEffect is addText for what follows. The first effect is the main one.
+func (p *Problem) addEffect(s string) {
+	p.addText(s)
+	p.Effect = cmp.Or(p.Effect, strings.TrimSpace(s))
+}
+
+// addAdvice is addText for what helps.
+func (p *Problem) addAdvice(s string) {
+	p.addText(s)
+	p.Advice = joinSentences(p.Advice, s)
+}
+
+func joinSentences(a, b string) string { return strings.TrimSpace(a + " " + strings.TrimSpace(b)) }
 
 // maxProblems limits how many problems are returned. The last one says how many more there are.
 const maxProblems = 200
@@ -106,31 +134,45 @@ type situation struct {
 	freeze     FreezeView
 	vantages   VantageList
 	proof      *Proof // nil: this node does not query the name servers
+	faults     dnsFaults
 	history    func() []explain.Record
 	overridden func() map[rota.EndpointID]*rota.Override // see lastOverrides
 
 	hasNameServer bool
 }
 
-// foundProblem is a problem whose text is not complete yet. Texts cost much more than finding, so only those that are shown are written.
-type foundProblem struct {
+// Finding is a problem whose texts may be missing. They cost much more than finding it, so Complete writes only those that are shown.
+type Finding struct {
 	Problem
-	about    []string       // each thing that it is about, where the subject names only some; nil: the subject
-	write    func(*Problem) // nil: the text is complete
-	group    *troubleGroup  // nil: it is not about the endpoints of services
-	cause    string         // why a publisher fails, as the heading of an incident
-	lostSite bool
-	inDNS    bool // another DNS keeps a dead address that rota does not want there
+	About    []string // each thing that it is about, where the subject names only some
+	LostSite bool     // it is of the kind degraded, because a whole site is down
+
+	write      func(*Problem) // nil: the texts are complete
+	group      *troubleGroup  // nil: it is not about the endpoints of services
+	writeError string         // why a publisher fails, as the heading of an incident
+	inDNS      bool           // another DNS keeps a dead address that rota does not want there
 }
 
-// complete writes the text.
-func (f *foundProblem) complete() Problem {
+// Complete returns the problem with its texts.
+func (f *Finding) Complete() Problem {
 	if f.write != nil {
 		f.write(&f.Problem)
 	}
 	f.write = nil
-	f.Subject, f.Text, f.By = text.Clean(f.Subject), text.Clean(humanize.CheckText(f.Text)), text.Clean(f.By)
+	f.Subject, f.By = text.Clean(f.Subject), text.Clean(f.By)
+	for _, s := range []*string{&f.Text, &f.Cause, &f.Effect, &f.Advice} {
+		*s = text.Clean(humanize.CheckText(*s))
+	}
 	return f.Problem
+}
+
+// problemsIn returns the problems as they are, without writing texts.
+func problemsIn(found []Finding) []Problem {
+	out := make([]Problem, len(found))
+	for i := range found {
+		out[i] = found[i].Problem
+	}
+	return out
 }
 
 // Problems returns the worst problems with their texts. If there are more, the last one counts them.
@@ -141,35 +183,20 @@ func (v *View) ProblemsOf(svc *rota.Service) []Problem {
 	return limited(v.situation().problems(map[rota.Name]bool{svc.Name: true}))
 }
 
-// Finding is a problem without its text.
-type Finding struct {
-	Kind     string
-	Subject  string
-	About    []string       // each thing that it is about, where the subject names only some
-	Services []string       // that it is about
-	LostSite bool           // it is of the kind degraded, because a whole site is down
-	Bogus    bool           // as in Problem
-	Complete func() Problem // returns the problem with its text, which costs much more than finding it
-}
-
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
 	found := v.situation().problems(v.Unusual())
-	out := make([]Finding, len(found))
 	for i := range found {
 		f := &found[i]
-		out[i] = Finding{Kind: f.Kind, Subject: text.Clean(f.Subject), About: f.about, Services: f.Services, LostSite: f.lostSite, Bogus: f.Bogus, Complete: f.complete}
-		if f.Service != "" {
-			out[i].Services = []string{f.Service}
+		switch {
+		case f.Kind == problemNode: // a node may have several at the same time
+			f.About = []string{f.Subject + ": " + f.Text}
+		case f.About == nil:
+			f.About = []string{f.Subject}
 		}
-		if f.about == nil {
-			out[i].About = []string{f.Subject}
-		}
-		if f.Kind == problemNode { // a node may have several at the same time
-			out[i].About = []string{f.Subject + ": " + f.Text}
-		}
+		f.Subject = text.Clean(f.Subject)
 	}
-	return out
+	return found
 }
 
 func (v *View) situation() *situation {
@@ -184,28 +211,47 @@ func (v *View) situation() *situation {
 	if v.sources.Proof != nil {
 		in.proof = new(v.sources.Proof())
 	}
+	in.faults = findDNSFaults(in.state, in.proof)
 	return &in
 }
 
-// problems returns what is wrong, the worst first: those that clients feel, then by kind, and of one kind the newest first. Of the problems
-// that only concern services, it has those of the given ones.
-func (in *situation) problems(of map[rota.Name]bool) []foundProblem {
-	services := ServicesAmong(in.state, of)
-	found := slices.Concat(
-		in.clusterProblems(), in.geoIPProblems(), in.siteVantageProblems(), in.freezeProblems(), in.serviceProblems(services), in.policyProblems(services),
-		in.pathProblems(services), in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems(),
+// ownProblems returns the problems that are found by a look at each service.
+func (in *situation) ownProblems(services iter.Seq[*rota.Service]) []Finding {
+	return withDefaults(in.serviceProblems(services), in.policyProblems(services), in.pathProblems(services))
+}
+
+// sharedProblems returns all other problems.
+func (in *situation) sharedProblems() []Finding {
+	return withDefaults(
+		in.clusterProblems(), in.geoIPProblems(), in.siteVantageProblems(), in.freezeProblems(),
+		in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems(),
 		signatureProblems(in.state.Revision().Signed(), in.now),
 	)
-	rank := func(f *foundProblem) int {
-		if f.IsOutage() {
+}
+
+func withDefaults(lists ...[]Finding) []Finding {
+	found := slices.Concat(lists...)
+	for i := range found {
+		found[i].SetDefaults()
+	}
+	return found
+}
+
+// problems returns what is wrong, the worst first: by level, then those that make clients fail, then by kind, and of one
+// kind the newest first. Of the problems that only concern services, it has those of the given ones.
+func (in *situation) problems(of map[rota.Name]bool) []Finding {
+	found := append(in.ownProblems(ServicesAmong(in.state, of)), in.sharedProblems()...)
+	harmless := func(f *Finding) int {
+		if f.ClientsFail() || f.ZonesFail() {
 			return 0
 		}
 		return 1
 	}
-	slices.SortStableFunc(found, func(a, b foundProblem) int {
+	slices.SortStableFunc(found, func(a, b Finding) int {
 		return cmp.Or(
-			cmp.Compare(rank(&a), rank(&b)),
-			cmp.Compare(slices.Index(problemKinds, a.Kind), slices.Index(problemKinds, b.Kind)),
+			a.Level.Compare(b.Level),
+			cmp.Compare(harmless(&a), harmless(&b)),
+			cmp.Compare(kindIndex(a.Kind), kindIndex(b.Kind)),
 			b.Since.Compare(a.Since),
 			cmp.Compare(a.Subject, b.Subject),
 		)
@@ -214,18 +260,19 @@ func (in *situation) problems(of map[rota.Name]bool) []foundProblem {
 }
 
 // limited returns the first problems with their texts.
-func limited(found []foundProblem) []Problem {
-	var rest []foundProblem
+func limited(found []Finding) []Problem {
+	var rest []Finding
 	if len(found) > maxProblems {
 		found, rest = found[:maxProblems-1], found[maxProblems-1:]
 	}
 	out := make([]Problem, 0, len(found)+1)
 	for i := range found {
-		out = append(out, found[i].complete())
+		out = append(out, found[i].Complete())
 	}
 	if len(rest) > 0 {
 		out = append(out, Problem{
-			Kind: rest[0].Kind, Subject: fmt.Sprintf("%d more problems", len(rest)), Next: "rota get services",
+			Kind: rest[0].Kind, Level: rest[0].Level, Scope: ScopeCluster,
+			Subject: fmt.Sprintf("%d more problems", len(rest)), Next: "rota get services",
 			Text: "They are less severe or older than those above, and are not listed here.",
 		})
 	}

@@ -17,9 +17,9 @@ import (
 const electionTime = 15 * time.Second
 
 // clusterProblems returns what is wrong with this node, the other nodes and the vantages.
-func (in *situation) clusterProblems() []foundProblem {
-	var out []foundProblem
-	add := func(p Problem) { out = append(out, foundProblem{Problem: p}) }
+func (in *situation) clusterProblems() []Finding {
+	var out []Finding
+	add := func(p Problem) { out = append(out, Finding{Problem: p}) }
 	vantages := in.vantageProblems()
 	if c := in.cluster; c != nil {
 		silent := silentNodes(c)
@@ -32,9 +32,11 @@ func (in *situation) clusterProblems() []foundProblem {
 			switch {
 			case i >= 0: // a node that does not answer sends no reports either
 				vantages[i].Node, vantages[i].Since = m.Label(), m.SilentSince
-				vantages[i].Text += " " + silentNode
+				vantages[i].addSilence()
 			case state == nil || c.Leader != "": // else its silence is the reason why there is no leader
-				add(Problem{Kind: problemNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Text: silentNode, Next: "rota cluster status"})
+				p := Problem{Kind: problemNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Next: "rota cluster status"}
+				p.addSilence()
+				add(p)
 			}
 		}
 		for _, p := range nodeTrouble(c, silent) {
@@ -47,7 +49,18 @@ func (in *situation) clusterProblems() []foundProblem {
 	return out
 }
 
-const silentNode = "It does not answer other nodes. If it still runs, its name server may answer with old addresses."
+// addSilence says that the subject is a node that does not answer.
+func (p *Problem) addSilence() {
+	p.addCause("It does not answer other nodes.")
+	p.addEffect("If it still runs, its name server may answer with old addresses.")
+}
+
+// addSilent names the nodes that do not answer, if there are any.
+func (p *Problem) addSilent(silent []cluster.Member) {
+	if len(silent) > 0 {
+		p.addCause("These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + ".")
+	}
+}
 
 func silentNodes(c *ClusterStatus) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(c.Members), func(m cluster.Member) bool { return m.SilentSince.IsZero() })
@@ -78,7 +91,12 @@ func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Problem {
 		case t.Kind == rota.TroubleDead:
 			out = append(out, deadAtLeader(node, text))
 		default:
-			out = append(out, Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Text: sentence(text), Next: next})
+			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
+			if node == c.Node { // it answers and probes for all services
+				p.Scope = ScopeAll
+			}
+			p.addCause(sentence(text))
+			out = append(out, p)
 		}
 	}
 	return out
@@ -104,30 +122,44 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Pro
 	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
 	switch {
 	case c.Removed:
-		p.Kind, p.Text = problemOutdated, "This node is no longer a member of the cluster. "+old+" Use another node."
+		p.Kind = problemOutdated
+		p.addCause("This node is no longer a member of the cluster.")
+		p.addEffect(old)
+		p.addAdvice("Use another node.")
 	case len(c.YieldsTo) > 0:
 		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.Text = cmp.Or(twoClusters, "Another cluster with the same id has the DNS. This one writes to none and accepts no commands. Use "+humanize.Names(c.YieldsTo, maxNamed)+".")
+		p.addCause(cmp.Or(twoClusters, "Another cluster with the same id has the DNS."))
+		if twoClusters == "" {
+			p.addEffect("This one writes to none and accepts no commands.")
+			p.addAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
+		}
 	case c.TwoClusters:
-		p.Kind, p.Subject, p.Text = problemNode, "the cluster", cmp.Or(twoClusters, "There are two clusters with the same id.")
+		p.Kind, p.Scope, p.Subject = problemNode, ScopeAll, "the cluster"
+		p.addCause(cmp.Or(twoClusters, "There are two clusters with the same id."))
 	case !c.AloneSince.IsZero():
 		return aloneProblem(c, silent), false
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
 		p.Kind = problemOutdated
-		p.Text = fmt.Sprintf("%s reaches no other node: it is cut off, or the others have stopped. Nothing can be decided here. %s", c.Node, old)
+		p.addCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")
+		p.addEffect("Nothing can be decided here. " + old)
 	case stale && c.Leader != "":
 		p.Kind = problemOutdated
-		p.Text = fmt.Sprintf("%s receives nothing new from the leader %s. %s", c.Node, c.Leader, old)
+		p.addCause(c.Node + " receives nothing new from the leader " + c.Leader + ".")
+		p.addEffect(old)
 	case undecided != "":
-		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", undecided+" Answers stay as they are."
+		p.Kind, p.Subject = problemUndecided, "the cluster"
+		p.addCause(undecided)
+		p.addEffect("Answers stay as they are.")
 		if noQuorum = kind == rota.TroubleNoQuorum; noQuorum {
 			p.Next = "rota get vantages"
 		}
-		if len(silent) > 0 && c.Leader == "" {
-			p.Text += " These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + "."
+		if c.Leader == "" {
+			p.addSilent(silent)
 		}
 	case stale && c.Leader == "":
-		p.Kind, p.Subject, p.Text = problemUndecided, "the cluster", "No node leads, so nothing can be decided. Answers stay as they are."
+		p.Kind, p.Subject = problemUndecided, "the cluster"
+		p.addCause("No node leads, so nothing can be decided.")
+		p.addEffect("Answers stay as they are.")
 	default:
 		return nil, false
 	}
@@ -150,11 +182,13 @@ func (in *situation) vantageProblems() []Problem {
 			if in.now.Sub(led) < rota.DefaultMaxAge { // a new leader has not heard everybody yet
 				continue
 			}
-			p.Text, p.Since = "It has sent no report.", led
+			p.Since = led
+			p.addCause("It has sent no report.")
 		case "stale":
-			p.Text = "It sends no reports any more."
+			p.addCause("It sends no reports any more.")
 		case "abstaining":
-			p.Text, p.Since = "It abstains: "+x.Reason+".", time.Time{}
+			p.Since = time.Time{}
+			p.addCause("It abstains: " + x.Reason + ".")
 		default:
 			continue
 		}
@@ -162,7 +196,7 @@ func (in *situation) vantageProblems() []Problem {
 		out = append(out, p)
 	}
 	for i := range out {
-		out[i].Text += fmt.Sprintf(" %d of %d still vote, and %d are needed.", vs.Voting, vs.Voices, vs.Need)
+		out[i].addEffect(fmt.Sprintf("%d of %d still vote, and %d are needed.", vs.Voting, vs.Voices, vs.Need))
 	}
 	if vs.Voting >= vs.Need || len(names) == 0 {
 		return out
@@ -171,7 +205,8 @@ func (in *situation) vantageProblems() []Problem {
 	for _, x := range out {
 		p.Since = laterOf(p.Since, x.Since)
 	}
-	p.Text = fmt.Sprintf("%d of %d vote, and %d are needed, so answers stay as they are, whatever fails. Missing: %s.", vs.Voting, vs.Voices, vs.Need, humanize.Names(names, maxNamed))
+	p.addCause(fmt.Sprintf("%d of %d vote, and %d are needed, so answers stay as they are, whatever fails.", vs.Voting, vs.Voices, vs.Need))
+	p.addCause("Missing: " + humanize.Names(names, maxNamed) + ".")
 	if len(out) == 1 {
 		p.Vantage = out[0].Vantage
 	}
@@ -189,21 +224,25 @@ func (in *situation) ledSince() time.Time {
 }
 
 // freezeProblems returns the freezes of the cluster and of this node.
-func (in *situation) freezeProblems() []foundProblem {
-	var out []foundProblem
-	add := func(f *rota.Freeze, subject, node, text string) {
-		if f != nil {
-			if f.Reason != "" {
-				text += " Reason: “" + f.Reason + "”."
-			}
-			out = append(out, foundProblem{Problem: Problem{Kind: problemFrozen, Subject: subject, Node: node, Text: text, Next: "rota thaw", Since: f.At, By: f.Actor}})
+func (in *situation) freezeProblems() []Finding {
+	var out []Finding
+	add := func(f *rota.Freeze, subject, node, effect, more string) {
+		if f == nil {
+			return
 		}
+		p := Problem{Kind: problemFrozen, Subject: subject, Node: node, Next: "rota thaw", Since: f.At, By: f.Actor}
+		p.addEffect(effect)
+		p.addText(more)
+		if f.Reason != "" {
+			p.addText("Reason: “" + f.Reason + "”.")
+		}
+		out = append(out, Finding{Problem: p})
 	}
-	add(in.freeze.Cluster, "all services", "", "Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count.")
+	add(in.freeze.Cluster, "all services", "", "Answers stay as they are, whatever the checks say, until somebody ends the freeze.", "Drains and other overrides still count.")
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}
-	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.")
+	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.", "")
 	return out
 }
 
@@ -226,9 +265,8 @@ func (v *View) LeaderTrouble() []string {
 	}
 	for _, f := range in.serviceProblems(ServicesAmong(v.State, v.Unusual())) {
 		if f.inDNS {
-			p := f.complete()
-			first, _, _ := strings.Cut(p.Text, ". ")
-			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, first, NextText(p.Next, p.Ends)))
+			p := f.Complete()
+			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, strings.TrimSuffix(p.Effect, "."), NextText(p.Next, p.Ends)))
 		}
 	}
 	return out
@@ -237,5 +275,7 @@ func (v *View) LeaderTrouble() []string {
 // deadAtLeader returns the problem for a text of LeaderTrouble about a dead address, in words for another node.
 func deadAtLeader(leader, text string) Problem {
 	text = strings.Replace(strings.TrimPrefix(text, rota.TroubleDead+": "), "; on this node", "; on "+leader, 1)
-	return Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader, Text: text + "."}
+	p := Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader}
+	p.addEffect(text + ".")
+	return p
 }

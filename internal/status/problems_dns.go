@@ -18,8 +18,8 @@ import (
 
 // publisherProblems returns what publishers cannot write and what safety limits delay. Zones that a publisher fails to write for the same reason
 // are one problem.
-func (in *situation) publisherProblems() []foundProblem {
-	var out []foundProblem
+func (in *situation) publisherProblems() []Finding {
+	var out []Finding
 	for i := range in.publishers {
 		p := &in.publishers[i]
 		var causes []string
@@ -49,10 +49,12 @@ func (in *situation) publisherProblems() []foundProblem {
 }
 
 // damageProblem is a write that has damaged a name. It was repaired, but the next write may do the same.
-func damageProblem(publisher string, z *PublishedZone) foundProblem {
+func damageProblem(publisher string, z *PublishedZone) Finding {
 	subject := publisher + " " + z.Zone.Short()
 	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged, Next: "rota status"}
-	return foundProblem{Problem: p, about: []string{subject}, write: func(p *Problem) { p.Text = z.Damage + "." }}
+	p.Zones = []string{p.Zone}
+	p.addCause(z.Damage + ".")
+	return Finding{Problem: p}
 }
 
 // heldAfter is how long a change may wait for other reasons than a safety limit, such as missing verdicts after a start.
@@ -63,7 +65,7 @@ func isHeld(now time.Time, z *PublishedZone) bool {
 	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > heldAfter })
 }
 
-func (in *situation) failingProblem(publisher string, zones []*PublishedZone) foundProblem {
+func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Finding {
 	var names []string
 	p := Problem{Kind: problemFailing, Publisher: publisher, Next: "rota get publishers", Services: refusedServices(in.state, zones)}
 	for _, z := range zones {
@@ -75,6 +77,9 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) fo
 	p.Subject = strings.TrimSuffix(publisher+" "+humanize.Names(names, maxNamed), " ")
 	if len(names) == 1 {
 		p.Zone = names[0]
+	}
+	if len(names) == len(zones) { // else it has not found the zone of some service
+		p.Zones = names
 	}
 	var about []string
 	for _, n := range names {
@@ -88,8 +93,9 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) fo
 		}
 		what, rest = " "+humanize.Names(only, maxNamed), " Other names of the zone are written."
 	}
-	return foundProblem{Problem: p, about: about, cause: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
-		p.Text = "It cannot write" + what + ": " + why + ". " + staleRecords(in.state, zones) + rest
+	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
+		p.addCause("It cannot write" + what + ": " + why + ".")
+		p.addEffect(staleRecords(in.state, zones) + rest)
 	}}
 }
 
@@ -140,7 +146,7 @@ func staleRecords(st *state.State, zones []*PublishedZone) string {
 }
 
 // heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
-func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProblem {
+func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 	zone := shortName(z.Zone)
 	p := Problem{Kind: problemHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
 	var names []string
@@ -150,8 +156,13 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProble
 	}
 	if names = humanize.Distinct(names); len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
+	} else {
+		p.Services = names
 	}
-	return foundProblem{Problem: p, about: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
+	if zone != "" {
+		p.Zones = []string{zone}
+	}
+	return Finding{Problem: p, About: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
 		var data []string
 		for _, h := range z.Held {
 			data = append(data, h.Change.Removed()...)
@@ -161,10 +172,11 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) foundProble
 			what = "Removing " + humanize.Names(humanize.Distinct(data), maxNamed) + " from "
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
-		p.Text = fmt.Sprintf("%s%s waits: %s. Until then clients get the old records, too.", what, humanize.Names(names, maxNamed), why)
+		p.addCause(fmt.Sprintf("%s%s waits: %s.", what, humanize.Names(names, maxNamed), why))
+		p.addEffect("Until then clients get the old records, too.")
 		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == state.EventSpec {
 			p.By = in.person(r.Event.Actor)
-			p.Text += " " + cmp.Or(p.By, "Somebody") + " edited the configuration."
+			p.addCause(cmp.Or(p.By, "Somebody") + " edited the configuration.")
 		}
 	}}
 }
@@ -193,11 +205,14 @@ func (in *situation) removedBy(c rota.Change) *explain.Record {
 
 // nameServerProblems returns what name servers answer and should not. A server that has the same fault in many zones is one problem, and what
 // follows from a publisher that does not write is none.
-func (in *situation) nameServerProblems() []foundProblem {
+func (in *situation) nameServerProblems() []Finding {
 	if in.proof == nil {
 		return nil
 	}
-	type cause struct{ code, server, name string }
+	type cause struct {
+		code, server, name string
+		unresolvable       bool
+	}
 	type seen struct {
 		witness.ProofFinding
 		publisher string
@@ -211,7 +226,7 @@ func (in *situation) nameServerProblems() []foundProblem {
 			if behind && f.Name != "" {
 				continue
 			}
-			k := cause{f.Code, f.Server, ""}
+			k := cause{f.Code, f.Server, "", unresolvable(&z, f.Code)}
 			if f.Server == "" {
 				k.name = z.Zone + f.Name
 			}
@@ -226,10 +241,13 @@ func (in *situation) nameServerProblems() []foundProblem {
 			s.Since = laterOf(f.Since, s.Since)
 		}
 	}
-	var out []foundProblem
+	var out []Finding
 	for _, k := range order {
 		s := found[k]
-		p := Problem{Kind: problemDiffers, Publisher: s.publisher, Subject: humanize.Names(s.zones, maxNamed), Since: s.Since, Next: "rota get zones"}
+		p := Problem{Kind: problemDiffers, Publisher: s.publisher, Subject: humanize.Names(s.zones, maxNamed), Zones: s.zones, Since: s.Since, Next: "rota get zones"}
+		if k.unresolvable {
+			p.Level, p.Scope = LevelOutage, ScopeZones
+		}
 		if len(s.zones) == 1 {
 			p.Zone = s.zones[0]
 		}
@@ -249,23 +267,23 @@ func (in *situation) nameServerProblems() []foundProblem {
 		if s.Server == "" {
 			text = strings.ToUpper(text[:1]) + text[1:]
 		}
-		p.Text = text + "."
+		p.addCause(text + ".")
 		if s.Advice != "" {
-			p.Text += " " + sentence(s.Advice)
+			p.addAdvice(sentence(s.Advice))
 		}
 		about := make([]string, len(s.zones))
 		for i, z := range s.zones {
 			about[i] = strings.TrimSpace(z + " " + s.Name + " " + s.Server + " " + s.Code)
 		}
-		out = append(out, foundProblem{Problem: p, about: about})
+		out = append(out, Finding{Problem: p, About: about})
 	}
 	for _, d := range in.proof.Disagreements {
 		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {
 			continue
 		}
-		out = append(out, foundProblem{Problem: Problem{
-			Kind: problemDiffers, Subject: d.Service, Service: d.Service, Text: sentence(strings.TrimSuffix(d.Text, ".")), Since: d.Since, Next: "rota get publishers",
-		}})
+		p := Problem{Kind: problemDiffers, Subject: d.Service, Service: d.Service, Since: d.Since, Next: "rota get publishers"}
+		p.addCause(sentence(strings.TrimSuffix(d.Text, ".")))
+		out = append(out, Finding{Problem: p})
 	}
 	return out
 }
@@ -298,7 +316,7 @@ func (in *situation) keepsOld(publisher string, t *serviceTrouble) bool {
 const signatureWarning = 10 * 24 * time.Hour
 
 // signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
-func signatureProblems(signed dnssec.SignedZones, now time.Time) []foundProblem {
+func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 	var zones []string
 	first := now.Add(signatureWarning)
 	for _, z := range signed {
@@ -311,9 +329,8 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []foundProblem 
 	if len(zones) == 0 {
 		return nil
 	}
-	return []foundProblem{{Problem: Problem{
-		Kind: problemNode, Subject: "the cluster", Since: first.Add(-signatureWarning), Next: "rota cluster status",
-		Text: fmt.Sprintf("The signatures of %s are not renewed: there is no leader, or a clock is wrong. Each node renews its own, but those at secondaries are valid only until %s.",
-			humanize.Names(zones, maxNamed), first.Format(time.DateOnly)),
-	}}}
+	p := Problem{Kind: problemNode, Scope: ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
+	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
+	p.addEffect("Each node renews its own, but those at secondaries are valid only until " + first.Format(time.DateOnly) + ".")
+	return []Finding{{Problem: p}}
 }

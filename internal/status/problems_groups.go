@@ -109,8 +109,8 @@ func downReason(votes []rota.Vote) string {
 }
 
 // groupProblem returns one problem for services that have the same trouble.
-func (in *situation) groupProblem(g *troubleGroup) foundProblem {
-	p := Problem{Kind: g.kind, Since: g.since}
+func (in *situation) groupProblem(g *troubleGroup) Finding {
+	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since}
 	for i := range g.services {
 		p.Services = append(p.Services, g.services[i].Name.Short())
 	}
@@ -133,40 +133,44 @@ func (in *situation) groupProblem(g *troubleGroup) foundProblem {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return foundProblem{Problem: p, group: g, about: p.Services, lostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
+	return Finding{Problem: p, group: g, About: p.Services, LostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
 func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	first := &g.services[0]
+	if first.dead != nil {
+		p.addEffect("Their clients get " + g.deadText() + ", because " + first.dead.why + ".")
+	}
 	switch {
 	case p.Kind == problemWarmup:
-		p.Text = in.waitingText(first)
-		if before, _, ok := strings.Cut(p.Text, ". "); ok {
-			p.Text = before + "."
-		}
-		p.Text = "They wait for their first verdicts. " + first.Name.Short() + ": " + p.Text
+		p.addCause("They wait for their first verdicts.")
+		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
 	case p.Kind == problemDead:
-		p.Text = "Their clients get " + g.deadText() + ", because " + first.dead.why + ". " + sightsText(in.view.deadSights(first.dead)) + first.dead.advice
+		p.addSights(in.view.deadSights(first.dead))
 	case g.lostSite:
-		p.Text = fmt.Sprintf("Outage of %s: %s down, and %s. %s", p.Subject,
-			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), "clients get the other endpoints"),
-			sightsText(in.view.sights(first.Name, first.failing)))
+		p.addCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), "clients get the other endpoints")))
+		p.addSights(in.view.sights(first.Name, first.failing))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
-		p.Text = last.Author + " took out the last endpoint of each" + first.panicked.forWhom() + inQuotes(last.Reason) + ". " + g.answers(in.state)
+		p.addCause(last.Author + " took out the last endpoint of each" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
+		p.addEffect(g.answers(in.state))
 		if len(first.alsoDown) > 0 {
-			p.Text += " The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + "."
+			p.addCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
 		}
 	default:
-		p.Text = sightsText(in.view.sights(first.Name, first.failing)) + in.groupOutcome(g) + in.movedText(g.services...) + in.expiredText(first)
+		p.addSights(in.view.sights(first.Name, first.failing))
+		p.addEffect(in.groupOutcome(g) + in.movedText(g.services...))
+		p.addText(in.expiredText(first))
 	}
-	if p.Kind == problemDown || p.Kind == problemPanic {
-		first.explainPanic(p, "Their clients get "+g.deadText())
-	}
-	p.Text = strings.TrimSpace(p.Text) + " Services: " + humanize.Names(p.Services, maxNamed) + "."
+	first.advise(p)
+	p.addServices()
 }
+
+// addServices names the first services in the text.
+func (p *Problem) addServices() { p.addText("Services: " + humanize.Names(p.Services, maxNamed) + ".") }
 
 // areCount returns such as "1 address is" or "3 addresses are".
 func areCount(n int) string {

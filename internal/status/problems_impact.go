@@ -10,14 +10,15 @@ import (
 )
 
 // Impact is what clients of a service notice. The status of a service does not say it: a degraded one works, unless a DNS keeps its dead address.
+// It chooses the words of a headline; how bad that is, the level says.
 type Impact int
 
 // The impacts, the worst first.
 const (
-	ImpactDown       Impact = iota // they get no address that works
+	ImpactDown       Impact = iota // they get no address that works, or their zone fails
 	ImpactDead                     // they get dead addresses beside healthy ones
 	ImpactFamilyDown               // no endpoint of one address family is up
-	ImpactMaybeDead                // an endpoint is down, and a DNS that is not in sync may still have it; a DNS may not answer the name; or a region cannot reach its answer
+	ImpactMaybeDead                // an endpoint is down, and a DNS that is not in sync may still have it; the name was never written; or a region cannot reach its answer
 	ImpactFallback                 // they get the fallback, which nobody checks
 	ImpactPanic                    // health is ignored, but they get no address that is known to fail
 	ImpactNotInSync                // a DNS has other records than wanted, or cannot be read
@@ -27,13 +28,13 @@ const (
 	ImpactNone
 )
 
-// Harms reports whether requests of clients fail.
+// Harms reports whether requests of clients may fail.
 func (i Impact) Harms() bool { return i <= ImpactMaybeDead }
 
 // dnsFaults is what the propagation check has found that can reach clients.
 type dnsFaults struct {
-	stale, unresolvable []rota.Name     // zones
-	disputed            map[string]bool // services whose publishers disagree
+	stale    []rota.Name     // zones
+	disputed map[string]bool // services whose publishers disagree
 }
 
 // findDNSFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
@@ -44,9 +45,6 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 	}
 	for i := range p.Zones {
 		z := &p.Zones[i]
-		if unresolvable(z) {
-			out.unresolvable = append(out.unresolvable, rota.Name(z.Zone+"."))
-		}
 		if slices.ContainsFunc(z.Findings, func(f witness.ProofFinding) bool {
 			return f.Code == "stuck-secondary" || st.Service(rota.Name(f.Name+".")) != nil
 		}) {
@@ -59,8 +57,14 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 	return out
 }
 
-// unresolvable reports whether resolvers may get no answer from a zone. If only some of its servers are lame, they ask the others.
-func unresolvable(z *witness.ProofZone) bool {
+// isStale reports whether a name server of a service has wrong records of it, or of other names in its zone.
+func (f dnsFaults) isStale(svc *rota.Service) bool {
+	return f.disputed[svc.Name.Short()] || slices.ContainsFunc(f.stale, svc.Name.In)
+}
+
+// unresolvable reports whether a finding with this code leaves resolvers without an answer from a zone. If only some of
+// its servers are lame, they ask the others.
+func unresolvable(z *witness.ProofZone, code string) bool {
 	public, lame := 0, 0
 	for _, s := range z.Servers {
 		if s.Origin {
@@ -70,17 +74,15 @@ func unresolvable(z *witness.ProofZone) bool {
 			lame++
 		}
 	}
-	return slices.ContainsFunc(z.Findings, func(f witness.ProofFinding) bool {
-		return f.Code == "missing-zone" || f.Code == "wrong-ds" || f.Code == "lame" && lame > 0 && lame == public
-	})
+	return code == "missing-zone" || code == "wrong-ds" || code == "lame" && lame > 0 && lame == public
 }
 
 // impact returns the impact on a service, of which s is the view.
 func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impact {
-	out := impactOf(s, v.checked(svc), faults.disputed[s.Service] || slices.ContainsFunc(faults.stale, svc.Name.In))
+	out := impactOf(s, v.checked(svc), faults.isStale(svc))
 	unwritten := s.Blocked == "failing" && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
 	unreachable := len(s.Unreachable) > 0 && slices.ContainsFunc(v.brokenPaths(svc), func(b brokenPath) bool { return b.inUse })
-	if unwritten || unreachable || slices.ContainsFunc(faults.unresolvable, svc.Name.In) {
+	if unwritten || unreachable {
 		return min(out, ImpactMaybeDead)
 	}
 	return out

@@ -15,14 +15,8 @@ import (
 // Incident is one cause with all that follows from it. A dead host is several problems if some of its services are down and others only degraded,
 // because alerts select problems by their kind. To a person it is one thing to repair.
 type Incident struct {
-	Cause   string   // what to repair first; empty: the text of the effect says it
-	Effects []Effect // at least one, the worst first
-}
-
-// Effect is a problem whose text leaves out the cause of its incident.
-type Effect struct {
-	Problem
-	Advice string
+	Cause   string    // what to repair first; empty: the text of the effect says it
+	Effects []Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
 }
 
 // sameMoment is how far apart failures or changes of the same kind may be, and count as one.
@@ -30,7 +24,7 @@ const sameMoment = 30 * time.Second
 
 // symptom is a problem with what is seen of its failing endpoints, one sight for each fault. Other problems than those of endpoints have none.
 type symptom struct {
-	*foundProblem
+	*Finding
 	seen []sight
 }
 
@@ -55,9 +49,9 @@ func distinctFaults(all []sight) []sight {
 	})
 }
 
-func (in *situation) symptom(f *foundProblem) symptom {
+func (in *situation) symptom(f *Finding) symptom {
 	if f.group == nil || f.Kind == problemHeld {
-		return symptom{foundProblem: f}
+		return symptom{Finding: f}
 	}
 	var all []sight
 	for i := range f.group.services {
@@ -76,7 +70,7 @@ func (in *situation) symptom(f *foundProblem) symptom {
 }
 
 // stoppedPublisher returns the publisher that fails or holds a change, if the problem is about that or follows from it.
-func (f *foundProblem) stoppedPublisher() string {
+func (f *Finding) stoppedPublisher() string {
 	if f.group != nil && f.group.services[0].dead != nil {
 		return f.group.services[0].dead.publisher
 	}
@@ -87,7 +81,7 @@ func (f *foundProblem) stoppedPublisher() string {
 }
 
 // byCause groups problems that share a fault or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
-func (in *situation) byCause(found []foundProblem) [][]symptom {
+func (in *situation) byCause(found []Finding) [][]symptom {
 	type onset struct {
 		*sight
 		problem int
@@ -155,15 +149,16 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	var seen []sight
 	var sites, writeErrors []string
 	var groups []*troubleGroup
-	var others []Effect
+	var others []Problem
 	byOutcome := map[string]*troubleGroup{}
 	for _, s := range symptoms {
 		if len(s.seen) == 0 {
-			p := s.complete()
-			if len(groups) > 0 && s.cause != "" {
-				writeErrors, p.Text = append(writeErrors, s.cause), "The old records stay."
+			p := s.Complete()
+			p.Advice = "" // it is in the text
+			if len(groups) > 0 && s.writeError != "" {
+				writeErrors, p.Text = append(writeErrors, s.writeError), "The old records stay."
 			}
-			others = append(others, Effect{Problem: p})
+			others = append(others, p)
 			continue
 		}
 		seen = append(seen, s.seen...)
@@ -178,7 +173,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 			sites = append(sites, selection.LostSitesOf(t.Service, t.sel)...)
 		}
 	}
-	cause := sightsText(groupSights(distinctFaults(seen)))
+	cause := strings.Join(sightSentences(groupSights(distinctFaults(seen))), " ")
 	if slices.Sort(sites); len(sites) > 0 {
 		cause = sentence(sitesText(slices.Compact(sites))+" failed") + " " + cause
 	}
@@ -190,7 +185,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 		first := &out.Effects[0]
 		out.Cause, first.Text = text.Clean(strings.Join(writeErrors, " ")), text.Clean(out.Cause+" "+first.Text)
 	}
-	at := slices.IndexFunc(out.Effects, func(e Effect) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
+	at := slices.IndexFunc(out.Effects, func(e Problem) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
 	if at < 0 {
 		at = len(out.Effects)
 	}
@@ -200,7 +195,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 
 // outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
 func (t *serviceTrouble) outcomeKey(kind string) string {
-	key := fmt.Sprint(kind, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
+	key := fmt.Sprint(kind, t.level, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
 	if t.dead != nil {
 		key += fmt.Sprint(t.dead.keeper, len(t.dead.healthy) > 0)
 	}
@@ -208,10 +203,10 @@ func (t *serviceTrouble) outcomeKey(kind string) string {
 }
 
 // effect says what clients of some services get. withPublisher means that another effect says why a publisher does not write.
-func (in *situation) effect(g *troubleGroup, withPublisher bool) Effect {
+func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	slices.SortFunc(g.services, func(a, b serviceTrouble) int { return cmp.Compare(a.Name, b.Name) })
 	t, single := &g.services[0], len(g.services) == 1
-	out := Effect{Problem: in.troubleProblem(g).Problem}
+	out := in.troubleProblem(g).Problem
 	switch {
 	case t.dead != nil && t.dead.publisher != "" && withPublisher:
 		out.Text = "Clients get " + g.deadText() + "."

@@ -23,15 +23,17 @@ func servesAreas(m *rota.SiteMap) bool {
 }
 
 // geoIPProblems returns what is wrong with the database of this node. The texts have no age, because each new text is a new notification.
-func (in *situation) geoIPProblems() []foundProblem {
+func (in *situation) geoIPProblems() []Finding {
 	if in.cluster == nil {
 		return nil
 	}
 	const unlocated = "This node does not know the countries of clients, so those outside the networks of sites get the answer for default."
-	p := Problem{Kind: problemNode, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
+	p := Problem{Kind: problemNode, Level: LevelNote, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
 	switch db := in.cluster.GeoIP; {
 	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
-		p.Text = "It has no GeoIP database, but sites serve countries or continents. " + unlocated + " Set dns.geoip in its configuration."
+		p.addCause("It has no GeoIP database, but sites serve countries or continents.")
+		p.addEffect(unlocated)
+		p.addAdvice("Set dns.geoip in its configuration.")
 	case db == nil:
 		return nil
 	case db.Error != "":
@@ -39,29 +41,32 @@ func (in *situation) geoIPProblems() []foundProblem {
 		if db.Hash == "" {
 			meanwhile = unlocated
 		}
-		p.Text = fmt.Sprintf("It cannot use its GeoIP database: %s. %s rota reads the file again when it changes.", db.Error, meanwhile)
+		p.addCause("It cannot use its GeoIP database: " + db.Error + ".")
+		p.addEffect(meanwhile)
+		p.addAdvice("rota reads the file again when it changes.")
 	case !db.Built.IsZero() && in.now.After(db.Built.AddDate(0, 0, maxGeoIPDays)):
-		p.Text = fmt.Sprintf("It has a GeoIP database of %s, which is older than %d days. Networks that have moved since then may get a farther site. Replace %s; no reload is needed.",
-			db.Built.UTC().Format(time.DateOnly), maxGeoIPDays, db.Path)
+		p.addCause(fmt.Sprintf("It has a GeoIP database of %s, which is older than %d days.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
+		p.addEffect("Networks that have moved since then may get a farther site.")
+		p.addAdvice("Replace " + db.Path + "; no reload is needed.")
 	default:
 		return nil
 	}
-	return []foundProblem{{Problem: p}}
+	return []Finding{{Problem: p}}
 }
 
 // siteVantageProblems returns the sites whose vantages can never agree, because too few of them are vantages of the cluster.
-func (in *situation) siteVantageProblems() []foundProblem {
-	var out []foundProblem
+func (in *situation) siteVantageProblems() []Finding {
+	var out []Finding
 	for _, site := range in.state.Catalog().SiteMap().Sites() {
 		unknown := where(site.Vantages, func(name string) bool {
 			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
 		})
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
-			out = append(out, foundProblem{Problem: Problem{
-				Kind: problemNode, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true,
-				Text: fmt.Sprintf("It has %s with a vote, and needs %d. So its clients do not leave a site that only they cannot reach. Add %s to the cluster, or correct sites.%s.vantages.",
-					humanize.Count(voters, "vantage"), rota.MinRegionVantages, humanize.Names(unknown, maxNamed), site.Name),
-			}})
+			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
+			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
+			p.addEffect("So its clients do not leave a site that only they cannot reach.")
+			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
+			out = append(out, Finding{Problem: p})
 		}
 	}
 	return out
@@ -118,7 +123,7 @@ func (v *evidence) UnreachableFromRegion(svc *rota.Service) (unreachable, judged
 }
 
 // pathProblems returns one problem for each pair of sites with a broken path, whatever the number of services.
-func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []foundProblem {
+func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 	if !judgesByRegion(in.state.Catalog().SiteMap()) {
 		return nil
 	}
@@ -141,51 +146,59 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []foundProbl
 			x.services = append(x.services, svc.Name.Short())
 		}
 	}
-	var out []foundProblem
+	var out []Finding
 	for subject, x := range pairs {
 		b, name := &x.path, x.of.Name.Short()
 		p := Problem{Kind: problemUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + text.ShellWord(name)}
+		if b.inUse {
+			p.Level = LevelOutage
+		}
 		for _, vote := range b.verdict.Votes {
 			if vote.Status == rota.Down && slices.Contains(b.from.Vantages, vote.Vantage) {
 				p.Since = laterOf(p.Since, vote.Since)
 			}
 		}
-		out = append(out, foundProblem{Problem: p, write: func(p *Problem) {
+		out = append(out, Finding{Problem: p, write: func(p *Problem) {
 			get := "get " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
 			if b.inUse {
 				get = "still get " + answeredAs(b.to)
 			}
-			p.Text = fmt.Sprintf("%s For %s, %s %s. Services: %s.", in.view.pathText(b), name,
-				clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get, humanize.Names(p.Services, maxNamed))
+			in.view.writePath(p, b)
+			p.addEffect(fmt.Sprintf("For %s, %s %s.", name, clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get))
+			p.addServices()
 		}})
 	}
 	return out
 }
 
-// pathText says in whole sentences why a path counts as broken.
-func (v *evidence) pathText(b *brokenPath) string {
+// writePath says why a path counts as broken.
+func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	votes := v.votes(b.verdict.Target)
 	seen := v.sight(b.to, b.verdict, votes)
 	if !v.HasAllReports {
-		return fmt.Sprintf("At the last verdict, %s. The vantages of site %s may see it differently now, or be silent: %s.", seen.sentence(), b.from.Name, v.unknownReason())
+		p.addCause("At the last verdict, " + seen.sentence() + ".")
+		p.addText(fmt.Sprintf("The vantages of site %s may see it differently now, or be silent: %s.", b.from.Name, v.unknownReason()))
+		return
 	}
 	by := map[rota.Status][]string{}
 	votes = where(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
 	for _, x := range votes {
 		by[x.Status] = append(by[x.Status], x.Vantage)
 	}
-	text := sentence(b.String()) + " " + seen.sentence() + "."
-	if len(by[rota.Down]) == 0 {
-		text = fmt.Sprintf("The vantages of site %s could not reach %s.", b.from.Name, b.target())
+	if len(by[rota.Down]) > 0 {
+		p.addCause(sentence(b.String()))
+		p.addCause(seen.sentence() + ".")
+	} else {
+		p.addCause(fmt.Sprintf("The vantages of site %s could not reach %s.", b.from.Name, b.target()))
 		if up := by[rota.Up]; len(up) > 0 {
-			text += fmt.Sprintf(" %s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1))
+			p.addText(fmt.Sprintf("%s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1)))
 		}
 	}
 	if silent := by[rota.Unknown]; len(silent) > 0 && len(by[rota.Down]) <= len(votes)/2 {
-		text += fmt.Sprintf(" No vote comes from %s, and that prevents the return. Bring %[1]s back (see `rota get vantages`), or change sites.%s.vantages and reload.",
-			humanize.Names(silent, maxNamed), b.from.Name)
+		names := humanize.Names(silent, maxNamed)
+		p.addCause("No vote comes from " + names + ", and that prevents the return.")
+		p.addAdvice(fmt.Sprintf("Bring %s back (see `rota get vantages`), or change sites.%s.vantages and reload.", names, b.from.Name))
 	}
-	return text
 }
 
 // movedText is moves as a sentence that begins with a space.

@@ -15,8 +15,8 @@ import (
 )
 
 // policyProblems returns the problems that only services with manual failback or expect_up have. A service may have others beside them.
-func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundProblem {
-	var out []foundProblem
+func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding {
+	var out []Finding
 	var waiting []rota.Name
 	var since time.Time
 	for svc := range services {
@@ -35,14 +35,17 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []foundPro
 		switch health, _ := in.state.CountEndpoints(svc, in.now); {
 		case len(sel.Unexpected()) > 0:
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
-			p.Text = sentence(unexpectedNote(svc, sel)) + " " + sentence(clientsGetText(in.view, svc.Name)) + " If only one may take writes, check all of them now."
+			p.addCause(sentence(unexpectedNote(svc, sel)))
+			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
+			p.addAdvice("If only one may take writes, check all of them now.")
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
-			p.Text = fmt.Sprintf("It has too few endpoints for expect_up: %d. %s", svc.Policy.ExpectUp, sentence(clientsGetText(in.view, svc.Name)))
+			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
+			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
 		default:
 			continue
 		}
-		out = append(out, foundProblem{Problem: p})
+		out = append(out, Finding{Problem: p})
 	}
 	if len(waiting) > 0 {
 		out = append(out, failbackProblem(in.view, waiting, since))
@@ -72,7 +75,7 @@ func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 }
 
 // failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
-func failbackProblem(v *View, waiting []rota.Name, since time.Time) foundProblem {
+func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 	st, names := v.State, ShortNames(waiting)
 	words := make([]string, min(len(names), maxNamed))
 	for i := range words {
@@ -80,18 +83,19 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) foundProblem
 	}
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
 	better, standby := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0])).Words()
-	p.Text = sentence(better+" is up again, and waits for a manual failback") + " "
+	p.addCause(sentence(better + " is up again, and waits for a manual failback"))
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.Text += fmt.Sprintf("Until then %s serves: %s.", standby, clientsGetText(v, waiting[0]))
-		return foundProblem{Problem: p}
+		p.addEffect(fmt.Sprintf("Until then %s serves: %s.", standby, clientsGetText(v, waiting[0])))
+		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
-	p.Text += "Until then clients get the standby. Services: " + humanize.Names(names, maxNamed) + "."
+	p.addEffect("Until then clients get the standby.")
+	p.addServices()
 	if len(names) > maxNamed {
 		p.Next, p.Ends = "rota failback '*' --dry-run", false
 	}
-	return foundProblem{Problem: p, about: names}
+	return Finding{Problem: p, About: names}
 }
 
 func clientsGetText(v *View, n rota.Name) string {

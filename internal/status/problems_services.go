@@ -22,6 +22,7 @@ type serviceTrouble struct {
 	sel      *selection.Selection
 	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
 	panicked placePanic
+	level    Level
 
 	failing  []*rota.Endpoint // down, and no person has spoken of them
 	waiting  []*rota.Endpoint // without a verdict
@@ -37,7 +38,7 @@ type serviceTrouble struct {
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
 // nothing is left to answer.
-func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundProblem {
+func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding {
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
 	for svc := range services {
@@ -49,7 +50,11 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundPr
 		if kind == "" {
 			continue
 		}
+		t.level = in.level(&t, kind)
 		cause := t.cause(kind)
+		if cause != "" {
+			cause += string(t.level)
+		}
 		g := byCause[cause]
 		if g == nil {
 			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost()}
@@ -61,7 +66,7 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundPr
 		g.since = laterOf(g.since, since)
 		g.services = append(g.services, t)
 	}
-	out := make([]foundProblem, 0, len(groups))
+	out := make([]Finding, 0, len(groups))
 	for _, g := range groups {
 		out = append(out, in.troubleProblem(g))
 	}
@@ -69,20 +74,20 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []foundPr
 }
 
 // troubleProblem returns the problem of one service or of several.
-func (in *situation) troubleProblem(g *troubleGroup) foundProblem {
+func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	if len(g.services) > 1 || g.lostSite {
 		return in.groupProblem(g)
 	}
 	t := &g.services[0]
 	name := t.Name.Short()
-	p := Problem{Kind: g.kind, Subject: name, Service: name, Since: g.since, Next: "rota explain " + text.ShellWord(name)}
+	p := Problem{Kind: g.kind, Level: t.level, Subject: name, Service: name, Since: g.since, Next: "rota explain " + text.ShellWord(name)}
 	if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
 		p.Subject += " over " + t.sel.LostFamily()
 	}
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	return foundProblem{Problem: p, group: g, about: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
+	return Finding{Problem: p, group: g, About: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
 }
 
 // serviceTrouble counts the endpoints of a service.
@@ -170,6 +175,23 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 	return "", time.Time{}
 }
 
+// level returns the level of a service's problem.
+func (in *situation) level(t *serviceTrouble, kind string) Level {
+	switch {
+	case t.dead != nil:
+		return LevelOutage
+	case kind == problemPanic && len(t.taken) == len(t.Endpoints): // as a person wants it
+		return LevelWarning
+	case kind == problemWarmup && (t.up > 0 || t.failsOnTrial):
+		return LevelWarning
+	case kind == problemDegraded && in.faults.isStale(t.Service) && in.view.sources.Agreement != nil:
+		if a := in.view.sources.Agreement(t.Name); a.Agreeing < a.Servers { // a name server has missed the failover
+			return LevelOutage
+		}
+	}
+	return KindOf(kind).Level
+}
+
 func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
@@ -196,40 +218,93 @@ const maxReasons = 2
 func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	switch {
 	case t.sel == nil:
-		p.Text = "It has no answer yet."
+		p.addCause("It has no answer yet.")
 		return
 	case len(t.Endpoints) == 0:
-		p.Text = "It has no endpoint. "
-		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
-			p.Text += "`kubectl get events -n " + text.ShellWord(namespace) + "` says why. "
-		}
-		if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
-			p.Text = "No address is known yet of " + humanize.Names(ShortNames(names), maxNamed) + ". "
-		}
-		p.Text += sentence(t.answer(in.state.Records(t.Name)))
+		in.writeEmpty(p, t)
 		return
 	case p.Kind == problemWarmup:
-		p.Text = in.waitingText(t)
+		p.addCause(in.waitingText(t))
+		if slices.Contains(t.Publish, rota.Embedded) {
+			p.addEffect(sentence(t.answer(in.state.Records(t.Name))))
+		} else {
+			p.addEffect("Until then the DNS keeps the records that it has.")
+		}
 		return
 	case p.Kind == problemHeld:
 		in.writeReplaced(p, t)
 		return
+	}
+	if t.dead != nil {
+		p.addEffect("Clients get " + t.dead.text() + ".")
+	}
+	switch {
 	case p.Kind == problemDead:
-		p.Text = "Clients get " + t.dead.text() + ". " + sightsText(in.view.deadSights(t.dead)) + t.dead.advice
+		p.addSights(in.view.deadSights(t.dead))
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
 		in.writeTakenOut(p, t)
 	default:
 		seen := in.view.sights(t.Name, t.failing)
-		p.Text = sightsText(seen) + in.outcome(t, &seen[0]) + in.movedText(*t)
+		p.addSights(seen)
+		p.addEffect(in.outcome(t, &seen[0]) + in.movedText(*t))
 		if len(t.taken) > 0 {
-			p.Text += fmt.Sprintf(" %s out by an override.", areMore(len(t.taken)))
+			p.addText(areMore(len(t.taken)) + " out by an override.")
 		}
-		p.Text += in.expiredText(t)
+		p.addText(in.expiredText(t))
 	}
-	if p.Kind != problemDead {
-		t.explainPanic(p, "Clients get "+t.dead.given())
+	t.advise(p)
+}
+
+// writeEmpty describes a service without endpoints.
+func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
+	if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
+		p.addCause("No address is known yet of " + humanize.Names(ShortNames(names), maxNamed) + ".")
+	} else {
+		p.addCause("It has no endpoint.")
+		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
+			p.addAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` says why.")
+		}
 	}
-	p.Text = strings.TrimSpace(p.Text)
+	p.addEffect(sentence(t.answer(in.state.Records(t.Name))))
+}
+
+// advise adds what helps against dead addresses in the answer, and against a panic.
+func (t *serviceTrouble) advise(p *Problem) {
+	if t.dead != nil {
+		p.addAdvice(t.dead.advice)
+	}
+	key := selection.PanicKey(t.Service, t.panicked.sel)
+	if key == "" || p.Kind == problemDead {
+		return
+	}
+	if t.dead == nil {
+		p.addAdvice("`" + selection.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic.")
+	}
+	p.addAdvice(sentence(key))
+}
+
+// addSights adds who sees what as the cause.
+func (p *Problem) addSights(seen []sight) {
+	for _, s := range sightSentences(seen) {
+		p.addCause(s)
+	}
+}
+
+// sightSentences says who sees what.
+func sightSentences(seen []sight) []string {
+	var out []string
+	more := 0
+	for i := range seen {
+		if i < maxReasons {
+			out = append(out, seen[i].sentence()+".")
+		} else {
+			more += len(seen[i].endpoints)
+		}
+	}
+	if more > 0 {
+		out = append(out, areMore(more)+" down for other reasons.")
+	}
+	return out
 }
 
 // deadAddresses returns what clients get although it fails its checks.
@@ -240,36 +315,6 @@ func (t *serviceTrouble) deadAddresses() []string {
 	return t.dead.addresses()
 }
 
-// explainPanic begins the text of a problem with the dead addresses that clients get, and ends it with what helps.
-func (t *serviceTrouble) explainPanic(p *Problem, clientsGet string) {
-	key := selection.PanicKey(t.Service, t.panicked.sel)
-	switch {
-	case t.dead != nil:
-		p.Text = strings.TrimSpace(clientsGet + ", because " + t.dead.why + ". " + p.Text + " " + t.dead.advice)
-	case key != "":
-		p.Text += " `" + selection.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic."
-	}
-	if key != "" {
-		p.Text += " " + sentence(key)
-	}
-}
-
-// sightsText says who sees what, in sentences that each end with a space.
-func sightsText(seen []sight) string {
-	text, more := "", 0
-	for i := range seen {
-		if i < maxReasons {
-			text += seen[i].sentence() + ". "
-		} else {
-			more += len(seen[i].endpoints)
-		}
-	}
-	if more > 0 {
-		text += areMore(more) + " down for other reasons. "
-	}
-	return text
-}
-
 // writeReplaced describes an edit that replaced all addresses by ones that fail.
 func (in *situation) writeReplaced(p *Problem, t *serviceTrouble) {
 	var seen []sight
@@ -278,7 +323,9 @@ func (in *situation) writeReplaced(p *Problem, t *serviceTrouble) {
 			seen = append(seen, in.view.sight(e, f.verdict, f.votes))
 		}
 	}
-	p.Text = sentence(replacedText(stringsOf(t.sel.Replaced()))) + " " + sightsText(groupSights(seen)) + sentence(useAnywayText(p.Service))
+	p.addCause(sentence(replacedText(stringsOf(t.sel.Replaced()))))
+	p.addSights(groupSights(seen))
+	p.addAdvice(sentence(useAnywayText(p.Service)))
 }
 
 func replacedText(addresses []string) string {
@@ -425,9 +472,9 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 	if places := t.panicked.places; places != nil {
 		records = in.state.RecordsFor(t.Name, places[0])
 	}
-	p.Text = who + t.panicked.forWhom() + ", so " + t.answer(records) + "."
+	p.addCause(who + t.panicked.forWhom() + ", so " + t.answer(records) + ".")
 	if len(t.alsoDown) > 0 {
-		p.Text += " The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + "."
+		p.addCause("The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + ".")
 	}
 	if len(t.alsoDown) == len(t.Endpoints) { // then the end of the overrides brings none back
 		p.Next = "rota explain " + text.ShellWord(t.Name.Short())
@@ -447,10 +494,7 @@ func (in *situation) waitingText(t *serviceTrouble) string {
 	if why != "" {
 		text += ": " + why
 	}
-	if !slices.Contains(t.Publish, rota.Embedded) {
-		return text + ". Until then the DNS keeps the records that it has."
-	}
-	return text + ". " + sentence(t.answer(in.state.Records(t.Name)))
+	return text + "."
 }
 
 // lastOverrides returns the last override of each endpoint in history that nobody has ended.

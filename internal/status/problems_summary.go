@@ -11,6 +11,7 @@ import (
 
 // Summary is what clients notice and why. All of it is from one state, so that the parts of a page do not contradict each other.
 type Summary struct {
+	Level     Level // of the one service, or of the whole installation
 	Services  []ServiceView
 	Impacts   map[string]Impact // by service
 	Problems  []Problem         // all, the worst first; their texts may be missing
@@ -24,24 +25,36 @@ const maxIncidents = 20
 
 // Summary returns the summary of a service, or of all if svc is nil.
 func (v *View) Summary(svc *rota.Service) *Summary {
-	in, services := v.situation(), v.State.ServiceList().All()
-	var found []foundProblem
+	in, services, examined := v.situation(), v.State.ServiceList().All(), map[rota.Name]bool{}
 	if svc == nil {
-		found = in.problems(v.Unusual())
+		examined = v.Unusual()
 	} else {
-		services = slices.Values([]*rota.Service{svc})
-		found = slices.DeleteFunc(in.problems(map[rota.Name]bool{svc.Name: true}), func(f foundProblem) bool { return !f.affects(svc) })
+		services, examined[svc.Name] = slices.Values([]*rota.Service{svc}), true
 	}
-	faults := findDNSFaults(v.State, in.proof)
 	out := &Summary{Impacts: map[string]Impact{}}
 	for svc := range services {
 		x := v.Service(svc)
 		out.Services = append(out.Services, x)
-		out.Impacts[x.Service] = v.impact(svc, &x, faults)
+		out.Impacts[x.Service] = v.impact(svc, &x, in.faults)
+	}
+	found := in.problems(examined)
+	if svc == nil {
+		out.Level = WorstLevel(out.Services, problemsIn(found))
+	} else {
+		out.Level = out.Services[0].Level
+		found = slices.DeleteFunc(found, func(f Finding) bool { return !f.Affects()(&out.Services[0]) })
+	}
+	out.Problems = problemsIn(found)
+	for _, p := range where(out.Problems, func(p Problem) bool { return p.ZonesFail() }) {
+		affects := p.Affects()
+		for i := range out.Services {
+			if x := &out.Services[i]; affects(x) {
+				out.Impacts[x.Service] = ImpactDown
+			}
+		}
 	}
 	hosts := map[string]bool{}
 	for i := range found {
-		out.Problems = append(out.Problems, found[i].Problem)
 		if g := found[i].group; g != nil {
 			for _, a := range g.distinct((*serviceTrouble).failingAddresses) {
 				hosts[a] = true
@@ -54,19 +67,6 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 		out.Incidents = append(out.Incidents, in.incident(c))
 	}
 	return out
-}
-
-// affects reports whether the problem may change what clients of a service get.
-func (p *Problem) affects(svc *rota.Service) bool {
-	switch {
-	case p.Kind == problemRemoved:
-		return false
-	case p.Service != "" || len(p.Services) > 0:
-		return p.Concerns(svc.Name.Short())
-	case p.Publisher != "":
-		return slices.Contains(svc.Publish, p.Publisher) && (p.Zone == "" || svc.Name.In(rota.Name(p.Zone+".")))
-	}
-	return p.StopsVerdicts() || p.ClientsFail() || p.Kind == problemFrozen
 }
 
 // Total counts things by their state.

@@ -187,8 +187,8 @@ func (r *endpointNotes) list() []string {
 	return out
 }
 
-// NeedsAttention reports whether a service is not wholly up, or a person or a check says something about it.
-func (v *evidence) NeedsAttention(svc *rota.Service, sel *selection.Selection, unreadable map[rota.TargetID]bool) bool {
+// NeedsAllMetrics reports whether a service is not wholly up, or a person or a check says something about it. That need not be a problem.
+func (v *evidence) NeedsAllMetrics(svc *rota.Service, sel *selection.Selection, unreadable map[rota.TargetID]bool) bool {
 	if sel == nil {
 		return false
 	}

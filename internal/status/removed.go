@@ -70,19 +70,19 @@ func (v *View) RemovedServices() []RemovedService {
 }
 
 // removedProblems returns the services that were removed from the configuration and whose records stay in another DNS: one problem for each edit.
-func (in *situation) removedProblems() []foundProblem {
+func (in *situation) removedProblems() []Finding {
 	edits := map[time.Time][]state.Leftover{}
 	for _, l := range in.state.Publishing().Unmanaged() {
 		edits[l.Since] = append(edits[l.Since], l)
 	}
-	var out []foundProblem
+	var out []Finding
 	for at, left := range edits {
 		out = append(out, in.removedProblem(at, left))
 	}
 	return out
 }
 
-func (in *situation) removedProblem(at time.Time, left []state.Leftover) foundProblem {
+func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding {
 	var names, publishers, records []string
 	for _, l := range left {
 		names, publishers = append(names, l.Service().Short()), append(publishers, l.Publisher)
@@ -93,7 +93,7 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) foundPr
 	if len(publishers) == 1 {
 		p.Publisher = publishers[0]
 	}
-	return foundProblem{Problem: p, about: names, write: func(p *Problem) {
+	return Finding{Problem: p, About: names, write: func(p *Problem) {
 		for _, r := range in.history() {
 			if r.Event.Kind == state.EventSpec && r.Event.At.Equal(at) {
 				p.By = in.person(r.Event.Actor)
@@ -101,8 +101,8 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) foundPr
 		}
 		day := at.UTC().Format(time.DateOnly)
 		if len(names) > 1 {
-			p.Text = fmt.Sprintf("They were removed from the configuration on %s; their records stay in %s. rota remove NAME... --reason TEXT removes the records; "+
-				"with --keep it leaves them there and ends this notice.", day, humanize.Names(publishers, maxNamed))
+			p.addCause(fmt.Sprintf("They were removed from the configuration on %s; their records stay in %s.", day, humanize.Names(publishers, maxNamed)))
+			p.addAdvice("rota remove NAME... --reason TEXT removes the records; with --keep it leaves them there and ends this notice.")
 			return
 		}
 		for _, publisher := range publishers {
@@ -114,13 +114,14 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) foundPr
 			}
 			records = append(records, publisher+": "+strings.Join(sets, ", "))
 		}
-		p.Text = fmt.Sprintf("It was removed from the configuration on %s; its records stay in %s. ", day, strings.Join(records, "; "))
+		p.addCause(fmt.Sprintf("It was removed from the configuration on %s; its records stay in %s.", day, strings.Join(records, "; ")))
 		if len(gone) == len(publishers) {
 			p.Next = "rota remove " + text.ShellWord(names[0]) + " --keep"
-			p.Text += "rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too. Delete them there by hand; the command below ends this notice."
+			p.addText("rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too.")
+			p.addAdvice("Delete them there by hand; the command below ends this notice.")
 			return
 		}
 		p.Next = "rota remove " + text.ShellWord(names[0]) + " --reason TEXT"
-		p.Text += "The command below removes them; with --keep it leaves them there and ends this notice."
+		p.addAdvice("The command below removes them; with --keep it leaves them there and ends this notice.")
 	}}
 }

@@ -20,6 +20,16 @@ func (v *View) Detail(svc *rota.Service) *ServiceDetail {
 
 // Service returns the state of a service.
 func (v *View) Service(svc *rota.Service) ServiceView {
+	if v.levelOf == nil {
+		v.levelOf = v.newServiceLevels()
+	}
+	out := v.describe(svc)
+	out.Level = v.levelOf(svc, &out)
+	return out
+}
+
+// describe is Service without the level.
+func (v *View) describe(svc *rota.Service) ServiceView {
 	out := ServiceView{
 		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown, Zone: shortName(svc.Zone),
 		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},

@@ -16,6 +16,7 @@ import (
 type ServiceView struct {
 	Service   string            `json:"service" doc:"Domain name, without the trailing dot."`
 	Status    string            `json:"status" enum:"up,degraded,down,panic,warmup,empty,disabled" doc:"up: all of it; degraded: some of it; panic: too few are up, and health is not believed; down: nobody is up; disabled: neither verdicts nor time change its answer. What is answered in panic, also of a service that is down, say mode_a and mode_aaaa: rota status writes it as PANIC (keep) and DOWN, PANIC (keep)."`
+	Level     Level             `json:"level,omitempty" enum:"outage,warning,unknown,note,ok" doc:"The worst level of the problems that affect it. With a check on trial, or without a publisher, it is at least warning."`
 	Endpoints int               `json:"endpoints"`
 	Up        int               `json:"up"`
 	Down      int               `json:"down"`

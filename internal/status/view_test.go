@@ -28,7 +28,7 @@ func TestUsualServicesHaveNoProblem(t *testing.T) {
 				}
 				only := slices.Values([]*rota.Service{svc})
 				x, found := v.Service(svc), slices.Concat(in.serviceProblems(only), in.policyProblems(only), in.pathProblems(only))
-				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.NeedsAttention(svc, st.Selection(svc.Name), nil) {
+				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.NeedsAllMetrics(svc, st.Selection(svc.Name), nil) {
 					t.Fatalf("%+v has the problems %+v", x, found)
 				}
 			}

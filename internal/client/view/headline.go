@@ -1,7 +1,6 @@
 package view
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -44,7 +43,7 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 	if cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
 		return h
 	}
-	problems, err := cl.Problems(ctx, name)
+	problems, err := cl.Problems(ctx, name, services.Items)
 	if err != nil || problems == nil {
 		return h
 	}
@@ -53,29 +52,20 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 		return h
 	}
 	h.overrides = slices.DeleteFunc(h.overrides, func(o rota.Override) bool { return o.Endpoint.Service.Short() != name })
-	h.problems = slices.DeleteFunc(h.problems, func(p status.Problem) bool { return len(h.concerned(&p)) == 0 })
+	h.problems = slices.DeleteFunc(h.problems, func(p status.Problem) bool {
+		return p.Scope != status.ScopeCluster && len(affected(&p, h.services)) == 0 // a silent vantage may explain the votes
+	})
 	return h
 }
 
-// concerned returns the services that a problem is about. A problem of the whole cluster concerns all.
-func (h *Headline) concerned(p *status.Problem) []status.ServiceView {
-	named := map[string]bool{p.Service: true}
-	for _, name := range p.Services {
-		named[name] = true
-	}
+// affected returns the services that a problem affects.
+func affected(p *status.Problem, services []status.ServiceView) []status.ServiceView {
 	var out []status.ServiceView
-	for _, s := range h.services {
-		switch {
-		case p.Service != "" || len(p.Services) > 0:
-			if !named[s.Service] {
-				continue
-			}
-		case p.Publisher != "":
-			if !slices.Contains(s.Publish, p.Publisher) || p.Zone != "" && !rota.Name(s.Service+".").In(rota.Name(p.Zone+".")) {
-				continue
-			}
+	affects := p.Affects()
+	for i := range services {
+		if affects(&services[i]) {
+			out = append(out, services[i])
 		}
-		out = append(out, s)
 	}
 	return out
 }
@@ -85,18 +75,16 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	if len(h.services) == 0 {
 		return
 	}
-	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p status.Problem) bool { return p.Kind == "removed" || p.OnlyPlace }) // these are no outage
-	if len(problems) > 0 && problems[0].IsOutage() {
-		writeDead(b, &problems[0], h.shown, hints)
+	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p status.Problem) bool { return p.Level == status.LevelNote })
+	if len(problems) > 0 && writeFailure(b, &problems[0], h.shown, hints) {
 		return
 	}
 	var concerned []status.ServiceView
 	var what, next string
 	named := false // whether the problem names the services
-	worst := slices.MinFunc(h.services, compareTrouble)
-	if worst.Blocked == "pending" { // for a second after each change
-		worst.Obstacle = ""
-	}
+	blocked := slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool {
+		return s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" // for a second after each change
+	})
 	overrides := h.overridesOfServices()
 	switch i := slices.IndexFunc(overrides, func(o rota.Override) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
@@ -104,12 +92,13 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 		if j := slices.IndexFunc(problems, func(q status.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
 			p = &problems[j] // the reason why clients still get what is down
 		}
-		concerned, named = h.concerned(p), p.Service != "" || len(p.Services) > 0
-		what, next = problemText(p), p.Next
+		concerned, named = affected(p, h.services), p.Scope == status.ScopeServices
+		what, next = p.Brief(), p.Next
 		if p.Kind == "unreachable" && strings.HasPrefix(next, h.shown) {
 			next = "rota get vantages" // `rota check` would probe from here, not from the region
 		}
-	case worst.Obstacle != "" && worst.Blocked != "standby":
+	case len(blocked) > 0:
+		worst := slices.MinFunc(blocked, status.CompareServices)
 		concerned = []status.ServiceView{worst}
 		what, next = worst.Blocked+": "+worst.Obstacle, "rota plan"
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
@@ -138,14 +127,21 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	b.WriteString("\n\n")
 }
 
-// writeDead writes the headline of a problem because of which clients get a dead address, or none. The first line has all that somebody needs to act; the second
-// one says who sees what.
-func writeDead(b *strings.Builder, p *status.Problem, shown string, hints Hints) {
-	first, second := deadTexts(p)
-	if p.Bogus {
-		first, second = "DOWN for clients of resolvers that validate DNSSEC", first
+// writeFailure writes the headline of a problem because of which clients get a dead address, or none. It reports whether
+// the problem is one of these. The first line has all that somebody needs to act; the second one says who sees what.
+func writeFailure(b *strings.Builder, p *status.Problem, shown string, hints Hints) bool {
+	var effect string
+	switch {
+	case p.ClientsFail():
+		effect = strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(p.Effect)
+	case p.Bogus:
+		effect = "DOWN for clients of resolvers that validate DNSSEC"
+	case p.ZonesFail():
+		effect = "DOWN"
+	default:
+		return false
 	}
-	b.WriteString(p.Subject + ": " + first)
+	b.WriteString(p.Subject + ": " + strings.TrimSuffix(effect, "."))
 	switch next := p.Next; {
 	case next == "":
 	case p.Service != "" && (next == shown || strings.HasPrefix(next, shown+" ")):
@@ -153,10 +149,11 @@ func writeDead(b *strings.Builder, p *status.Problem, shown string, hints Hints)
 	default:
 		b.WriteString("; " + status.NextText(hints.Command(next), p.Ends))
 	}
-	if second != "" {
-		b.WriteString("\n" + p.Word() + ": " + second)
+	if p.Cause != "" {
+		b.WriteString("\n" + p.Word() + ": " + strings.TrimSuffix(p.Cause, "."))
 	}
 	b.WriteString("\n\n")
+	return true
 }
 
 // overridesOfServices returns the overrides without those of removed services, which change no answer.
@@ -166,17 +163,6 @@ func (h *Headline) overridesOfServices() []rota.Override {
 		exists[h.services[i].Service] = true
 	}
 	return slices.DeleteFunc(slices.Clone(h.overrides), func(o rota.Override) bool { return !exists[o.Endpoint.Service.Short()] })
-}
-
-// compareTrouble orders services: first those that clients may reach at wrong addresses, then by status.
-func compareTrouble(x, y status.ServiceView) int {
-	rank := func(s status.ServiceView) int {
-		if s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" {
-			return 1
-		}
-		return 0
-	}
-	return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Severity(), y.Severity()))
 }
 
 // clientsText says what clients of the worst of some services get, and how many more there are. A problem that names no service, such as a missing leader,
@@ -196,7 +182,7 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool) strin
 		}
 		return fmt.Sprintf("all %d services: clients get %s", status.CountServices(concerned), answers)
 	}
-	worst := slices.MinFunc(concerned, compareTrouble)
+	worst := slices.MinFunc(concerned, status.CompareServices)
 	text := worst.Service + ": " + clientsGet(&worst)
 	switch more := status.CountServices(concerned) - 1; {
 	case more > 0 && len(other) > 0:

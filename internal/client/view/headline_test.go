@@ -17,7 +17,7 @@ func TestHostIsDownInAllServices(t *testing.T) {
 			{Service: "a.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 			{Service: "b.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 		},
-		problems: []status.Problem{{Kind: "degraded", Services: []string{"a.example.org", "b.example.org"}, Text: "here cannot connect to 192.0.2.11 (refused)."}},
+		problems: []status.Problem{{Kind: "degraded", Scope: status.ScopeServices, Services: []string{"a.example.org", "b.example.org"}, Cause: "here cannot connect to 192.0.2.11 (refused)."}},
 	}
 	var b strings.Builder
 	h.Write(&b, Hints{})
@@ -82,7 +82,7 @@ func TestPlanSuggestsRelease(t *testing.T) {
 	for _, releases := range []bool{true, false} {
 		h := Headline{
 			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Forceable: releases}}}}, services: []status.ServiceView{{Service: "www.example.org"}},
-			problems: []status.Problem{{Kind: "held", Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
+			problems: []status.Problem{{Kind: "held", Scope: status.ScopeServices, Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
 		}
 		var b strings.Builder
 		if h.Write(&b, Hints{}); strings.Contains(b.String(), "apply --force") != releases {
@@ -114,7 +114,7 @@ func TestPlanOfDryRun(t *testing.T) {
 func TestRegionalFaultSuggestsNoLocalProbe(t *testing.T) {
 	h := Headline{
 		shown: "rota explain", services: []status.ServiceView{{Service: "a.example.org", Status: "up"}},
-		problems: []status.Problem{{Kind: "unreachable", Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
+		problems: []status.Problem{{Kind: "unreachable", Scope: status.ScopeServices, Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
 	}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.Contains(b.String(), "next: `rota get vantages`") {

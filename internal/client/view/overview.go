@@ -50,7 +50,7 @@ func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview,
 		}
 	}
 	var err error
-	if o.Problems, err = c.Problems(ctx, ""); err != nil {
+	if o.Problems, err = c.Problems(ctx, "", o.Services.Items); err != nil {
 		return nil, err
 	}
 	if o.Cluster, err = c.Cluster(ctx); err != nil {
@@ -177,7 +177,7 @@ func (o *Overview) listed() []status.ServiceView {
 		return 2
 	}
 	compare := func(x, y status.ServiceView) int {
-		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.Severity(), y.Severity()), cmp.Compare(len(y.Dead), len(x.Dead)),
+		return cmp.Or(cmp.Compare(rank(x), rank(y)), status.CompareServices(x, y), cmp.Compare(len(y.Dead), len(x.Dead)),
 			cmp.Compare(len(y.Trials), len(x.Trials)), cmp.Compare(explained[x.Service], explained[y.Service]))
 	}
 	var worst []status.ServiceView // sorting all services would take long

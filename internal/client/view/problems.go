@@ -75,29 +75,7 @@ func RememberedText(problems []status.Problem) string {
 	return ""
 }
 
-// problemText writes a problem in a line, with the first sentence of its text.
-func problemText(p *status.Problem) string {
-	text, _, _ := strings.Cut(p.Text, ". ")
-	text, _, _ = strings.Cut(strings.TrimSuffix(text, "."), "; ")
-	text = strings.TrimSuffix(text, ": ")
-	if rest, ok := strings.CutPrefix(text, "It "); ok {
-		text = p.Subject + " " + rest
-	}
-	word := p.Word()
-	if p.By != "" {
-		word += " by " + p.By
-	}
-	return word + ": " + text
-}
-
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
 func failsOnTrial(s status.ServiceView) bool {
 	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, status.OnTrial) })
-}
-
-// deadTexts returns what clients get because of a problem with dead addresses, and who sees what. The API has them as the first two sentences.
-func deadTexts(p *status.Problem) (first, second string) {
-	first, rest, _ := strings.Cut(strings.TrimSuffix(p.Text, "."), ". ")
-	second, _, _ = strings.Cut(rest, ". ")
-	return strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(first), second
 }

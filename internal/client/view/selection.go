@@ -55,14 +55,12 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 	if match != "" && len(s.Services) == 1 {
 		name = s.Services[0].Service
 	}
-	problems, err := cl.Problems(ctx, name)
+	problems, err := cl.Problems(ctx, name, s.Services)
 	if err != nil || problems == nil {
 		return s, err
 	}
 	for _, p := range problems.Items {
-		if match == "" || p.StopsVerdicts() || slices.ContainsFunc(s.Services, func(x status.ServiceView) bool {
-			return p.Concerns(x.Service) || p.Bogus && p.Zone != "" && rota.Name(x.Service+".").In(rota.Name(p.Zone+"."))
-		}) {
+		if match == "" || len(affected(&p, s.Services)) > 0 {
 			s.Problems = append(s.Problems, p)
 		}
 	}
@@ -71,8 +69,8 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 
 // Write writes the selection for people. match is what the user asked for.
 func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now time.Time) {
-	if len(s.Problems) > 0 && s.Problems[0].IsOutage() {
-		writeDead(b, &s.Problems[0], "rota status", hints)
+	if len(s.Problems) > 0 {
+		writeFailure(b, &s.Problems[0], "rota status", hints)
 	}
 	b.WriteString(RememberedText(s.Problems))
 	if len(s.Services) == 1 {

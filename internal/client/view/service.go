@@ -14,10 +14,10 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// IsBad reports whether a service is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
+// IsBad reports whether a service has an outage, or is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
 // written is not bad, and neither is a dry run.
 func IsBad(s status.ServiceView) bool {
-	return len(s.Dead)+len(s.Unreachable) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
+	return s.Level == status.LevelOutage || len(s.Unreachable) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
 }
 
 // getOther reports whether clients get something else than rota wants, or may do so.
@@ -116,6 +116,9 @@ func ServiceStatusText(s status.ServiceView) string {
 	}
 	if len(modes) == 0 && len(s.Dead) > 0 {
 		return text + ", DEAD ADDRESS"
+	}
+	if len(modes) == 0 && s.Level == status.LevelOutage && (s.Status == "up" || s.Status == "disabled") {
+		return text + ", OUTAGE"
 	}
 	if len(modes) == 0 {
 		return text

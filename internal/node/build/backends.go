@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/process"
 )
@@ -164,7 +165,7 @@ func ReceiversOf(cfg *config.Config, newSender func(settings.Receiver, notify.Ru
 	for i := range cfg.Receivers {
 		c := &cfg.Receivers[i]
 		out = append(out, notify.Receiver{
-			Name: c.Name, Type: c.Type, Kinds: c.Kinds(), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat},
+			Name: c.Name, Type: c.Type, Kinds: status.KindsOn(c.Words()), Match: c.Match, Timing: notify.Timing{Wait: c.Wait, Repeat: c.Repeat},
 			Sender: newSender(c.Settings, notifyRunner(cfg.Node.ProgramUser)),
 		})
 	}

@@ -1,0 +1,133 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Level says how bad a problem is, or the worst problem of a service. Only this package chooses levels. The commands,
+// the pages, Nagios and the pagers translate them.
+type Level string
+
+// The levels, the worst first.
+const (
+	LevelOutage  Level = "outage"  // clients fail, or their answer does not follow the checks any more
+	LevelWarning Level = "warning" // something is broken or waits for a person, and no client is known to fail
+	LevelUnknown Level = "unknown" // there is no verdict yet
+	LevelNote    Level = "note"    // failover works, and nothing is urgent
+	LevelOK      Level = "ok"      // of a service that no problem affects
+)
+
+var levels = []Level{LevelOK, LevelNote, LevelUnknown, LevelWarning, LevelOutage}
+
+// Compare orders levels, the worst first.
+func (l Level) Compare(other Level) int {
+	return cmp.Compare(slices.Index(levels, other), slices.Index(levels, l))
+}
+
+// Worse returns the worse of two levels.
+func (l Level) Worse(other Level) Level {
+	if other.Compare(l) < 0 {
+		return other
+	}
+	return l
+}
+
+// Scope says which services a problem affects.
+type Scope string
+
+// The scopes.
+const (
+	ScopeServices  Scope = "services"  // Service or Services
+	ScopeZones     Scope = "zones"     // those in Zones
+	ScopePublisher Scope = "publisher" // those of Publisher, and if there are Zones, in these
+	ScopeAll       Scope = "all"
+	ScopeCluster   Scope = "cluster" // none: a node or a vantage has a problem, and the others do its work
+)
+
+// Affects returns a function that reports whether the problem affects a service. It is fast also if the problem names
+// many thousands.
+func (p *Problem) Affects() func(*ServiceView) bool {
+	inZones := func(s *ServiceView) bool {
+		return slices.ContainsFunc(p.Zones, func(z string) bool { return s.Service == z || strings.HasSuffix(s.Service, "."+z) })
+	}
+	switch p.Scope {
+	case ScopeServices:
+		named := map[string]bool{}
+		for _, name := range p.Named() {
+			named[name] = true
+		}
+		return func(s *ServiceView) bool { return named[s.Service] }
+	case ScopeZones:
+		return inZones
+	case ScopePublisher:
+		meant := func(name string) bool { return name == p.Publisher || p.Publisher == "" && name != rota.Embedded }
+		return func(s *ServiceView) bool {
+			return slices.ContainsFunc(s.Publish, meant) && (len(p.Zones) == 0 || inZones(s))
+		}
+	}
+	return func(*ServiceView) bool { return p.Scope == ScopeAll }
+}
+
+// ServiceLevels returns a function that gives a service the worst level of the problems that affect it.
+func ServiceLevels(problems []Problem) func(*ServiceView) Level {
+	affects := make([]func(*ServiceView) bool, len(problems))
+	for i := range problems {
+		affects[i] = problems[i].Affects()
+	}
+	return func(s *ServiceView) Level {
+		level := LevelOK
+		if len(s.Trials) > 0 || len(s.Publish) == 0 { // the service shows these itself, so no problem lists them
+			level = LevelWarning
+		}
+		for i := range problems {
+			if affects[i](s) {
+				level = level.Worse(problems[i].levelOfService())
+			}
+		}
+		return level
+	}
+}
+
+// levelOfService returns the level of a service that the problem affects. A node that does not lead only hears that
+// some publisher keeps a dead address, so no single service is known to have that outage.
+func (p *Problem) levelOfService() Level {
+	if p.Scope == ScopePublisher && p.Publisher == "" {
+		return LevelWarning
+	}
+	return p.Level
+}
+
+// WorstLevel returns the level of a whole installation.
+func WorstLevel(services []ServiceView, problems []Problem) Level {
+	level := LevelOK
+	for i := range services {
+		level = level.Worse(services[i].Level)
+	}
+	for i := range problems {
+		level = level.Worse(problems[i].Level)
+	}
+	return level
+}
+
+// CompareServices orders services by level and then by status, the worst first.
+func CompareServices(a, b ServiceView) int {
+	return cmp.Or(a.Level.Compare(b.Level), cmp.Compare(a.Severity(), b.Severity()))
+}
+
+// newServiceLevels is ServiceLevels for the problems of this moment. It finds those of a single service only when it is
+// asked for that one.
+func (v *View) newServiceLevels() func(*rota.Service, *ServiceView) Level {
+	in, unusual := v.situation(), v.Unusual()
+	shared := ServiceLevels(problemsIn(in.sharedProblems()))
+	return func(svc *rota.Service, s *ServiceView) Level {
+		level := shared(s)
+		if unusual[svc.Name] {
+			level = level.Worse(WorstLevel(nil, problemsIn(in.ownProblems(slices.Values([]*rota.Service{svc})))))
+		}
+		return level
+	}
+}
