@@ -147,13 +147,23 @@ func (r *replica) Changed() <-chan struct{} { return r.changed.Wait() }
 
 // runNameServer answers queries as soon as there is a state. Before that, resolvers would learn that names do not exist.
 func (r *replica) runNameServer(ctx context.Context) error {
-	for r.State().ServiceList().Len() == 0 && (r.followed.Load() == nil || r.current.config().Services.Len() > 0) {
+	for !r.knowsServices() {
 		if err := clock.Pause(ctx, 100*time.Millisecond, r.Changed()); err != nil {
 			break
 		}
 	}
 	r.dns.Refresh()
 	return r.dns.Run(ctx)
+}
+
+// knowsServices reports whether State has services, or it is known that there are none. A state that could not be read is unknown, not empty.
+func (r *replica) knowsServices() bool {
+	if r.State().ServiceList().Len() > 0 {
+		return true
+	}
+	f := r.followed.Load()
+	wasRead := r.leading.Load() != nil || f != nil && f.err == nil
+	return wasRead && r.current.config().Services.Len() == 0
 }
 
 // follow reads what the leader stores.

@@ -1,0 +1,25 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// A pod may restart while the API server is away, and still get queries. It must not deny the names that it could not read.
+func TestReplicaAnswersOnlyFromAStateThatWasRead(t *testing.T) {
+	r := &replica{log: slog.New(slog.DiscardHandler)}
+	r.current.Store(&activeConfig{cfg: new(config.Config)})
+	if r.knowsServices() {
+		t.Error("it answers before the first read")
+	}
+	if r.keep(nil, errors.New("connection refused")); r.knowsServices() {
+		t.Error("it answers after a read that failed")
+	}
+	if r.keep(new(state.State), nil); !r.knowsServices() {
+		t.Error("it does not answer for its static records, although it has read that there are no services")
+	}
+}
