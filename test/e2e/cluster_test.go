@@ -30,6 +30,7 @@ type clusterOptions struct {
 	road      bool     // messages to the BIND can be delayed
 	cluster   string   // more keys of the cluster section, beginning with a comma
 	uplink    bool     // every node has an uplink check
+	race      bool     // the nodes and commands run under the race detector
 	check     string   // of the endpoints; empty: http
 	pace      string   // of the check: keys of a configuration; empty: quick
 	hold      string   // safety.min_hold; empty: none
@@ -114,6 +115,9 @@ func (c *cluster) add(name, site string) *node {
 	n := &node{
 		t: c.t, name: name, config: filepath.Join(dir, "rota.yaml"), data: filepath.Join(dir, "data"),
 		dns: p.addr + ":53", machine: p,
+	}
+	if c.shape.race {
+		n.command = buildWithRaceDetector(c.t)
 	}
 	n.write(c.configOf(n, site))
 	n.ends()

@@ -7,4 +7,5 @@
 // Tests with Kubernetes run the real API server, controllers and kube-proxy in such a network, without containers.
 //
 // The environment variable ROTA_E2E_BINARY names the program to test, for example from a package. Without it, the tests build one.
+// ROTA_E2E_BINARY_RACE names the same program with the race detector, and ROTA_E2E_BINARY_<commit> that of a release.
 package e2e

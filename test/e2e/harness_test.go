@@ -25,8 +25,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// binary is the command under test, built once, or an existing one that the environment variable ROTA_E2E_BINARY names.
-var binary = os.Getenv("ROTA_E2E_BINARY")
+// binary is the command under test.
+var binary string
 
 func TestMain(m *testing.M) {
 	peers.InMemory()
@@ -40,21 +40,17 @@ func TestMain(m *testing.M) {
 		return
 	}
 	os.Exit(func() int {
-		if binary != "" || os.Getenv(networkChild) != "" {
+		if os.Getenv(networkChild) != "" {
 			return m.Run()
 		}
-		dir, err := os.MkdirTemp("", "rota-e2e-")
-		if err != nil {
+		var err error
+		if programs.dir, err = os.MkdirTemp("", "rota-e2e-"); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
-		defer os.RemoveAll(dir)
-		binary = filepath.Join(dir, "rota")
-		build := exec.Command("go", "build", "-o", binary, "../../cmd/rota")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0") // as releases are built
-		out, err := build.CombinedOutput()
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "building the command: %v\n%s", err, out)
+		defer os.RemoveAll(programs.dir)
+		if binary, err = program("", `CGO_ENABLED=0 go build -o "$0" ../../cmd/rota`); err != nil { // without cgo, as releases are
+			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
 		return m.Run()
@@ -84,6 +80,7 @@ type node struct {
 	data    string   // directory
 	dns     string   // host:port of its name server; empty: none
 	env     []string // of the node and of the commands that ask it, beside the test's own
+	races   string   // directory for the race detector's reports of the node and of these commands; empty: none
 	machine *machine // where it runs; nil: where the test runs
 	log     *testhelp.Buffer
 	logTo   *os.File // where it logs instead
@@ -112,12 +109,18 @@ func (n *node) write(config string) {
 	}
 }
 
-// ends stops the node at the end of the test.
+// ends stops the node at the end of the test. The test fails if the race detector has reported anything.
 func (n *node) ends() {
+	n.races = n.t.TempDir()
 	n.t.Cleanup(func() {
 		n.kill()
-		if n.log != nil && strings.Contains(n.log.String(), "WARNING: DATA RACE") {
-			n.t.Error("the race detector reports a data race")
+		reports, err := os.ReadDir(n.races)
+		if err != nil {
+			n.t.Error(err)
+		}
+		for _, r := range reports {
+			text, err := os.ReadFile(filepath.Join(n.races, r.Name()))
+			n.t.Error(cmp.Or(err, fmt.Errorf("the race detector reports:\n%s", text)))
 		}
 		if n.t.Failed() && n.log != nil {
 			n.t.Logf("log of rota:\n%s", n.log)
@@ -141,13 +144,23 @@ func (n *node) launch(flags ...string) {
 	if n.log == nil {
 		n.log = &testhelp.Buffer{}
 	}
-	c := exec.Command(cmp.Or(n.command, binary), append([]string{"run", "--config", n.config}, flags...)...)
-	c.Env = append(os.Environ(), n.env...)
+	c := n.prepare(append([]string{"run", "--config", n.config}, flags...))
 	c.Stdout, c.Stderr = n.log, n.log
 	if n.logTo != nil {
 		c.Stderr = n.logTo
 	}
 	n.process = launch(n.t, n.machine, c)
+}
+
+// prepare returns a command of the node's program. n.env overrides the variables in env.
+func (n *node) prepare(args []string, env ...string) *exec.Cmd {
+	if n.races != "" {
+		// By default the race detector makes each command wait for a second before it ends.
+		env = append(env, "GORACE=atexit_sleep_ms=0 log_path="+filepath.Join(n.races, "report"))
+	}
+	c := exec.Command(cmp.Or(n.command, binary), args...)
+	c.Env = slices.Concat(os.Environ(), env, n.env)
+	return c
 }
 
 // alive fails the test if the node has ended.
@@ -241,8 +254,7 @@ func (n *node) rota(args ...string) string {
 }
 
 func (n *node) try(args ...string) (string, error) {
-	c := exec.Command(cmp.Or(n.command, binary), args...)
-	c.Env = append(append(os.Environ(), "ROTA_ADDR=unix://"+filepath.Join(n.data, "api.sock")), n.env...)
+	c := n.prepare(args, "ROTA_ADDR=unix://"+filepath.Join(n.data, "api.sock"))
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
 	x := launch(n.t, n.machine, c)

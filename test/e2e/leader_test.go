@@ -35,7 +35,7 @@ func (c *cluster) watchersOf(with bool, nodes ...*node) []*watcher {
 // If the leader dies or is cut off, another node leads, and no name server gives a wrong answer.
 func TestLeaderLost(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
+	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true, race: true})
 	e := c.endpoints
 
 	// L1: kill -9.

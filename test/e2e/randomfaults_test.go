@@ -7,7 +7,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -136,17 +135,11 @@ func (n *node) edit(from, to string) {
 }
 
 // A seed decides which faults happen, one after the other, and to which node. During each fault an endpoint dies. The other nodes remove its
-// address; the affected one does too, or reports that it is outdated. After the repair everything must be right. The nodes are built with the
-// race detector.
+// address; the affected one does too, or reports that it is outdated. After the repair everything must be right.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	raced := filepath.Join(t.TempDir(), "rota")
-	if out, err := exec.Command("go", "build", "-race", "-o", raced, "../../cmd/rota").CombinedOutput(); err != nil {
-		t.Fatalf("building the command: %v\n%s", err, out)
-	}
-	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3})
+	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3, race: true})
 	for _, n := range c.nodes {
-		n.command, n.env = raced, []string{"GORACE=atexit_sleep_ms=0"} // otherwise each command would need a second to end
 		if err := os.Mkdir(n.data, 0o700); err != nil {
 			t.Fatal(err)
 		}

@@ -1,9 +1,7 @@
 package e2e
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 )
@@ -15,22 +13,19 @@ const (
 	releaseOfFormat7 = "d2cfa608"
 )
 
-// buildReleased builds the program of a commit from the history of this repository, unless ROTA_E2E_BINARY_<commit> names it.
+// buildReleased returns the program of a commit from the history of this repository.
 func buildReleased(t *testing.T, released string) string {
 	t.Helper()
-	if built := os.Getenv("ROTA_E2E_BINARY_" + released); built != "" {
-		return built
-	}
-	if out, err := exec.Command("git", "cat-file", "-e", released+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("this checkout has no history of the released version: %v %s", err, out)
-	}
-	dir := t.TempDir()
 	// Without the paths of this folder, Go can use its cache.
-	script := `git -C ../.. archive --format=tar "$0" | tar -x -C "$1" && cd "$1" && CGO_ENABLED=0 go build -trimpath -o rota ./cmd/rota`
-	if out, err := exec.Command("sh", "-ec", script, released, dir).CombinedOutput(); err != nil {
-		t.Fatalf("building the released version: %v\n%s", err, out)
+	const script = `git -C ../.. archive "$1" | tar -x -C "$2" && CGO_ENABLED=0 go build -C "$2" -trimpath -o "$0" ./cmd/rota`
+	path, err := program(released, script, released, t.TempDir())
+	if err != nil {
+		if out, err := exec.Command("git", "cat-file", "-e", released+"^{commit}").CombinedOutput(); err != nil {
+			t.Skipf("this checkout has no history of the released version: %v %s", err, out)
+		}
+		t.Fatal(err)
 	}
-	return filepath.Join(dir, "rota")
+	return path
 }
 
 // A cluster of the first release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
