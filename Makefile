@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -32,8 +32,11 @@ build: ## build ./bin/rota
 test: ## the quick tests, and a list of those that were skipped
 	./scripts/quick
 
-test-all: ## everything that CI runs: packages, lint, race, fuzz, documents (as root on Debian)
+test-all: ## everything that CI runs: lint, all tests, packages (as root on Debian)
 	./test/all
+
+nightly: ## the same, and vet for ARM, every fuzz target and a trial of every benchmark
+	./test/all --nightly
 
 race: ## all tests, under the race detector where there are goroutines (as root)
 	./scripts/race

@@ -1,4 +1,5 @@
 // Helm, for the tests of the chart. It is apart from go.mod because it needs newer modules than the other tools.
+// A module that has the same version here and in the product's go.mod is compiled only once.
 // Run it with: go tool -modfile=tools/helm.mod helm
 module github.com/rota-dns/rota/tools
 
@@ -133,7 +134,7 @@ require (
 	golang.org/x/net v0.62.0 // indirect
 	golang.org/x/oauth2 v0.37.0 // indirect
 	golang.org/x/sync v0.24.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/term v0.47.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 	golang.org/x/time v0.16.0 // indirect

@@ -19,6 +19,7 @@ import (
 var binary = sync.OnceValues(func() (string, error) {
 	cmd := exec.Command("go", "tool", "-modfile=tools/go.mod", "-n", "raftadmin")
 	cmd.Dir = "../.."
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0") // the race detector turns cgo on, and Go would compile it twice
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -1,11 +1,10 @@
 package peers
 
 import (
-	"bytes"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -23,18 +22,22 @@ func Helm(t testing.TB) string {
 	return path
 }
 
+// `go tool` ignores -trimpath and -tags in GOFLAGS, and would compile the libraries of Kubernetes a second time. The
+// program stays in the user's cache, so that Go links it only after a change.
 var helm = sync.OnceValues(func() (string, error) {
 	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return "", fmt.Errorf("go env: %w", err)
 	}
-	cmd := exec.Command("go", "tool", "-modfile=tools/helm.mod", "-n", "helm")
-	cmd.Dir = filepath.Dir(string(module))
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("go tool helm: %w\n%s", err, stderr.Bytes())
+		return "", err
 	}
-	return strings.TrimSpace(string(out)), nil
+	path := filepath.Join(cache, "rota-tests", "helm")
+	cmd := exec.Command("go", "build", "-modfile=tools/helm.mod", "-ldflags=-s -w", "-o", path, "helm.sh/helm/v3/cmd/helm")
+	cmd.Dir = filepath.Dir(string(module))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("building helm: %w\n%s", err, out)
+	}
+	return path, nil
 })

@@ -11,7 +11,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -51,7 +50,7 @@ type KubernetesAPI struct {
 const kubernetesServices = "10.96.0.0/16"
 
 // StartKubernetesAPI starts an API server and waits until it is ready, which takes some seconds. It ends with the test.
-// In a Place with an address it has its usual port 6443. If its program is not built, the test is skipped.
+// In a Place with an address it has its usual port 6443. If its program is not installed, the test is skipped.
 func StartKubernetesAPI(t testing.TB, at Place) *KubernetesAPI {
 	t.Helper()
 	KubernetesProgram(t, "kube-apiserver")
@@ -72,39 +71,21 @@ func StartKubernetesAPI(t testing.TB, at Place) *KubernetesAPI {
 	return k
 }
 
-// KubernetesProgram returns the path of kube-apiserver, kube-controller-manager, kube-proxy, kubectl or coredns. Building them takes long, so the
-// test is skipped if nobody has done it. With the environment variable ROTA_KUBERNETES=required it fails instead. If ROTA_POSTPONED names a
-// directory, a skipped test leaves a file with its name there, and test/all runs it after the build.
+// KubernetesProgram returns the path of kube-apiserver, kube-controller-manager, kube-proxy, kubectl or coredns. Debian
+// lacks most of them, so the test is skipped if the program is not in the PATH, even if all tests are required. With the
+// environment variable ROTA_KUBERNETES=required it fails instead.
 func KubernetesProgram(t testing.TB, name string) string {
 	t.Helper()
 	testhelp.Uses(t, name)
-	const build = "test/kubernetes/build"
-	root, err := os.Getwd() // of a test: the directory of its package
-	for err == nil {
-		if _, missing := os.Stat(filepath.Join(root, build)); missing == nil {
-			break
-		}
-		if root == filepath.Dir(root) {
-			t.Fatalf("%s is in no directory above this test", build)
-		}
-		root = filepath.Dir(root)
-	}
-	out, err := exec.Command(filepath.Join(root, build), "path", name).Output()
+	path, err := exec.LookPath(name)
 	if err == nil {
-		return strings.TrimSpace(string(out))
+		return path
 	}
-	var said *exec.ExitError
-	if errors.As(err, &said) {
-		err = errors.New(strings.TrimSpace(string(said.Stderr)))
-	}
+	end := t.Skipf
 	if os.Getenv("ROTA_KUBERNETES") == "required" {
-		t.Fatal(err)
+		end = t.Fatalf
 	}
-	if dir := os.Getenv("ROTA_POSTPONED"); dir != "" {
-		test, _, _ := strings.Cut(t.Name(), "/")
-		writeFile(t, filepath.Join(dir, test), "")
-	}
-	t.Skip(err)
+	end("%s is not installed: PATH=$(scripts/kubernetes):$PATH", name)
 	return ""
 }
 
