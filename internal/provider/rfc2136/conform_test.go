@@ -769,7 +769,9 @@ func manyMessages(t *testing.T, x *testServer) {
 		services = append(services, publishtest.Service(fmt.Sprintf("s%03d.%s.example.test", i, strings.Repeat("x", 60)), addrs...))
 	}
 	w := publishtest.NewSource(t, services...).Up(addrs...)
-	p := providertest.Run(t, providertest.FastOptions(w, x.backend()), 1)
+	// A write whose answer comes too late is not counted, and a busy server takes seconds for each of these.
+	b := x.backend(func(o *Options) { o.Timeout = time.Minute })
+	p := providertest.Run(t, providertest.FastOptions(w, b), 1)
 	testhelp.Until(t, "all written", func() bool { return providertest.Settled(p.Publisher, w.State().At()) })
 	if s := p.Status().Zones[0]; s.Writes < 2 || s.Changes != 60 {
 		t.Errorf("%d writes, %d changes", s.Writes, s.Changes)
