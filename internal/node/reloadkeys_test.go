@@ -54,7 +54,7 @@ func TestEachKeyIsReloadedOrNeedsARestart(t *testing.T) {
 	}
 }
 
-// configFields returns the exported fields of a type, and in place of a struct of package config its fields.
+// configFields returns the exported fields of a type, and in place of a struct of package config or its subfolders its fields.
 func configFields(t reflect.Type, prefix string) (paths []string) {
 	for f := range t.Fields() {
 		inner := f.Type
@@ -63,7 +63,7 @@ func configFields(t reflect.Type, prefix string) (paths []string) {
 		}
 		switch {
 		case !f.IsExported():
-		case inner.Kind() == reflect.Struct && inner.PkgPath() == t.PkgPath():
+		case inner.Kind() == reflect.Struct && strings.HasPrefix(inner.PkgPath(), t.PkgPath()):
 			paths = append(paths, configFields(inner, prefix+f.Name+".")...)
 		default:
 			paths = append(paths, prefix+f.Name)
