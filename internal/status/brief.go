@@ -12,8 +12,8 @@ const BriefListed = 20
 
 // BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
 func (v *View) BriefServices() []ServiceView {
-	unusual := v.Unusual()
-	problems := limited(v.situation().problems(unusual))
+	in, unusual := v.situation(), v.Unusual()
+	problems, viewOf := limited(in.problems(unusual)), in.serviceViews(unusual)
 	named := map[string]bool{}
 	var zones []rota.Name
 	for _, p := range problems {
@@ -49,7 +49,7 @@ func (v *View) BriefServices() []ServiceView {
 			}
 			listed[g] = append(listed[g], len(out))
 		}
-		out = append(out, v.Service(svc))
+		out = append(out, viewOf(svc))
 	}
 	return out
 }

@@ -118,16 +118,16 @@ func CompareServices(a, b ServiceView) int {
 	return cmp.Or(a.Level.Compare(b.Level), cmp.Compare(a.Severity(), b.Severity()))
 }
 
-// newServiceLevels is ServiceLevels for the problems of this moment. It finds those of a single service only when it is
-// asked for that one.
-func (v *View) newServiceLevels() func(*rota.Service, *ServiceView) Level {
-	in, unusual := v.situation(), v.Unusual()
+// serviceViews returns a function that describes a service, with its level. It looks for the own problems only of the
+// examined services, and only when it is asked for one.
+func (in *situation) serviceViews(examined map[rota.Name]bool) func(*rota.Service) ServiceView {
 	shared := ServiceLevels(problemsIn(in.sharedProblems()))
-	return func(svc *rota.Service, s *ServiceView) Level {
-		level := shared(s)
-		if unusual[svc.Name] {
-			level = level.Worse(WorstLevel(nil, problemsIn(in.ownProblems(slices.Values([]*rota.Service{svc})))))
+	return func(svc *rota.Service) ServiceView {
+		s := in.view.describe(svc)
+		s.Level = shared(&s)
+		if examined[svc.Name] {
+			s.Level = s.Level.Worse(WorstLevel(nil, problemsIn(in.ownProblems(slices.Values([]*rota.Service{svc})))))
 		}
-		return level
+		return s
 	}
 }

@@ -31,9 +31,9 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 	} else {
 		services, examined[svc.Name] = slices.Values([]*rota.Service{svc}), true
 	}
-	out := &Summary{Impacts: map[string]Impact{}}
+	out, viewOf := &Summary{Impacts: map[string]Impact{}}, in.serviceViews(examined)
 	for svc := range services {
-		x := v.Service(svc)
+		x := viewOf(svc)
 		out.Services = append(out.Services, x)
 		out.Impacts[x.Service] = v.impact(svc, &x, in.faults)
 	}

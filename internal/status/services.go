@@ -12,20 +12,19 @@ import (
 
 // Detail returns a service with its endpoints.
 func (v *View) Detail(svc *rota.Service) *ServiceDetail {
+	viewOf := v.situation().serviceViews(map[rota.Name]bool{svc.Name: true}) // Service would look at all services
 	return &ServiceDetail{
-		Index: v.State.Index(), At: v.State.At(), Service: v.Service(svc), Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
+		Index: v.State.Index(), At: v.State.At(), Service: viewOf(svc), Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
 		Routes: routeViews(v.State, svc), Derived: derivedRecords(v.State, svc, rota.DefaultPlace),
 	}
 }
 
 // Service returns the state of a service.
 func (v *View) Service(svc *rota.Service) ServiceView {
-	if v.levelOf == nil {
-		v.levelOf = v.newServiceLevels()
+	if v.serviceView == nil {
+		v.serviceView = v.situation().serviceViews(v.Unusual())
 	}
-	out := v.describe(svc)
-	out.Level = v.levelOf(svc, &out)
-	return out
+	return v.serviceView(svc)
 }
 
 // describe is Service without the level.

@@ -60,7 +60,7 @@ type View struct {
 	nodeFreeze *rota.Freeze // of this node alone
 	answered   *state.State // with nodeFreeze: the state from which its name server answers
 
-	levelOf func(*rota.Service, *ServiceView) Level // nil: not needed yet
+	serviceView func(*rota.Service) ServiceView // nil: not needed yet
 }
 
 // View returns the view of this moment.
@@ -82,7 +82,7 @@ func (s *Sources) View() *View {
 // WithState returns the view as it would be with another state.
 func (v *View) WithState(st *state.State) *View {
 	next := *v
-	next.State, next.levelOf = st, nil
+	next.State, next.serviceView = st, nil
 	return &next
 }
 
