@@ -193,7 +193,9 @@ func (r *replica) takeStored() {
 		st, err = readStored(b)
 	}
 	if err == nil && (*data)[onlyOrders] != nil {
-		st = r.State()
+		if st = r.State(); st.ServiceList().Len() == 0 {
+			err = errors.New("the stored state has no services, because they are too large for the ConfigMap")
+		}
 	}
 	r.keep(st, err)
 }

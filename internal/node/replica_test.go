@@ -19,6 +19,10 @@ func TestReplicaAnswersOnlyFromAStateThatWasRead(t *testing.T) {
 	if r.keep(nil, errors.New("connection refused")); r.knowsServices() {
 		t.Error("it answers after a read that failed")
 	}
+	r.stored.Store(&map[string][]byte{onlyOrders: []byte("yes")})
+	if r.takeStored(); r.knowsServices() {
+		t.Error("it answers from a state that was stored without its services")
+	}
 	if r.keep(new(state.State), nil); !r.knowsServices() {
 		t.Error("it does not answer for its static records, although it has read that there are no services")
 	}
