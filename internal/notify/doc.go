@@ -1,5 +1,5 @@
 // Package notify tells people what is wrong: by chat, pager, webhook, mail or command. Memory decides what to say, in pure functions over values. Notifier sends it.
-// What is wrong is found by internal/api, and internal/node connects the two.
+// What is wrong is found by internal/status, and internal/node connects the two.
 //
 // # Files
 //

@@ -57,17 +57,18 @@ type Memory struct {
 
 // Entry is a problem that a receiver was told, or that it may be told soon.
 type Entry struct {
-	ID      string       `json:"id"` // the same as long as it is the same problem
-	Name    string       `json:"name"`
-	Told    string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
-	Tried   string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
-	Since   time.Time    `json:"since,omitzero"`   // when the problem began
-	Times   int          `json:"times,omitempty"`  // how often the receiver was told that it began
-	Now     string       `json:"-"`                // present kind; empty: it is away
-	Changed time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
-	held    bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
-	level   status.Level // when it was last seen; empty: not by this node
-	ended   string       // kind whose end this node has told
+	ID        string       `json:"id"` // the same as long as it is the same problem
+	Name      string       `json:"name"`
+	Told      string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
+	Tried     string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
+	Since     time.Time    `json:"since,omitzero"`   // when the problem began
+	Times     int          `json:"times,omitempty"`  // how often the receiver was told that it began
+	Now       string       `json:"-"`                // present kind; empty: it is away
+	Changed   time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
+	held      bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
+	level     status.Level // when it was last seen; empty: not by this node
+	toldLevel status.Level // in the last message; after a takeover, the first one that this node has seen
+	ended     string       // kind whose end this node has told
 }
 
 // open returns the kind of problem that the receiver may believe to last, or "".
@@ -75,6 +76,9 @@ func (e *Entry) open() string { return cmp.Or(e.Tried, e.Told) }
 
 // present reports whether the problem was seen at the last look.
 func (e *Entry) present() bool { return e.Now != "" && !e.held }
+
+// worsened reports whether the problem has a worse level than the receiver knows. Its kind may be the same.
+func (e *Entry) worsened() bool { return e.Told != "" && e.level.Compare(e.toldLevel) < 0 }
 
 // anyOpen reports whether the receiver may believe that some problem lasts.
 func (m Memory) anyOpen() bool {
@@ -153,7 +157,12 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 		if e.held = x.kind == "" && (x.muted == warmup || open != "" && rank(x.muted) >= rank(open)); e.held {
 			x.kind = cmp.Or(e.Now, open)
 		}
+		wasWorse := e.worsened()
 		e.level = cmp.Or(x.level, e.level)
+		e.toldLevel = cmp.Or(e.toldLevel, e.level)
+		if x.kind == e.Now && e.Now == e.Told && e.worsened() && !wasWorse {
+			e.Changed = now
+		}
 		if x.kind != e.Now {
 			if e.Now == "" && open == "" {
 				e.Since = now
@@ -265,16 +274,18 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 				due = true
 			case rank(e.Now) > rank(e.Told):
 				due = due || age >= patience[e.Now]+timing.Wait || urgent[e.ID] && age >= timing.Wait
+			case e.worsened():
+				due = due || age >= timing.Wait
 			case e.Now != e.Told:
 				due = due || age >= e.quiet()+timing.Wait
 			}
 			due = due || e.Told != "" && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat
-			if isNew[e.ID] = e.Now != e.Told || e.Tried != ""; isNew[e.ID] {
+			if isNew[e.ID] = e.Now != e.Told || e.Tried != "" || e.worsened(); isNew[e.ID] {
 				times := e.Times
 				if e.Told == "" {
 					times++
 				}
-				out.Times, out.Better = max(out.Times, times), out.Better && rank(e.Now) < rank(e.Told)
+				out.Times, out.Better = max(out.Times, times), out.Better && rank(e.Now) < rank(e.Told) && !e.worsened()
 			}
 			out.Open = append(out.Open, Open{e.ID, e.Name, e.Now, e.Since, e.level, false, isNew[e.ID]})
 		case open == "":
@@ -335,6 +346,10 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		m.Burst = 0
 	}
 	m.Told, m.Entries = now, slices.Clone(m.Entries)
+	levels := map[string]status.Level{}
+	for _, o := range n.Open {
+		levels[o.ID] = o.level
+	}
 	for i := range m.Entries {
 		e := &m.Entries[i]
 		kind, ok := n.told[e.ID]
@@ -347,7 +362,7 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		if kind == "" {
 			e.ended = e.open()
 		}
-		e.Told, e.Tried = kind, ""
+		e.Told, e.Tried, e.toldLevel = kind, "", levels[e.ID]
 	}
 	return m
 }

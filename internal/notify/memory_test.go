@@ -301,3 +301,25 @@ func TestBogusZoneIsToldAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// A pager must hear when a warning becomes an outage, although its kind stays.
+func TestWorseLevelIsTold(t *testing.T) {
+	var m Memory
+	var got []string
+	for now := time.Duration(0); now <= time.Hour; now += lookEvery {
+		at, found := t0.Add(now), []Notice{problem("degraded a")}
+		if now >= 20*time.Minute && now < 40*time.Minute {
+			found[0].Level = status.LevelOutage
+		}
+		m = m.Look(at, found)
+		if n := m.Next(at, found, timing); n != nil {
+			for _, e := range pagerEvents(compose(at, n, found, false)) {
+				got = append(got, fmt.Sprint(now, " ", e.Action, " ", e.Payload.Severity))
+			}
+			m = m.After(at, n)
+		}
+	}
+	if want := []string{"1m15s trigger error", "20m15s trigger critical"}; !slices.Equal(got, want) {
+		t.Errorf("PagerDuty got %q, want %q", got, want)
+	}
+}

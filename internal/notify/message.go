@@ -65,6 +65,7 @@ const (
 func phrase(subject, kind string) string { return phraseOr(subject, status.KindOf(kind).Is, kind) }
 
 func phraseOr(subject, words, kind string) string {
+	subject = strings.Join(strings.Fields(subject), " ") // a name in Open has a space also for each part that is empty
 	if words == "" {
 		return subject + ": " + kind
 	}
