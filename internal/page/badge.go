@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/status"
 )
 
 // badge sends a small picture with the state of a service, for documents elsewhere.
@@ -16,7 +15,7 @@ func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimSuffix(r.PathValue("name"), ".svg")
 	word, color, status := "unknown", iconColors["unknown"], http.StatusNotFound
 	if d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: name}); err == nil {
-		l := badgeLook(&d.Service)
+		l := summaryLook(&d.Service)
 		name, word, color, status = d.Service.Service, l.Word, iconColors[l.Icon], http.StatusOK
 	}
 	h := w.Header()
@@ -24,18 +23,6 @@ func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "max-age=30")
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(badgeSVG(name, word, color)))
-}
-
-// badgeLook has the color of the level. The word is the status, or the level if the status would sound better.
-func badgeLook(s *status.ServiceView) look {
-	l, own := levelLook(s.Level), serviceLook(s.Status)
-	switch {
-	case l == lookUp && s.Status == "disabled":
-		return own
-	case l != lookUp && (s.Status == "up" || s.Status == "disabled"), s.Level == status.LevelOutage && s.Status == "degraded":
-		return l
-	}
-	return l.as(own.Word)
 }
 
 // badgeSVG draws the badge. The width of a letter is an estimate, so the text is stretched to it.

@@ -152,7 +152,7 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 }
 
 func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRow {
-	r := serviceRow{Look: serviceLook(x.Status), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
+	r := serviceRow{Look: summaryLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")
@@ -162,11 +162,9 @@ func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRo
 		r.Note = lookDown.as("not in sync")
 	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
 		r.Note = lookDown.as("dead address")
-	case x.Level == status.LevelOutage && r.Look.Class != lookDown.Class && r.Look != lookPanic:
-		r.Note = levelLook(x.Level)
 	}
 	if x.Level != status.LevelOutage {
-		r.Look, r.Note = r.Look.harmless(), r.Note.harmless()
+		r.Note = r.Note.harmless()
 	}
 	clients := x.Clients
 	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == "standby") {

@@ -60,6 +60,18 @@ func serviceLook(status string) look {
 	return lookUnknown
 }
 
+// summaryLook shows a service in a row or a badge, in the color of its level. The word is the status, or the level if the status would sound better.
+func summaryLook(s *status.ServiceView) look {
+	l, own := levelLook(s.Level), serviceLook(s.Status)
+	switch {
+	case l == lookUp && s.Status == "disabled":
+		return own
+	case l != lookUp && (s.Status == "up" || s.Status == "disabled"), s.Level == status.LevelOutage && s.Status == "degraded":
+		return l
+	}
+	return l.as(own.Word)
+}
+
 // healthLook returns the look of a verdict or a vote.
 func healthLook(s rota.Status) look {
 	switch s {
