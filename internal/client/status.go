@@ -75,6 +75,8 @@ func deriveLevels(services []status.ServiceView, problems []status.Problem) {
 			p.Level = status.LevelNote
 		case p.Kind == "node": // it may be the node that answers
 			p.Scope = status.ScopeAll
+		case p.Kind == "differs" && p.Zone == "" && p.Service == "": // it is about several zones, and names none
+			p.Scope = status.ScopePublisher
 		case p.Kind == "panic", p.Kind == "warmup":
 			for _, name := range p.Named() {
 				p.Level = p.Level.Worse(byStatus[name])

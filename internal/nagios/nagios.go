@@ -57,7 +57,7 @@ func All(services []status.ServiceView, problems []status.Problem) (code Code, l
 			out = append(out, fmt.Sprintf("%v for %s: %s", c, who, texts[c][same[0]]))
 		}
 		for _, p := range problems {
-			if codes[p.Level] == c && !affectsAny(&p, services) {
+			if codes[p.Level] == c && !isShownWithServices(&p, services) {
 				out = append(out, fmt.Sprintf("%v for %s: %s", c, p.Subject, p.Brief()))
 			}
 		}
@@ -65,9 +65,10 @@ func All(services []status.ServiceView, problems []status.Problem) (code Code, l
 	return codes[status.WorstLevel(services, problems)], strings.Join(out, "; "), good
 }
 
-func affectsAny(p *status.Problem, services []status.ServiceView) bool {
+// isShownWithServices reports whether a problem affects a service whose level is as bad as its own.
+func isShownWithServices(p *status.Problem, services []status.ServiceView) bool {
 	affects := p.Affects()
-	return slices.ContainsFunc(services, func(s status.ServiceView) bool { return affects(&s) })
+	return slices.ContainsFunc(services, func(s status.ServiceView) bool { return s.Level.Compare(p.Level) <= 0 && affects(&s) })
 }
 
 // Service returns the status of one service.

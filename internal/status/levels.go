@@ -42,7 +42,7 @@ type Scope string
 // The scopes.
 const (
 	ScopeServices  Scope = "services"  // Service or Services
-	ScopeZones     Scope = "zones"     // those in Zones
+	ScopeZones     Scope = "zones"     // those in Zones; of Publisher if there is one, unless the zones are Bogus
 	ScopePublisher Scope = "publisher" // those of Publisher, and if there are Zones, in these
 	ScopeAll       Scope = "all"
 	ScopeCluster   Scope = "cluster" // none: a node or a vantage has a problem, and the others do its work
@@ -62,7 +62,8 @@ func (p *Problem) Affects() func(*ServiceView) bool {
 		}
 		return func(s *ServiceView) bool { return named[s.Service] }
 	case ScopeZones:
-		return inZones
+		ofAll := p.Publisher == "" || p.Bogus // a DS record counts for all who serve the zone
+		return func(s *ServiceView) bool { return inZones(s) && (ofAll || slices.Contains(s.Publish, p.Publisher)) }
 	case ScopePublisher:
 		meant := func(name string) bool { return name == p.Publisher || p.Publisher == "" && name != rota.Embedded }
 		return func(s *ServiceView) bool {

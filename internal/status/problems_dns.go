@@ -212,6 +212,7 @@ func (in *situation) nameServerProblems() []Finding {
 	type cause struct {
 		code, server, name string
 		unresolvable       bool
+		publisher          string // of an outage that leaves the services of other publishers alone
 	}
 	type seen struct {
 		witness.ProofFinding
@@ -226,7 +227,10 @@ func (in *situation) nameServerProblems() []Finding {
 			if behind && f.Name != "" {
 				continue
 			}
-			k := cause{f.Code, f.Server, "", unresolvable(&z, f.Code)}
+			k := cause{code: f.Code, server: f.Server, unresolvable: unresolvable(&z, f.Code)}
+			if k.unresolvable && f.Code != "wrong-ds" {
+				k.publisher = z.Publisher
+			}
 			if f.Server == "" {
 				k.name = z.Zone + f.Name
 			}

@@ -184,7 +184,7 @@ func (in *situation) level(t *serviceTrouble, kind string) Level {
 		return LevelWarning
 	case kind == problemWarmup && (t.up > 0 || t.failsOnTrial):
 		return LevelWarning
-	case kind == problemDegraded && in.faults.isStale(t.Service) && in.view.sources.Agreement != nil:
+	case kind == problemDegraded && in.faults.missesChanges(t.Service) && in.view.sources.Agreement != nil:
 		if a := in.view.sources.Agreement(t.Name); a.Agreeing < a.Servers { // a name server has missed the failover
 			return LevelOutage
 		}

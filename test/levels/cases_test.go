@@ -105,6 +105,17 @@ var cases = []testCase{
 		all(found("stuck-secondary", "in-step", "behind"), fail(a))(x)
 		x.Sources.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: 2, Agreeing: 1} }
 	}},
+	{name: "a silent server, and foreign data at another name", kind: "differs", level: warning, says: "refused", do: func(x *cluster) {
+		all(found("foreign-data", "in-step", "silent"), fail(a))(x)
+		x.Sources.Proof().Zones[0].Findings[0].Name = "www.example.org"
+		x.Sources.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: 2, Agreeing: 1} }
+	}},
+	{name: "another publisher lacks the zone", kind: "differs", level: outage, service: ok, says: "missing-zone", newer: true, do: func(x *cluster) {
+		found("missing-zone", "lame")(x)
+		proof := x.Sources.Proof()
+		proof.Zones[0].Publisher = "lab"
+		x.Sources.Proof = func() status.Proof { return proof }
+	}},
 	{
 		name: "a region avoids a site", kind: "unreachable", level: warning, says: "cannot reach site lon", alerts: "RotaUnreachableFromRegion",
 		start: withSites, do: cutFromLondon(statustest.AtLon),
@@ -118,6 +129,7 @@ var cases = []testCase{
 	{name: "one is down, one forced up", kind: "degraded", level: warning, says: "refused", do: all(override(rota.ActionForceUp, b), fail(a))},
 	{name: "a change is held", kind: "held", level: warning, says: "too many", alerts: "RotaChangeHeld", do: held(name)},
 	{name: "changes of other names are held", kind: "held", level: warning, service: ok, says: "too many", newer: true, do: held("a.example.org", "b.example.org")},
+	{name: "a change of another name is held", kind: "held", level: warning, service: ok, says: "too many", do: held("a.example.org")},
 	{name: "replaced addresses serve", kind: "held", level: warning, says: "no longer configured", do: all(endpoints("192.0.2.99"), fail("192.0.2.99"))},
 	{
 		name: "a failback waits", kind: "failback", level: warning, says: "rota failback " + name, alerts: "RotaFailbackWaits",
