@@ -39,7 +39,7 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 	}
 	c.Flags().Var(&nagios, "nagios", "one line and the exit code of a Nagios plugin, for one service or for all")
 	c.Flags().Lookup("nagios").NoOptDefVal = "true"
-	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up, or clients get other addresses than rota wants")
+	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up or has an outage, or clients get other addresses than rota wants")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if nagios.on {
 			return pluginStatus(cmd.Context(), ui, g, strings.Join(append(args, nagios.name), ""))
