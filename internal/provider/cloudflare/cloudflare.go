@@ -190,8 +190,10 @@ type cloudflareBatch struct {
 	Posts   []cloudflareRecord `json:"posts,omitempty"`
 }
 
-// cloudflareAuto is the TTL that says that Cloudflare chooses it. Proxied records have no other.
-const cloudflareAuto = 1
+const (
+	cloudflareAuto = 1   // the TTL "Auto" in the API. Proxied records have no other
+	autoSeconds    = 300 // what resolvers get for it
+)
 
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{Fence: provider.FenceServer, Atomic: true, MinTTL: d.minTTL, Types: []rota.Type{
@@ -315,9 +317,9 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 			return nil, d.rest.Malformed(false, "a record without a name, a type or an id")
 		}
 		e := rest.NewRecord(n, r.Type, r.TTL, r.text())
-		e.ID, e.AnyTTL = r.ID, r.TTL == cloudflareAuto
-		if r.Proxied != nil && *r.Proxied {
-			e.AnyTTL = true
+		e.ID, e.AnyTTL = r.ID, r.extras().Proxied
+		if r.TTL == cloudflareAuto {
+			e.TTL = autoSeconds
 		}
 		if e.Tag, err = r.extras().tag(); err != nil {
 			return nil, d.rest.Malformed(false, "a record cannot be kept: %v", err)
@@ -404,7 +406,7 @@ func (d *driver) record(k rota.Key, ttl uint32, data string, like cloudflareExtr
 	}
 	r.Comment, r.Tags = like.Comment, like.Tags
 	on := d.proxied == ProxiedOn || d.proxied == ProxiedKeep && like.Proxied
-	if on = on && isAddressOrAlias(k.Type) && !like.Direct; on || like.AutoTTL {
+	if on = on && isAddressOrAlias(k.Type) && !like.Direct; on {
 		r.TTL = cloudflareAuto
 	}
 	r.Proxied = &on

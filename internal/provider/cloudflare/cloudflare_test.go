@@ -291,6 +291,26 @@ func (f *fakeCloudflare) batch(w http.ResponseWriter, r *http.Request) {
 
 func TestConformance(t *testing.T) { providertest.Conformance(t, true, newFakeCloudflare) }
 
+// The dashboard makes records with the TTL "Auto". Clients would keep a dead address for five minutes.
+func TestAutomaticTTLIsReplaced(t *testing.T) {
+	f := newFakeCloudflare(t).(*fakeCloudflare)
+	id := f.put(f.stored, cfRecord{Name: "www.example.test", Type: "A", Content: "192.0.2.1", TTL: cloudflareAuto})
+	zone, www := rota.Name("example.test."), rota.Key{Name: "www.example.test.", Type: rota.TypeA}
+	b := f.Backend(t)
+	got, err := b.Read(t.Context(), zone, []rota.Key{www})
+	old := provider.FindRRset(got.Sets, www)
+	if err != nil || got.AnyTTL[www] || old.TTL != 300 {
+		t.Fatalf("read %+v, %v", got, err)
+	}
+	next := old
+	next.TTL = 60
+	fence := rota.Change{Old: rota.RRset{Name: provider.FenceKey(zone).Name, Type: rota.TypeTXT}, New: provider.Fence{}.Take("test", 1).RRset(zone)}
+	_, err = b.Write(t.Context(), provider.Batch{Zone: zone, Fence: fence, Changes: []rota.Change{{Old: old, New: next}}})
+	if err != nil || f.stored[id].TTL != 60 {
+		t.Errorf("the record is %+v, %v", f.stored[id], err)
+	}
+}
+
 // Proxied records stay proxied, and new ones of the same name become so. Comments and tags survive a change of the
 // TTL.
 func TestCloudflareKeeps(t *testing.T) {
@@ -331,7 +351,7 @@ func TestCloudflareKeeps(t *testing.T) {
 	}
 }
 
-// An address that leaves and returns has its own comment, tags and TTL again.
+// An address that leaves and returns has its own comment and tags again, and the TTL of the service.
 func TestCloudflareReturns(t *testing.T) {
 	f := newFakeCloudflare(t).(*fakeCloudflare)
 	first, second := "the old machine", "the new machine"
@@ -358,7 +378,7 @@ func TestCloudflareReturns(t *testing.T) {
 		if r.Content != "192.0.2.1" {
 			continue
 		}
-		if back++; r.Comment == nil || *r.Comment != first || !slices.Equal(r.Tags, []string{"rack:1"}) || r.TTL != 1 {
+		if back++; r.Comment == nil || *r.Comment != first || !slices.Equal(r.Tags, []string{"rack:1"}) || r.TTL != 60 {
 			t.Errorf("it returned as %+v", r)
 		}
 	}

@@ -15,7 +15,6 @@ type cloudflareExtras struct {
 	Proxied bool     `json:"proxied,omitempty"`
 	Comment string   `json:"comment,omitempty"`
 	Tags    []string `json:"tags,omitempty"`
-	AutoTTL bool     `json:"-"` // Cloudflare chooses the TTL; only of a record that returns
 	Direct  bool     `json:"-"` // never proxied: the proxy does not forward the port of an SRV target
 }
 
@@ -34,7 +33,6 @@ func (d *driver) remember(e rest.Record) {
 	if e.Key.Type == rota.TypeTXT || e.Tag != "" && json.Unmarshal([]byte(e.Tag), &m) != nil {
 		return
 	}
-	m.AutoTTL = e.TTL == cloudflareAuto
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.removed) >= maxRemoved {
@@ -53,7 +51,7 @@ func (d *driver) extrasOf(k rota.Key, data string, like cloudflareExtras, name [
 		return like
 	}
 	if m.Proxied != like.Proxied && slices.ContainsFunc(name, func(e rest.Record) bool { return isAddressOrAlias(e.Key.Type) }) {
-		m.Proxied, m.AutoTTL = like.Proxied, false // a proxied record always has an automatic TTL
+		m.Proxied = like.Proxied
 	}
 	return m
 }
