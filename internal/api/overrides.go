@@ -381,14 +381,14 @@ func overriddenBy(st *state.State, ids []rota.EndpointID, author string) []rota.
 
 // servicesOf returns the services of these endpoints.
 func servicesOf(v *status.View, ids []rota.EndpointID) []status.ServiceView {
-	out := []status.ServiceView{}
+	var services []*rota.Service
 	for i, id := range ids {
 		if i > 0 && ids[i-1].Service == id.Service {
 			continue
 		}
 		if svc := v.State.Service(id.Service); svc != nil {
-			out = append(out, v.Service(svc))
+			services = append(services, svc)
 		}
 	}
-	return out
+	return v.Services(services...)
 }

@@ -12,14 +12,26 @@ import (
 
 // Detail returns a service with its endpoints.
 func (v *View) Detail(svc *rota.Service) *ServiceDetail {
-	viewOf := v.situation().serviceViews(map[rota.Name]bool{svc.Name: true}) // Service would look at all services
 	return &ServiceDetail{
-		Index: v.State.Index(), At: v.State.At(), Service: viewOf(svc), Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
+		Index: v.State.Index(), At: v.State.At(), Service: v.Services(svc)[0], Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
 		Routes: routeViews(v.State, svc), Derived: derivedRecords(v.State, svc, rota.DefaultPlace),
 	}
 }
 
-// Service returns the state of a service.
+// Services returns the states of these services. It looks at no others.
+func (v *View) Services(services ...*rota.Service) []ServiceView {
+	names := map[rota.Name]bool{}
+	for _, svc := range services {
+		names[svc.Name] = true
+	}
+	viewOf, out := v.situation().serviceViews(names), make([]ServiceView, len(services))
+	for i, svc := range services {
+		out[i] = viewOf(svc)
+	}
+	return out
+}
+
+// Service returns the state of a service in a long list. The first call looks at all services, which makes the others fast.
 func (v *View) Service(svc *rota.Service) ServiceView {
 	if v.serviceView == nil {
 		v.serviceView = v.situation().serviceViews(v.Unusual())
