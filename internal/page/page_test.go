@@ -117,3 +117,22 @@ func TestCommandOfMaintenance(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRowHasTheColorOfItsLevel(t *testing.T) {
+	for _, c := range []struct {
+		status string
+		level  status.Level
+		want   look
+	}{
+		{"up", status.LevelOutage, lookDown.as("outage")},    // as with a wrong DS record
+		{"up", status.LevelWarning, lookPart.as("warning")},  // a publisher fails
+		{"degraded", status.LevelOK, lookUp.as("degraded")},  // a person has drained an endpoint
+		{"panic", status.LevelWarning, lookPart.as("panic")}, // a person has drained all
+		{"panic", status.LevelOutage, lookDown.as("panic")},
+	} {
+		row := new(Site).serviceRow(&status.ServiceView{Status: c.status, Level: c.level}, status.ImpactDown)
+		if row.Look != c.want {
+			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
+		}
+	}
+}
