@@ -125,13 +125,15 @@ func TestFlapping(t *testing.T) {
 }
 
 // P6: one of three vantages loses 30 % of its packets in both directions, to the endpoints and to the other nodes. It reports endpoints as
-// down, which is shown, but no verdict changes.
+// down, which is shown, but no verdict changes. Its own answers may change only while it decides alone: at this loss TCP can stall for many seconds.
 func TestLoss(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 4, pace: "interval: 500ms, timeout: 500ms, fast_interval: 250ms, fall: 2, rise: 2, ok: 2"})
 	noisy := c.others(c.leader())[0]
 	before := c.applied()
 	c.hold(c.all...)
+	ofNoisy := c.watchers[slices.IndexFunc(c.watchers, func(w *watcher) bool { return w.server == noisy.machine.addr+":53" })]
+	ofNoisy.hold()
 	c.set(func(f fault) fault { f.loss = 30; return f }, c.around(noisy.machine)...)
 	shown := func() bool {
 		var list struct {
@@ -161,6 +163,11 @@ func TestLoss(t *testing.T) {
 	eventually(t, noisy.name+" is heard again", func() bool { return !shown() })
 	c.quiet(before, "it can see again")
 	c.hold()
+	for _, e := range c.endpoints {
+		if len(ofNoisy.absences(e.addr)) > 0 && !strings.Contains(noisy.log.String(), `"decided_alone":true`) {
+			t.Errorf("%s has left out %s, although it never decided alone", noisy.name, e.addr)
+		}
+	}
 }
 
 // P6: for a single vantage, an endpoint with 30 % loss becomes down although two of three probes succeed, because failures add up. Default
