@@ -272,9 +272,6 @@ func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 	if c.Verify == rota.VerifyNone && c.CA != "" {
 		b.Fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.Name)
 	}
-	if c.Kind == rota.KindTCP && c.Count > 1 && (!c.OnlyConnects() || c.Watch) {
-		b.Fail(where("count"), "leave it out", "check %q: count is for connections without greeting, send, expect, proxy_protocol and watch", c.Name)
-	}
 	if c.HTTP2 && (c.Reuse || c.Watch) {
 		b.Fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
 	}

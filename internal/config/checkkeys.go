@@ -316,8 +316,8 @@ var checkKeys = slices.Concat([]field{
 }, tlsKeys, []field{
 	{
 		key: "count", request: allowed,
-		doc: "Echo requests a probe; of tcp connections, of which one has to succeed. Default: 1.", shape: integer(1, rota.MaxCount),
-		only: []rota.Kind{rota.KindICMP, rota.KindTCP}, bind: to(func(c *rota.Check) any { return &c.Count }),
+		doc: "Echo requests in a probe; or connections, of which the first that succeeds is used. Default: 1.", shape: integer(1, rota.MaxCount),
+		only: append([]rota.Kind{rota.KindICMP}, rota.KindsWithConnectionCount...), bind: to(func(c *rota.Check) any { return &c.Count }),
 	},
 	{
 		key: "loss", request: allowed,

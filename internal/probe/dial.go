@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -27,9 +28,12 @@ func (r *run) dial(ctx context.Context) (net.Conn, func(), error) {
 func (r *run) connect(ctx context.Context) (c net.Conn, release func(), err error) {
 	done := r.begin("connect")
 	r.acks.delayed = r.acks.mayDelay(r.plan)
-	if r.loop != nil {
+	switch {
+	case r.loop != nil:
 		c, err = r.loop.dial(r.target(), r.acks.delayed)
-	} else {
+	case r.plan.check.Count > 1:
+		c, err = r.dialOneOf(ctx, r.plan.check.Count)
+	default:
 		c, err = r.dialTCP(ctx, r.acks.delayed)
 	}
 	if err != nil {
@@ -79,6 +83,63 @@ func (r *run) dialTCP(ctx context.Context, delayAck bool) (*net.TCPConn, error) 
 		return r.from.control(network, address, c)
 	}
 	return d.DialTCP(ctx, "tcp", r.from.addrPort(), r.target())
+}
+
+// dialOneOf opens a connection, and if there is no answer soon, n-1 more at the same time. It returns the first that succeeds: a load balancer behind
+// the port may still pass others to a server that has just died.
+func (r *run) dialOneOf(ctx context.Context, n int) (*net.TCPConn, error) {
+	type result struct {
+		conn *net.TCPConn
+		err  error
+	}
+	all := oneOf(ctx, n, r.plan.check.Timeout/4, func(ctx context.Context) (result, bool) {
+		c, err := r.dialTCP(ctx, r.acks.delayed)
+		return result{c, err}, err == nil || r.plan.check.AcceptRefused && errors.Is(err, syscall.ECONNREFUSED)
+	})
+	for _, spare := range all[1:] {
+		if spare.err == nil {
+			_ = spare.conn.SetLinger(0)
+			_ = spare.conn.Close()
+		}
+	}
+	return all[0].conn, all[0].err
+}
+
+// oneOf calls try, and n-1 times more at the same time if the first call fails or takes longer than wait. The first success cancels the others. It returns
+// the results of all calls, and that of this success first.
+func oneOf[T any](ctx context.Context, n int, wait time.Duration, try func(context.Context) (_ T, ok bool)) (all []T) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		value T
+		ok    bool
+	}
+	results, calls := make(chan result), 0
+	startUpTo := func(total int) {
+		for ; calls < total; calls++ {
+			go func() {
+				value, ok := try(ctx)
+				results <- result{value, ok}
+			}()
+		}
+	}
+	startUpTo(1)
+	more := time.NewTimer(wait)
+	defer more.Stop()
+	for found := false; len(all) < calls; {
+		select {
+		case <-more.C:
+		case x := <-results:
+			if all = append(all, x.value); x.ok && !found {
+				found, all[0], all[len(all)-1] = true, x.value, all[0]
+				cancel()
+			}
+		}
+		if !found {
+			startUpTo(n)
+		}
+	}
+	return all
 }
 
 // attachDeadline limits a connection by the probe's deadline, and ends its reads and writes when ctx ends.

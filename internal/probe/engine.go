@@ -93,6 +93,6 @@ type job struct {
 // block it.
 func (j job) canRunInLoop() bool {
 	c := &j.plan.check
-	return kindsByName[c.Kind].canRunInLoop && !(c.Kind == rota.KindTCP && c.Count > 1) && j.addr.Zone() == "" && len(c.Source) == 0 &&
+	return kindsByName[c.Kind].canRunInLoop && (c.Count <= 1 || c.Kind == rota.KindICMP) && j.addr.Zone() == "" && len(c.Source) == 0 &&
 		c.Auth.Secret == "" && c.ClientCert == "" && c.CA == "" && !j.plan.sendsSecrets
 }

@@ -2,30 +2,17 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"sync"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-var tcpKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTCP}, probe: probeTCP, prepare: prepareTCP, canRunInLoop: true}
-
-func prepareTCP(p *compiledCheck) error {
-	if c := &p.check; c.Count > 1 && (!c.OnlyConnects() || c.Watch) {
-		return errors.New("count is for connections without greeting, send, expect, proxy_protocol and watch")
-	}
-	return nil
-}
+var tcpKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTCP}, probe: probeTCP, canRunInLoop: true}
 
 // probeTCP connects. If the check has send or expect, it also sends and reads. A connection that was only opened is
 // closed by a reset, so that neither end keeps it in TIME_WAIT.
 func probeTCP(ctx context.Context, r *run) finding {
-	if r.plan.check.Count > 1 {
-		return r.connectOneOf(ctx, r.plan.check.Count)
-	}
 	r.takeKeptConn(ctx, httpRequest{}) // closes the connection that was watched; the new one replaces it
 	c, release, err := r.connect(ctx)
 	if err != nil {
@@ -57,51 +44,6 @@ func (r *run) notConnected(ctx context.Context, err error) finding {
 		return up("refused the connection, so the machine is up")
 	}
 	return f
-}
-
-// connectOneOf opens a connection, and if there is no answer soon, n-1 more at the same time. One is enough: a load balancer behind the port may still
-// pass others to a server that has just died.
-func (r *run) connectOneOf(ctx context.Context, n int) finding {
-	done := r.begin("connect")
-	f, opened := oneOf(ctx, n, r.plan.check.Timeout/4, func(ctx context.Context) finding {
-		c, err := r.dialTCP(ctx, false)
-		if err != nil {
-			return r.notConnected(ctx, err)
-		}
-		_ = c.SetLinger(0)
-		_ = c.Close()
-		return up("connected")
-	})
-	done(fmt.Sprintf("%d opened", opened))
-	return f
-}
-
-// oneOf calls try, and n-1 times more at the same time if the first call fails or takes longer than wait. It returns the first result that is up, or
-// else the last one, and the number of calls. None of them runs any more then.
-func oneOf(ctx context.Context, n int, wait time.Duration, try func(context.Context) finding) (last finding, calls int) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	results := make(chan finding, n)
-	start := func() { running.Go(func() { results <- try(ctx) }) }
-	start()
-	more := time.NewTimer(wait)
-	defer more.Stop()
-	calls = 1
-	for ended := 0; ; {
-		select {
-		case <-more.C:
-			for ; calls < n; calls++ {
-				start()
-			}
-		case last = <-results:
-			if ended++; last.status == rota.Up || ended == n {
-				return last, calls
-			}
-			more.Reset(0)
-		}
-	}
 }
 
 // converses reports whether a check of kind tcp or tls reads or sends data.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"strings"
@@ -141,8 +143,9 @@ func TestTCPConnectsSeveralTimes(t *testing.T) {
 	expect(t, Options{}, nobody(t), check, "down refused: connect: refused")
 	check.AcceptRefused = true
 	expect(t, Options{}, nobody(t), check, "up ok: refused the connection, so the machine is up")
-	check.Expect = "x"
-	expect(t, Options{}, at, check, "unknown : the check cannot run: count is for connections without greeting, send, expect, proxy_protocol and watch")
+	web := httptest.NewServer(http.NotFoundHandler())
+	defer web.Close()
+	expect(t, Options{}, web.Listener.Addr().(*net.TCPAddr).AddrPort(), rota.Check{Kind: rota.KindHTTP, Count: 4}, "down status: status 404, want 200-399")
 }
 
 // One connection that gets no answer does not count if another one succeeds, as when kube-proxy still passes some to a dead node.
@@ -158,16 +161,16 @@ func TestOneConnectionIsEnough(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			var n atomic.Int32
-			got, calls := oneOf(ctx, 8, time.Second/4, func(ctx context.Context) finding {
+			all := oneOf(ctx, 8, time.Second/4, func(ctx context.Context) (finding, bool) {
 				switch int(n.Add(1)) {
 				case c.up:
-					return up("connected")
+					return up("connected"), true
 				case c.refused:
-					return down(rota.ClassRefused, "refused")
+					return down(rota.ClassRefused, "refused"), false
 				}
-				return silent(ctx)
+				return silent(ctx), false
 			})
-			if calls != c.calls || got.status != c.want {
+			if got, calls := all[0], len(all); calls != c.calls || got.status != c.want {
 				t.Errorf("%s: %v after %d connections, want %v after %d", c.name, got.status, calls, c.want, c.calls)
 			}
 		})

@@ -186,7 +186,7 @@ type Check struct {
 	SendFrom SecretSource `json:"send_from,omitempty"`
 
 	// icmp
-	Count int     `json:"count,omitempty"` // echo requests in one probe, 1 to MaxCount; 0: 1; tcp: connections, of which one has to succeed
+	Count int     `json:"count,omitempty"` // echo requests in one probe, 1 to MaxCount; 0: 1; or connections, of which the first that succeeds is used
 	Loss  float64 `json:"loss,omitempty"`  // down if this share of the requests is lost, 0 to 1; 0: only if all are lost
 }
 
@@ -327,3 +327,6 @@ func appendTargetID(to []byte, addr netip.Addr, key string) []byte {
 	}
 	return append(to, after...)
 }
+
+// KindsWithConnectionCount are the kinds for which Check.Count is a number of connections.
+var KindsWithConnectionCount = []Kind{KindTCP, KindTLS, KindHTTP, KindHTTPS, KindGRPC}
