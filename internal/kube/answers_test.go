@@ -96,7 +96,7 @@ func (x *installation) follow(c *testCluster) {
 		}
 	}
 	c.cluster.recent, c.cluster.taken = c.times.update(c.cluster.services, x.now), x.state.Catalog().TakenNames(c.source.Name)
-	c.cluster.state = x.state
+	c.cluster.state, c.cluster.now = x.state, x.now
 	before := c.before
 	c.translate()
 	for _, d := range state.Differences(c.source.Name, before, c.before) {
@@ -236,6 +236,69 @@ func TestLostNodesLeave(t *testing.T) {
 	x.after(0, "two of three are lost", web, "1")
 	clear(x.refusing)
 	x.after(40, "a lost node that serves", shop, "1 2")
+}
+
+// The node of a pod that has failed its check may lose the pod, and get a new one at once.
+func TestHoldOutlastsThePod(t *testing.T) {
+	for policy, edit := range map[string]func(*corev1.Service){"Cluster": cluster1, "Local": named} {
+		x := newInstallation(t, rota.NewestFormat)
+		c := x.cluster("kubernetes", 0, pods("web", "n1", "n2"), n1, n2, service("web", 8000, edit, named))
+		x.after(5, policy, shop, "1 2")
+		x.silent["10.0.0.2"] = true
+		x.after(2, policy+": it fails", shop, "1")
+		c.objects[0] = pods("web", "n1")
+		x.pass(3)
+		clear(x.silent)
+		c.objects[0] = pods("web", "n1", "n2")
+		x.after(20, policy+": it is held", shop, "1")
+		x.after(0, policy+": it is held", web, "1")
+		x.after(15, policy+": it is back", shop, "1 2")
+
+		x.silent["10.0.0.2"] = true
+		x.pass(2)
+		c.objects[0] = pods("web", "n1")
+		if x.pass(70); len(c.before[0].Endpoints) != 1 {
+			t.Errorf("%s: after its hold it is still an endpoint: %+v", policy, c.before[0])
+		}
+	}
+}
+
+func TestNameServerReturnsToItsStatusAtOnce(t *testing.T) {
+	x := newInstallation(t, rota.NewestFormat)
+	c := x.cluster("kubernetes", 0, pods("web", "n1", "n2"), n1, n2, service("web", 53, named))
+	c.source.NodePorts = []uint16{53}
+	x.pass(5)
+	c.objects[0] = pods("web", "n1", "n2 unready")
+	x.after(2, "its pod restarts", web, "1")
+	c.objects[0] = pods("web", "n1")
+	x.pass(1)
+	c.objects[0] = pods("web", "n1", "n2")
+	x.after(1, "its pod is ready", web, "1 2")
+	x.after(10, "its name has the hold", shop, "1")
+}
+
+// From inside, a check at the port of a Service passes for every address in the status, and for no other.
+func TestOwnCheckJudgesNodes(t *testing.T) {
+	x := newInstallation(t, rota.NewestFormat)
+	s := service("web", 8000, cluster1, named, annotated(AnnotationCheck, "http://{}:8000"), func(s *corev1.Service) { s.Spec.Ports[0].NodePort = 0 })
+	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, s)
+	dead := netip.Addr{}
+	x.failing = func(e rota.Endpoint, check *rota.Check) bool {
+		if check.Port == 8000 {
+			return !slices.Contains(c.status[web], e.Address)
+		}
+		return e.Address == dead
+	}
+	x.after(5, "at first", shop, "1")
+	c.objects[0] = pods("web", "n1", "n2")
+	x.after(5, "a second node has a pod", shop, "1 2")
+	dead = netip.MustParseAddr("10.0.0.2")
+	x.after(1, "it has died", shop, "1")
+	s.Annotations[AnnotationCheck] = "nonsense"
+	x.pass(3)
+	if checks := c.before[0].Endpoints[0].Checks; len(checks) != 2 || checks[0].Check.Port != 8000 || checks[0].Check.Count != connectionsToAnyPod {
+		t.Errorf("after a wrong annotation the name has the checks %+v", checks)
+	}
 }
 
 func TestReturnOfLostNodesIsNoFailover(t *testing.T) {

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,6 +60,10 @@ func (m *checkMaker) chosen(checks []rota.Use, s *corev1.Service, host string, a
 		c := *u.Check.WithHost(rota.NameOfService, host)
 		if atNodes {
 			m.useOtherPort(s, &c)
+			// Agents and nodes before format 8 refuse a count for a TCP check that does more than connect.
+			if slices.Contains(rota.KindsWithConnectionCount, c.Kind) && (c.Kind != rota.KindTCP || c.OnlyConnects() && !c.Watch) {
+				c.Count = cmp.Or(c.Count, m.connections(s, c.Port))
+			}
 		}
 		if u.Check.Name == u.Check.Describe() {
 			c.Name = c.Describe()
@@ -81,7 +86,7 @@ func hostOf(names []rota.Name) string {
 // checkedBefore returns the checks that the DNS names of a Service had, or else the Service itself; nil if it had no endpoints.
 func (m *checkMaker) checkedBefore(s *corev1.Service) []rota.Use {
 	for _, n := range append(slices.Clone(m.oldNames[keyOf(s)]), serviceName(m.source, s.Namespace, s.Name)) {
-		if v := m.before[n]; v != nil && len(v.Endpoints) > 0 && !slices.ContainsFunc(v.Endpoints[0].Checks, func(u rota.Use) bool { return u.Check.AcceptRefused }) {
+		if v := m.before[n]; v != nil && len(v.Endpoints) > 0 && (len(v.Endpoints[0].Checks) == 0 || !v.Endpoints[0].Checks[0].Check.AcceptRefused) {
 			return v.Endpoints[0].Checks
 		}
 	}
@@ -98,7 +103,7 @@ func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.
 		if at < 0 || u.Check.Kind == rota.KindICMP {
 			continue
 		}
-		c := rota.Check{Kind: rota.KindTCP, Port: u.Check.Port, AcceptRefused: true, Count: connections(s), Timing: u.Check.Timing}
+		c := rota.Check{Kind: rota.KindTCP, Port: u.Check.Port, AcceptRefused: true, Count: m.connections(s, u.Check.Port), Timing: u.Check.Timing}
 		switch nodePort := uint16(s.Spec.Ports[at].NodePort); {
 		case m.choseChecks(s) && nodePort != 0:
 			c = *u.Check
@@ -110,6 +115,34 @@ func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.
 		out[i].Check = m.shared.Share(c)
 	}
 	return out
+}
+
+// fromInside returns the checks for the status and for the names of a Service, if the vantages are in the cluster. There a connection to a port of the
+// Service never gets to the node, because the local kube-proxy takes it. Such a check judges only the application, and only at addresses that are in the
+// status. So rota's own check judges the node, and decides about the status in its place.
+func (m *checkMaker) fromInside(s *corev1.Service, checks []rota.Use) (ofStatus, ofNames []rota.Use) {
+	asksService := func(u rota.Use) bool { return u.Check.Kind != rota.KindICMP && isPortOf(s, u.Check.Port) }
+	if !slices.ContainsFunc(checks, asksService) {
+		return checks, checks
+	}
+	own := rota.Check{Timing: m.source.Timing}
+	m.askNode(s, &own)
+	own.Name = own.Describe()
+	ofNames = slices.DeleteFunc(slices.Clone(checks), func(u rota.Use) bool { return u.Check.Name == own.Name }) // those from checkedBefore have it
+	ofNames = append(ofNames, m.use(own)...)
+	return slices.DeleteFunc(slices.Clone(ofNames), asksService), ofNames
+}
+
+func isPortOf(s *corev1.Service, port uint16) bool {
+	return slices.ContainsFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return uint16(p.Port) == port })
+}
+
+// reachesAnyPod reports whether kube-proxy may pass a connection to a port of one node on to a pod of another.
+func (m *checkMaker) reachesAnyPod(s *corev1.Service, port uint16) bool {
+	if s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
+		return m.cluster.inside && isPortOf(s, port) // the policy is only for connections from outside
+	}
+	return isPortOf(s, port) || slices.ContainsFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return uint16(p.NodePort) == port })
 }
 
 // choseChecks reports whether somebody has chosen the checks of a Service.
@@ -176,7 +209,7 @@ func (m *checkMaker) askNode(s *corev1.Service, c *rota.Check) {
 		c.Kind = rota.KindICMP
 	}
 	if c.Kind == rota.KindTCP {
-		c.Count = connections(s)
+		c.Count = m.connections(s, c.Port)
 	}
 }
 
@@ -186,13 +219,14 @@ func (m *checkMaker) clientCheck(s *corev1.Service, e *rota.Endpoint) []rota.Use
 	if i < 0 {
 		return nil
 	}
-	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Count: connections(s), Timing: m.source.Timing}
+	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Timing: m.source.Timing}
 	if m.cluster.inside || m.proxy || e.Monitor.IsValid() || s.Spec.Type == corev1.ServiceTypeNodePort {
 		c.Port = uint16(s.Spec.Ports[i].NodePort)
 	}
 	if c.Port == 0 {
 		return nil
 	}
+	c.Count = m.connections(s, c.Port)
 	c.Name = c.Describe()
 	return m.use(c)
 }
@@ -235,13 +269,16 @@ func (m *checkMaker) direct(o object, names []rota.Name, port uint16) []rota.Use
 	return m.use(c)
 }
 
-// connections returns how many connections a check may open. With the policy Cluster, kube-proxy passes each to any pod, for about 50
-// seconds also to those of a node that has died. This must not count against the nodes that live.
-func connections(s *corev1.Service) int {
-	if s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
-		return 0
+// connectionsToAnyPod is how many connections a check may open where kube-proxy passes each to any pod: for about 50 seconds also to those of a node that
+// has died. This must not count against the nodes that live.
+const connectionsToAnyPod = 8
+
+// connections returns Check.Count for a port of a Service.
+func (m *checkMaker) connections(s *corev1.Service, port uint16) int {
+	if m.reachesAnyPod(s, port) {
+		return connectionsToAnyPod
 	}
-	return 8
+	return 0
 }
 
 func isTCP(p corev1.ServicePort) bool { return portOf(p).protocol == corev1.ProtocolTCP }

@@ -96,6 +96,45 @@ func (t *translation) withFormer(s *corev1.Service, now []rota.Endpoint, old *ro
 	return out
 }
 
+// withHeld adds the former endpoints of a Service that have failed, as unready, until their min_hold is over. Otherwise a node that loses its pods and gets new
+// ones would be a new endpoint, which has no hold.
+func (t *translation) withHeld(now []rota.Endpoint, old *rota.Service, checks []rota.Use) []rota.Endpoint {
+	out := slices.Clip(now)
+	for _, e := range old.Endpoints {
+		if _, stays := slices.BinarySearchFunc(now, e, byAddress); stays {
+			continue
+		}
+		if n := t.nodes.nodeOf(&e); n != nil && n.barred == "" && slices.Contains(n.all, e.Address) && t.isHeld(old, e.Address) {
+			e.Checks, e.Conditions, t.cluster.waits = checks, rota.Conditions{Unready: true}, true
+			out = append(out, e)
+		}
+	}
+	if len(out) > len(now) {
+		slices.SortFunc(out, byAddress)
+	}
+	return out
+}
+
+// isHeld reports whether min_hold would delay the return of an address to the status or to a name of a Service.
+func (t *translation) isHeld(status *rota.Service, a netip.Addr) bool {
+	return slices.ContainsFunc(t.cluster.state.Catalog().NamesOf(status.Name), func(n rota.Name) bool {
+		answer := t.cluster.state.Selection(n)
+		if answer == nil {
+			return false
+		}
+		m := answer.Candidate(a)
+		if m == nil || m.Left.IsZero() {
+			return false
+		}
+		minHold := t.source.Service.Safety.MinHold
+		if n == status.Name {
+			minHold = status.Safety.MinHold
+		}
+		from, length := m.Hold(minHold)
+		return t.cluster.now.Before(from.Add(length))
+	})
+}
+
 // isReplaced reports whether a successor accepts connections, and is up in the answer of each name that has the former address.
 func (t *translation) isReplaced(s *corev1.Service, former netip.Addr, successors []rota.Endpoint) bool {
 	accepting := t.accepting(s)

@@ -127,7 +127,7 @@ func (r *objectReader) hostname(s, namespace string) (rota.Name, error) {
 		return "", err
 	}
 	if !r.allowed(n, namespace) {
-		return "", fmt.Errorf("host name %s is refused: namespace %s may not have it; `hostnames:` of the source says who may have which names", short(n.Short()), namespace)
+		return "", fmt.Errorf("host name %s is refused: namespace %s may not have it; `hostnames:` of the `discover` block, in the chart the value kubernetes.hostnames, says who may have which names", short(n.Short()), namespace)
 	}
 	return n, nil
 }

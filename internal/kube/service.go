@@ -6,9 +6,12 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+const dnsPort = 53
 
 // namedService is a Service with the endpoints of its DNS names.
 type namedService struct {
@@ -27,6 +30,9 @@ func (t *translation) service(s *corev1.Service) {
 	}
 	if !managed && len(names) == 0 {
 		return
+	}
+	if s.Spec.ClusterIP == corev1.ClusterIPNone {
+		t.noticePodsWithHostname(s, names[0])
 	}
 	if managed && s.Spec.LoadBalancerIP != "" {
 		t.notices.warn(s, "LoadBalancerIPIgnored", "spec.loadBalancerIP has no effect: the Service gets the addresses of nodes. Choose those with the annotation %s.", AnnotationNodes)
@@ -56,6 +62,30 @@ func (t *translation) service(s *corev1.Service) {
 	}
 }
 
+// noticePodsWithHostname tells a headless Service and its pods that these get no names of their own. Those of a StatefulSet have such names in the cluster's
+// DNS and from external-dns.
+func (t *translation) noticePodsWithHostname(s *corev1.Service, name rota.Name) {
+	told := false
+	for _, x := range t.slices[keyOf(s)] {
+		for _, e := range x.Endpoints {
+			if e.Hostname == nil {
+				continue
+			}
+			const cure = "rota publishes names of Services only. For a name of one pod, make a Service that selects only this pod."
+			if !told {
+				t.notices.warn(s, "NoPodNames", "its pods get no DNS names of their own below %s: %s", name.Short(), cure)
+				told = true
+			}
+			if e.TargetRef != nil && e.TargetRef.UID != "" {
+				pod := &metav1.PartialObjectMetadata{
+					TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: e.TargetRef.Name, UID: e.TargetRef.UID},
+				}
+				t.notices.inform(pod, "NoPodNames", "the pod does not get the DNS name %s.%s: %s", *e.Hostname, name.Short(), cure)
+			}
+		}
+	}
+}
+
 // claimOfService returns a claim for a name with the addresses of a Service.
 func (t *translation) claimOfService(s *namedService) claim {
 	c := claim{service: t.source.Service}
@@ -72,10 +102,17 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 	if managed {
 		v.Publish = t.source.StatusPublish
 	}
+	if isPortOf(s, dnsPort) { // resolvers have its addresses from the delegation, so a hold would only close the port to them
+		v.Safety.MinHold = 0
+	}
 	old := cmp.Or(t.before[v.Name], &rota.Service{})
 	nameChecks := t.checks.ofService(s, host, t.checks.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
 	checks := nameChecks
-	if managed && !t.proxy && !t.cluster.inside {
+	switch {
+	case !managed || t.proxy:
+	case t.cluster.inside:
+		checks, nameChecks = t.checks.fromInside(s, nameChecks)
+	default:
 		if checks = t.checks.withoutStatus(s, nameChecks); !t.checks.choseChecks(s) {
 			nameChecks = checks
 		}
@@ -91,8 +128,11 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 	own := &namedService{service: s, index: len(t.out), needsStatus: managed && !t.proxy && len(v.Publish) > 0}
 	if v.Endpoints = t.endpoints(at, checks); len(at) == 0 {
 		v.Endpoints = t.nodes.keep(s, old, checks)
-	} else if own.needsStatus && old.RemovalDelay > 0 {
-		v.Endpoints = t.withFormer(s, v.Endpoints, old, checks)
+	} else {
+		if own.needsStatus && old.RemovalDelay > 0 {
+			v.Endpoints = t.withFormer(s, v.Endpoints, old, checks)
+		}
+		v.Endpoints = t.withHeld(v.Endpoints, old, checks)
 	}
 	if managed && !t.proxy {
 		v.Endpoints = t.ports.guard(s, v.Endpoints)

@@ -105,7 +105,6 @@ func (s *Source) Run(ctx context.Context, log *slog.Logger) error {
 	if !cache.WaitForCacheSync(ctx.Done(), func() bool { return s.hasReadEnough(r) }) || !s.readProxyMode(ctx, r) {
 		return ctx.Err()
 	}
-	s.setSynced()
 	return s.follow(ctx, r)
 }
 
@@ -126,6 +125,7 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		s.setSynced() // only now: a name server that waits for it must know the names
 		var again <-chan time.Time
 		if err == nil {
 			before, wait = now, firstRetry
@@ -174,7 +174,8 @@ func sleepUntil(ctx context.Context, t <-chan time.Time) bool {
 func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]rota.Service, error) {
 	c := r.objects()
 	c.inside, c.ipvs, c.taken, c.state = s.inside, r.ipvs, r.taken, s.options.State()
-	c.recent = r.statusTimes.update(c.services, time.Now())
+	c.now = time.Now()
+	c.recent = r.statusTimes.update(c.services, c.now)
 	now, notices := translate(&s.options.Source, s.options.ParseCheck, c, before)
 	if r.recheck == nil && (len(c.recent) > 0 || c.waits) {
 		r.recheck = time.After(proxySyncTime)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -34,7 +35,8 @@ type cluster struct {
 	ipvs   bool                          // kube-proxy runs in IPVS mode
 
 	state *state.State // of rota
-	waits bool         // set by translate: the result changes when the state does
+	now   time.Time
+	waits bool // set by translate: the result changes with the state or the time
 }
 
 func (c *cluster) add(trimmed any) {

@@ -433,6 +433,10 @@ func TestChecks(t *testing.T) {
 	if w.translate(); !w.before[0].Endpoints[0].Checks[0].Check.AcceptRefused {
 		t.Error("the nodes of k3s are down: kube-proxy refuses connections from other machines to its health port there")
 	}
+	w.set(service("web", 8000, cluster1, annotated(AnnotationCheck, "http://{}:8000")), n1, pods("web", "n1"))
+	if w.translate(); w.before[0].Endpoints[0].Checks[0].Check.Count != connectionsToAnyPod {
+		t.Error("a living node fails a chosen check while kube-proxy passes connections to the pods of a dead one")
+	}
 	w = newWorld(service("web", 8000), n1, pods("web", "n1"))
 	w.source.Endpoint.Checks = []rota.Use{{Check: &rota.Check{Kind: rota.KindICMP}}}
 	w.want(t, "configured", "web.default.kubernetes: 10.0.0.1 icmp://{} by k8s")
@@ -509,6 +513,12 @@ func TestNamesOfOtherServices(t *testing.T) {
 	}
 	w.set(service("db", 5432, hostname, headless), n1, n2, pods("db", "n1", "n2", "n2 unready"))
 	w.want(t, "headless", "db.default.kubernetes: 10.244.0.1 10.244.0.2 tcp://{}:80", "x.lb.test: 10.244.0.1 10.244.0.2 by dns")
+	stateful := pods("db", "n1")
+	stateful.Endpoints[0].Hostname, stateful.Endpoints[0].TargetRef = new("db-0"), &corev1.ObjectReference{Name: "db-0", UID: "3"}
+	w.set(service("db", 5432, hostname, headless), n1, stateful)
+	if _, got := translate(&w.source, parseCheck, &w.cluster, nil); len(got) != 2 || got[0].object.GetName() != "db" || !strings.Contains(got[1].text, "db-0.x.lb.test") {
+		t.Errorf("a StatefulSet: want a notice for its Service and one for its pod, got %+v", got)
+	}
 	w.set(service("np", 80, hostname, func(s *corev1.Service) { s.Spec.Type = corev1.ServiceTypeNodePort }), n1, n2, pods("np", "n1"))
 	w.want(t, "NodePort", "np.default.kubernetes: 10.0.0.1 tcp://{}:30080", "x.lb.test: 10.0.0.1 by dns")
 	w.set(service("lb", 80, hostname, func(s *corev1.Service) {

@@ -153,9 +153,9 @@ func (t *trimmer) slice(o *discoveryv1.EndpointSlice) *discoveryv1.EndpointSlice
 			to.NodeName = &n
 		}
 		if pods {
-			to.Addresses = from.Addresses
+			to.Addresses, to.Hostname = from.Addresses, from.Hostname
 			if from.TargetRef != nil {
-				to.TargetRef = &corev1.ObjectReference{Name: from.TargetRef.Name}
+				to.TargetRef = &corev1.ObjectReference{Name: from.TargetRef.Name, UID: from.TargetRef.UID}
 			}
 		}
 	}
