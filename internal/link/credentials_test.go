@@ -369,9 +369,9 @@ func TestRenewOverThePort(t *testing.T) {
 
 // Certificates of an external CA.
 func TestMapping(t *testing.T) {
-	lists := &Mapping{Cluster: "c", Nodes: []string{"rota1", "rota2"}, Agents: []string{"berlin", "paris"}}
-	both := &Mapping{Cluster: "c", Nodes: []string{"rota1"}, Agents: []string{"rota1"}}
-	later := &Mapping{Cluster: "c", Nodes: []string{"rota1"}, Agents: []string{"berlin"}, Agent: func(n string) bool { return n == "oslo" || n == "rota1" }}
+	lists := &Mapping{Cluster: "c", Nodes: listOf("rota1", "rota2"), Agents: []string{"berlin", "paris"}}
+	both := &Mapping{Cluster: "c", Nodes: listOf("rota1"), Agents: []string{"rota1"}}
+	later := &Mapping{Cluster: "c", Nodes: listOf("rota1"), Agents: []string{"berlin"}, Agent: func(n string) bool { return n == "oslo" || n == "rota1" }}
 	units := &Mapping{Cluster: "c"}
 	ids := &Mapping{Cluster: "c", NodeID: func(n string) (string, bool) { return "id-of-" + n, n == "rota1" }}
 	for _, c := range []struct {
@@ -446,7 +446,7 @@ leaf mail "/CN=mail"`
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	m := &Mapping{Cluster: "ourcluster", Nodes: []string{"rota1", "rota2"}, NodeID: func(n string) (string, bool) { return "id-" + n, n != "rota2" }}
+	m := &Mapping{Cluster: "ourcluster", Nodes: listOf("rota1", "rota2"), NodeID: func(n string) (string, bool) { return "id-" + n, n != "rota2" }}
 	load := func(name string) *process {
 		f := Files{CA: filepath.Join(dir, "root.crt"), Cert: filepath.Join(dir, name+".crt"), Key: filepath.Join(dir, name+".key")}
 		return &process{files: f, creds: must(LoadCredentials(CredentialOptions{Files: f, External: m}))(t)}
@@ -490,3 +490,5 @@ leaf mail "/CN=mail"`
 		t.Error("renewed what is renewed outside")
 	}
 }
+
+func listOf(names ...string) func() []string { return func() []string { return names } }

@@ -139,9 +139,9 @@ func parseURI(u *url.URL) (Identity, error) {
 // "rota-agent". Ambiguous certificates are refused: two matching names, two units, a unit that contradicts the list, or
 // several DNS names without a common name.
 type Mapping struct {
-	Cluster string   // id of the cluster that trusts this CA
-	Nodes   []string // names of nodes
-	Agents  []string // names of agents
+	Cluster string          // id of the cluster that trusts this CA
+	Nodes   func() []string // the present names of nodes. It must be quick. Nil: none
+	Agents  []string        // names of agents
 
 	// Agent reports whether another name than those in Agents is an agent's, because it was accepted later. It must be
 	// quick. Nil: none is.
@@ -178,10 +178,14 @@ func (m *Mapping) identify(cert *x509.Certificate) (Identity, error) {
 			names = append(names, n)
 		}
 	}
+	var nodes []string
+	if m.Nodes != nil {
+		nodes = m.Nodes()
+	}
 	var name string
 	var role Role
 	for _, n := range names {
-		isNode, isAgent := slices.Contains(m.Nodes, n), slices.Contains(m.Agents, n)
+		isNode, isAgent := slices.Contains(nodes, n), slices.Contains(m.Agents, n)
 		if !isNode && !isAgent && m.Agent != nil {
 			isAgent = m.Agent(n)
 		}
@@ -202,7 +206,7 @@ func (m *Mapping) identify(cert *x509.Certificate) (Identity, error) {
 		if unit == "" {
 			return Identity{}, fmt.Errorf("no name of it (%s) is configured as a node or an agent, and it has no unit %s or %s", shorten(strings.Join(names, ", ")), unitNode, unitAgent)
 		}
-		if list := map[Role][]string{Node: m.Nodes, Agent: m.Agents}[unit]; len(list) > 0 {
+		if list := map[Role][]string{Node: nodes, Agent: m.Agents}[unit]; len(list) > 0 {
 			return Identity{}, fmt.Errorf("no name of it (%s) is among the configured %ss", shorten(strings.Join(names, ", ")), unit)
 		}
 		switch {

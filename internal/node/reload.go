@@ -248,6 +248,9 @@ func (n *Node) checkFits(st *state.State, old, next *config.Config) error {
 // putInForce makes the publishers and receivers of a configuration, and gives it to all parts.
 func (n *Node) putInForce(b *build.Built) {
 	b.Kubernetes.Connect(n.raft)
+	if n.net != nil {
+		n.net.SetNodeNames(b.Config.Cluster.Nodes)
+	}
 	n.current.Store(&activeConfig{
 		cfg: b.Config, publishers: n.publishing.newPublishers(b), kubernetes: b.Kubernetes, receivers: build.ReceiversOf(b.Config, n.environment.sender), since: time.Now(), replaced: make(chan struct{}),
 	})
@@ -393,7 +396,9 @@ func untilRestart(old, next *config.Config) (now *config.Config, held bool, err 
 	fixed("cluster.advertise", a.Advertise, b.Advertise)
 	fixed("cluster.join", a.Join, b.Join)
 	fixed("cluster.tls", []string{a.CertFile, a.KeyFile, a.CAFile}, []string{b.CertFile, b.KeyFile, b.CAFile})
-	fixed("cluster.nodes", a.Nodes, b.Nodes)
+	if slices.ContainsFunc(a.Nodes, func(name string) bool { return !slices.Contains(b.Nodes, name) }) || len(a.Nodes) == 0 { // open connections would stay
+		fixed("cluster.nodes", a.Nodes, b.Nodes)
+	}
 	fixed("cluster.id", a.ID, b.ID)
 	fixed("cluster.raftadmin", a.RaftAdmin, b.RaftAdmin)
 	fixed("dns.listen", listen(old), listen(next))

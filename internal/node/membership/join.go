@@ -97,10 +97,17 @@ func checkJoinAddresses(ctx context.Context, cfg *config.Config, own string) err
 			if cfg.Cluster.CertFile != "" {
 				how = "start it with `rota run`, without --bootstrap"
 			}
-			return fmt.Errorf("the node at %s is already a member of cluster %s, and two clusters would write to the same DNS. Let this node join that cluster: %s", at, of, how)
+			return &clusterExistsError{address: at, id: of, howToJoin: how}
 		}
 	}
 	return nil
+}
+
+// clusterExistsError says that a node of a cluster answers at an address of cluster.join.
+type clusterExistsError struct{ address, id, howToJoin string }
+
+func (e *clusterExistsError) Error() string {
+	return fmt.Sprintf("the node at %s is already a member of cluster %s, and two clusters would write to the same DNS. Let this node join that cluster: %s", e.address, e.id, e.howToJoin)
 }
 
 // loadOrMakeCA returns the CA in the files of a cluster, or makes one. An existing CA is never replaced: it may have
@@ -154,7 +161,7 @@ func clusterOf(ctx context.Context, cfg *config.Config, address string) (of stri
 	}
 	creds, err := link.LoadCredentials(link.CredentialOptions{
 		Files:    link.Files{CA: cfg.Cluster.CAFile, Cert: cfg.Cluster.CertFile, Key: cfg.Cluster.KeyFile},
-		External: &link.Mapping{Cluster: externalID(cfg), Nodes: cfg.Cluster.Nodes},
+		External: &link.Mapping{Cluster: externalID(cfg), Nodes: func() []string { return cfg.Cluster.Nodes }},
 	})
 	if err != nil {
 		return "", false, err
@@ -345,6 +352,7 @@ func FirstToken(ctx context.Context, cfg *config.Config, id cluster.Identity) (t
 type BecomeMemberOptions struct {
 	Bootstrap bool   // begin a new cluster
 	Anew      bool   // even if there seems to be an earlier cluster
+	OrJoin    bool   // with Bootstrap and cluster.tls: join the cluster with this cluster.id instead, if it exists
 	Token     string // join the cluster of this token
 }
 
@@ -354,12 +362,18 @@ func BecomeMember(ctx context.Context, cfg *config.Config, log *slog.Logger, how
 		return err
 	}
 	if how.Bootstrap {
+		var begun bool
+		var err error
 		if !how.Anew {
-			if err := checkEarlierCluster(ctx, cfg, log); err != nil {
-				return err
-			}
+			err = checkEarlierCluster(ctx, cfg, log)
 		}
-		begun, err := Bootstrap(ctx, cfg, log)
+		if err == nil {
+			begun, err = Bootstrap(ctx, cfg, log)
+		}
+		if found, ok := errors.AsType[*clusterExistsError](err); ok && how.OrJoin && !how.Anew && found.id == externalID(cfg) {
+			log.Warn("this node has no data, and its cluster exists: it joins instead of creating one", "cluster", found.id, "at", found.address)
+			return nil
+		}
 		if err != nil && CountKnownNodes(cfg.Node.DataDir) > 0 {
 			log.Error("this node is already a member of a cluster, but its missing files could not be created", "err", err)
 			return nil

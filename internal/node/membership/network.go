@@ -42,7 +42,8 @@ type Network struct {
 	tokens      *link.Tokens // nil: certificates are made outside rota
 	Port        *link.Port
 
-	membershipConfirmed atomic.Bool // the cluster lists this node as a member, or its certificate has its id
+	nodeNames           atomic.Pointer[[]string] // cluster.nodes
+	membershipConfirmed atomic.Bool              // the cluster lists this node as a member, or its certificate has its id
 
 	moved          *movedNodes    // nodes that are not at their known address
 	otherClusters  *otherClusters // other clusters with the id of this one
@@ -68,6 +69,7 @@ func AddressFile(dir string) string { return filepath.Join(dir, linkDir, "addres
 func NewNetwork(cfg *config.Config, log *slog.Logger) (*Network, error) {
 	w := &Network{log: log.With("component", "link"), cfg: cfg.Cluster, dir: cfg.Node.DataDir, site: cfg.Node.Site, ownCA: cfg.Cluster.CertFile == ""}
 	w.moveAway = moveAway(w.dir)
+	w.SetNodeNames(cfg.Cluster.Nodes)
 	w.caState = caState{requests: map[string]int{}, agents: map[string]agentTrustReport{}, healthagents: map[string]time.Time{}}
 	var err error
 	if w.otherClusters, err = readOtherClusters(w.dir); err != nil {
@@ -103,6 +105,12 @@ func NewNetwork(cfg *config.Config, log *slog.Logger) (*Network, error) {
 	return w, w.Port.Listen(context.Background())
 }
 
+// NodeNames returns the names that certificates of nodes may have.
+func (w *Network) NodeNames() []string { return *w.nodeNames.Load() }
+
+// SetNodeNames replaces them for new connections, so that a cluster can grow without a restart.
+func (w *Network) SetNodeNames(names []string) { w.nodeNames.Store(&names) }
+
 // ServeHTTP answers a request of another node or of an agent.
 func (w *Network) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	if h := w.handler.Load(); h != nil {
@@ -132,7 +140,7 @@ func (w *Network) credentials(cfg *config.Config) error {
 		for _, a := range cfg.Agents {
 			agents = append(agents, a.Name)
 		}
-		o.External = &link.Mapping{Cluster: cmp.Or(id.Cluster, externalID(cfg)), Nodes: cfg.Cluster.Nodes, Agents: agents, Agent: w.isAgent, NodeID: w.idOf}
+		o.External = &link.Mapping{Cluster: cmp.Or(id.Cluster, externalID(cfg)), Nodes: w.NodeNames, Agents: agents, Agent: w.isAgent, NodeID: w.idOf}
 	}
 	o.Files = w.Files
 	if w.Credentials, err = link.LoadCredentials(o); err != nil {

@@ -432,7 +432,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 	default:
 		problem("more than one node answers that it is the leader: check again in some seconds, after the old leader has noticed the election")
 	}
-	if missing := namedButMissing(ms.net.cfg.Nodes, members); missing != "" {
+	if missing := namedButMissing(ms.net.NodeNames(), members); missing != "" {
 		problem("%s", missing)
 	}
 	v.Problems = append(v.Problems, geoIPProblems(said)...)
