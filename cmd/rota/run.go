@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,10 +15,14 @@ import (
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/signals"
 )
+
+// shutdownDelayEnv is no flag and no key, so that the chart also works with an older image.
+const shutdownDelayEnv = "ROTA_SHUTDOWN_DELAY"
 
 func newRunCommand(ui *console, g *globals) *cobra.Command {
 	begin, anew, replace, token, first := false, false, false, "", ""
@@ -34,16 +40,17 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 			}
 			return runNode(c.Context(), g.ConfigPath(), replace, ui.err, func(cfg *config.Config, log *slog.Logger) membership.BecomeMemberOptions {
 				membership.WarnTokenInArguments(log, token)
-				begin = begin || first != "" && first == cfg.Node.Name
+				isFirst := first != "" && first == cfg.Node.Name
+				begin = begin || isFirst
 				if token == "" && !begin && cfg.Cluster.Election == config.Raft {
 					token = g.Getenv(membership.JoinTokenEnv)
 				}
-				return membership.BecomeMemberOptions{Bootstrap: begin, Anew: anew, Token: token}
+				return membership.BecomeMemberOptions{Bootstrap: begin, Anew: anew, OrJoin: isFirst, Token: token}
 			})
 		},
 	}
 	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", unless this node is a member")
-	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`: for nodes that all start with the same arguments")
+	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`: for nodes that all start with the same arguments. With cluster.tls it joins its cluster, if that exists")
 	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes know an earlier one")
 	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", unless this node is a member")
 	c.Flags().BoolVar(&replace, "replace", false, "take over from the running rota without losing a query; it keeps running if the configuration has errors")
@@ -88,6 +95,9 @@ func runNode(ctx context.Context, path string, replace bool, stderr io.Writer, o
 	}
 	process := node.Process{Load: reader.Load, LoadDraft: reader.LoadDraft, Share: reader.Share, ReopenLog: logs.Reopen, LogTrouble: logs.Trouble, Hangups: signals.Hangups()}
 	if cfg.Cluster.Election == config.Kubernetes {
+		if process.ShutdownDelay, err = time.ParseDuration(cmp.Or(os.Getenv(shutdownDelayEnv), "0s")); err != nil {
+			return exitcode.Usagef("%s must be a time such as 10s: %v", shutdownDelayEnv, err)
+		}
 		return node.RunReplica(ctx, cfg, log, process)
 	}
 	n, err := node.NewAfter(restart, cfg, log)

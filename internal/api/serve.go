@@ -67,6 +67,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if s.uploads[pattern] {
 		r.Body = http.MaxBytesReader(w, sent, maxSnapshot)
 	}
+	r = r.WithContext(auth.WithCaller(r.Context(), c))
+	if s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r) {
+		return
+	}
 	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {
 		if since := s.o.Cluster().StaleSince; !since.IsZero() {
 			h.Set("Rota-State-Since", since.UTC().Format(http.TimeFormat))
@@ -78,7 +82,14 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			h.Set("Rota-State-Time", state.At().UTC().Format(http.TimeFormat))
 		}
 	}
-	s.mux.ServeHTTP(w, r.WithContext(auth.WithCaller(r.Context(), c)))
+	s.mux.ServeHTTP(w, r)
+}
+
+// needsLeader reports whether a standby passes the requests of a route on. It has only the stored state, so these are all that need more than the right to
+// read. But sessions, the configuration and the file that freezes it are its own. A freeze and the pages call Options.Append.
+func (s *Server) needsLeader(pattern string) bool {
+	_, name, _ := strings.Cut(pattern, " /api/v1/")
+	return s.access[pattern] > auth.AccessRead && !s.pages[pattern] && name != "logins" && name != "config" && name != "freeze"
 }
 
 // bodyTypes returns the content types that bodies of requests to a route may have. Only pages take what an HTML form can send.
@@ -143,4 +154,9 @@ func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(&huma.ErrorModel{Status: bad.Status, Title: http.StatusText(bad.Status), Detail: bad.Detail})
+}
+
+// Refuse answers a request of Options.ToLeader with an error.
+func Refuse(w http.ResponseWriter, r *http.Request, status int, detail string) {
+	refuse(w, r, &auth.Refusal{Status: status, Detail: detail})
 }

@@ -57,7 +57,7 @@ func readCluster(in *input, root *syntax.Node, name string) Cluster {
 		case f.key == "lease" && c.Election != Kubernetes:
 			in.Fail(v.At, "write election: kubernetes, or remove it", "cluster: lease needs election: kubernetes")
 		case f.key != "lease" && c.Election == Kubernetes:
-			in.Fail(v.At, "remove it, or write election: raft", "cluster: %s needs election: raft; replicas under a Lease do not talk to each other", f.key)
+			in.Fail(v.At, "remove it, or write election: raft", "cluster: %s needs election: raft; replicas under a Lease find each other by the API server", f.key)
 		case f.key != "lease" && c.Election == Singleton:
 			in.Fail(v.At, "write election: raft, or remove it", "cluster: %s needs election: raft; a single node has no peers", f.key)
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -27,6 +29,10 @@ type StateObject struct {
 	election *Election
 	name     string
 	object   *corev1.ConfigMap // as it was written or read last; nil before Claim
+	local    netip.Addr        // from which Claim has reached the API server
+	contact  string            // see SetContact
+
+	followed atomic.Pointer[map[string]string] // the annotations, as Follow has seen them last
 }
 
 // StateObject returns the object of an election.
@@ -52,7 +58,7 @@ func (o *StateObject) Claim(l *Leadership) (map[string][]byte, error) {
 
 func (o *StateObject) claim(ctx context.Context, l *Leadership) (map[string][]byte, error) {
 	maps := o.election.client.ConfigMaps(o.election.namespace)
-	is, err := maps.Get(ctx, o.name, metav1.GetOptions{})
+	is, err := maps.Get(o.noteLocalAddress(ctx), o.name, metav1.GetOptions{})
 	missing := apierrors.IsNotFound(err)
 	if err != nil && !missing {
 		return nil, err
@@ -61,6 +67,8 @@ func (o *StateObject) claim(ctx context.Context, l *Leadership) (map[string][]by
 		is = &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: o.election.namespace, Name: o.name}}
 	}
 	metav1.SetMetaDataAnnotation(&is.ObjectMeta, annotationLeader, o.election.identity)
+	delete(is.Annotations, annotationContact)
+	delete(is.Annotations, annotationStandbys)
 	if err := l.Held(); err != nil { // after it was read: a newer leader may have claimed it before
 		return nil, err
 	}
@@ -84,6 +92,9 @@ func (o *StateObject) Write(ctx context.Context, data map[string][]byte) error {
 	for {
 		next := o.object.DeepCopy()
 		next.BinaryData = data
+		if o.contact != "" {
+			metav1.SetMetaDataAnnotation(&next.ObjectMeta, annotationContact, o.contact)
+		}
 		written, err := maps.Update(ctx, next, metav1.UpdateOptions{})
 		if apierrors.IsNotFound(err) { // somebody deleted it
 			next.ResourceVersion, next.UID = "", ""
@@ -140,6 +151,7 @@ func (o *StateObject) Follow(ctx context.Context, changed func(map[string][]byte
 	}
 	read := func(x any) {
 		if m, ok := x.(*corev1.ConfigMap); ok && m.Name == o.name {
+			o.followed.Store(&m.Annotations)
 			changed(m.BinaryData)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,8 @@ import (
 
 // discovery finds services and addresses in files with targets, in SRV records, in Kubernetes clusters and by host names. Only the leader applies them.
 type discovery struct {
+	isFirstStart     bool // the node has begun without a state
+	firstReadDone    atomic.Bool
 	log              *slog.Logger
 	name             string // of the node
 	dir              string // the data directory
@@ -309,18 +312,26 @@ func (ds *discovery) fileTrouble() []string {
 	return out
 }
 
-// unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". Of several nodes
-// only the leader reads clusters.
+// unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". After an error it
+// waits on only at a first start without other services. Of several nodes only the leader reads clusters.
 func (ds *discovery) unread(k *build.Kubernetes, st *state.State) string {
 	if ds.clustered && !ds.leads() {
 		return ""
 	}
 	for _, s := range k.All() {
-		if now := s.Status(); !now.Connected && now.Error == "" && !slices.Contains(st.Catalog().Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
+		if now := s.Status(); !now.Connected && (now.Error == "" || ds.isFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
 			return now.Source
 		}
 	}
 	return ""
+}
+
+// wasRead reports whether the state is past the first reading of the Kubernetes clusters. It stays true.
+func (ds *discovery) wasRead() bool {
+	if !ds.firstReadDone.Load() && (!ds.isFirstStart || ds.unread(ds.current.Load().kubernetes, ds.raft.State()) == "") {
+		ds.firstReadDone.Store(true)
+	}
+	return ds.firstReadDone.Load()
 }
 
 // kubernetesTrouble says which clusters the leader cannot read, and which names they do not get.

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -120,7 +120,7 @@ func RemoveFreeze(dir string) error {
 type freezer struct {
 	log     *slog.Logger
 	dir     string // the data directory
-	raft    *cluster.Node
+	source  api.Source
 	state   func() *state.State // that the name server answers from without a freeze
 	changed func()              // called after each change
 
@@ -160,7 +160,7 @@ func (z *freezer) watchFile(ctx context.Context) error {
 	t := time.NewTicker(freezeEvery)
 	defer t.Stop()
 	for {
-		changed := z.raft.Changed()
+		changed := z.source.Changed()
 		z.readFile()
 		if z.frozen.Load() == nil {
 			changed = nil // a change of the state can only end a freeze
@@ -206,6 +206,14 @@ func (z *freezer) thaw(actor string) error {
 func (z *freezer) current() *rota.Freeze {
 	if f := z.frozen.Load(); f != nil {
 		return &f.Freeze
+	}
+	return nil
+}
+
+// refuseUpdates returns an error while the node is frozen.
+func (z *freezer) refuseUpdates() error {
+	if z.current() != nil {
+		return errors.New("this node is frozen, so its answers cannot change: run `rota thaw` on it")
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/standby"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -32,6 +35,9 @@ type underLease struct {
 	dns        *nameserver.Server // of the replica; nil: none
 	geoIP      *geo.File          // with dns
 	earlier    []state.Event      // what earlier leaders published lately
+	incomplete bool               // the inherited state was
+	link       *standby.Link
+	standbys   net.Listener // nil: it could not be opened
 
 	urgent   chan struct{}    // has a token while somebody waits for the state to be stored
 	progress lifecycle.Signal // fired after each try
@@ -48,6 +54,7 @@ const (
 	storedState  = "state.gz"    // as cluster.Node.WriteState writes it
 	storedWrites = "writes.gz"   // rota.Events of publishers, for the limits on changes
 	onlyOrders   = "only-orders" // there if the state has no services because they were too large
+	incomplete   = "incomplete"  // there until the first leader has read Kubernetes: replicas would deny the names that the state lacks
 )
 
 // Limits of the stored object.
@@ -59,6 +66,17 @@ const (
 	storeTimeout    = 10 * time.Second // for an order of a person, and for the begin of a term
 	storeRetry      = 5 * time.Second  // longest pause after a failure, so that the next try is within storeTimeout
 )
+
+// serveStandbys answers their requests until ctx ends. The leader goes on without that after an error.
+func (u *underLease) serveStandbys(ctx context.Context, h http.Handler) error {
+	if u.standbys != nil {
+		if err := u.link.Serve(ctx, u.standbys, h, u.log); err != nil {
+			u.log.Error("standbys cannot pass requests on to this leader any more", "err", err)
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
 
 // unpack decompresses a part of the stored object.
 func unpack(b []byte) (io.Reader, error) {
@@ -114,12 +132,17 @@ func (u *underLease) writes(raft *cluster.Node) []state.Event {
 }
 
 // keepStored stores the state after changes, until ctx ends, and then once more. It returns an error if another replica has taken over.
-func (u *underLease) keepStored(ctx context.Context, raft *cluster.Node) error {
-	for {
-		changed := raft.Changed()
-		if raft.State().Index() == u.storedIndex() {
+func (u *underLease) keepStored(ctx context.Context, raft *cluster.Node, isComplete func() bool) error {
+	for storedComplete := false; ; {
+		changed, complete := raft.Changed(), isComplete()
+		if raft.State().Index() == u.storedIndex() && complete == storedComplete {
+			var again <-chan time.Time
+			if !complete {
+				again = time.After(storeInterval) // a cluster without Services changes no state
+			}
 			select {
 			case <-changed:
+			case <-again:
 			case <-u.urgent:
 				u.progress.Fire()
 			case <-ctx.Done():
@@ -128,7 +151,10 @@ func (u *underLease) keepStored(ctx context.Context, raft *cluster.Node) error {
 			continue
 		}
 		begun := time.Now()
-		size, err := u.store(context.WithoutCancel(ctx), raft)
+		size, err := u.store(context.WithoutCancel(ctx), raft, complete)
+		if err == nil {
+			storedComplete = complete
+		}
 		if errors.Is(err, kube.ErrNotLeader) || ctx.Err() != nil {
 			return err
 		}
@@ -153,7 +179,7 @@ func (u *underLease) storedIndex() uint64 {
 }
 
 // store writes the state once, with as much detail as fits, and returns its size.
-func (u *underLease) store(ctx context.Context, raft *cluster.Node) (size int, err error) {
+func (u *underLease) store(ctx context.Context, raft *cluster.Node, complete bool) (size int, err error) {
 	if err := u.leadership.Held(); err != nil {
 		return 0, err
 	}
@@ -162,6 +188,9 @@ func (u *underLease) store(ctx context.Context, raft *cluster.Node) (size int, e
 	u.mu.Unlock()
 	was, index := detail, raft.State().Index()
 	data := map[string][]byte{}
+	if !complete {
+		data[incomplete] = []byte("yes")
+	}
 	if data[storedWrites], err = packWrites(u.recentWrites(raft)); err != nil {
 		return 0, err
 	}

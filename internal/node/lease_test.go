@@ -167,6 +167,9 @@ func TestStandbyForgetsServices(t *testing.T) {
 			t.Errorf("%s: %d services, want %d", name, len(r.State().ServiceList().Services()), want)
 		}
 	}
+	first := stored(cluster.DetailAll)
+	first[incomplete] = []byte("yes")
+	take("before Kubernetes was read", first, 0)
 	take("all", stored(cluster.DetailAll), 1)
 	reduced := stored(cluster.DetailOrders)
 	reduced[onlyOrders] = []byte("yes")
@@ -185,7 +188,7 @@ func TestStandbyHasPages(t *testing.T) {
 	cfg.API.AnonymousRead = true
 	r := &replica{log: slog.New(slog.DiscardHandler), election: new(kube.Election)}
 	r.current.Store(&activeConfig{cfg: cfg})
-	s, err := r.standbyAPI()
+	s, err := r.standbyAPI(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

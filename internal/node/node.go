@@ -112,6 +112,8 @@ type Process struct {
 	ReopenLog  func() error  // opens the log file again after a rotation; nil: nothing to open
 	LogTrouble func() string // why the log file is not written; empty: it is. nil: there is none
 
+	ShutdownDelay time.Duration // how long a replica answers queries after it has closed its API
+
 	Limits *sandbox.Limits // what the process can no longer do; nil: it has all rights of its user
 }
 
@@ -180,7 +182,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		n.localFile.path = filepath.Join(n.dir, localFileName)
 		n.localFile.resume()
 	}
-	n.freeze = &freezer{log: log, dir: n.dir, raft: n.raft, state: n.local.State, changed: func() {
+	n.freeze = &freezer{log: log, dir: n.dir, source: n.raft, state: n.local.State, changed: func() {
 		if n.dns != nil {
 			n.dns.Refresh()
 		}
@@ -288,6 +290,7 @@ func (n *Node) makeParts() {
 	n.file = &configFile{log: log, dir: n.dir, raft: raft, current: current, keys: n.environment.keys, clustered: clustered, alone: n.members.IsAlone}
 	n.discovery = &discovery{
 		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed, configMark: n.file.configMark,
+		isFirstStart: raft.State().Index() == 0 || n.environment.lease != nil && n.environment.lease.incomplete,
 	}
 	n.discovery.hostNames = &discover.Names{
 		State: raft.State, Changed: raft.Changed, Lookup: n.environment.lookup, Apply: n.discovery.orderAddresses, Log: log.With("component", "discover"),
@@ -380,7 +383,7 @@ func logWarnings(log *slog.Logger, cfg *config.Config) {
 func (n *Node) Run(ctx context.Context) error {
 	var parts lifecycle.Parts
 	if u := n.environment.lease; u != nil {
-		parts.Add("stored state", func(ctx context.Context) error { return u.keepStored(ctx, n.raft) })
+		parts.Add("stored state", func(ctx context.Context) error { return u.keepStored(ctx, n.raft, n.discovery.wasRead) })
 	} else if n.dns != nil {
 		parts.Add("name server", n.answerer.run)
 		parts.Add("geoip", watchGeoIP(n.geoIP))
@@ -396,6 +399,9 @@ func (n *Node) Run(ctx context.Context) error {
 	parts.Add("zone keys", n.keepKeys)
 	parts.Add("freeze", n.freeze.watchFile)
 	parts.Add("api", n.api.Run)
+	if u := n.environment.lease; u != nil {
+		parts.Add("requests of standbys", func(ctx context.Context) error { return u.serveStandbys(ctx, n.standbyHandler()) })
+	}
 	parts.Add("api certificate", n.keepAPICertificate)
 	parts.Add("acme", n.acme.run)
 	parts.Add("metrics", n.collector.Run)

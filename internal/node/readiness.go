@@ -56,7 +56,7 @@ func (r *replica) ready() error {
 		case f.state.Index() == 0 && problem != nil:
 			return *problem
 		case f.state.Index() == 0:
-			return errors.New("no leader has stored a state yet")
+			return cmp.Or(r.environment.access.missing(f.state, r.current.config()), errors.New("no leader has stored a state yet"))
 		}
 	}
 	err := cmp.Or(whyNoAnswers(f.state, r.current.config(), r.environment.access), r.environment.keys.Missing(f.state))

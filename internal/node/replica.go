@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/standby"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
@@ -32,13 +34,15 @@ import (
 )
 
 // replica is one of several processes of which the holder of a Lease leads. The leader runs a Node as if it were alone, with the state that the
-// last leader has stored. The others only answer queries from what the leader stores, and wait for the Lease.
+// last leader has stored. The others answer queries from what the leader stores, pass orders on to it, and wait for the Lease.
 type replica struct {
 	Process
 	log         *slog.Logger
 	environment environment
 	election    *kube.Election
 	object      *kube.StateObject
+	link        *standby.Link
+	freeze      freezer            // while it is a standby; a Node has its own, for the same file
 	dns         *nameserver.Server // answers in both roles; nil: none
 	geoIP       *geo.File          // with dns
 
@@ -87,15 +91,19 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 		return nil, err
 	}
 	r.object = r.election.StateObject()
+	if r.link, err = standby.New(r.object); err != nil {
+		return nil, err
+	}
 	if err := files.MakeDataDir(cfg.Node.DataDir); err != nil {
 		return nil, err
 	}
+	r.freeze = freezer{log: log, dir: cfg.Node.DataDir, source: r, state: r.State, changed: r.stateChanged}
 	if r.environment.keys, err = zonekeys.OpenForNode(cfg.Node.DataDir, log); err != nil {
 		return nil, err
 	}
 	r.environment.keys.Configure(cfg.DNS)
 	if cfg.DNS != nil {
-		if r.dns, err = openNameServer(cfg.DNS, "", r.State, r.environment.keys, nil, log); err != nil {
+		if r.dns, err = openNameServer(cfg.DNS, "", r.answeredState, r.environment.keys, nil, log); err != nil {
 			return nil, err
 		}
 		r.dns.Updates.Use(replicaUpdates{r})
@@ -108,18 +116,41 @@ func (r *replica) run(ctx context.Context) error {
 	var parts lifecycle.Parts
 	if r.dns != nil {
 		parts.Add("name server", r.runNameServer)
-		keys := &zonekeys.Keeper{Store: r.environment.keys, Source: r, Peers: func() []zonekeys.Peer { return nil }, Answers: refreshed(r.dns, r.State)}
+		keys := &zonekeys.Keeper{Store: r.environment.keys, Source: r, Peers: func() []zonekeys.Peer { return nil }, Answers: refreshed(r.dns, r.answeredState)}
 		parts.Add("zone keys", keys.Run)
 		parts.Add("geoip", watchGeoIP(r.geoIP))
 	}
 	parts.Add("stored state", r.follow)
+	if r.dns != nil {
+		parts.Add("copy of the stored state", r.keepCopy)
+		parts.Add("shutdown delay", r.delayShutdown)
+	}
 	parts.Add("election", r.takeTurns)
 	parts = append(parts, readinessParts(r.log, r.readyInAnyRole, r.environment.access, r.State, r.current.config)...)
 	r.log.Info("rota waits for its Lease", "version", build.Version(), "node", r.current.config().Node.Name, "lease", r.election.Lease())
 	return lifecycle.Run(ctx, r.log, parts)
 }
 
-// State returns the state that the name server answers from.
+// delayShutdown keeps the name server running after the Lease was released and /readyz has gone. kube-proxy sends a resolver's queries from a port that
+// it has seen before to the same pod, until that pod is not ready.
+func (r *replica) delayShutdown(ctx context.Context) error {
+	<-ctx.Done()
+	if r.ShutdownDelay > 0 {
+		r.log.Info("this replica answers queries until it stops", "in", r.ShutdownDelay)
+		time.Sleep(r.ShutdownDelay)
+	}
+	return nil
+}
+
+// answeredState returns the state that the name server answers from.
+func (r *replica) answeredState() *state.State {
+	if r.leading.Load() != nil {
+		return r.State()
+	}
+	return r.freeze.answeredState()
+}
+
+// State returns the newest state that this replica may answer from.
 func (r *replica) State() *state.State {
 	stored := &state.State{}
 	if f := r.followed.Load(); f != nil {
@@ -158,11 +189,14 @@ func (r *replica) runNameServer(ctx context.Context) error {
 
 // knowsServices reports whether State has services, or it is known that there are none. A state that could not be read is unknown, not empty.
 func (r *replica) knowsServices() bool {
+	n, f := r.leading.Load(), r.followed.Load()
+	if n != nil && !n.discovery.wasRead() {
+		return false
+	}
 	if r.State().ServiceList().Len() > 0 {
 		return true
 	}
-	f := r.followed.Load()
-	wasRead := r.leading.Load() != nil || f != nil && f.err == nil
+	wasRead := n != nil || f != nil && f.err == nil && f.state.Index() > 0
 	return wasRead && r.current.config().Services.Len() == 0
 }
 
@@ -189,7 +223,7 @@ func (r *replica) takeStored() {
 		return
 	}
 	st, err := &state.State{}, error(nil)
-	if b := (*data)[storedState]; len(b) > 0 {
+	if b := (*data)[storedState]; len(b) > 0 && (*data)[incomplete] == nil {
 		st, err = readStored(b)
 	}
 	if err == nil && (*data)[onlyOrders] != nil {
@@ -228,11 +262,11 @@ func (r *replica) keep(st *state.State, err error) {
 // takeTurns waits for the Lease, leads as long as this replica holds it, and so on, until ctx ends.
 func (r *replica) takeTurns(ctx context.Context) error {
 	for {
-		standby, end := context.WithCancel(ctx)
+		waiting, end := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			r.serveStandby(standby)
+			r.serveStandby(waiting)
 		}()
 		if r.problem.Load() != nil {
 			_ = clock.Pause(ctx, leadAgainAfter, nil)
@@ -277,9 +311,16 @@ func (r *replica) lead(ctx context.Context, l *kube.Leadership) error {
 	if err != nil {
 		r.log.Warn("it is unknown what earlier leaders changed in the DNS: the limits on changes count anew", "err", err)
 	}
+	standbys, err := r.link.Listen(r.object.LocalAddress())
+	if err != nil {
+		r.log.Error("standbys cannot pass requests on to this leader", "err", err)
+	} else {
+		defer standbys.Close()
+	}
 	around := r.environment
 	around.lease = &underLease{
-		log: r.log.With("component", "lease"), leadership: l, object: r.object, dns: r.dns, geoIP: r.geoIP, earlier: earlier, urgent: make(chan struct{}, 1),
+		log: r.log.With("component", "lease"), leadership: l, object: r.object, dns: r.dns, geoIP: r.geoIP, earlier: earlier, link: r.link, standbys: standbys,
+		incomplete: data[incomplete] != nil, urgent: make(chan struct{}, 1),
 	}
 	n, err := newNodeIn(around, cfg, r.log)
 	if err != nil {
@@ -320,12 +361,13 @@ func (r *replica) serveStandby(ctx context.Context) {
 	for ctx.Err() == nil {
 		g, phase := errgroup.WithContext(ctx)
 		g.Go(func() error {
-			s, err := r.standbyAPI()
+			s, err := r.standbyAPI(ctx)
 			if err != nil {
 				return err
 			}
 			return s.Run(phase)
 		})
+		g.Go(func() error { return r.freeze.watchFile(phase) })
 		g.Go(func() error { return r.watchConfig(phase, r.log, &r.current, r.reload) })
 		if err := g.Wait(); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 			r.log.Error("the API of this replica failed and is started again", "err", err, "again_in", ReloadEvery)
@@ -360,9 +402,10 @@ func (r *replica) reload(context.Context, string) error {
 	return errReplaced
 }
 
-// standbyAPI returns the options of the API of a replica that does not lead. It reads, but takes no orders.
-func (r *replica) standbyAPI() (*api.Server, error) {
-	cfg := r.current.config()
+// standbyAPI returns the API of a replica that does not lead, for as long as ctx lasts. It answers an order itself only if the leader cannot be reached.
+func (r *replica) standbyAPI(ctx context.Context) (*api.Server, error) {
+	cfg, leader := r.current.config(), leaderClient{r}
+	notLeading := func() error { return r.notLeading(errors.New("the log says why")) }
 	admission, _ := build.AdmissionOf(cfg.API) // build.After has checked it
 	status := r.status
 	collector := api.NewCollector(api.CollectorOptions{Source: r, Cluster: status, Node: cfg.Node.Name, Version: build.Version()})
@@ -370,17 +413,21 @@ func (r *replica) standbyAPI() (*api.Server, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector)
 	o := api.Options{
 		Source: r, Cluster: status, Ready: r.ready, Admission: admission, Registry: registry, MetricsPath: cfg.Metrics.Path, Locations: r.geoIP.Locations,
-		Append:     func(context.Context, state.Event) (state.Event, error) { return state.Event{}, r.notLeading() },
-		Say:        func(context.Context, state.EndpointReport) error { return r.notLeading() },
+		ToLeader: func(w http.ResponseWriter, request *http.Request) bool { return leader.passOn(ctx, w, request) },
+		Append:   leader.appendEvent,
+		Frozen:   r.freeze.current, Answered: r.answeredState, Freeze: r.freeze.freeze, Thaw: r.freeze.thaw,
+		Say:        func(context.Context, state.EndpointReport) error { return notLeading() },
 		Config:     func() []byte { return r.current.config().WithAdded(r.State()).Effective() },
 		Definition: config.DefinitionOf,
 		ChangeService: func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {
-			return state.ServiceResult{}, r.notLeading()
+			return state.ServiceResult{}, notLeading()
 		},
-		Backups: standbyBackups{r.notLeading},
-		WhatIf:  func(context.Context, api.Question) (*api.Forecast, error) { return nil, r.notLeading() },
-		Reload:  func(context.Context) error { return r.notLeading() },
-		Socket:  filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: build.Version(), Log: r.log.With("component", "api"),
+		Backups: standbyBackups{notLeading},
+		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) {
+			return nil, fmt.Errorf("%w here: only the holder of the Lease simulates. Open its page, or run `rota explain --if` in any replica", api.ErrNoLeader)
+		},
+		Reload: func(context.Context) error { return notLeading() },
+		Socket: filepath.Join(cfg.Node.DataDir, api.SocketName), Listen: cfg.API.Listen, Node: cfg.Node.Name, Version: build.Version(), Log: r.log.With("component", "api"),
 	}
 	s, err := api.New(o)
 	if err == nil {
@@ -389,13 +436,13 @@ func (r *replica) standbyAPI() (*api.Server, error) {
 	return s, err
 }
 
-// notLeading returns the error for orders to a standby.
-func (r *replica) notLeading() error {
+// notLeading returns the error for orders that a standby cannot pass on. why is for the case that there is a leader.
+func (r *replica) notLeading(why error) error {
 	leader := r.election.Leader()
 	if leader == "" {
 		return fmt.Errorf("%w: no replica holds the Lease %s now", api.ErrNoLeader, r.election.Lease())
 	}
-	return fmt.Errorf("%w here: %s leads, so run this command there, such as `kubectl exec %s -- rota …`", api.ErrNoLeader, leader, leader)
+	return fmt.Errorf("%w here: %s leads, but this replica cannot reach it (%v). Try again, or run the command there: `kubectl exec %s -- rota …`", api.ErrNoLeader, leader, why, leader)
 }
 
 // status describes a replica that does not lead.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -23,7 +24,14 @@ func TestReplicaAnswersOnlyFromAStateThatWasRead(t *testing.T) {
 	if r.takeStored(); r.knowsServices() {
 		t.Error("it answers from a state that was stored without its services")
 	}
-	if r.keep(new(state.State), nil); !r.knowsServices() {
+	if r.keep(new(state.State), nil); r.knowsServices() {
+		t.Error("it answers before the first leader has stored a state")
+	}
+	empty, err := new(state.State).Apply(state.Event{Kind: state.EventLead, Index: 1, At: time.Now(), Lead: &state.Lead{Node: "a", Term: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.keep(empty, nil); !r.knowsServices() {
 		t.Error("it does not answer for its static records, although it has read that there are no services")
 	}
 }

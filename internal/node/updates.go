@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -56,8 +55,8 @@ const (
 )
 
 func (u *updates) Append(ctx context.Context, x *state.Update) error {
-	if u.freeze.current() != nil {
-		return errors.New("this node is frozen, so its answers cannot change: run `rota thaw` on it")
+	if err := u.freeze.refuseUpdates(); err != nil {
+		return err
 	}
 	e := state.Event{Kind: state.EventUpdate, Update: x}
 	if x.Key != "" {
@@ -97,19 +96,23 @@ func (u *updates) serveAnswers(ctx context.Context, _ link.Identity, index uint6
 	return struct{}{}, ctx.Err()
 }
 
-// replicaUpdates is the nameserver.Updater of a replica. A standby has no connection to the leader.
+// replicaUpdates is the nameserver.Updater of a replica.
 type replicaUpdates struct{ *replica }
 
 func (r replicaUpdates) Append(ctx context.Context, x *state.Update) error {
 	if n := r.leading.Load(); n != nil {
 		return n.updates.Append(ctx, x)
 	}
-	return errors.New("this replica is a standby: only the holder of the Lease " + r.election.Lease() + " takes updates")
+	if err := r.freeze.refuseUpdates(); err != nil {
+		return err
+	}
+	return leaderClient(r).appendUpdate(ctx, x)
 }
 
 func (r replicaUpdates) Spread(ctx context.Context) error {
 	if n := r.leading.Load(); n != nil {
 		return n.updates.Spread(ctx)
 	}
-	return nil // a standby knows an update from the stored state
+	_ = clock.Pause(ctx, standbyDelay, nil) // this standby knows the update from the stored state, which the others read, too
+	return nil
 }

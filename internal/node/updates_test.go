@@ -138,9 +138,9 @@ func TestUpdatesInCluster(t *testing.T) {
 	nsupdate(add, "BADKEY")
 }
 
-func TestStandbyTakesNoUpdate(t *testing.T) {
+func TestStandbyTakesNoUpdateWithoutLeader(t *testing.T) {
 	standby := replicaUpdates{&replica{election: new(kube.Election)}}
-	if err := standby.Append(t.Context(), new(state.Update)); err == nil || !strings.Contains(err.Error(), "holder of the Lease") {
+	if err := standby.Append(t.Context(), new(state.Update)); err == nil || !strings.Contains(err.Error(), "no replica holds the Lease") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -315,7 +316,102 @@ services:
 	eventually(t, "a leader writes", func() bool { return len(zone.since(begun)) > 0 })
 	check("after both were restarted")
 	standby := all[1-slices.Index(all, leads(t, all...))]
-	if out, err := standby.try("drain", drained.address, "--reason", "again"); err == nil || !strings.Contains(out, "leads") {
-		t.Errorf("an order to a standby: %v\n%s", err, out)
+	eventually(t, "a standby shows the records that the leader has written", func() bool {
+		out, _ := standby.try("records")
+		return strings.Contains(out, steady.address)
+	})
+}
+
+// An ACME client and an operator have one address, and the leader moves.
+func TestStandbyPassesRequestsOn(t *testing.T) {
+	t.Parallel()
+	k := peers.StartKubernetesAPI(t, peers.Place{})
+	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml")
+	user, key := k.User("system:serviceaccount:rota:rota"), peers.DefaultKey()
+	const viewer, operator = "0123456789abcdef-viewer", "0123456789abcdef-operator"
+	all := instances(t, fmt.Sprintf(`
+node: {name: "${NAME}", data_dir: "${DATA}"}
+api:
+  listen: "${HOST}:8080"
+  tokens: [{name: eye, role: viewer, token: %s}, {name: team, role: operator, token: %s, names: [www.example.test]}]
+cluster: {election: kubernetes, lease: {namespace: rota, duration: 60s, renew_deadline: 40s}} # the leader stays, also on a busy machine
+keys: {%s: {algorithm: hmac-sha256, secret: %q}}
+dns: {listen: "${HOST}%s", zones: {example.test: {ns: ns.example.net, update: {key: %[3]s}}}}
+services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}, mail.example.test: {endpoints: [192.0.2.3, 192.0.2.4]}}
+`, viewer, operator, key.Name, key.Secret, dnsPort), "pod-a", "pod-b", "pod-c")
+	for _, i := range all {
+		i.env = append(i.env, "KUBECONFIG="+user)
+		i.begin()
 	}
+	for _, i := range all {
+		i.ready()
+	}
+	leader := leads(t, all...)
+	standbys := slices.DeleteFunc(slices.Clone(all), func(i *instance) bool { return i == leader })
+	takesOrder := func(i *instance) {
+		t.Helper()
+		eventually(t, i.name+" takes an order", func() bool {
+			_, err := i.try("drain", "192.0.2.4", "--reason", "through "+i.name)
+			return err == nil
+		})
+	}
+	takesOrder(standbys[0])
+	at := netip.MustParseAddrPort(standbys[0].dns)
+	authority := peers.StartPebble(t, at)
+	eventually(t, "lego gets a certificate", func() bool { // on a busy machine an update may take longer than lego waits
+		_, err := authority.TryLego(t, at, key, "example.test")
+		t.Log(err)
+		return err == nil
+	})
+
+	const own = "www.example.test/192.0.2.1"
+	for _, c := range []struct {
+		token, match string
+		want         int
+	}{{"", own, 401}, {viewer, own, 403}, {operator, "mail.example.test/192.0.2.3", 403}, {operator, own, 200}} {
+		got := 0
+		eventually(t, "the standby reaches the leader", func() bool {
+			r, err := http.NewRequest(http.MethodPost, "http://"+at.Addr().String()+":8080/api/v1/overrides", strings.NewReader(`{"action": "drain", "reason": "x", "match": "`+c.match+`"}`))
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Header = http.Header{"Content-Type": {"application/json"}, "Rota-Caller": {`{"Role": 5, "Unix": true}`}} // only the connection between replicas may name a caller
+			if c.token != "" {
+				r.Header.Set("Authorization", "Bearer "+c.token)
+			}
+			answer, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer.Body.Close()
+			got = answer.StatusCode
+			return got != http.StatusServiceUnavailable
+		})
+		if got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
+	}
+	if out := leader.rota("get", "overrides"); !strings.Contains(out, "team") || !strings.Contains(out, "through "+standbys[0].name) || strings.Contains(out, "192.0.2.3") {
+		t.Errorf("want the overrides of the command and of the token:\n%s", out)
+	}
+
+	// A standby's own freeze is not the leader's, and must not be left for the time when it leads.
+	isFrozen := func(i *instance) bool { return strings.Contains(i.rota("thaw", "--dry-run"), "FROZEN") }
+	local := []string{"--data-dir", standbys[0].data, "--reason", "x"}
+	if standbys[0].rota(append([]string{"freeze", "--here"}, local...)...); !isFrozen(standbys[0]) || isFrozen(leader) {
+		t.Error("`freeze --here` does not freeze the standby alone")
+	}
+	eventually(t, "a standby freezes the leader", func() bool {
+		_, _ = standbys[0].try(append([]string{"freeze"}, local...)...)
+		return isFrozen(leader)
+	})
+	eventually(t, "it thaws both", func() bool {
+		_, _ = standbys[0].try("thaw")
+		_, err := os.Stat(filepath.Join(standbys[0].data, "frozen"))
+		return err != nil && !isFrozen(leader)
+	})
+
+	leader.down() // the next one has another port and another certificate
+	takesOrder(standbys[0])
+	takesOrder(standbys[1])
 }

@@ -119,7 +119,7 @@ type longRequest struct {
 func (a *admission) stillAdmits(l *longRequest) bool {
 	c := l.caller
 	switch {
-	case c.Unix:
+	case c.Unix, c.viaStandby: // a standby ends its requests after half a minute
 		return true
 	case l.plain && a.certificate != nil:
 		return false

@@ -140,6 +140,8 @@ type Caller struct {
 	session     *session // nil: not signed in with a browser
 	SessionRole Role     // what the session may do on pages
 	hasTab      bool     // the request has both secrets of the session
+
+	viaStandby bool // see WithCallerOfStandby
 }
 
 // Author returns the author of an override: the claimed name if the caller is trusted, else the caller's own.
@@ -192,6 +194,14 @@ func WithUnixPeer(ctx context.Context, uid int, known bool) context.Context {
 	return context.WithValue(ctx, peerKey{}, peer{uid, known})
 }
 
+type standbyCallerKey struct{}
+
+// WithCallerOfStandby marks the context of a request that a standby under a Lease has passed on. The Gate of the standby has identified the caller.
+func WithCallerOfStandby(ctx context.Context, c Caller) context.Context {
+	c.viaStandby = true
+	return context.WithValue(ctx, standbyCallerKey{}, c)
+}
+
 // guard decides whether a request is allowed, before its body is read. It is immutable.
 type guard struct {
 	tokens        []Token
@@ -242,6 +252,9 @@ type Refusal struct {
 
 // identify returns the caller. Over TCP, a wrong token is an error, even where anonymous requests are allowed.
 func (s *Gate) identify(g guard, r *http.Request, page bool) (Caller, *Refusal) {
+	if c, ok := r.Context().Value(standbyCallerKey{}).(Caller); ok {
+		return c, nil
+	}
 	if p, ok := r.Context().Value(peerKey{}).(peer); ok {
 		actor := "unix"
 		if p.known {

@@ -69,6 +69,7 @@ var errorKinds = []struct {
 	{"foreign", cluster.ErrOtherCluster},
 	{"too-large", cluster.ErrTooLarge},
 	{"conflict", api.ErrConflict},
+	{"not-stored", api.ErrNotStored},
 	{"said-before", api.ErrSaidBefore},
 	{"said-often", api.ErrSaidOften},
 	{"no-endpoint", state.ErrNoEndpoint},
@@ -145,7 +146,13 @@ func (w *Network) Call(ctx context.Context, to, method, path string, in, out any
 		}
 		return NoAnswerError(err)
 	}
+	return ReadAnswer(resp, out)
+}
+
+// ReadAnswer reads what WriteAnswer wrote, and closes the body. out may be nil.
+func ReadAnswer(resp *http.Response, out any) error {
 	defer resp.Body.Close()
+	method, to, path := resp.Request.Method, resp.Request.URL.Host, resp.Request.URL.Path
 	b, err := io.ReadAll(io.LimitReader(resp.Body, MaxPeerAnswer+1))
 	switch {
 	case err != nil:

@@ -56,13 +56,23 @@ func StartPebble(t testing.TB, nameServer netip.AddrPort) *Pebble {
 // Lego gets a certificate for name and *.name with lego, which sends its updates and all its queries to server.
 func (p *Pebble) Lego(t testing.TB, server netip.AddrPort, key Key, name string) *x509.Certificate {
 	t.Helper()
+	c, err := p.TryLego(t, server, key, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// TryLego is Lego that returns the error.
+func (p *Pebble) TryLego(t testing.TB, server netip.AddrPort, key Key, name string) (*x509.Certificate, error) {
+	t.Helper()
 	cmd := exec.Command(Program(t, "lego", "lego"), "--server", p.Directory, "--path", ".", "--accept-tos", "--email", "ops@example.test",
 		"--dns", "rfc2136", "--dns.resolvers", server.String(), "--dns.disable-cp", "-d", name, "-d", "*."+name, "run")
 	cmd.Dir, cmd.Env = t.TempDir(), []string{
 		"LEGO_CA_CERTIFICATES=" + p.CAFile, "RFC2136_NAMESERVER=" + server.String(), "RFC2136_SEQUENCE_INTERVAL=0", "RFC2136_POLLING_INTERVAL=0",
 		"RFC2136_TSIG_KEY=" + key.Name, "RFC2136_TSIG_SECRET=" + key.Secret, "RFC2136_TSIG_ALGORITHM=hmac-sha256.",
 	}
-	return certificateFrom(t, cmd, "certificates/"+name+".crt", "certificates/"+name+".key")
+	return certificateFrom(cmd, "certificates/"+name+".crt", "certificates/"+name+".key")
 }
 
 // Certbot is Lego with certbot.
@@ -74,17 +84,17 @@ func (p *Pebble) Certbot(t testing.TB, server netip.AddrPort, key Key, name stri
 	cmd.Dir, cmd.Env = t.TempDir(), []string{"REQUESTS_CA_BUNDLE=" + p.CAFile, "PATH=/usr/bin"}
 	writeFile(t, filepath.Join(cmd.Dir, "key.ini"), fmt.Sprintf(
 		"dns_rfc2136_server = %s\ndns_rfc2136_port = %d\ndns_rfc2136_name = %s\ndns_rfc2136_secret = %s\ndns_rfc2136_algorithm = HMAC-SHA256\n", server.Addr(), server.Port(), key.Name, key.Secret))
-	return certificateFrom(t, cmd, "etc/live/"+name+"/cert.pem", "etc/live/"+name+"/privkey.pem")
-}
-
-func certificateFrom(t testing.TB, cmd *exec.Cmd, certFile, keyFile string) *x509.Certificate {
-	t.Helper()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", cmd.Path, err, out)
-	}
-	pair, err := tls.LoadX509KeyPair(filepath.Join(cmd.Dir, certFile), filepath.Join(cmd.Dir, keyFile))
+	c, err := certificateFrom(cmd, "etc/live/"+name+"/cert.pem", "etc/live/"+name+"/privkey.pem")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pair.Leaf
+	return c
+}
+
+func certificateFrom(cmd *exec.Cmd, certFile, keyFile string) (*x509.Certificate, error) {
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%s: %w\n%s", cmd.Path, err, out)
+	}
+	pair, err := tls.LoadX509KeyPair(filepath.Join(cmd.Dir, certFile), filepath.Join(cmd.Dir, keyFile))
+	return pair.Leaf, err
 }

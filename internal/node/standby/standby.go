@@ -1,0 +1,155 @@
+// Package standby connects the standbys under a Lease with its holder, so that they can pass requests on. Each process has a certificate that it has made
+// itself, and both sides accept only one whose fingerprint is in a Directory.
+package standby
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/selfsigned"
+)
+
+// Directory is what only the replicas can write. Changes arrive a moment later.
+type Directory interface {
+	SetContact(at netip.AddrPort, fingerprint string)
+	Contact() (at netip.AddrPort, fingerprint string, err error)
+	AddStandby(ctx context.Context, fingerprint string) error
+	HasStandby(fingerprint string) bool
+}
+
+const (
+	connectTimeout = 3 * time.Second
+	directoryDelay = 2 * time.Second  // how long the leader waits for a fingerprint that was just added
+	requestTimeout = 30 * time.Second // as in the API
+	stopTimeout    = time.Second      // the next leader waits for this one
+)
+
+// Link is one end of the connections.
+type Link struct {
+	directory   Directory
+	certificate tls.Certificate
+	fingerprint string
+}
+
+// New returns a Link with a new certificate.
+func New(d Directory) (*Link, error) {
+	c, err := selfsigned.New()
+	if err != nil {
+		return nil, err
+	}
+	return &Link{directory: d, certificate: *c, fingerprint: fingerprintOf(c.Certificate[0])}, nil
+}
+
+func fingerprintOf(certificate []byte) string {
+	sum := sha256.Sum256(certificate)
+	return hex.EncodeToString(sum[:])
+}
+
+// config returns the TLS settings for either side.
+func (l *Link) config(accepts func(fingerprint string) bool) *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.certificate}, ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true,
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection does it
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if len(s.PeerCertificates) == 0 || !accepts(fingerprintOf(s.PeerCertificates[0].Raw)) {
+				return errors.New("its certificate is not that of a replica")
+			}
+			return nil
+		},
+	}
+}
+
+// Listen opens a free port at an address, and puts it into the Directory.
+func (l *Link) Listen(at netip.Addr) (net.Listener, error) {
+	if !at.IsValid() {
+		return nil, errors.New("the address of this replica is unknown")
+	}
+	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(at, 0)))
+	if err != nil {
+		return nil, err
+	}
+	l.directory.SetContact(listener.Addr().(*net.TCPAddr).AddrPort(), l.fingerprint)
+	return listener, nil
+}
+
+// Serve answers the requests of standbys until ctx ends.
+func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler, log *slog.Logger) error {
+	config := l.config(func(fingerprint string) bool {
+		within, cancel := context.WithTimeout(ctx, directoryDelay)
+		defer cancel()
+		for !l.directory.HasStandby(fingerprint) {
+			if clock.Pause(within, 20*time.Millisecond, nil) != nil {
+				return false
+			}
+		}
+		return true
+	})
+	s := &http.Server{
+		Handler: h, ReadHeaderTimeout: connectTimeout, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
+	s.SetKeepAlivesEnabled(false)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- s.Serve(tls.NewListener(clientlimit.NewListener(listener, clientlimit.Limits{All: 512, PerClient: 64}), config))
+	}()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+	}
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	if s.Shutdown(stop) != nil {
+		_ = s.Close()
+	}
+	<-ended
+	return nil
+}
+
+// Conn is a connection to the leader, for one request.
+type Conn struct{ conn net.Conn }
+
+// Connect connects to the leader. After an error it has got no request.
+func (l *Link) Connect(ctx context.Context) (Conn, error) {
+	at, fingerprint, err := l.directory.Contact()
+	if err != nil {
+		return Conn{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if err := l.directory.AddStandby(ctx, l.fingerprint); err != nil {
+		return Conn{}, err
+	}
+	d := tls.Dialer{Config: l.config(func(got string) bool { return got == fingerprint })}
+	c, err := d.DialContext(ctx, "tcp", at.String())
+	if err != nil {
+		advice := "a NetworkPolicy has to allow all ports between the replicas"
+		if at.Addr().IsLoopback() {
+			advice = "the leader listens at the address from which it reaches the API server, so its kubeconfig must not name a loopback address"
+		}
+		return Conn{}, fmt.Errorf("%w; %s", err, advice)
+	}
+	return Conn{c}, nil
+}
+
+// RoundTrip sends the request, whatever host its URL has.
+func (c Conn) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.URL.Scheme, r.URL.Host = "https", c.conn.RemoteAddr().String()
+	t := &http.Transport{DisableKeepAlives: true, DisableCompression: true, DialTLSContext: func(context.Context, string, string) (net.Conn, error) { return c.conn, nil }}
+	return t.RoundTrip(r)
+}
+
+// Close closes the connection.
+func (c Conn) Close() { _ = c.conn.Close() }

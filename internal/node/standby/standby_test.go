@@ -1,0 +1,80 @@
+package standby
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"sync"
+	"testing"
+)
+
+type directory struct {
+	at       netip.AddrPort
+	leader   string
+	standbys *sync.Map
+}
+
+func (d *directory) SetContact(at netip.AddrPort, fingerprint string) {
+	d.at, d.leader = at, fingerprint
+}
+func (d *directory) Contact() (netip.AddrPort, string, error) { return d.at, d.leader, nil }
+
+func (d *directory) AddStandby(_ context.Context, fingerprint string) error {
+	d.standbys.Store(fingerprint, true)
+	return nil
+}
+
+func (d *directory) HasStandby(fingerprint string) bool {
+	_, ok := d.standbys.Load(fingerprint)
+	return ok
+}
+
+func TestBothSidesNeedTheDirectory(t *testing.T) {
+	shared := &directory{standbys: new(sync.Map)}
+	leader, err := New(shared)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := leader.Listen(netip.MustParseAddr("127.0.0.1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	t.Cleanup(serving.Wait)
+	serving.Go(func() {
+		done := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "done") })
+		if err := leader.Serve(t.Context(), listener, done, slog.New(slog.DiscardHandler)); err != nil {
+			t.Error(err)
+		}
+	})
+	for _, c := range []struct {
+		name      string
+		directory *directory
+		served    bool
+	}{
+		{"a standby", shared, true},
+		{"somebody who can only read the directory", &directory{shared.at, shared.leader, new(sync.Map)}, false},
+		{"a standby that finds another program at the port", &directory{shared.at, "other", shared.standbys}, false},
+	} {
+		link, err := New(c.directory)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text []byte
+		conn, err := link.Connect(t.Context())
+		if err == nil {
+			request, _ := http.NewRequest(http.MethodGet, "/", nil)
+			var answer *http.Response
+			if answer, err = conn.RoundTrip(request); err == nil {
+				text, err = io.ReadAll(answer.Body)
+				answer.Body.Close()
+			}
+			conn.Close()
+		}
+		if served := string(text) == "done"; served != c.served {
+			t.Errorf("%s: got %q, %v", c.name, text, err)
+		}
+	}
+}
