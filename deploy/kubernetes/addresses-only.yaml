@@ -163,6 +163,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
 spec:
   replicas: 2
+  minReadySeconds: 5 # until kube-proxy sends queries to a new pod
   selector:
     matchLabels:
       app.kubernetes.io/name: rota
@@ -173,7 +174,7 @@ spec:
         app.kubernetes.io/name: rota
         app.kubernetes.io/instance: rota
       annotations:
-        rota-dns.org/needs-restart: "c7e47caabc7cde65"
+        rota-dns.org/needs-restart: "eec7a4fb365bfcf6"
     spec:
       serviceAccountName: rota
       securityContext:
@@ -183,26 +184,29 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+        sysctls:
+          - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
       containers:
         - name: rota
-          image: ghcr.io/rota-dns/rota:0.1.0
-          imagePullPolicy: IfNotPresent
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
           ports:
             - {name: api, containerPort: 8080}
           startupProbe:
             httpGet: {path: /livez, port: api}
-            periodSeconds: 2
-            failureThreshold: 60
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 120
           livenessProbe:
             httpGet: {path: /livez, port: api}
             timeoutSeconds: 5
           readinessProbe:
             httpGet: {path: /readyz, port: api}
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 5
+          image: ghcr.io/rota-dns/rota:0.1.0
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

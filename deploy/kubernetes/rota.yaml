@@ -176,6 +176,9 @@ metadata:
     app.kubernetes.io/instance: rota
     app.kubernetes.io/version: "0.1.0"
 spec:
+  minReadySeconds: 5 # until kube-proxy sends queries to a new pod
+  updateStrategy:
+    rollingUpdate: {maxSurge: 10%, maxUnavailable: 0}
   selector:
     matchLabels:
       app.kubernetes.io/name: rota
@@ -186,7 +189,7 @@ spec:
         app.kubernetes.io/name: rota
         app.kubernetes.io/instance: rota
       annotations:
-        rota-dns.org/needs-restart: "139672df6c23d578"
+        rota-dns.org/needs-restart: "e75013d9ad0d591a"
     spec:
       serviceAccountName: rota
       securityContext:
@@ -196,28 +199,32 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+        sysctls:
+          - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
       containers:
         - name: rota
-          image: ghcr.io/rota-dns/rota:0.1.0
-          imagePullPolicy: IfNotPresent
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
           ports:
             - {name: api, containerPort: 8080}
             - {name: dns, containerPort: 1053, protocol: UDP}
             - {name: dns-tcp, containerPort: 1053, protocol: TCP}
           startupProbe:
             httpGet: {path: /livez, port: api}
-            periodSeconds: 2
-            failureThreshold: 60
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 120
           livenessProbe:
             httpGet: {path: /livez, port: api}
             timeoutSeconds: 5
           readinessProbe:
             httpGet: {path: /readyz, port: api}
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 5
+          image: ghcr.io/rota-dns/rota:0.1.0
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: ROTA_SHUTDOWN_DELAY, value: 10s} # until the readiness probe has failed, and kube-proxy knows it
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

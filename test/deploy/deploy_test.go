@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/json"
 	"k8s.io/client-go/kubernetes/scheme"
@@ -48,9 +49,9 @@ func helm(t *testing.T, values string, args ...string) (string, error) {
 }
 
 // template renders the chart as the release rota in the namespace rota.
-func template(t *testing.T, values string) string {
+func template(t *testing.T, values string, flags ...string) string {
 	t.Helper()
-	out, err := helm(t, values, "template", "rota", chart, "--namespace", "rota", "--kube-version", "1.36")
+	out, err := helm(t, values, append([]string{"template", "rota", chart, "--namespace", "rota", "--kube-version", "1.36"}, flags...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +155,7 @@ func TestChart(t *testing.T) {
 			if _, err := helm(t, c.values, "lint", chart, "--strict", "--quiet", "--kube-version", "1.36"); err != nil {
 				t.Error(err)
 			}
-			all := objects(t, template(t, c.values))
+			all := objects(t, template(t, c.values, "--is-upgrade"))
 			checkObjects(t, all)
 			configurations := 0
 			for _, o := range all {
@@ -163,8 +164,8 @@ func TestChart(t *testing.T) {
 					checkConfiguration(t, o, text)
 				}
 			}
-			if configurations == 0 {
-				t.Error("no configuration for rota")
+			if configurations != 2 {
+				t.Errorf("%d configurations, want one for rota and one for the pod that validates an upgrade", configurations)
 			}
 		})
 	}
@@ -268,6 +269,22 @@ func TestChartRefusesUnknownValues(t *testing.T) {
 	for _, values := range []string{"mode: cluster", "replica: 3", "dns: {domain: 'lb example'}", "raft: {replicas: many}"} {
 		if out, err := helm(t, values, "template", chart, "--kube-version", "1.36"); err == nil {
 			t.Errorf("%s is accepted:\n%s", values, out)
+		}
+	}
+}
+
+// An old pod answers until its successor is ready, and until kube-proxy has forgotten it. With a host port the successor could not start before it has stopped.
+func TestRolloutStartsTheNewPodFirst(t *testing.T) {
+	for values, want := range map[string]bool{"dns: {domain: lb.example.org}": true, "dns: {domain: lb.example.org, hostPort: true}": false} {
+		all := objects(t, template(t, values))
+		var set appsv1.DaemonSet
+		text := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "DaemonSet" })].text
+		if _, _, err := strict.Decode([]byte(text), nil, &set); err != nil {
+			t.Fatal(err)
+		}
+		surges, waits := set.Spec.UpdateStrategy.RollingUpdate.MaxUnavailable.String() == "0", strings.Contains(text, "ROTA_SHUTDOWN_DELAY")
+		if surges != want || waits != want {
+			t.Errorf("%s: the new pod starts first: %v; the old one waits: %v", values, surges, waits)
 		}
 	}
 }

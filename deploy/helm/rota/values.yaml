@@ -24,10 +24,11 @@ dns:
   domain: "" # as in lb.example.org; empty: no name server
   nameServers: [] # the NS records of the domain; empty: the name of the Service below
   # By its Service of type LoadBalancer the name server answers on port 53 of the nodes' addresses. With hostPort the nodes pass port 53 to the pods
-  # themselves. This also works without kube-proxy, but takes port 53 of 127.0.0.53, where the node itself may have its resolver.
+  # themselves. This also works without kube-proxy, but takes port 53 of 127.0.0.53, where the node itself may have its resolver. And a node gives no
+  # answers while its pod is replaced.
   hostPort: false
   service:
-    type: LoadBalancer
+    type: LoadBalancer # with another type, set nameServers: only this one has a name
     annotations: {}
 
 # More of rota's configuration (docs/reference/config.md). It is merged into what this chart writes; the ConfigMap shows the result.
@@ -43,7 +44,7 @@ extraVolumes: []
 extraVolumeMounts: []
 
 raft:
-  replicas: 3
+  replicas: 3 # before you lower it, take the last pods out by `rota cluster remove`
   # Each pod has a certificate in the Secret FULLNAME-node-N. Helm makes these Secrets and keeps them at upgrades. Tools that only render the chart,
   # such as Argo CD, would replace them each time: name an issuer of cert-manager with a CA there.
   issuer: {} # {name: NAME, kind: Issuer}

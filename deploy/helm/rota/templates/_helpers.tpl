@@ -53,7 +53,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- $_ := set $block "alias" (dict "namespace" "default" "name" (printf "{service}.%s" .)) -}}
 {{- end -}}
 {{- $block = mustMergeOverwrite $block (omit .Values.kubernetes "enabled" "namespaces") -}}
-{{- if and .Values.dns.domain (not .Values.dns.hostPort) -}}
+{{- if .Values.dns.domain -}}
 {{- /* for the name server's own Service */ -}}
 {{- $_ := set $block "node_ports" (prepend ($block.node_ports | default list) 53 | uniq) -}}
 {{- end -}}
@@ -80,6 +80,9 @@ zones:
 {{- $join := list -}}
 {{- range $i := until (int .Values.raft.replicas) -}}
 {{- $nodes = append $nodes (printf "%s-%d" $name $i) -}}
+{{- end -}}
+{{- /* This list does not grow with the replicas. Its change would need a restart, and until then the old pods would refuse the new ones. */ -}}
+{{- range $i := until 3 -}}
 {{- $join = append $join (printf "%s-%d.%s-nodes.%s.svc:3648" $name $i $name $.Release.Namespace) -}}
 {{- end -}}
 {{- $_ := set $c "node" (dict "name" "${POD_NAME}") -}}
@@ -105,7 +108,7 @@ zones:
 {{/* What rota cannot change while it runs: pods start again when it changes. All else it reads again by itself. */}}
 {{- define "rota.needsRestart" -}}
 {{- $c := include "rota.config" . | fromYaml -}}
-{{- pick $c "node" "cluster" "log" "metrics" | toJson | cat ($c.api.listen | default "") (($c.dns | default dict).listen | toJson) | sha256sum | trunc 16 }}
+{{- pick $c "node" "cluster" "log" "metrics" | toJson | cat ($c.api.listen | default "") (pick ($c.dns | default dict) "listen" "dot" "doh" | toJson) | sha256sum | trunc 16 }}
 {{- end }}
 
 {{/* The `discover` blocks that use the account of the pods, as JSON, each with the name of its cluster. */}}
@@ -153,4 +156,81 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ index . 2 }}, name: {{ index . 1 }}}
 subjects:
   - {kind: ServiceAccount, name: {{ include "rota.serviceAccount" $root }}, namespace: {{ $root.Release.Namespace }}}
+{{- end }}
+
+{{/* The Secrets that pods get, as JSON. */}}
+{{- define "rota.secrets" -}}
+{{- $secrets := .Values.secrets | default list -}}
+{{- if and .Values.serviceMonitor.enabled .Values.serviceMonitor.tokenSecret }}{{ $secrets = append $secrets .Values.serviceMonitor.tokenSecret | uniq }}{{ end -}}
+{{- toJson $secrets }}
+{{- end }}
+
+{{/* What the pods of rota and the pod that validates an upgrade have in common: of the pod, of its container, and of its volumes. */}}
+{{- define "rota.pod" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+  sysctls:
+    - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ . }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "rota.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+env:
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  {{- if and (eq (include "rota.kind" .) "DaemonSet") (not .Values.dns.hostPort) }}
+  - {name: ROTA_SHUTDOWN_DELAY, value: 10s} # until the readiness probe has failed, and kube-proxy knows it
+  {{- end }}
+  {{- with .Values.env }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- with .Values.envFrom }}
+envFrom:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+resources:
+  {{- toYaml .Values.resources | nindent 2 }}
+volumeMounts:
+  - {name: config, mountPath: /etc/rota, readOnly: true}
+  {{- range $i, $s := include "rota.secrets" . | fromJsonArray }}
+  - {name: secret-{{ $i }}, mountPath: /secrets/{{ $s }}, readOnly: true}
+  {{- end }}
+  {{- with .Values.extraVolumeMounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{- define "rota.volumes" -}}
+{{- range $i, $s := include "rota.secrets" . | fromJsonArray }}
+- name: secret-{{ $i }}
+  secret: {secretName: {{ $s }}, defaultMode: 0440}
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}

@@ -23,5 +23,10 @@ spec:
     {{- end }}
     {{- if eq .Values.mode "raft" }}
     - ports: [{port: cluster}]
+    {{- else if eq .Values.mode "kubernetes" }}
+    - from: # standbys pass orders on to a free port of the leader
+        - podSelector:
+            matchLabels:
+              {{- include "rota.selector" . | nindent 14 }}
     {{- end }}
 {{- end }}

@@ -2,8 +2,11 @@
 {{- $raft := eq .Values.mode "raft" -}}
 {{- $disk := ne .Values.mode "kubernetes" -}}
 {{- $everyNode := and .Values.dns.domain (not $disk) -}}
-{{- $secrets := .Values.secrets -}}
-{{- if and .Values.serviceMonitor.enabled .Values.serviceMonitor.tokenSecret }}{{ $secrets = append $secrets .Values.serviceMonitor.tokenSecret | uniq }}{{ end -}}
+{{- $running := ternary (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) dict $raft -}}
+{{- if and $running (not (first $running.spec.template.spec.containers).args) (or (gt (int .Values.raft.replicas) 1) (not (dig "cluster" "id" "" .Values.config))) -}}
+{{- /* A StatefulSet replaces its first pod only when the others are ready, and these wait for that one. */ -}}
+{{- fail (printf "mode alone becomes raft in two upgrades: first with --set mode=raft,raft.replicas=1,config.cluster.id=ID, then with --set raft.replicas=%d. The ID is in: kubectl exec -n %s %s-0 -- rota cluster status" (int .Values.raft.replicas) .Release.Namespace $name) -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: {{ include "rota.kind" . }}
 metadata:
@@ -14,6 +17,15 @@ metadata:
 spec:
   {{- if not $everyNode }}
   replicas: {{ ternary .Values.raft.replicas (ternary 1 .Values.replicas $disk) $raft }}
+  {{- end }}
+  minReadySeconds: 5 # until kube-proxy sends queries to a new pod
+  {{- if $everyNode }}
+  updateStrategy:
+    {{- if .Values.dns.hostPort }}
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1} # two pods cannot have one port of a node
+    {{- else }}
+    rollingUpdate: {maxSurge: 10%, maxUnavailable: 0}
+    {{- end }}
   {{- end }}
   selector:
     matchLabels:
@@ -46,36 +58,11 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: {{ include "rota.serviceAccount" . }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      {{- include "rota.pod" . | nindent 6 }}
       containers:
         - name: rota
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
           {{- if $raft }}
           args: [run, --config, /etc/rota/rota.yaml, --bootstrap-node, {{ $name }}-0]
-          {{- end }}
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with .Values.envFrom }}
-          envFrom:
-            {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
             - {name: api, containerPort: 8080}
@@ -89,32 +76,20 @@ spec:
             {{- end }}
           startupProbe:
             httpGet: {path: /livez, port: api}
-            periodSeconds: 2
-            failureThreshold: 60
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 120
           livenessProbe:
             httpGet: {path: /livez, port: api}
             timeoutSeconds: 5
           readinessProbe:
             httpGet: {path: /readyz, port: api}
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 5
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - {name: config, mountPath: /etc/rota, readOnly: true}
+          {{- include "rota.container" . | nindent 10 }}
             - {name: data, mountPath: /var/lib/rota}
             {{- if $raft }}
             - {name: certificates, mountPath: /certificates, readOnly: true}
-            {{- end }}
-            {{- range $i, $s := $secrets }}
-            - {name: secret-{{ $i }}, mountPath: /secrets/{{ $s }}, readOnly: true}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         - name: config
@@ -137,21 +112,9 @@ spec:
                     {{- end }}
               {{- end }}
         {{- end }}
-        {{- range $i, $s := $secrets }}
-        - name: secret-{{ $i }}
-          secret: {secretName: {{ $s }}, defaultMode: 0440}
+        {{- with include "rota.volumes" . | trim }}
+        {{- . | nindent 8 }}
         {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
