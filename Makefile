@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -64,6 +64,9 @@ bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unboun
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
 	$(TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
+
+chart-operations: ## lost queries during upgrades, a rollback, a drain and an outage of the API server, in each mode of the chart (as root, 15 minutes)
+	$(TEST) ./test/e2e -run=TestChartOperations -operations -v
 
 two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-all` has the first failover)
 	$(TEST) ./test/e2e -run=TestTwoClusters -all-failures -v

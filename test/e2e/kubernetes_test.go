@@ -24,16 +24,15 @@ import (
 type manual struct {
 	*kubernetes
 
-	page  string
-	home  string // where commands run
-	env   []string
-	image *containerImage // of rota
-	node  *worker         // NODE of the page. Names are asked there, as after their delegation
+	page string
+	home string // where commands run
+	env  []string
+	node *worker // NODE of the page. Names are asked there, as after their delegation
 }
 
-func newManual(t *testing.T) *manual {
+func newManual(t *testing.T, nodes int) *manual {
 	t.Helper()
-	m := &manual{kubernetes: startKubernetes(t, 2), image: rotaImage(t)}
+	m := &manual{kubernetes: startKubernetes(t, nodes)}
 	page, err := os.ReadFile(repository + "/docs/guides/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
@@ -75,28 +74,13 @@ func (m *manual) commands(heading string) (all []string) {
 	return all
 }
 
-// try runs a command. Two need what this cluster lacks: `make image` a registry, and `kubectl exec` a real kubelet.
+// try runs a command. Instead of `make image`, which would build rota for three processors, it pushes the image of the command under test.
 func (m *manual) try(command string) (string, error) {
-	command = strings.ReplaceAll(command, "NODE", m.node.addr)
-	words := strings.Fields(command)
-	switch {
-	case strings.HasPrefix(command, "make image IMAGE=") && slices.Contains(words, "PUSH=yes"):
-		m.images.Store(strings.TrimPrefix(words[2], "IMAGE="), m.image)
+	if rest, ok := strings.CutPrefix(command, "make image IMAGE="); ok {
+		m.images.pushRota(strings.TrimSuffix(rest, " PUSH=yes"), binary)
 		return "", nil
-	case strings.HasPrefix(command, "kubectl exec -n "):
-		if _, err := m.try(fmt.Sprintf("kubectl get -n %s %s", words[3], words[4])); err != nil {
-			return "", err
-		}
-		var out string // kubectl takes any of the pods, so it has to work in all
-		for _, p := range m.podsOf(words[3], filepath.Base(words[4])) {
-			var err error
-			if out, err = p.exec(words[slices.Index(words, "--")+1:]...); err != nil {
-				return out, fmt.Errorf("%s in %s: %w: %s", command, p.name, err, out)
-			}
-		}
-		return out, nil
 	}
-	return m.client.shell(m.node.addr, m.env, "cd; "+command)
+	return m.client.shell(m.node.addr, m.env, "cd; "+strings.ReplaceAll(command, "NODE", m.node.addr))
 }
 
 // run runs a command that has to succeed.
@@ -143,6 +127,9 @@ func (m *manual) follow(domain string, commands []string) {
 		if !asks {
 			m.run(command)
 		}
+		if strings.Contains(command, "create deployment") {
+			m.spread("web")
+		}
 	}
 	// The delegation names the name server as the zone itself does.
 	server := regexp.MustCompile(`IN NS (\S+)\.lb\n`).FindStringSubmatch(m.section("Five minutes"))[1] + "." + domain
@@ -151,11 +138,29 @@ func (m *manual) follow(domain string, commands []string) {
 	m.awaitPods("rota", 2)
 }
 
+// spread waits until each node has a pod of a Deployment in the namespace default. The scheduler only prefers that.
+func (k *kubernetes) spread(name string) {
+	k.t.Helper()
+	eventually(k.t, "each node has a pod of "+name, func() bool {
+		time.Sleep(500 * time.Millisecond)
+		taken := map[*worker]bool{}
+		for _, p := range k.podsOf("default", name) {
+			if taken[p.node] && p.DeletionTimestamp == nil {
+				k.api.Do(http.MethodDelete, "/api/v1/namespaces/default/pods/"+p.Name, nil, nil)
+			}
+			taken[p.node] = taken[p.node] || p.DeletionTimestamp == nil
+		}
+		return !slices.ContainsFunc(k.workers, func(w *worker) bool { return !taken[w] })
+	})
+}
+
 // awaitPods waits until a namespace has this many pods of rota, all of them are ready, and Kubernetes can compute their budget.
 func (m *manual) awaitPods(namespace string, count int) {
 	m.t.Helper()
-	m.await("kubectl get pods -n "+namespace+` -l app.kubernetes.io/name=rota -o jsonpath='<{.items[*].status.conditions[0].status}>'`,
-		"<"+strings.TrimSpace(strings.Repeat("True ", count))+">")
+	m.until(fmt.Sprint(count, " pods are ready"), func() bool {
+		all := m.podsOf(namespace, "rota")
+		return len(all) == count && !slices.ContainsFunc(all, func(p pod) bool { return !p.isReady() })
+	})
 	m.until("each PodDisruptionBudget allows an eviction", func() bool {
 		var budgets policyv1.PodDisruptionBudgetList
 		m.api.Do(http.MethodGet, "/apis/policy/v1/namespaces/"+namespace+"/poddisruptionbudgets", nil, &budgets)
@@ -191,7 +196,7 @@ func (m *manual) loseNode(name string, leader bool) {
 	m.t.Helper()
 	holder, _, _ := strings.Cut(m.run("kubectl get lease -n rota rota -o jsonpath={.spec.holderIdentity}"), "_")
 	dead, alive := m.workers[0], m.workers[1]
-	if (m.podsOf("rota", holder)[0].spec.Spec.NodeName == dead.name) != leader {
+	if (m.podsOf("rota", holder)[0].node == dead) != leader {
 		dead, alive = alive, dead
 	}
 	dead.unplug()
@@ -207,67 +212,150 @@ func (m *manual) remove(namespace, command string) {
 	m.until("the pods have ended", func() bool { return len(m.podsOf(namespace, "")) == 0 })
 }
 
-// "Five minutes" with the chart, and then its other modes.
+// "Five minutes" with the chart, and the days after it.
 func TestKubernetesChart(t *testing.T) {
 	t.Parallel()
-	m := newManual(t)
+	const name = "web.lb.example.org"
+	m := newManual(t, 2)
 	steps := m.commands("Five minutes")
 	m.follow("lb.example.org", steps)
-	m.loseNode("web.lb.example.org", true)
-	m.remove("rota", "helm uninstall rota --namespace rota")
 
-	for i, c := range []struct {
-		mode, values, class string
-		pods                int
-	}{
-		{"alone", "--set kubernetes.load_balancer_class=example.org/lb", `"loadBalancerClass": "example.org/lb"`, 1},
-		{"raft", "--set persistence.storageClass=ext4 --set kubernetes.namespaces={default}", "", 3},
-	} {
-		m.run(strings.Replace(steps[1], "--namespace rota", "--namespace "+c.mode, 1) + " --set mode=" + c.mode + " " + c.values)
-		m.run(fmt.Sprintf(`kubectl expose deployment web --name=%s --type=LoadBalancer --port=%d --target-port=80 --overrides='{"spec": {%s}}'`, c.mode, 8001+i, c.class))
-		works := func(nodes ...*worker) {
-			t.Helper()
-			m.awaitPods(c.mode, c.pods)
-			m.until("the Service has its addresses and its name in mode "+c.mode, m.has(c.mode, m.node.addr, c.mode+".lb.example.org", nodes...))
-		}
-		works(m.workers...)
-		if c.mode == "raft" {
-			m.await("kubectl exec -n raft statefulset/rota -- rota status", " of 3 v") // voices on the leader, votes on the others
-		}
-		// New pods find the data of the old ones, after Kubernetes has changed the modes of the files.
-		m.run("kubectl exec -n " + c.mode + " pod/rota-0 -- rota drain label:node=n2 --reason kept")
-		m.run("kubectl delete pods --all -n " + c.mode)
-		works(m.node)
-		m.await("kubectl exec -n "+c.mode+" statefulset/rota -- rota get overrides", "kept")
-		m.remove(c.mode, "helm uninstall rota --namespace "+c.mode)
+	load := m.startQueries(name)
+	m.mistakeInTheValues()
+	m.changeOfValues()
+	m.ordersToEachPod()
+	if r := load.take(); len(r.wrong) > 0 { // TestChartOperations judges the lost ones, which depend on the speed of the machine
+		t.Errorf("during the upgrades: %v", r)
+	} else {
+		t.Log(r)
 	}
+	load.stop()
+	m.loseNode(name, true)
+	m.remove("rota", "helm uninstall rota --namespace rota")
+	m.run(m.commands("Starting from nothing")[0])
+	m.aloneThenRaft(steps[1])
+}
+
+const helmUpgrade = "helm upgrade rota deploy/helm/rota --namespace rota --reuse-values --wait "
+
+func (m *manual) mistakeInTheValues() {
+	m.t.Helper()
+	if _, err := m.try(helmUpgrade + "--set kubernetes.intervall=2s"); err == nil {
+		m.t.Error("an upgrade with a misspelt key succeeds")
+	}
+	m.await(m.commands("Upgrades")[1], "intervall", "did you mean")
+	if config := m.run("kubectl get -n rota configmap/rota -o yaml"); strings.Contains(config, "intervall") {
+		m.t.Errorf("the pods have got the wrong configuration:\n%s", config)
+	}
+}
+
+// changeOfValues replaces the pods, and adds a key for updates and a service with an ICMP check.
+func (m *manual) changeOfValues() {
+	m.t.Helper()
+	m.writeKey()
+	m.write("values.yaml", fmt.Sprintf(`{secrets: [acme], config: {keys: {%s: {file: /secrets/acme/tsig.key}}, dns: {zones: {lb.example.org: {update: {key: %[1]s}}}},
+  services: {ping.lb.example.org: {endpoints: [%s], check: "icmp://{}"}}}}`, strings.TrimSuffix(peers.DefaultKey().Name, "."), m.client.addr))
+	m.run("kubectl create secret generic -n rota acme --from-file=tsig.key")
+	m.run(m.commands("Upgrades")[0])
+	m.awaitPods("rota", 2)
+	m.await("kubectl exec -n rota ds/rota -- rota status ping.lb.example.org", "1 of 1 endpoint up")
+}
+
+// ordersToEachPod gives a command to each pod, and an update to each node.
+func (m *manual) ordersToEachPod() {
+	m.t.Helper()
+	for _, p := range m.podsOf("rota", "rota") {
+		rota := "kubectl exec -n rota " + p.Name + " -- rota "
+		m.await(rota + "drain web.default.kubernetes/" + m.node.addr + " --reason " + p.Name)
+		m.await(rota+"get overrides", p.Name)
+		m.await(rota + "ready web.default.kubernetes/" + m.node.addr)
+		m.await(fmt.Sprintf(`printf 'server %s\nupdate add _acme-challenge.lb.example.org 60 TXT %s\nsend\n' | nsupdate -k tsig.key`, p.node.addr, p.Name))
+		for _, w := range m.workers {
+			m.await("dig +short TXT _acme-challenge.lb.example.org @"+w.addr, p.Name)
+		}
+	}
+}
+
+func (m *manual) write(name, text string) {
+	m.t.Helper()
+	if err := os.WriteFile(filepath.Join(m.home, name), []byte(text), 0o600); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *manual) writeKey() {
+	key := peers.DefaultKey()
+	m.write("tsig.key", fmt.Sprintf("key %q { algorithm %s; secret %q; };\n", key.Name, key.Algorithm, key.Secret))
+}
+
+// aloneThenRaft installs one pod with a disk, makes three of it, and lets the first one lose its disk. A person's order outlasts all that.
+func (m *manual) aloneThenRaft(install string) {
+	m.t.Helper()
+	m.run("kubectl delete service web")
+	m.run(install + " --set mode=alone,kubernetes.load_balancer_class=example.org/lb,kubernetes.namespaces={default}")
+	m.run(`kubectl expose deployment web --type=LoadBalancer --port=8001 --target-port=80 --overrides='{"spec": {"loadBalancerClass": "example.org/lb"}}'`)
+	works := func(when string, pods int, nodes ...*worker) {
+		m.t.Helper()
+		m.awaitPods("rota", pods)
+		m.until("the Service has its addresses and its name "+when, m.has("web", m.podsOf("rota", "rota-0")[0].node.addr, "web.lb.example.org", nodes...))
+	}
+	works("in mode alone", 1, m.workers...)
+	m.run("kubectl exec -n rota rota-0 -- rota drain web.default.kubernetes/" + m.workers[1].addr + " --reason kept")
+	threeVoters := func() {
+		m.t.Helper()
+		m.until("the cluster has three voters", func() bool {
+			out, _ := m.try("kubectl exec -n rota rota-0 -- rota cluster status")
+			return len(regexp.MustCompile(`(?m)^rota-.* (leader|voter) `).FindAllString(out, -1)) == 3
+		})
+	}
+
+	if _, err := m.try(helmUpgrade + "--set mode=raft"); err == nil || !strings.Contains(err.Error(), "two upgrades") {
+		m.t.Fatalf("an upgrade that would never end: %v", err)
+	}
+	m.run(strings.Join(m.commands("From one pod to three"), "\n"))
+	threeVoters()
+	works("in mode raft", 3, m.node)
+
+	for _, command := range m.commands("A pod has lost its disk") {
+		m.await(command)
+	}
+	threeVoters()
+	works("with a new disk", 3, m.node)
+	m.await("kubectl exec -n rota rota-0 -- rota get overrides", "kept")
 }
 
 // "Five minutes" with rota.yaml, and then the other manifests.
 func TestKubernetesManifests(t *testing.T) {
 	t.Parallel()
 	const name = "web.lb.example.net"
-	m := newManual(t)
+	m := newManual(t, 2)
 	steps := m.commands("Five minutes")
 	m.run(steps[0])
 	m.run(m.commands("Without Helm")[0])
 	m.follow("lb.example.net", steps[2:])
 	m.loseNode(name, false)
 
-	// Without the API server the leader loses its Lease. All pods stay ready and answer.
-	m.api.Kill()
+	// Without the API server the leader loses its Lease. All pods stay ready and answer, also one whose container starts again.
 	pods := m.podsOf("rota", "rota")
+	m.api.Kill()
 	m.until("no pod leads", func() bool {
-		return !slices.ContainsFunc(pods, func(p *pod) bool {
-			out, err := p.exec("rota", "status")
-			return err != nil || !strings.Contains(out, "this replica cannot lead")
+		return !slices.ContainsFunc(pods, func(p pod) bool {
+			return strings.Count(p.log(), "this replica leads") > strings.Count(p.log(), "leads no more")
 		})
 	})
 	for _, p := range pods {
-		if got, err := askFrom(m.client, p.addr+":1053", name, dns.TypeA); !p.probe() || len(got) != 2 {
-			t.Errorf("%s without the API server: ready: %v, answer: %v, %v", p.name, p.probe(), got, err)
-		}
+		m.await("curl --fail --silent http://" + p.Status.PodIP + ":8080/readyz")
 	}
+	load := m.startQueries(name)
+	pods[0].crash()
+	m.until("the container has started again", func() bool { return strings.Contains(pods[0].log(), "uses its copy") })
+	for _, w := range m.workers {
+		m.await("dig +short +tries=1 "+name+" @"+w.addr, "10.77.")
+	}
+	if r := load.take(); len(r.wrong) > 0 {
+		t.Errorf("without the API server: %v", r)
+	}
+	load.stop()
 	m.api.Restart()
 	m.remove("rota", "kubectl delete -n rota daemonset/rota service/rota-dns && kubectl delete service web")
 	m.run(m.commands("Starting from nothing")[0])
@@ -283,32 +371,35 @@ func TestKubernetesManifests(t *testing.T) {
 func (m *manual) withoutARight() {
 	m.t.Helper()
 	const manifest, why = "deploy/kubernetes/addresses-only.yaml", "nodes is forbidden"
-	m.run("kubectl apply -f " + manifest)
-	m.run(`kubectl patch clusterrole rota --type=json -p '[{"op": "remove", "path": "/rules/0"}]'`)
-	m.images.Store(m.run("kubectl get -n rota deployment/rota -o jsonpath={..image}"), m.image) // only now the pods can start
+	m.images.pushRota(m.imageOf(manifest), binary)
+	m.run(`sed '/resources: .nodes/s/list, watch/get/' ` + manifest + " | kubectl apply -f -")
 	m.until("both pods log why they are not ready, and the leader what fails", func() bool {
 		var log string
 		for _, p := range m.podsOf("rota", "rota") {
-			log += regexp.MustCompile("rota is not ready.*"+why).FindString(p.log.String()) + regexp.MustCompile("cluster fail.*"+why).FindString(p.log.String())
+			log += regexp.MustCompile("rota is not ready.*"+why).FindString(p.log()) + regexp.MustCompile("cluster fail.*"+why).FindString(p.log())
 		}
-		return strings.Count(log, why) == 3
+		return strings.Count(log, why) >= 3
 	})
 	for _, p := range m.podsOf("rota", "rota") {
-		if out, err := p.exec("rota", "status"); p.probe() || !strings.Contains(out, why) {
-			m.t.Errorf("%s: ready: %v; rota status: %v\n%s", p.name, p.probe(), err, out)
+		if out, err := m.try("kubectl exec -n rota " + p.Name + " -- rota status"); p.isReady() || !strings.Contains(out, why) {
+			m.t.Errorf("%s: ready: %v; rota status: %v\n%s", p.Name, p.isReady(), err, out)
 		}
 	}
 	m.run("kubectl apply -f " + manifest)
 	m.awaitPods("rota", 2)
 }
 
+func (m *manual) imageOf(manifest string) string {
+	return strings.TrimSpace(m.run("sed -n 's/^ *image: //p' " + manifest))
+}
+
 // dnslbSteps installs CoreDNS beside addresses-only.yaml, and takes the three steps of the test of loadworks/dnslb.
 func (m *manual) dnslbSteps() {
 	m.t.Helper()
+	m.images.pushProgram(m.imageOf("deploy/kubernetes/coredns.yaml"), peers.KubernetesProgram(m.t, "coredns"))
 	for _, command := range m.commands("CoreDNS as the name server") {
 		m.run(command)
 	}
-	m.images.Store(m.run("kubectl get -n rota daemonset/coredns -o jsonpath={..image}"), programImage(m.t, peers.KubernetesProgram(m.t, "coredns")))
 	one, two := m.workers[0], m.workers[1]
 	answers := func(want ...string) func() bool {
 		return func() bool {
@@ -316,11 +407,11 @@ func (m *manual) dnslbSteps() {
 			return err == nil && slices.Equal(got, want)
 		}
 	}
-	m.run("kubectl create deployment nginx --image=nginx && kubectl expose deployment nginx --type=LoadBalancer --port=8000 --target-port=80")
+	m.run("kubectl cordon n2 && kubectl create deployment nginx --image=nginx && kubectl expose deployment nginx --type=LoadBalancer --port=8000 --target-port=80")
 	m.until("the name has the address of the pod's node", answers(one.addr))
 	m.run("kubectl annotate node n1 dnslb.loadworks.com/address=1.2.3.4")
 	m.until("the name has the address of the annotation", answers("1.2.3.4"))
-	m.run("kubectl scale deployment/nginx --replicas=2")
+	m.run("kubectl uncordon n2 && kubectl cordon n1 && kubectl scale deployment/nginx --replicas=2")
 	m.until("the name has two addresses", answers("1.2.3.4", two.addr))
 }
 

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -24,16 +22,14 @@ import (
 // repository is the directory of the project, seen from this test.
 const repository = "../.."
 
-// kubernetes is a cluster of Kubernetes: the real API server, controllers, kube-proxy and CoreDNS, each node on its own simulated machine.
-// Substitutes for the scheduler and the kubelet run the pods. The client of the network is outside of the cluster.
+// kubernetes is a cluster of the real programs of Kubernetes, each node on its own simulated machine. The client of the network is outside of the cluster.
 type kubernetes struct {
 	*testNetwork
 
 	api     *peers.KubernetesAPI
-	control *machine // where the API server, the controllers and the cluster's DNS run
+	control *machine // where the API server, the controllers, the cluster's DNS and the registry run
 	workers []*worker
-	images  sync.Map // the registry: *containerImage by name. The image nginx is a web server of the test
-	disks   string   // directory with the volumes of claims
+	images  *registry
 }
 
 // worker is a node of Kubernetes that runs pods.
@@ -42,21 +38,20 @@ type worker struct {
 
 	t       testing.TB
 	cluster *kubernetes
-	pods    string // the first three parts of the addresses of its pods
-	api     *peers.KubernetesClient
-	dir     string // for the files of pods
-	started int    // pods until now
-
-	mu      sync.Mutex      // guards the fields below
-	running map[string]*pod // by uid
-	all     []*pod          // also those that have ended
+	pods    string // its network for pods
+	dir     string // see scripts/kubelet
 }
+
+const kubeletScript = repository + "/scripts/kubelet"
 
 // startKubernetes starts a cluster with some nodes: n1, n2, …
 func startKubernetes(t testing.TB, nodes int) *kubernetes {
 	t.Helper()
-	for _, name := range []string{"kube-controller-manager", "kube-proxy", "kubectl", "coredns"} {
+	for _, name := range []string{"kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl", "coredns"} {
 		peers.KubernetesProgram(t, name) // the test is skipped before anything starts
+	}
+	if out, err := exec.Command(kubeletScript, "--check").CombinedOutput(); err != nil {
+		t.Skipf("this machine cannot run kubelets: %s", out)
 	}
 	return newTestNetwork(t).startKubernetes("", nodes)
 }
@@ -65,60 +60,44 @@ func startKubernetes(t testing.TB, nodes int) *kubernetes {
 func (w *testNetwork) startKubernetes(prefix string, nodes int) *kubernetes {
 	t := w.t
 	t.Helper()
-	k := &kubernetes{testNetwork: w, disks: t.TempDir()}
+	k := &kubernetes{testNetwork: w}
 	k.control = k.machine(prefix + "control")
+	k.images = startRegistry(t, k.control)
 	k.api = peers.StartKubernetesAPI(t, k.control.at())
-	// It would end when the API server is away for 10 s, if it took part in an election. It never notices a dead node, so only rota can.
-	k.daemon(k.control, "kube-controller-manager", "--kubeconfig="+k.api.Admin(), "--leader-elect=false", "--node-monitor-grace-period=1h",
+	// They would end when the API server is away for 10 s, if they took part in an election. Kubernetes never notices a dead node, so only rota can.
+	common := []string{"--kubeconfig=" + k.api.Admin(), "--leader-elect=false", "--secure-port=0"}
+	k.daemon(k.control, "kube-scheduler", common...)
+	k.daemon(k.control, "kube-controller-manager", append(common, "--node-monitor-grace-period=1h",
 		"--root-ca-file="+k.api.CA(), "--service-account-private-key-file="+k.api.AccountKey(),
-		"--controllers=endpointslice,nodelifecycle,deployment,replicaset,daemonset,statefulset,disruption,garbagecollector,root-ca-cert-publisher,serviceaccount-token")
+		"--controllers=endpointslice,nodelifecycle,deployment,replicaset,daemonset,statefulset,disruption,garbagecollector,root-ca-cert-publisher,"+
+			"serviceaccount,serviceaccount-token,persistentvolume-binder,pvc-protection")...)
 	corefile := filepath.Join(t.TempDir(), "Corefile")
 	if err := os.WriteFile(corefile, fmt.Appendf(nil, ".:53 {\nkubernetes cluster.local {\nkubeconfig %s\n}\n}\n", k.api.Admin()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	k.daemon(k.control, "coredns", "-conf", corefile)
 
+	objects := `apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+volumeBindingMode: WaitForFirstConsumer
+`
+	kubeconfig := k.api.Kubectl("", "config", "view", "--flatten")
 	for i := range nodes {
-		k.worker(fmt.Sprintf("%sn%d", prefix, i+1), len(w.places))
+		node := k.addWorker(fmt.Sprintf("%sn%d", prefix, i+1), len(w.places))
+		objects += node.makeDisks()
+		node.startKubelet(kubeconfig)
 	}
-	scheduler := k.api.Client(k.control.at(), requestLimit)
-
-	stop := make(chan struct{})
-	var wg sync.WaitGroup
-	t.Cleanup(func() {
-		close(stop)
-		wg.Wait()
-		for _, w := range k.workers {
-			for _, p := range w.all {
-				if w.stop(string(p.spec.UID), syscall.SIGKILL); t.Failed() && p.web == nil {
-					t.Logf("log of %s/%s:\n%s", p.spec.Namespace, p.name, p.log)
-				}
-				p.File.Close()
-			}
-		}
-	})
-	repeat := func(what string, f func() error) {
-		wg.Go(func() {
-			last := ""
-			for {
-				if err := f(); err != nil && err.Error() != last {
-					last = err.Error()
-					t.Logf("%s: %v", what, err) // such as a node that is cut off
-				}
-				select {
-				case <-stop:
-					return
-				case <-time.After(500 * time.Millisecond):
-				}
-			}
-		})
-	}
+	k.api.Kubectl(objects, "create", "--validate=false", "-f", "-")
 	for _, w := range k.workers {
-		repeat("kubelet of "+w.name, w.kubelet)
-	}
-	repeat("scheduler", func() error { return k.schedule(scheduler) })
-	for _, w := range k.workers {
-		eventually(t, "kube-proxy works on "+w.name, func() bool {
+		eventually(t, w.name+" takes pods, and its kube-proxy works", func() bool {
+			time.Sleep(500 * time.Millisecond)
+			var all corev1.NodeList
+			k.api.Do(http.MethodGet, "/api/v1/nodes?fieldSelector=metadata.name="+w.name, nil, &all)
+			if len(all.Items) == 0 || len(all.Items[0].Spec.Taints) > 0 {
+				return false
+			}
 			_, err := w.get("http://127.0.0.1:10256/healthz")
 			return err == nil
 		})
@@ -126,25 +105,70 @@ func (w *testNetwork) startKubernetes(prefix string, nodes int) *kubernetes {
 	return k
 }
 
-// requestLimit is how long the kubelets wait for the API server.
-const requestLimit = 5 * time.Second
-
-// worker adds the machine of a node, with kube-proxy.
-func (k *kubernetes) worker(name string, number int) {
+// addWorker adds the machine of a node, with kube-proxy.
+func (k *kubernetes) addWorker(name string, number int) *worker {
 	k.t.Helper()
-	w := &worker{machine: k.machine(name), t: k.t, cluster: k, dir: k.t.TempDir(), pods: fmt.Sprintf("10.244.%d", number), running: map[string]*pod{}}
-	w.api = k.api.Client(w.at(), requestLimit)
+	w := &worker{machine: k.machine(name), t: k.t, cluster: k, dir: k.t.TempDir(), pods: fmt.Sprintf("10.244.%d.0/24", number)}
 	w.within(func() {
 		if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644); err != nil {
 			k.t.Fatal(err)
 		}
 	})
-	w.run(k.t, "", "ip", "route", "add", "unreachable", w.pods+".0/24")
+	w.run(k.t, "", "ip", "route", "add", "unreachable", w.pods, "metric", "100")
 	w.plug()
 	k.workers = append(k.workers, w)
 	// A network namespace may not change the limits of the connection table.
 	k.daemon(w.machine, "kube-proxy", "--kubeconfig="+k.api.Admin(), "--hostname-override="+name, "--proxy-mode=nftables", "--cluster-cidr=10.244.0.0/16",
 		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
+	return w
+}
+
+// makeDisks makes folders that look like new file systems, and returns their PersistentVolumes. Each is good for one claim.
+func (w *worker) makeDisks() (manifest string) {
+	for i := range 4 {
+		if err := os.MkdirAll(filepath.Join(w.dir, "disks", fmt.Sprint(i), "lost+found"), 0o755); err != nil {
+			w.t.Fatal(err)
+		}
+		manifest += fmt.Sprintf(`---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: %[1]s-%[2]d}, spec: {storageClassName: local, capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce],
+  local: {path: /var/lib/disks/%[2]d}, nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[1]s]}]}]}}}}
+`, w.name, i)
+	}
+	return manifest
+}
+
+// startKubelet runs the node until the end of the test.
+func (w *worker) startKubelet(kubeconfig string) {
+	t := w.t
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(w.dir, "kubeconfig"), []byte(kubeconfig), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := exec.Command(kubeletScript, w.dir, w.name, w.addr, w.pods, w.cluster.control.addr, w.cluster.images.address)
+	log := &testhelp.Buffer{}
+	c.Stdout, c.Stderr = log, log
+	x := launch(t, w.machine, c)
+	t.Cleanup(func() {
+		_ = c.Process.Signal(syscall.SIGTERM) // it may have ended
+		if <-x.done; t.Failed() {
+			t.Logf("logs of %s:\n%s%s", w.name, log, lastLines(w.logs("kubelet"), 30)+w.logs("pods/*/rota/*.log"))
+		}
+	})
+}
+
+// logs returns the files of a node's /var/log that match a pattern.
+func (w *worker) logs(pattern string) (all string) {
+	paths, _ := filepath.Glob(filepath.Join(w.dir, "log", pattern))
+	for _, path := range paths {
+		text, _ := os.ReadFile(path) // the kubelet removes those of deleted pods
+		all += fmt.Sprintf("== %s\n%s", strings.TrimPrefix(path, w.dir), text)
+	}
+	return all
+}
+
+func lastLines(text string, n int) string {
+	lines := strings.SplitAfter(text, "\n")
+	return strings.Join(lines[max(0, len(lines)-n):], "")
 }
 
 // daemon runs a program of Kubernetes on a machine until the end of the test.
@@ -157,7 +181,7 @@ func (k *kubernetes) daemon(at *machine, name string, args ...string) {
 	k.t.Cleanup(func() {
 		x.kill()
 		if k.t.Failed() {
-			k.t.Logf("log of %s on %s:\n%s", name, at.name, log)
+			k.t.Logf("log of %s on %s:\n%s", name, at.name, lastLines(log.String(), 20))
 		}
 	})
 }
@@ -171,93 +195,42 @@ func (w *worker) unplug() {
 // plug connects the node. The route to its pods was lost with the link.
 func (w *worker) plug() {
 	w.t.Helper()
-	w.cluster.router.run(w.t, fmt.Sprintf("link set %s up\nroute replace %s.0/24 via %s\n", w.name, w.pods, w.addr), "ip", "-batch", "-")
+	w.cluster.router.run(w.t, fmt.Sprintf("link set %s up\nroute replace %s via %s\n", w.name, w.pods, w.addr), "ip", "-batch", "-")
 }
 
-// kubelet does once what a kubelet does all the time: it reports the node, starts pods, and removes deleted ones.
-func (w *worker) kubelet() error {
-	if err := w.report(); err != nil {
-		return err
-	}
-	return w.syncPods()
+// pod is a pod as it was when podsOf returned it.
+type pod struct {
+	corev1.Pod
+	node *worker
 }
 
-// report registers the node and says that it is ready.
-func (w *worker) report() error {
-	var node corev1.Node
-	err := w.api.Do(http.MethodGet, "/api/v1/nodes/"+w.name, nil, &node)
-	if statusCode(err) == http.StatusNotFound {
-		err = w.api.Do(http.MethodPost, "/api/v1/nodes", map[string]any{"metadata": map[string]any{
-			"name": w.name, "labels": map[string]string{"kubernetes.io/hostname": w.name, "kubernetes.io/os": "linux"},
-		}}, nil)
-	}
-	if err != nil || len(node.Status.Addresses) > 0 {
-		return err
-	}
-	return w.api.Do(http.MethodPatch, "/api/v1/nodes/"+w.name+"/status", map[string]any{"status": map[string]any{
-		"addresses":  []any{map[string]string{"type": "InternalIP", "address": w.addr}, map[string]string{"type": "Hostname", "address": w.name}},
-		"conditions": condition(true),
-	}}, nil)
-}
-
-func ipList(a string) []any { return []any{map[string]string{"ip": a}} }
-
-// condition is the condition Ready of a node or a pod.
-func condition(ready bool) []any {
-	value := map[bool]string{true: "True", false: "False"}[ready]
-	return []any{map[string]string{"type": "Ready", "status": value, "lastTransitionTime": time.Now().UTC().Format(time.RFC3339)}}
-}
-
-// statusCode returns the status code of a refused request, or 0.
-func statusCode(err error) int {
-	var refused *peers.KubernetesRefusal
-	if errors.As(err, &refused) {
-		return refused.Code
-	}
-	return 0
-}
-
-// schedule gives a node to each pod that has none: the one that a DaemonSet names, or that with the fewest pods of the same owner.
-func (k *kubernetes) schedule(api *peers.KubernetesClient) error {
-	var pods corev1.PodList
-	if err := api.Do(http.MethodGet, "/api/v1/pods", nil, &pods); err != nil {
-		return err
-	}
-	count := map[[2]string]int{}
-	for _, p := range pods.Items {
-		count[[2]string{p.GenerateName, p.Spec.NodeName}]++
-	}
-	for _, p := range pods.Items {
-		if p.Spec.NodeName != "" {
-			continue
+// podsOf returns the pods of a namespace that have a node, and whose names begin with a prefix.
+func (k *kubernetes) podsOf(namespace, prefix string) (all []pod) {
+	var list corev1.PodList
+	k.api.Do(http.MethodGet, "/api/v1/namespaces/"+namespace+"/pods", nil, &list)
+	for _, p := range list.Items {
+		i := slices.IndexFunc(k.workers, func(w *worker) bool { return w.name == p.Spec.NodeName })
+		if i >= 0 && strings.HasPrefix(p.Name, prefix) && p.Status.Phase != corev1.PodFailed {
+			all = append(all, pod{p, k.workers[i]})
 		}
-		to := slices.MinFunc(k.workers, func(a, b *worker) int {
-			return count[[2]string{p.GenerateName, a.name}] - count[[2]string{p.GenerateName, b.name}]
-		}).name
-		if a := p.Spec.Affinity; a != nil && a.NodeAffinity != nil {
-			to = a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms[0].MatchFields[0].Values[0]
-		}
-		count[[2]string{p.GenerateName, to}]++
-		binding := map[string]any{"metadata": map[string]string{"name": p.Name}, "target": map[string]string{"kind": "Node", "name": to}}
-		if err := api.Do(http.MethodPost, podPath(&p)+"/binding", binding, nil); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// podsOf returns the pods that run in a namespace and whose names begin with a prefix.
-func (k *kubernetes) podsOf(namespace, prefix string) (all []*pod) {
-	for _, w := range k.workers {
-		w.mu.Lock()
-		for _, p := range w.running {
-			if p.spec.Namespace == namespace && strings.HasPrefix(p.spec.Name, prefix) {
-				all = append(all, p)
-			}
-		}
-		w.mu.Unlock()
 	}
 	return all
+}
+
+func (p pod) isReady() bool {
+	return p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+// log needs no API server.
+func (p pod) log() string { return p.node.logs("pods/*_" + string(p.UID) + "/*/*.log") }
+
+// crash kills the container, and needs no API server. The kubelet starts it again.
+func (p pod) crash() {
+	p.node.t.Helper()
+	id := strings.TrimPrefix(p.Status.ContainerStatuses[0].ContainerID, "containerd://")
+	p.node.run(p.node.t, "", "ctr", "--address", filepath.Join(p.node.dir, "containerd.sock"), "--namespace", "k8s.io", "tasks", "kill", "--signal", "KILL", id)
 }
 
 // ingress returns the addresses in the status of a Service, sorted.

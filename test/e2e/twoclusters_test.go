@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,12 +40,15 @@ func TestTwoClusters(t *testing.T) {
 	for _, command := range c.commands("Set up") {
 		c.run(command)
 	}
+	c.ams.spread("web")
+	c.fra.spread("web")
 	c.answers("at the start", service, c.ams)
 	steps := c.commands("Try a failover")
 	c.run(steps[0])
 	c.answers("without a pod in ams", service, c.fra)
 	c.await(steps[1], "no pod of the application is ready")
 	c.run(steps[2])
+	c.ams.spread("web")
 	c.answers("with pods in ams", service, c.ams)
 	if !*allFailures {
 		return
@@ -62,7 +64,7 @@ func TestTwoClusters(t *testing.T) {
 }
 
 func startTwoClusters(t *testing.T) *twoClusters {
-	m := newManual(t)
+	m := newManual(t, 2)
 	c := &twoClusters{manual: m, fra: m.kubernetes, ams: m.startKubernetes("ams", 2)}
 	page, err := os.ReadFile(repository + "/docs/guides/two-clusters.md")
 	if err != nil {
@@ -70,22 +72,15 @@ func startTwoClusters(t *testing.T) *twoClusters {
 	}
 	c.page = string(page)
 	c.bind = peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: zoneName + "."}}, At: c.machine("dns1").at()})
-	c.images.Store("registry.example.org/rota:1", c.image)
+	c.images.pushRota("registry.example.org/rota:1", binary)
 	c.values = strings.ReplaceAll(regexp.MustCompile("(?s)```text\n(.*?)```").FindStringSubmatch(c.page)[1], "192.0.2.53:53", c.bind.Addr())
-	key := peers.DefaultKey()
-	c.write("tsig.key", fmt.Sprintf("key %q { algorithm %s; secret %q; };\n", key.Name, key.Algorithm, key.Secret))
+	c.writeKey()
 	c.write("values.yaml", c.values)
 	for name, k := range map[string]*kubernetes{"ams": c.ams, "fra": c.fra} {
 		c.write(name+".admin", strings.ReplaceAll(k.api.Kubectl("", "config", "view", "--flatten"), ": test\n", ": "+name+"\n"))
 	}
 	c.env = append(c.env, "KUBECONFIG=fra.admin:ams.admin")
 	return c
-}
-
-func (c *twoClusters) write(name, text string) {
-	if err := os.WriteFile(filepath.Join(c.home, name), []byte(text), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 func addressesOfNodes(clusters ...*kubernetes) (all []string) {
@@ -188,11 +183,11 @@ func (c *twoClusters) applicationFails(messages *testhelp.Buffer) {
 	c.answers("with backends", shopName, c.ams)
 
 	for _, p := range c.ams.podsOf("default", "web") { // Kubernetes still calls them ready
-		p.web.kill()
+		c.run("kubectl --context ams exec " + p.Name + " -- /busybox sh -c 'read pid </pid; kill $pid'")
 	}
 	c.answers("without the ingress controller of ams", shopName, c.fra)
 	for _, p := range c.ams.podsOf("default", "web") {
-		p.web.start()
+		c.run("kubectl --context ams exec " + p.Name + " -- /busybox httpd")
 	}
 	c.answers("with it", shopName, c.ams)
 }
@@ -200,9 +195,11 @@ func (c *twoClusters) applicationFails(messages *testhelp.Buffer) {
 func (c *twoClusters) nodeOfRotaIsCut() {
 	p := c.podsOf("rota", "rota-0")[0]
 	c.stays("before", c.bind.Addr(), 2*time.Second, c.ams)
-	p.run(c.t, "table ip cut { chain in { type filter hook input priority 0; meta l4proto tcp drop; }; }\n", "nft", "-f", "-")
-	c.stays("a node of rota reaches nothing", p.addr+":1053", 40*time.Second, c.ams)
-	p.run(c.t, "", "nft", "delete", "table", "ip", "cut")
+	p.node.run(c.t, "table ip cut { chain in { type filter hook forward priority 0; ip daddr "+p.Status.PodIP+" meta l4proto tcp drop; }; }\n", "nft", "-f", "-")
+	c.stays("a node of rota reaches nothing", c.bind.Addr(), 40*time.Second, c.ams)
+	// It decides alone, so while its checks failed one after another, it may have answered with other nodes.
+	c.stays("all its checks have failed", p.Status.PodIP+":1053", 5*time.Second, c.ams)
+	p.node.run(c.t, "", "nft", "delete", "table", "ip", "cut")
 }
 
 func (c *twoClusters) otherNamespaceAsks() {
@@ -274,7 +271,7 @@ func (c *twoClusters) ordinaryDay() {
 	settled := func() bool {
 		var want []string
 		for _, w := range c.ams.workers {
-			if slices.ContainsFunc(c.ams.podsOf("default", "web"), func(p *pod) bool { return p.spec.Spec.NodeName == w.name }) {
+			if slices.ContainsFunc(c.ams.podsOf("default", "web"), func(p pod) bool { return p.node == w }) {
 				want = append(want, w.addr)
 			}
 		}
@@ -324,7 +321,7 @@ func (c *twoClusters) weights() {
 		k.api.Kubectl("---\n"+objects, "create", "-f", "-")
 		c.until("the status has all nodes", func() bool { return len(k.ingress("default", "split")) == nodes })
 	}
-	server, seen, ofAMS := c.podsOf("rota", "rota")[0].addr+":1053", map[string]bool{}, 0
+	server, seen, ofAMS := c.podsOf("rota", "rota")[0].Status.PodIP+":1053", map[string]bool{}, 0
 	ask := func() string {
 		time.Sleep(3 * time.Millisecond) // below the rate limit
 		got, _ := askFrom(c.client, server, "split.example.org", dns.TypeA)

@@ -71,7 +71,7 @@ func StartKubernetesAPI(t testing.TB, at Place) *KubernetesAPI {
 	return k
 }
 
-// KubernetesProgram returns the path of kube-apiserver, kube-controller-manager, kube-proxy, kubectl or coredns. Debian
+// KubernetesProgram returns the path of a program of Kubernetes, or of coredns. Debian
 // lacks most of them, so the test is skipped if the program is not in the PATH, even if all tests are required. With the
 // environment variable ROTA_KUBERNETES=required it fails instead.
 func KubernetesProgram(t testing.TB, name string) string {
@@ -100,8 +100,7 @@ func (k *KubernetesAPI) Restart() {
 		"--advertise-address="+k.advertised(), "--service-cluster-ip-range="+kubernetesServices,
 		"--tls-cert-file="+k.path("server.crt"), "--tls-private-key-file="+k.path("server.key"), "--client-ca-file="+k.path("ca.crt"),
 		"--service-account-key-file="+k.path("server.key"), "--service-account-signing-key-file="+k.path("server.key"),
-		"--service-account-issuer=https://kubernetes.test", "--authorization-mode=RBAC",
-		"--disable-admission-plugins=ServiceAccount") // pods would wait for accounts that a controller makes
+		"--service-account-issuer=https://kubernetes.test", "--authorization-mode=RBAC", "--kubelet-preferred-address-types=InternalIP")
 	k.run.await(func() error { return k.admin.Do(http.MethodGet, "/readyz", nil, nil) })
 }
 
