@@ -40,47 +40,35 @@ func (o *StateObject) SetContact(at netip.AddrPort, fingerprint string) {
 	o.contact = o.election.identity + " " + at.String() + " " + fingerprint
 }
 
-func (o *StateObject) followedAnnotation(key string) string {
-	if all := o.followed.Load(); all != nil {
-		return (*all)[key]
-	}
-	return ""
-}
-
-// Contact returns what the leader has given to SetContact.
-func (o *StateObject) Contact() (at netip.AddrPort, fingerprint string, err error) {
-	rest, ofLeader := strings.CutPrefix(o.followedAnnotation(annotationContact), o.followedAnnotation(annotationLeader)+" ")
-	address, fingerprint, _ := strings.Cut(rest, " ")
-	if at, err = netip.ParseAddrPort(address); err != nil || !ofLeader {
-		return at, "", errors.New("it has not written its address into the ConfigMap " + o.Name() + ": it has just begun to lead, or has an older version")
-	}
-	return at, fingerprint, nil
-}
+// These two ask the API server, because after its outage Follow may be up to a minute behind.
 
 // HasStandby reports whether a standby has added a fingerprint.
-func (o *StateObject) HasStandby(fingerprint string) bool {
-	return slices.Contains(strings.Fields(o.followedAnnotation(annotationStandbys)), fingerprint)
+func (o *StateObject) HasStandby(ctx context.Context, fingerprint string) (bool, error) {
+	is, err := o.election.client.ConfigMaps(o.election.namespace).Get(ctx, o.name, metav1.GetOptions{})
+	return err == nil && slices.Contains(strings.Fields(is.Annotations[annotationStandbys]), fingerprint), o.wrap("read", err)
 }
 
-// AddStandby adds the fingerprint of this process, unless it is there. Standbys do this only when they have a request for the leader.
-func (o *StateObject) AddStandby(ctx context.Context, fingerprint string) error {
-	if o.HasStandby(fingerprint) {
-		return nil
-	}
+// AddStandby adds the fingerprint of this process, unless it is there, and returns what the leader has given to SetContact.
+func (o *StateObject) AddStandby(ctx context.Context, fingerprint string) (leader netip.AddrPort, ofLeader string, err error) {
 	maps := o.election.client.ConfigMaps(o.election.namespace)
 	for {
 		is, err := maps.Get(ctx, o.name, metav1.GetOptions{})
 		if err != nil {
-			return o.wrap("read", err)
+			return leader, "", o.wrap("read", err)
+		}
+		contact, isCurrent := strings.CutPrefix(is.Annotations[annotationContact], is.Annotations[annotationLeader]+" ")
+		address, ofLeader, _ := strings.Cut(contact, " ")
+		if leader, err = netip.ParseAddrPort(address); err != nil || !isCurrent {
+			return leader, "", errors.New("it has not written its address into the ConfigMap " + o.Name() + ": it has just begun to lead, or has an older version")
 		}
 		all := strings.Fields(is.Annotations[annotationStandbys])
-		if slices.Contains(all, fingerprint) {
-			return nil
+		if !slices.Contains(all, fingerprint) {
+			all = append(all[max(0, len(all)-maxStandbys+1):], fingerprint)
+			metav1.SetMetaDataAnnotation(&is.ObjectMeta, annotationStandbys, strings.Join(all, " "))
+			_, err = maps.Update(ctx, is, metav1.UpdateOptions{})
 		}
-		all = append(all[max(0, len(all)-maxStandbys+1):], fingerprint)
-		metav1.SetMetaDataAnnotation(&is.ObjectMeta, annotationStandbys, strings.Join(all, " "))
-		if _, err = maps.Update(ctx, is, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
-			return o.wrap("written", err)
+		if !apierrors.IsConflict(err) {
+			return leader, ofLeader, o.wrap("written", err)
 		}
 	}
 }

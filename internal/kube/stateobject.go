@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -31,8 +30,6 @@ type StateObject struct {
 	object   *corev1.ConfigMap // as it was written or read last; nil before Claim
 	local    netip.Addr        // from which Claim has reached the API server
 	contact  string            // see SetContact
-
-	followed atomic.Pointer[map[string]string] // the annotations, as Follow has seen them last
 }
 
 // StateObject returns the object of an election.
@@ -151,7 +148,6 @@ func (o *StateObject) Follow(ctx context.Context, changed func(map[string][]byte
 	}
 	read := func(x any) {
 		if m, ok := x.(*corev1.ConfigMap); ok && m.Name == o.name {
-			o.followed.Store(&m.Annotations)
 			changed(m.BinaryData)
 		}
 	}

@@ -13,26 +13,27 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rota-dns/rota/internal/util/clientlimit"
-	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/selfsigned"
 )
 
-// Directory is what only the replicas can write. Changes arrive a moment later.
+// Directory is what only the replicas can write.
 type Directory interface {
 	SetContact(at netip.AddrPort, fingerprint string)
-	Contact() (at netip.AddrPort, fingerprint string, err error)
-	AddStandby(ctx context.Context, fingerprint string) error
-	HasStandby(fingerprint string) bool
+	AddStandby(ctx context.Context, fingerprint string) (leader netip.AddrPort, ofLeader string, err error)
+	HasStandby(ctx context.Context, fingerprint string) (bool, error)
 }
 
 const (
-	connectTimeout = 3 * time.Second
-	directoryDelay = 2 * time.Second  // how long the leader waits for a fingerprint that was just added
-	requestTimeout = 30 * time.Second // as in the API
-	stopTimeout    = time.Second      // the next leader waits for this one
+	connectTimeout   = 3 * time.Second
+	lookupsPerSecond = 5                // of unknown fingerprints, so that strangers cannot load the API server
+	requestTimeout   = 30 * time.Second // as in the API
+	stopTimeout      = time.Second      // the next leader waits for this one
 )
 
 // Link is one end of the connections.
@@ -85,15 +86,24 @@ func (l *Link) Listen(at netip.Addr) (net.Listener, error) {
 
 // Serve answers the requests of standbys until ctx ends.
 func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler, log *slog.Logger) error {
+	var accepted sync.Map
+	lookups := rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
 	config := l.config(func(fingerprint string) bool {
-		within, cancel := context.WithTimeout(ctx, directoryDelay)
-		defer cancel()
-		for !l.directory.HasStandby(fingerprint) {
-			if clock.Pause(within, 20*time.Millisecond, nil) != nil {
-				return false
-			}
+		if _, known := accepted.Load(fingerprint); known {
+			return true
 		}
-		return true
+		within, cancel := context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		if lookups.Wait(within) != nil {
+			return false
+		}
+		found, err := l.directory.HasStandby(within, fingerprint)
+		if err != nil {
+			log.Warn("a connection is refused, because it is unknown whether it is of a standby", "err", err)
+		} else if found {
+			accepted.Store(fingerprint, true)
+		}
+		return found
 	})
 	s := &http.Server{
 		Handler: h, ReadHeaderTimeout: connectTimeout, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -122,13 +132,10 @@ type Conn struct{ conn net.Conn }
 
 // Connect connects to the leader. After an error it has got no request.
 func (l *Link) Connect(ctx context.Context) (Conn, error) {
-	at, fingerprint, err := l.directory.Contact()
-	if err != nil {
-		return Conn{}, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	if err := l.directory.AddStandby(ctx, l.fingerprint); err != nil {
+	at, fingerprint, err := l.directory.AddStandby(ctx, l.fingerprint)
+	if err != nil {
 		return Conn{}, err
 	}
 	d := tls.Dialer{Config: l.config(func(got string) bool { return got == fingerprint })}

@@ -19,16 +19,15 @@ type directory struct {
 func (d *directory) SetContact(at netip.AddrPort, fingerprint string) {
 	d.at, d.leader = at, fingerprint
 }
-func (d *directory) Contact() (netip.AddrPort, string, error) { return d.at, d.leader, nil }
 
-func (d *directory) AddStandby(_ context.Context, fingerprint string) error {
+func (d *directory) AddStandby(_ context.Context, fingerprint string) (netip.AddrPort, string, error) {
 	d.standbys.Store(fingerprint, true)
-	return nil
+	return d.at, d.leader, nil
 }
 
-func (d *directory) HasStandby(fingerprint string) bool {
+func (d *directory) HasStandby(_ context.Context, fingerprint string) (bool, error) {
 	_, ok := d.standbys.Load(fingerprint)
-	return ok
+	return ok, nil
 }
 
 func TestBothSidesNeedTheDirectory(t *testing.T) {
