@@ -138,14 +138,18 @@ func (l *Link) Connect(ctx context.Context) (Conn, error) {
 	if err != nil {
 		return Conn{}, err
 	}
-	d := tls.Dialer{Config: l.config(func(got string) bool { return got == fingerprint })}
-	c, err := d.DialContext(ctx, "tcp", at.String())
+	tcp, err := new(net.Dialer).DialTCP(ctx, "tcp", netip.AddrPort{}, at)
 	if err != nil {
 		advice := "a NetworkPolicy has to allow all ports between the replicas"
 		if at.Addr().IsLoopback() {
 			advice = "the leader listens at the address from which it reaches the API server, so its kubeconfig must not name a loopback address"
 		}
 		return Conn{}, fmt.Errorf("%w; %s", err, advice)
+	}
+	c := tls.Client(tcp, l.config(func(got string) bool { return got == fingerprint }))
+	if err := c.HandshakeContext(ctx); err != nil {
+		_ = tcp.Close()
+		return Conn{}, fmt.Errorf("TLS with %s: %w", at, err)
 	}
 	return Conn{c}, nil
 }
