@@ -216,7 +216,7 @@ func TestBadCluster(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{"{election: rafft}", `"rafft"`},
 		{"{election: kubernetes, lease: {duration: 10s}}", "lease has duration 10s, renew_deadline 12s and retry_period 1s"},
-		{"{election: kubernetes, listen: ':1'}", "listen needs election: raft; replicas under a Lease do not talk to each other"},
+		{"{election: kubernetes, listen: ':1'}", "listen needs election: raft; replicas under a Lease find each other by the API server"},
 		{"{election: kubernetes, lease: {name: Rota}}", "lower-case"},
 		{"{election: kubernetes, lease: {namespace: a_b}}", "lower-case"},
 		{"{election: raft, lease: {name: x}}", "lease needs election: kubernetes"},

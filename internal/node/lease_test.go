@@ -187,6 +187,7 @@ func TestStandbyHasPages(t *testing.T) {
 	cfg.Node.Name, cfg.Node.DataDir = "a", t.TempDir()
 	cfg.API.AnonymousRead = true
 	r := &replica{log: slog.New(slog.DiscardHandler), election: new(kube.Election)}
+	r.freeze.state = r.State
 	r.current.Store(&activeConfig{cfg: cfg})
 	s, err := r.standbyAPI(t.Context())
 	if err != nil {
