@@ -378,7 +378,7 @@ func (m *manual) withoutARight() {
 		for _, p := range m.podsOf("rota", "rota") {
 			log += regexp.MustCompile("rota is not ready.*"+why).FindString(p.log()) + regexp.MustCompile("cluster fail.*"+why).FindString(p.log())
 		}
-		return strings.Count(log, why) >= 3
+		return strings.Count(log, why) == 3
 	})
 	for _, p := range m.podsOf("rota", "rota") {
 		if out, err := m.try("kubectl exec -n rota " + p.Name + " -- rota status"); p.isReady() || !strings.Contains(out, why) {
