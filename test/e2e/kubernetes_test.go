@@ -322,6 +322,12 @@ func (m *manual) aloneThenRaft(install string) {
 	threeVoters()
 	works("with a new disk", 3, m.node)
 	m.await("kubectl exec -n rota rota-0 -- rota get overrides", "kept")
+
+	// Now only the disks have the order, and Kubernetes changes the modes of their files for the new pods.
+	m.run("kubectl delete pods --all -n rota")
+	threeVoters()
+	works("after all pods were deleted", 3, m.node)
+	m.await("kubectl exec -n rota rota-0 -- rota get overrides", "kept")
 }
 
 // "Five minutes" with rota.yaml, and then the other manifests.

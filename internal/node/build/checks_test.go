@@ -125,8 +125,8 @@ func TestExecChecks(t *testing.T) {
 		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
 		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 400ms: deaf"},
 		{"late in another group", "echo waiting; timeout 3 sleep 3", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
-		{"a gigabyte", "head -c 1073741824 /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
-		{"a gigabyte of errors", "head -c 1073741824 /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
+		{"more output than a pipe holds", "head -c 4M /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
+		{"more errors than a pipe holds", "head -c 4M /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
 		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 400ms: y"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
